@@ -19,7 +19,7 @@ pub(crate) struct Arc {
 }
 
 /// The number of edges or nodes processed between two budget checks.
-const ASK_EVERY: usize = 1 << 14;
+const CHECK_INTERVAL: usize = 1 << 14;
 
 /// The graph: edges sorted by source.
 #[derive(Debug)]
@@ -39,7 +39,7 @@ impl<'a> Graph<'a> {
         let edge = 2 * size_of::<u32>() + size_of::<Mask>();
         let mut lease = budget.lease(2 * row + arcs.len() * edge)?;
         let mut starts = vec![0u32; nodes + 1];
-        for arcs in arcs.chunks(ASK_EVERY) {
+        for arcs in arcs.chunks(CHECK_INTERVAL) {
             budget.ask()?;
             arcs.iter().for_each(|arc| starts[arc.from as usize + 1] += 1);
         }
@@ -48,7 +48,7 @@ impl<'a> Graph<'a> {
         }
         let mut next = starts.clone();
         let (mut to, mut via, mut label) = (vec![0; arcs.len()], vec![0; arcs.len()], vec![0; arcs.len()]);
-        for arcs in arcs.chunks(ASK_EVERY) {
+        for arcs in arcs.chunks(CHECK_INTERVAL) {
             budget.ask()?;
             for arc in arcs {
                 let at = next[arc.from as usize] as usize;
@@ -111,7 +111,7 @@ impl<'a> Graph<'a> {
             }
             calls.push((root, self.range(root).start));
             while !calls.is_empty() {
-                if steps >= ASK_EVERY {
+                if steps >= CHECK_INTERVAL {
                     steps = 0;
                     budget.ask()?;
                     let stacks =
@@ -133,7 +133,7 @@ impl<'a> Graph<'a> {
                     let (to, label) = (self.to[*at], self.label[*at]);
                     *at += 1;
                     steps += 1;
-                    if steps.is_multiple_of(ASK_EVERY) {
+                    if steps.is_multiple_of(CHECK_INTERVAL) {
                         budget.ask()?;
                     }
                     if label & mask == 0 || !keep(to) {
@@ -188,7 +188,7 @@ impl<'a> Graph<'a> {
         let mut queue: VecDeque<(u32, u32)> = [(from, 0)].into();
         let (mut lease, mut asked) = (budget.lease(0)?, *work);
         while let Some((node, weight)) = queue.pop_front() {
-            if *work - asked >= ASK_EVERY as u64 {
+            if *work - asked >= CHECK_INTERVAL as u64 {
                 budget.ask()?;
                 asked = *work;
                 let entry = size_of::<(u32, (u32, Option<Arc>))>() + 1;

@@ -261,7 +261,7 @@ struct Judge<'a, 'b> {
 
 impl Judge<'_, '_> {
     fn read(&mut self, calls: &Calls<'_>, read: &Read) {
-        let stranger = self.stranger(calls, read);
+        let stranger = self.unknown_account(calls, read);
         let inferred = self.bank.accounts.is_none();
         if let Some(stranger) =
             stranger.as_ref().filter(|_| !inferred || (!read.nil && read.total == self.total))
@@ -290,7 +290,7 @@ impl Judge<'_, '_> {
     }
 
     /// Finds an account in the read that does not exist.
-    fn stranger(&mut self, calls: &Calls<'_>, read: &Read) -> Option<Value> {
+    fn unknown_account(&mut self, calls: &Calls<'_>, read: &Read) -> Option<Value> {
         if read.newest < self.strange_from {
             return None;
         }

@@ -15,7 +15,7 @@ use crate::{Lease, Spent};
 pub(super) const NONE: u32 = u32::MAX;
 
 /// The number of events between two budget checks.
-const PACE: usize = 4096;
+const CHECK_INTERVAL: usize = 4096;
 
 /// Runs a domain checker's `judge` function on the client operations and returns the rendered verdict.
 pub(super) fn judged<'a>(
@@ -200,7 +200,7 @@ impl<'a> Calls<'a> {
     pub(super) fn run(&self, pass: &mut impl Pass<'a>) -> Result<Lease<'a>, Stop> {
         let mut held = self.budget.lease(pass.bytes())?;
         for event in self.history.iter() {
-            if event.index() % PACE == PACE - 1 {
+            if event.index() % CHECK_INTERVAL == CHECK_INTERVAL - 1 {
                 let spent = |spent: Spent| {
                     let (at, all) = (event.index(), self.history.len());
                     Stop::Unfit(format!("after {at} of {all} events {spent}"))

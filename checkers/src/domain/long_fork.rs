@@ -27,7 +27,7 @@ const NAME: &str = "long-fork";
 const KINDS: [&str; 2] = ["long-fork", "aborted-read"];
 
 /// The number of groups, or of reads in one group, between two budget checks.
-const PACE: usize = 1 << 12;
+const CHECK_INTERVAL: usize = 1 << 12;
 
 /// Looks for long forks: see the [module](super::long_fork).
 ///
@@ -97,7 +97,7 @@ fn judge(calls: &Calls<'_>) -> Result<Verdict, Stop> {
         calls.budget.lease(txns.reads.len() * size_of::<Read>() + txns.ends.len() * size_of::<u32>())?;
     let mut reads = txns.grouped();
     for (nth, group) in reads.chunk_by_mut(|a, b| a.group == b.group).enumerate() {
-        if nth % PACE == 0 || group.len() > PACE {
+        if nth % CHECK_INTERVAL == 0 || group.len() > CHECK_INTERVAL {
             calls.budget.ask()?;
         }
         txns.judge(group, &mut found);

@@ -68,7 +68,7 @@ impl Profile {
             return Ok(Profile { levels: vec![level], strongest });
         };
         let mut levels: Vec<Level> = Vec::new();
-        for rung in hierarchy.rungs() {
+        for rung in hierarchy.ranked_models() {
             let Some(entry) = checker_of(&rung, &facts) else { continue };
             let stronger = levels
                 .iter()
@@ -277,7 +277,7 @@ mod tests {
             let facts = Facts::of(&history);
             let Some(hierarchy) = hierarchy(fitting(&facts).unwrap(), &facts) else { continue };
             let verdicts: Vec<(&str, Verdict)> = hierarchy
-                .rungs()
+                .ranked_models()
                 .filter_map(|rung| {
                     Some((rung.name, by(checker_of(&rung, &facts)?, &history, &facts, &Budget::default())))
                 })

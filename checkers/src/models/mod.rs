@@ -176,13 +176,14 @@ impl Row {
 
 impl Hierarchy {
     /// Its models, from strong to weak.
-    pub(crate) fn rungs(self) -> impl Iterator<Item = Rung> {
+    pub(crate) fn ranked_models(self) -> impl Iterator<Item = Rung> {
         table::TABLE.iter().filter_map(move |row| row.rung(self))
     }
 
     /// Whether `stronger` implies `weaker`. A model does not count as implying itself.
     pub(crate) fn implies(self, stronger: &str, weaker: &str) -> bool {
-        let mut next = self.rungs().filter(|rung| rung.name == stronger).flat_map(|rung| rung.implies);
+        let mut next =
+            self.ranked_models().filter(|rung| rung.name == stronger).flat_map(|rung| rung.implies);
         next.any(|&next| next == weaker || self.implies(next, weaker))
     }
 }

@@ -178,7 +178,7 @@ pub(crate) struct Kv<'a> {
     pub(crate) registers: Registers<'a>,
     sessions: Sessions,
     /// Writes with unknown outcomes whose values are not known to have been read. They may still have taken effect.
-    pub(crate) ghosts: Vec<KvOp>,
+    pub(crate) unknown_writes: Vec<KvOp>,
     /// A write, and a cas of the same session that should have found its value.
     pub(super) own_mismatch: Option<[RawOp; 2]>,
     /// If some reads are ignored because their value was written twice, a message that explains it.
@@ -224,10 +224,10 @@ pub(crate) fn resolve<'a>(
     let sessions = group(&registers, &raw, &sources, &performed);
     let ghost =
         |id: &usize| !performed[*id] && raw[*id].outcome == Outcome::Unknown && raw[*id].writes != NONE;
-    let ghosts: Vec<KvOp> =
+    let unknown_writes: Vec<KvOp> =
         (0..raw.len()).filter(ghost).map(|id| resolved(&raw[id], Source::Nothing)).collect();
-    registers.lease.resize(tables + (sessions.ops.capacity() + ghosts.capacity()) * after)?;
-    Ok(Kv { history, registers, sessions, ghosts, ambiguous, own_mismatch })
+    registers.lease.resize(tables + (sessions.ops.capacity() + unknown_writes.capacity()) * after)?;
+    Ok(Kv { history, registers, sessions, unknown_writes, ambiguous, own_mismatch })
 }
 
 /// The writers of each version. A version is a key and a value.

@@ -30,9 +30,9 @@ enum Edit {
 const TYPES: [Type; 4] = [Type::Invoke, Type::Ok, Type::Fail, Type::Info];
 
 /// A recorder convention: its warning, and a function that returns the edits that normalize it.
-type Habit = (&'static str, fn(&History) -> Vec<Edit>);
+type Convention = (&'static str, fn(&History) -> Vec<Edit>);
 
-const HABITS: [Habit; 13] = [
+const CONVENTIONS: [Convention; 13] = [
     ("functions in capitals, and `set` beside `get`, are read as the usual ones", other_spellings),
     ("a list of balances is read as the accounts 0, 1, 2 and so on", listed_balances),
     ("a map with a key and a value is read as [key, value]", keys_in_maps),
@@ -69,7 +69,7 @@ impl History {
     fn rewritten(&self) -> Option<&Rewritten> {
         let rewrite = || {
             let (mut history, mut warnings) = (Cow::Borrowed(self), Vec::new());
-            for (warning, edits) in HABITS {
+            for (warning, edits) in CONVENTIONS {
                 let edits = edits(&history);
                 warnings.extend(edits.first().map(|_| warning));
                 edits.into_iter().for_each(|edit| history.to_mut().edit(edit));

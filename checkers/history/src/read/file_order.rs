@@ -61,7 +61,7 @@ impl FileOrder {
     }
 
     /// The first event at which files were concatenated: no client has events on both sides of it.
-    pub(crate) fn first_joint(&self, history: &History) -> Option<usize> {
+    pub(crate) fn first_file_boundary(&self, history: &History) -> Option<usize> {
         self.joints.first()?;
         let clients = || history.records.iter().enumerate().filter(|(_, record)| record.process != NEMESIS);
         let last: HashMap<u32, usize> = clients().map(|(at, record)| (record.process, at)).collect();

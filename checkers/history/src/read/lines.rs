@@ -4,7 +4,7 @@ use std::io::{self, Read};
 
 use super::loader::Loader;
 use crate::syntax::cursor::Cursor;
-use crate::syntax::error::{Misread, Parse, ReadError};
+use crate::syntax::error::{Parse, ParseError, ReadError};
 
 /// The initial buffer size. The buffer grows when a line does not fit.
 const BUFFER_BYTES: usize = 1 << 17;
@@ -33,14 +33,14 @@ pub(crate) fn read_lines(
         if len == buffer.len() {
             if len >= LINE_BYTES_MAX {
                 let misread =
-                    Misread::new(0, format!("a line of at most {LINE_BYTES_MAX} bytes"), "a longer one");
+                    ParseError::new(0, format!("a line of at most {LINE_BYTES_MAX} bytes"), "a longer one");
                 return Err(misread.locate(file, b"", line));
             }
             buffer.resize(2 * len, 0);
         }
         let read = match source.read(&mut buffer[len..]) {
             Err(e) if e.kind() == io::ErrorKind::Interrupted => continue,
-            Err(e) => return Err(Misread::new(0, "readable data", e.to_string()).locate(file, b"", line)),
+            Err(e) => return Err(ParseError::new(0, "readable data", e.to_string()).locate(file, b"", line)),
             Ok(read) => read,
         };
         let new = len..len + read;
@@ -82,7 +82,7 @@ fn last_line(text: &[u8], file: &str, line: usize, format: &mut impl Lines) -> R
     match format.line(&mut Cursor { text, at: 0, one_line: true }, line) {
         Err(misread) if misread.at_end => {
             format.loader().torn = true;
-            format.loader().tear = Some(misread.locate(file, text, line));
+            format.loader().torn_at = Some(misread.locate(file, text, line));
             Ok(())
         }
         other => other.map_err(|misread| misread.locate(file, text, line)),

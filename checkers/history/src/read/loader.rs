@@ -18,7 +18,7 @@ use crate::meaning::keying;
 use crate::meaning::refusal::Refusal;
 use crate::meaning::validate::{Problem, Rules};
 use crate::store::value::PackedValue;
-use crate::syntax::error::{Misread, Parse, ReadError};
+use crate::syntax::error::{Parse, ParseError, ReadError};
 use crate::{EVENTS_MAX, FileFormat, History, Process, Type};
 
 /// Assembles events into a history and enforces the well-formedness rules.
@@ -27,7 +27,7 @@ pub(crate) struct Loader {
     pub(crate) warnings: Vec<String>,
     pub(crate) torn: bool,
     /// For a truncated text: the position at which it ends, and what was expected there.
-    pub(crate) tear: Option<ReadError>,
+    pub(crate) torn_at: Option<ReadError>,
     format: FileFormat,
     pub(super) options: Rc<ReadOptions>,
     /// The events that other threads have parsed.
@@ -80,7 +80,7 @@ impl Loader {
             history: History::new(),
             warnings: Vec::new(),
             torn: false,
-            tear: None,
+            torn_at: None,
             format,
             ahead: Rc::default(),
             rules: Rules::default(),
@@ -118,12 +118,12 @@ impl Loader {
         format!("{} to be {holds}", self.key(name))
     }
 
-    fn missing(&self, name: &str, fields: &Fields<'_>) -> Box<Misread> {
+    fn missing(&self, name: &str, fields: &Fields<'_>) -> Box<ParseError> {
         let got = match self.synonyms.has_skipped() {
             true => format!("one without; if it has another name, say --field {name}=NAME"),
             false => "one without".to_owned(),
         };
-        Misread::new(fields.at, format!("an operation with {}", self.key(name)), got)
+        ParseError::new(fields.at, format!("an operation with {}", self.key(name)), got)
     }
 
     /// The field that this name denotes in every event; `None` if the name is unknown or depends on the event.
@@ -181,7 +181,7 @@ impl Loader {
     pub(crate) fn push(&mut self, fields: &Fields<'_>, line: usize) -> Parse<()> {
         let index = self.history.len();
         if index >= EVENTS_MAX {
-            return Err(Misread::new(fields.at, format!("at most {EVENTS_MAX} events"), "one more"));
+            return Err(ParseError::new(fields.at, format!("at most {EVENTS_MAX} events"), "one more"));
         }
         let options = (!self.options.functions.is_empty()).then(|| self.options.clone());
         let function = |f| options.as_ref().map_or(f, |options| options.function_of(f));
@@ -192,7 +192,7 @@ impl Loader {
         let process = self.process(fields, kind)?;
         let f = function(self.f(fields)?);
         if self.has_whole_operations && process != Process::Nemesis {
-            return Err(Misread::new(fields.at, "an operation with its start, as before", "one without"));
+            return Err(ParseError::new(fields.at, "an operation with its start, as before", "one without"));
         }
         let time_ns = self.times.next(fields.time, &mut self.history);
         self.note_joint(time_ns, process);
@@ -209,7 +209,7 @@ impl Loader {
     /// and no error, `fail` if its error is a [`Refusal`], and `info` otherwise.
     fn push_whole(&mut self, fields: &Fields<'_>, f: &str, line: usize) -> Parse<()> {
         if !self.has_whole_operations && self.history.iter().any(|event| event.is_client()) {
-            return Err(Misread::new(fields.at, "an operation without a start, as before", "one with"));
+            return Err(ParseError::new(fields.at, "an operation without a start, as before", "one with"));
         }
         self.has_whole_operations = true;
         let is_none = |error: &str| ["", "false", "0"].iter().any(|none| error.eq_ignore_ascii_case(none));
@@ -226,7 +226,7 @@ impl Loader {
         self.process(fields, kind)?;
         let end_ns = self.times.next(fields.end, &mut self.history);
         if self.history.records.last().is_some_and(|start| end_ns < start.time_ns) {
-            return Err(Misread::new(
+            return Err(ParseError::new(
                 fields.at,
                 "an operation that ends after its start",
                 "one that ends before",
@@ -254,7 +254,7 @@ impl Loader {
     ) -> Parse<()> {
         let index = self.history.len();
         if time_ns == u64::MAX && self.options.unit_ns.is_some() {
-            return Err(Misread::new(
+            return Err(ParseError::new(
                 fields.at,
                 "a time of less than 584 years",
                 "more; try a smaller --time-unit",
@@ -313,7 +313,7 @@ impl Loader {
         if let Some(line) = self.uninvoked.filter(|_| !is_transaction()) {
             let expected =
                 format!("no invocation, since the operation of line {line} was completed without one");
-            return Err(Misread::new(fields.at, expected, "\"invoke\""));
+            return Err(ParseError::new(fields.at, expected, "\"invoke\""));
         }
         self.invoked = true;
         Ok(false)
@@ -333,7 +333,7 @@ impl Loader {
             None => fields.process.inspect(|process| self.names.note(*process)),
         };
         if !self.names.fit() {
-            return Err(Misread::new(
+            return Err(ParseError::new(
                 fields.at,
                 "process numbers that leave room for the named processes",
                 "higher ones",
@@ -356,7 +356,7 @@ impl Loader {
             None => Err(self.missing("process", fields)),
             Some(_) => {
                 let expected = format!("no {}, as on the lines before", self.key("process"));
-                Err(Misread::new(fields.at, expected, "an operation with one"))
+                Err(ParseError::new(fields.at, expected, "an operation with one"))
             }
         }
     }
@@ -376,7 +376,7 @@ impl Loader {
         let Some(index) = fields.index else { return Ok(()) };
         if let Some(last) = self.last_index.filter(|&last| index <= last) {
             let expected = format!("{} to be above {last}, that of the event before", self.key("index"));
-            return Err(Misread::new(fields.at, expected, index.to_string()));
+            return Err(ParseError::new(fields.at, expected, index.to_string()));
         }
         if index != self.history.len() as u64 && !self.renumbered && !self.is_alone() {
             self.renumbered = true;
@@ -393,7 +393,7 @@ impl Loader {
     /// time that goes backwards is an error only in squall's own format.
     #[cold]
     fn judge(&mut self, problem: Problem, fields: &Fields<'_>, line: usize) -> Parse<()> {
-        let misread = |expected: String, got: String| Err(Misread::new(fields.at, expected, got));
+        let misread = |expected: String, got: String| Err(ParseError::new(fields.at, expected, got));
         match problem {
             Problem::NotInvoked { .. } | Problem::StillOpen { .. } if self.anonymous.unnamed > 0 => misread(
                 format!("an operation with {}, since several are concurrent", self.key("process")),
@@ -466,7 +466,7 @@ impl Loader {
         let why = if self.has_whole_operations {
             by_start(&mut self.history);
             None
-        } else if let Some(joint) = self.order.first_joint(&self.history) {
+        } else if let Some(joint) = self.order.first_file_boundary(&self.history) {
             Some(format!(
                 "line {}: the file of another client begins; events were put in the order of their times, which is \
                  right if the clients' clocks agree",
@@ -525,7 +525,7 @@ impl Loader {
             self.warnings.push(format!("line {line}: time runs backwards: {problem}{more}"));
         }
         if self.torn {
-            let at = self.tear.take().map_or(String::new(), |tear| {
+            let at = self.torn_at.take().map_or(String::new(), |tear| {
                 format!(", on line {}, column {} (expected {})", tear.line, tear.column, tear.expected)
             });
             let n = self.history.len();

@@ -15,7 +15,7 @@ use serde_json::Value;
 use super::loader::Loader;
 use crate::store::value::{PackedValue, write_integer};
 use crate::syntax::cursor::Cursor;
-use crate::syntax::error::{Misread, Parse};
+use crate::syntax::error::{Parse, ParseError};
 use crate::syntax::json::small_integer;
 use crate::{EVENTS_MAX, Process, Raw, Type};
 
@@ -106,7 +106,7 @@ impl Sessions<'_> {
         }
         let history = &mut self.loader.history;
         if history.len() + 2 > EVENTS_MAX {
-            return Err(Misread::new(at, format!("at most {EVENTS_MAX} events"), "one more"));
+            return Err(ParseError::new(at, format!("at most {EVENTS_MAX} events"), "one more"));
         }
         let asked = array(history, &txn.asked);
         let told = if txn.reads && committed { array(history, &txn.told) } else { asked };

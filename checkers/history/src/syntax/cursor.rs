@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use super::error::{Misread, Parse};
+use super::error::{Parse, ParseError};
 
 /// Deeper nesting is an error. No real value comes close, and code that uses a value may recurse.
 pub(crate) const DEPTH_MAX: usize = 512;
@@ -77,17 +77,21 @@ impl<'a> Cursor<'a> {
 
     /// The error for not finding `expected` at the cursor.
     #[cold]
-    pub(crate) fn misread(&self, expected: impl Into<Cow<'static, str>>) -> Box<Misread> {
-        let mut misread = Misread::new(self.at, expected, self.describe(self.at));
+    pub(crate) fn misread(&self, expected: impl Into<Cow<'static, str>>) -> Box<ParseError> {
+        let mut misread = ParseError::new(self.at, expected, self.describe(self.at));
         misread.at_end = self.at >= self.text.len();
         misread
     }
 
     /// The error for finding the token from `start` to the cursor instead of `expected`.
     #[cold]
-    pub(crate) fn misread_since(&self, start: usize, expected: impl Into<Cow<'static, str>>) -> Box<Misread> {
+    pub(crate) fn misread_since(
+        &self,
+        start: usize,
+        expected: impl Into<Cow<'static, str>>,
+    ) -> Box<ParseError> {
         let got = if start < self.at { quote(&self.text[start..self.at]) } else { self.describe(start) };
-        Misread::new(start, expected, got)
+        ParseError::new(start, expected, got)
     }
 
     /// Describes the token at `at` for an error message.

@@ -29,7 +29,7 @@ impl std::error::Error for ReadError {}
 
 /// A parse error with a byte offset. It becomes a [`ReadError`] once the line and column are computed.
 #[derive(Debug)]
-pub(crate) struct Misread {
+pub(crate) struct ParseError {
     /// Byte offset into the text under the cursor.
     pub(crate) at: usize,
     pub(crate) expected: Cow<'static, str>,
@@ -39,15 +39,15 @@ pub(crate) struct Misread {
 }
 
 /// The result of a parser. The error is boxed to keep the result small, because hot paths return it by value.
-pub(crate) type Parse<T> = Result<T, Box<Misread>>;
+pub(crate) type Parse<T> = Result<T, Box<ParseError>>;
 
-impl Misread {
+impl ParseError {
     pub(crate) fn new(
         at: usize,
         expected: impl Into<Cow<'static, str>>,
         got: impl Into<String>,
-    ) -> Box<Misread> {
-        Box::new(Misread { at, expected: expected.into(), got: got.into(), at_end: false })
+    ) -> Box<ParseError> {
+        Box::new(ParseError { at, expected: expected.into(), got: got.into(), at_end: false })
     }
 
     /// Converts to a [`ReadError`]. The offset refers to `text`, which starts at line `first_line` of `file`.
@@ -66,7 +66,7 @@ impl Misread {
 
 /// The error for a source that cannot be read.
 pub(crate) fn unreadable(name: &str, error: &std::io::Error) -> ReadError {
-    Misread::new(0, "a readable file", error.to_string()).locate(name, b"", 1)
+    ParseError::new(0, "a readable file", error.to_string()).locate(name, b"", 1)
 }
 
 /// Computes line numbers incrementally, for offsets in ascending order.

@@ -8,7 +8,7 @@ use std::borrow::Cow;
 use serde_json::{Number, Value};
 
 use super::cursor::DEPTH_MAX;
-use super::error::{Misread, Parse};
+use super::error::{Parse, ParseError};
 use super::fressian_tags;
 
 /// The length of an open list, which is terminated by an end marker.
@@ -33,7 +33,7 @@ pub(crate) struct Fressian<'a> {
     tags: Vec<(String, usize)>,
     copies_left: usize,
     /// The error for the first struct that could not be decoded. The struct itself is read as null.
-    pub(crate) unknown: Option<Box<Misread>>,
+    pub(crate) unknown: Option<Box<ParseError>>,
 }
 
 /// A composite value whose components are still being read.
@@ -88,12 +88,12 @@ impl<'a> Fressian<'a> {
             match self.form(stack.len())? {
                 Form::Value(value) => done = Some(value),
                 Form::Open(..) if stack.len() == DEPTH_MAX => {
-                    return Err(Misread::new(start, too_deep(), "more"));
+                    return Err(ParseError::new(start, too_deep(), "more"));
                 }
                 Form::Open(to, left) => stack.push(Frame { parts: Vec::new(), left, to }),
                 Form::End => match stack.last_mut() {
                     Some(frame) if frame.left == UNTIL_END => frame.left = 0,
-                    _ => return Err(Misread::new(start, "a value", "the end of a list")),
+                    _ => return Err(ParseError::new(start, "a value", "the end of a list")),
                 },
             }
             loop {
@@ -117,7 +117,8 @@ impl<'a> Fressian<'a> {
             To::Kept(place) => {
                 let value = frame.parts.pop().unwrap_or_default();
                 let copy = copy(&value, DEPTH_MAX - depth, &mut self.copies_left);
-                let copy = copy.ok_or_else(|| Misread::new(self.at, too_deep(), "too much repeated data"))?;
+                let copy =
+                    copy.ok_or_else(|| ParseError::new(self.at, too_deep(), "too much repeated data"))?;
                 // The cache may have been cleared in the meantime.
                 if let Some(kept) = self.values.get_mut(place) {
                     *kept = Some(copy);
@@ -128,7 +129,8 @@ impl<'a> Fressian<'a> {
                 let parts = frame.parts.len();
                 Ok(fressian_tags::value(&tag, frame.parts).unwrap_or_else(|| {
                     let got = format!("tag {tag:?} with {parts} components");
-                    self.unknown.get_or_insert_with(|| Misread::new(self.at, "a value of a known tag", got));
+                    self.unknown
+                        .get_or_insert_with(|| ParseError::new(self.at, "a value of a known tag", got));
                     Value::Null
                 }))
             }
@@ -166,7 +168,7 @@ impl<'a> Fressian<'a> {
             NEW_STRUCT => {
                 let tag = match self.byte()? {
                     code @ 0xDA..=0xE3 => self.text(code)?,
-                    _ => return Err(Misread::new(start, "a tag that is a string", "another value")),
+                    _ => return Err(ParseError::new(start, "a tag that is a string", "another value")),
                 };
                 let parts = self.count()?;
                 self.tags.push((tag, parts));
@@ -203,22 +205,22 @@ impl<'a> Fressian<'a> {
             0xFA => Form::Value(double(f64::from_be_bytes(*self.array()?))),
             0xFB => Form::Value(double(0.0)),
             0xFC => Form::Value(double(1.0)),
-            _ => return Err(Misread::new(start, "a value", format!("byte {code:#04x}"))),
+            _ => return Err(ParseError::new(start, "a value", format!("byte {code:#04x}"))),
         })
     }
 
     fn again(&mut self, place: usize, depth: usize, start: usize) -> Parse<Value> {
         let Some(Some(value)) = self.values.get(place) else {
-            return Err(Misread::new(start, "a value that came before", format!("number {place}")));
+            return Err(ParseError::new(start, "a value that came before", format!("number {place}")));
         };
         copy(value, DEPTH_MAX - depth, &mut self.copies_left)
-            .ok_or_else(|| Misread::new(start, too_deep(), "too much repeated data"))
+            .ok_or_else(|| ParseError::new(start, too_deep(), "too much repeated data"))
     }
 
     fn known_struct(&self, place: usize, start: usize) -> Parse<Form> {
         match self.tags.get(place) {
             Some((tag, parts)) => Ok(Form::Open(To::Struct(tag.clone().into()), *parts)),
-            None => Err(Misread::new(start, "a tag that came before", format!("number {place}"))),
+            None => Err(ParseError::new(start, "a tag that came before", format!("number {place}"))),
         }
     }
 
@@ -226,7 +228,7 @@ impl<'a> Fressian<'a> {
         let found = self.bytes.get(self.at..).and_then(|rest| rest.get(..len));
         self.at += found.map_or(0, <[u8]>::len);
         found.ok_or_else(|| {
-            let mut misread = Misread::new(self.at, format!("{len} more bytes"), "the end of the data");
+            let mut misread = ParseError::new(self.at, format!("{len} more bytes"), "the end of the data");
             misread.at_end = true;
             misread
         })
@@ -265,7 +267,7 @@ impl<'a> Fressian<'a> {
             code @ (0x00..=0x7F | 0xF8) => usize::try_from(self.integer_of(code)?).ok(),
             _ => None,
         };
-        count.ok_or_else(|| Misread::new(start, "a length: an integer from 0", "another value"))
+        count.ok_or_else(|| ParseError::new(start, "a length: an integer from 0", "another value"))
     }
 
     /// Reads a length. The `short` codes starting at `first` encode it directly; after any other code it follows.
@@ -286,7 +288,7 @@ impl<'a> Fressian<'a> {
             let start = self.at;
             code = self.byte()?;
             if !(first..first + 10).contains(&code) {
-                return Err(Misread::new(start, "the next chunk", "another value"));
+                return Err(ParseError::new(start, "the next chunk", "another value"));
             }
         }
     }
@@ -295,7 +297,7 @@ impl<'a> Fressian<'a> {
         let start = self.at;
         let bytes = self.chunks(code, 0xDA)?;
         let text = String::from_utf8(bytes).or_else(|error| from_java(error.as_bytes()).ok_or(error));
-        text.map_err(|_| Misread::new(start, "UTF-8 text", "other bytes"))
+        text.map_err(|_| ParseError::new(start, "UTF-8 text", "other bytes"))
     }
 }
 

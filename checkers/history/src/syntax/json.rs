@@ -173,7 +173,7 @@ fn skip_plain(c: &mut Cursor<'_>, strict: bool) {
 fn utf8<'a>(c: &Cursor<'a>, start: usize) -> Parse<&'a str> {
     str::from_utf8(&c.text[start..c.at]).map_err(|e| {
         let at = start + e.valid_up_to();
-        super::error::Misread::new(at, "UTF-8 text", format!("the byte 0x{:02x}", c.text[at]))
+        super::error::ParseError::new(at, "UTF-8 text", format!("the byte 0x{:02x}", c.text[at]))
     })
 }
 

@@ -125,19 +125,19 @@ impl Values {
 
 /// A log together with the value table, so that its messages can be printed.
 #[derive(Clone, Copy)]
-pub(super) struct Told<'l> {
+pub(super) struct LogView<'l> {
     pub(super) log: &'l Log,
     pub(super) values: &'l Values,
 }
 
-impl Told<'_> {
+impl LogView<'_> {
     /// The value of a message.
     pub(super) fn value(self, message: u32) -> serde_json::Value {
         self.values.ids.value(self.log.messages[message as usize].value)
     }
 }
 
-impl Deref for Told<'_> {
+impl Deref for LogView<'_> {
     type Target = Log;
 
     fn deref(&self) -> &Log {

@@ -58,7 +58,7 @@ use super::findings::{Findings, judged_minimal};
 use crate::entry::Order;
 use crate::history::sentence::Mark::Detail;
 use crate::{Budget, Checker, History, Verdict};
-use log::{Message, Told};
+use log::{LogView, Message};
 use ops::{Kind, Ops, Place, Step};
 
 const NAME: &str = "kafka";
@@ -178,13 +178,14 @@ impl<'b> Judge<'_, 'b> {
         &mut self,
         kind: &'static str,
         key: u32,
-        tell: impl FnOnce(Told<'_>, &Calls<'b>) -> (String, Vec<u32>),
+        tell: impl FnOnce(LogView<'_>, &Calls<'b>) -> (String, Vec<u32>),
     ) {
         let ops = self.ops;
         self.found.add(kind, Some(&ops.keys.value(key)), |calls| {
             let (sentence, mut shown) = tell(ops.log(key), calls);
             shown.retain(|by| *by != NONE);
-            let provers: Vec<u32> = shown.iter().filter_map(|by| ops.provers.get(by).copied()).collect();
+            let provers: Vec<u32> =
+                shown.iter().filter_map(|by| ops.confirming_polls.get(by).copied()).collect();
             (sentence, [shown, provers].concat())
         });
     }

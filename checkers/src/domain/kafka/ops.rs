@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use serde_json::Value;
 
-use super::log::{Form, Log, Told, Values};
+use super::log::{Form, Log, LogView, Values};
 use super::mops;
 use super::mops::{Failure, LIST, Sink};
 use crate::domain::calls::{Call, Calls, NONE, Pass, Stop};
@@ -13,7 +13,7 @@ use crate::intern::{FastBuild, Interner};
 use crate::{Budget, Process, Spent, Type};
 
 /// The number of messages between two budget checks within one operation.
-const PACE: usize = 1 << 14;
+const CHECK_INTERVAL: usize = 1 << 14;
 
 /// The position of a message as given by the operation that contains it. `slot` is `NONE` if it gives no offset.
 #[derive(Clone, Copy, Debug)]
@@ -58,7 +58,7 @@ pub(super) struct Step {
 
 /// A send of unknown outcome.
 #[derive(Clone, Copy)]
-struct Doubt {
+struct UnknownSend {
     by: u32,
     key: u32,
     message: u32,
@@ -83,10 +83,10 @@ pub(super) struct Ops<'a> {
     /// Messages that an operation both sent and polled: (key, message, operation).
     pub(super) own: Vec<(u32, u32, u32)>,
     /// Maps an indeterminate operation to a poll that returned one of its messages.
-    pub(super) provers: HashMap<u32, u32, FastBuild>,
+    pub(super) confirming_polls: HashMap<u32, u32, FastBuild>,
     /// Whether something was sent to a key that is neither an integer nor a string.
     pub(super) odd: bool,
-    doubts: Vec<Doubt>,
+    doubts: Vec<UnknownSend>,
     /// Indexed by the interned id of the process.
     clients: Vec<Client>,
     processes: Interner,
@@ -108,7 +108,7 @@ impl<'a> Ops<'a> {
             values: Values::default(),
             steps: Vec::new(),
             own: Vec::new(),
-            provers: HashMap::default(),
+            confirming_polls: HashMap::default(),
             odd: false,
             doubts: Vec::new(),
             clients: Vec::new(),
@@ -234,9 +234,9 @@ impl<'a> Ops<'a> {
     pub(super) fn settle(&mut self, calls: &Calls<'_>) -> Result<(), Stop> {
         for group in self.doubts.chunk_by(|a, b| a.by == b.by) {
             let polled =
-                |doubt: &Doubt| self.logs[doubt.key as usize].messages[doubt.message as usize].polled;
+                |doubt: &UnknownSend| self.logs[doubt.key as usize].messages[doubt.message as usize].polled;
             let Some(prover) = group.iter().map(polled).find(|&by| by != NONE) else { continue };
-            self.provers.insert(group[0].by, prover);
+            self.confirming_polls.insert(group[0].by, prover);
             for doubt in group {
                 let log = &mut self.logs[doubt.key as usize];
                 if let Some(offset) = doubt.offset {
@@ -257,8 +257,8 @@ impl<'a> Ops<'a> {
     }
 
     /// The log of a key, with the values needed to print its messages.
-    pub(super) fn log(&self, key: u32) -> Told<'_> {
-        Told { log: &self.logs[key as usize], values: &self.values }
+    pub(super) fn log(&self, key: u32) -> LogView<'_> {
+        LogView { log: &self.logs[key as usize], values: &self.values }
     }
 
     /// The memory used by the logs and the messages, in bytes.
@@ -324,7 +324,7 @@ impl Sink for Transaction<'_, '_> {
     fn message(&mut self, sends: bool, key: u32, offset: Option<i64>, message: u32) -> Result<(), Spent> {
         self.sends |= sends;
         self.messages += 1;
-        if self.messages.is_multiple_of(PACE) {
+        if self.messages.is_multiple_of(CHECK_INTERVAL) {
             self.ops.budget.ask()?;
         }
         let (by, kind) = (self.by, self.kind);
@@ -347,7 +347,7 @@ impl Sink for Transaction<'_, '_> {
             match kind {
                 Type::Ok => known.committed = known.committed.min(by),
                 Type::Fail => {}
-                _ => self.ops.doubts.push(Doubt { by, key, message, offset }),
+                _ => self.ops.doubts.push(UnknownSend { by, key, message, offset }),
             }
         } else {
             if kind == Type::Ok && known.polled == NONE {
@@ -406,7 +406,7 @@ impl<'a> Pass<'a> for Ops<'a> {
     fn bytes(&self) -> usize {
         self.held
             + self.steps.capacity() * size_of::<Step>()
-            + self.doubts.capacity() * size_of::<Doubt>()
+            + self.doubts.capacity() * size_of::<UnknownSend>()
             + self.own.capacity() * size_of::<(u32, u32, u32)>()
             + self.clients.capacity() * size_of::<Client>()
             + self.processes.memory_bytes()

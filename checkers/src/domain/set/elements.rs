@@ -12,7 +12,7 @@ use crate::intern::Interner;
 use crate::operations::operation_on_elements;
 
 /// The number of read elements between two budget checks.
-const PACE: usize = 1 << 16;
+const CHECK_INTERVAL: usize = 1 << 16;
 
 /// One set: its reads and its elements.
 pub(super) struct Set {
@@ -74,7 +74,7 @@ const NEW: Element = Element {
 };
 
 /// The outcome for an element. Reads are indices into [`Set::reads`].
-pub(super) enum Fate {
+pub(super) enum ElementOutcome {
     /// The element was known to be in the set, and then stayed absent. Holds the first read without it, and how long it
     /// was present.
     Lost { without: usize, since_ns: u64 },
@@ -120,13 +120,13 @@ impl Element {
     }
 
     /// Classifies the element by the rules of Jepsen's `set-full`.
-    pub(super) fn fate(&self, calls: &Calls<'_>, set: &Set) -> Fate {
+    pub(super) fn fate(&self, calls: &Calls<'_>, set: &Set) -> ElementOutcome {
         if self.read() && !self.was_added() {
-            return if self.failed < self.read { Fate::Aborted } else { Fate::Phantom };
+            return if self.failed < self.read { ElementOutcome::Aborted } else { ElementOutcome::Phantom };
         }
         let known = self.acknowledged.min(self.read);
         if known == NONE {
-            return if self.tried == NONE { Fate::Failed } else { Fate::NeverRead };
+            return if self.tried == NONE { ElementOutcome::Failed } else { ElementOutcome::NeverRead };
         }
         let ns = |event: u32| calls.history.get(event as usize).time_ns();
         // A read is required to contain the element only if it began after the element was acknowledged or first read.
@@ -135,7 +135,7 @@ impl Element {
             let without = without(self.run as usize);
             let seen_ns = without.map_or(0, |at| ns(set.reads[at].at) + 1);
             let after_ns = if seen_ns == 0 { 0 } else { seen_ns.saturating_sub(ns(known)) };
-            return Fate::Stable { after_ns, without };
+            return ElementOutcome::Stable { after_ns, without };
         }
         match without(0) {
             Some(_) => {
@@ -145,10 +145,10 @@ impl Element {
                 let without = set.reads[..end].partition_point(|read| read.at > known) - 1;
                 let last = set.reads.get(self.last_present as usize);
                 let last_ns = last.map_or(0, |read| ns(read.at) + 1);
-                Fate::Lost { without, since_ns: last_ns.saturating_sub(ns(known)) }
+                ElementOutcome::Lost { without, since_ns: last_ns.saturating_sub(ns(known)) }
             }
-            None if self.read() => Fate::Stable { after_ns: 0, without: None },
-            None => Fate::NeverRead,
+            None if self.read() => ElementOutcome::Stable { after_ns: 0, without: None },
+            None => ElementOutcome::NeverRead,
         }
     }
 }
@@ -268,7 +268,7 @@ impl Set {
             while let Some(id) = items.next_to(|value| self.ids.intern_raw(value)) {
                 self.read(number as u32, read, end, id);
                 seen += 1;
-                if seen % PACE == 0 {
+                if seen % CHECK_INTERVAL == 0 {
                     calls.budget.ask()?;
                     held.resize(self.bytes().saturating_sub(before))?;
                 }

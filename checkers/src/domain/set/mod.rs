@@ -44,7 +44,7 @@ use crate::entry::Order;
 use crate::history::sentence::Mark::Detail;
 use crate::prefilled::prefilled;
 use crate::{Budget, Checker, History, Verdict};
-use elements::{Element, Fate, Set, Sets};
+use elements::{Element, ElementOutcome, Set, Sets};
 
 /// The kinds of anomaly that the set checker reports, worst first.
 pub(super) const KINDS: [&str; 7] = [
@@ -206,7 +206,7 @@ impl Tally<'_> {
             let key = set.key.as_ref();
             let value = || set.ids.value(id as u32);
             match fate {
-                Fate::Stable { after_ns, without } => {
+                ElementOutcome::Stable { after_ns, without } => {
                     self.visible_ns.push(after_ns);
                     counts.stable += 1;
                     if let Some(read) = without {
@@ -218,9 +218,9 @@ impl Tally<'_> {
                         }
                     }
                 }
-                Fate::Failed => {}
-                Fate::NeverRead => counts.never_read += 1,
-                Fate::Lost { without, since_ns } => {
+                ElementOutcome::Failed => {}
+                ElementOutcome::NeverRead => counts.never_read += 1,
+                ElementOutcome::Lost { without, since_ns } => {
                     self.lost_ns.push(since_ns);
                     out_of_order = false;
                     let read = set.reads[without].at;
@@ -229,12 +229,12 @@ impl Tally<'_> {
                     self.found
                         .add("lost-write", key, |calls| lost(calls, element, &value(), read, seen, last));
                 }
-                Fate::Phantom => self.found.add("phantom-read", key, |calls| {
+                ElementOutcome::Phantom => self.found.add("phantom-read", key, |calls| {
                     let reader = element.reader(calls);
                     let did = calls.did(reader);
                     (format!("{did} has {}, which had not been added", value()), vec![reader])
                 }),
-                Fate::Aborted => self.found.add("aborted-read", key, |calls| {
+                ElementOutcome::Aborted => self.found.add("aborted-read", key, |calls| {
                     let reader = element.reader(calls);
                     let (did, by) = (calls.did(reader), calls.by(element.failed));
                     let advice = "if that may have taken effect, record it as info";

@@ -64,7 +64,7 @@ const OF_ORDER: [&str; 5] =
     ["divergence", "divergent-start", "duplicate", "nonmonotonic-watch", "inconsistent-revisions"];
 
 /// The number of changes between two budget checks.
-const PACE: usize = 1 << 14;
+const CHECK_INTERVAL: usize = 1 << 14;
 
 /// Checks that watchers see the same changes: see the [module](super::watch).
 ///
@@ -243,7 +243,7 @@ impl<'a> Judge<'a> {
             let (mut log, mut nth) = (log(completion)?, 0);
             while let Some((revision, id)) = self.watches.next(&mut log)? {
                 nth += 1;
-                if nth % PACE == 0 {
+                if nth % CHECK_INTERVAL == 0 {
                     calls.budget.ask()?;
                 }
                 let fresh = self.sees(number, id, (by, completed));

@@ -5,7 +5,7 @@
 use std::collections::VecDeque;
 
 use super::Kind;
-use super::object::{Act, Object};
+use super::object::{Effect, Object};
 
 /// Which copy each removal takes, by value.
 pub(super) struct Guess {
@@ -33,7 +33,7 @@ impl Guess {
         // Sort insertions by their start and other operations by their end, so that each operation comes after every
         // copy that it may have seen.
         order.sort_by_key(|&at| {
-            Some(object.ops[at]).map(|op| if op.act == Act::Insert { op.start } else { op.end })
+            Some(object.ops[at]).map(|op| if op.act == Effect::Insert { op.start } else { op.end })
         });
         let mut held: Vec<VecDeque<u32>> = vec![VecDeque::new(); object.values as usize];
         self.values.clear();
@@ -41,17 +41,17 @@ impl Guess {
             let op = &mut copied.ops[at];
             let value = op.value as usize;
             match op.act {
-                Act::Insert => {
+                Effect::Insert => {
                     op.value = self.values.len() as u32;
                     held[value].push_back(op.value);
                     self.values.push(value as u32);
                 }
-                Act::Remove | Act::Peek => {
+                Effect::Remove | Effect::Peek => {
                     let copies = &mut held[value];
                     let at =
                         if self.newest == self.flipped[value] { 0 } else { copies.len().checked_sub(1)? };
                     op.value = *copies.get(at)?;
-                    if op.act == Act::Remove {
+                    if op.act == Effect::Remove {
                         copies.remove(at);
                     }
                 }

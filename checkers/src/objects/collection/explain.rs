@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use super::Kind;
 use super::facts::Flaw;
-use super::object::{Act, NEVER, Object, Op};
+use super::object::{Effect, NEVER, Object, Op};
 use super::witness::Core;
 use crate::history::sentence::Mark::{Detail, Operation};
 use crate::history::sentence::Part;
@@ -28,9 +28,10 @@ impl Explainer<'_> {
         let (insert, remove) = self.kind.words();
         let ops: Vec<Op> =
             object.ops.iter().filter(|op| op.value == value && is_of_value(op)).copied().collect();
-        let of = |acts: &[Act]| ops.iter().filter(|op| acts.contains(&op.act)).copied().collect::<Vec<Op>>();
-        let (inserts, removals) = (of(&[Act::Insert]), of(&[Act::Remove]));
-        let seen = of(&[Act::Remove, Act::Peek]);
+        let of =
+            |acts: &[Effect]| ops.iter().filter(|op| acts.contains(&op.act)).copied().collect::<Vec<Op>>();
+        let (inserts, removals) = (of(&[Effect::Insert]), of(&[Effect::Remove]));
+        let seen = of(&[Effect::Remove, Effect::Peek]);
         let first_seen: Vec<Op> = seen.iter().min_by_key(|op| op.end).copied().into_iter().collect();
         let says = |ops: &[Op]| ops.first().map_or_else(String::new, |op| self.says(object, op));
         let (kind, ops, sentence) = match flaw {
@@ -71,7 +72,7 @@ impl Explainer<'_> {
             }
             Flaw::Late => {
                 let last: Vec<Op> =
-                    of(&[Act::Peek]).into_iter().max_by_key(|op| op.start).into_iter().collect();
+                    of(&[Effect::Peek]).into_iter().max_by_key(|op| op.start).into_iter().collect();
                 let sentence = format!("{} began after {} was over", says(&last), says(&removals));
                 ("stale-peek".to_owned(), [inserts, removals, last].concat(), sentence)
             }
@@ -83,17 +84,17 @@ impl Explainer<'_> {
     pub(crate) fn core(&self, core: &Core) -> Anomaly {
         let object = &core.object;
         let (_, remove) = self.kind.words();
-        let removed = |value: u32| object.ops.iter().any(|op| op.act == Act::Remove && op.value == value);
+        let removed = |value: u32| object.ops.iter().any(|op| op.act == Effect::Remove && op.value == value);
         let lost = (0..object.values).find(|&value| !removed(value));
-        let inserts: Vec<&Op> = object.ops.iter().filter(|op| op.act == Act::Insert).collect();
+        let inserts: Vec<&Op> = object.ops.iter().filter(|op| op.act == Effect::Insert).collect();
         let values = list(inserts.iter().map(|op| self.value(object, op)));
         let of = |op: &&Op| self.says(object, op);
-        let (kind, sentence) = if let Some(empty) = object.ops.iter().find(|op| op.act == Act::Empty) {
+        let (kind, sentence) = if let Some(empty) = object.ops.iter().find(|op| op.act == Effect::Empty) {
             let one = if inserts.len() == 1 { "" } else { "one of " };
             let sentence = format!("{}, but {one}{values} was in the collection the whole time", of(&empty));
             ("false-empty".to_owned(), sentence)
         } else if let (Kind::PriorityQueue { .. }, Some(peek)) =
-            (self.kind, object.ops.iter().find(|op| op.act == Act::Peek))
+            (self.kind, object.ops.iter().find(|op| op.act == Effect::Peek))
         {
             (
                 "priority-violation".to_owned(),
@@ -121,17 +122,17 @@ impl Explainer<'_> {
     /// The anomaly for a set element whose operations are not linearizable.
     pub(crate) fn element(&self, object: &Object, ops: &[u32]) -> Anomaly {
         let ops: Vec<Op> = ops.iter().map(|&at| object.ops[at as usize]).collect();
-        let find = |acts: &[Act]| ops.iter().find(|op| acts.contains(&op.act));
-        let add = find(&[Act::Insert]);
-        let found = find(&[Act::Present, Act::RemovePresent]);
-        let absent = find(&[Act::Absent]);
+        let find = |acts: &[Effect]| ops.iter().find(|op| acts.contains(&op.act));
+        let add = find(&[Effect::Insert]);
+        let found = find(&[Effect::Present, Effect::RemovePresent]);
+        let absent = find(&[Effect::Absent]);
         let kind = match (add, found, absent) {
             (None, ..) => "element-from-nowhere",
             (Some(add), Some(found), _) if found.end < add.start => "element-from-nowhere",
             (Some(_), _, Some(_)) => "lost-element",
             _ => "stale-element",
         };
-        let last = ops.iter().filter(|op| op.act != Act::Insert).max_by_key(|op| op.end);
+        let last = ops.iter().filter(|op| op.act != Effect::Insert).max_by_key(|op| op.end);
         let of = last.map_or_else(String::new, |op| self.says(object, op));
         let sentence = match kind {
             "element-from-nowhere" => format!("{of}, but it had not been added"),
@@ -170,7 +171,8 @@ impl Explainer<'_> {
     /// The value that an operation inserted or returned.
     fn value(&self, object: &Object, op: &Op) -> String {
         let call = self.call(object, op);
-        let value = output(&call).filter(|_| matches!(op.act, Act::Remove | Act::Peek)).unwrap_or(call.input);
+        let value =
+            output(&call).filter(|_| matches!(op.act, Effect::Remove | Effect::Peek)).unwrap_or(call.input);
         value.to_value().to_string()
     }
 
@@ -220,7 +222,7 @@ impl Explainer<'_> {
         failed.map(|event| event.index()).find(|&fail| {
             let Some(invoke) = self.pairs.of(fail).map(|at| self.history.get(at)) else { return false };
             let (other_key, call) = operation(self.independent, invoke, None);
-            let insert = matches!(self.kind.decode(&call), Ok(Some((Act::Insert, _))));
+            let insert = matches!(self.kind.decode(&call), Ok(Some((Effect::Insert, _))));
             insert && other_key == key && call.input == value
         })
     }
@@ -231,7 +233,7 @@ fn output<'a>(call: &RawCall<'a>) -> Option<Raw<'a>> {
 }
 
 fn is_of_value(op: &Op) -> bool {
-    !matches!(op.act, Act::RemoveAny | Act::Empty | Act::Read)
+    !matches!(op.act, Effect::RemoveAny | Effect::Empty | Effect::Read)
 }
 
 fn past(verb: &str) -> String {

@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, HashMap};
 
 use super::Kind;
-use super::object::{Act, NEVER, Object};
+use super::object::{Effect, NEVER, Object};
 
 /// The start and end positions of one value's insertion and removal.
 ///
@@ -80,24 +80,24 @@ impl Facts {
         for (at, op) in object.ops.iter().enumerate() {
             let value = op.value as usize;
             match op.act {
-                Act::Insert if facts.spans[value].inserting != NEVER => {
+                Effect::Insert if facts.spans[value].inserting != NEVER => {
                     states[value] = REPEATED;
                     facts.distinct = false;
                 }
-                Act::Insert => {
+                Effect::Insert => {
                     let span = &mut facts.spans[value];
                     (span.inserting, span.inserted) = (op.start, op.end);
                 }
-                Act::Remove if facts.spans[value].removed != NEVER => {
+                Effect::Remove if facts.spans[value].removed != NEVER => {
                     states[value] = states[value].max(TWICE)
                 }
-                Act::Remove => {
+                Effect::Remove => {
                     let span = &mut facts.spans[value];
                     (span.removing, span.removed) = (op.start, op.end);
                 }
-                Act::RemoveAny => facts.lost.push(op.start),
-                Act::Empty => facts.empties.push(at as u32),
-                Act::Peek => facts.peeks.push(at as u32),
+                Effect::RemoveAny => facts.lost.push(op.start),
+                Effect::Empty => facts.empties.push(at as u32),
+                Effect::Peek => facts.peeks.push(at as u32),
                 _ => {}
             }
         }

@@ -21,7 +21,7 @@ const EVENTS_PER_ASK: usize = 1 << 16;
 /// The effect or observation of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
-pub(crate) enum Act {
+pub(crate) enum Effect {
     /// Inserts the value. In a set, the value may already be present unless the operation returned `true`.
     Insert,
     /// Removed the value. In a set, removes the value if it is present.
@@ -49,7 +49,7 @@ pub(crate) struct Op {
     pub(crate) start: u32,
     pub(crate) end: u32,
     pub(crate) value: u32,
-    pub(crate) act: Act,
+    pub(crate) act: Effect,
 }
 
 /// The operations on one collection, in the order of their invocations.
@@ -79,7 +79,7 @@ impl Object {
         let mut object = Object { key: self.key, ops: kept.collect(), ..Object::default() };
         let mut numbers: HashMap<u32, u32> = HashMap::new();
         for op in &mut object.ops {
-            if !matches!(op.act, Act::RemoveAny | Act::Empty | Act::Read) {
+            if !matches!(op.act, Effect::RemoveAny | Effect::Empty | Effect::Read) {
                 let next = numbers.len() as u32;
                 op.value = *numbers.entry(op.value).or_insert_with_key(|&value| {
                     object.priorities.extend(self.priorities.get(value as usize));
@@ -181,8 +181,8 @@ impl Object {
     }
 }
 
-/// An [`Act`] and its value, if it has one.
-pub(crate) type Decoded<'a> = (Act, Option<Raw<'a>>);
+/// An [`Effect`] and its value, if it has one.
+pub(crate) type Decoded<'a> = (Effect, Option<Raw<'a>>);
 
 impl Kind {
     /// Decodes a call; `None` if it has no effect and reveals nothing.
@@ -190,23 +190,23 @@ impl Kind {
         if self == Kind::Set {
             return Ok(RawSetOp::of(call)?.map(|op| match op {
                 RawSetOp::Add(value, Some(false)) | RawSetOp::Contains(value, true) => {
-                    (Act::Present, Some(value))
+                    (Effect::Present, Some(value))
                 }
-                RawSetOp::Add(value, _) => (Act::Insert, Some(value)),
+                RawSetOp::Add(value, _) => (Effect::Insert, Some(value)),
                 RawSetOp::Remove(value, Some(false)) | RawSetOp::Contains(value, false) => {
-                    (Act::Absent, Some(value))
+                    (Effect::Absent, Some(value))
                 }
-                RawSetOp::Remove(value, Some(true)) => (Act::RemovePresent, Some(value)),
-                RawSetOp::Remove(value, None) => (Act::Remove, Some(value)),
-                RawSetOp::Read(_) => (Act::Read, None),
+                RawSetOp::Remove(value, Some(true)) => (Effect::RemovePresent, Some(value)),
+                RawSetOp::Remove(value, None) => (Effect::Remove, Some(value)),
+                RawSetOp::Read(_) => (Effect::Read, None),
             }));
         }
         Ok(ContainerOp::of(call)?.map(|op| match op {
-            ContainerOp::Insert(value) => (Act::Insert, Some(value)),
-            ContainerOp::Remove(Some(value)) => (Act::Remove, Some(value)),
-            ContainerOp::Peek(Some(value)) => (Act::Peek, Some(value)),
-            ContainerOp::Remove(None) | ContainerOp::Peek(None) => (Act::Empty, None),
-            ContainerOp::RemoveAny => (Act::RemoveAny, None),
+            ContainerOp::Insert(value) => (Effect::Insert, Some(value)),
+            ContainerOp::Remove(Some(value)) => (Effect::Remove, Some(value)),
+            ContainerOp::Peek(Some(value)) => (Effect::Peek, Some(value)),
+            ContainerOp::Remove(None) | ContainerOp::Peek(None) => (Effect::Empty, None),
+            ContainerOp::RemoveAny => (Effect::RemoveAny, None),
         }))
     }
 }

@@ -21,7 +21,7 @@
 use super::decision::{Decision, Found};
 use super::empty_results::{empty, false_empty};
 use super::facts::Facts;
-use super::object::{Act, NEVER, Object};
+use super::object::{Effect, NEVER, Object};
 
 pub(crate) fn judge(facts: &Facts, object: &Object) -> Decision {
     if let Some(at) = false_empty(facts, object) {
@@ -46,7 +46,7 @@ fn overtaken(facts: &Facts, object: &Object) -> Option<(u32, u32)> {
         }
     }
     let (mut at, mut latest, mut first) = (0, 0, 0);
-    for op in object.ops.iter().filter(|op| op.act == Act::Insert) {
+    for op in object.ops.iter().filter(|op| op.act == Effect::Insert) {
         while at < op.start {
             if let Some(span) = facts.spans.get(enqueued[at as usize] as usize)
                 && span.removing > latest
@@ -71,7 +71,7 @@ fn too_few_removals(facts: &Facts, object: &Object) -> Option<Vec<u32>> {
     }
     let mut left: Vec<u32> = (0..).zip(&facts.spans).filter(|(_, s)| facts.left(s)).map(|(v, _)| v).collect();
     left.sort_unstable_by_key(|&value| std::cmp::Reverse(facts.spans[value as usize].inserted));
-    let mut later = object.ops.iter().rev().filter(|op| op.act == Act::Insert).peekable();
+    let mut later = object.ops.iter().rev().filter(|op| op.act == Effect::Insert).peekable();
     // The value that was dequeued first among those enqueued after the current value.
     let mut first: Option<u32> = None;
     let mut deadlines: Vec<(u32, u32, u32)> = Vec::new();

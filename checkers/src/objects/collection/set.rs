@@ -11,7 +11,7 @@
 //! or never happened; or the addition never happened. Elements that were added or removed more than once are left to a
 //! search.
 
-use super::object::{Act, NEVER, Object, Op};
+use super::object::{Effect, NEVER, Object, Op};
 
 /// A summary of the operations on one element.
 #[derive(Clone, Copy, Debug)]
@@ -57,7 +57,7 @@ pub(crate) struct Judged {
 
 pub(crate) fn judge(object: &Object) -> Judged {
     let elements = elements(&object.ops, object.values as usize);
-    let mut judged = Judged { read: object.ops.iter().any(|op| op.act == Act::Read), ..Judged::default() };
+    let mut judged = Judged { read: object.ops.iter().any(|op| op.act == Effect::Read), ..Judged::default() };
     let mut bad = vec![];
     for (value, element) in (0..).zip(&elements) {
         if element.repeated {
@@ -69,7 +69,7 @@ pub(crate) fn judge(object: &Object) -> Judged {
     let mut of: Vec<Vec<u32>> = vec![Vec::new(); bad.len()];
     if !bad.is_empty() {
         for (at, op) in (0..).zip(&object.ops) {
-            if let (true, Ok(which)) = (op.act != Act::Read, bad.binary_search(&op.value)) {
+            if let (true, Ok(which)) = (op.act != Effect::Read, bad.binary_search(&op.value)) {
                 of[which].push(at);
             }
         }
@@ -82,27 +82,27 @@ pub(crate) fn judge(object: &Object) -> Judged {
 fn elements(ops: &[Op], values: usize) -> Vec<Element> {
     let mut elements = vec![UNKNOWN; values];
     for op in ops {
-        let Some(element) = elements.get_mut(op.value as usize).filter(|_| op.act != Act::Read) else {
+        let Some(element) = elements.get_mut(op.value as usize).filter(|_| op.act != Effect::Read) else {
             continue;
         };
         match op.act {
-            Act::Insert => {
+            Effect::Insert => {
                 element.repeated |= element.adding != NEVER;
                 (element.adding, element.added) = (op.start, op.end);
             }
-            Act::Remove | Act::RemovePresent => {
+            Effect::Remove | Effect::RemovePresent => {
                 element.repeated |= element.removing != NEVER;
                 (element.removing, element.removed) = (op.start, op.end);
-                element.was_there = op.act == Act::RemovePresent;
+                element.was_there = op.act == Effect::RemovePresent;
             }
-            Act::Present => {
+            Effect::Present => {
                 element.found_end = element.found_end.min(op.end);
                 element.found_start = element.found_start.max(op.start);
             }
             _ => {}
         }
     }
-    for (at, op) in (0..).zip(ops).filter(|(_, op)| op.act == Act::Absent) {
+    for (at, op) in (0..).zip(ops).filter(|(_, op)| op.act == Effect::Absent) {
         let element = &mut elements[op.value as usize];
         let (add, remove) = (element.last_add(), element.first_remove());
         if op.start > add {
@@ -145,13 +145,13 @@ fn core(object: &Object, ops: Vec<u32>, element: &Element) -> Vec<u32> {
     let mut kept: Vec<u32> = ops
         .into_iter()
         .filter(|&at| match op(at).act {
-            Act::Present => op(at).end == element.found_end || op(at).start == element.found_start,
-            Act::Absent => element.against.contains(&at),
+            Effect::Present => op(at).end == element.found_end || op(at).start == element.found_start,
+            Effect::Absent => element.against.contains(&at),
             _ => true,
         })
         .collect();
     for at in kept.clone() {
-        if matches!(op(at).act, Act::Present | Act::Absent) {
+        if matches!(op(at).act, Effect::Present | Effect::Absent) {
             let rest: Vec<u32> = kept.iter().copied().filter(|&other| other != at).collect();
             let ops: Vec<Op> = rest.iter().map(|&at| Op { value: 0, ..op(at) }).collect();
             if elements(&ops, 1).iter().any(|element| !element.legal()) {

@@ -39,11 +39,11 @@ fn violation(facts: &Facts, object: &Object) -> Option<Found> {
     let untaken = Facts { lost: Vec::new(), ..facts.clone() };
     match false_empty(&untaken, object) {
         Some(at) => Some(empty(&untaken, object, at)),
-        None => smallest_run(&bottomless(facts)).map(Found::values),
+        None => smallest_run(&irreducible(facts)).map(Found::values),
     }
 }
 
-/// The values in the smallest run that [`bottomless`] found. The values of any one run are illegal by themselves.
+/// The values in the smallest run that [`irreducible`] found. The values of any one run are illegal by themselves.
 fn smallest_run(bottomless: &[(u32, u32)]) -> Option<Vec<u32>> {
     let mut sizes: HashMap<u32, usize> = HashMap::new();
     bottomless.iter().for_each(|(run, _)| *sizes.entry(*run).or_default() += 1);
@@ -53,7 +53,7 @@ fn smallest_run(bottomless: &[(u32, u32)]) -> Option<Vec<u32>> {
 
 /// The values that cannot be eliminated, as `(run, value)`. A run is a stretch of gaps in each of which one of these
 /// values is critical.
-fn bottomless(facts: &Facts) -> Vec<(u32, u32)> {
+fn irreducible(facts: &Facts) -> Vec<(u32, u32)> {
     let critical = || (0u32..).zip(&facts.spans).filter(|(_, span)| span.critical());
     let last_gap = facts.end as usize + 1;
     let mut change = vec![0i8; last_gap + 1];
@@ -129,7 +129,7 @@ fn are_enough(facts: &Facts, object: &Object) -> bool {
                 let op = object.ops[at as usize];
                 (op.end, overlapping(&taken, op.start, op.end - 1, |_, _| true))
             }
-            None => (NEVER, bottomless(&taken).into_iter().map(|(_, value)| value).collect()),
+            None => (NEVER, irreducible(&taken).into_iter().map(|(_, value)| value).collect()),
         };
         if in_the_way.is_empty() {
             return true;

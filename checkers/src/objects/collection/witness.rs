@@ -3,7 +3,7 @@
 use super::Kind;
 use super::decision::{Decision, Found};
 use super::judge_container;
-use super::object::{Act, Object};
+use super::object::{Effect, Object};
 use crate::shrink::without_pieces;
 
 /// The work limit for shrinking, in operations checked over all attempts: `WORK_PER_OP` per initial operation, plus
@@ -36,13 +36,13 @@ pub(crate) fn core(kind: Kind, object: &Object, found: &Found) -> Core {
     let mut values = found.values.clone();
     values.sort_unstable();
     let wanted = |at: u32, op: &super::object::Op| match op.act {
-        Act::RemoveAny => true,
-        Act::Empty => found.observations.contains(&at),
+        Effect::RemoveAny => true,
+        Effect::Empty => found.observations.contains(&at),
         _ => values.binary_search(&op.value).is_ok(),
     };
     let start = object.only(|at, op| wanted(at as u32, op));
     let mut units: Vec<Unit> = (0..start.values).map(Unit::Value).collect();
-    let observations = (0..).zip(&start.ops).filter(|(_, op)| matches!(op.act, Act::Empty | Act::Peek));
+    let observations = (0..).zip(&start.ops).filter(|(_, op)| matches!(op.act, Effect::Empty | Effect::Peek));
     units.extend(observations.map(|(at, _)| Unit::Observation(at)));
     let mut work = start.ops.len() * WORK_PER_OP + WORK;
     let mut minimal = true;
@@ -69,20 +69,20 @@ fn part(object: &Object, units: &[Unit]) -> Object {
     let mut kept: Vec<bool> = Vec::with_capacity(object.ops.len());
     for (op, observed) in object.ops.iter().zip(observed) {
         let keep = match op.act {
-            Act::RemoveAny => false,
-            Act::Empty => observed,
-            Act::Peek => observed && has_value[op.value as usize],
+            Effect::RemoveAny => false,
+            Effect::Empty => observed,
+            Effect::Peek => observed && has_value[op.value as usize],
             _ => has_value[op.value as usize],
         };
         if keep {
-            inserted += usize::from(op.act == Act::Insert);
-            removed += usize::from(op.act == Act::Remove);
-            if op.act != Act::Insert {
+            inserted += usize::from(op.act == Effect::Insert);
+            removed += usize::from(op.act == Effect::Remove);
+            if op.act != Effect::Insert {
                 last = last.max(op.end);
             }
         }
         kept.push(keep);
     }
     let lost = inserted > removed;
-    object.only(|at, op| kept[at] || (lost && op.act == Act::RemoveAny && op.start < last))
+    object.only(|at, op| kept[at] || (lost && op.act == Effect::RemoveAny && op.start < last))
 }

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::fate::{self, Fate};
+use super::fate::{self, WriteOutcome};
 use super::longest::{self, Longest};
 use super::meter::Limit;
 use super::misread;
@@ -82,10 +82,10 @@ impl Explainer<'_> {
         let (kind, finding) = match &misread {
             Some(misread) => {
                 let fate = match *misread {
-                    misread::Misread::Stale { reader, later } => {
+                    misread::BadRead::Stale { reader, later } => {
                         fate::of(problem, self.history, later, reader)
                     }
-                    _ => Fate::Missed,
+                    _ => WriteOutcome::Missed,
                 };
                 (misread.kind(fate), self.misread(part, misread, fate))
             }

@@ -10,7 +10,7 @@ const WIPES: [&str; 9] =
 
 /// The fate of the missed write, as far as the history shows it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Fate {
+pub(super) enum WriteOutcome {
     /// The value was read again, or nothing suggests that it is lost.
     Missed,
     /// The value was not read again, but a node was killed or the run was stopped before further reads could settle the
@@ -26,18 +26,18 @@ pub(super) enum Fate {
 }
 
 /// Decides whether the entry `write`, which the entry `reader` missed, was lost.
-pub(super) fn of(problem: &Problem<'_>, history: &History, write: usize, reader: usize) -> Fate {
+pub(super) fn of(problem: &Problem<'_>, history: &History, write: usize, reader: usize) -> WriteOutcome {
     let ops: Vec<(&Entry, RegisterOp)> =
         problem.entries.iter().filter_map(|entry| Some((entry, problem.register(entry)?))).collect();
     let (write, reader) = (&problem.entries[write], &problem.entries[reader]);
-    let Some(value) = problem.register(write).and_then(RegisterOp::sets) else { return Fate::Missed };
+    let Some(value) = problem.register(write).and_then(RegisterOp::sets) else { return WriteOutcome::Missed };
     let observed = || ops.iter().filter_map(|&(entry, op)| Some((entry, op.observes()?)));
     let finished = || observed().filter(|(entry, _)| entry.complete != NEVER);
     let sightings = finished().filter(|&(entry, seen)| seen == value && entry.complete > write.invoke);
     let last_read = sightings.map(|(entry, _)| entry.complete).max();
     let known = last_read.unwrap_or(0).max(write.complete);
     if known > reader.invoke {
-        return Fate::Missed;
+        return WriteOutcome::Missed;
     }
     let mut between = (known..reader.complete).map(|index| history.get(index as usize));
     let is_wiped = between.any(|event| !event.is_client() && WIPES.contains(&event.f()));
@@ -61,8 +61,8 @@ pub(super) fn of(problem: &Problem<'_>, history: &History, write: usize, reader:
         false => is_repeated && observed().all(|(_, seen)| seen != value),
     };
     match is_lost {
-        true => Fate::Lost { last_read, is_cut_off },
-        false if is_wiped || is_cut_off => Fate::Undecided,
-        false => Fate::Missed,
+        true => WriteOutcome::Lost { last_read, is_cut_off },
+        false if is_wiped || is_cut_off => WriteOutcome::Undecided,
+        false => WriteOutcome::Missed,
     }
 }

@@ -2,13 +2,13 @@
 
 use std::collections::HashMap;
 
-use super::fate::Fate;
+use super::fate::WriteOutcome;
 use super::problem::{Entry, NEVER, Problem, Step};
 use crate::model::{RegisterOp, Symbol};
 
 /// A read (or a cas, which also reads) and the evidence against it. The numbers are indices of entries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Misread {
+pub(crate) enum BadRead {
     /// The value was never written.
     Phantom { reader: usize },
     /// The value was first set by an operation that began after the reader was done.
@@ -18,19 +18,19 @@ pub(crate) enum Misread {
     Stale { reader: usize, later: usize },
 }
 
-impl Misread {
+impl BadRead {
     /// The anomaly's name.
-    pub(crate) fn kind(&self, fate: Fate) -> &'static str {
+    pub(crate) fn kind(&self, fate: WriteOutcome) -> &'static str {
         match self {
-            Misread::Phantom { .. } => "phantom-read",
-            Misread::Future { .. } => "future-read",
-            Misread::Stale { .. } if matches!(fate, Fate::Lost { .. }) => "lost-write",
-            Misread::Stale { .. } => "stale-read",
+            BadRead::Phantom { .. } => "phantom-read",
+            BadRead::Future { .. } => "future-read",
+            BadRead::Stale { .. } if matches!(fate, WriteOutcome::Lost { .. }) => "lost-write",
+            BadRead::Stale { .. } => "stale-read",
         }
     }
 
     pub(crate) fn reader(&self) -> usize {
-        let (Misread::Phantom { reader } | Misread::Future { reader, .. } | Misread::Stale { reader, .. }) =
+        let (BadRead::Phantom { reader } | BadRead::Future { reader, .. } | BadRead::Stale { reader, .. }) =
             *self;
         reader
     }
@@ -38,8 +38,8 @@ impl Misread {
     /// The entries that prove the violation, regardless of the other operations.
     pub(crate) fn core(&self) -> Vec<usize> {
         match *self {
-            Misread::Phantom { reader } | Misread::Future { reader, .. } => vec![reader],
-            Misread::Stale { reader, later } => vec![later, reader],
+            BadRead::Phantom { reader } | BadRead::Future { reader, .. } => vec![reader],
+            BadRead::Stale { reader, later } => vec![later, reader],
         }
     }
 }
@@ -56,7 +56,7 @@ pub(crate) fn set_or_seen(problem: &Problem<'_>, entry: &Entry) -> Option<Symbol
 }
 
 /// The misread made by `blocked`, the operation at whose return a search failed, if it made one.
-pub(crate) fn find(problem: &Problem<'_>, blocked: usize) -> Option<Misread> {
+pub(crate) fn find(problem: &Problem<'_>, blocked: usize) -> Option<BadRead> {
     Judge { registers: problem.registers()?, entries: &problem.entries }.judge(blocked)
 }
 
@@ -119,15 +119,15 @@ struct Judge<'a> {
 }
 
 impl Judge<'_> {
-    fn judge(&self, reader: usize) -> Option<Misread> {
+    fn judge(&self, reader: usize) -> Option<BadRead> {
         let value = self.registers[reader].observes()?;
         let Entry { invoke: begun, complete: done, .. } = self.entries[reader];
         let setters: Vec<usize> =
             self.all().filter(|&at| at != reader && self.registers[at].sets() == Some(value)).collect();
         if value != Symbol::NIL {
-            let Some(&write) = setters.first() else { return Some(Misread::Phantom { reader }) };
+            let Some(&write) = setters.first() else { return Some(BadRead::Phantom { reader }) };
             if self.entries[write].invoke > done {
-                return Some(Misread::Future { reader, write });
+                return Some(BadRead::Future { reader, write });
             }
         }
         // The latest end among the setters that could have given the reader its value.
@@ -137,7 +137,7 @@ impl Judge<'_> {
             return None;
         }
         let later = self.later(value, over, begun)?;
-        Some(Misread::Stale { reader, later })
+        Some(BadRead::Stale { reader, later })
     }
 
     /// The last operation between `over` and `begun` that set another value or, if there is none, that saw another

@@ -1,8 +1,8 @@
 //! The sentence that says what is wrong with a key.
 
 use super::explain::Explainer;
-use super::fate::Fate;
-use super::misread::{self, Misread};
+use super::fate::WriteOutcome;
+use super::misread::{self, BadRead};
 use super::problem::{Entry, Problem};
 use super::shape::Shape;
 use super::split::{Keys, Part};
@@ -14,19 +14,19 @@ use crate::operations::operation;
 impl Explainer<'_> {
     /// Describes an impossible read, such as
     /// `process 7 read the old value 12 at 14.203 s, after process 2 had written 15 and got ok at 13.880 s`.
-    pub(super) fn misread(&self, part: &Part<'_>, misread: &Misread, fate: Fate) -> String {
+    pub(super) fn misread(&self, part: &Part<'_>, misread: &BadRead, fate: WriteOutcome) -> String {
         let entry = |at: usize| &part.problem.entries[at];
         let reader = entry(misread.reader());
         let found = self.found(&part.problem, reader);
         let at = self.history.moment(reader.complete as usize);
         match *misread {
-            Misread::Phantom { .. } => match self.failed_setter(part, reader) {
+            BadRead::Phantom { .. } => match self.failed_setter(part, reader) {
                 None => {
                     format!("{found} at {at}, a value that was never written{}", self.at_first(part, reader))
                 }
                 Some(failed) => format!("{found} at {at}, {}", self.refused(failed)),
             },
-            Misread::Future { write, .. } => {
+            BadRead::Future { write, .. } => {
                 let begun = entry(write).invoke as usize;
                 let [at, later] = self.history.moments(reader.complete as usize, begun);
                 let who = self.who(entry(write));
@@ -35,7 +35,7 @@ impl Explainer<'_> {
                     self.at_first(part, reader)
                 )
             }
-            Misread::Stale { later, .. } => {
+            BadRead::Stale { later, .. } => {
                 let other = entry(later);
                 let [at, then] = self.history.moments(reader.complete as usize, other.complete as usize);
                 let old = self.old(&part.problem, reader);
@@ -48,9 +48,9 @@ impl Explainer<'_> {
                         format!("{old} at {at}, after {by} had deleted it and got ok at {then}")
                     }
                     true => {
-                        let Fate::Lost { last_read, is_cut_off } = fate else {
+                        let WriteOutcome::Lost { last_read, is_cut_off } = fate else {
                             let doubt = match fate {
-                                Fate::Undecided => {
+                                WriteOutcome::Undecided => {
                                     format!("; too few reads follow to tell whether {new} is lost")
                                 }
                                 _ => String::new(),

@@ -16,10 +16,10 @@ pub(crate) enum Shape {
 
 /// The pattern that a witness matches, if any.
 pub(crate) fn find(problem: &Problem<'_>, witness: &[usize]) -> Option<Shape> {
-    let ops: Vec<Touch> = witness
+    let ops: Vec<WitnessOp> = witness
         .iter()
         .map(|&at| {
-            Some(Touch { at, op: problem.register(&problem.entries[at])?, entry: problem.entries[at] })
+            Some(WitnessOp { at, op: problem.register(&problem.entries[at])?, entry: problem.entries[at] })
         })
         .collect::<Option<_>>()?;
     let set = |value: Symbol| {
@@ -35,26 +35,26 @@ pub(crate) fn find(problem: &Problem<'_>, witness: &[usize]) -> Option<Shape> {
     values.sort_unstable();
     values.dedup();
     let two_cas = values.iter().find_map(|&value| two_cas(&ops, value));
-    let stays: Vec<Stay> = values.iter().filter_map(|&value| Stay::of(&ops, value)).collect();
+    let stays: Vec<HeldInterval> = values.iter().filter_map(|&value| HeldInterval::of(&ops, value)).collect();
     two_cas.or_else(|| apart(&stays)).or_else(|| stays.iter().find_map(|stay| back(&ops, stay)))
 }
 
 /// An operation of the witness.
 #[derive(Clone, Copy)]
-struct Touch {
+struct WitnessOp {
     at: usize,
     op: RegisterOp,
     entry: Entry,
 }
 
-impl Touch {
+impl WitnessOp {
     fn is_of(&self, value: Symbol) -> bool {
         self.op.observes() == Some(value) || self.op.sets() == Some(value)
     }
 }
 
-fn two_cas(ops: &[Touch], value: Symbol) -> Option<Shape> {
-    let replaces = |touch: &&Touch| {
+fn two_cas(ops: &[WitnessOp], value: Symbol) -> Option<Shape> {
+    let replaces = |touch: &&WitnessOp| {
         matches!(touch.op, RegisterOp::Cas(old, new) if old == value && new != value)
             && touch.entry.complete != NEVER
     };
@@ -64,24 +64,24 @@ fn two_cas(ops: &[Touch], value: Symbol) -> Option<Shape> {
 
 /// A value that the register must have held from the return of `first` to the call of `last`.
 #[derive(Clone, Copy)]
-struct Stay {
+struct HeldInterval {
     value: Symbol,
-    first: Touch,
-    last: Touch,
+    first: WitnessOp,
+    last: WitnessOp,
 }
 
-impl Stay {
-    fn of(ops: &[Touch], value: Symbol) -> Option<Stay> {
+impl HeldInterval {
+    fn of(ops: &[WitnessOp], value: Symbol) -> Option<HeldInterval> {
         let of = || ops.iter().filter(|touch| touch.is_of(value));
         let first = *of().min_by_key(|touch| touch.entry.complete)?;
         let last = *of().max_by_key(|touch| touch.entry.invoke)?;
         let found = last.op.observes() == Some(value);
-        (first.entry.complete < last.entry.invoke && found).then_some(Stay { value, first, last })
+        (first.entry.complete < last.entry.invoke && found).then_some(HeldInterval { value, first, last })
     }
 }
 
 /// Finds two values that the register must have held at the same moment.
-fn apart(stays: &[Stay]) -> Option<Shape> {
+fn apart(stays: &[HeldInterval]) -> Option<Shape> {
     let pairs = stays.iter().enumerate().flat_map(|(at, a)| stays[at + 1..].iter().map(move |b| (a, b)));
     pairs.into_iter().find_map(|(a, b)| {
         let known = if a.first.entry.complete > b.first.entry.complete { a.first } else { b.first };
@@ -91,7 +91,7 @@ fn apart(stays: &[Stay]) -> Option<Shape> {
 }
 
 /// Finds another value that was set or seen while the register must have held this one.
-fn back(ops: &[Touch], stay: &Stay) -> Option<Shape> {
+fn back(ops: &[WitnessOp], stay: &HeldInterval) -> Option<Shape> {
     let between = ops.iter().find(|touch| {
         let other = touch.op.observes().or_else(|| touch.op.sets()).is_some() && !touch.is_of(stay.value);
         other

@@ -1,6 +1,6 @@
 //! The bad patterns of causal consistency (CC), and the conflict order that convergence adds.
 
-use super::clocks::{Circle, Clocks};
+use super::clocks::{CausalCycle, Clocks};
 use crate::registers::{Sessions, Source};
 use crate::{Budget, Spent};
 
@@ -8,7 +8,7 @@ use crate::{Budget, Spent};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Pattern {
     /// The causal order has a cycle.
-    CyclicCo(Circle),
+    CyclicCo(CausalCycle),
     /// A read of the initial value although a write comes causally before it.
     WriteCoInitRead { write: u32, read: u32 },
     /// A read of a value that was never written.

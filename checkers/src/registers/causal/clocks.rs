@@ -21,7 +21,7 @@ const STRIDE: usize = 1 << 10;
 
 /// A cycle of sessions that wait for each other, as `(read, write)` pairs. Each read waits for the write that it read
 /// from, and that write is at or after the next pair's read in the same session.
-pub(crate) type Circle = Vec<(u32, u32)>;
+pub(crate) type CausalCycle = Vec<(u32, u32)>;
 
 /// Vector clocks. For each chain, an operation's clock counts the writes that causally precede the operation, not
 /// including the operation itself.
@@ -57,7 +57,7 @@ struct Write {
     /// The number of its reads that are still to be visited.
     readers: u32,
     /// Whether another session reads it.
-    echo: bool,
+    read_elsewhere: bool,
     /// The rank of the next write to the key in the chain.
     next: u32,
     /// The chain's previous write to the same key, a skew-binary jump pointer further back (Myers 1983), and the number
@@ -80,7 +80,7 @@ const NOT_YET: Write = Write {
     rank: 0,
     row: NONE,
     readers: 0,
-    echo: false,
+    read_elsewhere: false,
     next: NONE,
     before: NONE,
     jump: NONE,
@@ -96,7 +96,7 @@ impl<'a> Clocks<'a> {
         keep: bool,
         budget: &'a Budget,
         mut visit: impl FnMut(&Clocks, u32, &[u32]) -> Result<(), Spent>,
-    ) -> Result<(Clocks<'a>, Vec<Circle>), Spent> {
+    ) -> Result<(Clocks<'a>, Vec<CausalCycle>), Spent> {
         let n = kv.ops.len();
         let _scratch = budget.lease(n * size_of::<u32>() * 3)?;
         let mut clocks = Clocks::new(kv, keep, budget)?;
@@ -150,7 +150,7 @@ impl<'a> Clocks<'a> {
             if let Some(write) = kv.source(op) {
                 let other = kv.ops[write as usize].session != kv.ops[op as usize].session;
                 let write = &mut writes[write as usize];
-                (write.readers, write.echo) = (write.readers + 1, write.echo || other);
+                (write.readers, write.read_elsewhere) = (write.readers + 1, write.read_elsewhere || other);
             }
         }
         Ok(Clocks {
@@ -231,8 +231,9 @@ impl<'a> Clocks<'a> {
                 jump = self.writes[far as usize].jump;
             }
         }
-        let Write { readers, echo, .. } = self.writes[op as usize];
-        self.writes[op as usize] = Write { chain, rank, row, readers, echo, next: NONE, before, jump, depth };
+        let Write { readers, read_elsewhere, .. } = self.writes[op as usize];
+        self.writes[op as usize] =
+            Write { chain, rank, row, readers, read_elsewhere, next: NONE, before, jump, depth };
         if !self.keep {
             self.live.push(op);
             if self.live.len() >= self.collect_at {
@@ -279,7 +280,7 @@ impl<'a> Clocks<'a> {
         }
         // Trailing writes that no other session reads will never enter another session's past.
         let own = kv.session(session);
-        let heard = |op: &&u32| **op < own.start || self.writes[**op as usize].echo;
+        let heard = |op: &&u32| **op < own.start || self.writes[**op as usize].read_elsewhere;
         let writes = &self.chains[chain as usize];
         let len = writes.iter().rposition(|op| heard(&op)).map_or(0, |at| at + 1);
         self.shorten(kv, chain, len);
@@ -401,12 +402,12 @@ impl<'a> Clocks<'a> {
 
 /// Finds the cycles. Each blocked session waits for a write in a blocked session, so following the waits leads to a
 /// cycle.
-fn circles(kv: &Sessions, next: &[u32]) -> Vec<Circle> {
+fn circles(kv: &Sessions, next: &[u32]) -> Vec<CausalCycle> {
     let blocked = |s: usize| next[s] < kv.starts[s + 1];
     let mut seen = vec![NONE; next.len()];
     let mut found = Vec::new();
     for start in (0..next.len()).filter(|&s| blocked(s)) {
-        let mut trail: Circle = Vec::new();
+        let mut trail: CausalCycle = Vec::new();
         let mut sessions: Vec<usize> = Vec::new();
         let mut at = start;
         while seen[at] == NONE {

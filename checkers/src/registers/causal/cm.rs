@@ -155,15 +155,15 @@ impl Shared<'_> {
 }
 
 /// Why a session was not decided.
-enum Early {
+enum Interrupted {
     /// Its work plus that of the earlier sessions exceeds the cap.
     Cap,
     Spent(Spent),
 }
 
-impl From<Spent> for Early {
-    fn from(spent: Spent) -> Early {
-        Early::Spent(spent)
+impl From<Spent> for Interrupted {
+    fn from(spent: Spent) -> Interrupted {
+        Interrupted::Spent(spent)
     }
 }
 
@@ -220,11 +220,11 @@ impl<'a> Saturation<'a> {
             (self.work, self.asked) = (0, 0);
             match self.session(session) {
                 Ok(pattern) => self.shared.finish(session, self.work, pattern),
-                Err(Early::Spent(spent)) => {
+                Err(Interrupted::Spent(spent)) => {
                     self.shared.progress().spent = Some(spent);
                     break;
                 }
-                Err(Early::Cap) => {
+                Err(Interrupted::Cap) => {
                     self.shared.limit.fetch_min(session, Ordering::Relaxed);
                     break;
                 }
@@ -234,20 +234,20 @@ impl<'a> Saturation<'a> {
 
     /// Checks the cap and the budget at regular intervals of work.
     #[inline]
-    fn ask(&mut self) -> Result<(), Early> {
-        const ASK_EVERY: u64 = 10_000;
-        if self.work - self.asked < ASK_EVERY {
+    fn ask(&mut self) -> Result<(), Interrupted> {
+        const CHECK_INTERVAL: u64 = 10_000;
+        if self.work - self.asked < CHECK_INTERVAL {
             return Ok(());
         }
         self.asked = self.work;
         if self.shared.before.load(Ordering::Relaxed).saturating_add(self.work) > self.shared.cap {
-            return Err(Early::Cap);
+            return Err(Interrupted::Cap);
         }
         Ok(self.shared.budget.ask()?)
     }
 
     /// The bad pattern of a session, if it has one.
-    fn session(&mut self, session: usize) -> Result<Option<Pattern>, Early> {
+    fn session(&mut self, session: usize) -> Result<Option<Pattern>, Interrupted> {
         self.session = session as u32;
         let ops = self.kv.session(session);
         let reads: Vec<u32> = ops.clone().filter(|&op| self.kv.ops[op as usize].tells()).collect();
@@ -306,7 +306,7 @@ impl<'a> Saturation<'a> {
     }
 
     /// Lowers the level of `op` and of all its predecessors to at most `level`.
-    fn lower(&mut self, op: u32, level: u32) -> Result<(), Early> {
+    fn lower(&mut self, op: u32, level: u32) -> Result<(), Interrupted> {
         self.stack.push((op, level));
         while let Some((op, level)) = self.stack.pop() {
             let old = self.level[op as usize];
@@ -326,7 +326,7 @@ impl<'a> Saturation<'a> {
     }
 
     /// Lowers levels until they satisfy the rule in the module documentation for every read.
-    fn saturate(&mut self, first: u32, reads: &[u32]) -> Result<(), Early> {
+    fn saturate(&mut self, first: u32, reads: &[u32]) -> Result<(), Interrupted> {
         loop {
             let mut changed = false;
             for &read in reads {
@@ -372,7 +372,7 @@ impl<'a> Saturation<'a> {
         })
     }
 
-    fn cycle(&mut self, first: u32, reads: &[u32]) -> Result<Option<Pattern>, Early> {
+    fn cycle(&mut self, first: u32, reads: &[u32]) -> Result<Option<Pattern>, Interrupted> {
         let mut pairs = Vec::new();
         for &read in reads {
             for pair in self.derived(first, read) {

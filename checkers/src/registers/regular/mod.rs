@@ -108,7 +108,7 @@ impl Checker for LamportRegister {
 
 /// A read that no order explains.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Misread {
+struct BadRead {
     read: u32,
     why: Why,
 }
@@ -152,7 +152,7 @@ impl<'a> Sweep<'a> {
             several.entry((op.key, op.read)).or_default();
         }
         if !several.is_empty() {
-            for op in kv.ops.iter().chain(&kv.ghosts).filter(|op| op.is_write()) {
+            for op in kv.ops.iter().chain(&kv.unknown_writes).filter(|op| op.is_write()) {
                 if let Some(writes) = several.get_mut(&(op.key, op.wrote)) {
                     writes.push(*op);
                 }
@@ -162,13 +162,13 @@ impl<'a> Sweep<'a> {
         Sweep { kv, keys: vec![key; kv.keys], before: vec![(NONE, false); kv.ops.len()], several }
     }
 
-    fn misreads(mut self, model: LamportRegister, budget: &Budget) -> Result<Vec<Misread>, Spent> {
+    fn misreads(mut self, model: LamportRegister, budget: &Budget) -> Result<Vec<BadRead>, Spent> {
         let kv = self.kv;
         // For each event, twice the number of its operation, plus 1 for a completion. Unread writes with unknown
-        // outcomes (`kv.ghosts`) are numbered after `kv.ops`.
+        // outcomes (`kv.unknown_writes`) are numbered after `kv.ops`.
         let _lease = budget.lease(kv.history.len() * 8 + self.before.len() * 8)?;
         let mut at = vec![u64::MAX; kv.history.len()];
-        for (id, op) in kv.ops.iter().chain(&kv.ghosts).enumerate() {
+        for (id, op) in kv.ops.iter().chain(&kv.unknown_writes).enumerate() {
             at[op.invoke as usize] = 2 * id as u64;
             if op.complete != NONE {
                 at[op.complete as usize] = 2 * id as u64 + 1;
@@ -185,7 +185,7 @@ impl<'a> Sweep<'a> {
             let id = (code / 2) as usize;
             let op = match kv.ops.get(id) {
                 Some(op) => op,
-                None => &kv.ghosts[id - kv.ops.len()],
+                None => &kv.unknown_writes[id - kv.ops.len()],
             };
             if code % 2 == 0 {
                 self.begin(id, op);
@@ -211,7 +211,7 @@ impl<'a> Sweep<'a> {
         }
     }
 
-    fn end(&mut self, id: usize, op: &KvOp, model: LamportRegister) -> Option<Misread> {
+    fn end(&mut self, id: usize, op: &KvOp, model: LamportRegister) -> Option<BadRead> {
         let key = self.keys[op.key as usize];
         let misread = match op.read {
             NONE => None,
@@ -228,7 +228,7 @@ impl<'a> Sweep<'a> {
     }
 
     /// Checks a read. `overlapped` is whether a write began while the read was pending.
-    fn judge(&self, id: usize, op: &KvOp, model: LamportRegister, overlapped: bool) -> Option<Misread> {
+    fn judge(&self, id: usize, op: &KvOp, model: LamportRegister, overlapped: bool) -> Option<BadRead> {
         let (last, open) = self.before[id];
         if model == LamportRegister::Safe && (overlapped || open) {
             return None;
@@ -254,11 +254,11 @@ impl<'a> Sweep<'a> {
                 (!fits).then_some(Why::Stale { newer: last, write: None })
             }
         };
-        why.map(|why| Misread { read: id as u32, why })
+        why.map(|why| BadRead { read: id as u32, why })
     }
 }
 
-impl Misread {
+impl BadRead {
     fn explain(self, kv: &Kv) -> Anomaly {
         let describer = Describer { kv, within: None };
         let read = self.read;

@@ -1,6 +1,6 @@
 //! The order of the versions of one key.
 
-use crate::registers::causal::clocks::{Circle, Clocks};
+use crate::registers::causal::clocks::{CausalCycle, Clocks};
 use crate::registers::{KvOp, NONE, Sessions, Source};
 use crate::{Budget, Lease, Spent};
 
@@ -21,7 +21,7 @@ pub(super) struct KeyOrder<'a> {
     /// For each local session its first operation that wrote or read a version other than the initial one.
     first: Vec<u32>,
     /// Cycles of the order.
-    pub(super) circles: Vec<Circle>,
+    pub(super) circles: Vec<CausalCycle>,
     _lease: Lease<'a>,
 }
 

@@ -37,10 +37,10 @@ pub(super) struct Effort<'a> {
 
 impl Effort<'_> {
     fn spend(&mut self, edges: u64) -> Result<(), Spent> {
-        const ASK_EVERY: u64 = 1 << 16;
-        let before = self.work / ASK_EVERY;
+        const CHECK_INTERVAL: u64 = 1 << 16;
+        let before = self.work / CHECK_INTERVAL;
         self.work += edges;
-        if self.work / ASK_EVERY > before { self.budget.ask() } else { Ok(()) }
+        if self.work / CHECK_INTERVAL > before { self.budget.ask() } else { Ok(()) }
     }
 }
 

@@ -70,8 +70,13 @@ pub(super) fn search(
             let part = part(deps, txns, &component, &mut local, budget)?;
             let told = |node: u32| told.binary_search(&component[node as usize]).is_ok();
             let of_lists = txns.shape == Shape::Lists;
-            let mut hunt =
-                Hunt { part, of_lists, phenomena: Phenomena::default(), cycles: Vec::new(), open: false };
+            let mut hunt = CycleSearch {
+                part,
+                of_lists,
+                phenomena: Phenomena::default(),
+                cycles: Vec::new(),
+                open: false,
+            };
             hunt.hunt(told, &mut effort)?;
             found.open |= hunt.open;
             found.phenomena = found.phenomena.with(hunt.phenomena);
@@ -119,7 +124,7 @@ fn part<'a>(
 }
 
 /// The search of one component.
-struct Hunt<'a> {
+struct CycleSearch<'a> {
     part: Part<'a>,
     of_lists: bool,
     phenomena: Phenomena,
@@ -127,7 +132,7 @@ struct Hunt<'a> {
     open: bool,
 }
 
-impl<'a> Hunt<'a> {
+impl<'a> CycleSearch<'a> {
     fn hunt(&mut self, told: impl Fn(u32) -> bool, effort: &mut Effort<'a>) -> Result<(), Spent> {
         for (at, (order, only)) in VARIANTS.into_iter().enumerate() {
             let keep = |node: u32| at < 2 || !told(node);

@@ -62,7 +62,7 @@ impl<'a> Builder<'a> {
     }
 
     /// Charges the edges added so far to the budget.
-    pub(super) fn pay(&mut self) -> Result<(), Spent> {
+    pub(super) fn charge(&mut self) -> Result<(), Spent> {
         self.lease.resize(self.arcs.capacity() * size_of::<Arc>())?;
         self.budget.ask()
     }
@@ -166,7 +166,7 @@ impl<'a> Builder<'a> {
         } else {
             self.process_edges();
         }
-        self.pay()?;
+        self.charge()?;
         let graph = Graph::new(self.nodes as usize, &self.arcs, self.budget)?;
         Ok(Dependencies { graph, txns: self.txns.list.len() })
     }
@@ -176,7 +176,7 @@ impl<'a> Builder<'a> {
 pub(super) fn of_lists<'a>(orders: &'a Orders, budget: &'a Budget) -> Result<Dependencies<'a>, Spent> {
     let mut builder = Builder::new(orders.txns, &orders.committed, budget)?;
     builder.arcs.reserve(2 * orders.external.len() + orders.position.len() + 3 * orders.txns.list.len());
-    builder.pay()?;
+    builder.charge()?;
     let mut readers: Vec<(u32, u32)> = Vec::new();
     for read in &orders.external {
         if orders.keys[read.key as usize].tainted {
@@ -193,7 +193,7 @@ pub(super) fn of_lists<'a>(orders: &'a Orders, budget: &'a Budget) -> Result<Dep
             None => readers.push((read.key, read.txn)),
         }
     }
-    builder.pay()?;
+    builder.charge()?;
     for key in (0..orders.keys.len() as u32).filter(|&key| !orders.keys[key as usize].tainted) {
         let mut before = NONE;
         for writer in orders.elements(key).iter().map(|&e| orders.writer(e)).filter(|&w| w != NONE) {
@@ -213,6 +213,6 @@ pub(super) fn of_lists<'a>(orders: &'a Orders, budget: &'a Budget) -> Result<Dep
         let last = orders.elements(key).iter().rev().map(|&e| orders.writer(e)).find(|&w| w != NONE);
         builder.fan(last.map(|txn| (txn, WW)).into_iter().chain(readers), &targets, key);
     }
-    builder.pay()?;
+    builder.charge()?;
     builder.finish()
 }

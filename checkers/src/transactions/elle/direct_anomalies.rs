@@ -5,7 +5,7 @@ use super::consistency::{Phenomena, Phenomenon};
 /// An anomaly in the reads or writes of transactions, with the transactions that show it. Keys, elements and
 /// transactions are given by number.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Fault {
+pub(super) enum DirectAnomaly {
     /// A read disagrees with what the transaction itself had read or written before.
     Internal { txn: u32, key: u32, expected: Vec<u32>, got: Vec<u32> },
     /// A transaction read its own write before it made it.
@@ -37,23 +37,23 @@ pub(super) enum Fault {
     CyclicVersions { key: u32, steps: Vec<(u32, u32)> },
 }
 
-impl Fault {
+impl DirectAnomaly {
     /// The phenomenon that this anomaly is an instance of.
     pub(super) fn phenomenon(&self) -> Phenomenon {
         match self {
-            Fault::Internal { .. } => Phenomenon::Internal,
-            Fault::FutureRead { .. } => Phenomenon::FutureRead,
-            Fault::ThinAir { .. } => Phenomenon::ThinAirRead,
-            Fault::Unwritten { .. } => Phenomenon::UnwrittenRead,
-            Fault::Aborted { .. } => Phenomenon::G1a,
-            Fault::Intermediate { .. } => Phenomenon::G1b,
-            Fault::DirtyUpdate { .. } => Phenomenon::DirtyUpdate,
-            Fault::Duplicate { .. } => Phenomenon::DuplicateElements,
-            Fault::Incompatible { .. } => Phenomenon::IncompatibleOrder,
-            Fault::Reordered { .. } => Phenomenon::ReorderedWrites,
-            Fault::LostUpdate { .. } => Phenomenon::LostUpdate,
-            Fault::Lost { .. } => Phenomenon::LostWrite,
-            Fault::CyclicVersions { .. } => Phenomenon::CyclicVersions,
+            DirectAnomaly::Internal { .. } => Phenomenon::Internal,
+            DirectAnomaly::FutureRead { .. } => Phenomenon::FutureRead,
+            DirectAnomaly::ThinAir { .. } => Phenomenon::ThinAirRead,
+            DirectAnomaly::Unwritten { .. } => Phenomenon::UnwrittenRead,
+            DirectAnomaly::Aborted { .. } => Phenomenon::G1a,
+            DirectAnomaly::Intermediate { .. } => Phenomenon::G1b,
+            DirectAnomaly::DirtyUpdate { .. } => Phenomenon::DirtyUpdate,
+            DirectAnomaly::Duplicate { .. } => Phenomenon::DuplicateElements,
+            DirectAnomaly::Incompatible { .. } => Phenomenon::IncompatibleOrder,
+            DirectAnomaly::Reordered { .. } => Phenomenon::ReorderedWrites,
+            DirectAnomaly::LostUpdate { .. } => Phenomenon::LostUpdate,
+            DirectAnomaly::Lost { .. } => Phenomenon::LostWrite,
+            DirectAnomaly::CyclicVersions { .. } => Phenomenon::CyclicVersions,
         }
     }
 }
@@ -63,14 +63,14 @@ pub(super) const SHOWN: usize = 5;
 
 /// The direct anomalies found: the first few of each kind, and their counts.
 #[derive(Debug, Default)]
-pub(super) struct Faults {
-    pub(super) shown: Vec<Fault>,
+pub(super) struct DirectAnomalies {
+    pub(super) shown: Vec<DirectAnomaly>,
     counts: [usize; 32],
     pub(super) found: Phenomena,
 }
 
-impl Faults {
-    pub(super) fn push(&mut self, fault: Fault) {
+impl DirectAnomalies {
+    pub(super) fn push(&mut self, fault: DirectAnomaly) {
         let phenomenon = fault.phenomenon();
         let count = &mut self.counts[phenomenon as usize];
         *count += 1;

@@ -2,7 +2,7 @@
 
 use super::cycles::Cycle;
 use super::deps::{PROCESS, REALTIME, RW, RWI, WR, WW};
-use super::direct_anomalies::Fault;
+use super::direct_anomalies::DirectAnomaly;
 use super::lists::{External, Orders};
 use super::registers::Registers;
 use crate::Anomaly;
@@ -31,9 +31,9 @@ pub(super) struct Describer<'a> {
 
 impl Describer<'_> {
     /// Converts a direct anomaly into a reported one.
-    pub(super) fn fault(&self, fault: &Fault) -> Anomaly {
+    pub(super) fn fault(&self, fault: &DirectAnomaly) -> Anomaly {
         match *fault {
-            Fault::Internal { txn, key, ref expected, ref got } => {
+            DirectAnomaly::Internal { txn, key, ref expected, ref got } => {
                 let (expected, got) = match self.known {
                     Known::Lists(_) => {
                         (format!("the list had to be or end with {}", self.list(expected)), self.list(got))
@@ -47,7 +47,7 @@ impl Describer<'_> {
                     format!("{name} read {got} from {object}, but by its own operations {expected}");
                 self.anomaly("internal", key, sentence, &[txn])
             }
-            Fault::FutureRead { txn, element } => {
+            DirectAnomaly::FutureRead { txn, element } => {
                 let sentence = format!(
                     "{} read {} before it {} it",
                     self.name(txn),
@@ -56,15 +56,18 @@ impl Describer<'_> {
                 );
                 self.anomaly("future-read", self.key_of(element), sentence, &[txn])
             }
-            Fault::ThinAir { txn, element } | Fault::Unwritten { txn, element } => {
+            DirectAnomaly::ThinAir { txn, element } | DirectAnomaly::Unwritten { txn, element } => {
                 let (name, element_name) = (self.name(txn), self.element(element));
                 let written = if matches!(self.known, Known::Lists(_)) { "appended" } else { "written" };
                 let sentence = format!("{name} read {element_name}, which was never {written}");
-                let kind =
-                    if matches!(fault, Fault::ThinAir { .. }) { "thin-air-read" } else { "unwritten-read" };
+                let kind = if matches!(fault, DirectAnomaly::ThinAir { .. }) {
+                    "thin-air-read"
+                } else {
+                    "unwritten-read"
+                };
                 self.anomaly(kind, self.key_of(element), sentence, &[txn])
             }
-            Fault::Aborted { txn, element } => {
+            DirectAnomaly::Aborted { txn, element } => {
                 let aborted = self.txns.elements[element as usize].aborted;
                 let advice = match self.txns.history.compared(&[self.event(aborted)]) {
                     true => COMPARED_TWICE,
@@ -79,7 +82,7 @@ impl Describer<'_> {
                 );
                 self.anomaly("G1a", self.key_of(element), sentence, &[aborted, txn])
             }
-            Fault::Intermediate { txn, element } => {
+            DirectAnomaly::Intermediate { txn, element } => {
                 let writer = self.writer(element);
                 let sentence = match self.known {
                     Known::Lists(_) => format!(
@@ -102,9 +105,9 @@ impl Describer<'_> {
     }
 
     /// Like `fault`, for the anomalies that involve more than one version.
-    fn order_fault(&self, fault: &Fault) -> Anomaly {
+    fn order_fault(&self, fault: &DirectAnomaly) -> Anomaly {
         match *fault {
-            Fault::DirtyUpdate { aborted, committed, reader } => {
+            DirectAnomaly::DirtyUpdate { aborted, committed, reader } => {
                 let (failed, writer) = (self.txns.elements[aborted as usize].aborted, self.writer(committed));
                 let sentence = format!(
                     "{} appended after {}, which the failed {} had appended",
@@ -114,11 +117,11 @@ impl Describer<'_> {
                 );
                 self.anomaly("dirty-update", self.key_of(committed), sentence, &[failed, writer, reader])
             }
-            Fault::Duplicate { txn, element } => {
+            DirectAnomaly::Duplicate { txn, element } => {
                 let sentence = format!("{} read {} twice in one list", self.name(txn), self.element(element));
                 self.anomaly("duplicate-elements", self.key_of(element), sentence, &[txn])
             }
-            Fault::Incompatible { txn, other, key } => {
+            DirectAnomaly::Incompatible { txn, other, key } => {
                 let object = self.txns.object(key);
                 let told = match self.difference(txn, other, key) {
                     Some((place, got, known)) => format!(
@@ -135,7 +138,7 @@ impl Describer<'_> {
                 let sentence = format!("{object} has two histories{Detail}{told}");
                 self.anomaly("incompatible-order", key, sentence, &[txn, other])
             }
-            Fault::Reordered { reader, earlier, later } => {
+            DirectAnomaly::Reordered { reader, earlier, later } => {
                 let writer = self.writer(later);
                 let sentence = format!(
                     "{} appended {} and then {}, but {} read the second without the first before it",
@@ -146,7 +149,7 @@ impl Describer<'_> {
                 );
                 self.anomaly("reordered-append", self.key_of(later), sentence, &[writer, reader])
             }
-            Fault::LostUpdate { txn, other, key } => {
+            DirectAnomaly::LostUpdate { txn, other, key } => {
                 let sentence = format!(
                     "{} read {} and then {} to it, without what {} {} in between",
                     self.name(other),
@@ -157,7 +160,7 @@ impl Describer<'_> {
                 );
                 self.anomaly("lost-update", key, sentence, &self.lost_update(key, txn, other))
             }
-            Fault::Lost { element, reader } => {
+            DirectAnomaly::Lost { element, reader } => {
                 let writer = self.writer(element);
                 let [wrote, read] = [writer, reader].map(|txn| self.txns.history.get(self.event(txn)));
                 let [acknowledged, at] = self.txns.history.moments(wrote.index(), read.index());
@@ -174,7 +177,7 @@ impl Describer<'_> {
                 self.edge(&mut anomaly, reader, writer, Relation::Rw);
                 anomaly
             }
-            Fault::CyclicVersions { key, ref steps } => self.cyclic_versions(key, steps),
+            DirectAnomaly::CyclicVersions { key, ref steps } => self.cyclic_versions(key, steps),
             _ => unreachable!("told by `fault`"),
         }
     }

@@ -2,7 +2,7 @@
 
 use super::consistency::{Consistency, Phenomena, Phenomenon, boundary};
 use super::cycles::Found;
-use super::direct_anomalies::Faults;
+use super::direct_anomalies::DirectAnomalies;
 use super::explain::{Describer, Known};
 use crate::history::sentence::plain;
 use crate::transactions::txn::Txns;
@@ -26,7 +26,7 @@ pub(super) fn spent(name: &str, txns: &Txns, spent: Spent) -> Verdict {
 }
 
 impl Judge<'_> {
-    pub(super) fn verdict(&self, faults: &Faults, found: &Found, edges: usize) -> Verdict {
+    pub(super) fn verdict(&self, faults: &DirectAnomalies, found: &Found, edges: usize) -> Verdict {
         let describer = Describer { txns: self.txns, known: self.known };
         let (mut against, mut beside) = (Vec::new(), Vec::new());
         let faults_told = faults.shown.iter().map(|fault| (fault.phenomenon(), describer.fault(fault)));

@@ -4,7 +4,7 @@
 //! and every other read must be a prefix of it. A committed element that was never read comes after the longest read.
 //! Linear in the size of the history.
 
-use super::direct_anomalies::{Fault, Faults};
+use super::direct_anomalies::{DirectAnomalies, DirectAnomaly};
 use crate::transactions::txn::{Element, Mop, NONE, Outcome, Txns};
 use crate::{Budget, Spent};
 
@@ -51,7 +51,7 @@ pub(super) struct Orders<'a> {
     pub(super) external: Vec<External>,
     /// Sorted by key, then by transaction.
     pub(super) unread: Vec<Unread>,
-    pub(super) faults: Faults,
+    pub(super) faults: DirectAnomalies,
     /// Transactions that read a key in its last version and then made an append to it that was not read.
     updaters: Vec<(u32, u32)>,
 }
@@ -72,7 +72,7 @@ impl Seen {
 }
 
 /// The number of transactions between two budget checks.
-const ASK_EVERY: u32 = 4096;
+const CHECK_INTERVAL: u32 = 4096;
 
 impl<'a> Orders<'a> {
     /// Derives the orders.
@@ -85,7 +85,7 @@ impl<'a> Orders<'a> {
             committed: txns.committed(false),
             external: Vec::new(),
             unread: Vec::new(),
-            faults: Faults::default(),
+            faults: DirectAnomalies::default(),
             updaters: Vec::new(),
         };
         for &key in txns.twice.keys() {
@@ -96,7 +96,7 @@ impl<'a> Orders<'a> {
         let mut scratch = Vec::new();
         let mut own = Vec::new();
         for txn in 0..txns.list.len() as u32 {
-            if txn.is_multiple_of(ASK_EVERY) {
+            if txn.is_multiple_of(CHECK_INTERVAL) {
                 budget.ask()?;
             }
             if let [mop] = txns.mops(txn) {
@@ -129,7 +129,7 @@ impl<'a> Orders<'a> {
     fn choose_longest(&mut self, budget: &Budget) -> Result<(), Spent> {
         let txns = self.txns;
         for txn in 0..txns.list.len() as u32 {
-            if txn.is_multiple_of(ASK_EVERY) {
+            if txn.is_multiple_of(CHECK_INTERVAL) {
                 budget.ask()?;
             }
             for mop in txns.mops(txn) {
@@ -139,7 +139,7 @@ impl<'a> Orders<'a> {
                 let short = got.len().min(known.len());
                 if got[..short] != known[..short] && !txns.twice.contains_key(&key) {
                     versions.tainted = true;
-                    self.faults.push(Fault::Incompatible { txn, other: versions.reader, key });
+                    self.faults.push(DirectAnomaly::Incompatible { txn, other: versions.reader, key });
                 }
                 if got.len() > known.len() {
                     (versions.longest, versions.reader) = (list, txn);
@@ -158,7 +158,7 @@ impl<'a> Orders<'a> {
                 if std::mem::replace(&mut self.position[element as usize], at) != NONE {
                     versions.tainted = true;
                     if !self.txns.twice.contains_key(&key) {
-                        self.faults.push(Fault::Duplicate { txn: versions.reader, element });
+                        self.faults.push(DirectAnomaly::Duplicate { txn: versions.reader, element });
                     }
                 }
                 if versions.first_bad == NONE && self.txns.elements[element as usize].writer == NONE {
@@ -179,7 +179,7 @@ impl<'a> Orders<'a> {
         };
         let Some(at) = elements.iter().position(aborted) else { return };
         if let Some(&committed) = elements[at..].iter().find(|element| self.writer(**element) != NONE) {
-            self.faults.push(Fault::DirtyUpdate { aborted: elements[at], committed, reader });
+            self.faults.push(DirectAnomaly::DirtyUpdate { aborted: elements[at], committed, reader });
         }
     }
 
@@ -216,10 +216,10 @@ impl<'a> Orders<'a> {
                     || own.clone(),
                     |(known, before)| known.iter().chain(&own[before..]).copied().collect(),
                 );
-                self.faults.push(Fault::Internal { txn, key, expected, got: got.to_vec() });
+                self.faults.push(DirectAnomaly::Internal { txn, key, expected, got: got.to_vec() });
                 let early = |element: &&u32| self.writer(**element) == txn && !own.contains(element);
                 if let Some(&element) = got.iter().find(early) {
-                    self.faults.push(Fault::FutureRead { txn, element });
+                    self.faults.push(DirectAnomaly::FutureRead { txn, element });
                 }
             }
             if !right || last.is_none() {
@@ -245,7 +245,7 @@ impl<'a> Orders<'a> {
             self.writer(element) == NONE && self.txns.elements[element as usize].aborted == NONE
         };
         if let Some(element) = got.iter().copied().find(is_invented) {
-            self.faults.push(Fault::ThinAir { txn, element });
+            self.faults.push(DirectAnomaly::ThinAir { txn, element });
         }
     }
 
@@ -254,7 +254,7 @@ impl<'a> Orders<'a> {
         let position = |element: u32| self.position[element as usize];
         let early = read.and_then(|seen| own.iter().find(|&&element| position(element) < seen.newest));
         if let Some(&element) = early {
-            self.faults.push(Fault::FutureRead { txn, element });
+            self.faults.push(DirectAnomaly::FutureRead { txn, element });
         } else if let Some(Seen { oldest: len, after: 0, .. }) = read {
             // The transaction read before it appended, so no other append may come in between.
             let until = (position(own[0]) as usize).min(self.elements(key).len());
@@ -262,7 +262,7 @@ impl<'a> Orders<'a> {
             let other =
                 |element: &u32| Some(self.writer(*element)).filter(|&other| other != NONE && other != txn);
             if let Some(other) = between.iter().find_map(other) {
-                self.faults.push(Fault::LostUpdate { txn: other, other: txn, key });
+                self.faults.push(DirectAnomaly::LostUpdate { txn: other, other: txn, key });
             } else if position(own[0]) == NONE {
                 self.updaters.push((key, txn));
             }
@@ -272,7 +272,7 @@ impl<'a> Orders<'a> {
             let position = |element: u32| self.position[element as usize];
             if position(later) != NONE && position(earlier) > position(later) {
                 let reader = self.keys[key as usize].reader;
-                self.faults.push(Fault::Reordered { reader, earlier, later });
+                self.faults.push(DirectAnomaly::Reordered { reader, earlier, later });
             }
         }
         for &element in own {
@@ -287,7 +287,7 @@ impl<'a> Orders<'a> {
         let mut updaters = std::mem::take(&mut self.updaters);
         updaters.sort_unstable();
         for pair in updaters.windows(2).filter(|pair| pair[0].0 == pair[1].0) {
-            self.faults.push(Fault::LostUpdate { txn: pair[0].1, other: pair[1].1, key: pair[0].0 });
+            self.faults.push(DirectAnomaly::LostUpdate { txn: pair[0].1, other: pair[1].1, key: pair[0].0 });
         }
     }
 
@@ -304,14 +304,14 @@ impl<'a> Orders<'a> {
             if versions.first_bad < len {
                 let element = elements[versions.first_bad as usize];
                 self.faults.push(match self.txns.elements[element as usize].aborted {
-                    NONE => Fault::ThinAir { txn, element },
-                    _ => Fault::Aborted { txn, element },
+                    NONE => DirectAnomaly::ThinAir { txn, element },
+                    _ => DirectAnomaly::Aborted { txn, element },
                 });
             }
             let element = elements[len as usize - 1];
             let Element { writer, last, .. } = self.txns.elements[element as usize];
             if writer != NONE && writer != txn && !last {
-                self.faults.push(Fault::Intermediate { txn, element });
+                self.faults.push(DirectAnomaly::Intermediate { txn, element });
             }
         }
         self.external = external;
@@ -333,7 +333,7 @@ impl<'a> Orders<'a> {
             let Some(reader) = self.txns.list.get(last[key as usize] as usize) else { continue };
             let writer = &self.txns.list[txn as usize];
             if writer.outcome == Outcome::Ok && writer.complete().is_some_and(|end| end < reader.invoke) {
-                self.faults.push(Fault::Lost { element, reader: last[key as usize] });
+                self.faults.push(DirectAnomaly::Lost { element, reader: last[key as usize] });
                 lost.push(txn);
             }
         }

@@ -7,7 +7,7 @@
 //! respect real time.
 
 use super::deps::{Builder, Dependencies, LINK, RW, RWI, WR, WW, WWI};
-use super::direct_anomalies::{Fault, Faults};
+use super::direct_anomalies::{DirectAnomalies, DirectAnomaly};
 use crate::graph::{Arc, Graph};
 use crate::transactions::txn::{Mop, NONE, Outcome, Txns};
 use crate::{Budget, Spent};
@@ -23,7 +23,7 @@ pub(super) struct Read {
 /// A transaction's access to a key: the first and last versions that it read or wrote. `NONE` stands for the initial
 /// version and for versions without a known writer.
 #[derive(Clone, Copy, Debug)]
-struct Touch {
+struct KeyAccess {
     key: u32,
     txn: u32,
     first: u32,
@@ -62,13 +62,13 @@ pub(super) struct Registers<'a> {
     pub(super) order: Vec<Before>,
     /// Further pairs, inferred from real time.
     inferred: Vec<Before>,
-    pub(super) faults: Faults,
+    pub(super) faults: DirectAnomalies,
     assumptions: Assumptions,
-    touches: Vec<Touch>,
+    touches: Vec<KeyAccess>,
 }
 
 /// The number of transactions between two budget checks.
-const ASK_EVERY: u32 = 4096;
+const CHECK_INTERVAL: u32 = 4096;
 
 impl<'a> Registers<'a> {
     /// Derives what can be known, in time linear in the history for a given concurrency.
@@ -84,7 +84,7 @@ impl<'a> Registers<'a> {
             reads: Vec::new(),
             order: Vec::new(),
             inferred: Vec::new(),
-            faults: Faults::default(),
+            faults: DirectAnomalies::default(),
             assumptions,
             touches: Vec::new(),
         };
@@ -93,7 +93,7 @@ impl<'a> Registers<'a> {
         }
         let mut scratch = Vec::new();
         for txn in 0..txns.list.len() as u32 {
-            if txn.is_multiple_of(ASK_EVERY) {
+            if txn.is_multiple_of(CHECK_INTERVAL) {
                 budget.ask()?;
             }
             if !registers.committed[txn as usize] {
@@ -145,7 +145,7 @@ impl<'a> Registers<'a> {
                         && expected != element
                     {
                         let (expected, got) = (vec![expected], vec![element]);
-                        self.faults.push(Fault::Internal { txn, key, expected, got });
+                        self.faults.push(DirectAnomaly::Internal { txn, key, expected, got });
                     }
                     if now != Some(element) {
                         self.read(txn, key, element, own);
@@ -159,7 +159,7 @@ impl<'a> Registers<'a> {
         let known = |element: Option<u32>| element.filter(|&e| e != NONE && self.is_known(e)).unwrap_or(NONE);
         let (first, last) = (known(first), known(now));
         if first != NONE || last != NONE {
-            self.touches.push(Touch { key, txn, first, last });
+            self.touches.push(KeyAccess { key, txn, first, last });
         }
     }
 
@@ -175,20 +175,20 @@ impl<'a> Registers<'a> {
             if found.writer == NONE {
                 let aborted = found.aborted != NONE;
                 self.faults.push(match (aborted, self.assumptions.open) {
-                    (true, _) => Fault::Aborted { txn, element },
-                    (false, false) => Fault::ThinAir { txn, element },
-                    (false, true) => Fault::Unwritten { txn, element },
+                    (true, _) => DirectAnomaly::Aborted { txn, element },
+                    (false, false) => DirectAnomaly::ThinAir { txn, element },
+                    (false, true) => DirectAnomaly::Unwritten { txn, element },
                 });
                 return;
             }
             if found.writer == txn {
                 if !after_write {
-                    self.faults.push(Fault::FutureRead { txn, element });
+                    self.faults.push(DirectAnomaly::FutureRead { txn, element });
                 }
                 return;
             }
             if !found.last {
-                self.faults.push(Fault::Intermediate { txn, element });
+                self.faults.push(DirectAnomaly::Intermediate { txn, element });
             }
         }
         self.reads.push(Read { txn, key, element });
@@ -207,14 +207,14 @@ impl<'a> Registers<'a> {
         for pair in updates.windows(2) {
             let ((key, element, txn), (other_key, other_element, other)) = (pair[0], pair[1]);
             if (key, element) == (other_key, other_element) {
-                self.faults.push(Fault::LostUpdate { txn, other, key });
+                self.faults.push(DirectAnomaly::LostUpdate { txn, other, key });
             }
         }
     }
 
     /// Orders versions as each process read or wrote them.
     fn follow_processes(&mut self) {
-        let session = |touch: &Touch| (touch.key, self.txns.list[touch.txn as usize].session);
+        let session = |touch: &KeyAccess| (touch.key, self.txns.list[touch.txn as usize].session);
         let mut touches = self.touches.clone();
         touches.sort_by_key(|touch| (session(touch), touch.txn));
         for pair in touches.windows(2).filter(|pair| session(&pair[0]) == session(&pair[1])) {
@@ -233,16 +233,16 @@ impl<'a> Registers<'a> {
         let mut before = Vec::new();
         for touches in touches.chunk_by(|a, b| a.key == b.key) {
             budget.ask()?;
-            let txn = |touch: &Touch| &self.txns.list[touch.txn as usize];
+            let txn = |touch: &KeyAccess| &self.txns.list[touch.txn as usize];
             // Sort the completions, to merge them with the invocations, which are already sorted.
-            let mut ends: Vec<(u32, &Touch)> = touches
+            let mut ends: Vec<(u32, &KeyAccess)> = touches
                 .iter()
                 .filter(|touch| touch.last != NONE && txn(touch).outcome == Outcome::Ok)
                 .filter_map(|touch| Some((txn(touch).complete()?, touch)))
                 .collect();
             ends.sort_unstable_by_key(|end| end.0);
             let mut ends = ends.into_iter().peekable();
-            let mut latest: Vec<(u32, &Touch)> = Vec::new();
+            let mut latest: Vec<(u32, &KeyAccess)> = Vec::new();
             for touch in touches {
                 let begun = txn(touch).invoke;
                 while let Some((end, done)) = ends.next_if(|end| end.0 < begun) {
@@ -282,7 +282,7 @@ impl<'a> Registers<'a> {
             let steps = std::iter::once(&next).chain(&rest).map(because).collect();
             let key = self.txns.elements[start as usize].key;
             self.tainted[key as usize] = true;
-            self.faults.push(Fault::CyclicVersions { key, steps });
+            self.faults.push(DirectAnomaly::CyclicVersions { key, steps });
         }
         Ok(())
     }
@@ -295,15 +295,15 @@ impl<'a> Registers<'a> {
         for read in reads.iter().filter(|read| read.element != NONE) {
             builder.edge(self.writer(read.element), read.txn, WR, read.key);
         }
-        builder.pay()?;
+        builder.charge()?;
         reads.sort_by_key(|read| (read.element, read.key));
         let first_reads = reads.partition_point(|read| read.element != NONE);
         self.first_edges(&reads[first_reads..], &mut builder);
-        builder.pay()?;
+        builder.charge()?;
         self.version_edges(&reads[..first_reads], &mut builder);
-        builder.pay()?;
+        builder.charge()?;
         self.inferred_edges(&reads[..first_reads], &mut builder);
-        builder.pay()?;
+        builder.charge()?;
         builder.finish()
     }
 

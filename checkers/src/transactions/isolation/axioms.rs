@@ -9,7 +9,7 @@ use crate::transactions::txn::NONE;
 use crate::{Budget, Lease, Spent};
 
 /// The number of nodes between two budget checks.
-const ASK_EVERY: usize = 1024;
+const CHECK_INTERVAL: usize = 1024;
 
 /// The edges that an axiom forces, and the lease on their memory.
 pub(super) struct Saturated<'a> {
@@ -23,7 +23,7 @@ impl<'a> Saturated<'a> {
     }
 
     /// Charges the current memory use to the budget, and checks the time limit.
-    pub(super) fn pay(&mut self, budget: &Budget) -> Result<(), Spent> {
+    pub(super) fn charge(&mut self, budget: &Budget) -> Result<(), Spent> {
         // A vector doubles when it is full: the next step may take twice as much.
         self.lease.resize(2 * self.forced.capacity() * size_of::<Forced>())?;
         budget.ask()
@@ -44,8 +44,8 @@ pub(super) fn read_committed<'a>(plan: &Plan, budget: &'a Budget) -> Result<Satu
     let mut next = vec![(NONE, NONE, NONE, false); plan.keys];
     let (mut first, mut keys): (Vec<bool>, Vec<u32>) = (Vec::new(), Vec::new());
     for by in 0..plan.nodes() as u32 {
-        if (by as usize).is_multiple_of(ASK_EVERY) {
-            saturated.pay(budget)?;
+        if (by as usize).is_multiple_of(CHECK_INTERVAL) {
+            saturated.charge(budget)?;
         }
         let reads = plan.reads.row(by);
         if reads.len() < 2 {
@@ -84,7 +84,7 @@ pub(super) fn read_committed<'a>(plan: &Plan, budget: &'a Budget) -> Result<Satu
             }
         }
     }
-    saturated.pay(budget)?;
+    saturated.charge(budget)?;
     Ok(saturated)
 }
 
@@ -98,8 +98,8 @@ pub(super) fn read_atomic<'a>(plan: &Plan, budget: &'a Budget) -> Result<Saturat
     let mut source = vec![(NONE, NONE); plan.keys];
     let mut keys: Vec<u32> = Vec::new();
     for by in 0..plan.nodes() as u32 {
-        if (by as usize).is_multiple_of(ASK_EVERY) {
-            saturated.pay(budget)?;
+        if (by as usize).is_multiple_of(CHECK_INTERVAL) {
+            saturated.charge(budget)?;
         }
         let reads = plan.reads.row(by);
         if reads.len() < 2 {
@@ -129,7 +129,7 @@ pub(super) fn read_atomic<'a>(plan: &Plan, budget: &'a Budget) -> Result<Saturat
             );
         }
     }
-    saturated.pay(budget)?;
+    saturated.charge(budget)?;
     Ok(saturated)
 }
 
@@ -150,8 +150,8 @@ fn read_atomic_sessions(plan: &Plan, saturated: &mut Saturated, budget: &Budget)
     }
     sessions.sort_unstable();
     for (n, (session, node)) in sessions.into_iter().enumerate() {
-        if n % ASK_EVERY == 0 {
-            saturated.pay(budget)?;
+        if n % CHECK_INTERVAL == 0 {
+            saturated.charge(budget)?;
         }
         for &Read { key, from: to } in plan.reads.row(node) {
             let (of, from) = last[key as usize];

@@ -7,7 +7,7 @@
 //! far have a cycle, it is invalid. If repairing takes too many rounds, all edges are added, as in AWDIT.
 
 use super::axioms::Saturated;
-use super::clocks::{ASK_EVERY, Chains, Clocks};
+use super::clocks::{CHECK_INTERVAL, Chains, Clocks};
 use super::order::{Forced, Next, sort};
 use super::plan::{Plan, Read};
 use crate::transactions::txn::NONE;
@@ -74,7 +74,7 @@ struct Writes {
 
 impl Writes {
     /// An empty table with space for all writes of a plan.
-    fn room(plan: &Plan) -> Writes {
+    fn sized_for(plan: &Plan) -> Writes {
         let mut starts = vec![0u32; plan.keys + 1];
         plan.writes.items().iter().for_each(|&key| starts[key as usize + 1] += 1);
         for key in 0..plan.keys {
@@ -107,7 +107,7 @@ struct ByChain {
 
 impl ByChain {
     fn new(plan: &Plan, chains: &Chains) -> ByChain {
-        let mut writes = Writes::room(plan);
+        let mut writes = Writes::sized_for(plan);
         for node in 0..plan.nodes() as u32 {
             let (chain, place) = (chains.chain[node as usize], chains.place[node as usize]);
             plan.writes.row(node).iter().for_each(|&key| writes.add(key, Wrote { chain, place, node }));
@@ -145,11 +145,11 @@ struct Pass<'p, 'a> {
 impl Pass<'_, '_> {
     fn run(mut self, order: &[u32], out: &mut Saturated, budget: &Budget) -> Result<(), Spent> {
         let _lease = budget.lease(self.plan.writes.items().len() * WROTE_BYTES + self.plan.keys * 8)?;
-        let mut passed = Writes::room(self.plan);
+        let mut passed = Writes::sized_for(self.plan);
         let mut work = 0;
         for &node in order {
-            if work >= ASK_EVERY {
-                out.pay(budget)?;
+            if work >= CHECK_INTERVAL {
+                out.charge(budget)?;
                 work = 0;
             }
             self.clocks.begin(node)?;
@@ -162,7 +162,7 @@ impl Pass<'_, '_> {
                 (self.clocks.chains.chain[node as usize], self.clocks.chains.place[node as usize]);
             self.plan.writes.row(node).iter().for_each(|&key| passed.add(key, Wrote { chain, place, node }));
         }
-        out.pay(budget)
+        out.charge(budget)
     }
 
     /// Adds the commit-order edges that a read forces, and returns the amount of work done.

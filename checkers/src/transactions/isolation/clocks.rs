@@ -7,7 +7,7 @@ use crate::transactions::txn::NONE;
 use crate::{Budget, Spent};
 
 /// The number of nodes between two budget checks.
-pub(super) const ASK_EVERY: usize = 256;
+pub(super) const CHECK_INTERVAL: usize = 256;
 const SESSIONS_ASK_EVERY: usize = 1 << 16;
 
 /// A cover of the nodes by chains, each in happens-before order. Each session is a chain. The chain of an ended session
@@ -45,7 +45,7 @@ impl Chains {
         let mut clocks = Clocks::new(plan, Chains::none(nodes), budget)?;
         let mut ended: Vec<u32> = Vec::new();
         for (n, &node) in order.iter().enumerate() {
-            if n % ASK_EVERY == 0 {
+            if n % CHECK_INTERVAL == 0 {
                 budget.ask()?;
             }
             clocks.begin(node)?;

@@ -56,11 +56,11 @@ pub(crate) mod tests;
 use axioms::Saturated;
 use explain::Explainer;
 use order::{Next, sort};
-use plan::{Drawn, Plan, draw};
+use plan::{BuiltPlan, Plan, draw};
 
 use crate::entry::{CheckerEntry, Object, Order};
 use crate::transactions::frame;
-use crate::transactions::txn::{Describer, Misread, NONE, Txns};
+use crate::transactions::txn::{BadRead, Describer, NONE, Txns};
 use crate::{Anomaly, Budget, Checker, History, Spent, Valid, Verdict};
 
 /// The maximum number of anomalies of one kind that a verdict describes. Its counts include all of them.
@@ -192,8 +192,8 @@ impl Isolation {
     }
 
     /// The verdict for a history in which some reads are invalid by themselves.
-    fn misread(&self, describer: &Describer, drawn: &Drawn, budget: &Budget) -> Result<Verdict, Spent> {
-        let aborted = |misread: &Misread| matches!(misread, Misread::Aborted { .. });
+    fn misread(&self, describer: &Describer, drawn: &BuiltPlan, budget: &Budget) -> Result<Verdict, Spent> {
+        let aborted = |misread: &BadRead| matches!(misread, BadRead::Aborted { .. });
         let mut anomalies: Vec<Anomaly> =
             few_of_each(&drawn.misreads).map(|misread| describer.misread(misread)).collect();
         if drawn.misreads.iter().all(aborted) {
@@ -220,7 +220,7 @@ impl Isolation {
         Verdict::invalid(self.name(), format!("not {}: {first}", self.level.title()), anomalies)
     }
 
-    fn valid(&self, txns: &Txns, drawn: &Drawn) -> Verdict {
+    fn valid(&self, txns: &Txns, drawn: &BuiltPlan) -> Verdict {
         if let Some((txn, element)) = drawn.ambiguous {
             let element = &txns.elements[element as usize];
             let reason = format!(
@@ -238,7 +238,7 @@ impl Isolation {
 }
 
 /// The first few invalid reads of each kind, in the order in which they were found.
-fn few_of_each(misreads: &[Misread]) -> impl Iterator<Item = &Misread> {
+fn few_of_each(misreads: &[BadRead]) -> impl Iterator<Item = &BadRead> {
     let mut seen = std::collections::HashMap::new();
     misreads.iter().filter(move |misread| {
         let count = seen.entry(std::mem::discriminant(*misread)).or_insert(0);

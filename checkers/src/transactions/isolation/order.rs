@@ -35,7 +35,7 @@ pub(super) enum Next<'a> {
 }
 
 /// The number of nodes between two budget checks.
-const ASK_EVERY: usize = 4096;
+const CHECK_INTERVAL: usize = 4096;
 
 /// Sorts all nodes into an order that respects sessions, reads and `forced` (Kahn 1962). If there is none, the inner
 /// `Err` holds the nodes on or after a cycle.
@@ -58,7 +58,7 @@ pub(super) fn sort(
     };
     let mut order = Vec::with_capacity(nodes);
     while let Some(node) = ready.pop() {
-        if order.len() % ASK_EVERY == 0 {
+        if order.len() % CHECK_INTERVAL == 0 {
             budget.ask()?;
         }
         order.push(node);

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use super::IsolationLevel;
 use crate::intern::FastBuild;
-use crate::transactions::txn::{Misread, Mop, NONE, Outcome, Replay, Told, Txns};
+use crate::transactions::txn::{BadRead, Mop, NONE, Outcome, ReadResolution, Replay, Txns};
 use crate::{Budget, Lease, Spent};
 
 /// Rows of items, one for each node.
@@ -113,36 +113,36 @@ impl Plan {
 }
 
 /// The number of nodes between two budget checks.
-const ASK_EVERY: usize = 4096;
+const CHECK_INTERVAL: usize = 4096;
 
 /// A plan, and the problems found while building it.
-pub(super) struct Drawn<'a> {
+pub(super) struct BuiltPlan<'a> {
     pub(super) plan: Plan,
-    pub(super) misreads: Vec<Misread>,
+    pub(super) misreads: Vec<BadRead>,
     /// A transaction that read a value which was written twice, and the element.
     pub(super) ambiguous: Option<(u32, u32)>,
     _lease: Lease<'a>,
 }
 
-/// Builds the plan. With `forgiving`, a failed transaction whose write was read counts as committed.
+/// Builds the plan. With `allow_failed`, a failed transaction whose write was read counts as committed.
 pub(super) fn draw<'a>(
     txns: &Txns,
     level: IsolationLevel,
-    forgiving: bool,
+    allow_failed: bool,
     budget: &'a Budget,
-) -> Result<Drawn<'a>, Spent> {
+) -> Result<BuiltPlan<'a>, Spent> {
     let reads = txns.elements.len() * size_of::<Read>() + Replay::bytes(txns);
     let lease = budget.lease(txns.list.len() * 24 + txns.keys.len() * size_of::<u32>() + reads)?;
     let mut drawer = Drawer {
         txns,
-        replay: Replay::new(txns, forgiving, level != IsolationLevel::ReadCommitted),
+        replay: Replay::new(txns, allow_failed, level != IsolationLevel::ReadCommitted),
         node: vec![NONE; txns.list.len()],
         wrote: vec![NONE; txns.keys.len()],
-        drawn: Drawn { plan: Plan::default(), misreads: Vec::new(), ambiguous: None, _lease: lease },
+        drawn: BuiltPlan { plan: Plan::default(), misreads: Vec::new(), ambiguous: None, _lease: lease },
     };
-    drawer.number(&txns.committed(forgiving));
+    drawer.number(&txns.committed(allow_failed));
     for txn in 0..txns.list.len() as u32 {
-        if (txn as usize).is_multiple_of(ASK_EVERY) {
+        if (txn as usize).is_multiple_of(CHECK_INTERVAL) {
             budget.ask()?;
         }
         if drawer.node[txn as usize] != NONE {
@@ -161,7 +161,7 @@ struct Drawer<'a, 'b> {
     node: Vec<u32>,
     /// For each key, the last transaction that wrote to it so far.
     wrote: Vec<u32>,
-    drawn: Drawn<'b>,
+    drawn: BuiltPlan<'b>,
 }
 
 impl Drawer<'_, '_> {
@@ -195,12 +195,12 @@ impl Drawer<'_, '_> {
                 plan.writes.push(key);
             }
             match (self.replay.step(txn, mop), mop) {
-                (Told::Source(NONE), _) => plan.reads.push(Read { key, from: NONE }),
-                (Told::Source(writer), _) => {
+                (ReadResolution::Source(NONE), _) => plan.reads.push(Read { key, from: NONE }),
+                (ReadResolution::Source(writer), _) => {
                     plan.reads.push(Read { key, from: self.node[writer as usize] });
                 }
-                (Told::Wrong(misread), _) => self.drawn.misreads.push(misread),
-                (Told::Several, Mop::Get { element, .. }) => {
+                (ReadResolution::Wrong(misread), _) => self.drawn.misreads.push(misread),
+                (ReadResolution::Several, Mop::Get { element, .. }) => {
                     self.drawn.ambiguous.get_or_insert((txn, element));
                 }
                 _ => {}

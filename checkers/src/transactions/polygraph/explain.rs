@@ -61,7 +61,7 @@ fn unexplained(txns: usize) -> String {
 }
 
 /// The kind of an anomaly, its sentence, its edges and its steps.
-type Told = (String, String, Vec<Arrow>, Vec<String>);
+type Explanation = (String, String, Vec<Arrow>, Vec<String>);
 
 /// Builds the proof that a small set of transactions has no valid order.
 struct Proof<'a> {
@@ -72,7 +72,7 @@ struct Proof<'a> {
 
 impl Proof<'_> {
     /// Looks for a lost update: two transactions that read the same version and both overwrote it.
-    fn lost_update(&self) -> Option<Told> {
+    fn lost_update(&self) -> Option<Explanation> {
         if self.model == PolygraphModel::PrefixConsistency {
             return None;
         }
@@ -107,7 +107,7 @@ impl Proof<'_> {
     }
 
     /// A proof by a cycle of known edges, or else by case analysis.
-    fn find(&self, budget: &Budget) -> Option<Told> {
+    fn find(&self, budget: &Budget) -> Option<Explanation> {
         let mut known = Known::new(self.problem, self.model, budget).ok()?;
         if !known.grow(budget).ok()? {
             return Some(self.by_cycle(&known, &core::plainest(&known)));
@@ -120,7 +120,7 @@ impl Proof<'_> {
         }
     }
 
-    fn by_cycle(&self, known: &Known, cycle: &Cycle) -> Told {
+    fn by_cycle(&self, known: &Known, cycle: &Cycle) -> Explanation {
         let cycle = self.unrolled(known, cycle);
         let arrows = self.arrows(known, &cycle, &|_| unreachable!("nothing is assumed"));
         let kind = class(&arrows, |txn| !self.problem.entries[txn as usize].writes.is_empty());
@@ -132,7 +132,7 @@ impl Proof<'_> {
         (kind, sentence, arrows, steps)
     }
 
-    fn by_cases(&self, known: &Known, solver: &Solver, cycles: &[Cycle]) -> Told {
+    fn by_cases(&self, known: &Known, solver: &Solver, cycles: &[Cycle]) -> Explanation {
         let pair = |literal: u32| solver.pair(literal);
         let mut keys: Vec<u32> = Vec::new();
         let mut steps = Vec::new();

@@ -72,7 +72,7 @@ use crate::checker::without_real_time;
 use crate::entry::{CheckerEntry, Object, Order};
 use crate::history::Relation;
 use crate::transactions::frame;
-use crate::transactions::txn::{Describer, Misread, Txns};
+use crate::transactions::txn::{BadRead, Describer, Txns};
 use crate::{Anomaly, Budget, Checker, History, Spent, Verdict};
 
 /// The maximum number of anomalies that a verdict describes. Its statistics count all of them.
@@ -156,7 +156,7 @@ pub struct Polygraph {
 
 /// The result of analysing a history.
 struct Outcome {
-    misreads: Vec<Misread>,
+    misreads: Vec<BadRead>,
     /// The committed transactions and whether they have a valid order. `None` if some reads are wrong in any order.
     decided: Option<(Problem, Decision)>,
 }
@@ -210,8 +210,8 @@ impl Polygraph {
         }
     }
 
-    fn examine(&self, txns: &Txns, forgiving: bool, budget: &Budget) -> Result<Outcome, Spent> {
-        let mut reads = collect(txns, forgiving, budget)?;
+    fn examine(&self, txns: &Txns, allow_failed: bool, budget: &Budget) -> Result<Outcome, Spent> {
+        let mut reads = collect(txns, allow_failed, budget)?;
         let misreads = std::mem::take(&mut reads.misreads);
         if !misreads.is_empty() {
             return Ok(Outcome { misreads, decided: None });
@@ -314,17 +314,17 @@ impl Polygraph {
         Verdict::valid(self.name(), format!("{}: {size}", self.title()))
     }
 
-    fn misread(&self, txns: &Txns, misreads: &[Misread], budget: &Budget) -> Verdict {
+    fn misread(&self, txns: &Txns, misreads: &[BadRead], budget: &Budget) -> Verdict {
         let describer = Describer { txns };
-        let mut worst: Vec<&Misread> = misreads.iter().collect();
+        let mut worst: Vec<&BadRead> = misreads.iter().collect();
         worst.sort_by_key(|misread| match misread {
-            Misread::ThinAir { .. } => 0,
-            Misread::Aborted { .. } => 1,
+            BadRead::ThinAir { .. } => 0,
+            BadRead::Aborted { .. } => 1,
             _ => 2,
         });
         let mut anomalies: Vec<Anomaly> =
             worst.iter().take(SHOWN).map(|misread| describer.misread(misread)).collect();
-        let aborted = |misread: &Misread| matches!(misread, Misread::Aborted { .. });
+        let aborted = |misread: &BadRead| matches!(misread, BadRead::Aborted { .. });
         let innocent = || {
             let outcome = self.examine(txns, true, budget);
             outcome.is_ok_and(|outcome| {

@@ -53,46 +53,46 @@ pub(super) struct Version {
 
 /// The transactions of one session that wrote a key, in order, with their versions.
 #[derive(Clone, Debug)]
-pub(super) struct Lane {
+pub(super) struct SessionWrites {
     pub(super) session: u32,
-    /// A range in [`Lanes::versions`].
+    /// A range in [`VersionIndex::versions`].
     pub(super) versions: Range<u32>,
 }
 
 /// An index of versions by key, session and position in the session.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Lanes {
+pub(super) struct VersionIndex {
     /// For each key, one lane per session that wrote it.
-    pub(super) keys: Vec<Vec<Lane>>,
+    pub(super) keys: Vec<Vec<SessionWrites>>,
     pub(super) versions: Vec<u32>,
     /// The place of each version's writer in its session.
     places: Vec<u32>,
 }
 
-impl Lanes {
+impl VersionIndex {
     /// `versions` must be in transaction order, which also puts each session's versions in session order.
-    fn new(problem: &Problem, versions: Vec<u32>, budget: &Budget) -> Result<Lanes, Spent> {
+    fn new(problem: &Problem, versions: Vec<u32>, budget: &Budget) -> Result<VersionIndex, Spent> {
         let place = |version: u32| {
             let Version { txn, key } = problem.versions[version as usize];
             (key, problem.entries[txn as usize].session, problem.place[txn as usize])
         };
         let versions = grouped(versions, problem.sessions.len(), |version| place(version).1, budget)?;
         let versions = grouped(versions, problem.names.len(), |version| place(version).0, budget)?;
-        let mut keys: Vec<Vec<Lane>> = vec![Vec::new(); problem.names.len()];
+        let mut keys: Vec<Vec<SessionWrites>> = vec![Vec::new(); problem.names.len()];
         for (at, &version) in (0u32..).zip(&versions) {
             let (key, session, _) = place(version);
             match keys[key as usize].last_mut() {
                 Some(lane) if lane.session == session => lane.versions.end = at + 1,
-                _ => keys[key as usize].push(Lane { session, versions: at..at + 1 }),
+                _ => keys[key as usize].push(SessionWrites { session, versions: at..at + 1 }),
             }
         }
         let places = versions.iter().map(|&version| place(version).2).collect();
         budget.ask()?;
-        Ok(Lanes { keys, versions, places })
+        Ok(VersionIndex { keys, versions, places })
     }
 
     /// The last version of a lane whose writer is among the first `transactions` transactions of its session.
-    pub(super) fn last(&self, lane: &Lane, transactions: u32) -> Option<u32> {
+    pub(super) fn last(&self, lane: &SessionWrites, transactions: u32) -> Option<u32> {
         let range = lane.versions.start as usize..lane.versions.end as usize;
         let after = self.places[range].partition_point(|&place| place < transactions);
         after.checked_sub(1).map(|at| self.versions[lane.versions.start as usize + at])
@@ -100,7 +100,7 @@ impl Lanes {
 }
 
 /// The number of items between two budget checks.
-const ASK_EVERY: usize = 1 << 16;
+const CHECK_INTERVAL: usize = 1 << 16;
 
 /// Sorts the items by group with a stable counting sort, checking the budget as it goes.
 fn grouped(
@@ -110,7 +110,7 @@ fn grouped(
     budget: &Budget,
 ) -> Result<Vec<u32>, Spent> {
     let mut next = vec![0u32; groups + 1];
-    for items in items.chunks(ASK_EVERY) {
+    for items in items.chunks(CHECK_INTERVAL) {
         budget.ask()?;
         items.iter().for_each(|&item| next[of(item) as usize + 1] += 1);
     }
@@ -118,7 +118,7 @@ fn grouped(
         next[group + 1] += next[group];
     }
     let mut sorted = vec![0; items.len()];
-    for items in items.chunks(ASK_EVERY) {
+    for items in items.chunks(CHECK_INTERVAL) {
         budget.ask()?;
         for &item in items {
             let at = &mut next[of(item) as usize];
@@ -140,10 +140,10 @@ pub(super) struct Problem {
     pub(super) versions: Vec<Version>,
     pub(super) reads: Vec<Read>,
     /// All versions, by key and session.
-    pub(super) written: Lanes,
+    pub(super) written: VersionIndex,
     /// Like `written`, but only the versions that other transactions read. Within a session, the readers of one version
     /// precede the write of the next.
-    pub(super) read: Lanes,
+    pub(super) read: VersionIndex,
     /// For each key, its original number in the draft.
     pub(super) names: Vec<u32>,
     reader_starts: Vec<u32>,
@@ -161,7 +161,7 @@ impl Problem {
         versions.reserve_exact(draft.writes.len());
         let mut entries = draft.entries.clone();
         for (txn, entry) in entries.iter_mut().enumerate() {
-            if txn.is_multiple_of(ASK_EVERY) {
+            if txn.is_multiple_of(CHECK_INTERVAL) {
                 budget.ask()?;
             }
             if txn == INIT as usize {
@@ -180,8 +180,8 @@ impl Problem {
             entries,
             versions,
             reads: Vec::with_capacity(draft.reads.len()),
-            written: Lanes::default(),
-            read: Lanes::default(),
+            written: VersionIndex::default(),
+            read: VersionIndex::default(),
             reader_starts: Vec::new(),
             readers: Vec::new(),
             names,
@@ -189,7 +189,7 @@ impl Problem {
         };
         problem.place();
         for txn in 0..problem.entries.len() as u32 {
-            if (txn as usize).is_multiple_of(ASK_EVERY) {
+            if (txn as usize).is_multiple_of(CHECK_INTERVAL) {
                 budget.ask()?;
             }
             let reads = problem.entries[txn as usize].reads.clone();
@@ -201,9 +201,9 @@ impl Problem {
         }
         problem.index_readers(budget)?;
         let all = 0..problem.versions.len() as u32;
-        problem.written = Lanes::new(&problem, all.clone().collect(), budget)?;
+        problem.written = VersionIndex::new(&problem, all.clone().collect(), budget)?;
         let read = all.filter(|&version| !problem.readers(version).is_empty()).collect();
-        problem.read = Lanes::new(&problem, read, budget)?;
+        problem.read = VersionIndex::new(&problem, read, budget)?;
         Ok(problem)
     }
 

@@ -3,18 +3,18 @@
 use std::collections::HashMap;
 
 use super::problem::{Draft, Entry, INIT};
-use crate::transactions::txn::{Misread, NONE, Outcome, Replay, Told, Txns};
+use crate::transactions::txn::{BadRead, NONE, Outcome, ReadResolution, Replay, Txns};
 use crate::{Budget, Lease, Spent};
 
 /// The committed transactions with their sessions, and the reads that are invalid by themselves.
 pub(super) struct Reads<'a> {
     pub(super) draft: Draft,
-    pub(super) misreads: Vec<Misread>,
+    pub(super) misreads: Vec<BadRead>,
     _lease: Lease<'a>,
 }
 
 /// The number of transactions between two budget checks.
-const ASK_EVERY: u32 = 4096;
+const CHECK_INTERVAL: u32 = 4096;
 
 /// Collects the committed transactions: the acknowledged ones, and any with an unknown outcome whose writes were read.
 ///
@@ -24,18 +24,18 @@ const ASK_EVERY: u32 = 4096;
 ///
 /// Reads of a value that was written twice are ambiguous, and are ignored.
 ///
-/// With `forgiving`, failed transactions are treated as having unknown outcomes.
-pub(super) fn collect<'a>(txns: &Txns, forgiving: bool, budget: &'a Budget) -> Result<Reads<'a>, Spent> {
+/// With `allow_failed`, failed transactions are treated as having unknown outcomes.
+pub(super) fn collect<'a>(txns: &Txns, allow_failed: bool, budget: &'a Budget) -> Result<Reads<'a>, Spent> {
     let mut lease = budget.lease(Replay::bytes(txns) + txns.list.len() * 16)?;
     let mut collector = Collector {
         txns,
-        committed: txns.committed(forgiving),
+        committed: txns.committed(allow_failed),
         external: Vec::new(),
         starts: Vec::with_capacity(txns.list.len() + 1),
     };
-    let (mut replay, mut misreads) = (Replay::new(txns, forgiving, true), Vec::new());
+    let (mut replay, mut misreads) = (Replay::new(txns, allow_failed, true), Vec::new());
     for txn in 0..txns.list.len() as u32 {
-        if txn.is_multiple_of(ASK_EVERY) {
+        if txn.is_multiple_of(CHECK_INTERVAL) {
             budget.ask()?;
         }
         collector.starts.push(collector.external.len());
@@ -44,9 +44,9 @@ pub(super) fn collect<'a>(txns: &Txns, forgiving: bool, budget: &'a Budget) -> R
         }
         for &mop in txns.mops(txn) {
             match replay.step(txn, mop) {
-                Told::Source(writer) => collector.external.push((mop.key(), writer)),
-                Told::Wrong(misread) => misreads.push(misread),
-                Told::Nothing | Told::Several => {}
+                ReadResolution::Source(writer) => collector.external.push((mop.key(), writer)),
+                ReadResolution::Wrong(misread) => misreads.push(misread),
+                ReadResolution::Nothing | ReadResolution::Several => {}
             }
         }
     }

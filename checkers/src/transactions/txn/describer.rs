@@ -1,6 +1,6 @@
 //! Describes register transactions in anomaly messages.
 
-use super::{Misread, NONE, Txns};
+use super::{BadRead, NONE, Txns};
 use crate::Anomaly;
 use crate::history::sentence::Part;
 
@@ -12,30 +12,30 @@ pub(crate) struct Describer<'a> {
 
 impl Describer<'_> {
     /// Converts a misread into an anomaly.
-    pub(crate) fn misread(&self, misread: &Misread) -> Anomaly {
+    pub(crate) fn misread(&self, misread: &BadRead) -> Anomaly {
         let of = |element: u32| self.txns.elements[element as usize];
         let (kind, key, txn, others, what) = match *misread {
-            Misread::ThinAir { txn, element } => {
+            BadRead::ThinAir { txn, element } => {
                 let what = format!("read {}, which was never written", self.element(element));
                 ("thin-air-read", of(element).key, txn, [NONE; 2], what)
             }
-            Misread::Aborted { txn, element } => {
+            BadRead::Aborted { txn, element } => {
                 let failed = of(element).aborted;
                 let (value, writer) = (self.element(element), self.name(failed));
                 let what = format!("read {value}, which only {writer} wrote, and that failed");
                 ("G1a", of(element).key, txn, [failed, NONE], what)
             }
-            Misread::Intermediate { txn, element } => {
+            BadRead::Intermediate { txn, element } => {
                 let writer = of(element).writer;
                 let (value, name) = (self.element(element), self.name(writer));
                 let what = format!("read {value}, but {name} overwrote that before it committed");
                 ("G1b", of(element).key, txn, [writer, NONE], what)
             }
-            Misread::Future { txn, element } => {
+            BadRead::Future { txn, element } => {
                 let what = format!("read {} before it wrote it", self.element(element));
                 ("future-read", of(element).key, txn, [NONE; 2], what)
             }
-            Misread::Internal { txn, key, expected, got, own } => {
+            BadRead::Internal { txn, key, expected, got, own } => {
                 let did = if own { "written" } else { "read" };
                 let (got_name, expected_name) = (self.version(key, got), self.version(key, expected));
                 let what = format!("read {got_name}, although it had itself {did} {expected_name} before");

@@ -16,7 +16,7 @@ mod title;
 use std::collections::{HashMap, HashSet};
 
 pub(crate) use describer::Describer;
-pub(crate) use reads::{Misread, Replay, Told};
+pub(crate) use reads::{BadRead, ReadResolution, Replay};
 pub(crate) use title::title;
 
 use crate::history::sentence::Part;
@@ -106,10 +106,10 @@ pub(crate) struct Element {
 }
 
 impl Element {
-    /// The transaction that wrote it, or `NONE`. With `forgiving`, this may be a failed transaction.
+    /// The transaction that wrote it, or `NONE`. With `allow_failed`, this may be a failed transaction.
     #[inline]
-    pub(crate) fn writer(&self, forgiving: bool) -> u32 {
-        if self.writer == NONE && forgiving { self.aborted } else { self.writer }
+    pub(crate) fn writer(&self, allow_failed: bool) -> u32 {
+        if self.writer == NONE && allow_failed { self.aborted } else { self.writer }
     }
 }
 
@@ -197,10 +197,10 @@ impl<'a> Txns<'a> {
 
     /// Which transactions committed: the acknowledged ones, and any with an unknown outcome whose write a committed
     /// transaction read. No committed transaction read from the others, so leaving them out cannot change the verdict.
-    /// With `forgiving`, failed transactions are treated as having unknown outcomes.
-    pub(crate) fn committed(&self, forgiving: bool) -> Vec<bool> {
+    /// With `allow_failed`, failed transactions are treated as having unknown outcomes.
+    pub(crate) fn committed(&self, allow_failed: bool) -> Vec<bool> {
         let mut committed: Vec<bool> = self.list.iter().map(|txn| txn.outcome == Outcome::Ok).collect();
-        if !forgiving && self.list.iter().all(|txn| txn.outcome != Outcome::Unknown) {
+        if !allow_failed && self.list.iter().all(|txn| txn.outcome != Outcome::Unknown) {
             return committed;
         }
         let mut open: Vec<u32> = Vec::new();
@@ -209,7 +209,7 @@ impl<'a> Txns<'a> {
             while let Some(txn) = open.pop() {
                 self.each_read(txn, |element| {
                     let element = &self.elements[element as usize];
-                    let writer = element.writer(forgiving);
+                    let writer = element.writer(allow_failed);
                     if writer != NONE
                         && !element.twice
                         && !std::mem::replace(&mut committed[writer as usize], true)

@@ -11,7 +11,7 @@ use crate::operations::operation;
 use crate::{Budget, History, Process, Spent, Type};
 
 /// The number of transactions between two budget checks.
-const ASK_EVERY: usize = 1024;
+const CHECK_INTERVAL: usize = 1024;
 
 /// Placeholder for a missing key; the leading space keeps it apart from JSON null.
 const NAMELESS: Raw<'static> = Raw::Text(b" null");
@@ -49,13 +49,13 @@ pub(super) fn parse<'a>(history: &'a History, shape: Shape, budget: &'a Budget) 
         },
     };
     for (n, invoke) in history.iter().filter(|op| op.is_client() && op.kind() == Type::Invoke).enumerate() {
-        if n % ASK_EVERY == 0 {
-            parser.pay().and_then(|()| budget.ask()).map_err(spent)?;
+        if n % CHECK_INTERVAL == 0 {
+            parser.charge().and_then(|()| budget.ask()).map_err(spent)?;
         }
         let complete = pairs.of(invoke.index()).map(|at| history.get(at));
         parser.push(invoke, complete)?;
     }
-    parser.pay().map_err(spent)?;
+    parser.charge().map_err(spent)?;
     parser.ambiguous().map_or(Ok(parser.txns), Err)
 }
 
@@ -76,7 +76,7 @@ struct Parser<'a> {
 
 /// The form of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum What {
+enum OpForm {
     /// A list of micro-operations.
     Txn,
     /// One operation on a register.
@@ -97,7 +97,7 @@ impl Parser<'_> {
             return Ok(());
         };
         let at = match (what, complete) {
-            (What::Txn | What::Single(Kind::Read), Some(complete)) if outcome == Outcome::Ok => complete,
+            (OpForm::Txn | OpForm::Single(Kind::Read), Some(complete)) if outcome == Outcome::Ok => complete,
             _ => invoke,
         };
         let id = self.txns.list.len() as u32;
@@ -109,8 +109,8 @@ impl Parser<'_> {
             outcome,
         });
         let read = match what {
-            What::Txn => self.mops(id, outcome, at.raw()),
-            What::Single(kind) => self.single(id, outcome, kind, operation(self.keyed, invoke, complete)),
+            OpForm::Txn => self.mops(id, outcome, at.raw()),
+            OpForm::Single(kind) => self.single(id, outcome, kind, operation(self.keyed, invoke, complete)),
         };
         read.ok_or_else(|| self.malformed(what, at))
     }
@@ -149,15 +149,15 @@ impl Parser<'_> {
         }
     }
 
-    fn what(&self, invoke: OpRef, complete: Option<OpRef>) -> Option<What> {
+    fn what(&self, invoke: OpRef, complete: Option<OpRef>) -> Option<OpForm> {
         let value = complete.filter(|op| op.kind() == Type::Ok).unwrap_or(invoke).raw();
         let mut mops = value.items().into_iter().flatten();
         if invoke.f() == "txn" || value.is_transaction() && mops.all(|mop| self.takes(mop)) {
-            return Some(What::Txn);
+            return Some(OpForm::Txn);
         }
         let single = Kind::of(invoke.f()).filter(|_| self.txns.shape == Shape::Registers);
         let empty = || value.items().is_some_and(|mut mops| mops.next().is_none());
-        single.map(What::Single).or_else(|| empty().then_some(What::Txn))
+        single.map(OpForm::Single).or_else(|| empty().then_some(OpForm::Txn))
     }
 
     /// Whether `mop` is a micro-operation for the shape being parsed.
@@ -372,23 +372,25 @@ impl Parser<'_> {
         }
     }
 
-    fn malformed(&self, what: What, op: OpRef) -> String {
+    fn malformed(&self, what: OpForm, op: OpRef) -> String {
         let expected = match (what, self.txns.shape) {
-            (What::Txn, Shape::Lists) => r#"a list of ["append", key, value] and ["r", key, list or null]"#,
-            (What::Txn, Shape::Registers) => {
+            (OpForm::Txn, Shape::Lists) => r#"a list of ["append", key, value] and ["r", key, list or null]"#,
+            (OpForm::Txn, Shape::Registers) => {
                 r#"a list of ["w", key, value] and ["r", key, value or null], where no null is written"#
             }
-            (What::Single(Kind::Delete), _) => {
+            (OpForm::Single(Kind::Delete), _) => {
                 "no delete (a delete writes null, which cannot be distinguished from the initial value)"
             }
-            (What::Single(Kind::Cas), _) => "[old, new] where new is not null, with a key if reads have keys",
+            (OpForm::Single(Kind::Cas), _) => {
+                "[old, new] where new is not null, with a key if reads have keys"
+            }
             _ => "a value (not null for a write), with a key if other operations have keys",
         };
         format!("{}: expected {expected}, got {}", op.name(), op.value())
     }
 
     /// Charges the current memory use to the budget.
-    fn pay(&mut self) -> Result<(), Spent> {
+    fn charge(&mut self) -> Result<(), Spent> {
         let txns = &self.txns;
         let bytes = txns.list.capacity() * size_of::<Txn>()
             + txns.mops.capacity() * size_of::<Mop>()

@@ -5,7 +5,7 @@ use super::{Mop, NONE, Txns};
 
 /// A read that is wrong by itself, under every model. `NONE` for an element is the initial value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Misread {
+pub(crate) enum BadRead {
     /// A value that was never written.
     ThinAir { txn: u32, element: u32 },
     /// A value that only a failed transaction wrote (G1a).
@@ -21,14 +21,14 @@ pub(crate) enum Misread {
 
 /// The result of resolving a read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Told {
+pub(crate) enum ReadResolution {
     /// No new information: the transaction's earlier operations explain the read.
     Nothing,
     /// The transaction that wrote the value; `NONE` for the initial value.
     Source(u32),
     /// The value was written twice, so its writer is ambiguous.
     Several,
-    Wrong(Misread),
+    Wrong(BadRead),
 }
 
 /// Replays the micro-operations of transactions, one transaction at a time.
@@ -36,7 +36,7 @@ pub(crate) enum Told {
 pub(crate) struct Replay<'a> {
     txns: &'a Txns<'a>,
     /// Whether a read may have seen a failed transaction's write.
-    forgiving: bool,
+    allow_failed: bool,
     /// Whether repeated reads within a transaction must return the same value.
     repeatable: bool,
     /// For each key: the last transaction that accessed it, the version that it last read or wrote, and whether that
@@ -45,8 +45,8 @@ pub(crate) struct Replay<'a> {
 }
 
 impl<'a> Replay<'a> {
-    pub(crate) fn new(txns: &'a Txns, forgiving: bool, repeatable: bool) -> Replay<'a> {
-        Replay { txns, forgiving, repeatable, known: vec![(NONE, NONE, false); txns.keys.len()] }
+    pub(crate) fn new(txns: &'a Txns, allow_failed: bool, repeatable: bool) -> Replay<'a> {
+        Replay { txns, allow_failed, repeatable, known: vec![(NONE, NONE, false); txns.keys.len()] }
     }
 
     /// The memory use in bytes.
@@ -54,20 +54,22 @@ impl<'a> Replay<'a> {
         txns.keys.len() * size_of::<(u32, u32, bool)>()
     }
 
-    /// Resolves the next micro-operation of a transaction. A write yields [`Told::Nothing`].
+    /// Resolves the next micro-operation of a transaction. A write yields [`ReadResolution::Nothing`].
     #[inline]
-    pub(crate) fn step(&mut self, txn: u32, mop: Mop) -> Told {
+    pub(crate) fn step(&mut self, txn: u32, mop: Mop) -> ReadResolution {
         let known = &mut self.known[mop.key() as usize];
         match mop {
-            Mop::Read { .. } => Told::Nothing,
+            Mop::Read { .. } => ReadResolution::Nothing,
             Mop::Write { element, .. } => {
                 *known = (txn, element, true);
-                Told::Nothing
+                ReadResolution::Nothing
             }
             Mop::Get { key, element } => match *known {
                 (by, expected, own) if by == txn && (own || self.repeatable) => match element == expected {
-                    true => Told::Nothing,
-                    false => Told::Wrong(Misread::Internal { txn, key, expected, got: element, own }),
+                    true => ReadResolution::Nothing,
+                    false => {
+                        ReadResolution::Wrong(BadRead::Internal { txn, key, expected, got: element, own })
+                    }
                 },
                 _ => {
                     *known = (txn, element, false);
@@ -77,20 +79,20 @@ impl<'a> Replay<'a> {
         }
     }
 
-    fn source(&self, txn: u32, element: u32) -> Told {
+    fn source(&self, txn: u32, element: u32) -> ReadResolution {
         if element == NONE {
-            return Told::Source(NONE);
+            return ReadResolution::Source(NONE);
         }
         let value = &self.txns.elements[element as usize];
         if value.twice {
-            return Told::Several;
+            return ReadResolution::Several;
         }
-        match value.writer(self.forgiving) {
-            NONE if value.aborted != NONE => Told::Wrong(Misread::Aborted { txn, element }),
-            NONE => Told::Wrong(Misread::ThinAir { txn, element }),
-            writer if writer == txn => Told::Wrong(Misread::Future { txn, element }),
-            _ if !value.last => Told::Wrong(Misread::Intermediate { txn, element }),
-            writer => Told::Source(writer),
+        match value.writer(self.allow_failed) {
+            NONE if value.aborted != NONE => ReadResolution::Wrong(BadRead::Aborted { txn, element }),
+            NONE => ReadResolution::Wrong(BadRead::ThinAir { txn, element }),
+            writer if writer == txn => ReadResolution::Wrong(BadRead::Future { txn, element }),
+            _ if !value.last => ReadResolution::Wrong(BadRead::Intermediate { txn, element }),
+            writer => ReadResolution::Source(writer),
         }
     }
 }

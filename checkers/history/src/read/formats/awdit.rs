@@ -6,7 +6,7 @@ use crate::read::lines::{Lines, end_of_line, is_blank};
 use crate::read::loader::Loader;
 use crate::read::sessions::{Integer, Sessions, Txn};
 use crate::syntax::cursor::Cursor;
-use crate::syntax::error::{Misread, Parse};
+use crate::syntax::error::{Parse, ParseError};
 
 pub(crate) struct AwditTest<'l> {
     sessions: Sessions<'l>,
@@ -37,7 +37,7 @@ impl<'l> AwditTest<'l> {
         self.end_txn(at)?;
         self.session += u32::from(std::mem::take(&mut self.begun));
         if self.session == u32::MAX {
-            return Err(Misread::new(at, "at most 4294967294 sessions", "one more"));
+            return Err(ParseError::new(at, "at most 4294967294 sessions", "one more"));
         }
         Ok(())
     }

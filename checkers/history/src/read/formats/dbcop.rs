@@ -9,7 +9,7 @@ use std::io::{self, Read};
 
 use crate::read::loader::Loader;
 use crate::read::sessions::{Integer, Sessions, Txn};
-use crate::syntax::error::{Misread, ReadError};
+use crate::syntax::error::{ParseError, ReadError};
 
 /// Whether a text starts like a dbcop binary file: five integers, a string, and then a date.
 pub(crate) fn is_binary(text: &[u8]) -> bool {
@@ -52,7 +52,7 @@ pub(crate) fn read_binary(source: impl Read, file: &str, loader: &mut Loader) ->
         }
         Err(Stop::Wrong { expected, got }) => {
             let column = bytes.at.max(1);
-            Err(ReadError { column, ..Misread::new(0, expected, got).locate(file, b"", 1) })
+            Err(ReadError { column, ..ParseError::new(0, expected, got).locate(file, b"", 1) })
         }
     }
 }

@@ -10,7 +10,7 @@ use serde_json::Value;
 use crate::read::loader::Loader;
 use crate::read::sessions::{Integer, Sessions, Txn};
 use crate::syntax::cursor::{Cursor, DEPTH_MAX};
-use crate::syntax::error::{Misread, Parse};
+use crate::syntax::error::{Parse, ParseError};
 use crate::syntax::json;
 
 /// The keys of the top-level object that wraps the sessions.
@@ -39,7 +39,7 @@ fn data(c: &mut Cursor<'_>, sessions: &mut Sessions<'_>) -> Parse<()> {
     let mut session = 0u32;
     array(c, "an array of sessions", |c| {
         if session == u32::MAX {
-            return Err(Misread::new(c.at, "at most 4294967294 sessions", "one more"));
+            return Err(ParseError::new(c.at, "at most 4294967294 sessions", "one more"));
         }
         array(c, "a session: an array of transactions", |c| txn(c, sessions, session))?;
         session += 1;

@@ -5,7 +5,7 @@ use crate::read::lines::{Lines, is_blank};
 use crate::read::loader::Loader;
 use crate::read::sessions::{Integer, Sessions, Txn};
 use crate::syntax::cursor::Cursor;
-use crate::syntax::error::{Misread, Parse};
+use crate::syntax::error::{Parse, ParseError};
 
 pub(crate) struct DbcopText<'l> {
     sessions: Sessions<'l>,
@@ -32,7 +32,7 @@ impl Lines for DbcopText<'_> {
                     let at = c.at;
                     while c.eat(b'-') {}
                     if self.session + 1 == u32::MAX {
-                        return Err(Misread::new(at, "at most 4294967294 sessions", "one more"));
+                        return Err(ParseError::new(at, "at most 4294967294 sessions", "one more"));
                     }
                     self.session += 1;
                 }

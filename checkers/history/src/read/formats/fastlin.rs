@@ -12,7 +12,7 @@ use crate::read::sessions::Integer;
 use crate::read::spans;
 use crate::store::value::PackedValue;
 use crate::syntax::cursor::Cursor;
-use crate::syntax::error::{Misread, Parse};
+use crate::syntax::error::{Parse, ParseError};
 use crate::{EVENTS_MAX, Process, Type};
 
 /// The methods for which the `VALUE` column is the argument.
@@ -82,7 +82,7 @@ impl<'l> Fastlin<'l> {
             return Err(c.misread_since(at, format!("an end no earlier than the start at {from}")));
         }
         if self.rows.len() >= EVENTS_MAX / 2 {
-            return Err(Misread::new(start, format!("at most {EVENTS_MAX} events"), "one more"));
+            return Err(ParseError::new(start, format!("at most {EVENTS_MAX} events"), "one more"));
         }
         let empty = method >= GIVEN.len() && value == Integer::from(-1i64);
         let value =

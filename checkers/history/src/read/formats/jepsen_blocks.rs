@@ -10,7 +10,7 @@ use std::ops::Range;
 
 use flate2::Crc;
 
-use crate::syntax::error::{Misread, Parse};
+use crate::syntax::error::{Parse, ParseError};
 
 /// The magic bytes at the start of the file.
 pub(crate) const MAGIC: &[u8] = b"JEPSEN";
@@ -58,12 +58,12 @@ pub(crate) struct Blocks<'a> {
 impl<'a> Blocks<'a> {
     pub(crate) fn open(file: &'a [u8]) -> Parse<Blocks<'a>> {
         if !file.starts_with(MAGIC) {
-            return Err(Misread::new(0, "a file that begins with JEPSEN", "another"));
+            return Err(ParseError::new(0, "a file that begins with JEPSEN", "another"));
         }
         let version = u32_at(file, VERSION_AT).ok_or_else(|| ends(VERSION_AT, "the version"))?;
         if version > VERSION_MAX {
             let expected = "version 0 or 1 of test.jepsen (try history.edn of the same test)";
-            return Err(Misread::new(VERSION_AT, expected, format!("version {version}")));
+            return Err(ParseError::new(VERSION_AT, expected, format!("version {version}")));
         }
         let offset = u64_at(file, INDEX_AT).ok_or_else(|| ends(INDEX_AT, "the offset of the index"))?;
         let (index, cut) = match block_at(file, offset) {
@@ -71,7 +71,7 @@ impl<'a> Blocks<'a> {
             index => (index?, false),
         };
         if index.kind != Kind::Index {
-            return Err(Misread::new(
+            return Err(ParseError::new(
                 index.data.start,
                 "the index",
                 format!("a block of type {:?}", index.kind),
@@ -87,7 +87,7 @@ impl<'a> Blocks<'a> {
     pub(crate) fn take(&mut self, number: u32) -> Parse<Block> {
         let offset = self.offsets.remove(&number).ok_or_else(|| {
             let expected = format!("block {number}, which another block names, once in the index");
-            Misread::new(self.index.data.start, expected, "none, or one that is in use already")
+            ParseError::new(self.index.data.start, expected, "none, or one that is in use already")
         })?;
         block_at(self.file, offset)
     }
@@ -124,7 +124,7 @@ fn block_at(file: &[u8], offset: u64) -> Parse<Block> {
     let whole = usize::try_from(len).ok().and_then(|len| rest.get(..len));
     let block = whole.ok_or_else(|| ends(at, &format!("a block of {len} bytes")))?;
     let Some((header, data)) = block.split_at_checked(HEADER_BYTES) else {
-        return Err(Misread::new(at, "a block of at least 28 bytes", format!("one of {len}")));
+        return Err(ParseError::new(at, "a block of at least 28 bytes", format!("one of {len}")));
     };
     let mut crc = Crc::new();
     for part in [data, &header[..CHECKSUM.start], &[0; 4], &header[CHECKSUM.end..]] {
@@ -133,7 +133,7 @@ fn block_at(file: &[u8], offset: u64) -> Parse<Block> {
     let checksum = u32_at(header, CHECKSUM.start).unwrap_or_default();
     if crc.sum() != checksum {
         let expected = format!("a block with the checksum {checksum:08x}");
-        return Err(Misread::new(at, expected, format!("{:08x}: the file is damaged", crc.sum())));
+        return Err(ParseError::new(at, expected, format!("{:08x}: the file is damaged", crc.sum())));
     }
     let kind = match u16::from_be_bytes([header[TYPE_AT], header[TYPE_AT + 1]]) {
         1 => Kind::Index,
@@ -141,14 +141,14 @@ fn block_at(file: &[u8], offset: u64) -> Parse<Block> {
         3 => Kind::PartialMap,
         4 => Kind::Stream,
         5 => Kind::BigVector,
-        other => return Err(Misread::new(at + TYPE_AT, "a block of type 1 to 5", other.to_string())),
+        other => return Err(ParseError::new(at + TYPE_AT, "a block of type 1 to 5", other.to_string())),
     };
     Ok(Block { kind, data: at + HEADER_BYTES..at + block.len() })
 }
 
 /// The error for a file that ends in the middle of `what`.
-fn ends(at: usize, what: &str) -> Box<Misread> {
-    let mut misread = Misread::new(at, what.to_owned(), "the end of the file");
+fn ends(at: usize, what: &str) -> Box<ParseError> {
+    let mut misread = ParseError::new(at, what.to_owned(), "the end of the file");
     misread.at_end = true;
     misread
 }

@@ -1,7 +1,7 @@
 //! The oracle: tries every order, on independent implementations of the sequential collections.
 
 use crate::objects::collection::Kind;
-use crate::objects::collection::object::{Act, NEVER, Object, Op};
+use crate::objects::collection::object::{Effect, NEVER, Object, Op};
 
 /// Whether some order of the operations is legal, by trying all of them.
 pub(super) fn linearizable(kind: Kind, ops: &[Op]) -> bool {
@@ -35,14 +35,14 @@ fn apply(kind: Kind, op: &Op, held: &mut Vec<u32>) -> bool {
         Kind::Set => held.iter().position(|&value| value == op.value),
     };
     match (op.act, next) {
-        (Act::Insert, Some(_)) if kind == Kind::Set => {}
-        (Act::Insert, _) => held.push(op.value),
-        (Act::Remove, Some(at)) if held[at] == op.value => drop(held.remove(at)),
-        (Act::Remove, None) if kind == Kind::Set => {}
-        (Act::RemovePresent, Some(at)) => drop(held.remove(at)),
-        (Act::Peek, Some(at)) if held[at] == op.value => {}
-        (Act::RemoveAny, Some(at)) => drop(held.remove(at)),
-        (Act::Present, Some(_)) | (Act::Empty | Act::Absent | Act::RemoveAny, None) => {}
+        (Effect::Insert, Some(_)) if kind == Kind::Set => {}
+        (Effect::Insert, _) => held.push(op.value),
+        (Effect::Remove, Some(at)) if held[at] == op.value => drop(held.remove(at)),
+        (Effect::Remove, None) if kind == Kind::Set => {}
+        (Effect::RemovePresent, Some(at)) => drop(held.remove(at)),
+        (Effect::Peek, Some(at)) if held[at] == op.value => {}
+        (Effect::RemoveAny, Some(at)) => drop(held.remove(at)),
+        (Effect::Present, Some(_)) | (Effect::Empty | Effect::Absent | Effect::RemoveAny, None) => {}
         _ => return false,
     }
     true

@@ -2,7 +2,7 @@
 
 use super::{LEAST_FIRST, QUEUE, STACK, brute};
 use crate::objects::collection::decision::Decision;
-use crate::objects::collection::object::{Act, NEVER, Object, Op};
+use crate::objects::collection::object::{Effect, NEVER, Object, Op};
 use crate::objects::collection::{Kind, judge_container, set};
 
 /// All ways for `count` intervals to overlap (interval orders). Each interval is given by its first and last block of
@@ -33,7 +33,7 @@ fn interval_orders(count: usize) -> Vec<Vec<(usize, usize)>> {
 }
 
 /// An operation to be placed: what it does, to which value, and whether it returns.
-type Todo = (Act, u32, bool);
+type Todo = (Effect, u32, bool);
 
 /// Builds an object in which operation `i` of `todo` has interval `i` of `order`. `None` if an operation that never
 /// returns would get an interval that ends before the last block.
@@ -105,7 +105,7 @@ impl Count {
 
 /// Checks all histories of `count` operations built from `units`. A unit is all operations on one value, or a single
 /// operation.
-fn exhaust(kind: Kind, count: usize, units: &[&[(Act, bool)]], tally: &mut Count) {
+fn exhaust(kind: Kind, count: usize, units: &[&[(Effect, bool)]], tally: &mut Count) {
     let orders = interval_orders(count);
     let mut stack: Vec<(Vec<usize>, usize)> = vec![(vec![], 0)];
     while let Some((chosen, size)) = stack.pop() {
@@ -124,7 +124,7 @@ fn exhaust(kind: Kind, count: usize, units: &[&[(Act, bool)]], tally: &mut Count
             .zip(&chosen)
             .flat_map(|(value, &unit)| {
                 units[unit].iter().map(move |&(act, returns)| match act {
-                    Act::Empty | Act::RemoveAny => (act, 0, returns),
+                    Effect::Empty | Effect::RemoveAny => (act, 0, returns),
                     _ => (act, value, returns),
                 })
             })
@@ -146,20 +146,21 @@ fn key(todo: Todo) -> (u8, u32, bool) {
     (todo.0 as u8, todo.1, todo.2)
 }
 
-const INSERT: &[(Act, bool)] = &[(Act::Insert, true)];
-const BOTH: &[(Act, bool)] = &[(Act::Insert, true), (Act::Remove, true)];
-const CRASHED: &[(Act, bool)] = &[(Act::Insert, false)];
-const CRASHED_BOTH: &[(Act, bool)] = &[(Act::Insert, false), (Act::Remove, true)];
-const NOWHERE: &[(Act, bool)] = &[(Act::Remove, true)];
-const TWICE: &[(Act, bool)] = &[(Act::Insert, true), (Act::Remove, true), (Act::Remove, true)];
-const EMPTY: &[(Act, bool)] = &[(Act::Empty, true)];
-const ANY: &[(Act, bool)] = &[(Act::RemoveAny, false)];
-const PEEKED: &[(Act, bool)] = &[(Act::Insert, true), (Act::Peek, true)];
-const PEEKED_BOTH: &[(Act, bool)] = &[(Act::Insert, true), (Act::Peek, true), (Act::Remove, true)];
+const INSERT: &[(Effect, bool)] = &[(Effect::Insert, true)];
+const BOTH: &[(Effect, bool)] = &[(Effect::Insert, true), (Effect::Remove, true)];
+const CRASHED: &[(Effect, bool)] = &[(Effect::Insert, false)];
+const CRASHED_BOTH: &[(Effect, bool)] = &[(Effect::Insert, false), (Effect::Remove, true)];
+const NOWHERE: &[(Effect, bool)] = &[(Effect::Remove, true)];
+const TWICE: &[(Effect, bool)] = &[(Effect::Insert, true), (Effect::Remove, true), (Effect::Remove, true)];
+const EMPTY: &[(Effect, bool)] = &[(Effect::Empty, true)];
+const ANY: &[(Effect, bool)] = &[(Effect::RemoveAny, false)];
+const PEEKED: &[(Effect, bool)] = &[(Effect::Insert, true), (Effect::Peek, true)];
+const PEEKED_BOTH: &[(Effect, bool)] =
+    &[(Effect::Insert, true), (Effect::Peek, true), (Effect::Remove, true)];
 
-const UNITS: &[&[(Act, bool)]] = &[INSERT, BOTH, CRASHED, CRASHED_BOTH, NOWHERE, TWICE, EMPTY, ANY];
+const UNITS: &[&[(Effect, bool)]] = &[INSERT, BOTH, CRASHED, CRASHED_BOTH, NOWHERE, TWICE, EMPTY, ANY];
 
-fn all_small(kind: Kind, more: &[&[(Act, bool)]]) {
+fn all_small(kind: Kind, more: &[&[(Effect, bool)]]) {
     let units = [UNITS, more].concat();
     let mut tally = Count::default();
     for count in 1..=4 {
@@ -200,13 +201,13 @@ fn all_queues_and_stacks_of_six_operations_on_three_values() {
 #[test]
 fn all_small_sets() {
     let acts = [
-        (Act::Insert, true),
-        (Act::Insert, false),
-        (Act::Remove, true),
-        (Act::Remove, false),
-        (Act::RemovePresent, true),
-        (Act::Present, true),
-        (Act::Absent, true),
+        (Effect::Insert, true),
+        (Effect::Insert, false),
+        (Effect::Remove, true),
+        (Effect::Remove, false),
+        (Effect::RemovePresent, true),
+        (Effect::Present, true),
+        (Effect::Absent, true),
     ];
     let mut tally = Count::default();
     for count in 1..=6 {
@@ -216,8 +217,8 @@ fn all_small_sets() {
                 .map(|at| acts[choice / acts.len().pow(at) % acts.len()])
                 .map(|(act, returns)| (act, 0, returns))
                 .collect();
-            let number = |wanted: &[Act]| todo.iter().filter(|op| wanted.contains(&op.0)).count();
-            if number(&[Act::Insert]) > 1 || number(&[Act::Remove, Act::RemovePresent]) > 1 {
+            let number = |wanted: &[Effect]| todo.iter().filter(|op| wanted.contains(&op.0)).count();
+            if number(&[Effect::Insert]) > 1 || number(&[Effect::Remove, Effect::RemovePresent]) > 1 {
                 continue;
             }
             for order in &orders {

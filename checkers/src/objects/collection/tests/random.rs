@@ -3,7 +3,7 @@
 use super::{LEAST_FIRST, QUEUE, STACK, brute};
 use crate::model::{Model, PriorityQueue, Queue, Stack};
 use crate::objects::collection::decision::Decision;
-use crate::objects::collection::object::{Act, NEVER, Object, Op};
+use crate::objects::collection::object::{Effect, NEVER, Object, Op};
 use crate::objects::collection::{Collection, Kind, judge_container, witness};
 use crate::testing::{Random, cases};
 use crate::{Checker, History, Linearizable, Process, Type, Valid};
@@ -19,9 +19,16 @@ fn random_object(random: &mut Random, kind: Kind, count: usize) -> Object {
     let mut time = 0;
     while ops.len() < count || !open.is_empty() {
         if ops.len() < count && (open.is_empty() || (open.len() < width && random.below(2) == 0)) {
-            let acts = [Act::Insert, Act::Remove, Act::Insert, Act::Remove, Act::Remove, Act::Peek];
+            let acts = [
+                Effect::Insert,
+                Effect::Remove,
+                Effect::Insert,
+                Effect::Remove,
+                Effect::Remove,
+                Effect::Peek,
+            ];
             let act = acts[random.below(if matches!(kind, Kind::PriorityQueue { .. }) { 6 } else { 5 })];
-            let value = if act == Act::Insert { names.swap_remove(random.below(names.len())) } else { 0 };
+            let value = if act == Effect::Insert { names.swap_remove(random.below(names.len())) } else { 0 };
             open.push((ops.len(), false, random.below(crash_every) == 1));
             ops.push(Op { start: time, end: NEVER, value, act });
             time += 1;
@@ -31,8 +38,8 @@ fn random_object(random: &mut Random, kind: Kind, count: usize) -> Object {
         let (at, applied, crashes) = open[which];
         if crashes && (applied || random.below(2) == 0) {
             open.swap_remove(which);
-            if matches!(ops[at].act, Act::Remove | Act::Empty) {
-                ops[at] = Op { act: Act::RemoveAny, value: 0, ..ops[at] };
+            if matches!(ops[at].act, Effect::Remove | Effect::Empty) {
+                ops[at] = Op { act: Effect::RemoveAny, value: 0, ..ops[at] };
             }
         } else if applied {
             open.swap_remove(which);
@@ -43,7 +50,7 @@ fn random_object(random: &mut Random, kind: Kind, count: usize) -> Object {
             open[which].1 = true;
         }
     }
-    ops.retain(|op| !(op.act == Act::Peek && op.end == NEVER));
+    ops.retain(|op| !(op.act == Effect::Peek && op.end == NEVER));
     for _ in 0..random.below(3) {
         disturb(random, &mut ops);
     }
@@ -52,7 +59,7 @@ fn random_object(random: &mut Random, kind: Kind, count: usize) -> Object {
 }
 
 fn apply(kind: Kind, op: &mut Op, held: &mut Vec<u32>) {
-    if op.act == Act::Insert {
+    if op.act == Effect::Insert {
         return held.push(op.value);
     }
     let next = match kind {
@@ -61,15 +68,15 @@ fn apply(kind: Kind, op: &mut Op, held: &mut Vec<u32>) {
         _ => held.first().map(|_| 0),
     };
     match (next, op.act) {
-        (None, _) => op.act = Act::Empty,
-        (Some(at), Act::Remove) => op.value = held.remove(at),
+        (None, _) => op.act = Effect::Empty,
+        (Some(at), Effect::Remove) => op.value = held.remove(at),
         (Some(at), _) => op.value = held[at],
     }
 }
 
 /// Corrupts the history: swaps the results or the times of two removals, or makes one return "empty".
 fn disturb(random: &mut Random, ops: &mut [Op]) {
-    let removals: Vec<usize> = (0..ops.len()).filter(|&at| ops[at].act == Act::Remove).collect();
+    let removals: Vec<usize> = (0..ops.len()).filter(|&at| ops[at].act == Effect::Remove).collect();
     if removals.is_empty() {
         return;
     }
@@ -77,7 +84,7 @@ fn disturb(random: &mut Random, ops: &mut [Op]) {
     let (a, b) = (pick(random), pick(random));
     match random.below(4) {
         0 | 1 => (ops[a].value, ops[b].value) = (ops[b].value, ops[a].value),
-        2 => (ops[a].act, ops[a].value) = (Act::Empty, 0),
+        2 => (ops[a].act, ops[a].value) = (Effect::Empty, 0),
         _ => {
             let (start, end) = (ops[a].start, ops[a].end);
             (ops[a].start, ops[a].end) = (ops[b].start, ops[b].end);
@@ -112,16 +119,18 @@ fn agree(kind: Kind, seed: u64) {
                     object
                         .ops
                         .iter_mut()
-                        .filter(|op| !matches!(op.act, Act::Empty | Act::RemoveAny))
+                        .filter(|op| !matches!(op.act, Effect::Empty | Effect::RemoveAny))
                         .for_each(|op| op.value = priorities[op.value as usize] as u32);
                 }
                 let ops = &object.ops;
                 assert!(core.minimal && !brute::linearizable(kind, ops), "{} {}", shown(), brute::show(ops));
                 cores += 1;
-                for value in
-                    ops.iter().filter(|op| op.act == Act::Insert && facts.lost.is_empty()).map(|op| op.value)
+                for value in ops
+                    .iter()
+                    .filter(|op| op.act == Effect::Insert && facts.lost.is_empty())
+                    .map(|op| op.value)
                 {
-                    let own = |op: &Op| op.act != Act::Empty && op.value == value;
+                    let own = |op: &Op| op.act != Effect::Empty && op.value == value;
                     let rest = brute::only(&object, |op| !own(op));
                     assert!(brute::linearizable(kind, &rest), "{} {}", shown(), brute::show(ops));
                 }
@@ -155,9 +164,9 @@ fn history(object: &Object) -> History {
     let mut events: Vec<(u32, crate::Op)> = Vec::new();
     for (process, op) in (0..).zip(&object.ops) {
         let (f, input, output) = match op.act {
-            Act::Insert => ("enqueue", Some(op.value), Some(op.value)),
-            Act::Peek => ("peek", None, Some(op.value)),
-            Act::Remove => ("dequeue", None, Some(op.value)),
+            Effect::Insert => ("enqueue", Some(op.value), Some(op.value)),
+            Effect::Peek => ("peek", None, Some(op.value)),
+            Effect::Remove => ("dequeue", None, Some(op.value)),
             _ => ("dequeue", None, None),
         };
         let event = crate::Op::new(f).process(Process::Client(process));

@@ -4,7 +4,7 @@
 //! So memory depends on how many operations are pending at once, not on the length of the history.
 
 use super::cache::{Cache, Config};
-use super::engine::{Board, Found, Report, metered};
+use super::engine::{Found, Report, SearchState, metered};
 use crate::objects::linear::meter::{Limit, Limits, Meter, growing};
 use crate::objects::linear::problem::Problem;
 
@@ -18,8 +18,8 @@ fn sweep<const N: usize>(
     meter: &mut Meter<'_>,
     report: &mut Report,
 ) -> Result<Found, Limit> {
-    meter.hold(Board::<N>::bytes(problem))?;
-    let mut board: Board<'_, N> = Board::new(problem);
+    meter.hold(SearchState::<N>::bytes(problem))?;
+    let mut board: SearchState<'_, N> = SearchState::new(problem);
     let mut seen = Cache::<N>::new();
     let mut configs = board.starts().ok_or(Limit::States)?;
     while !board.cursor.at_end() {
@@ -42,7 +42,7 @@ fn sweep<const N: usize>(
 
 /// Finds the configurations in which the next operation to return has taken effect, using no more moves than necessary.
 fn close<const N: usize>(
-    board: &mut Board<'_, N>,
+    board: &mut SearchState<'_, N>,
     from: Vec<Config<N>>,
     seen: &mut Cache<N>,
     meter: &mut Meter<'_>,
@@ -52,7 +52,7 @@ fn close<const N: usize>(
     let mut open = Vec::new();
     let mut through = Vec::new();
     let optional = board.cursor.frontier().optional;
-    let held = |seen: &Cache<N>, board: &Board<'_, N>, open: &Vec<_>, through: &Vec<_>| {
+    let held = |seen: &Cache<N>, board: &SearchState<'_, N>, open: &Vec<_>, through: &Vec<_>| {
         before + seen.memory_bytes() + board.memory_bytes() + growing(open) + growing(through)
     };
     for config in from {
@@ -85,7 +85,7 @@ fn close<const N: usize>(
 }
 
 /// All configurations one move away.
-fn expand<const N: usize>(board: &mut Board<'_, N>, config: &Config<N>, children: &mut Vec<Config<N>>) {
+fn expand<const N: usize>(board: &mut SearchState<'_, N>, config: &Config<N>, children: &mut Vec<Config<N>>) {
     // Push crashed operations first: the last child pushed is explored first, and that should be a dominating one.
     board.crashed_moves(config, children);
     // Skip read-only operations: one that was illegal when this state was reached is still illegal.

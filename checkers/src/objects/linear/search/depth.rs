@@ -4,7 +4,7 @@
 //! the frontier, a window of pending operations and the state, so that memory is linear in the history.
 
 use super::cache::{Cache, Config};
-use super::engine::{Board, Found, Report, metered};
+use super::engine::{Found, Report, SearchState, metered};
 use super::window::Window;
 use crate::objects::linear::meter::{Limit, Limits, Meter, growing};
 use crate::objects::linear::problem::Problem;
@@ -26,8 +26,8 @@ fn walk<const N: usize>(
     meter: &mut Meter<'_>,
     report: &mut Report,
 ) -> Result<Found, Limit> {
-    meter.hold(Board::<N>::bytes(problem))?;
-    let mut board: Board<'_, N> = Board::new(problem);
+    meter.hold(SearchState::<N>::bytes(problem))?;
+    let mut board: SearchState<'_, N> = SearchState::new(problem);
     let mut cache = Cache::<N>::new();
     let mut stack: Vec<Frame<N>> = Vec::new();
     let mut children = vec![board.start()];
@@ -59,7 +59,7 @@ fn walk<const N: usize>(
 
 /// Advances `config` past every return that it can pass. Returns whether it reached the end.
 fn advance<const N: usize>(
-    board: &mut Board<'_, N>,
+    board: &mut SearchState<'_, N>,
     config: &mut Config<N>,
     report: &mut Report,
     meter: &mut Meter<'_>,
@@ -74,7 +74,7 @@ fn advance<const N: usize>(
 }
 
 /// The configuration after the frame's next legal move, not counting moves of crashed operations.
-fn try_next<const N: usize>(board: &mut Board<'_, N>, frame: &mut Frame<N>) -> Option<Config<N>> {
+fn try_next<const N: usize>(board: &mut SearchState<'_, N>, frame: &mut Frame<N>) -> Option<Config<N>> {
     let config = frame.config;
     let slots = board.problem.width;
     let first = board.cursor.frontier().slot as usize;

@@ -59,7 +59,7 @@ pub(crate) fn metered(
 }
 
 /// The working state of an engine.
-pub(crate) struct Board<'p, const N: usize> {
+pub(crate) struct SearchState<'p, const N: usize> {
     pub(crate) problem: &'p Problem<'p>,
     pub(crate) cursor: Cursor<'p, N>,
     pub(crate) space: Space<'p>,
@@ -68,9 +68,9 @@ pub(crate) struct Board<'p, const N: usize> {
     demand: Option<Demand>,
 }
 
-impl<'p, const N: usize> Board<'p, N> {
-    pub(crate) fn new(problem: &'p Problem<'p>) -> Board<'p, N> {
-        Board {
+impl<'p, const N: usize> SearchState<'p, N> {
+    pub(crate) fn new(problem: &'p Problem<'p>) -> SearchState<'p, N> {
+        SearchState {
             problem,
             cursor: Cursor::new(problem),
             space: Space::new(problem.states()),
@@ -130,7 +130,7 @@ impl<'p, const N: usize> Board<'p, N> {
     /// The configuration after the pending operation in `slot` takes effect, if that is legal.
     pub(crate) fn take(&mut self, config: &Config<N>, slot: usize) -> Option<Config<N>> {
         let Entry { kind, complete, optional, .. } = self.cursor.entry(slot);
-        if self.has_twin(config, kind, complete, optional) || self.hopeless(config, kind, slot) {
+        if self.has_twin(config, kind, complete, optional) || self.blocks_later_read(config, kind, slot) {
             return None;
         }
         let state = self.space.step(config.state, kind)?;
@@ -162,7 +162,7 @@ impl<'p, const N: usize> Board<'p, N> {
             return None;
         }
         let kind = self.problem.classes[class];
-        if self.has_twin(config, kind, NEVER, true) || self.hopeless(config, kind, usize::MAX) {
+        if self.has_twin(config, kind, NEVER, true) || self.blocks_later_read(config, kind, usize::MAX) {
             return None;
         }
         let state = self.space.step(config.state, kind)?;
@@ -195,7 +195,7 @@ impl<'p, const N: usize> Board<'p, N> {
     }
 
     /// Whether this operation would make a later observation impossible. See [`lookahead`](super::lookahead).
-    fn hopeless(&self, config: &Config<N>, kind: u32, slot: usize) -> bool {
+    fn blocks_later_read(&self, config: &Config<N>, kind: u32, slot: usize) -> bool {
         let Some(goal) = self.lookahead.goal(self.cursor.position()) else { return false };
         let leads = |kind| self.space.leads_to(config.state, kind, goal);
         let other_reset = |other: usize| {

@@ -21,7 +21,7 @@ use crate::transactions::txn::NONE;
 use crate::{Budget, Lease, Spent};
 
 /// The number of steps between two budget checks.
-const ASK_EVERY: u32 = 1 << 14;
+const CHECK_INTERVAL: u32 = 1 << 14;
 
 /// Why one event comes before another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -137,7 +137,7 @@ impl<'a> Known<'a> {
         }
         known.draw_sessions();
         for read in 0..problem.reads.len() as u32 {
-            if read.is_multiple_of(ASK_EVERY) {
+            if read.is_multiple_of(CHECK_INTERVAL) {
                 budget.ask()?;
             }
             let writer = problem.versions[problem.reads[read as usize].version as usize].txn;
@@ -335,7 +335,7 @@ impl<'a> Known<'a> {
             ready.map(|node| Reverse((self.recorded[node as usize], node))).collect();
         self.order.clear();
         while let Some(Reverse((_, node))) = heap.pop() {
-            if self.order.len().is_multiple_of(ASK_EVERY as usize) {
+            if self.order.len().is_multiple_of(CHECK_INTERVAL as usize) {
                 budget.ask()?;
             }
             self.order.push(node);

@@ -29,7 +29,7 @@ pub(super) const LITERAL: u32 = 1 << 31;
 pub(super) const READ: u32 = 1 << 30;
 
 /// The number of edges between two budget checks.
-const ASK_EVERY: u32 = 1 << 14;
+const CHECK_INTERVAL: u32 = 1 << 14;
 
 /// The edges of a cycle, as `(from, to, tag)`.
 pub(super) type Cycle = Vec<(u32, u32, u32)>;
@@ -83,7 +83,7 @@ impl<'a> Solver<'a> {
         let problem = known.problem;
         let mut order = Order::new(&known.order);
         for (tag, edge) in (0u32..).zip(&known.edges) {
-            if tag.is_multiple_of(ASK_EVERY) {
+            if tag.is_multiple_of(CHECK_INTERVAL) {
                 budget.ask()?;
             }
             order.insert(edge.from, edge.to, tag).expect("the known graph has no cycle");

@@ -15,7 +15,7 @@ use crate::read::fields::{Field, Fields};
 use crate::read::loader::Loader;
 use crate::read::synonyms::Synonyms;
 use crate::syntax::cursor::Cursor;
-use crate::syntax::error::{Misread, Parse, ReadError};
+use crate::syntax::error::{Parse, ParseError, ReadError};
 use crate::syntax::fressian::{Fressian, NEW_STRUCT};
 use crate::syntax::fressian_tags;
 
@@ -47,7 +47,7 @@ impl<'a> Reader<'a> {
         }
         if stored.is_none() && self.ops == 0 && !self.loader.torn {
             let got = "one that ended before it stored any (try jepsen.log)";
-            return Err(Misread::new(0, "a test with a history", got));
+            return Err(ParseError::new(0, "a test with a history", got));
         }
         if (blocks.cut || self.ops > before) && !self.loader.torn {
             let events = self.ops;
@@ -69,7 +69,7 @@ impl<'a> Reader<'a> {
                     data.start += 4;
                     u32_at(self.file, data.start - 4).unwrap_or(0)
                 }
-                _ => return Err(Misread::new(data.start, "a block with a map", format!("{kind:?}"))),
+                _ => return Err(ParseError::new(data.start, "a block with a map", format!("{kind:?}"))),
             };
             let test = self.values(data).value()?;
             if let Some(history) = test.get("history") {
@@ -97,11 +97,13 @@ impl<'a> Reader<'a> {
                     let chunks = data.get(8..).unwrap_or_default().as_chunks::<12>().0;
                     numbers.extend(chunks.iter().rev().filter_map(|chunk| u32_at(chunk, 8)));
                 }
-                _ => return Err(Misread::new(data.start, "a block with operations", format!("{kind:?}"))),
+                _ => return Err(ParseError::new(data.start, "a block with operations", format!("{kind:?}"))),
             }
         }
         match count.filter(|&count| count != self.ops as u64) {
-            Some(count) => Err(Misread::new(0, format!("a history of {count} events"), self.ops.to_string())),
+            Some(count) => {
+                Err(ParseError::new(0, format!("a history of {count} events"), self.ops.to_string()))
+            }
             None => Ok(()),
         }
     }
@@ -118,7 +120,7 @@ impl<'a> Reader<'a> {
                 let fields = fields(op, at, self.loader)?;
                 self.push(&fields)
             }),
-            _ => Err(Misread::new(at, "a list of operations", "another value")),
+            _ => Err(ParseError::new(at, "a list of operations", "another value")),
         }
     }
 
@@ -139,7 +141,7 @@ impl<'a> Reader<'a> {
                 Ok(fields) => self.push(&fields)?,
                 Err(misread) => {
                     self.loader.torn = true;
-                    self.loader.tear = Some(self.locate(*misread));
+                    self.loader.torn_at = Some(self.locate(*misread));
                     break;
                 }
             }
@@ -158,7 +160,7 @@ impl<'a> Reader<'a> {
         Ok(())
     }
 
-    fn locate(&self, misread: Misread) -> ReadError {
+    fn locate(&self, misread: ParseError) -> ReadError {
         let column = misread.at + 1;
         ReadError { column, ..misread.locate(self.name, b"", self.ops + 1) }
     }
@@ -176,7 +178,7 @@ fn event(values: &mut Fressian<'_>, loader: &mut Loader) -> Parse<Fields<'static
 
 fn fields(op: Value, at: usize, loader: &mut Loader) -> Parse<Fields<'static>> {
     let Value::Object(op) = op else {
-        return Err(Misread::new(at, "an operation: a map", "another value"));
+        return Err(ParseError::new(at, "an operation: a map", "another value"));
     };
     let mut fields = Fields::new(at);
     let (mut key, mut value) = (None, Value::Null);
