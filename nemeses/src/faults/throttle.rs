@@ -22,7 +22,7 @@ use super::signal::try_to_stop;
 /// One cycle: short enough to look like a slow machine rather than a paused one.
 const PERIOD: Duration = Duration::from_millis(100);
 /// How often CPU usage is sampled, unless the argument `look_ms` overrides it.
-const LOOK: Duration = Duration::from_millis(2);
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(2);
 /// The maximum number of periods for which a node is stopped to pay back excess CPU time. A longer stop would look like
 /// a pause rather than a slow machine.
 const AT_MOST: u32 = 10;
@@ -49,7 +49,7 @@ impl FromStr for Share {
         let number =
             text.strip_suffix('%').with_context(|| format!("{text} is not a percentage, such as 10%"))?;
         let percent: f64 = number.parse().with_context(|| format!("{number:?} is not a number"))?;
-        ensure!((0.01..=99.0).contains(&percent), "{text} is beyond 0.01% to 99%");
+        ensure!((0.01..=99.0).contains(&percent), "{text} is outside the range 0.01% to 99%");
         Ok(Share { percent })
     }
 }
@@ -118,7 +118,7 @@ impl Throttle {
         let Some((shared, keeper)) = self.acting.take() else { return Ok(None) };
         shared.stop.store(true, Ordering::Release);
         if keeper.join().is_err() {
-            bail!("the keeper of {} panicked", self.kind);
+            bail!("the {} throttling thread panicked", self.kind);
         }
         Ok(Some(shared))
     }
@@ -258,7 +258,7 @@ impl NodeFault for Throttle {
     fn inject(&mut self, args: &Value, pids: &[i32]) -> Result<Receipt> {
         let share = Share::deserialize(args).context("the arguments of a throttle")?;
         self.end()?;
-        let look = args["look_ms"].as_u64().map_or(LOOK, Duration::from_millis);
+        let look = args["look_ms"].as_u64().map_or(SAMPLE_INTERVAL, Duration::from_millis);
         let (stop, seen) = Default::default();
         let shared = Arc::new(Shared { kind: self.kind, when: self.when, share, look, stop, seen });
         let keeper = {
@@ -275,7 +275,7 @@ impl NodeFault for Throttle {
     fn heal(&mut self, pids: &[i32]) -> Result<Receipt> {
         Ok(match self.end()? {
             Some(shared) => shared.receipt(pids),
-            None => Receipt::unconfirmed(format!("{} was not on", self.kind)),
+            None => Receipt::unconfirmed(format!("{} was not active", self.kind)),
         })
     }
 }

@@ -8,29 +8,29 @@ use super::load::Load::{Busy, Crowd, Impatient, Light};
 use super::load::Symptom::{LostWrite, StaleRead};
 use super::load::{Load, Symptom};
 use super::pattern::From::{Begin, Elected, End, Logged};
-use super::pattern::{Beat, From, Pattern, Span};
+use super::pattern::{From, Pattern, ScenarioStep, Span};
 
 const fn pattern(
     name: &'static str,
     load: Load,
     symptom: Option<Symptom>,
-    beats: &'static [Beat],
+    beats: &'static [ScenarioStep],
 ) -> Pattern {
     Pattern { name, nodes: 3, load, symptom, beats }
 }
 
-const fn beat(from: From, lasts: Span, faults: &'static [&'static str]) -> Beat {
-    Beat { from, lasts: Some(lasts), faults, again: None }
+const fn beat(from: From, lasts: Span, faults: &'static [&'static str]) -> ScenarioStep {
+    ScenarioStep { from, lasts: Some(lasts), faults, again: None }
 }
 
 /// A fault that lasts to the end of the round.
-const fn lasting(from: From, faults: &'static [&'static str]) -> Beat {
-    Beat { from, lasts: None, faults, again: None }
+const fn lasting(from: From, faults: &'static [&'static str]) -> ScenarioStep {
+    ScenarioStep { from, lasts: None, faults, again: None }
 }
 
 /// A short fault that repeats.
-const fn repeated(again: Span, faults: &'static [&'static str]) -> Beat {
-    Beat { from: Begin(again), lasts: Some(BRIEF), faults, again: Some(again) }
+const fn repeated(again: Span, faults: &'static [&'static str]) -> ScenarioStep {
+    ScenarioStep { from: Begin(again), lasts: Some(BRIEF), faults, again: Some(again) }
 }
 
 const NOW: From = Begin((0.0, 0.0));
@@ -70,7 +70,7 @@ pub(super) const PATTERNS: &[Pattern] = &[
     ),
     // The leader's last writes are in all logs, and clients retry them at the next leader.
     pattern(
-        "the leader is heard and hears nothing, then all restart",
+        "the leader can send but not receive, then all restart",
         Crowd,
         Some(LostWrite),
         &[
@@ -103,7 +103,7 @@ pub(super) const PATTERNS: &[Pattern] = &[
         &[lasting(NOW, LATE_ANSWERS), beat(SOON, (0.3, 0.6), &["leader"])],
     ),
     pattern(
-        "the leader hears late, then nothing",
+        "messages to the leader are delayed, then dropped",
         Busy,
         Some(StaleRead),
         &[lasting(NOW, LATE_ANSWERS), beat(Begin((0.4, 0.8)), FAILOVER, &["partition:n1"])],
@@ -119,7 +119,7 @@ pub(super) const PATTERNS: &[Pattern] = &[
         ],
     ),
     pattern(
-        "a follower misses much",
+        "a follower misses many writes",
         Crowd,
         Some(StaleRead),
         &[beat(SOON, FAILOVER, &["partition:n3", "partition:reset@n3"])],

@@ -58,7 +58,7 @@ use super::findings::{Findings, judged_minimal};
 use crate::entry::Order;
 use crate::history::sentence::Mark::Detail;
 use crate::{Budget, Checker, History, Verdict};
-use log::{Message, Told};
+use log::{LogView, Message};
 use ops::{Kind, Ops, Place, Step};
 
 const NAME: &str = "kafka";
@@ -178,13 +178,14 @@ impl<'b> Judge<'_, 'b> {
         &mut self,
         kind: &'static str,
         key: u32,
-        tell: impl FnOnce(Told<'_>, &Calls<'b>) -> (String, Vec<u32>),
+        tell: impl FnOnce(LogView<'_>, &Calls<'b>) -> (String, Vec<u32>),
     ) {
         let ops = self.ops;
         self.found.add(kind, Some(&ops.keys.value(key)), |calls| {
             let (sentence, mut shown) = tell(ops.log(key), calls);
             shown.retain(|by| *by != NONE);
-            let provers: Vec<u32> = shown.iter().filter_map(|by| ops.provers.get(by).copied()).collect();
+            let provers: Vec<u32> =
+                shown.iter().filter_map(|by| ops.confirming_polls.get(by).copied()).collect();
             (sentence, [shown, provers].concat())
         });
     }
@@ -223,7 +224,7 @@ impl<'b> Judge<'_, 'b> {
             let offset = |slot: u32| log.slots[slot as usize].offset;
             let further = log.slots[end.first as usize].message;
             let sentence = format!(
-                "{} put {} at offset {} and nobody polled it, though {} has {} at offset {}",
+                "{} put {} at offset {} and no poll returned it, though {} has {} at offset {}",
                 calls.did(lost.committed),
                 log.value(id),
                 offset(lost.last),
@@ -242,8 +243,9 @@ impl<'b> Judge<'_, 'b> {
         self.unseen += usize::from(message.committed != NONE && message.polled == NONE);
         if message.twice {
             let (key, value) = (self.ops.keys.value(key), self.ops.log(key).value(id));
-            let why =
-                || format!("{value} was sent to key {key} several times: which one is polled is not known");
+            let why = || {
+                format!("{value} was sent to key {key} several times: a poll cannot be matched to its send")
+            };
             self.undecided.get_or_insert_with(why);
         } else if message.is_duplicate() {
             self.add("duplicate", key, |log, calls| {
@@ -280,7 +282,7 @@ impl<'b> Judge<'_, 'b> {
             });
         } else {
             self.add("phantom-read", key, |log, calls| {
-                (format!("{} has {}, which nobody had sent", calls.did(read), log.value(id)), vec![read])
+                (format!("{} has {}, which no client had sent", calls.did(read), log.value(id)), vec![read])
             });
         }
     }

@@ -2,7 +2,7 @@
 
 use super::consistency::{Consistency, Phenomena, Phenomenon, boundary};
 use super::cycles::Found;
-use super::direct_anomalies::Faults;
+use super::direct_anomalies::DirectAnomalies;
 use super::explain::{Describer, Known};
 use crate::history::sentence::plain;
 use crate::transactions::txn::Txns;
@@ -26,7 +26,7 @@ pub(super) fn spent(name: &str, txns: &Txns, spent: Spent) -> Verdict {
 }
 
 impl Judge<'_> {
-    pub(super) fn verdict(&self, faults: &Faults, found: &Found, edges: usize) -> Verdict {
+    pub(super) fn verdict(&self, faults: &DirectAnomalies, found: &Found, edges: usize) -> Verdict {
         let describer = Describer { txns: self.txns, known: self.known };
         let (mut against, mut beside) = (Vec::new(), Vec::new());
         let faults_told = faults.shown.iter().map(|fault| (fault.phenomenon(), describer.fault(fault)));
@@ -108,7 +108,7 @@ impl Judge<'_> {
         let mut single = Phenomena::default();
         single.insert(Phenomenon::Fractured);
         if open && self.model.forbids(single) {
-            let reason = "the search for cycles with one anti-dependency was given up: raise the work cap";
+            let reason = "the search for cycles with one anti-dependency was abandoned: raise the work cap";
             return Verdict::unknown(self.name, reason);
         }
         let mut summary = format!("{model}: {} transactions on {} keys", txns.list.len(), txns.keys.len());

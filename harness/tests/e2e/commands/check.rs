@@ -32,13 +32,13 @@ fn a_witness_never_overwrites_the_history() {
     std::fs::hard_link(folder.path().join("bad.jsonl"), folder.path().join("hard")).unwrap();
     for path in ["bad.jsonl", "./bad.jsonl", "symbolic", "hard"] {
         for args in ["check bad.jsonl", "check good.jsonl symbolic", "check hard --json"] {
-            refused(&folder, &format!("{args} --witness {path}"), &["overwritten"]);
+            refused(&folder, &format!("{args} --witness {path}"), &["would overwrite"]);
         }
     }
     let input = std::fs::File::open(folder.path().join("bad.jsonl")).unwrap();
     let mut command = folder.command(SQUALL);
     let said = ended(command.args(["check", "-", "--witness", "hard"]).stdin(input)).code(254);
-    assert!(said.stderr.contains("the file of standard input"), "{said:#?}");
+    assert!(said.stderr.contains("would overwrite standard input"), "{said:#?}");
     assert_eq!(read(&folder, "bad.jsonl"), before);
 }
 
@@ -135,7 +135,7 @@ fn a_folder_is_that_of_a_run_or_its_files_are_to_be_named() {
         folder.squall(&format!("check {args} -c linearizable-register")).code(1);
     }
     let witness = format!("check {name} -c stats --witness {name}/history.jsonl.zst");
-    refused(&folder, &witness, &["overwritten"]);
+    refused(&folder, &witness, &["would overwrite"]);
 }
 
 /// Regression: invalid JSON such as `--initial foo` or `--initial [1,` was taken as a string, and a counter with only
@@ -320,7 +320,7 @@ fn another_reading_of_the_history_is_named() {
         ("[0 :invoke :write 1] [0 :ok :write 1] [0 :invoke :read] [0 :ok :read]", 1, "Knossos"),
         (&pairs.replace('K', "1"), 0, "--key yes"),
         (&pairs.replace('K', ":a"), 0, "--key no"),
-        (tie, 1, "the order of the lines decided"),
+        (tie, 1, "line order decided which came first"),
     ] {
         folder.write("history", text);
         let said = folder.squall("check history").code(code);
@@ -386,6 +386,6 @@ fn a_folder_of_maelstrom_is_judged_by_the_workload_that_it_names() {
         folder.write(&format!("{run}/history.edn"), history);
     }
     let said = folder.squall("check store/g-counter/latest").code(0);
-    assert!(said.stdout.contains("workload g-counter, which the folder names"), "{said:#?}");
+    assert!(said.stdout.contains("workload g-counter, from the folder's name"), "{said:#?}");
     folder.squall("check store/other/latest").code(1);
 }

@@ -11,7 +11,7 @@ use crate::squall::{Folder, SQUALL, Said, ended, said, until};
 fn a_log_that_grows_too_large_keeps_its_head_and_tail() {
     if has(&["python3"]) {
         let folder = misbehaving("");
-        let is_warned = |said: &Said| said.stdout.contains("n1/db.log kept only head and tail");
+        let is_warned = |said: &Said| said.stdout.contains("only the start and end were kept for n1/db.log");
         assert!(is_warned(&folder.squall_until(&format!("{RUN} -o mode=flood"), is_warned)));
         let log = folder.run().text("nodes/n1/db.log");
         assert!(
@@ -146,5 +146,5 @@ fn a_run_warns_of_packets_that_the_switch_had_no_room_for() {
     let is_warned = |said: &Said| said.stdout.contains("\nwarning  The switch lost ");
     let said = folder
         .squall_until("test -q -t db.toml -c 1 --sticky --time-limit 2s --schedule slow.toml", is_warned);
-    assert!(is_warned(&said) && folder.run().holds("report.html", "for lack of room"), "{said:#?}");
+    assert!(is_warned(&said) && folder.run().holds("report.html", "to full buffers"), "{said:#?}");
 }

@@ -32,10 +32,10 @@ const LEASE: Duration = Duration::from_secs(10);
 const RENEWAL: Duration = Duration::from_secs(3);
 
 /// How often the agent looks for processes that it did not start itself: `exec` gives a process an unskewed clock.
-const LOOK: Duration = Duration::from_millis(20);
+const SCAN_INTERVAL: Duration = Duration::from_millis(20);
 
 /// How often the agent checks whether the skew has become visible.
-const SIGHT: Duration = Duration::from_millis(150);
+const VERIFY_INTERVAL: Duration = Duration::from_millis(150);
 
 /// How far the measured offset may differ from the requested one, in addition to the time that the read takes.
 const TOLERANCE: Duration = Duration::from_millis(2);
@@ -101,7 +101,7 @@ impl Shared {
     fn keep(&self) {
         let (mut renewed, mut looked) = (Instant::now(), Instant::now());
         while !self.stop.load(Ordering::Acquire) {
-            thread::sleep(LOOK);
+            thread::sleep(SCAN_INTERVAL);
             let renews = renewed.elapsed() > RENEWAL;
             let known = self.skewed.lock().unwrap_or_else(PoisonError::into_inner).clone();
             let pids: Vec<i32> =
@@ -113,7 +113,7 @@ impl Shared {
                 eprintln!("skewing clocks: {error:#}");
             }
             // A drifting or strobing clock becomes wrong only later, and may be right again when the fault ends.
-            if !self.took_effect.load(Ordering::Acquire) && looked.elapsed() > SIGHT {
+            if !self.took_effect.load(Ordering::Acquire) && looked.elapsed() > VERIFY_INTERVAL {
                 looked = Instant::now();
                 let _ = target_pids().first().map(|&pid| self.read_back(pid));
             }
@@ -171,7 +171,7 @@ impl NodeFault for Clock {
         let receipt = shared.receipt(&done);
         let mut receipt = receipt?.with("raw_calls", self.calls.is_some());
         if let Some(why) = &self.uncovered {
-            receipt.evidence += &format!(", but not to system calls of its own: {why}");
+            receipt.evidence += &format!(", but not to direct system calls: {why}");
         }
         Ok(receipt)
     }
@@ -195,9 +195,9 @@ impl NodeFault for Clock {
         let confirmed = lasted.took_effect.load(Ordering::Acquire) && is_right;
         let evidence = match last {
             Some((error_ns, ..)) => {
-                format!("{} at last, {} right again", ahead(error_ns), count(restored as u64, "clock"))
+                format!("{} before healing, {} restored", ahead(error_ns), count(restored as u64, "clock"))
             }
-            None => format!("{} right again", count(restored as u64, "clock")),
+            None => format!("{} restored", count(restored as u64, "clock")),
         };
         let evidence = match after {
             Some((off_ns, ..)) if !is_right => format!("{evidence}; but one is {}", ahead(off_ns)),
@@ -294,7 +294,7 @@ impl Clock {
     fn stop_keeper(&mut self) -> Result<Option<Arc<Shared>>> {
         let Some(Acting { shared, keeper, .. }) = self.acting.take() else { return Ok(None) };
         shared.stop.store(true, Ordering::Release);
-        ensure!(keeper.join().is_ok(), "the keeper of the clocks panicked");
+        ensure!(keeper.join().is_ok(), "the clock skew thread panicked");
         Ok(Some(shared))
     }
 
