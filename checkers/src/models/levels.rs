@@ -35,7 +35,7 @@ macro_rules! levels {
                 implies [ReadCommitted] forbids [];
             MonotonicAtomicView ["monotonic-atomic-view" "MAV"]
                 "Bailis: after a read has seen one write of a transaction, later reads see its other \
-         writes; with registers, a transaction also sees its own writes. Elle checks only PL-2"
+writes; with registers, a transaction also sees its own writes. Elle checks only PL-2"
                 implies [ReadCommitted] forbids [];
             ConsistentView ["consistent-view" "PL-2+"]
                 "Adya's PL-2+: no cycle with a single anti-dependency"

@@ -251,7 +251,10 @@ fn a_target_file_is_found_or_its_mistake_is_told() {
         assert!(said.stderr.contains(why), "{said:#?}");
     };
     refused("test -t no-such.toml", "No such file");
-    refused(&format!("test -t {SYSTEMS}/etcd.toml -w bank"), "it supports register, register-delete, set, txn");
+    refused(
+        &format!("test -t {SYSTEMS}/etcd.toml -w bank"),
+        "it supports register, register-delete, set, txn",
+    );
     refused(&format!("test -t {SYSTEMS}/etcd.toml -o a=b"), "no target option `a`");
     folder.write("plain.toml", "process = [{ name = 'a', argv = ['a'] }]\nclient.driver = 'memcached'");
     refused("test -t plain.toml -o a=b", "takes no -o");
