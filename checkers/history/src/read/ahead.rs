@@ -176,13 +176,11 @@ mod tests {
         }
     }
 
-    /// Reads `text`. Returns the events and warnings (or the error), and the number of events that workers parsed.
-    fn read(
-        text: &str,
-        format: FileFormat,
-        fails: bool,
-        workers: usize,
-    ) -> (Result<(Vec<Op>, Vec<String>), String>, usize) {
+    /// The events with their warnings, or the error.
+    type Outcome = Result<(Vec<Op>, Vec<String>), String>;
+
+    /// Reads the text, and also returns the number of events that other threads parsed.
+    fn read(text: &str, format: FileFormat, fails: bool, workers: usize) -> (Outcome, usize) {
         let (mut loader, pipe) =
             (Loader::new(format, &Default::default()), Pipe { rest: text.as_bytes(), fails });
         let division = Division { serial_bytes: 300, block_bytes: 1_000, workers };
