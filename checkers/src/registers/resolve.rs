@@ -171,7 +171,7 @@ impl Sessions {
     }
 }
 
-/// A key-value history, resolved.
+/// A key-value history that records which operations took effect, in which session, and which write each read saw.
 #[derive(Debug)]
 pub(crate) struct Kv<'a> {
     pub(crate) history: &'a History,

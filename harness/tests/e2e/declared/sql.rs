@@ -96,7 +96,7 @@ fn a_list_of_statements_is_one_transaction_in_mariadb() {
 fn mistakes_in_statements_are_named() {
     for (right, wrong, error) in [
         ("driver = \"postgres\"", "driver = \"redis\"", "[client.sql] needs the driver postgres"),
-        ("read = \"SELECT", "read = \"BEGIN; SELECT", "register.read: remove BEGIN"),
+        ("read = \"SELECT", "read = \"BEGIN; SELECT", "register.read: remove the BEGIN"),
         ("v = {old}", "v = {odl}", "register.cas must use {old}"),
         ("\nappend =", "\nw =", "there is no operation `w`"),
     ] {

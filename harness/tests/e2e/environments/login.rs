@@ -101,3 +101,25 @@ fn tls_with_client_certificates_needs_no_openssl_program() {
         assert_ne!(said.code, 0, "the server requires a client certificate: {said:#?}");
     }
 }
+
+#[test]
+fn a_redis_probe_logs_in_and_its_reply_is_json() {
+    if !has(&["redis-server"]) {
+        return;
+    }
+    let folder = Folder::new();
+    folder.write("password", PASSWORD);
+    let test = |ready: &str| {
+        let file = format!(
+            r#"nodes = 1
+            process = [{{ name = "redis", argv = ["redis-server", "--requirepass", "{PASSWORD}"] }}]
+            client = {{ driver = "redis", login = {{ password-file = "password" }} }}
+            ready = {{ tcp = 6379, {ready} }}"#
+        );
+        folder.write("redis.toml", file);
+        folder.squall("test -t redis.toml --time-limit 1s")
+    };
+    test(r#"redis = "ROLE", at = "/0", contains = "master""#).code(0);
+    test(r#"redis = "ROLE", at = "/1", contains = "master", within = "1s""#).code(4);
+    test(r#"redis = "NO-SUCH-COMMAND", within = "1s""#).code(4);
+}

@@ -177,7 +177,7 @@ impl Template for Statements {
             let first = text.trim_start().split(|c: char| !c.is_alphabetic()).next().unwrap_or_default();
             ensure!(
                 !["BEGIN", "START", "COMMIT", "END", "ROLLBACK"].contains(&first.to_uppercase().as_str()),
-                "remove {first}: squall runs a list of statements as one transaction"
+                "remove the {first} statement: squall runs a list of statements as one transaction"
             );
         }
         Ok(())
