@@ -19,8 +19,8 @@ use crate::words;
 
 /// For each node, the nodes whose packets it drops, as in Jepsen: `{"n1": ["n2"]}` drops the packets from n2 to n1.
 ///
-/// A grudge is displayed as `{n1} | {n2,n3}` if it splits the nodes into groups, and otherwise as a list of "cannot hear"
-/// phrases. It is parsed from `{n1|n2,n3}`, or from individual directions: `{n1>n2,n3;n2<>n3}`.
+/// A grudge is displayed as `{n1} | {n2,n3}` if it splits the nodes into groups, and otherwise as a list of
+/// "cannot hear" phrases. It is parsed from `{n1|n2,n3}`, or from individual directions: `{n1>n2,n3;n2<>n3}`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Grudge(BTreeMap<String, BTreeSet<String>>);

@@ -30,7 +30,7 @@ const END_NS: u64 = 2_000_000_000;
 /// let verdict = Answered::new().check(&history::read(text.as_bytes(), "end.jsonl")?.history);
 /// assert_eq!(
 ///     verdict.anomalies[0].sentence,
-///     "read by process 0 at 1.001 s had no answer: 1 of the last 1 operations had none"
+///     "read by process 0 at 1.001 s had no answer: 1 of the last 1 operations had no answer"
 /// );
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```

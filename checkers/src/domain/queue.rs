@@ -49,7 +49,7 @@ const KINDS: [&str; 4] = ["lost-element", "phantom-dequeue", "aborted-dequeue", 
 /// assert_eq!(
 ///     Queue::total().check(&history).anomalies[0].sentence,
 ///     "\"a\" was enqueued by process 0 at 1.000 s and never dequeued, \
-///      though drain by process 1 at 3.000 s left nothing"
+///      though drain by process 1 at 3.000 s emptied the queue"
 /// );
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```

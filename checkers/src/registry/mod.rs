@@ -170,6 +170,6 @@ mod tests {
         assert_eq!(unless_empty(valid(1), &facts).valid, Valid::True);
         let empty = unless_empty(valid(0), &facts);
         assert_eq!(empty.valid, Valid::Unknown);
-        assert!(empty.summary.contains("which are read"), "{}", empty.summary);
+        assert!(empty.summary.contains("in the history (read)"), "{}", empty.summary);
     }
 }

@@ -399,9 +399,12 @@ mod tests {
     #[test]
     fn shares_are_read_and_mistakes_explained() {
         assert_eq!("2.5%".parse::<Share>().unwrap().to_string(), "2.5%");
-        for (text, part) in
-            [("5", "not a percentage"), ("x%", "not a number"), ("0%", "beyond"), ("100%", "beyond")]
-        {
+        for (text, part) in [
+            ("5", "not a percentage"),
+            ("x%", "not a number"),
+            ("0%", "outside the range"),
+            ("100%", "outside the range"),
+        ] {
             let error = format!("{:#}", text.parse::<Share>().unwrap_err());
             assert!(error.contains(part), "{text}: {error}");
         }

@@ -85,7 +85,8 @@ impl Hunt {
                     h2 { "Findings" }
                     @if let Some(cap) = self.header.keep_per_finding {
                         p.quiet {
-                            "Runs with the same cause are one finding. Each finding keeps at most " (count(cap, "run")) "."
+                            "Runs with the same cause are one finding. Each finding keeps at most "
+                            (count(cap, "run")) "."
                         }
                     }
                     @for finding in findings { (self.finding(finding, links)) }

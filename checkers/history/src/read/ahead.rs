@@ -1,8 +1,8 @@
 //! Reads a large file ahead of the parser, and parses its lines on other threads.
 //!
-//! The other threads try only the [event layouts](super::shape) that the parser has already seen. The parser still walks
-//! through the whole text, and takes their result wherever it arrives at the start of a line that they have parsed. So
-//! the history, its warnings and its errors are the same as with one thread.
+//! The other threads try only the [event layouts](super::shape) that the parser has already seen. The parser still
+//! walks through the whole text, and takes their result wherever it arrives at the start of a line that they have
+//! parsed. So the history, its warnings and its errors are the same as with one thread.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -12,7 +12,7 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex};
 use std::thread;
 
-use super::shape::{ParsedAhead, ParsedBlock, Shapes};
+use super::parsed::{BlockParser, ParsedAhead, ParsedBlock};
 
 /// When and how the work is divided.
 #[derive(Clone, Copy)]
@@ -29,7 +29,7 @@ impl Division {
         /// More workers would not help: this many already parse events as fast as the main parser can append them.
         const WORKERS_MAX: usize = 3;
         let cores = thread::available_parallelism().map_or(1, usize::from);
-        Division { serial_bytes: 1 << 20, block_bytes: 1 << 18, workers: (cores - 1).min(WORKERS_MAX) }
+        Division { serial_bytes: 1 << 23, block_bytes: 1 << 18, workers: (cores - 1).min(WORKERS_MAX) }
     }
 }
 
@@ -37,13 +37,13 @@ impl Division {
 struct Job {
     text: Vec<u8>,
     offset: u64,
-    shapes: Arc<Shapes>,
+    parser: BlockParser,
     done: Sender<(Vec<u8>, ParsedBlock)>,
 }
 
 impl Job {
     fn run(self) {
-        let block = self.shapes.parse_block(&self.text, self.offset);
+        let block = (self.parser)(&self.text, self.offset);
         // Ignore a closed channel: the parser may have stopped at an error.
         let _ = self.done.send((self.text, block));
     }
@@ -94,7 +94,7 @@ impl<R: Read> ReadAhead<R> {
     }
 
     /// Reads blocks until every thread has a few waiting.
-    fn queue_blocks(&mut self, shapes: &Arc<Shapes>) {
+    fn queue_blocks(&mut self, parser: &BlockParser) {
         let Division { block_bytes, workers, .. } = self.division;
         while self.end.is_none() && self.pending.len() < 3 * (workers + 1) {
             let mut text = std::mem::take(&mut self.current).into_inner();
@@ -107,7 +107,7 @@ impl<R: Read> ReadAhead<R> {
             let (offset, (done, result)) = (self.offset, channel());
             self.offset += text.len() as u64;
             self.jobs
-                .send(Job { text, offset, shapes: shapes.clone(), done })
+                .send(Job { text, offset, parser: parser.clone(), done })
                 .expect("this reader has the receiver");
             self.pending.push_back(result);
         }
@@ -136,13 +136,13 @@ impl<R: Read> Read for ReadAhead<R> {
                 return Ok(length);
             }
             let is_large = self.division.workers > 0 && self.offset >= self.division.serial_bytes;
-            let Some(shapes) = self.parsed.borrow().shapes().filter(|_| is_large) else {
+            let Some(parser) = self.parsed.borrow().block_parser.clone().filter(|_| is_large) else {
                 return self.source.read(buffer).inspect(|&length| self.offset += length as u64);
             };
             if !self.has_workers {
                 self.start_workers();
             }
-            self.queue_blocks(&shapes);
+            self.queue_blocks(&parser);
             let Some(result) = self.pending.pop_front() else {
                 return self.end.replace(Ok(())).unwrap_or(Ok(())).map(|()| 0);
             };

@@ -8,6 +8,7 @@ pub(crate) mod frames;
 pub(crate) mod lines;
 pub(crate) mod loader;
 mod options;
+mod parsed;
 pub(crate) mod process_names;
 pub(crate) mod repeated_keys;
 pub(crate) mod sessions;

@@ -93,7 +93,7 @@ const KINDS: [&str; 12] = [
 /// assert_eq!(verdict.anomalies[0].kind, "lost-write");
 /// assert_eq!(
 ///     verdict.anomalies[0].sentence,
-///     "key \"x\": send by process 0 at 1.000 s put \"a\" at offset 0 and nobody polled it, \
+///     "key \"x\": send by process 0 at 1.000 s put \"a\" at offset 0 and no poll returned it, \
 ///      though poll by process 1 at \
 ///      3.000 s has \"b\" at offset 1"
 /// );

@@ -217,7 +217,7 @@ mod tests {
             ("offset=999999h", ""),
             ("offset=9999999h", "more than 200 years"),
             ("drift=5", "no unit: ppm"),
-            ("drift=-1000001ppm", "beyond"),
+            ("drift=-1000001ppm", "outside the range"),
             ("strobe=5s", "expected JUMP/PERIOD"),
             ("strobe=5s/0s", "the period must be 1ms or longer"),
             ("strobe=1h/1ns", "the period must be 1ms or longer"),

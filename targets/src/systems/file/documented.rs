@@ -37,8 +37,8 @@ const TABLES: [Table; 12] = [
     },
     Table {
         title: "Probes",
-        intro: "`[ready]`, `[primaries]`, `[[setup]]`, `after` and `each` are [probes](TARGET-FILE.md#probes). A probe has one \
-            of `url`, `tcp` and `run`.",
+        intro: "`[ready]`, `[primaries]`, `[[setup]]`, `after` and `each` are [probes](TARGET-FILE.md#probes). \
+            A probe has one of `url`, `tcp` and `run`.",
         header: Some("[ready]"),
         schema: ("systems/file/probe.rs", "Probe"),
     },

@@ -4,14 +4,12 @@
 //! An event of a known shape is read by comparing those bytes, without looking up any field (speculative parsing: Li et
 //! al., Mison, VLDB 2017). Any event that does not match goes to the full parser, which also reports syntax errors.
 
-mod block;
-
 use std::borrow::Cow;
 use std::sync::Arc;
 
-pub(crate) use self::block::{ParsedAhead, ParsedBlock};
 use super::fields::{Field, Fields, Stamp};
 use super::loader::Loader;
+use super::parsed::ParsedBlock;
 use crate::store::value::Arena;
 use crate::syntax::cursor::Cursor;
 use crate::syntax::error::Parse;
@@ -92,7 +90,11 @@ impl Shapes {
         {
             self.last = self.known.len();
             self.known.push(shape);
-            loader.ahead.borrow_mut().shapes = Some(Arc::new(self.clone()));
+            let shapes = self.clone();
+            loader.ahead.borrow_mut().block_parser = Some(Arc::new(move |text, offset| {
+                let mut last = 0;
+                ParsedBlock::parse(text, offset, |c, arena| shapes.read_known(c, &mut last, arena))
+            }));
         }
         Ok(fields)
     }

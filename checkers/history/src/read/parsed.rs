@@ -4,12 +4,14 @@ use std::borrow::Cow;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use super::Shapes;
-use crate::read::fields::{Fields, Stamp};
+use super::fields::{Fields, Stamp};
 use crate::store::value::{Arena, PackedValue};
 use crate::syntax::cursor::Cursor;
 use crate::syntax::plain::COMMON_FUNCTIONS;
 use crate::{Process, Type};
+
+/// Parses a block of text that begins at this offset in the file.
+pub(crate) type BlockParser = Arc<dyn Fn(&[u8], u64) -> ParsedBlock + Send + Sync>;
 
 /// The parsed blocks that the parser has not passed yet.
 #[derive(Default)]
@@ -19,8 +21,8 @@ pub(crate) struct ParsedAhead {
     /// The number of events that the parser has taken from here.
     #[cfg(test)]
     pub(crate) taken: usize,
-    /// The event layouts that the parser has seen.
-    pub(super) shapes: Option<Arc<Shapes>>,
+    /// Parses the event layouts that the parser has seen. `None` until it has seen one.
+    pub(super) block_parser: Option<BlockParser>,
     blocks: VecDeque<ParsedBlock>,
 }
 
@@ -108,12 +110,15 @@ impl Event {
     }
 }
 
-impl Shapes {
-    /// Parses the lines of a block that begin with an event of a known layout. The block may begin and end in the
-    /// middle of a line.
-    pub(crate) fn parse_block(&self, text: &[u8], offset: u64) -> ParsedBlock {
+impl ParsedBlock {
+    /// Parses the lines at whose start `read` finds an event. The block may begin and end in the middle of a line.
+    pub(super) fn parse<'a>(
+        text: &'a [u8],
+        offset: u64,
+        mut read: impl FnMut(&mut Cursor<'a>, &mut Arena) -> Option<Fields<'a>>,
+    ) -> ParsedBlock {
         let (mut events, mut arena) = (Vec::with_capacity(text.len() / 48), Arena::default());
-        let (mut c, mut last) = (Cursor::new(text), 0);
+        let mut c = Cursor::new(text);
         loop {
             let newline = match c.rest() {
                 [b'\n', ..] => Some(0),
@@ -122,7 +127,7 @@ impl Shapes {
             let Some(newline) = newline else { break };
             c.at += newline + 1;
             while c.eat(b' ') {}
-            if let Some(fields) = self.read_known(&mut c, &mut last, &mut arena) {
+            if let Some(fields) = read(&mut c, &mut arena) {
                 events.extend(Event::of(&fields, &text[fields.at..c.at]));
             }
         }
@@ -131,10 +136,6 @@ impl Shapes {
 }
 
 impl ParsedAhead {
-    pub(crate) fn shapes(&self) -> Option<Arc<Shapes>> {
-        self.shapes.clone()
-    }
-
     pub(crate) fn add(&mut self, block: ParsedBlock) {
         self.blocks.push_back(block);
     }
