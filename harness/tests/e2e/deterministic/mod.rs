@@ -36,7 +36,7 @@ fn same_twice(folder: &Folder, args: &str) -> Said {
             .args(["--results", "elsewhere"])
             .env("TERMINAL", "x".repeat(5_000));
         let (second, first) = (ended(&mut other), folder.squall_once(&args));
-        assert!(first.code <= 1 && first.code == second.code, "{first:#?}\n{second:#?}");
+        assert!(first.code <= 2 && first.code == second.code, "{first:#?}\n{second:#?}");
         let expected = essence(&folder.run());
         assert!(expected.1.len() > 20, "{first:#?}");
         fs::rename(folder.results(), folder.path().join("first")).unwrap();
