@@ -95,7 +95,7 @@ public class Client {
                 return ok(store.ask("txn", steps).replace(PREFIX, ""));
             //: end
             default:
-                return "\"type\":\"fail\",\"error\":\"this client does not know " + f + "\"";
+                return "\"type\":\"fail\",\"error\":\"this client does not support " + f + "\"";
         }
     }
 

@@ -146,7 +146,7 @@ func perform(s *system, f string, value any) (answer, error) {
 		return answer{Type: "ok", Value: value}, nil
 	}
 	//: end
-	return answer{Type: "fail", Error: "this client does not know " + f}, nil
+	return answer{Type: "fail", Error: "this client does not support " + f}, nil
 }
 
 type operation struct {

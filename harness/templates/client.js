@@ -93,7 +93,7 @@ async function perform(system, f, value) {
     return { type: 'ok', value: value.map(([f, key], at) => [f, key, results[at]]) };
   }
   //: end
-  return { type: 'fail', error: `this client does not know ${f}` };
+  return { type: 'fail', error: `this client does not support ${f}` };
 }
 
 // Performs one operation of a client, which has a connection of its own.

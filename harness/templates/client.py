@@ -84,7 +84,7 @@ def perform(system, f, value):
         results = system.ask("txn", *words)
         return {"type": "ok", "value": [[f, key, result] for (f, key, _), result in zip(value, results)]}
     #: end
-    return {"type": "fail", "error": f"this client does not know {f}"}
+    return {"type": "fail", "error": f"this client does not support {f}"}
 
 
 def serve(operations, output):

@@ -85,7 +85,7 @@ def perform(etcd, op_set, f, value):
     if f == "cas":
         swapped = etcd.cas(name, *argument)
         return {"type": "ok"} if swapped else {"type": "fail", "error": "no match"}
-    return {"type": "fail", "error": f"this client does not know {f}"}
+    return {"type": "fail", "error": f"this client does not support {f}"}
 
 
 def main():

@@ -47,7 +47,7 @@ const KINDS: [&str; 4] = ["wrong-total", "negative-balance", "nil-balance", "une
 /// assert_eq!(verdict.anomalies[0].kind, "wrong-total");
 /// assert_eq!(
 ///     verdict.anomalies[0].sentence,
-///     "read by process 0 at 2.000 s adds up to 95, but the read by process 0 at 1.000 s to 100"
+///     "read by process 0 at 2.000 s adds up to 95, but the read by process 0 at 1.000 s adds up to 100"
 /// );
 /// let verdict = Bank::new().total(95).check(&history);
 /// assert_eq!(verdict.anomalies[0].sentence, "read by process 0 at 1.000 s adds up to 100, not to 95");
@@ -307,7 +307,7 @@ impl Judge<'_, '_> {
                 return (format!("{adds_up}, not to {total}"), vec![read.at]);
             }
             let (by, end) = (calls.by(reference), calls.end(reference));
-            (format!("{adds_up}, but the read by {by} at {end} to {total}"), vec![read.at, reference])
+            (format!("{adds_up}, but the read by {by} at {end} adds up to {total}"), vec![read.at, reference])
         });
     }
 }

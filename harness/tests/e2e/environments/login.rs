@@ -119,7 +119,9 @@ fn a_redis_probe_logs_in_and_its_reply_is_json() {
         folder.write("redis.toml", file);
         folder.squall("test -t redis.toml --time-limit 1s")
     };
-    test(r#"redis = "ROLE", at = "/0", contains = "master""#).code(0);
-    test(r#"redis = "ROLE", at = "/1", contains = "master", within = "1s""#).code(4);
-    test(r#"redis = "NO-SUCH-COMMAND", within = "1s""#).code(4);
+    test(r#"redis = ["ROLE"], at = "/0", contains = "master""#).code(0);
+    test(r#"redis = ["ROLE"], at = "/1", contains = "master", within = "1s""#).code(4);
+    test(r#"redis = ["ECHO", "a b"], contains = "a b""#).code(0);
+    let refused = test(r#"redis = ["NO-SUCH-COMMAND"], within = "5s""#).code(4);
+    assert!(refused.stderr.contains("unexpected answer: ERR unknown command"), "{refused:#?}");
 }

@@ -377,7 +377,7 @@ mod tests {
             thread::sleep(Duration::from_millis(500));
             let receipt = clock.heal(&[]).unwrap();
             println!("healed: {receipt:?}");
-            assert!(!receipt.confirmed && receipt.evidence.contains("somebody else"), "{receipt:?}");
+            assert!(!receipt.confirmed && receipt.evidence.contains("another process"), "{receipt:?}");
             near(stamped_ahead_s(truth), 0.0);
 
             // A killed agent cannot restore the clock. A later `sweep` does so.

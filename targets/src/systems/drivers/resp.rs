@@ -3,7 +3,7 @@
 use std::io;
 use std::net::SocketAddr;
 
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Context as _, Result, bail};
 use serde_json::Value;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 #[cfg(test)]
@@ -97,10 +97,8 @@ pub(in crate::systems) async fn probe(
     address: SocketAddr,
     host: &str,
     login: &Login,
-    text: &str,
+    command: Vec<String>,
 ) -> Result<(bool, String)> {
-    let command = words(&Vec::from_iter(text.split_whitespace()));
-    ensure!(!command.is_empty(), "the Redis command is empty");
     let mut server = Server::connect(&address.to_string(), host, login).await?;
     Ok(match server.ask(&[command]).await? {
         Reply::Error(error) => (false, error),

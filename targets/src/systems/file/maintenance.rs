@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use serde::Deserialize;
 use squall_history::Unknown;
 use squall_history::text::count;
@@ -12,19 +12,16 @@ use squall_workloads::Node;
 use tokio::time::timeout;
 
 use super::FileTarget;
-use super::probe::{Probe, duration};
+use super::probe::{Probe, duration, quote};
 use crate::interface::{Maintenance, MaintenanceJob};
 use crate::systems::drivers;
-use crate::systems::misspelt::with_nearest;
 
 /// The time limit of an operation that has no `within`.
 const DEFAULT_LIMIT: Duration = Duration::from_secs(30);
 
-/// The most characters of a server's answer that an error quotes.
-const QUOTE_MAX: usize = 200;
-
 /// The schema of a maintenance operation.
 #[derive(Deserialize)]
+#[serde(expecting = "a table such as { run = [COMMAND] }")]
 struct OperationSpec {
     /// An operation that squall implements, instead of a request: `etcd-compact`; and for the NATS driver's stream
     /// `nats-update-stream`, `nats-step-down`, `nats-purge` (of a subject that no workload uses) and `nats-snapshot`.
@@ -74,10 +71,16 @@ impl Operation {
                 Action::Builtin(name)
             }
             None => {
-                let request: Probe = table.try_into().map_err(|error| with_nearest(&error))?;
+                // The error for an unknown key lists only the keys of a probe.
+                let request: Probe = table.try_into().map_err(|error: toml::de::Error| {
+                    let text = error.to_string();
+                    anyhow!(
+                        text.trim_end().replace("expected one of ", "expected one of `builtin`, `nodes`, ")
+                    )
+                })?;
                 ensure!(
                     request.has_answer(),
-                    "an operation needs `run`, `url`, `tcp` with `say`, or `builtin`"
+                    "an operation needs `run`, `url`, `builtin`, or `tcp` with `say`, `redis` or `mongodb`"
                 );
                 request.checked()?;
                 Action::Request(Box::new(request))
@@ -128,13 +131,6 @@ impl Outcomes {
         };
         all.iter().filter(|(_, tally)| !tally.has_succeeded).map(warning).collect()
     }
-}
-
-/// The start of a server's answer as one line, without control characters and secrets.
-fn quote(text: String, secrets: &[String]) -> String {
-    let text = secrets.iter().fold(text, |text, secret| text.replace(secret, "***"));
-    let words = text.split(|c: char| c.is_whitespace() || c.is_control()).filter(|word| !word.is_empty());
-    words.flat_map(|word| word.chars().chain([' '])).take(QUOTE_MAX).collect::<String>().trim_end().to_owned()
 }
 
 impl FileTarget {
@@ -203,6 +199,8 @@ mod tests {
     fn mistakes_in_operations_are_explained() {
         for (operations, expected) in [
             ("a = { tcp = 1 }", "an operation needs"),
+            ("a = { run = ['true'], node = 'all' }", "`within`; did you mean `nodes`?"),
+            ("a = 'BGSAVE'", "expected a table such as"),
             ("a = { run = ['a'], contain = 'b' }", "did you mean `contains`?"),
             ("a = { run = ['{data}'] }", "{data} has no value"),
             ("a = { run = ['a'], within = 'soon' }", "a time is written as"),

@@ -28,7 +28,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Context as _, Result, bail, ensure};
 use async_trait::async_trait;
 use squall_history::Unknown;
 use squall_workloads::{Client, Node};
@@ -42,7 +42,7 @@ use self::container::Containers;
 pub use self::installation::version_number;
 use self::maintenance::Outcomes;
 use self::places::Places;
-use self::probe::{Probe, Prober};
+use self::probe::{Answer, Probe, Prober};
 pub(crate) use self::shipped::make;
 pub use self::shipped::{file_of, missing, shipped};
 use self::spec::{Choice, Process, Spec, includes};
@@ -332,9 +332,17 @@ impl FileTarget {
         }
     }
 
-    async fn ask(&self, probe: &Probe, node: &Node) -> Result<bool> {
+    async fn ask(&self, probe: &Probe, node: &Node) -> Result<Answer> {
         let ip = self.endpoints.given(node).map_or(node.ip, |address| address.ip());
-        self.prober.ask(&self.probe(probe, node), ip, &self.places(node)).await
+        self.prober.request(&self.probe(probe, node), ip, &self.places(node), None).await
+    }
+
+    /// Runs a probe that must succeed. The error quotes an unexpected answer.
+    async fn require(&self, probe: &Probe, node: &Node) -> Result<()> {
+        let Answer { is_yes, text } = self.ask(probe, node).await?;
+        let (request, secrets) = (self.told(probe, node), &self.secrets);
+        ensure!(is_yes, "{request} gave an unexpected answer: {}", probe::quote(text, secrets));
+        Ok(())
     }
 
     /// Describes a probe as it is sent to this node, for messages.
@@ -346,11 +354,8 @@ impl FileTarget {
     async fn wait_for(&self, probe: &Probe, node: &Node) -> Result<()> {
         let deadline = Instant::now() + probe.within().unwrap_or_else(|| self.ready_within());
         loop {
-            match self.ask(probe, node).await {
-                Ok(true) => return Ok(()),
-                Ok(false) if Instant::now() > deadline => {
-                    bail!("{} gave an unexpected answer", self.told(probe, node))
-                }
+            match self.require(probe, node).await {
+                Ok(()) => return Ok(()),
                 Err(error) if Instant::now() > deadline => return Err(error),
                 _ => sleep(TRY_EVERY).await,
             }
@@ -489,13 +494,8 @@ impl Target for FileTarget {
         }
         match &self.spec.ready {
             None => Ok(()),
-            Some(probe) => match self.ask(probe, &node.node).await {
-                Ok(true) => Ok(()),
-                Ok(false) => bail!(
-                    "{} is not ready: {} gave an unexpected answer",
-                    node.name(),
-                    self.told(probe, &node.node)
-                ),
+            Some(probe) => match self.require(probe, &node.node).await {
+                Ok(()) => Ok(()),
                 Err(error) => bail!("{} is not ready: {error:#}", node.name()),
             },
         }

@@ -28,6 +28,9 @@ const TIMEOUT: Duration = Duration::from_secs(1);
 /// The timeout of a command probe, which may have to load a runtime.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// The most characters of a server's answer that an error quotes.
+const QUOTE_MAX: usize = 200;
+
 /// The maximum value of `within`.
 const WITHIN_MAX: Duration = Duration::from_secs(24 * 3600);
 
@@ -46,9 +49,9 @@ pub(super) struct Probe {
     /// A MongoDB command in JSON for the `tcp` port, which must succeed. It runs in the database `admin` unless it has
     /// `$db`. The response is the reply as JSON without spaces.
     mongodb: Option<String>,
-    /// A Redis command for the `tcp` port, such as `ROLE`, which must succeed. Unlike `say`, it is sent with the
-    /// client's password and TLS settings. The response is the reply as JSON.
-    redis: Option<String>,
+    /// A Redis command for the `tcp` port, such as `["INFO", "replication"]`, which must succeed. Unlike `say`, it is
+    /// sent with the client's password and TLS settings. The response is the reply as JSON.
+    redis: Option<Vec<String>>,
     /// A command that must succeed. It runs on the controller, in the folder in which squall was started. The response
     /// is its standard output.
     run: Option<Vec<String>>,
@@ -64,7 +67,7 @@ pub(super) struct Probe {
 }
 
 #[derive(Clone, Debug, PartialEq, Deserialize)]
-#[serde(untagged)]
+#[serde(untagged, expecting = "expected a string or a list of strings")]
 enum Parts {
     One(String),
     Any(Vec<String>),
@@ -72,6 +75,16 @@ enum Parts {
 
 impl Probe {
     pub(super) fn checked(&self) -> Result<()> {
+        self.within.as_deref().map(duration).transpose()?;
+        ensure!(
+            self.mongodb.is_none() || self.tcp.is_some() && self.say.is_none(),
+            "mongodb needs tcp = PORT, and takes no say"
+        );
+        ensure!(
+            self.redis.is_none() || self.tcp.is_some() && self.say.is_none() && self.mongodb.is_none(),
+            "redis needs tcp = PORT, and takes neither say nor mongodb"
+        );
+        ensure!(self.redis.as_ref().is_none_or(|words| !words.is_empty()), "redis has no command");
         let ways = [self.url.is_some(), self.tcp.is_some(), self.run.is_some()];
         ensure!(
             ways.iter().filter(|way| **way).count() == 1,
@@ -83,20 +96,12 @@ impl Probe {
         );
         ensure!(
             self.has_answer() || (self.contains.is_none() && self.equal.is_none()),
-            "a bare tcp probe has no answer: contains and equal need a url, run, or say beside tcp"
+            "a bare tcp probe has no answer: contains and equal need url or run, or tcp with say, redis or mongodb"
         );
         ensure!(self.url.is_some() || self.body.is_none(), "only a url has a body");
         ensure!(self.tcp.is_some() || self.say.is_none(), "say needs tcp = PORT");
-        ensure!(
-            self.mongodb.is_none() || self.tcp.is_some() && self.say.is_none(),
-            "mongodb needs tcp = PORT, and takes no say"
-        );
-        ensure!(
-            self.redis.is_none() || self.tcp.is_some() && self.say.is_none() && self.mongodb.is_none(),
-            "redis needs tcp = PORT, and takes neither say nor mongodb"
-        );
         ensure!(self.run.as_ref().is_none_or(|run| !run.is_empty()), "run has no program");
-        self.within.as_deref().map_or(Ok(()), |within| duration(within).map(drop))
+        Ok(())
     }
 
     /// Whether the probe has a valid `within` and nothing else.
@@ -110,8 +115,8 @@ impl Probe {
     }
 
     /// The command in the protocol of a database, if the probe has one.
-    fn database_command(&self) -> Option<&String> {
-        self.mongodb.as_ref().or(self.redis.as_ref())
+    fn database_command(&self) -> Option<String> {
+        self.mongodb.clone().or_else(|| Some(self.redis.as_ref()?.join(" ")))
     }
 
     /// How long the probe may take to succeed, if the file sets a limit.
@@ -199,11 +204,6 @@ impl Prober {
         Prober { login: login.clone(), endpoints: endpoints.clone(), ..self }
     }
 
-    /// Runs a probe against the node at `ip` and returns whether it succeeded. A missing answer is an error.
-    pub(super) async fn ask(&self, probe: &Probe, ip: IpAddr, places: &Places) -> Result<bool> {
-        Ok(self.request(probe, ip, places, None).await?.is_yes)
-    }
-
     /// Runs a probe and returns its answer. Without a `limit`, the short default timeout of probes applies.
     pub(super) async fn request(
         &self,
@@ -212,13 +212,14 @@ impl Prober {
         places: &Places,
         limit: Option<Duration>,
     ) -> Result<Answer> {
+        let fill = |words: &[String]| Vec::from_iter(words.iter().map(|word| places.fill_probe(word)));
         if let Some((port, command)) = probe.tcp.zip(probe.database_command()) {
             let host = self.endpoints.host(&Node::new(places.fill("{node}"), ip));
-            let command = places.fill_probe(command);
+            let address = SocketAddr::from((ip, port));
             let reply = async {
-                match probe.redis {
-                    Some(_) => resp::probe((ip, port).into(), &host, &self.login, &command).await,
-                    None => mongodb::probe((ip, port).into(), &host, &self.login, &command).await,
+                match &probe.redis {
+                    Some(words) => resp::probe(address, &host, &self.login, fill(words)).await,
+                    None => mongodb::probe(address, &host, &self.login, &places.fill_probe(&command)).await,
                 }
             };
             let (is_ok, text) = timeout(limit.unwrap_or(TIMEOUT), reply)
@@ -234,8 +235,7 @@ impl Prober {
             return asked.with_context(|| format!("port {port}"));
         }
         if let Some(words) = &probe.run {
-            let words: Vec<String> = words.iter().map(|word| places.fill_probe(word)).collect();
-            let text = self.run(&words, limit.unwrap_or(COMMAND_TIMEOUT)).await?;
+            let text = self.run(&fill(words), limit.unwrap_or(COMMAND_TIMEOUT)).await?;
             return Ok(Answer { is_yes: probe.holds(&text, places), text });
         }
         let url = places.fill_probe(probe.url.as_deref().unwrap_or_default());
@@ -306,6 +306,13 @@ async fn over_tcp(
     }
 }
 
+/// The start of a server's answer as one line, without control characters and secrets.
+pub(super) fn quote(text: String, secrets: &[String]) -> String {
+    let text = secrets.iter().fold(text, |text, secret| text.replace(secret, "***"));
+    let words = text.split(|c: char| c.is_whitespace() || c.is_control()).filter(|word| !word.is_empty());
+    words.flat_map(|word| word.chars().chain([' '])).take(QUOTE_MAX).collect::<String>().trim_end().to_owned()
+}
+
 /// Parses a duration such as `500ms`, `90s`, `2m` or `1h`.
 pub(super) fn duration(text: &str) -> Result<Duration> {
     let time = text.parse().map(Duration::from_secs).or_else(|_| humantime::parse_duration(text)).ok();
@@ -369,7 +376,9 @@ mod tests {
         let node = Node::new("n1", [127, 0, 0, 1]);
         let places = Places::of(&node, std::slice::from_ref(&node), &Default::default(), &[]);
         let prober = Prober::new(Vec::new()).unwrap();
-        let ask = async |text: &str| prober.ask(&probe(text), node.ip, &places).await;
+        let ask = async |text: &str| {
+            prober.request(&probe(text), node.ip, &places, None).await.map(|answer| answer.is_yes)
+        };
         assert!(ask("run = [\"echo\", \"{node} leads\"]\ncontains = \"n1 leads\"").await.unwrap());
         assert!(!ask("run = [\"echo\", \"{node} leads\"]\ncontains = \"n2 leads\"").await.unwrap());
         let error = ask("run = [\"sh\", \"-c\", \"echo no route >&2; exit 2\"]").await.unwrap_err();

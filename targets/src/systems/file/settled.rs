@@ -1,6 +1,6 @@
 //! Finds the leaders of a file target's cluster, and checks whether the cluster has settled.
 
-use anyhow::{Result, bail, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use async_trait::async_trait;
 use futures_util::future::join_all;
 
@@ -18,7 +18,7 @@ impl Primaries for FileTarget {
         }
         let Some(probe) = &self.spec.primaries else { return Vec::new() };
         let asked = cluster.nodes.iter().map(|handle| async {
-            let leads = self.ask(probe, &handle.node).await.is_ok_and(|yes| yes);
+            let leads = self.ask(probe, &handle.node).await.is_ok_and(|answer| answer.is_yes);
             leads.then(|| handle.name().to_owned())
         });
         let mut primaries: Vec<String> = join_all(asked).await.into_iter().flatten().collect();
@@ -43,11 +43,7 @@ impl Settling for FileTarget {
         }
         if let Some(probe) = &settled.each {
             let asked = cluster.nodes.iter().map(|handle| async {
-                match self.ask(probe, &handle.node).await {
-                    Ok(true) => Ok(()),
-                    Ok(false) => bail!("{} gave an unexpected answer", self.told(probe, &handle.node)),
-                    Err(error) => Err(error.context(handle.name().to_owned())),
-                }
+                self.require(probe, &handle.node).await.context(handle.name().to_owned())
             });
             join_all(asked).await.into_iter().collect::<Result<()>>()?;
         }
