@@ -141,7 +141,7 @@ fn of_strong_models() -> Vec<Row> {
     };
     let valid = |name, file, txns, kind| Row::new(name, file, jsonl(move || store(txns, kind)));
     let stale = |name, file, kind| {
-        Row::new(name, file, jsonl(move || with_stale_read(&store(100_000, kind), 1))).invalid()
+        Row::new(name, file, jsonl(move || with_stale_read(&store(100_000, kind), 20))).invalid()
     };
     let shape = Shape { ops: 100_000, clients: 10, keys: 10, values: 0, crash_every: 0, cas: false };
     let single = move || simulate(shape, 1).into_iter().collect::<History>();
