@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 use std::io::{self, Read};
 use std::rc::Rc;
 use std::sync::mpsc::{Receiver, Sender, channel};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, LazyLock, Mutex};
 use std::thread;
 
 use super::parsed::{BlockParser, ParsedAhead, ParsedBlock};
@@ -28,8 +28,10 @@ impl Division {
     pub(super) fn for_this_machine() -> Division {
         /// More workers would not help: this many already parse events as fast as the main parser can append them.
         const WORKERS_MAX: usize = 3;
-        let cores = thread::available_parallelism().map_or(1, usize::from);
-        Division { serial_bytes: 1 << 23, block_bytes: 1 << 18, workers: (cores - 1).min(WORKERS_MAX) }
+        // Asking for the number of cores reads several files, and a check may read thousands of histories.
+        static CORES: LazyLock<usize> =
+            LazyLock::new(|| thread::available_parallelism().map_or(1, usize::from));
+        Division { serial_bytes: 1 << 23, block_bytes: 1 << 18, workers: (*CORES - 1).min(WORKERS_MAX) }
     }
 }
 

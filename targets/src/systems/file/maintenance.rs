@@ -196,6 +196,12 @@ mod tests {
     }
 
     #[test]
+    fn an_unknown_key_is_answered_with_the_keys_of_operations_and_of_probes() {
+        let error = toml::from_str::<Operation>("node = 'all'").unwrap_err().to_string();
+        assert!(["`builtin`", "`nodes`", "`url`"].iter().all(|key| error.contains(key)), "{error}");
+    }
+
+    #[test]
     fn mistakes_in_operations_are_explained() {
         for (operations, expected) in [
             ("a = { tcp = 1 }", "an operation needs"),

@@ -340,8 +340,12 @@ impl FileTarget {
     /// Runs a probe that must succeed. The error quotes an unexpected answer.
     async fn require(&self, probe: &Probe, node: &Node) -> Result<()> {
         let Answer { is_yes, text } = self.ask(probe, node).await?;
-        let (request, secrets) = (self.told(probe, node), &self.secrets);
-        ensure!(is_yes, "{request} gave an unexpected answer: {}", probe::quote(text, secrets));
+        ensure!(
+            is_yes,
+            "{} gave an unexpected answer: {}",
+            self.told(probe, node),
+            probe::quote(text, &self.secrets)
+        );
         Ok(())
     }
 

@@ -111,7 +111,9 @@ impl Probe {
 
     /// Whether the probe sends a request, rather than only connecting to a port.
     pub(super) fn has_answer(&self) -> bool {
-        self.url.is_some() || self.run.is_some() || self.say.is_some() || self.database_command().is_some()
+        [&self.url, &self.say, &self.mongodb].into_iter().any(Option::is_some)
+            || self.run.is_some()
+            || self.redis.is_some()
     }
 
     /// The command in the protocol of a database, if the probe has one.
@@ -306,9 +308,13 @@ async fn over_tcp(
     }
 }
 
+pub(super) fn without_secrets(text: String, secrets: &[String]) -> String {
+    secrets.iter().fold(text, |text, secret| text.replace(secret, "***"))
+}
+
 /// The start of a server's answer as one line, without control characters and secrets.
 pub(super) fn quote(text: String, secrets: &[String]) -> String {
-    let text = secrets.iter().fold(text, |text, secret| text.replace(secret, "***"));
+    let text = without_secrets(text, secrets);
     let words = text.split(|c: char| c.is_whitespace() || c.is_control()).filter(|word| !word.is_empty());
     words.flat_map(|word| word.chars().chain([' '])).take(QUOTE_MAX).collect::<String>().trim_end().to_owned()
 }

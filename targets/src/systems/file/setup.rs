@@ -4,7 +4,7 @@ use anyhow::{Result, anyhow};
 use squall_workloads::Node;
 use tokio::time::{Instant, sleep};
 
-use super::probe::Probe;
+use super::probe::{Probe, quote, without_secrets};
 use super::{FileTarget, StartTimeout, TRY_EVERY};
 use crate::interface::Target as _;
 
@@ -13,19 +13,16 @@ impl FileTarget {
     pub(super) async fn run_setup_step(&self, step: &Probe, node: &Node) -> Result<()> {
         let limit = step.within().unwrap_or_else(|| self.ready_within());
         let deadline = Instant::now() + limit;
-        let hidden =
-            |text: String| self.secrets.iter().fold(text, |text, secret| text.replace(secret, "***"));
         loop {
             let error = match self.prober.request(step, node.ip, &self.places(node), Some(limit)).await {
                 Ok(answer) if answer.is_yes => return Ok(()),
-                Ok(answer) => anyhow!("unexpected answer: {:.200}", hidden(answer.text).trim()),
+                Ok(answer) => anyhow!("unexpected answer: {}", quote(answer.text, &self.secrets)),
                 Err(error) => error,
             };
             if Instant::now() > deadline {
                 let text = format!("the set-up step `{}` failed: {error:#}", self.told(step, node));
-                return Err(
-                    anyhow!(hidden(text)).context(StartTimeout("the cluster could not be set up".to_owned()))
-                );
+                return Err(anyhow!(without_secrets(text, &self.secrets))
+                    .context(StartTimeout("the cluster could not be set up".to_owned())));
             }
             sleep(TRY_EVERY).await;
         }
