@@ -23,8 +23,14 @@ impl Checker for UnhandledErrors {
         let mut groups: HashMap<(&str, Type, &str), (usize, usize)> = HashMap::new();
         for event in history.iter().filter(|event| event.is_client() && event.kind() != Type::Ok) {
             if let Some(error) = event.error() {
-                groups.entry((error, event.kind(), event.f())).or_insert((0, event.index())).0 += 1;
+                let index = history.index_in_run(event.index());
+                groups.entry((error, event.kind(), event.f())).or_insert((0, index)).0 += 1;
             }
+        }
+        for omitted in history.omitted().iter().filter(|omitted| omitted.kind != Type::Ok) {
+            let Some(error) = &omitted.error else { continue };
+            let group = groups.entry((error, omitted.kind, &omitted.f)).or_insert((0, omitted.first));
+            *group = (group.0 + omitted.count, group.1.min(omitted.first));
         }
         let mut groups: Vec<_> = groups.into_iter().collect();
         groups.sort_unstable_by_key(|&(_, (count, first))| (std::cmp::Reverse(count), first));

@@ -78,6 +78,8 @@ pub use errors::UnhandledErrors;
 pub use judge::Judge;
 #[doc(hidden)]
 pub use judge::live::{LiveJudge, LiveVerdict};
+#[doc(hidden)]
+pub use judge::long_run::StoredRun;
 pub use judge::profile::{self, Profile};
 pub use model::Model;
 pub use objects::collection::Collection;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::json;
 
+use crate::history::OpRef;
 use crate::history::text::thousands;
 use crate::{Budget, Checker, History, Type, Valid, Verdict};
 
@@ -43,19 +44,23 @@ impl Checker for Stats {
         let mut all = Counts::default();
         let mut by_f: BTreeMap<&str, Counts> = BTreeMap::new();
         let pairs = history.pairs();
-        for event in history.iter().filter(|event| event.is_client()) {
-            let counts = by_f.entry(event.f()).or_default();
-            let slot = |counts: &mut Counts| match event.kind() {
-                // An operation that never completed is of unknown outcome.
-                Type::Invoke if pairs.of(event.index()).is_none() => counts.info += 1,
-                Type::Invoke => {}
-                Type::Ok => counts.ok += 1,
-                Type::Fail => counts.fail += 1,
-                Type::Info => counts.info += 1,
-            };
-            slot(counts);
-            slot(&mut all);
-        }
+        let mut add = |f, kind, count| {
+            for counts in [by_f.entry(f).or_default(), &mut all] {
+                *match kind {
+                    Type::Ok => &mut counts.ok,
+                    Type::Fail => &mut counts.fail,
+                    // An operation that never completed is of unknown outcome.
+                    Type::Info | Type::Invoke => &mut counts.info,
+                } += count;
+            }
+        };
+        let is_last = |event: &OpRef<'_>| event.kind() != Type::Invoke || pairs.of(event.index()).is_none();
+        history
+            .iter()
+            .filter(|event| event.is_client())
+            .filter(is_last)
+            .for_each(|it| add(it.f(), it.kind(), 1));
+        history.omitted().iter().for_each(|omitted| add(&omitted.f, omitted.kind, omitted.count));
         let writes = ["write", "put"].iter().any(|f| by_f.get(f).is_some_and(|counts| counts.ok > 0));
         // Even an unsupported function has a few unknown outcomes, when a node is killed before it can reject the
         // request.

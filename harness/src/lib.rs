@@ -75,6 +75,7 @@ pub mod event;
 mod exit;
 mod explain;
 pub mod interpreter;
+mod long_run;
 mod outcome;
 mod output;
 mod runner;

@@ -97,7 +97,7 @@ impl TestOutcome {
             after_healing: None,
             recovery: FinalRecovery::last(&data.history),
             warnings: outline.warnings,
-            verdict,
+            verdict: data.history.with_indices_in_run(verdict),
             check: None,
         })
     }

@@ -27,6 +27,7 @@
 mod budget;
 pub mod checker;
 mod compat;
+mod excerpt;
 mod format;
 mod journal;
 mod meaning;
@@ -51,6 +52,8 @@ use std::sync::OnceLock;
 
 pub use budget::{Budget, Lease, Spent};
 pub use checker::{Checker, Properties, from_fn};
+#[doc(hidden)]
+pub use excerpt::Omitted;
 pub use format::FileFormat;
 #[doc(hidden)]
 pub use journal::crash::Crash;
@@ -71,6 +74,8 @@ pub use meaning::validate::{Problem, validate};
 pub use op::{Op, Process, Type};
 #[doc(hidden)]
 pub use quantile::quantile;
+#[doc(hidden)]
+pub use read::events::visit_events;
 pub use read::{Parsed, ReadOptions, read, read_file, read_from, read_in, read_with};
 pub use serde_json::Value;
 #[doc(hidden)]
@@ -183,11 +188,6 @@ impl History {
     #[inline]
     pub fn iter(&self) -> impl ExactSizeIterator<Item = OpRef<'_>> + Clone {
         (0..self.len()).map(|index| OpRef { history: self, index })
-    }
-
-    /// The latest time of an event, in nanoseconds since the start of the run.
-    pub fn end_ns(&self) -> u64 {
-        self.records.iter().map(|record| record.time_ns).max().unwrap_or(0)
     }
 
     /// Whether the events are in real-time order. Formats that only list each session's operations have no such order:
@@ -357,6 +357,7 @@ impl History {
             synthetic: events.partition_point(|&event| event < self.about.synthetic),
             numbers: events.iter().filter_map(|&event| self.number(event)).collect(),
             timed: Some(self.is_timed()),
+            rest: None,
             ..self.about.clone()
         };
         History { about, ..History::default() }
@@ -497,6 +498,12 @@ impl<'a> OpRef<'a> {
     #[inline(always)]
     pub fn raw(self) -> Raw<'a> {
         self.history.arena.raw(self.record().value)
+    }
+
+    /// Bytes that the event takes in memory.
+    #[doc(hidden)]
+    pub fn memory_bytes(self) -> usize {
+        size_of::<Record>() + self.history.arena.bytes_of(self.record().value)
     }
 
     /// Appends the value as JSON.

@@ -24,6 +24,10 @@ pub(super) fn judge(history: &History) -> Option<Verdict> {
             first_missed.get_or_insert(completion.unwrap_or(invocation));
         }
     }
+    for omitted in history.omitted() {
+        invoked += omitted.count;
+        missed += if omitted.kind == Type::Ok { 0 } else { omitted.count };
+    }
     let share = if invoked == 0 { 1.0 } else { (invoked - missed) as f64 / invoked as f64 };
     let summary = format!("{} of {} succeeded", thousands(invoked - missed), count(invoked, "operation"));
     let verdict = match first_missed.filter(|_| share < required) {

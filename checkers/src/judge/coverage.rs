@@ -2,8 +2,8 @@
 
 use serde_json::Value;
 
-use crate::history::CLIENT_MISTAKE;
 use crate::history::text::{count, thousands};
+use crate::history::{CLIENT_MISTAKE, Omitted};
 use crate::{History, Type, Verdict};
 
 /// The minimum number of acknowledged operations for a run to be meaningful.
@@ -67,6 +67,13 @@ impl<'a> Tally<'a> {
                 break;
             }
         }
+        for Omitted { kind, error, count, .. } in history.omitted() {
+            let mistake = error.as_deref().and_then(|error| error.strip_prefix(CLIENT_MISTAKE));
+            tally.invoked += count;
+            tally.ok += if *kind == Type::Ok { *count } else { 0 };
+            tally.mistakes += mistake.map_or(0, |_| *count);
+            tally.first_mistake = tally.first_mistake.or(mistake);
+        }
         tally
     }
 
@@ -100,6 +107,6 @@ impl<'a> Tally<'a> {
     }
 }
 
-fn has_write(transaction: &Value) -> bool {
+pub(super) fn has_write(transaction: &Value) -> bool {
     transaction.as_array().is_some_and(|steps| steps.iter().any(|step| step[0] == "w" || step[0] == "append"))
 }

@@ -4,6 +4,7 @@ mod availability;
 mod coverage;
 mod crashes;
 pub(crate) mod live;
+pub(crate) mod long_run;
 mod messages;
 pub mod profile;
 mod promise;
@@ -94,7 +95,11 @@ impl Judge {
     /// The verdict, with a part for each checker and for each rule that applies. The verdict of a run also lists the
     /// errors that clients met and the models that hold.
     pub fn judge(&self, history: &History, budget: &Budget) -> Verdict {
-        let mut parts = run(&self.checkers, history, budget);
+        Judge::with_rules(run(&self.checkers, history, budget), history)
+    }
+
+    /// Adds the verdicts of the rules to those of the checkers.
+    fn with_rules(mut parts: Vec<Verdict>, history: &History) -> Verdict {
         if history.is_of_run() {
             parts.push(UnhandledErrors.check(history));
         }
@@ -103,7 +108,9 @@ impl Judge {
         parts.extend(availability::judge(history));
         parts.extend(messages::summarize(history));
         match coverage::judge(history) {
-            None if history.is_of_run() => parts.extend(summarize_profile(history, &parts)),
+            None if history.is_of_run() && history.excerpt_ns().is_none() => {
+                parts.extend(summarize_profile(history, &parts))
+            }
             too_few => parts.extend(too_few),
         }
         Verdict::compose(history.origin().map_or("history", |origin| &origin.workload), parts)

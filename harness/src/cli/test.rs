@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use anyhow::Result;
-use squall_checkers::{Budget, Judge, Valid, Verdict};
-use squall_results::{Evidence, Figures, Run, RunData, Store, seed_hex};
+use squall_checkers::{Budget, History, Judge, Valid, Verdict, read_file};
+use squall_results::{Evidence, Run, RunConfig, RunData, Store, seed_hex};
 use squall_targets::cluster::local::Place;
 use squall_targets::supervision;
 
@@ -22,7 +22,7 @@ use crate::output::summary::tell;
 use crate::runner::Shortcuts;
 use crate::signals::{SecondSignal, Stop};
 use crate::spec::{Faults, RECIPE, TestSpec};
-use crate::{Squall, seed};
+use crate::{Squall, long_run, seed};
 
 /// How long the clients of a demo run.
 const DEMO_TIME: Duration = Duration::from_secs(10);
@@ -105,6 +105,7 @@ pub(super) fn test(squall: &Squall, spec: &TestSpec, store: &Store, mode: Mode) 
             "--deterministic takes no --hold: run without it, and then use squall rerun RUN --hold-at TIME";
         return Err(BadArgument(what.to_owned()).into());
     }
+    long_run::bytes_max()?;
     create_results_dir(store)?;
     if spec.deterministic && !is_child {
         return super::deterministic::test(squall, spec.clone().seed(seed), store, json).map(Ended::Exit);
@@ -185,8 +186,8 @@ async fn run_and_judge(squall: &Squall, plan: Plan, store: &Store, mode: Mode) -
         (Ok(ran), _) => ran,
     };
     // Judge on a separate thread, so that a second signal is handled while a long history is checked.
-    let history = std::mem::take(&mut ran.history);
-    let judging = move || (judge.judge(&history, &Budget::default().time(JUDGE_MAX)), history);
+    let (history, stored) = (ran.history.take(), (dir.clone(), planned.clone()));
+    let judging = move || judge_run(&judge, history, &stored.0, &stored.1);
     let (mut judging, mut open) = (tokio::task::spawn_blocking(judging), Some(open));
     // The cluster stays up for the verdict, unless the run was told to stop.
     let mut stopped = stop.subscribe();
@@ -200,7 +201,7 @@ async fn run_and_judge(squall: &Squall, plan: Plan, store: &Store, mode: Mode) -
         close(&mut open, &mut ran).await;
     }
     let (mut verdict, history) = if let Some(judged) = judged { judged } else { judging.await }?;
-    ran.history = history;
+    ran.history = Some(history);
     if let Some(error) = ran.broken.as_ref().filter(|_| verdict.valid != Valid::False) {
         verdict.parts.insert(0, Verdict::unknown(BROKEN, format!("the run was aborted: {error}")));
         verdict = Verdict::compose(verdict.checker, verdict.parts);
@@ -221,13 +222,16 @@ async fn run_and_judge(squall: &Squall, plan: Plan, store: &Store, mode: Mode) -
             heal(open, &mut ran).await;
         }
         tokio::select! {
-            examined = open.examine(&config, &ran.history, worst) => evidence = examined,
+            examined = open.examine(&config, ran.history.get_or_insert_default(), worst) => evidence = examined,
             _ = stopped.wait_for(|&stop| stop), if !hold => {}
         }
     }
     close(&mut open, &mut ran).await;
     if let Some(after) = evidence.after_healing.as_mut().filter(|_| was_touched) {
         after.sentence += " (faults or commands of the user during the hold may have caused this)";
+    }
+    if let Some((after, history)) = evidence.after_healing.as_mut().zip(ran.history.as_ref()) {
+        after.witness.iter_mut().for_each(|event| *event = history.index_in_run(*event));
     }
     let after_healing = evidence.after_healing.as_ref().map(|after| after.sentence.clone());
     match verdict.valid {
@@ -266,6 +270,21 @@ async fn run_and_judge(squall: &Squall, plan: Plan, store: &Store, mode: Mode) -
     Ok(stop.signal().filter(|_| !was_held).unwrap_or(judged))
 }
 
+/// The verdict on a run, and the history to which it refers. A history that was left on disk is judged in parts if
+/// possible, and an excerpt of it is returned.
+fn judge_run(judge: &Judge, history: Option<History>, run: &Run, config: &RunConfig) -> (Verdict, History) {
+    let budget = Budget::default().time(JUDGE_MAX);
+    let whole = |history: History| (judge.judge(&history, &budget), history);
+    let from_disk = || match long_run::judge(judge, run, config, false, &budget)? {
+        Some(judged) => anyhow::Ok(judged),
+        None => Ok(whole(read_file(run.history_path())?.history)),
+    };
+    history.map_or_else(from_disk, |history| Ok(whole(history))).unwrap_or_else(|error| {
+        let why = Verdict::unknown(BROKEN, format!("the history could not be read back: {error:#}"));
+        (Verdict::compose(&config.workload, vec![why]), History::new())
+    })
+}
+
 fn warn(error: anyhow::Error) {
     eprintln!("warning  {error:#}");
 }
@@ -294,10 +313,11 @@ fn keep(
     has_report: bool,
     then: impl FnOnce(&RunData, Option<String>) -> Result<()>,
 ) -> Result<()> {
-    dir.write_verdict_with(verdict, Figures::of(&ran.history, &ran.faults)).unwrap_or_else(warn);
+    let history = ran.history.take().unwrap_or_default();
+    dir.write_verdict_on(verdict, &history, &ran.faults).unwrap_or_else(warn);
     let mut data = dir.load_without_history().unwrap_or_default();
     // Use the data in memory, since the files on disk may be incomplete.
-    data.history = std::mem::take(&mut ran.history);
+    data.history = history;
     data.faults.clone_from(&ran.faults);
     data.verdict = Some(verdict.clone());
     // `squall check` may have judged the run while it was in progress, and noted that it was cut short. Drop such
@@ -313,6 +333,6 @@ fn keep(
     let report = has_report.then(|| dir.write_report_of(&data).map_err(warn).ok()).flatten();
     let report = report.map(|path| path.display().to_string());
     let done = then(&data, report);
-    ran.history = data.history;
+    ran.history = Some(data.history);
     done
 }

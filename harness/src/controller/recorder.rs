@@ -29,8 +29,8 @@ pub(crate) struct Recorder {
 
 /// The result of a recording.
 pub(crate) struct Recorded {
-    /// The whole history.
-    pub(crate) history: History,
+    /// The whole history, unless it is long and was left on disk.
+    pub(crate) history: Option<History>,
     /// Whether the history is on disk too. A failure to write it is reported, but never changes a verdict.
     pub(crate) on_disk: Result<()>,
 }
@@ -39,6 +39,8 @@ struct Recording {
     /// The events that are still in memory: all but the first `dropped`.
     recent: History,
     dropped: usize,
+    dropped_bytes: usize,
+    end_ns: u64,
     writer: JsonlWriter<File>,
     on_disk: io::Result<()>,
 }
@@ -54,7 +56,8 @@ impl Recorder {
         let writer = JsonlWriter::of_run(file, origin.clone())?;
         let mut recent = History::new();
         recent.set_origin(origin);
-        let recording = Recording { recent, dropped: 0, writer, on_disk: Ok(()) };
+        let recording =
+            Recording { recent, dropped: 0, dropped_bytes: 0, end_ns: 0, writer, on_disk: Ok(()) };
         let (ops, receiver) = channel();
         let thread = std::thread::Builder::new()
             .name("recorder".to_owned())
@@ -62,15 +65,21 @@ impl Recorder {
         Ok(Recorder { ops, thread, path: path.to_owned() })
     }
 
-    /// Ends the recording and returns the history. If the run was cut off, a last event says so.
-    pub(crate) fn finish(self, is_cut_off: bool) -> Result<Recorded> {
+    /// Ends the recording, and returns the history if it takes at most `bytes_max` of memory or is not all on disk. If
+    /// the run was cut off, a last event says so.
+    pub(crate) fn finish(self, is_cut_off: bool, bytes_max: usize) -> Result<Recorded> {
         drop(self.ops);
-        let Recording { recent, dropped, mut writer, mut on_disk } =
+        let Recording { mut recent, dropped, dropped_bytes, end_ns, mut writer, mut on_disk } =
             self.thread.join().map_err(|_| anyhow::anyhow!("the recorder panicked"))?;
-        let mut history = if dropped == 0 { recent } else { read_back(&self.path, dropped, &recent)? };
-        if is_cut_off && let Some(mark) = history.mark_cut_off() {
+        if let Some(mark) = History::new().mark_cut_off().filter(|_| is_cut_off).map(|mark| mark.at(end_ns)) {
+            recent.push(&mark);
             on_disk = on_disk.and_then(|()| writer.push(&mark)).and_then(|()| writer.flush());
         }
+        let history = match dropped {
+            _ if on_disk.is_ok() && dropped_bytes + recent.memory_bytes() > bytes_max => None,
+            0 => Some(recent),
+            _ => Some(read_back(&self.path, dropped, &recent)?),
+        };
         Ok(Recorded { history, on_disk: on_disk.context("the history could not be written to disk") })
     }
 }
@@ -90,6 +99,7 @@ impl Recording {
             let flush_at = Instant::now() + FLUSH_EVERY;
             let goes_on = receive_until(ops, flush_at, |op| {
                 self.recent.push(&op);
+                self.end_ns = op.time_ns;
                 if self.on_disk.is_ok() {
                     self.on_disk = self.writer.push(&op);
                 }
@@ -97,6 +107,7 @@ impl Recording {
             });
             self.on_disk = self.on_disk.and_then(|()| self.writer.flush());
             if self.on_disk.is_ok() && self.recent.memory_bytes() > bytes_max {
+                self.dropped_bytes += self.recent.memory_bytes();
                 self.dropped += std::mem::take(&mut self.recent).len();
             }
             if !goes_on {
@@ -134,7 +145,7 @@ mod tests {
             (0..500).flat_map(|n| [read(n), read(n).kind(Type::Ok).value(json!([n, 1, 2]))]).collect();
         let mut recorder = Recorder::keeping(100, &path, origin.clone()).unwrap();
         ops(&all)[..900].iter().for_each(|op| recorder.event(Event::Op(op)));
-        let history = recorder.finish(false).unwrap().history;
+        let history = recorder.finish(false, usize::MAX).unwrap().history.unwrap();
         assert_eq!((ops(&history), history.origin()), (ops(&all)[..900].to_vec(), Some(&origin)));
 
         // Simulate a disk that failed after 900 events.

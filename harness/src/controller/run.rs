@@ -10,7 +10,7 @@ use squall_nemeses::{Chaos, Composition, Journal, RECOVER, Scene, Schedule, forg
 use squall_results::{Run, RunConfig};
 use squall_targets::systems::file::StartTimeout;
 use squall_targets::systems::running::somebody_accepts;
-use squall_targets::{Cluster, Target, Unavailable};
+use squall_targets::{Cluster, Target, Unavailable, supervision};
 use squall_workloads::client::{MovingClient, TimeoutClient, ValidatedClient};
 use squall_workloads::generator::{GeneratorExt as _, clients, clients_and_nemesis, nemesis, once, seq};
 use squall_workloads::op_set::{Clients, OpSet};
@@ -93,8 +93,8 @@ pub(crate) struct Plan {
 
 /// The result of a run, before its history is checked.
 pub(crate) struct Ran {
-    /// The whole history.
-    pub(crate) history: History,
+    /// The whole history, unless it is long and was left on disk.
+    pub(crate) history: Option<History>,
     /// The fault journal.
     pub(crate) faults: Vec<FaultEvent>,
     /// Warnings for the user.
@@ -121,6 +121,8 @@ pub(crate) async fn run(
     let [opening, starting, _] = plan.environment.phases();
     display.event(Event::Phase(opening));
     allow_open_files(&plan.config)?;
+    // The hash of a deterministic run covers its whole history.
+    let bytes_max = if supervision::is_active() { usize::MAX } else { crate::long_run::bytes_max()? };
     let mut stage = Stage::default();
     if let Err(error) =
         run.keep_inputs(&mut plan.config, plan.target_file.as_deref(), plan.program.as_deref())
@@ -201,8 +203,8 @@ pub(crate) async fn run(
     if is_interrupted {
         stage.notes.push("The run was interrupted; the verdict covers the recorded part only.".to_owned());
     }
-    let recorded = recorder.finish(is_cut_off)?;
-    stage.notes.extend(supervised::finish(run, &recorded.history)?);
+    let recorded = recorder.finish(is_cut_off, bytes_max)?;
+    stage.notes.extend(recorded.history.as_ref().map_or(Ok(Vec::new()), |it| supervised::finish(run, it))?);
     // A failure to store the history also breaks the run: a verdict that cannot be rechecked is of little use.
     let broken = failure.or(ended.err()).or(recorded.on_disk.err());
     let Stage { faults, notes, lacking, unhealed } = stage;

@@ -50,7 +50,7 @@ pub(crate) fn coverage(data: &RunData, bands: &[Fault], keyed: bool) -> String {
             false => "; not recovered".to_owned(),
         };
     }
-    let few = if keyed { keys_with_few_ok(&data.history) } else { 0 };
+    let few = if keyed && data.history.excerpt_ns().is_none() { keys_with_few_ok(&data.history) } else { 0 };
     if few > 0 {
         line += &format!("; {} had fewer than {FEW} ok ops", count(few, "key"));
     }
@@ -101,6 +101,15 @@ pub(crate) fn render(
             p.coverage {
                 @if worst.is_some() && told(&&found.to_owned()) { (prose(found)) br; }
                 (coverage)
+            }
+            @if let Some(shown) = data.history.excerpt_ns() {
+                p.warning { (prose(&format!(
+                    "This run is long, so the page shows only the operations from {:.1} s to {:.1} s and those of the \
+                     anomalies. `squall report {}` writes the whole page, with its scorecard.",
+                    shown.start as f64 / 1e9,
+                    shown.end as f64 / 1e9,
+                    data.id
+                ))) }
             }
             @for warning in warnings(data, status, bands) { p.warning { (prose(&warning)) } }
         }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::Serialize;
-use squall_history::{Raw, Verdict, node_names};
+use squall_history::{History, Raw, Verdict, node_names};
 
 use super::anomaly::{self, CARDS, Found};
 use super::bands::{FaultBand, bands};
@@ -28,6 +28,8 @@ pub(crate) struct Meta<'a> {
     end_ns: u64,
     /// Whether events have timestamps. If not, their indices serve as times.
     timed: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    excerpt: Option<Excerpt>,
     layout: &'a columns::Layout,
     bands: Vec<FaultBand<'a>>,
     anomalies: Vec<AnomalyMeta<'a>>,
@@ -40,6 +42,25 @@ pub(crate) struct Meta<'a> {
     clients_move: bool,
     client_nodes: Vec<String>,
     clocks: Vec<ClockLine<'a>>,
+}
+
+/// How the events of the page relate to those of a long run.
+#[derive(Serialize)]
+struct Excerpt {
+    /// The period of which the page has all operations.
+    from_ns: u64,
+    to_ns: u64,
+    /// The first event after each gap, with the number of events that are missing before it.
+    gaps: Vec<(usize, usize)>,
+}
+
+impl Excerpt {
+    fn of(history: &History) -> Option<Excerpt> {
+        let period = history.excerpt_ns()?;
+        let mut gaps: Vec<_> = (0..history.len()).map(|at| (at, history.index_in_run(at) - at)).collect();
+        gaps.dedup_by_key(|&mut (_, missing)| missing);
+        Some(Excerpt { from_ns: period.start, to_ns: period.end, gaps })
+    }
 }
 
 /// The clock samples of one node, as `[time, offset, offset of the monotonic clock]` in nanoseconds.
@@ -89,6 +110,7 @@ impl<'a> Meta<'a> {
             end_ns,
             states: lanes(data, faults, roles, end_ns),
             timed: data.history.is_timed(),
+            excerpt: Excerpt::of(&data.history),
             layout,
             bands: bands(faults, &data.faults, &data.config.nodes),
             anomalies: cards.iter().map(|found| AnomalyMeta::of(data, ops, found, layout.keyed)).collect(),

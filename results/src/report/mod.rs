@@ -257,6 +257,8 @@ impl<'a> Report<'a> {
                 "settings" => write!(out, "{}", header::settings(data).0)?,
                 // Without timestamps there are no durations or latencies to show.
                 "scorecard" if !data.history.is_timed() => {}
+                // The gaps of an excerpt would count as outages.
+                "scorecard" if data.history.excerpt_ns().is_some() => {}
                 "scorecard" => {
                     let card = Scorecard::of(data, &ops, &bands);
                     write!(out, "{}", tables::scorecard(&card).0)?;

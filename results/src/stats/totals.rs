@@ -34,9 +34,14 @@ pub struct Totals {
 impl Totals {
     /// Counts a history and a fault journal.
     pub fn of(history: &History, faults: &[FaultEvent]) -> Totals {
-        let mut totals = Totals::default();
+        let mut totals = Totals { duration_ns: history.end_ns(), ..Totals::default() };
+        for omitted in history.omitted() {
+            let if_ended_as = |kind| if omitted.kind == kind { omitted.count as u64 } else { 0 };
+            totals.ops += omitted.count as u64;
+            totals.ok += if_ended_as(Type::Ok);
+            totals.fail += if_ended_as(Type::Fail);
+        }
         for op in history.iter() {
-            totals.duration_ns = totals.duration_ns.max(op.time_ns());
             match op.kind() {
                 _ if !op.is_client() => {}
                 Type::Invoke => totals.ops += 1,

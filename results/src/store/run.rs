@@ -8,7 +8,7 @@ use anyhow::{Context, Result};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use squall_history::{self as history, ReadError};
-use squall_history::{History, Verdict};
+use squall_history::{FaultEvent, History, Verdict};
 
 use super::config::slug;
 use squall_history::node_names;
@@ -142,6 +142,20 @@ impl Run {
         files::replace_json(&self.verdict_path(), &judged)
     }
 
+    /// Stores a verdict that refers to the positions in `history`, which may be an excerpt, with the figures.
+    ///
+    /// # Errors
+    /// `verdict.json` cannot be written.
+    #[doc(hidden)]
+    pub fn write_verdict_on(
+        &self,
+        verdict: &Verdict,
+        history: &History,
+        faults: &[FaultEvent],
+    ) -> Result<()> {
+        self.write_verdict_with(&history.with_indices_in_run(verdict.clone()), Figures::of(history, faults))
+    }
+
     /// Records why the run could not start.
     ///
     /// # Errors
@@ -233,9 +247,15 @@ impl Run {
     #[doc(hidden)]
     pub fn complete_history(&self, config: &RunConfig, history: &mut History) {
         history.set_origin(config.origin());
-        if config.is_cut_off() || !self.verdict_path().exists() {
+        if self.is_cut_off(config) {
             history.mark_cut_off();
         }
+    }
+
+    /// Whether the run ended before its final reads, or has not reached them yet.
+    #[doc(hidden)]
+    pub fn is_cut_off(&self, config: &RunConfig) -> bool {
+        config.is_cut_off() || !self.verdict_path().exists()
     }
 
     /// Like [`load`](Run::load), but skips the history, for callers that already have it or read it separately.
@@ -327,7 +347,7 @@ fn entries(dir: &Path) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use squall_history::JsonlWriter;
-    use squall_history::{FaultEvent, Op, Phase, Receipt, Type};
+    use squall_history::{Op, Phase, Receipt, Type};
 
     use super::*;
     use crate::Store;

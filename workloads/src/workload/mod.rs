@@ -28,6 +28,8 @@ mod convergence;
 mod coordination;
 mod counter;
 mod herd;
+#[cfg(test)]
+mod long_runs;
 mod maelstrom;
 mod messaging;
 mod monotonic;

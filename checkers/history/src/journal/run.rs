@@ -1,9 +1,17 @@
 //! The facts that a history records about the run that produced it.
 
-use crate::{History, Op, Origin, Process, Type};
+use crate::{History, Op, OpRef, Origin, Process, Type};
 
 /// The `f` of the nemesis operation that ends the history of a run that was cut off.
 const CUT_OFF: &str = "cut-off";
+
+impl OpRef<'_> {
+    /// Whether this event says that the run was cut off.
+    #[doc(hidden)]
+    pub fn marks_cut_off(self) -> bool {
+        !self.is_client() && self.f() == CUT_OFF
+    }
+}
 
 impl History {
     /// Sets the run that recorded this history. In a file, the header holds this information.
@@ -23,8 +31,7 @@ impl History {
     pub fn is_cut_off(&self) -> bool {
         // Search backwards, because the cut-off marker is normally the last event.
         let mut events = (0..self.len()).rev().map(|index| self.get(index));
-        self.labels().any(|label| label.f == CUT_OFF)
-            && events.any(|event| !event.is_client() && event.f() == CUT_OFF)
+        self.labels().any(|label| label.f == CUT_OFF) && events.any(OpRef::marks_cut_off)
     }
 
     /// Appends and returns the event that marks the run as cut off. Returns `None` if the history is already marked.

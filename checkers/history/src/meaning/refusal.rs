@@ -76,6 +76,9 @@ impl History {
         for event in self.iter().filter(|event| event.is_client() && wanted(event.f())) {
             event.error().into_iter().for_each(|error| *errors.entry(error).or_default() += 1);
         }
+        for omitted in self.omitted().iter().filter(|omitted| wanted(&omitted.f)) {
+            omitted.error.iter().for_each(|error| *errors.entry(error).or_default() += omitted.count as u64);
+        }
         errors.into_iter().max_by_key(|&(error, count)| (count, std::cmp::Reverse(error)))
     }
 

@@ -1,6 +1,7 @@
 //! Reads a history from a file or a stream, in any format.
 
 mod ahead;
+pub(crate) mod events;
 pub(crate) mod fields;
 pub(crate) mod file_order;
 pub(crate) mod formats;

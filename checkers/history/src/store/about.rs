@@ -42,4 +42,6 @@ pub(crate) struct About {
     pub(crate) numbers: std::sync::Arc<[usize]>,
     /// For a sub-history: whether the full history has timestamps.
     pub(crate) timed: Option<bool>,
+    /// For an excerpt of a long run: what it leaves out.
+    pub(crate) rest: Option<std::sync::Arc<crate::excerpt::Rest>>,
 }

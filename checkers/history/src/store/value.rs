@@ -173,6 +173,19 @@ impl Arena {
         self.len() - other.len()
     }
 
+    /// Stores a value of another arena.
+    pub(crate) fn copy_from(&mut self, other: &Arena, word: PackedValue) -> PackedValue {
+        match word.0 & 3 {
+            TAG_ARENA => self.store(|bytes| bytes.extend_from_slice(other.stored(word))),
+            _ => word,
+        }
+    }
+
+    /// The bytes that a value takes in the arena.
+    pub(crate) fn bytes_of(&self, word: PackedValue) -> usize {
+        if word.0 & 3 == TAG_ARENA { LENGTH_BYTES + self.stored(word).len() } else { 0 }
+    }
+
     /// Discards everything stored after the first `len` bytes.
     #[inline]
     pub(crate) fn truncate(&mut self, len: usize) {

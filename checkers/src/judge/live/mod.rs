@@ -1,7 +1,7 @@
 //! Judges a history while it is recorded, in bounded memory where the workload allows that.
 
-mod ranges;
-mod window;
+pub(super) mod ranges;
+pub(super) mod window;
 
 use self::window::{Scope, Window};
 use super::Judge;

@@ -3,22 +3,22 @@
 use std::collections::BTreeMap;
 
 #[derive(Debug, Default)]
-pub(super) struct Ranges {
+pub(in crate::judge) struct Ranges {
     /// The first and the last member of each range.
     ranges: BTreeMap<i64, i64>,
     len: usize,
 }
 
 impl Ranges {
-    pub(super) fn len(&self) -> usize {
+    pub(in crate::judge) fn len(&self) -> usize {
         self.len
     }
 
-    pub(super) fn contains(&self, number: i64) -> bool {
+    pub(in crate::judge) fn contains(&self, number: i64) -> bool {
         self.ranges.range(..=number).next_back().is_some_and(|(_, &last)| number <= last)
     }
 
-    pub(super) fn insert(&mut self, number: i64) {
+    pub(in crate::judge) fn insert(&mut self, number: i64) {
         let before = self.ranges.range(..=number).next_back();
         let first = match before {
             Some((_, &last)) if number <= last => return,

@@ -10,7 +10,7 @@ use crate::{History, Op, Process, Type, Value};
 
 /// The unit that can be dropped from a valid history without making the history invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Scope {
+pub(in crate::judge) enum Scope {
     /// All operations on a key. Values are `[key, value]`.
     Keys,
     /// All micro-operations of transactions on one key. Values are lists of `[f, key, value]`.
@@ -23,7 +23,7 @@ pub(super) enum Scope {
 }
 
 impl Scope {
-    pub(super) fn of_workload(workload: &str) -> Scope {
+    pub(in crate::judge) fn of_workload(workload: &str) -> Scope {
         match workload {
             "register" | "lin-kv" | "overload" => Scope::Keys,
             "append" | "txn-list-append" | "rw-register" | "txn-rw-register" | "write-skew" => {
@@ -36,7 +36,7 @@ impl Scope {
     }
 
     /// Calls `each` with every integer key of an event. Other keys are never dropped.
-    fn keys_of(self, event: OpRef<'_>, mut each: impl FnMut(i64)) {
+    pub(in crate::judge) fn keys_of(self, event: OpRef<'_>, mut each: impl FnMut(i64)) {
         let mut nth = |list: Raw<'_>, at| {
             if let Some(Raw::Int(key)) = list.items().and_then(|mut items| items.nth(at)) {
                 each(key);

@@ -7,6 +7,7 @@ mod interrupt;
 mod output;
 mod profile;
 mod sources;
+mod stored;
 mod table;
 pub(crate) mod witness;
 
@@ -22,8 +23,8 @@ use squall_checkers::history::text::count;
 use squall_checkers::history::{self, FileFormat, Parsed, ReadOptions};
 use squall_checkers::parallel::{in_parallel, threads};
 use squall_checkers::registry::{self, Facts};
-use squall_checkers::{Budget, History, Judge, Profile, Spent, Valid, Verdict};
-use squall_results::{Figures, Report, Run, RunConfig, RunData, Store, Totals};
+use squall_checkers::{Budget, History, Judge, Profile, Spent, Verdict};
+use squall_results::{Report, Run, RunConfig, RunData, Store, Totals};
 
 use self::choice::{Choice, Chosen};
 use self::follow::{Followed, Watch};
@@ -32,7 +33,6 @@ use self::output::{documents, texts};
 use self::sources::{Named, etcd_report, jepsen_history, one_after_the_other};
 use self::witness::{Place, is_history};
 use super::args::CheckArgs;
-use super::test::BROKEN;
 use super::{BadArgument, NothingRan};
 use crate::Squall;
 use crate::exit::Exit;
@@ -370,95 +370,6 @@ impl Checking<'_> {
         let (profile, verdict) = Judge::profile(history, budget).map_err(BadArgument)?;
         Ok((verdict, Some(profile)))
     }
-
-    fn run(&self, wanted: &str) -> Result<Judged> {
-        let run = find(self.store, wanted).map_err(|error| match wanted {
-            "latest" => error,
-            folder if Path::new(folder).is_dir() => {
-                let files = Path::new(folder).join("*");
-                let why = "is a folder, but not that of a run: name the files in it, such as";
-                BadArgument(format!("{folder} {why} {}", files.display())).into()
-            }
-            "" => BadArgument("the name of a history is empty".to_owned()).into(),
-            _ => BadArgument(format!("there is no file {wanted}, and {error}")).into(),
-        })?;
-        let begun = Instant::now();
-        let mut data = run.load_without_history()?;
-        // A truncated history is judged as far as it goes. A damaged or missing one must not replace the stored
-        // verdict.
-        if !run.history_path().exists() {
-            bail!(NothingRan(format!("{} has no history: it ended before its clients began", run.id())));
-        }
-        if self.args.memory_cap.is_some() {
-            let path = run.history_path();
-            match self
-                .parse(&path.display().to_string(), ReadOptions::default(), begun, || File::open(path))?
-            {
-                Ok(parsed) => data.set_history(parsed),
-                Err(spent) => return Ok(Judged::unread(run.id(), spent)),
-            }
-        } else {
-            run.load_history(&mut data)?;
-        }
-        run.complete_history(&data.config, &mut data.history);
-        let damage = damage(&run, &data.history);
-        if damage.is_some() {
-            data.history.mark_cut_off();
-        }
-        let own = self.choice.is_open() && !self.args.profile;
-        if let Some(keyed) = self.args.key {
-            if own && keyed != data.history.is_keyed() {
-                bail!(BadArgument(
-                    "the checkers of the run's workload do not support --key: choose others with --model or -c"
-                        .to_owned()
-                ));
-            }
-            data.history.set_keyed(keyed);
-        }
-        let chosen = match own {
-            true => self.choice.of_run(&data.config.origin(), Some(&data.config))?,
-            false => self.choice.of_operations(&data.history, &Facts::of(&data.history))?,
-        };
-        let budget = self.budget(begun);
-        let (mut verdict, profile) = self.judge(&chosen.judge, &mut data.history, &budget)?;
-        // Add the problems that the history cannot show: that the run was aborted, or that its folder is damaged.
-        let stored_parts = data.verdict.iter().flat_map(|stored| &stored.parts);
-        let mut doubts: Vec<Verdict> = stored_parts.filter(|part| part.checker == BROKEN).cloned().collect();
-        if let Some(damage) = &damage {
-            data.notes.push(format!("The run is damaged, and keeps its stored verdict: {damage}."));
-            doubts.push(Verdict::unknown("history", format!("the run is damaged: {damage}")));
-        }
-        if !doubts.is_empty() && verdict.valid != Valid::False {
-            doubts.extend(verdict.parts);
-            verdict = Verdict::compose(verdict.checker, doubts);
-        }
-        let stored = data.verdict.replace(verdict.clone());
-        // Overwrite the stored verdict only if the run's own checkers finished, on the history as it was recorded.
-        let mut keeps =
-            own && damage.is_none() && self.args.initial.is_none() && self.interrupt.received().is_none();
-        let undecided = verdict.parts.iter().any(|part| part.valid == Valid::Unknown);
-        let capped = budget.ask().is_err() || self.args.memory_cap.is_some() && undecided;
-        if let Some(stored) = stored.filter(|_| keeps)
-            && (capped || verdict.valid == Valid::Unknown && stored.valid == Valid::False)
-        {
-            data.notes.push(format!(
-                "This check did not decide everything; the run keeps its verdict, {}.",
-                stored.valid.word()
-            ));
-            keeps = false;
-        }
-        let report = if keeps { keep(&run, &mut data, &verdict) } else { None };
-        Ok(Judged { data, format: None, of_transactions: false, why: None, report, profile })
-    }
-}
-
-/// A description of the damage, if a run's history is shorter than the totals stored with its verdict say.
-fn damage(run: &Run, history: &History) -> Option<String> {
-    let events = |totals: Totals| totals.ops + totals.ok + totals.fail;
-    let (stored, found) = (run.totals()?, Totals::of(history, &[]));
-    let (had, has) = (stored.ops, found.ops);
-    let is_shorter = found.duration_ns < stored.duration_ns || events(found) < events(stored);
-    is_shorter.then(|| format!("its history ends early, after {has} of {had} operations"))
 }
 
 /// The stored run whose history is this file, with its configuration.
@@ -467,30 +378,6 @@ fn run_of_file(file: &Path) -> Option<(Run, RunConfig)> {
     let run = Some(Run::at(file.parent()?)).filter(|run| run.history_path() == file)?;
     let config = run.config().ok()?;
     Some((run, config))
-}
-
-/// The run of this name, or in this folder.
-fn find(store: &Store, wanted: &str) -> Result<Run> {
-    // A bare name refers to a stored run, unless the current directory has a folder of that name.
-    match Path::new(".").join(wanted) {
-        folder if folder.is_dir() => store.find(&folder.to_string_lossy()).or_else(|_| store.find(wanted)),
-        _ => store.find(wanted),
-    }
-}
-
-/// Stores the verdict and writes the report. A write error is only a warning.
-fn keep(run: &Run, data: &mut RunData, verdict: &Verdict) -> Option<String> {
-    let warn = |error: anyhow::Error| eprintln!("warning  {error:#}");
-    if !run.verdict_path().exists() && data.config.notes.is_empty() {
-        let note = "The run was cut short before it was judged; the verdict covers the recorded part only."
-            .to_owned();
-        data.config.set_cut_off(true);
-        data.config.notes.push(note.clone());
-        data.notes.push(note);
-        run.write_config(&data.config).unwrap_or_else(warn);
-    }
-    run.write_verdict_with(verdict, Figures::of(&data.history, &data.faults)).unwrap_or_else(warn);
-    run.write_report_of(data).map_err(warn).ok().map(|path| path.display().to_string())
 }
 
 /// How a history was read: the numbers of operations and clients, whether it has keys, and its initial value.

@@ -106,7 +106,7 @@ pub(crate) fn is_history(path: &Path, name: &str, store: &Store) -> bool {
     } else if Path::new(name).is_file() {
         fs::metadata(name)
     } else {
-        super::find(store, name)
+        super::stored::find(store, name)
             .map_or(Err(ErrorKind::NotFound.into()), |run| fs::metadata(run.history_path()))
     };
     file.as_ref().is_ok_and(Metadata::is_file) && is_same(file, history)

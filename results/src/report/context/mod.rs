@@ -88,7 +88,11 @@ impl<'a> Context<'a> {
     pub(super) fn of(run: Option<&'a Run>, data: &RunData, worst: Option<&Found<'_>>) -> Context<'a> {
         let Some(run) = run else { return Context::default() };
         let moments = worst.map(moments).unwrap_or_default();
-        let (evidence, logs) = (run.evidence(), run.logs_for_report(&data.config, &moments));
+        let (mut evidence, logs) = (run.evidence(), run.logs_for_report(&data.config, &moments));
+        if let Some(after) = &mut evidence.after_healing {
+            after.witness =
+                after.witness.iter().filter_map(|&event| data.history.position_of(event)).collect();
+        }
         let clues = if worst.is_some() { Clues::of(&logs.lines, &evidence) } else { Clues::default() };
         Context {
             run: Some(run),

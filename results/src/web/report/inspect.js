@@ -61,6 +61,7 @@ class Inspector {
   rows(op) {
     const { run } = this.app, { concurrency } = run.meta, process = run.process[op];
     const completed = run.last[op] !== run.first[op];
+    const inRun = event => event + (run.meta.excerpt?.gaps.findLast(([first]) => first <= event)[1] ?? 0);
     const faults = this.app.bands.filter(band => !band.failed && band.start_ns <= run.end[op] && run.start[op] <= band.end_ns);
     const thread = process && concurrency && process - 1 >= concurrency ? ` (thread ${(process - 1) % concurrency})` : "";
     return [
@@ -76,7 +77,7 @@ class Inspector {
         ["completed", completed ? moment(run.end[op], 1) : ""],
         ["took", completed ? span(run.end[op] - run.start[op]) : ""],
       ] : [],
-      ["events", completed ? `${run.first[op]} and ${run.last[op]}` : String(run.first[op])],
+      ["events", completed ? `${inRun(run.first[op])} and ${inRun(run.last[op])}` : String(inRun(run.first[op]))],
       ["faults", faults.slice(0, 5).map(band => `${band.fault} ${band.what}${band.confirmed ? "" : " (unconfirmed)"}`).join("; ")],
     ];
   }

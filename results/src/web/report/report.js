@@ -6,6 +6,7 @@ class App {
     this.logs = new Logs(this, logColumns);
     this.bands = run.meta.bands;
     this.axis = new Axis(run.meta.end_ns);
+    if (run.meta.excerpt) this.axis.show(run.meta.excerpt.from_ns, run.meta.excerpt.to_ns);
     this.selected = this.current = this.cursor = -1;
     this.shown = null;
     this.density = new Density(run, null);

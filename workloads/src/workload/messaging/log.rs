@@ -5,10 +5,11 @@
 //!
 //! **How.** There are four logs. Each client sends messages with unique values and polls some of the logs; occasionally
 //! it switches to other logs. The successor of a retired client starts from the beginning, because the position is
-//! lost.
+//! lost. After every 5,000 messages four new logs take over, so that such a client can catch up, and a long history can
+//! be checked in parts.
 //!
-//! **The end.** After the cluster is healed, two threads per node poll all logs until a poll is empty. A message that
-//! is still missing, although a later one was read, is lost.
+//! **The end.** After the cluster is healed, two threads per node poll the 16 newest logs until a poll is empty. A
+//! message that is still missing, although a later one was read, is lost.
 //!
 //! **Judged by** `kafka`.
 
@@ -24,8 +25,14 @@ use crate::workload::parts::UntilEmpty;
 use crate::workload::{Options, Workload};
 use crate::{Generator, Next};
 
-/// The number of logs.
+/// The number of logs in use at a time.
 const LOGS: u64 = 4;
+
+/// The number of messages after which new logs take over.
+const EPOCH_MESSAGES: u64 = 5_000;
+
+/// The maximum number of logs that are read at the end.
+const FINAL_LOGS: u64 = 16;
 
 /// Operations between two assignments, on average.
 const ASSIGN_EVERY: u32 = 50;
@@ -42,10 +49,20 @@ struct Client {
 
 impl Client {
     fn assign(&self, ctx: &mut Context<'_>) -> Op {
-        let some = if self.last.is_some() { u64::MAX } else { ctx.rng.random_range(1..1_u64 << LOGS) };
-        Op::new("assign")
-            .value((0..LOGS).filter(|log| some & 1 << log != 0).map(Value::from).collect::<Vec<_>>())
+        let first = first_log(self.messages.load(Ordering::Relaxed));
+        let logs: Vec<u64> = if self.last.is_some() {
+            ((first + LOGS).saturating_sub(FINAL_LOGS)..first + LOGS).collect()
+        } else {
+            let some = ctx.rng.random_range(1..1_u64 << LOGS);
+            (0..LOGS).filter(|log| some & 1 << log != 0).map(|log| first + log).collect()
+        };
+        Op::new("assign").value(logs)
     }
+}
+
+/// The first of the logs to which a message may be sent.
+fn first_log(message: u64) -> u64 {
+    message / EPOCH_MESSAGES * LOGS
 }
 
 impl Generator for Client {
@@ -61,7 +78,11 @@ impl Generator for Client {
             self.assign(ctx)
         } else if ctx.rng.random_bool(0.5) {
             let message = self.messages.fetch_add(1, Ordering::Relaxed);
-            Op::new("send").value(json!([["send", ctx.rng.random_range(0..LOGS), message]]))
+            Op::new("send").value(json!([[
+                "send",
+                first_log(message) + ctx.rng.random_range(0..LOGS),
+                message
+            ]]))
         } else {
             poll()
         };

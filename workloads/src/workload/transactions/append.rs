@@ -19,7 +19,8 @@
 //! A window of ten keys is active. A transaction draws its keys from the window with probabilities 1/1023, 2/1023,
 //! 4/1023, … 512/1023. Hot keys cause conflicts, which expose anomalies; cold keys live long, which links distant
 //! transactions. After enough appends (half of [`Options::ops_per_key`], at most 256) a key is replaced by a new one,
-//! so that lists stay short and reads stay cheap.
+//! so that lists stay short and reads stay cheap. After every 10,000 transactions all keys are replaced, so that a long
+//! history can be checked in parts.
 //!
 //! # The end
 //!

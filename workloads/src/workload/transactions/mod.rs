@@ -28,6 +28,10 @@ const WRITES_MAX: u64 = 256;
 /// The number of keys that are read at the end.
 const FINAL_KEYS: u64 = 32;
 
+/// After this many transactions all keys are replaced at once. No transaction links the old keys with the new ones, so a
+/// long history can be checked in parts.
+const EPOCH_TXNS: u64 = 10_000;
+
 /// The active keys, each with its number of writes so far, and the next unused key.
 #[derive(Debug)]
 struct Keys {
@@ -36,6 +40,7 @@ struct Keys {
     active: Vec<(u64, u64)>,
     next: u64,
     writes_max: u64,
+    txns: u64,
 }
 
 impl Keys {
@@ -56,6 +61,11 @@ impl Keys {
     }
 
     fn txn(&mut self, ctx: &mut Context<'_>) -> Op {
+        self.txns += 1;
+        if self.txns.is_multiple_of(EPOCH_TXNS) {
+            self.active = (self.next..self.next + WINDOW).map(|key| (key, 0)).collect();
+            self.next += WINDOW;
+        }
         let mops = ctx.rng.random_range(1..=MOPS_MAX);
         txn((0..mops).map(|_| self.mop(ctx)))
     }
@@ -84,7 +94,7 @@ pub(super) fn read(key: u64) -> Value {
 pub(super) fn transactions(name: &str, write: &'static str, options: &Options) -> Workload {
     let writes_max = (options.ops_per_key as u64 / 2).clamp(1, WRITES_MAX);
     let active = (0..WINDOW).map(|key| (key, 0)).collect();
-    let keys = Arc::new(Mutex::new(Keys { write, active, next: WINDOW, writes_max }));
+    let keys = Arc::new(Mutex::new(Keys { write, active, next: WINDOW, writes_max, txns: 0 }));
     let end = keys.clone();
     let main = from_fn(move |ctx| keys.lock().unwrap_or_else(PoisonError::into_inner).txn(ctx));
     let last = from_fn(move |_| end.lock().unwrap_or_else(PoisonError::into_inner).read_youngest());

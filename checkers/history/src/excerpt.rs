@@ -1,0 +1,97 @@
+//! Histories that hold only some events of a run that is too long for memory.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use crate::{History, OpRef, Type, Verdict};
+
+/// The operations of clients that an excerpt leaves out, as far as they have one function and one outcome.
+#[derive(Clone, Debug)]
+#[doc(hidden)]
+pub struct Omitted {
+    /// The type of their completions.
+    pub kind: Type,
+    pub f: String,
+    pub error: Option<String>,
+    pub count: usize,
+    /// The index in the run of the first such completion.
+    pub first: usize,
+}
+
+/// What an excerpt records about the rest of its run.
+#[derive(Debug)]
+pub(crate) struct Rest {
+    omitted: Vec<Omitted>,
+    complete_ns: Range<u64>,
+    end_ns: u64,
+}
+
+impl History {
+    /// Appends a copy of an event of another history, without decoding its value.
+    #[doc(hidden)]
+    pub fn push_event(&mut self, event: OpRef<'_>) {
+        let (from, record) = (event.history(), event.record());
+        let f = from.labels.f(record.label);
+        let label = self.labels.intern(event.kind(), f, || f.clone(), event.error());
+        let value = self.arena.copy_from(&from.arena, record.value);
+        self.push_record(record.time_ns, event.process(), label, value);
+    }
+
+    /// Declares the index that each event has in its run, in ascending order. Messages use these numbers.
+    #[doc(hidden)]
+    pub fn set_indices_in_run(&mut self, indices: Vec<usize>) {
+        self.about.numbers = indices.into();
+    }
+
+    /// The index that an event has in its run.
+    #[doc(hidden)]
+    pub fn index_in_run(&self, index: usize) -> usize {
+        // An event that was appended later follows the last one whose index is known.
+        let numbers = &self.about.numbers;
+        numbers
+            .get(index)
+            .copied()
+            .unwrap_or_else(|| index - numbers.len() + numbers.last().map_or(0, |last| last + 1))
+    }
+
+    /// Turns the positions in a verdict on this history into indices in its run.
+    #[doc(hidden)]
+    pub fn with_indices_in_run(&self, mut verdict: Verdict) -> Verdict {
+        verdict.parts = verdict.parts.into_iter().map(|part| self.with_indices_in_run(part)).collect();
+        verdict.renumbered(|at| Some(self.index_in_run(at)))
+    }
+
+    /// The position of the event that has this index in its run, if this history holds the event.
+    #[doc(hidden)]
+    pub fn position_of(&self, index_in_run: usize) -> Option<usize> {
+        match &*self.about.numbers {
+            [] => Some(index_in_run),
+            numbers => numbers.binary_search(&index_in_run).ok(),
+        }
+    }
+
+    /// Declares that this is an excerpt of a run that ends at `end_ns`. It has all operations that began in the period
+    /// `complete_ns`, and lacks the `omitted` ones.
+    #[doc(hidden)]
+    pub fn set_omitted(&mut self, omitted: Vec<Omitted>, complete_ns: Range<u64>, end_ns: u64) {
+        self.about.rest = Some(Arc::new(Rest { omitted, complete_ns, end_ns }));
+    }
+
+    /// The operations of the run that this history lacks. Code that counts operations must add them.
+    #[doc(hidden)]
+    pub fn omitted(&self) -> &[Omitted] {
+        self.about.rest.as_ref().map_or(&[], |rest| &rest.omitted)
+    }
+
+    /// If this is an excerpt of a long run, the period of which it has all operations.
+    #[doc(hidden)]
+    pub fn excerpt_ns(&self) -> Option<Range<u64>> {
+        self.about.rest.as_ref().map(|rest| rest.complete_ns.clone())
+    }
+
+    /// The latest time of an event, in nanoseconds since the start of the run.
+    pub fn end_ns(&self) -> u64 {
+        let of_run = self.about.rest.as_ref().map(|rest| rest.end_ns);
+        self.records.iter().map(|record| record.time_ns).chain(of_run).max().unwrap_or(0)
+    }
+}

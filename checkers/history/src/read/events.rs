@@ -1,0 +1,82 @@
+//! Reads the history of a run one event at a time, without keeping it.
+
+use std::borrow::Cow;
+use std::fs::File;
+use std::ops::ControlFlow;
+use std::path::Path;
+
+use super::fields::Stamp;
+use super::formats::json_op;
+use super::formats::jsonl::HEADER;
+use super::frames::Frames;
+use super::lines::{Lines, end_of_line, is_blank, read_lines};
+use super::loader::Loader;
+use super::shape::Shapes;
+use crate::syntax::cursor::Cursor;
+use crate::syntax::error::{Parse, ParseError, ReadError, unreadable};
+use crate::syntax::plain::Language;
+use crate::{FileFormat, OpRef};
+
+/// Receives the index of an event in its file, and the event.
+type Visitor<'a> = &'a mut dyn FnMut(usize, OpRef<'_>) -> ControlFlow<()>;
+
+/// Visits the events of a file that [`JsonlWriter`](crate::JsonlWriter) wrote, until `visit` breaks. An incomplete last
+/// event is skipped. Events with equal labels have the same [`OpRef::label`], in every pass over the file.
+///
+/// # Errors
+/// If the file cannot be read, or a line is not such an event.
+#[doc(hidden)]
+pub fn visit_events(path: &Path, visit: Visitor<'_>) -> Result<(), ReadError> {
+    let name = path.display().to_string();
+    let frames = File::open(path).and_then(Frames::new).map_err(|error| unreadable(&name, &error))?;
+    let loader = Loader::new(FileFormat::Jsonl, &Default::default());
+    let mut events =
+        Events { loader, shapes: Shapes::new(Language::Json), visit, index: 0, is_stopped: false };
+    read_lines(frames, &name, &mut events)
+        .or_else(|error| if events.is_stopped { Ok(()) } else { Err(error) })
+}
+
+struct Events<'a> {
+    /// Its history holds only the current event.
+    loader: Loader,
+    shapes: Shapes,
+    visit: Visitor<'a>,
+    index: usize,
+    is_stopped: bool,
+}
+
+impl Lines for Events<'_> {
+    fn line(&mut self, c: &mut Cursor<'_>, _line: usize) -> Parse<()> {
+        if is_blank(c) {
+            return Ok(());
+        }
+        if self.index == 0 && c.rest().starts_with(HEADER) {
+            json_op::header(c, &mut self.loader)?;
+            return end_of_line(c, "the end of the line after the header");
+        }
+        let fields = self.shapes.read(c, &mut self.loader, json_op::op)?;
+        end_of_line(c, "the end of the line after the operation")?;
+        let (Some(Stamp::Number(time_ns)), Some(process), Some(kind), Some(f)) =
+            (fields.time, fields.process, fields.kind, &fields.f)
+        else {
+            return Err(ParseError::new(
+                fields.at,
+                "an event with a time, a process, a type and an f",
+                "another",
+            ));
+        };
+        let history = &mut self.loader.history;
+        let label = history.labels.intern(kind, f, || Cow::Owned(f.to_string()), fields.error.as_deref());
+        history.push_record(time_ns, process, label, fields.value);
+        self.is_stopped = (self.visit)(self.index, history.get(0)).is_break();
+        self.index += 1;
+        history.records.clear();
+        history.arena.truncate(0);
+        // An error is the only way to end `read_lines` early.
+        if self.is_stopped { Err(ParseError::new(fields.at, "no more events", "one")) } else { Ok(()) }
+    }
+
+    fn loader(&mut self) -> &mut Loader {
+        &mut self.loader
+    }
+}

@@ -1,0 +1,146 @@
+//! Judges the stored history of a run that is too long for memory, in three passes over its file.
+//!
+//! The [`survey`] finds out what can be forgotten when. The second pass divides the history into [`parts`]
+//! that the checkers judge one at a time: the history is valid if and only if every part is. The third pass collects an
+//! [`excerpt`], for the rules of the judge and for the report.
+
+mod division;
+mod excerpt;
+mod parts;
+mod survey;
+
+use std::ops::ControlFlow;
+use std::path::Path;
+
+use self::division::Division;
+use self::survey::Survey;
+use super::{Judge, run};
+use crate::history::{Origin, ReadError};
+use crate::{Budget, History, Valid, Verdict, models, registry};
+
+/// The stored history of a run.
+#[derive(Clone, Debug)]
+#[doc(hidden)]
+pub struct StoredRun<'a> {
+    pub path: &'a Path,
+    pub origin: Origin,
+    /// Whether the run was cut off, even if its file does not say so.
+    pub is_cut_off: bool,
+    /// A history that takes more memory than this is long.
+    pub bytes_max: usize,
+}
+
+impl StoredRun<'_> {
+    /// The size at which the events in memory are divided into a part and a remainder.
+    fn part_bytes(&self) -> usize {
+        self.bytes_max / 8
+    }
+
+    fn excerpt_bytes(&self) -> usize {
+        self.bytes_max / 4
+    }
+}
+
+impl Judge {
+    /// Judges a long run without loading its history. Returns the verdict and an excerpt of the history, to whose
+    /// positions the verdict refers. The check ends with the first part that has a violation.
+    ///
+    /// Returns `None` if the history is not long, or if its checkers need all of it at once.
+    ///
+    /// # Errors
+    /// If the file cannot be read.
+    #[doc(hidden)]
+    pub fn judge_long_run(
+        &self,
+        stored: &StoredRun<'_>,
+        budget: &Budget,
+    ) -> Result<Option<(Verdict, History)>, ReadError> {
+        let division = Division::of(&stored.origin).filter(|_| self.is_built_in(&stored.origin));
+        let Some(division) = division else { return Ok(None) };
+        let Some(survey) = Survey::of(stored, division)?.filter(|survey| survey.bytes > stored.bytes_max)
+        else {
+            return Ok(None);
+        };
+        let mut sum = Sum::default();
+        parts::visit(stored, division, &survey, &mut |part| {
+            sum.add(run(&self.checkers, part, budget), part, division.can_show_violation(part));
+            let is_over = !sum.witnesses.is_empty() || budget.ask().is_err();
+            if is_over { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        })?;
+        let is_complete = budget.ask().is_ok();
+        let excerpt = excerpt::read(stored, &survey, &sum.witnesses)?;
+        let verdicts = self.checkers.iter().zip(sum.verdicts(is_complete)).map(|(checker, verdict)| {
+            match models::only_counts(checker.as_ref()) {
+                true => checker.check(&excerpt),
+                false => verdict.renumbered(|index| excerpt.position_of(index)),
+            }
+        });
+        Ok(Some((Judge::with_rules(verdicts.collect(), &excerpt), excerpt)))
+    }
+
+    /// Whether these are the checkers of a built-in workload. Nothing is known about how others judge parts.
+    fn is_built_in(&self, origin: &Origin) -> bool {
+        let names = |judge: &Judge| Vec::from_iter(judge.checkers.iter().map(|it| it.name().to_owned()));
+        let built_in = registry::of_workload(&origin.workload).map(Judge::new);
+        built_in
+            .and_then(|judge| judge.promised(origin.model.as_deref()).ok())
+            .is_some_and(|it| names(&it) == names(self))
+    }
+}
+
+/// The verdicts on the parts so far.
+#[derive(Default)]
+struct Sum {
+    /// For each checker its first worst verdict, which refers to indices in the run.
+    worst: Vec<Verdict>,
+    /// Whether `worst` is from parts that could have shown a violation. Such parts take precedence over the others, on
+    /// which checkers have no opinion.
+    is_meaningful: bool,
+    parts: usize,
+    /// The invocations of the operations in all witnesses. The last operation of the worst anomaly comes first.
+    witnesses: Vec<usize>,
+}
+
+impl Sum {
+    fn add(&mut self, verdicts: Vec<Verdict>, part: &History, can_show_violation: bool) {
+        self.parts += 1;
+        let anomalies = || verdicts.iter().flat_map(|verdict| &verdict.anomalies);
+        let is_meaningful = can_show_violation || anomalies().next().is_some();
+        if anomalies().next().is_some() {
+            let pairs = part.pairs();
+            let ends = anomalies().flat_map(|it| &it.edges).flat_map(|edge| [edge.from, edge.to]);
+            let last = anomalies().next().and_then(|worst| worst.witness.iter().copied().max());
+            let events =
+                last.into_iter().chain(anomalies().flat_map(|it| it.witness.iter().copied())).chain(ends);
+            self.witnesses.extend(events.map(|at| part.index_in_run(pairs.of(at).unwrap_or(at).min(at))));
+        }
+        let verdicts = verdicts.into_iter().map(|verdict| part.with_indices_in_run(verdict));
+        if !self.is_meaningful {
+            (self.worst, self.is_meaningful) = (verdicts.collect(), is_meaningful);
+        } else if is_meaningful {
+            for (worst, verdict) in
+                self.worst.iter_mut().zip(verdicts).filter(|(old, new)| new.valid > old.valid)
+            {
+                *worst = verdict;
+            }
+        }
+    }
+
+    /// The verdict of each checker. Counts that hold for one part only are left out.
+    fn verdicts(self, is_complete: bool) -> impl Iterator<Item = Verdict> {
+        let (parts, is_violated) = (self.parts, !self.witnesses.is_empty());
+        self.worst.into_iter().map(move |verdict| match verdict.valid {
+            Valid::True if is_violated => {
+                Verdict::unknown(verdict.checker, "the check of this long run ended at its first violation")
+            }
+            Valid::True if !is_complete => {
+                Verdict::unknown(verdict.checker, format!("the check was stopped after {parts} parts"))
+            }
+            Valid::True => {
+                Verdict::valid(verdict.checker, "holds in every part of the history").stat("parts", parts)
+            }
+            Valid::False => Verdict { summary: verdict.anomalies[0].sentence.clone(), ..verdict },
+            Valid::Unknown => Verdict { summary: verdict.reason.clone().unwrap_or_default(), ..verdict },
+        })
+    }
+}

@@ -1,0 +1,189 @@
+//! The second pass over a long history, which divides it into parts.
+
+use std::collections::HashSet;
+use std::ops::ControlFlow;
+
+use super::StoredRun;
+use super::division::Division;
+use super::survey::Survey;
+use crate::history::{OpRef, ReadError, visit_events};
+use crate::intern::FastBuild;
+use crate::{History, Type};
+
+/// Calls `judge` with each part, until it breaks.
+pub(super) fn visit(
+    stored: &StoredRun<'_>,
+    division: Division,
+    survey: &Survey,
+    judge: &mut dyn FnMut(&History) -> ControlFlow<()>,
+) -> Result<(), ReadError> {
+    let (mut window, mut kept_bytes, mut is_cut_off) = (Events::default(), 0, stored.is_cut_off);
+    let mut flow = ControlFlow::Continue(());
+    visit_events(stored.path, &mut |index, event| {
+        // The file of a run that is in progress has grown since the survey.
+        if index == survey.events {
+            return ControlFlow::Break(());
+        }
+        if event.is_client() {
+            window.push(index, event);
+        }
+        is_cut_off |= event.marks_cut_off();
+        if window.history.memory_bytes() >= stored.part_bytes().max(2 * kept_bytes) {
+            let part = window.split(division, survey, index + 1);
+            kept_bytes = window.history.memory_bytes();
+            if !part.indices.is_empty() {
+                flow = judge(&part.into_history(stored));
+            }
+        }
+        flow
+    })?;
+    if flow.is_continue() {
+        if division == Division::Queue {
+            window.split(division, survey, survey.events);
+        }
+        let mut last = window.into_history(stored);
+        if is_cut_off {
+            last.mark_cut_off();
+        }
+        let _ = judge(&last);
+    }
+    Ok(())
+}
+
+/// Some events of a run, with their indices in it.
+#[derive(Default)]
+pub(super) struct Events {
+    history: History,
+    indices: Vec<usize>,
+}
+
+/// An operation in the window.
+#[derive(Clone, Copy)]
+struct Operation<'a> {
+    invocation: OpRef<'a>,
+    completion: Option<OpRef<'a>>,
+}
+
+/// What becomes of an operation when the window is split.
+#[derive(Clone, Copy, Default)]
+struct Fate {
+    is_in_part: bool,
+    stays: bool,
+}
+
+impl Events {
+    pub(super) fn push(&mut self, index: usize, event: OpRef<'_>) {
+        self.history.push_event(event);
+        self.indices.push(index);
+    }
+
+    pub(super) fn into_history(mut self, stored: &StoredRun<'_>) -> History {
+        self.history.set_origin(stored.origin.clone());
+        self.history.set_indices_in_run(self.indices);
+        self.history
+    }
+
+    /// Takes out the part that the events from `now` on cannot affect.
+    fn split(&mut self, division: Division, survey: &Survey, now: usize) -> Events {
+        let (history, pairs) = (&self.history, self.history.pairs());
+        let operations: Vec<Operation<'_>> = (history.iter().filter(|event| event.kind() == Type::Invoke))
+            .map(|invocation| Operation {
+                invocation,
+                completion: pairs.of(invocation.index()).map(|at| history.get(at)),
+            })
+            .collect();
+        let fates = match division {
+            Division::Keys(_) | Division::Logs => self.fates_by_key(&operations, division, survey, now),
+            Division::Bank => fates_in_bank(&operations),
+            Division::Queue => {
+                Vec::from_iter(operations.iter().map(|&Operation { invocation, completion }| {
+                    let matters =
+                        |end| survey.queue.matters(self.indices[invocation.index()], invocation, end);
+                    Fate { is_in_part: false, stays: completion.is_none_or(matters) }
+                }))
+            }
+        };
+        let mut of_events = vec![Fate::default(); history.len()];
+        for (operation, fate) in operations.iter().zip(fates) {
+            operation.events().for_each(|event| of_events[event.index()] = fate);
+        }
+        let (mut part, mut rest) = (Events::default(), Events::default());
+        for ((event, &index), fate) in history.iter().zip(&self.indices).zip(of_events) {
+            if fate.is_in_part {
+                part.push(index, event);
+            }
+            if fate.stays {
+                rest.push(index, event);
+            }
+        }
+        *self = rest;
+        part
+    }
+
+    /// A key stays if it may be used again, or if it shares an operation with a key that stays.
+    fn fates_by_key(
+        &self,
+        operations: &[Operation<'_>],
+        division: Division,
+        survey: &Survey,
+        now: usize,
+    ) -> Vec<Fate> {
+        let mut staying = HashSet::<i64, FastBuild>::default();
+        // The keys of all operations, and where those of each one begin.
+        let (mut keys, mut starts) = (Vec::new(), vec![0]);
+        for operation in operations {
+            for event in operation.events() {
+                division.keys_of(event, |key| {
+                    keys.push(key);
+                    let used = self.indices[event.index()];
+                    if operation.completion.is_none() || survey.keys.may_be_used_again(key, used, now) {
+                        staying.insert(key);
+                    }
+                });
+            }
+            starts.push(keys.len());
+        }
+        let keys_of = || starts.windows(2).map(|range| &keys[range[0]..range[1]]);
+        let mut known = 0;
+        while std::mem::replace(&mut known, staying.len()) < staying.len() {
+            for keys in keys_of().rev().filter(|keys| keys.len() > 1) {
+                if keys.iter().any(|key| staying.contains(key)) {
+                    staying.extend(keys);
+                }
+            }
+        }
+        let stays = |keys: &[i64]| keys.first().map(|key| staying.contains(key));
+        if !keys_of().any(|keys| stays(keys) == Some(false)) {
+            return vec![Fate { is_in_part: false, stays: true }; operations.len()];
+        }
+        // An open poll has no keys yet, so it counts as an operation that stays.
+        let is_staying = |(operation, keys): &(&Operation<'_>, &[i64])| {
+            stays(keys).unwrap_or(operation.completion.is_none())
+        };
+        let first_staying = operations.iter().zip(keys_of()).find(is_staying);
+        let first_staying = first_staying.map_or(usize::MAX, |(operation, _)| operation.invocation.index());
+        let fate = |(operation, keys): (&Operation<'_>, &[i64])| match (stays(keys), operation.completion) {
+            (Some(stays), _) => Fate { is_in_part: !stays, stays },
+            (None, Some(end)) => Fate { is_in_part: true, stays: end.index() > first_staying },
+            (None, None) => Fate { is_in_part: false, stays: true },
+        };
+        operations.iter().zip(keys_of()).map(fate).collect()
+    }
+}
+
+impl<'a> Operation<'a> {
+    fn events(self) -> impl Iterator<Item = OpRef<'a>> {
+        std::iter::once(self.invocation).chain(self.completion)
+    }
+}
+
+fn fates_in_bank(operations: &[Operation<'_>]) -> Vec<Fate> {
+    let answers = operations.iter().filter_map(|operation| operation.completion);
+    let first_read =
+        answers.filter(|end| end.kind() == Type::Ok && end.f() == "read").map(OpRef::index).min();
+    let fate = |operation: &Operation<'_>| match operation.completion {
+        Some(end) => Fate { is_in_part: true, stays: Some(end.index()) == first_read },
+        None => Fate { is_in_part: false, stays: true },
+    };
+    operations.iter().map(fate).collect()
+}

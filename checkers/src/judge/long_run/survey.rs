@@ -1,0 +1,161 @@
+//! The first pass over a long history: its size, and the facts about later events that the other passes need early.
+
+use std::collections::{HashMap, HashSet};
+use std::ops::ControlFlow;
+
+use super::StoredRun;
+use super::division::Division;
+use crate::history::{OpRef, Raw, ReadError, Refusal, visit_events};
+use crate::intern::FastBuild;
+use crate::judge::coverage::has_write;
+use crate::judge::live::ranges::Ranges;
+use crate::{Process, Type};
+
+#[derive(Debug, Default)]
+pub(super) struct Survey {
+    pub(super) events: usize,
+    /// The memory that the whole history would take.
+    pub(super) bytes: usize,
+    pub(super) end_ns: u64,
+    pub(super) keys: KeyUses,
+    pub(super) queue: Elements,
+    /// The operations that never complete, by process: the index of the invocation, and its value if it is an integer.
+    open: HashMap<Process, (usize, Option<i64>), FastBuild>,
+    first_failure: Option<usize>,
+    first_committed_write: Option<usize>,
+    last_success: Option<usize>,
+}
+
+impl Survey {
+    /// Surveys a history. Returns `None` if it has events that its workload does not produce.
+    pub(super) fn of(stored: &StoredRun<'_>, division: Division) -> Result<Option<Survey>, ReadError> {
+        // At this period, the keys in use fill about half of a part.
+        let keys = KeyUses { period: (stored.part_bytes() / 256).max(1), ..KeyUses::default() };
+        let (mut survey, mut is_usual) = (Survey { keys, ..Survey::default() }, true);
+        visit_events(stored.path, &mut |index, event| {
+            (survey.events, survey.end_ns) = (index + 1, event.time_ns());
+            survey.bytes += event.memory_bytes();
+            survey.keys.forget_idle_keys(index);
+            is_usual = !event.is_client() || survey.note(index, event, division).is_some();
+            if is_usual { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        })?;
+        Ok(is_usual.then_some(survey))
+    }
+
+    fn note(&mut self, index: usize, event: OpRef<'_>, division: Division) -> Option<()> {
+        division.keys_of(event, |key| self.keys.note(key, index));
+        let (invocation, argument) = match event.kind() {
+            Type::Invoke => {
+                let call = (index, if let Raw::Int(argument) = event.raw() { Some(argument) } else { None });
+                self.open.insert(event.process(), call).is_none().then_some(call)?
+            }
+            _ => self.open.remove(&event.process())?,
+        };
+        match event.kind() {
+            Type::Invoke => {}
+            Type::Ok => {
+                self.last_success = Some(invocation);
+                if self.first_committed_write.is_none() && event.f() == "txn" && has_write(&event.value()) {
+                    self.first_committed_write = Some(invocation);
+                }
+            }
+            Type::Fail | Type::Info => {
+                self.first_failure = Some(self.first_failure.map_or(invocation, |it| it.min(invocation)));
+            }
+        }
+        if division == Division::Queue { self.queue.note(event, invocation, argument) } else { Some(()) }
+    }
+
+    /// The invocations of the operations that the judge's rules look at, besides counting the others.
+    pub(super) fn landmarks(&self) -> impl Iterator<Item = usize> {
+        let single =
+            [self.first_failure, self.first_committed_write, self.last_success].into_iter().flatten();
+        single.chain(self.open.values().map(|&(invocation, _)| invocation))
+    }
+}
+
+/// Finds the keys that are used again after a long pause, as they are by final reads.
+#[derive(Debug, Default)]
+pub(super) struct KeyUses {
+    /// A key is idle after one to two periods of this many events without a use.
+    period: usize,
+    /// The last use of each key that is not idle.
+    recent: HashMap<i64, usize, FastBuild>,
+    idle: Ranges,
+    /// The last use of each key that was used after it had become idle.
+    revived: HashMap<i64, usize, FastBuild>,
+}
+
+impl KeyUses {
+    fn note(&mut self, key: i64, index: usize) {
+        let uses = if self.idle.contains(key) { &mut self.revived } else { &mut self.recent };
+        uses.insert(key, index);
+    }
+
+    fn forget_idle_keys(&mut self, now: usize) {
+        if now.is_multiple_of(self.period) {
+            let idle = self.recent.extract_if(|_, used| *used + self.period <= now);
+            idle.for_each(|(key, _)| self.idle.insert(key));
+        }
+    }
+
+    /// Whether a key may be used from the event `now` on, given one of its uses before that. It is not, if this is
+    /// false for its last such use.
+    pub(super) fn may_be_used_again(&self, key: i64, used: usize, now: usize) -> bool {
+        used + 2 * self.period >= now || self.revived.get(&key).is_some_and(|&last| last >= now)
+    }
+}
+
+/// What became of the elements of a queue.
+#[derive(Debug, Default)]
+pub(super) struct Elements {
+    /// Those whose enqueue has begun.
+    begun: Ranges,
+    failed: Ranges,
+    dequeued: Ranges,
+    /// Those that were dequeued before their enqueue began, or although it failed.
+    suspects: HashSet<i64, FastBuild>,
+    /// The latest invocation of a dequeue that found the queue empty.
+    emptied: Option<usize>,
+}
+
+impl Elements {
+    fn note(&mut self, event: OpRef<'_>, invocation: usize, argument: Option<i64>) -> Option<()> {
+        match (event.f(), event.kind(), event.raw()) {
+            ("enqueue", Type::Invoke, _) => {
+                let element = argument.filter(|&element| !self.begun.contains(element))?;
+                self.begun.insert(element);
+            }
+            ("enqueue", Type::Fail, _) => {
+                self.failed.insert(argument?);
+                self.suspects.extend(argument.filter(|&element| self.dequeued.contains(element)));
+            }
+            ("dequeue", Type::Ok, Raw::Int(element)) => {
+                self.dequeued.insert(element);
+                if !self.begun.contains(element) || self.failed.contains(element) {
+                    self.suspects.insert(element);
+                }
+            }
+            ("dequeue", kind, value)
+                if kind == Type::Ok && value == Raw::Null || event.refusal() == Some(Refusal::Empty) =>
+            {
+                self.emptied = self.emptied.max(Some(invocation));
+            }
+            ("enqueue" | "dequeue", ..) => {}
+            _ => return None,
+        }
+        Some(())
+    }
+
+    /// Whether a completed operation can affect the verdict. `index` is that of its invocation in the run.
+    pub(super) fn matters(&self, index: usize, invocation: OpRef<'_>, completion: OpRef<'_>) -> bool {
+        match (invocation.f(), invocation.raw(), completion.kind(), completion.raw()) {
+            ("enqueue", Raw::Int(element), kind, _) => {
+                self.suspects.contains(&element) || kind == Type::Ok && !self.dequeued.contains(element)
+            }
+            (_, _, Type::Ok, Raw::Int(element)) => self.suspects.contains(&element),
+            (_, _, Type::Ok, Raw::Null) | (_, _, Type::Fail, _) => self.emptied == Some(index),
+            _ => true,
+        }
+    }
+}
