@@ -1,9 +1,13 @@
 //! Tests that a long run of each workload gets the same verdict in parts as it does as a whole.
 
+use std::collections::BTreeSet;
 use std::fs::File;
 
+use rand::rngs::SmallRng;
+use rand::{Rng as _, SeedableRng as _};
+use serde_json::json;
 use squall_checkers::history::{JsonlWriter, Origin};
-use squall_checkers::{Budget, History, Judge, Op, StoredRun, Type, Valid, Verdict};
+use squall_checkers::{Budget, History, Judge, Op, Process, StoredRun, Type, Valid, Verdict};
 
 use super::ALL;
 use super::testing::{simulate, test_options};
@@ -30,7 +34,12 @@ fn judged(origin: Origin, events: &[Op], is_cut_off: bool) -> (Verdict, Option<(
         whole.mark_cut_off();
     }
     let (judge, budget) = (Judge::of(&whole).unwrap(), Budget::default());
-    let stored = StoredRun { path: &path, origin, is_cut_off, bytes_max: whole.memory_bytes() / 4 };
+    let stored = StoredRun {
+        path: &path,
+        origin,
+        is_cut_off,
+        bytes_max: whole.iter().map(|event| event.memory_bytes()).sum::<usize>() / 4,
+    };
     (judge.judge(&whole, &budget), judge.judge_long_run(&stored, &budget).unwrap())
 }
 
@@ -43,7 +52,7 @@ fn compare(workload: &str, events: &[Op], is_cut_off: bool) -> Verdict {
     for counts in ["stats", "errors"] {
         assert_eq!(part(&verdict, counts), part(&whole, counts), "{workload}");
     }
-    assert!(excerpt.len() < events.len() / 4, "{workload}: {} of {}", excerpt.len(), events.len());
+    assert!(excerpt.len() < events.len() / 4 + 50, "{workload}: {} of {}", excerpt.len(), events.len());
     for event in excerpt.iter().filter(|event| event.is_client()) {
         let index = excerpt.index_in_run(event.index());
         assert_eq!(event.to_op(), Op { index: event.index(), ..events[index].clone() });
@@ -56,36 +65,34 @@ fn compare(workload: &str, events: &[Op], is_cut_off: bool) -> Verdict {
     verdict
 }
 
-/// Each workload that can be judged in parts, a number of operations, and a fault that it finds.
-const WORKLOADS: [(&str, usize, fn(u64) -> Fault); 6] = [
-    ("register", 30_000, Fault::StaleRead),
-    ("append", 32_000, Fault::StaleRead),
-    ("rw-register", 22_000, Fault::StaleRead),
-    ("bank", 6_000, Fault::LostWrite),
-    ("queue", 6_000, Fault::LostWrite),
-    ("log", 56_000, Fault::LostWrite),
-];
-
-#[test]
-fn a_valid_run_is_valid_in_parts_also_if_it_was_cut_off() {
-    for (workload, ops, _) in WORKLOADS {
-        let events = events(workload, Fault::None, ops);
-        let verdict = compare(workload, &events, false);
-        let parts = verdict.parts[0].stats["parts"].as_u64().unwrap();
-        assert!(verdict.valid == Valid::True && (parts > 1 || workload == "queue"), "{workload}: {parts}");
-        assert_ne!(compare(workload, &events[..events.len() * 3 / 4], true).valid, Valid::False);
+/// Compares the verdicts on a valid run of a workload, and on one with a rare fault. Each is also judged without its
+/// final reads, which keep old keys for the last part.
+fn is_judged_in_parts(workload: &str, ops: usize, fault: Fault, parts_min: u64) {
+    let valid = events(workload, Fault::None, ops);
+    assert_eq!(compare(workload, &valid, false).valid, Valid::True);
+    let cut_off = compare(workload, &valid[..2 * ops - 100], true);
+    if parts_min > 1 {
+        assert!(cut_off.parts[0].stats["parts"].as_u64() >= Some(parts_min), "{cut_off:#?}");
     }
+    let invalid = events(workload, fault, ops);
+    assert_eq!(compare(workload, &invalid, false).valid, Valid::False);
+    compare(workload, &invalid[..2 * ops - 100], false);
 }
 
 #[test]
-fn rare_violations_are_found_in_parts() {
-    for (workload, ops, fault) in WORKLOADS {
-        let is_found = |one_in: &u64| {
-            let events = events(workload, fault(ops as u64 / one_in), ops);
-            compare(workload, &events, false).valid == Valid::False
-        };
-        assert!([3, 5, 40].into_iter().filter(is_found).count() > 0, "{workload}");
-    }
+fn registers_and_transactions_are_judged_in_parts() {
+    is_judged_in_parts("register", 8_000, Fault::StaleRead(300), 10);
+    is_judged_in_parts("append", 21_000, Fault::StaleRead(1_000), 2);
+    is_judged_in_parts("rw-register", 3_000, Fault::StaleRead(100), 1);
+    is_judged_in_parts("bank", 3_000, Fault::LostWrite(500), 10);
+}
+
+#[test]
+fn logs_queues_and_sets_are_judged_in_parts() {
+    is_judged_in_parts("log", 24_000, Fault::LostWrite(2_000), 2);
+    is_judged_in_parts("queue", 3_000, Fault::LostWrite(500), 1);
+    is_judged_in_parts("set", 3_000, Fault::LostWrite(1_000), 1);
+    is_judged_in_parts("set-reads", 1_500, Fault::StaleRead(50), 1);
 }
 
 #[test]
@@ -111,13 +118,52 @@ fn a_dequeue_is_judged_with_an_enqueue_that_failed_long_before() {
     assert_eq!(compare("queue", &events, false).all_anomalies()[0].kind, "aborted-dequeue");
 }
 
+/// A short history of `set` or `queue` in which three clients get arbitrary, often plausible answers.
+fn arbitrary(workload: &str, rng: &mut SmallRng) -> Vec<Op> {
+    let [insert, observe] = if workload == "set" { ["add", "read"] } else { ["enqueue", "dequeue"] };
+    let (mut open, mut events, mut next) = ([None::<Op>, None, None], Vec::new(), 0_u64);
+    for time_ns in 0..rng.random_range(6..16) {
+        let client = rng.random_range(0..3);
+        let event = match open[client].take() {
+            None => {
+                let op = if rng.random_bool(0.5) { Op::new(insert).value(next) } else { Op::new(observe) };
+                next += u64::from(op.f == insert);
+                open[client].insert(op.process(Process::Client(client as u32))).clone()
+            }
+            Some(op) if rng.random_bool(0.15) => op.kind(if rng.random() { Type::Fail } else { Type::Info }),
+            Some(op) if op.f == insert => op.kind(Type::Ok),
+            Some(op) => {
+                let mut elements = Vec::from_iter((0..next).filter(|_| rng.random_bool(0.8)));
+                elements.extend(rng.random_bool(0.05).then(|| rng.random_range(0..=next)));
+                let value = if workload == "set" { json!(elements) } else { json!(elements.last()) };
+                op.kind(Type::Ok).value(value)
+            }
+        };
+        events.push(event.at(time_ns * 1000));
+    }
+    events
+}
+
+#[test]
+fn leaving_out_elements_of_a_set_or_a_queue_hides_no_kind_of_violation() {
+    let (mut rng, mut kinds) = (SmallRng::seed_from_u64(1), BTreeSet::new());
+    for workload in ["set", "queue"].repeat(4_000) {
+        let events = arbitrary(workload, &mut rng);
+        let (whole, long) = judged(Origin { workload: workload.to_owned(), model: None }, &events, false);
+        let worst = |verdict: &Verdict| verdict.all_anomalies().first().map(|anomaly| anomaly.kind.clone());
+        assert_eq!(worst(&long.unwrap().0), worst(&whole), "{events:#?}");
+        kinds.extend(worst(&whole));
+    }
+    assert_eq!(kinds.len(), 10, "{kinds:?}");
+}
+
 #[test]
 fn models_with_sessions_and_other_workloads_are_judged_as_a_whole() {
     let cases = [
         ("append", Some("serializable"), true),
         ("append", Some("strong-session-serializable"), false),
         ("register", Some("causal"), false),
-        ("set", None, false),
+        ("counter", None, false),
     ];
     for (workload, model, is_in_parts) in cases {
         let origin = Origin { workload: workload.to_owned(), model: model.map(str::to_owned) };

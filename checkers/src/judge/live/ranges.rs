@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(in crate::judge) struct Ranges {
     /// The first and the last member of each range.
     ranges: BTreeMap<i64, i64>,
@@ -10,6 +10,25 @@ pub(in crate::judge) struct Ranges {
 }
 
 impl Ranges {
+    /// The set of these ascending numbers, which may repeat.
+    pub(in crate::judge) fn of_sorted(numbers: &[i64]) -> Ranges {
+        let runs = numbers.chunk_by(|a, b| b.abs_diff(*a) <= 1);
+        let ranges: BTreeMap<i64, i64> = runs.map(|run| (run[0], run[run.len() - 1])).collect();
+        Ranges { len: ranges.iter().map(|(first, last)| last.abs_diff(*first) as usize + 1).sum(), ranges }
+    }
+
+    /// The members that `other` lacks, in ascending order. Common ranges are skipped as a whole.
+    pub(in crate::judge) fn without(&self, other: &Ranges) -> impl Iterator<Item = i64> {
+        let first_lacking = |number: i64| match other.ranges.range(..=number).next_back() {
+            Some((_, &last)) if number <= last => last.checked_add(1),
+            _ => Some(number),
+        };
+        self.ranges.iter().flat_map(move |(&first, &last)| {
+            let next = move |number: &i64| first_lacking(number.checked_add(1)?);
+            std::iter::successors(first_lacking(first), next).take_while(move |&number| number <= last)
+        })
+    }
+
     pub(in crate::judge) fn len(&self) -> usize {
         self.len
     }
@@ -46,6 +65,15 @@ mod tests {
             ranges.insert(number);
             plain.insert(number);
             assert_eq!(ranges.len(), plain.len());
+            let sorted =
+                Ranges::of_sorted(&Vec::from_iter(plain.iter().flat_map(|&number| [number, number])));
+            assert_eq!((&sorted.ranges, sorted.len), (&ranges.ranges, ranges.len));
+            let some = [3, 4, 5, 9, 30, 31];
+            assert!(
+                ranges
+                    .without(&Ranges::of_sorted(&some))
+                    .eq(plain.iter().copied().filter(|n| !some.contains(n)))
+            );
             assert!((-1..=50).all(|number| ranges.contains(number) == plain.contains(&number)));
         }
         assert_eq!(ranges.ranges.len(), 1);

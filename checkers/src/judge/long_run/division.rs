@@ -17,6 +17,8 @@ pub(super) enum Division {
     Bank,
     /// One part, without the elements that were enqueued and then dequeued, about which nothing can be wrong.
     Queue,
+    /// One part, with only the elements that a pass over the reads has found fault with.
+    Set,
 }
 
 impl Division {
@@ -35,6 +37,7 @@ impl Division {
             "log" => Some(Division::Logs),
             "bank" => Some(Division::Bank),
             "queue" => Some(Division::Queue),
+            "set" | "set-reads" => Some(Division::Set),
             _ => None,
         }
     }
@@ -69,7 +72,7 @@ impl Division {
         answers.any(|answer| match self {
             Division::Logs => has_messages(answer),
             Division::Bank => answer.f() == "read",
-            Division::Keys(_) | Division::Queue => true,
+            Division::Keys(_) | Division::Queue | Division::Set => true,
         })
     }
 }

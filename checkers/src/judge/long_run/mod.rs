@@ -7,6 +7,8 @@
 mod division;
 mod excerpt;
 mod parts;
+mod queue;
+mod set;
 mod survey;
 
 use std::ops::ControlFlow;

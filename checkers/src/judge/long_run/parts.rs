@@ -24,7 +24,10 @@ pub(super) fn visit(
         if index == survey.events {
             return ControlFlow::Break(());
         }
-        if event.is_client() {
+        if division == Division::Set && event.kind() == Type::Ok && event.f() == "read" {
+            window.history.push(&survey.set.reduced(event));
+            window.indices.push(index);
+        } else if event.is_client() {
             window.push(index, event);
         }
         is_cut_off |= event.marks_cut_off();
@@ -38,10 +41,14 @@ pub(super) fn visit(
         flow
     })?;
     if flow.is_continue() {
-        if division == Division::Queue {
+        if let Division::Queue | Division::Set = division {
             window.split(division, survey, survey.events);
         }
         let mut last = window.into_history(stored);
+        if division == Division::Set {
+            // A reduced read of two elements looks like a key and a value.
+            last.set_keyed(false);
+        }
         if is_cut_off {
             last.mark_cut_off();
         }
@@ -95,13 +102,10 @@ impl Events {
         let fates = match division {
             Division::Keys(_) | Division::Logs => self.fates_by_key(&operations, division, survey, now),
             Division::Bank => fates_in_bank(&operations),
-            Division::Queue => {
-                Vec::from_iter(operations.iter().map(|&Operation { invocation, completion }| {
-                    let matters =
-                        |end| survey.queue.matters(self.indices[invocation.index()], invocation, end);
-                    Fate { is_in_part: false, stays: completion.is_none_or(matters) }
-                }))
-            }
+            Division::Queue => only(&operations, |invocation, end| {
+                survey.queue.matters(self.indices[invocation.index()], invocation, end)
+            }),
+            Division::Set => only(&operations, |invocation, end| survey.set.matters(invocation, end)),
         };
         let mut of_events = vec![Fate::default(); history.len()];
         for (operation, fate) in operations.iter().zip(fates) {
@@ -186,4 +190,11 @@ fn fates_in_bank(operations: &[Operation<'_>]) -> Vec<Fate> {
         None => Fate { is_in_part: false, stays: true },
     };
     operations.iter().map(fate).collect()
+}
+
+/// Keeps the open operations and those that `matter`, for the last part.
+fn only(operations: &[Operation<'_>], matter: impl Fn(OpRef<'_>, OpRef<'_>) -> bool) -> Vec<Fate> {
+    let stays =
+        |operation: &Operation<'_>| operation.completion.is_none_or(|end| matter(operation.invocation, end));
+    operations.iter().map(|operation| Fate { is_in_part: false, stays: stays(operation) }).collect()
 }

@@ -1,11 +1,13 @@
 //! The first pass over a long history: its size, and the facts about later events that the other passes need early.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 use std::ops::ControlFlow;
 
 use super::StoredRun;
 use super::division::Division;
-use crate::history::{OpRef, Raw, ReadError, Refusal, visit_events};
+use super::queue::QueueSurvey;
+use super::set::SetSurvey;
+use crate::history::{OpRef, Raw, ReadError, visit_events};
 use crate::intern::FastBuild;
 use crate::judge::coverage::has_write;
 use crate::judge::live::ranges::Ranges;
@@ -18,7 +20,8 @@ pub(super) struct Survey {
     pub(super) bytes: usize,
     pub(super) end_ns: u64,
     pub(super) keys: KeyUses,
-    pub(super) queue: Elements,
+    pub(super) queue: QueueSurvey,
+    pub(super) set: SetSurvey,
     /// The operations that never complete, by process: the index of the invocation, and its value if it is an integer.
     open: HashMap<Process, (usize, Option<i64>), FastBuild>,
     first_failure: Option<usize>,
@@ -63,7 +66,11 @@ impl Survey {
                 self.first_failure = Some(self.first_failure.map_or(invocation, |it| it.min(invocation)));
             }
         }
-        if division == Division::Queue { self.queue.note(event, invocation, argument) } else { Some(()) }
+        match division {
+            Division::Queue => self.queue.note(event, invocation, argument),
+            Division::Set => self.set.note(event, invocation, argument),
+            _ => Some(()),
+        }
     }
 
     /// The invocations of the operations that the judge's rules look at, besides counting the others.
@@ -103,59 +110,5 @@ impl KeyUses {
     /// false for its last such use.
     pub(super) fn may_be_used_again(&self, key: i64, used: usize, now: usize) -> bool {
         used + 2 * self.period >= now || self.revived.get(&key).is_some_and(|&last| last >= now)
-    }
-}
-
-/// What became of the elements of a queue.
-#[derive(Debug, Default)]
-pub(super) struct Elements {
-    /// Those whose enqueue has begun.
-    begun: Ranges,
-    failed: Ranges,
-    dequeued: Ranges,
-    /// Those that were dequeued before their enqueue began, or although it failed.
-    suspects: HashSet<i64, FastBuild>,
-    /// The latest invocation of a dequeue that found the queue empty.
-    emptied: Option<usize>,
-}
-
-impl Elements {
-    fn note(&mut self, event: OpRef<'_>, invocation: usize, argument: Option<i64>) -> Option<()> {
-        match (event.f(), event.kind(), event.raw()) {
-            ("enqueue", Type::Invoke, _) => {
-                let element = argument.filter(|&element| !self.begun.contains(element))?;
-                self.begun.insert(element);
-            }
-            ("enqueue", Type::Fail, _) => {
-                self.failed.insert(argument?);
-                self.suspects.extend(argument.filter(|&element| self.dequeued.contains(element)));
-            }
-            ("dequeue", Type::Ok, Raw::Int(element)) => {
-                self.dequeued.insert(element);
-                if !self.begun.contains(element) || self.failed.contains(element) {
-                    self.suspects.insert(element);
-                }
-            }
-            ("dequeue", kind, value)
-                if kind == Type::Ok && value == Raw::Null || event.refusal() == Some(Refusal::Empty) =>
-            {
-                self.emptied = self.emptied.max(Some(invocation));
-            }
-            ("enqueue" | "dequeue", ..) => {}
-            _ => return None,
-        }
-        Some(())
-    }
-
-    /// Whether a completed operation can affect the verdict. `index` is that of its invocation in the run.
-    pub(super) fn matters(&self, index: usize, invocation: OpRef<'_>, completion: OpRef<'_>) -> bool {
-        match (invocation.f(), invocation.raw(), completion.kind(), completion.raw()) {
-            ("enqueue", Raw::Int(element), kind, _) => {
-                self.suspects.contains(&element) || kind == Type::Ok && !self.dequeued.contains(element)
-            }
-            (_, _, Type::Ok, Raw::Int(element)) => self.suspects.contains(&element),
-            (_, _, Type::Ok, Raw::Null) | (_, _, Type::Fail, _) => self.emptied == Some(index),
-            _ => true,
-        }
     }
 }
