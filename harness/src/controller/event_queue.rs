@@ -1,28 +1,81 @@
 //! Passes the events of a run to a thread in batches.
 //!
 //! Waking a thread for each event would cost more than recording the event. So the receiver pauses after each batch,
-//! and the events that arrive meanwhile wake no thread.
+//! and the events that arrive meanwhile wake no thread. A batch is a [`History`], which needs no allocation for an
+//! event, and much less memory than an [`Op`] for a long list.
 
-use std::sync::mpsc::{Receiver, RecvTimeoutError};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
-use squall_checkers::Op;
+use squall_checkers::{History, Op};
 
 /// The time for which events are collected.
 const GATHER: Duration = Duration::from_millis(20);
 
-/// Calls `each` with the events that arrive, until the deadline has passed and none is waiting, or `each` returns
-/// `false`. Returns `false` once the sender is gone.
-pub(super) fn receive_until(ops: &Receiver<Op>, deadline: Instant, mut each: impl FnMut(Op) -> bool) -> bool {
-    loop {
-        match ops.recv_timeout(deadline.saturating_duration_since(Instant::now())) {
-            Ok(op) => {
-                if !std::iter::once(op).chain(ops.try_iter()).all(&mut each) || Instant::now() >= deadline {
-                    return true;
-                }
-                std::thread::sleep(GATHER);
+/// The sending end. Dropping it closes the queue.
+pub(super) struct Sender(Weak<Queue>);
+
+pub(super) struct Receiver(Arc<Queue>);
+
+#[derive(Default)]
+struct Queue {
+    waiting: Mutex<Waiting>,
+    changed: Condvar,
+}
+
+#[derive(Default)]
+struct Waiting {
+    events: History,
+    is_closed: bool,
+}
+
+pub(super) fn queue() -> (Sender, Receiver) {
+    let queue = Arc::default();
+    (Sender(Arc::downgrade(&queue)), Receiver(queue))
+}
+
+impl Queue {
+    fn lock(&self) -> MutexGuard<'_, Waiting> {
+        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Sender {
+    /// Sends an event, unless the receiver is gone.
+    pub(super) fn send(&self, op: &Op) {
+        let Some(queue) = self.0.upgrade() else { return };
+        let mut waiting = queue.lock();
+        waiting.events.push(op);
+        if waiting.events.len() == 1 {
+            queue.changed.notify_one();
+        }
+    }
+}
+
+impl Drop for Sender {
+    fn drop(&mut self) {
+        if let Some(queue) = self.0.upgrade() {
+            queue.lock().is_closed = true;
+            queue.changed.notify_one();
+        }
+    }
+}
+
+impl Receiver {
+    /// Calls `each` with the batches that arrive until the deadline. Returns `false` once the sender is gone.
+    pub(super) fn receive_until(&self, deadline: Instant, mut each: impl FnMut(&History)) -> bool {
+        loop {
+            let left = deadline.saturating_duration_since(Instant::now());
+            let is_idle = |waiting: &mut Waiting| waiting.events.is_empty() && !waiting.is_closed;
+            let waited = self.0.changed.wait_timeout_while(self.0.lock(), left, is_idle);
+            let (mut waiting, _) = waited.unwrap_or_else(PoisonError::into_inner);
+            let (events, is_closed) = (std::mem::take(&mut waiting.events), waiting.is_closed);
+            drop(waiting);
+            each(&events);
+            if is_closed || Instant::now() >= deadline {
+                return !is_closed;
             }
-            Err(error) => return error == RecvTimeoutError::Timeout,
+            std::thread::sleep(GATHER);
         }
     }
 }

@@ -1,14 +1,13 @@
 //! Judges the history while the run goes on, so that the run can end at its first violation.
 
-use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, OnceLock};
 use std::thread::spawn;
 use std::time::{Duration, Instant};
 
-use squall_checkers::{Budget, Judge, LiveJudge, LiveVerdict, Op};
+use squall_checkers::{Budget, Judge, LiveJudge, LiveVerdict};
 use tokio::sync::watch;
 
-use super::event_queue::receive_until;
+use super::event_queue::{Receiver, Sender, queue};
 use crate::event::{Event, Sink};
 
 /// The shortest time between two checks.
@@ -22,7 +21,7 @@ pub(crate) const CHECK_MAX: Duration = Duration::from_secs(2);
 
 /// Hands the events of a run to a thread that judges the recent ones several times a second.
 pub(crate) struct LiveCheck {
-    ops: Sender<Op>,
+    ops: Sender,
     /// The time in the run at which the checks first fell behind.
     fell_behind: Arc<OnceLock<Duration>>,
 }
@@ -34,7 +33,7 @@ impl LiveCheck {
         if !judge.judges_live_prefixes() {
             return None;
         }
-        let ((ops, receiver), fell_behind) = (channel(), Arc::new(OnceLock::new()));
+        let ((ops, receiver), fell_behind) = (queue(), Arc::new(OnceLock::new()));
         let (judge, workload, behind) = (judge.clone(), workload.to_owned(), fell_behind.clone());
         // The thread exits by itself soon after the run ends.
         spawn(move || {
@@ -58,26 +57,23 @@ impl LiveCheck {
 impl Sink for LiveCheck {
     fn event(&mut self, event: Event<'_>) {
         if let Event::Op(op) = event {
-            // The thread ends at the first violation.
-            let _ = self.ops.send(op.clone());
+            self.ops.send(op);
         }
     }
 }
 
 /// Returns whether there was a violation before the run was over.
 fn watch_for_violation(
-    ops: &Receiver<Op>,
+    ops: &Receiver,
     mut live: LiveJudge<'_>,
     check_max: Duration,
     fell_behind: &OnceLock<Duration>,
 ) -> bool {
     let (mut next_check, mut now_ns) = (Instant::now() + EVERY, 0);
     loop {
-        let goes_on = receive_until(ops, next_check, |op| {
-            now_ns = op.time_ns;
-            live.push(op);
-            // Under full load the channel may never be empty.
-            !live.is_full() || Instant::now() < next_check
+        let goes_on = ops.receive_until(next_check, |batch| {
+            now_ns = now_ns.max(batch.end_ns());
+            batch.iter().for_each(|event| live.push_event(event));
         });
         if !goes_on {
             return false;
@@ -94,14 +90,14 @@ fn watch_for_violation(
 
 #[cfg(test)]
 mod tests {
-    use squall_checkers::{Process, registry};
+    use squall_checkers::{Op, Process, registry};
 
     use super::*;
 
     #[test]
     fn checks_that_run_out_of_time_give_a_warning() {
         let judge = Judge::new(registry::of_workload("counter").unwrap());
-        let (ops, receiver) = channel();
+        let (ops, receiver) = queue();
         let live_check = LiveCheck { ops, fell_behind: Arc::default() };
         let (behind, live) = (live_check.fell_behind.clone(), LiveJudge::new(&judge, "counter"));
         std::thread::scope(|scope| {
@@ -109,7 +105,7 @@ mod tests {
             let live_check = live_check;
             for process in (0..3000).take_while(|_| live_check.warning().is_none()) {
                 let add = Op::new("add").value(1).process(Process::Client(process)).at(7_000_000_000);
-                live_check.ops.send(add).unwrap();
+                live_check.ops.send(&add);
                 std::thread::sleep(Duration::from_millis(20));
             }
             assert!(live_check.warning().unwrap().contains("fell behind after 7 s"));

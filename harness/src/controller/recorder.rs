@@ -3,15 +3,14 @@
 use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
+use squall_checkers::History;
 use squall_checkers::history::{JsonlWriter, Origin, read_file};
-use squall_checkers::{History, Op};
 
-use super::event_queue::receive_until;
+use super::event_queue::{Receiver, Sender, queue};
 use crate::event::{Event, Sink};
 
 /// The interval between flushes, which limits how much of the history a crash can lose.
@@ -22,7 +21,7 @@ const KEPT_BYTES_MAX: usize = 8 << 20;
 
 /// Writes the history to `history.jsonl.zst`.
 pub(crate) struct Recorder {
-    ops: Sender<Op>,
+    ops: Sender,
     thread: JoinHandle<Recording>,
     path: PathBuf,
 }
@@ -58,7 +57,7 @@ impl Recorder {
         recent.set_origin(origin);
         let recording =
             Recording { recent, dropped: 0, dropped_bytes: 0, end_ns: 0, writer, on_disk: Ok(()) };
-        let (ops, receiver) = channel();
+        let (ops, receiver) = queue();
         let thread = std::thread::Builder::new()
             .name("recorder".to_owned())
             .spawn(move || recording.record(&receiver, bytes_max))?;
@@ -87,23 +86,22 @@ impl Recorder {
 impl Sink for Recorder {
     fn event(&mut self, event: Event<'_>) {
         if let Event::Op(op) = event {
-            // The thread ends only when this sender is dropped.
-            let _ = self.ops.send(op.clone());
+            self.ops.send(op);
         }
     }
 }
 
 impl Recording {
-    fn record(mut self, ops: &Receiver<Op>, bytes_max: usize) -> Recording {
+    fn record(mut self, ops: &Receiver, bytes_max: usize) -> Recording {
         loop {
-            let flush_at = Instant::now() + FLUSH_EVERY;
-            let goes_on = receive_until(ops, flush_at, |op| {
-                self.recent.push(&op);
-                self.end_ns = op.time_ns;
-                if self.on_disk.is_ok() {
-                    self.on_disk = self.writer.push(&op);
+            let goes_on = ops.receive_until(Instant::now() + FLUSH_EVERY, |batch| {
+                for event in batch.iter() {
+                    self.recent.push_event(event);
+                    self.end_ns = event.time_ns();
+                    if self.on_disk.is_ok() {
+                        self.on_disk = self.writer.push_event(event);
+                    }
                 }
-                Instant::now() < flush_at
             });
             self.on_disk = self.on_disk.and_then(|()| self.writer.flush());
             if self.on_disk.is_ok() && self.recent.memory_bytes() > bytes_max {
@@ -121,14 +119,14 @@ impl Recording {
 fn read_back(path: &Path, dropped: usize, recent: &History) -> Result<History> {
     let mut history = read_file(path).context("the history could not be read back")?.history;
     ensure!(history.len() >= dropped, "{} has lost events since they were written", path.display());
-    recent.iter().skip(history.len() - dropped).for_each(|event| history.push(&event.to_op()));
+    recent.iter().skip(history.len() - dropped).for_each(|event| history.push_event(event));
     Ok(history)
 }
 
 #[cfg(test)]
 mod tests {
     use serde_json::json;
-    use squall_checkers::{Process, Type};
+    use squall_checkers::{Op, Process, Type};
 
     use super::*;
 

@@ -121,6 +121,7 @@ pub(crate) async fn run(
     let [opening, starting, _] = plan.environment.phases();
     display.event(Event::Phase(opening));
     allow_open_files(&plan.config)?;
+    crate::sys::return_large_blocks();
     // The hash of a deterministic run covers its whole history.
     let bytes_max = if supervision::is_active() { usize::MAX } else { crate::long_run::bytes_max()? };
     let mut stage = Stage::default();

@@ -92,10 +92,13 @@ impl Display {
     }
 
     fn draw(&mut self, time_ns: u64) {
-        if time_ns < self.drawn_ns + REFRESH_NS || self.bar.is_hidden() {
+        if time_ns < self.drawn_ns + REFRESH_NS {
             return;
         }
         self.drawn_ns = time_ns;
+        if self.bar.is_hidden() {
+            return;
+        }
         let faults: Vec<&str> = self.faults.values().map(String::as_str).collect();
         let faults =
             if faults.is_empty() { String::new() } else { format!("  ⚡ {}", faults.join("  ⚡ ")) };

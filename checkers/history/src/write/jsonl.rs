@@ -7,7 +7,7 @@ use zstd::zstd_safe::CParameter;
 
 use crate::read::formats::jsonl::HEADER;
 use crate::store::value::write_integer;
-use crate::{History, Keying, Op, Origin, Process, Raw, Type};
+use crate::{History, Keying, Op, OpRef, Origin, Process, Raw, Type};
 
 /// A frame is closed when its text reaches this size.
 const FRAME_BYTES: usize = 64 << 10;
@@ -66,6 +66,14 @@ impl<W: Write> JsonlWriter<W> {
         if self.text.len() >= FRAME_BYTES { self.flush() } else { Ok(()) }
     }
 
+    /// Like [`push`](JsonlWriter::push), for an event of a history.
+    #[doc(hidden)]
+    pub fn push_event(&mut self, event: OpRef<'_>) -> io::Result<()> {
+        write_event(&mut self.text, self.next_index, event);
+        self.next_index += 1;
+        if self.text.len() >= FRAME_BYTES { self.flush() } else { Ok(()) }
+    }
+
     /// Closes the frame, if anything is in it, and writes it.
     pub fn flush(&mut self) -> io::Result<()> {
         if self.failed {
@@ -98,21 +106,20 @@ pub fn write_jsonl(history: &History, mut out: impl Write) -> io::Result<()> {
     let mut text = Vec::with_capacity(FRAME_BYTES * 2);
     write_header(history, &mut text);
     for op in history.iter() {
-        let head = Head {
-            index: op.index(),
-            time_ns: op.time_ns(),
-            process: op.process(),
-            kind: op.kind(),
-            f: op.f(),
-        };
-        let value = (op.raw() != Raw::Null).then_some(|out: &mut Vec<u8>| op.write_value(out));
-        write_line(&mut text, &head, value, op.error());
+        write_event(&mut text, op.index(), op);
         if text.len() >= FRAME_BYTES {
             out.write_all(&text)?;
             text.clear();
         }
     }
     out.write_all(&text)
+}
+
+fn write_event(out: &mut Vec<u8>, index: usize, event: OpRef<'_>) {
+    let head =
+        Head { index, time_ns: event.time_ns(), process: event.process(), kind: event.kind(), f: event.f() };
+    let value = (event.raw() != Raw::Null).then_some(|out: &mut Vec<u8>| event.write_value(out));
+    write_line(out, &head, value, event.error());
 }
 
 fn write_header(history: &History, out: &mut Vec<u8>) {

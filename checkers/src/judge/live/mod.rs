@@ -5,6 +5,7 @@ pub(super) mod window;
 
 use self::window::{Scope, Window};
 use super::Judge;
+use crate::history::OpRef;
 use crate::registry::Facts;
 use crate::{Budget, History, Op, Process, Type, Value};
 
@@ -83,6 +84,15 @@ impl<'a> LiveJudge<'a> {
     pub fn push(&mut self, op: Op) {
         if let Some(window) = &mut self.window {
             window.push(op);
+            self.has_new_events = true;
+        }
+    }
+
+    /// Like [`push`](LiveJudge::push), for an event of a history.
+    #[doc(hidden)]
+    pub fn push_event(&mut self, event: OpRef<'_>) {
+        if let Some(window) = &mut self.window {
+            window.push_event(event);
             self.has_new_events = true;
         }
     }

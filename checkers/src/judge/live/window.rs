@@ -86,19 +86,22 @@ impl Window {
         if op.kind != Type::Invoke && self.ignored.remove(&op.process) {
             return;
         }
+        if self.scope == Scope::Elements && op.kind == Type::Ok && op.f == "read" {
+            op.value = match op.value {
+                Value::Array(elements) => self.note_read(elements.into_iter()).into(),
+                other => {
+                    self.note_read(std::iter::empty());
+                    other
+                }
+            };
+            return self.history.push(&op);
+        }
         let is_dropped = |key: &Value| key.as_i64().is_some_and(|key| self.dropped.contains(key));
         let is_void = match (self.scope, &mut op.value) {
             (Scope::Keys, value) => is_dropped(&value[0]),
             (Scope::StepsOnKeys, Value::Array(steps)) => {
                 steps.retain(|step| !is_dropped(&step[1]));
                 steps.is_empty()
-            }
-            (Scope::Elements, read) if op.kind == Type::Ok && op.f == "read" => {
-                let elements = read.as_array().into_iter().flatten().filter_map(Value::as_i64);
-                self.has_lost_element |=
-                    elements.filter(|&it| self.required.contains(it)).count() < self.required.len();
-                read.as_array_mut().into_iter().for_each(|elements| elements.retain(|it| !is_dropped(it)));
-                false
             }
             _ => false,
         };
@@ -107,6 +110,37 @@ impl Window {
         } else {
             self.history.push(&op);
         }
+    }
+
+    /// Like `push`, but decodes the value only if the event may have something that has been dropped.
+    pub(super) fn push_event(&mut self, event: OpRef<'_>) {
+        let mut is_plain = !self.ignored.contains(&event.process());
+        match (self.scope, event.raw().items()) {
+            (Scope::Elements, Some(elements)) if event.kind() == Type::Ok && event.f() == "read" => {
+                let read = Op::new("read").kind(Type::Ok).process(event.process()).at(event.time_ns());
+                let elements = self.note_read(elements.map(Raw::to_value));
+                return self.history.push(&read.value(elements));
+            }
+            (Scope::Elements, _) => is_plain &= event.f() != "read",
+            (Scope::Keys, _) => self.scope.keys_of(event, |key| is_plain &= !self.dropped.contains(key)),
+            (Scope::StepsOnKeys, _) => is_plain = false,
+            (Scope::Operations | Scope::Nothing, _) => {}
+        }
+        if is_plain { self.history.push_event(event) } else { self.push(event.to_op()) }
+    }
+
+    /// Checks that the elements of a read include the required ones, and returns those that have not been dropped.
+    fn note_read(&mut self, elements: impl Iterator<Item = Value>) -> Vec<Value> {
+        let (mut required, mut kept) = (0, Vec::new());
+        for element in elements {
+            match element.as_i64() {
+                Some(number) if self.required.contains(number) => required += 1,
+                Some(number) if self.dropped.contains(number) => {}
+                _ => kept.push(element),
+            }
+        }
+        self.has_lost_element |= required < self.required.len();
+        kept
     }
 
     /// Keeps only the open operations, and the keys, elements or operations used in the last quarter of the window.

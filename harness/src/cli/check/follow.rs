@@ -128,7 +128,7 @@ impl Watch<'_> {
                 fed += new.len() as u64;
                 let text = [open, new].concat();
                 let batch = self.parse(&text)?.history;
-                batch.iter().skip(open_count).for_each(|event| live.push(event.to_op()));
+                batch.iter().skip(open_count).for_each(|event| live.push_event(event));
                 (open, open_count) = open_invocations(&text, &batch);
                 match live.check(&Budget::default().time(CHECK_MAX)) {
                     LiveVerdict::Violation => return Ok(()),

@@ -1,5 +1,6 @@
 //! The Redis and Valkey client, for a single server, a primary found through Sentinel, or a cluster.
 
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Result, bail, ensure};
@@ -150,8 +151,8 @@ impl Redis {
     /// The routing key and the commands of an operation.
     fn commands(&self, op: &Op) -> Result<(String, Vec<Vec<String>>)> {
         let one = |key: &str, command: &[&str]| Ok((key.to_owned(), vec![words(command)]));
-        let (f, value) = (&*op.f, op.value.to_string());
-        let own = self.purpose.key(&self.purpose.op_set);
+        let (f, value) = (&*op.f, LazyCell::new(|| op.value.to_string()));
+        let own = LazyCell::new(|| self.purpose.key(&self.purpose.op_set));
         let is_set = self.purpose.op_set.starts_with("set");
         match (f, &op.value) {
             ("txn", Value::Array(mops)) => {

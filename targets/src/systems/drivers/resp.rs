@@ -1,6 +1,6 @@
 //! RESP 2, the protocol of Redis and of compatible servers such as Valkey.
 
-use std::io;
+use std::io::{self, Write as _};
 use std::net::SocketAddr;
 
 use anyhow::{Context as _, Result, bail};
@@ -41,8 +41,7 @@ impl Server {
     /// Pipelines these commands and returns the reply to the last one. If that reply is `EXECABORT`, returns the
     /// earlier error that aborted the transaction instead.
     pub(super) async fn ask(&mut self, commands: &[Vec<String>]) -> Result<Reply> {
-        let bytes: Vec<u8> = commands.iter().flat_map(|words| command(words)).collect();
-        self.0.write_all(&bytes).await?;
+        self.0.write_all(&encoded(commands)).await?;
         let (mut last, mut refusal) = (Reply::Nothing, None);
         for words in commands {
             last = reply(&mut self.0).await?;
@@ -106,10 +105,13 @@ pub(in crate::systems) async fn probe(
     })
 }
 
-fn command(words: &[String]) -> Vec<u8> {
-    let mut bytes = format!("*{}\r\n", words.len()).into_bytes();
-    for word in words {
-        bytes.extend(format!("${}\r\n{word}\r\n", word.len()).bytes());
+fn encoded(commands: &[Vec<String>]) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(256);
+    for words in commands {
+        write!(bytes, "*{}\r\n", words.len()).expect("writing to memory does not fail");
+        for word in words {
+            write!(bytes, "${}\r\n{word}\r\n", word.len()).expect("writing to memory does not fail");
+        }
     }
     bytes
 }
@@ -119,7 +121,8 @@ async fn line(connection: &mut BufReader<Stream>) -> Result<String> {
     if connection.read_line(&mut line).await? == 0 {
         return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
     }
-    Ok(line.trim_end().to_owned())
+    line.truncate(line.trim_end().len());
+    Ok(line)
 }
 
 /// Reads one reply.

@@ -163,17 +163,17 @@ impl OpSet {
 
     /// The completion's value, from the JSON of a successful response. `None` keeps the invocation's value. `Null`
     /// means an absent key.
-    fn result(self, op: &Op, answer: &Value) -> Result<Option<Value>> {
+    fn result(self, op: &Op, mut answer: Value) -> Result<Option<Value>> {
         Ok(match (self, &*op.f) {
-            (OpSet::Register, "read") => Some(json!([op.value[0], value_of(answer)?])),
-            (OpSet::Set, "read") => match value_of(answer)? {
+            (OpSet::Register, "read") => Some(json!([op.value[0], value_of(&answer)?])),
+            (OpSet::Set, "read") => match value_of(&answer)? {
                 Value::Null => Some(json!([])),
-                list => Some(list.clone()),
+                _ => Some(answer["value"].take()),
             },
-            (OpSet::Txn, _) => Some(filled_in(op, answer)?),
+            (OpSet::Txn, _) => Some(filled_in(op, &answer)?),
             (OpSet::Leader, _) if answer["leader"].is_null() => bail!("this node knows no leader"),
             (OpSet::Leader, _) => Some(json!({"term": answer["term"], "leader": answer["leader"]})),
-            (OpSet::Object(_), _) => Some(value_of(answer)?.clone()),
+            (OpSet::Object(_), _) => Some(value_of(&answer)?.clone()),
             _ => None,
         })
     }
@@ -301,9 +301,9 @@ impl RefKvClient {
             self.http = self.http.after(token);
         }
         self.lost_node = matches!(answered, Err(Failure { status: None, .. }));
-        let outcome = answered.map_err(|failure| (failure.definite, failure.error)).and_then(|answer| {
-            self.op_set.result(op, &answer).map_err(|error| (false, format!("{error:#}")))
-        });
+        let outcome = answered
+            .map_err(|failure| (failure.definite, failure.error))
+            .and_then(|answer| self.op_set.result(op, answer).map_err(|error| (false, format!("{error:#}"))));
         Ok(match outcome {
             Ok(value) => Completion { value, ..Completion::ok() },
             Err((definite, error)) if definite || !writes => Completion::fail(error),
