@@ -92,6 +92,7 @@ impl History {
     /// The latest time of an event, in nanoseconds since the start of the run.
     pub fn end_ns(&self) -> u64 {
         let of_run = self.about.rest.as_ref().map(|rest| rest.end_ns);
-        self.records.iter().map(|record| record.time_ns).chain(of_run).max().unwrap_or(0)
+        let candidates = self.records.iter().rev().take(if self.may_be_unordered { self.len() } else { 1 });
+        candidates.map(|record| record.time_ns).chain(of_run).max().unwrap_or(0)
     }
 }

@@ -116,6 +116,9 @@ pub struct History {
     arena: Arena,
     labels: Labels,
     about: About,
+    has_nemesis: bool,
+    /// Whether an event was appended with an earlier time than the one before it.
+    may_be_unordered: bool,
     /// Whether the operations carry keys; computed on first use.
     keying: OnceLock<Keying>,
     /// The cache of [`History::canonical`] and [`History::habits`].
@@ -160,6 +163,8 @@ impl History {
             Process::Nemesis => u32::MAX,
             Process::Client(id) => id,
         };
+        self.has_nemesis |= process == u32::MAX;
+        self.may_be_unordered |= self.records.last().is_some_and(|last| time_ns < last.time_ns);
         self.labels.count(label);
         self.keying.take();
         self.canonical.take();
@@ -227,6 +232,18 @@ impl History {
     #[doc(hidden)]
     pub fn is_in_file_order(&self) -> bool {
         !self.about.is_reordered
+    }
+
+    /// Whether the file had no invocations, and the reader has derived each from its completion.
+    #[doc(hidden)]
+    pub fn has_derived_invocations(&self) -> bool {
+        self.about.has_derived_invocations
+    }
+
+    /// Whether this text may occur in the JSON of a list, a map or a string in some event.
+    #[doc(hidden)]
+    pub fn may_contain(&self, text: &str) -> bool {
+        self.arena.contains(text.as_bytes())
     }
 
     /// The time at which the final reads begin, if the recording tool marks final reads as Maelstrom does.
@@ -314,6 +331,15 @@ impl History {
             error: self.labels.error(id),
             events: self.labels.events(id),
         })
+    }
+
+    /// Like [`labels`](History::labels), but counts only the events of clients.
+    #[doc(hidden)]
+    pub fn labels_of_clients(&self) -> Vec<Label<'_>> {
+        let mut labels = Vec::from_iter(self.labels());
+        let events = self.iter().take(if self.has_nemesis { self.len() } else { 0 });
+        events.filter(|event| !event.is_client()).for_each(|event| labels[event.label()].events -= 1);
+        labels
     }
 
     /// Bytes that the events take in memory.

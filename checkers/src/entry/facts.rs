@@ -82,6 +82,20 @@ struct Seen {
     values: bool,
     /// Some transaction has a function other than `txn`, such as `read` or `write`.
     unnamed: bool,
+    settled: Option<bool>,
+}
+
+impl Seen {
+    /// Whether further transactions cannot change the facts: one kind of update was seen, and the name of no other kind
+    /// occurs anywhere. Searching for the names is much faster than parsing the transactions.
+    fn is_settled(&mut self, history: &History) -> bool {
+        let others: &[&str] = if self.appends { &["w\",", "write\",", "put\","] } else { &["append\","] };
+        let occurs = |name: &&str| history.may_contain(name);
+        // The formats without invocations have only reads and writes.
+        let has_no_others =
+            || history.has_derived_invocations() || !others.iter().chain(&["send\"", "poll\""]).any(occurs);
+        (self.appends || self.writes) && *self.settled.get_or_insert_with(has_no_others)
+    }
 }
 
 impl Facts {
@@ -94,19 +108,21 @@ impl Facts {
             ..Facts::default()
         };
         let (mut singles, mut seen) = (Singles::default(), Seen::default());
-        let (mut begun, mut failed) = (0usize, 0usize);
-        let named: Vec<Named> = history.labels().map(|label| Named::of(label.f)).collect();
-        let mut met = vec![false; named.len()];
-        for op in history.iter().filter(|op| op.is_client()) {
-            begun += usize::from(op.kind() == Type::Invoke);
-            failed += usize::from(op.kind() == Type::Fail);
+        let labels = history.labels_of_clients();
+        let count =
+            |kind| labels.iter().filter(|label| label.kind == kind).map(|label| label.events).sum::<u32>();
+        let (begun, failed) = (count(Type::Invoke), count(Type::Fail));
+        let named: Vec<Named> = labels.iter().map(|label| Named::of(label.f)).collect();
+        let used = named.iter().zip(&labels).filter(|(_, label)| label.events > 0);
+        facts.fs = used.map(|(named, _)| named.f.to_owned()).collect();
+        let has_telling_values = named.iter().any(|named| named.kind.is_some()) || history.may_contain("[[");
+        for op in history.iter().take_while(|_| has_telling_values).filter(|op| op.is_client()) {
             let Named { f, kind } = named[op.label()];
-            if !std::mem::replace(&mut met[op.label()], true) {
-                facts.fs.insert(f.to_owned());
-            }
             match kind {
+                _ if !matches!(op.raw(), Raw::Text([b'[', b'[', ..])) && kind.is_none() => {}
+                None if f == "txn" => facts.note_txn(op, &mut seen),
                 _ if op.raw().is_transaction() => {
-                    seen.unnamed |= f != "txn";
+                    seen.unnamed = true;
                     facts.note_txn(op, &mut seen);
                 }
                 Some(kind) => facts.note_single(op, kind, &mut singles),
@@ -144,6 +160,9 @@ impl Facts {
             seen.reads = true;
             seen.scalars |= op.raw() != Raw::Null && op.raw().items().is_none();
             seen.lists |= op.raw().items().is_some();
+            if seen.scalars_keyed && !matches!(op.raw(), Raw::Text([.., b']', b']'])) {
+                return;
+            }
             let beside_key = op.raw().pair().map(|(_, value)| value).filter(|value| *value != Raw::Null);
             seen.lists_keyed |= beside_key.is_some_and(|value| value.items().is_some());
             seen.scalars_keyed |= beside_key.is_some_and(|value| value.items().is_none());
@@ -153,7 +172,7 @@ impl Facts {
     /// Records the kinds of steps in a transaction. A read of a list indicates lists, as an append does, unless
     /// registers are written. A read of any other value indicates registers, as a write does.
     fn note_txn(&mut self, op: OpRef<'_>, seen: &mut Seen) {
-        if self.logs || seen.appends && seen.writes {
+        if self.logs || seen.appends && seen.writes || seen.is_settled(op.history()) {
             return;
         }
         if !matches!(op.raw(), Raw::Text([b'[', b'[', ..])) {

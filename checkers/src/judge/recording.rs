@@ -8,7 +8,7 @@ use crate::{History, Type};
 /// A reason to distrust an imported history, if there is one. Histories of squall runs are exempt, because a run
 /// validates each answer as it records it.
 pub(super) fn doubt(history: &History) -> Option<String> {
-    if history.is_of_run() {
+    if history.is_of_run() || history.has_derived_invocations() {
         None
     } else {
         missing_values(history).or_else(|| other_steps(history.canonical()))

@@ -47,6 +47,7 @@ impl Action {
 
 impl<'a> ContainerOp<Raw<'a>> {
     /// Converts a call to an operation; `None` if the call has no effect and reveals nothing.
+    #[inline(always)]
     pub(crate) fn of(call: &RawCall<'a>) -> Result<Option<Self>, String> {
         let found = |found: Raw<'a>| if found == Raw::Null { None } else { Some(found) };
         Ok(match (Action::of(call.f)?, call.outcome) {

@@ -39,6 +39,7 @@ pub(crate) enum RawSetOp<'a> {
 
 impl<'a> RawSetOp<'a> {
     /// Converts a call to an operation; `None` if the call has no effect and reveals nothing.
+    #[inline(always)]
     pub(crate) fn of(call: &RawCall<'a>) -> Result<Option<Self>, String> {
         let output = match call.outcome {
             Outcome::Ok(output) => Some(output),

@@ -71,7 +71,10 @@ pub(crate) fn write(load: Load, out: &mut dyn Write) -> io::Result<()> {
     let mut open: Vec<Option<Event>> = vec![None; CLIENTS];
     let mut processes: Vec<usize> = (0..CLIENTS).collect();
     for index in 0..2 * load.ops {
-        let client = rng.random_range(0..CLIENTS);
+        // The last events complete the open operations, which some peers require.
+        let is_ending = open.iter().flatten().count() as u64 == 2 * load.ops - index;
+        let client = open.iter().position(|open| is_ending && open.is_some());
+        let client = client.unwrap_or_else(|| rng.random_range(0..CLIENTS));
         let event = match open[client].take() {
             Some(mut event) => {
                 let held = &mut state[event.key as usize];

@@ -3,9 +3,8 @@
 use std::collections::HashSet;
 
 use serde::{Deserialize, Serialize};
-use squall_history::intern::FastBuild;
 use squall_history::{self as history, FinalRecovery};
-use squall_history::{FaultEvent, FaultSummary, History, Type};
+use squall_history::{FaultEvent, FaultSummary, History, Process, Type};
 
 /// The counts of a run, stored in `verdict.json` so that listing runs does not require reading their histories.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -35,18 +34,17 @@ impl Totals {
     /// Counts a history and a fault journal.
     pub fn of(history: &History, faults: &[FaultEvent]) -> Totals {
         let mut totals = Totals { duration_ns: history.end_ns(), ..Totals::default() };
-        for omitted in history.omitted() {
-            let if_ended_as = |kind| if omitted.kind == kind { omitted.count as u64 } else { 0 };
-            totals.ops += omitted.count as u64;
-            totals.ok += if_ended_as(Type::Ok);
-            totals.fail += if_ended_as(Type::Fail);
-        }
-        for op in history.iter() {
-            match op.kind() {
-                _ if !op.is_client() => {}
-                Type::Invoke => totals.ops += 1,
-                Type::Ok => totals.ok += 1,
-                Type::Fail => totals.fail += 1,
+        let present =
+            history.labels_of_clients().into_iter().map(|label| (label.kind, u64::from(label.events)));
+        let omitted = history
+            .omitted()
+            .iter()
+            .flat_map(|it| [Type::Invoke, it.kind].map(|kind| (kind, it.count as u64)));
+        for (kind, events) in present.chain(omitted) {
+            match kind {
+                Type::Invoke => totals.ops += events,
+                Type::Ok => totals.ok += events,
+                Type::Fail => totals.fail += events,
                 Type::Info => {}
             }
         }
@@ -63,12 +61,16 @@ impl Totals {
     /// release builds do not optimize the command-line crate.
     #[doc(hidden)]
     pub fn ops_and_clients(history: &History) -> (usize, usize) {
-        let (mut ops, mut clients) = (0, HashSet::<_, FastBuild>::default());
-        for op in history.iter().filter(|op| op.is_client() && op.kind() == Type::Invoke) {
-            clients.insert(op.process());
+        let (mut ops, mut is_known, mut others) = (0, vec![false; history.len()], HashSet::new());
+        for op in history.iter().filter(|op| op.kind() == Type::Invoke) {
+            let Process::Client(id) = op.process() else { continue };
+            match is_known.get_mut(id as usize) {
+                Some(is_known) => *is_known = true,
+                None => _ = others.insert(id),
+            }
             ops += 1;
         }
-        (ops, clients.len())
+        (ops, is_known.into_iter().filter(|&is_known| is_known).count() + others.len())
     }
 }
 
@@ -80,7 +82,7 @@ pub(crate) fn mismatches(history: &History) -> u64 {
 #[cfg(test)]
 mod tests {
     use serde_json::json;
-    use squall_history::{Op, Phase, Process, Receipt};
+    use squall_history::{Op, Phase, Receipt};
 
     use super::*;
 

@@ -223,7 +223,12 @@ impl Keying {
         let kind = |f: &str| Kind::of(f).or(adds(f).then_some(Kind::Write));
         let kinds: Vec<Option<Kind>> = history.labels().map(|label| kind(label.f)).collect();
         evidence.adds = history.labels().any(|label| adds(label.f));
+        // Without operations on registers, the scan is over once a value shows that there are no keys.
+        let needs_all = kinds.iter().any(Option::is_some);
         for event in history.iter().filter(|event| event.is_client()) {
+            if evidence.other_plain && !needs_all {
+                break;
+            }
             match kinds[event.label()] {
                 None if event.kind() != Type::Invoke => {}
                 None if event.f() == "txn" => (evidence.other_plain, evidence.transactions) = (true, true),

@@ -100,9 +100,14 @@ pub fn read_in(source: impl Read, name: &str, format: Option<FileFormat>) -> Res
 
 /// As [`read_from`], with options that describe the file.
 pub fn read_with(mut source: impl Read, name: &str, options: &ReadOptions) -> Result<Parsed, ReadError> {
+    read_any(&mut source, name, options)
+}
+
+/// Not generic, so that the readers are compiled once, in this crate and with its optimizations.
+fn read_any(source: &mut dyn Read, name: &str, options: &ReadOptions) -> Result<Parsed, ReadError> {
     let format = options.format;
     let mut magic = Vec::new();
-    (&mut source).take(XZ.len() as u64).read_to_end(&mut magic).map_err(|e| unreadable(name, &e))?;
+    (&mut *source).take(XZ.len() as u64).read_to_end(&mut magic).map_err(|e| unreadable(name, &e))?;
     let (is_gzip, is_xz) = (magic.starts_with(GZIP), magic == XZ);
     let packed = io::Cursor::new(magic).chain(source);
     let source: Box<dyn Read> = match (is_gzip, is_xz) {

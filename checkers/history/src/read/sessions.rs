@@ -27,7 +27,12 @@ pub(crate) struct Txn {
     /// The micro-operations as completed, with the results of the reads.
     told: Vec<u8>,
     reads: bool,
+    /// Whether a read of 0 is stored as null.
+    reads_zero: bool,
 }
+
+/// The number of bytes that [`Txn::add_plain`] copies at once. They hold two integers of 18 characters and more.
+const PLAIN_BYTES: usize = 40;
 
 impl Txn {
     pub(crate) fn is_empty(&self) -> bool {
@@ -46,6 +51,27 @@ impl Txn {
         push(&mut self.asked, b"[\"r\",", key, b"null");
         push(&mut self.told, b"[\"r\",", key, value);
     }
+
+    /// Adds a micro-operation whose key is `text[..gap]` and whose value is `text[gap + 1..end]`. This is faster than
+    /// `write` and `read`, because it copies a fixed number of bytes and does not branch on the kind.
+    #[inline]
+    pub(crate) fn add_plain(&mut self, writes: bool, text: &[u8; PLAIN_BYTES], gap: usize, end: usize) {
+        let append = |out: &mut Vec<u8>, tail: &[u8; 6], tail_at: usize, tail_len: usize| {
+            out.extend_from_slice(if out.is_empty() { b"" } else { b"," });
+            let start = out.len() + 5;
+            out.extend_from_slice(&[b'[', b'"', if writes { b'w' } else { b'r' }, b'"', b',']);
+            out.extend_from_slice(text);
+            out[start + gap] = b',';
+            out.truncate(start + tail_at);
+            out.extend_from_slice(tail);
+            out.truncate(start + tail_at + tail_len);
+        };
+        let tails = [(b",null]", gap, 6), (b"]     ", end, 1)];
+        let ((tail, at, len), (closing, ..)) = (tails[usize::from(writes)], tails[1]);
+        append(&mut self.asked, tail, at, len);
+        append(&mut self.told, closing, end, 1);
+        self.reads |= !writes;
+    }
 }
 
 fn push(out: &mut Vec<u8>, head: &[u8], key: &[u8], value: &[u8]) {
@@ -60,6 +86,8 @@ pub(crate) struct Sessions<'l> {
     pub(crate) loader: &'l mut Loader,
     zeros_read: HashSet<Integer>,
     zeros_written: HashSet<Integer>,
+    /// The completions in which a read of 0 is stored as null.
+    zero_readers: Vec<usize>,
     /// Scratch buffers for a key and a value as JSON text.
     text: (Vec<u8>, Vec<u8>),
 }
@@ -67,10 +95,12 @@ pub(crate) struct Sessions<'l> {
 impl Sessions<'_> {
     pub(crate) fn new(loader: &mut Loader) -> Sessions<'_> {
         loader.history.set_real_time(false);
+        loader.history.about.has_derived_invocations = true;
         Sessions {
             loader,
             zeros_read: HashSet::new(),
             zeros_written: HashSet::new(),
+            zero_readers: Vec::new(),
             text: Default::default(),
         }
     }
@@ -94,6 +124,7 @@ impl Sessions<'_> {
                 // Store a read of 0 as null for now. `null` is longer than `0`, so `finish` can restore the 0 in place
                 // if a transaction turns out to write 0 to this key.
                 txn.read(k, b"null");
+                txn.reads_zero = true;
                 self.zeros_read.insert(key);
             }
         }
@@ -115,6 +146,9 @@ impl Sessions<'_> {
             let label = history.labels.intern(kind, "txn", || Cow::Borrowed("txn"), None);
             history.push_record(history.len() as u64, Process::Client(session), label, value);
         }
+        if std::mem::take(&mut txn.reads_zero) && committed {
+            self.zero_readers.push(history.len() - 1);
+        }
         txn.asked.clear();
         txn.told.clear();
         txn.reads = false;
@@ -129,12 +163,10 @@ impl Sessions<'_> {
         }
         let history = &mut self.loader.history;
         let mut text = Vec::new();
-        for record in &history.records {
-            if history.labels.kind(record.label) == Type::Ok {
-                text.clear();
-                with_zeros(history.arena.raw(record.value), &written, &mut text);
-                history.arena.shorten(record.value, &text);
-            }
+        for value in self.zero_readers.iter().map(|&at| history.records[at].value) {
+            text.clear();
+            with_zeros(history.arena.raw(value), &written, &mut text);
+            history.arena.shorten(value, &text);
         }
     }
 }
@@ -184,11 +216,17 @@ impl Integer {
     }
 
     /// The integer under the cursor.
+    #[inline(always)]
     pub(crate) fn read(c: &mut Cursor<'_>, expected: &'static str) -> Parse<Integer> {
-        if let Some((n, len)) = small_integer(&c.text[c.at..]) {
-            c.at += len;
-            return Ok(n.into());
-        }
+        let Some((n, len)) = small_integer(&c.text[c.at..]) else {
+            return Integer::read_unusual(c, expected);
+        };
+        c.at += len;
+        Ok(n.into())
+    }
+
+    #[cold]
+    fn read_unusual(c: &mut Cursor<'_>, expected: &'static str) -> Parse<Integer> {
         let start = c.at;
         let negative = c.eat(b'-');
         if c.skip_digits() == 0 {

@@ -20,6 +20,8 @@ pub(crate) struct About {
     pub(crate) untimed: bool,
     /// The reader has sorted the events by time.
     pub(crate) is_reordered: bool,
+    /// The reader has derived each invocation from its completion.
+    pub(crate) has_derived_invocations: bool,
     /// The kind of object that the operations are on.
     pub(crate) object: Option<Box<str>>,
     /// Whether values are `[key, value]`; `None` if that must be inferred.

@@ -38,14 +38,26 @@ impl Interner {
     }
 
     /// The id of `value`, the same as [`intern`](Interner::intern) returns.
-    #[inline]
+    #[inline(always)]
     #[doc(hidden)]
     pub fn intern_raw(&mut self, value: Raw<'_>) -> u32 {
         match value {
             Raw::Int(int) => self.int(int),
             Raw::Text(text) => self.text(text),
-            _ => self.text(value.to_value().to_string().as_bytes()),
+            _ => self.other(value),
         }
+    }
+
+    fn other(&mut self, value: Raw<'_>) -> u32 {
+        self.text(value.to_value().to_string().as_bytes())
+    }
+
+    /// Loads the table entries of these integers into the processor's cache. The loads overlap because no branch depends
+    /// on them, so this and the lookups together are faster than the lookups alone.
+    #[inline]
+    #[doc(hidden)]
+    pub fn prefetch(&self, ints: impl Iterator<Item = i64>) {
+        std::hint::black_box(ints.filter_map(|int| self.dense.get(int as usize)).fold(0, |all, id| all ^ id));
     }
 
     #[inline]

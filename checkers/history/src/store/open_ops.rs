@@ -4,19 +4,21 @@ use std::collections::HashMap;
 
 use super::intern::FastBuild;
 
-/// Ids below this have a slot in a table. Processes are numbered from 0, so nearly all do.
-const DENSE_MAX: u32 = 1 << 16;
+/// The size of the table. Few operations are open at a time, and those of similar process ids, so they rarely collide.
+const SLOTS: usize = 1 << 12;
 
 /// The open operation of each process, by process id.
 #[derive(Clone, Debug)]
 pub(crate) struct OpenOps<T> {
-    dense: Vec<Option<T>>,
-    sparse: HashMap<u32, T, FastBuild>,
+    /// A process and its operation, at the process id modulo [`SLOTS`].
+    slots: Vec<Option<(u32, T)>>,
+    /// The operations that found their slot taken.
+    others: HashMap<u32, T, FastBuild>,
 }
 
 impl<T> Default for OpenOps<T> {
     fn default() -> OpenOps<T> {
-        OpenOps { dense: Vec::new(), sparse: HashMap::default() }
+        OpenOps { slots: Vec::new(), others: HashMap::default() }
     }
 }
 
@@ -24,48 +26,60 @@ impl<T> OpenOps<T> {
     /// Records the open operation of a process. Returns the previous one, if that was still open.
     #[inline]
     pub(crate) fn insert(&mut self, process: u32, op: T) -> Option<T> {
-        if process >= DENSE_MAX {
-            return self.sparse.insert(process, op);
+        let (previous, at) = (self.remove(process), slot(process));
+        if at >= self.slots.len() {
+            self.slots.resize_with(at + 1, || None);
         }
-        let slot = process as usize;
-        if slot >= self.dense.len() {
-            self.dense.resize_with(slot + 1, || None);
+        match &mut self.slots[at] {
+            free @ None => *free = Some((process, op)),
+            Some(_) => drop(self.others.insert(process, op)),
         }
-        self.dense[slot].replace(op)
+        previous
     }
 
     /// The open operation of a process.
     #[inline]
     pub(crate) fn get(&self, process: u32) -> Option<&T> {
-        if process >= DENSE_MAX {
-            return self.sparse.get(&process);
+        match self.slots.get(slot(process))? {
+            Some((owner, op)) if *owner == process => Some(op),
+            _ if self.others.is_empty() => None,
+            _ => self.others.get(&process),
         }
-        self.dense.get(process as usize)?.as_ref()
     }
 
     /// Removes and returns the open operation of a process.
     #[inline]
     pub(crate) fn remove(&mut self, process: u32) -> Option<T> {
-        if process >= DENSE_MAX {
-            return self.sparse.remove(&process);
+        match self.slots.get_mut(slot(process))?.take_if(|(owner, _)| *owner == process) {
+            Some((_, op)) => Some(op),
+            None if self.others.is_empty() => None,
+            None => self.others.remove(&process),
         }
-        self.dense.get_mut(process as usize)?.take()
     }
+}
+
+/// The slot of a process. The nemesis, whose id is the largest, gets the first, so that the table can stay short.
+#[inline]
+fn slot(process: u32) -> usize {
+    process.wrapping_add(1) as usize % SLOTS
 }
 
 #[cfg(test)]
 mod tests {
+    use squall_testkit::Random;
+
     use super::*;
 
     #[test]
-    fn small_and_huge_ids_alike() {
-        let mut open = OpenOps::default();
-        for id in [0, 7, DENSE_MAX, u32::MAX] {
-            assert_eq!(open.remove(id), None);
-            assert_eq!(open.insert(id, 1), None);
-            assert_eq!(open.insert(id, 2), Some(1));
-            assert_eq!(open.remove(id), Some(2));
-            assert_eq!(open.remove(id), None);
+    fn it_agrees_with_a_map_when_ids_collide() {
+        let (mut rng, mut open, mut map) = (Random::of(1), OpenOps::default(), HashMap::new());
+        for op in 0..2_000 {
+            let id = [0, 7, SLOTS as u32, 2 * SLOTS as u32, SLOTS as u32 - 1, u32::MAX][rng.below(6)];
+            assert_eq!(open.get(id), map.get(&id));
+            match rng.below(2) {
+                0 => assert_eq!(open.insert(id, op), map.insert(id, op)),
+                _ => assert_eq!(open.remove(id), map.remove(&id)),
+            }
         }
     }
 }

@@ -1,6 +1,7 @@
 //! Scans the steps of a transaction without building JSON values.
 
 use super::raw::{Raw, item_to, string_end};
+use crate::syntax::json::small_integer;
 
 /// The kind of a micro-operation in a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -103,6 +104,20 @@ impl<'a> Scan<'a> {
         let does = Does::of(&rest[..end])?;
         self.rest = rest[end..].strip_prefix(b"\",")?;
         Some(does)
+    }
+
+    /// Consumes a read or a write of a register if its key and its value are small integers, and the byte after it.
+    /// Returns whether it is a write, the key, the value, and that byte.
+    #[inline(always)]
+    #[doc(hidden)]
+    pub fn integer_mop(&mut self) -> Option<(bool, i64, i64, u8)> {
+        let [b'[', b'"', f @ (b'r' | b'w'), b'"', b',', rest @ ..] = self.rest else { return None };
+        let (key, len) = small_integer(rest)?;
+        let [b',', rest @ ..] = &rest[len..] else { return None };
+        let (value, len) = small_integer(rest)?;
+        let [b']', after, rest @ ..] = &rest[len..] else { return None };
+        self.rest = rest;
+        Some((*f == b'w', key, value, *after))
     }
 
     /// Consumes the name of an object entry and its colon. A name that spells an integer is returned as an integer, as

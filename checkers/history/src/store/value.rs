@@ -19,6 +19,12 @@ pub(crate) struct PackedValue(u64);
 impl PackedValue {
     pub(crate) const NULL: PackedValue = PackedValue(TAG_CONST);
 
+    /// An integer, if it fits a word.
+    #[inline]
+    pub(crate) fn of_natural(n: u64) -> Option<PackedValue> {
+        (n <= INT_MAX as u64).then_some(PackedValue(TAG_INT | n << 2))
+    }
+
     /// The same value, after its arena was [appended](Arena::append) to another at this position.
     #[inline]
     pub(crate) fn moved_by(self, position: usize) -> PackedValue {

@@ -186,6 +186,7 @@ pub(crate) type Decoded<'a> = (Effect, Option<Raw<'a>>);
 
 impl Kind {
     /// Decodes a call; `None` if it has no effect and reveals nothing.
+    #[inline(always)]
     pub(crate) fn decode<'a>(self, call: &RawCall<'a>) -> Result<Option<Decoded<'a>>, String> {
         if self == Kind::Set {
             return Ok(RawSetOp::of(call)?.map(|op| match op {

@@ -179,6 +179,8 @@ struct Pass<'h> {
     texts: Interner,
     /// The first cluster of each text.
     of_texts: Vec<u32>,
+    /// For each object, the text that it was last given, and its cluster. Most reads return that text.
+    latest: Vec<(&'h [u8], u32)>,
     /// Operations of each object.
     ops: Vec<usize>,
     /// Whether any operation has no key.
@@ -215,6 +217,7 @@ impl<'h> Pass<'h> {
             others: HashMap::default(),
             texts: Interner::default(),
             of_texts: Vec::new(),
+            latest: Vec::new(),
             ops: Vec::new(),
             keyless: false,
         }
@@ -240,6 +243,7 @@ impl<'h> Pass<'h> {
             + others
             + growing(&self.initials)
             + growing(&self.of_texts)
+            + growing(&self.latest)
             + 2 * self.texts.memory_bytes()
             + 2 * objects.memory_bytes();
         Ok(lease.resize(bytes)?)
@@ -264,7 +268,7 @@ impl<'h> Pass<'h> {
         process: u32,
         role: Role,
         (object, keyed): (usize, bool),
-        value: Raw<'_>,
+        value: Raw<'h>,
         called: u32,
     ) {
         self.meet(object);
@@ -293,7 +297,7 @@ impl<'h> Pass<'h> {
     }
 
     /// Handles the invocation of a cas. A cas that does not change the value is treated as a read.
-    fn cas(&mut self, open: &mut Open, value: Raw<'_>) {
+    fn cas(&mut self, open: &mut Open, value: Raw<'h>) {
         let Some((old, new)) = value.pair() else {
             self.undecided[open.object as usize] = true;
             open.role = Role::Other;
@@ -310,9 +314,13 @@ impl<'h> Pass<'h> {
     }
 
     /// Handles the invocation of a setter. Returns its cluster, or [`NONE`] if the value was set before.
-    fn set(&mut self, object: u32, value: Raw<'_>, from: u32, called: u32) -> u32 {
+    fn set(&mut self, object: u32, value: Raw<'h>, from: u32, called: u32) -> u32 {
         self.ops[object as usize] += 1;
         let at = self.cluster(object, value);
+        if let Raw::Text(text) = value {
+            self.latest.resize(self.latest.len().max(object as usize + 1), (b"", NONE));
+            self.latest[object as usize] = (text, at);
+        }
         let cluster = &mut self.clusters[at as usize];
         if cluster.called != NONE {
             self.undecided[object as usize] = true;
@@ -343,7 +351,10 @@ impl<'h> Pass<'h> {
             (Role::Read, Type::Ok) => {
                 self.ops[open.object as usize] += 1;
                 let cluster = match open.cluster {
-                    NONE => self.cluster(open.object, open.told(event)),
+                    NONE => match (open.told(event), self.latest.get(open.object as usize)) {
+                        (Raw::Text(text), Some(&(latest, cluster))) if text == latest => cluster,
+                        (value, _) => self.cluster(open.object, value),
+                    },
                     cluster => cluster,
                 };
                 self.clusters[cluster as usize].read(open.called, time);

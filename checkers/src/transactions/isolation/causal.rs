@@ -20,14 +20,34 @@ const ROUNDS: usize = 6;
 /// one of them ends at the initial value. The flag is true if an order was found, so that no search for a cycle is
 /// needed.
 pub(super) fn causal<'a>(plan: &Plan, budget: &'a Budget) -> Result<(Saturated<'a>, bool), Spent> {
+    if plan.interleaved {
+        return saturate(plan, budget);
+    }
+    // The history lists one session after another. Number its nodes in an order that may be the commit order, so that
+    // the passes over them find their data in the cache.
+    let Ok(order) = sort(plan, &[], Next::First, budget)? else {
+        return Ok((Saturated::new(budget)?, false));
+    };
+    let _lease = budget.lease(plan.memory_bytes() + 2 * plan.nodes() * size_of::<u32>())?;
+    let (mut saturated, is_ordered) = saturate(&plan.in_order(&order), budget)?;
+    for Forced { from, to, by, .. } in &mut saturated.forced {
+        [from, to, by]
+            .into_iter()
+            .filter(|node| **node != NONE)
+            .for_each(|node| *node = order[*node as usize]);
+    }
+    Ok((saturated, is_ordered))
+}
+
+/// Like [`causal`], for nodes whose numbers approximate the commit order.
+fn saturate<'a>(plan: &Plan, budget: &'a Budget) -> Result<(Saturated<'a>, bool), Spent> {
     let mut saturated = Saturated::new(budget)?;
     let _lease =
         budget.lease(plan.nodes() * 4 * size_of::<u32>() + plan.writes.items().len() * WROTE_BYTES)?;
-    // Nodes are in invocation order, which approximates commit order unless the history lists one session after
-    // another.
     let mut ranks: Vec<u32> = (0..plan.nodes() as u32).collect();
-    let first = if plan.interleaved { Next::Least(&ranks) } else { Next::First };
-    let Ok(mut order) = sort(plan, &[], first, budget)? else { return Ok((saturated, false)) };
+    let is_sorted = ranks.iter().all(|&node| plan.preds(node).all(|pred| pred < node));
+    let first = if is_sorted { Ok(ranks.clone()) } else { sort(plan, &[], Next::Least(&ranks), budget)? };
+    let Ok(mut order) = first else { return Ok((saturated, false)) };
     let mut clocks = Clocks::new(plan, Chains::cover(plan, &order, budget)?, budget)?;
     let mut by_chain = None;
     for round in 0..=ROUNDS {

@@ -105,6 +105,26 @@ impl Plan {
         plan
     }
 
+    /// The same plan with its nodes numbered by their position in `order`.
+    pub(super) fn in_order(&self, order: &[u32]) -> Plan {
+        let mut numbers = vec![NONE; order.len()];
+        order.iter().zip(0..).for_each(|(&node, number)| numbers[node as usize] = number);
+        let number = |node: u32| numbers.get(node as usize).copied().unwrap_or(NONE);
+        let mut plan = Plan { keys: self.keys, interleaved: true, ..Plan::default() };
+        plan.reads.items.reserve_exact(self.reads.items.len());
+        plan.writes.items.reserve_exact(self.writes.items.len());
+        for &node in order {
+            plan.origin.push(self.origin[node as usize]);
+            plan.before.push(number(self.before[node as usize]));
+            plan.reads.items.extend_from_slice(self.reads.row(node));
+            plan.reads.end_row();
+            plan.writes.items.extend_from_slice(self.writes.row(node));
+            plan.writes.end_row();
+        }
+        plan.reads.items.iter_mut().for_each(|read| read.from = number(read.from));
+        plan
+    }
+
     pub(super) fn memory_bytes(&self) -> usize {
         (self.origin.capacity() + self.before.capacity()) * size_of::<u32>()
             + self.reads.memory_bytes()
@@ -189,6 +209,12 @@ impl Drawer<'_, '_> {
     fn add(&mut self, txn: u32) {
         let plan = &mut self.drawn.plan;
         let start = plan.writes.items.len();
+        // Loading the writers of all versions first lets the processor overlap the cache misses.
+        let elements =
+            self.txns.mops(txn).iter().filter_map(|mop| self.txns.elements.get(mop.version() as usize));
+        std::hint::black_box(
+            elements.filter_map(|it| self.node.get(it.writer as usize)).fold(0, |all, it| all ^ it),
+        );
         for &mop in self.txns.mops(txn) {
             let key = mop.key();
             if mop.element().is_some() && std::mem::replace(&mut self.wrote[key as usize], txn) != txn {

@@ -45,6 +45,14 @@ impl Mop {
         }
     }
 
+    /// The element that it writes or reads from a register; otherwise `NONE`.
+    pub(crate) fn version(self) -> u32 {
+        match self {
+            Mop::Write { element, .. } | Mop::Get { element, .. } => element,
+            Mop::Read { .. } => NONE,
+        }
+    }
+
     /// The element that it writes.
     pub(crate) fn element(self) -> Option<u32> {
         match self {

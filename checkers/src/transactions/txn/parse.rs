@@ -25,6 +25,8 @@ pub(super) fn parse<'a>(history: &'a History, shape: Shape, budget: &'a Budget) 
     }
     let mut parser = Parser {
         keyed: keying.keyed(),
+        has_plain_registers: shape == Shape::Registers && history.initial().is_none(),
+        steps: Vec::new(),
         index: Index::default(),
         latest: Vec::new(),
         open: HashMap::default(),
@@ -64,6 +66,10 @@ struct Parser<'a> {
     index: Index,
     /// Whether the value of a single operation is `[key, value]`.
     keyed: bool,
+    /// Whether the keys are registers that begin as null, so that no integer is an initial value.
+    has_plain_registers: bool,
+    /// Scratch space for [`Parser::integer_mops`].
+    steps: Vec<Step>,
     /// For each key, the last transaction that wrote to it and the element that it wrote.
     latest: Vec<(u32, u32)>,
     /// The current session of each process, and the number of sessions so far.
@@ -72,6 +78,14 @@ struct Parser<'a> {
     /// For each key, the first transaction that read the initial value, and the last that wrote that value again.
     initials: HashMap<u32, u32, FastBuild>,
     again: HashMap<u32, (u32, u32), FastBuild>,
+}
+
+/// A micro-operation on integers. `id` is first that of its value, and then that of its element.
+struct Step {
+    writes: bool,
+    key: u32,
+    value: i64,
+    id: u32,
 }
 
 /// The form of an operation.
@@ -175,6 +189,9 @@ impl Parser<'_> {
         if scan.eat(b']') {
             return Some(());
         }
+        if outcome == Outcome::Ok && self.has_plain_registers && self.integer_mops(txn, &mut scan) {
+            return scan.is_done().then_some(());
+        }
         loop {
             self.mop(txn, outcome, &mut scan)?;
             if scan.eat(b']') {
@@ -184,6 +201,31 @@ impl Parser<'_> {
                 return None;
             }
         }
+    }
+
+    /// Parses the leading micro-operations of a committed transaction that have only integers, and returns whether they
+    /// are all. Each kind of lookup has a loop of its own, so that the processor can overlap its cache misses.
+    fn integer_mops(&mut self, txn: u32, scan: &mut Scan) -> bool {
+        let (mut steps, mut is_over) = (std::mem::take(&mut self.steps), false);
+        while !is_over && let Some((writes, key, value, after)) = scan.integer_mop() {
+            steps.push(Step { writes, key: self.key(Raw::Int(key)), value, id: NONE });
+            is_over = after == b']';
+        }
+        self.txns.values.prefetch(steps.iter().map(|step| step.value));
+        steps.iter_mut().for_each(|step| step.id = self.txns.values.intern_raw(Raw::Int(step.value)));
+        self.index.prefetch(steps.iter().map(|step| step.id), &self.txns.elements);
+        steps
+            .iter_mut()
+            .for_each(|step| step.id = self.index.find(step.key, step.id, &mut self.txns.elements));
+        for Step { writes, key, id: element, .. } in steps.drain(..) {
+            if writes {
+                self.note_writer(element, txn, Outcome::Ok);
+                self.note_last(txn, Outcome::Ok, key, element);
+            }
+            self.txns.mops.push(if writes { Mop::Write { key, element } } else { Mop::Get { key, element } });
+        }
+        self.steps = steps;
+        is_over
     }
 
     fn mop(&mut self, txn: u32, outcome: Outcome, scan: &mut Scan) -> Option<()> {

@@ -79,6 +79,7 @@ impl<'a> Replay<'a> {
         }
     }
 
+    #[inline]
     fn source(&self, txn: u32, element: u32) -> ReadResolution {
         if element == NONE {
             return ReadResolution::Source(NONE);

@@ -7,6 +7,7 @@ use crate::read::loader::Loader;
 use crate::read::sessions::{Integer, Sessions, Txn};
 use crate::syntax::cursor::Cursor;
 use crate::syntax::error::{Parse, ParseError};
+use crate::syntax::json::small_integer;
 
 pub(crate) struct AwditTest<'l> {
     sessions: Sessions<'l>,
@@ -33,6 +34,20 @@ impl<'l> AwditTest<'l> {
         self.sessions.push(self.session, &mut self.txn, true, at)
     }
 
+    /// Reads a line of the usual form: single spaces, small integers, and a value other than 0.
+    #[inline]
+    fn plain_step(&mut self, c: &mut Cursor<'_>) -> Option<()> {
+        let (&[f, space], rest) = c.rest().split_first_chunk()?;
+        let text = rest.first_chunk().filter(|_| matches!(f, b'r' | b'w') && space == b' ')?;
+        let (_, gap) = small_integer(text).filter(|&(_, gap)| text[gap] == b' ')?;
+        let (value, len) = small_integer(&text[gap + 1..])?;
+        let end = gap + 1 + len;
+        (value != 0 && text[end] == b'\n').then(|| {
+            self.txn.add_plain(f == b'w', text, gap, end);
+            c.at += 2 + end;
+        })
+    }
+
     fn end_session(&mut self, at: usize) -> Parse<()> {
         self.end_txn(at)?;
         self.session += u32::from(std::mem::take(&mut self.begun));
@@ -45,7 +60,7 @@ impl<'l> AwditTest<'l> {
 
 impl Lines for AwditTest<'_> {
     fn line(&mut self, c: &mut Cursor<'_>, _line: usize) -> Parse<()> {
-        if is_blank(c) {
+        if self.plain_step(c).is_some() || is_blank(c) {
             return Ok(());
         }
         let at = c.at;
@@ -85,6 +100,19 @@ fn gap(c: &mut Cursor<'_>) -> Parse<()> {
 #[cfg(test)]
 mod tests {
     use crate::{FileFormat, read};
+
+    #[test]
+    fn usual_lines_are_read_like_those_with_more_spaces() {
+        let numbers =
+            ["0", "7", "-7", "007", "99999999999999999", "-99999999999999999", "18446744073709551615"];
+        let steps =
+            numbers.iter().flat_map(|key| numbers.map(|value| format!("r {key} {value}\nw {value} {key}\n")));
+        let text = steps.collect::<Vec<_>>().join("---\n");
+        let ops = |text: &str| {
+            Vec::from_iter(read(text.as_bytes(), "h").unwrap().history.iter().map(|it| it.to_op()))
+        };
+        assert_eq!(ops(&text), ops(&text.replace(' ', "  ")));
+    }
 
     #[test]
     fn sessions_are_clients_and_an_unwritten_zero_is_the_initial_value() {

@@ -54,7 +54,7 @@ pub(crate) fn read(c: &mut Cursor<'_>, loader: &mut Loader) -> Parse<()> {
     calls.extend(others);
     let known = Known::of(&calls);
     let txns: Vec<Vec<Value>> = calls.iter().map(|call| call.micro_operations(&known)).collect();
-    for (time_ns, n, invokes) in spans::events(calls.iter().map(|call| (call.start, call.end))) {
+    for (time_ns, n, invokes) in spans::events(calls.len(), |n| (calls[n].start, calls[n].end)) {
         let (call, txn) = (&calls[n as usize], &txns[n as usize]);
         if txn.is_empty() {
             continue;

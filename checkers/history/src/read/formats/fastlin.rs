@@ -46,28 +46,33 @@ impl<'l> Fastlin<'l> {
     /// Sorts the events. Each operation gets a separate client, because the file does not name clients.
     pub(crate) fn finish(&mut self) {
         let history = &mut self.loader.history;
-        for (time_ns, n, invokes) in spans::events(self.rows.iter().map(|row| (row.start, row.end))) {
-            let row = &self.rows[n as usize];
-            let (f, given) = match row.method.checked_sub(GIVEN.len()) {
-                None => (GIVEN[row.method], true),
-                Some(taken) => (TAKEN[taken], false),
-            };
-            let (kind, value) = match invokes {
-                true => (Type::Invoke, if given { row.value } else { PackedValue::NULL }),
-                false => (Type::Ok, row.value),
-            };
-            let label = history.labels.intern(kind, f, || Cow::Borrowed(f), None);
+        history.records.reserve_exact(2 * self.rows.len());
+        // For each method, the labels of a completion and of an invocation.
+        let mut labels = [[None; 2]; GIVEN.len() + TAKEN.len()];
+        let rows = &self.rows;
+        for (time_ns, n, invokes) in spans::events(rows.len(), |n| (rows[n].start, rows[n].end)) {
+            let Row { method, value, .. } = rows[n as usize];
+            let label = *labels[method][usize::from(invokes)].get_or_insert_with(|| {
+                let f = *GIVEN.iter().chain(&TAKEN).nth(method).expect("a row has a known method");
+                history.labels.intern(
+                    if invokes { Type::Invoke } else { Type::Ok },
+                    f,
+                    || Cow::Borrowed(f),
+                    None,
+                )
+            });
+            let value = if invokes && method >= GIVEN.len() { PackedValue::NULL } else { value };
             history.push_record(time_ns, Process::Client(n), label, value);
         }
     }
 
     fn row(&mut self, c: &mut Cursor<'_>) -> Parse<()> {
         let start = c.at;
-        while c.peek().is_some_and(|b| b.is_ascii_alphanumeric() || b == b'_') {
-            c.at += 1;
-        }
-        let name = &c.text[start..c.at];
-        let method = GIVEN.iter().chain(&TAKEN).position(|method| method.as_bytes() == name);
+        let name = c.rest().split(|&b| !b.is_ascii_alphanumeric() && b != b'_').next().unwrap_or_default();
+        c.at += name.len();
+        let is_named = |method: &&str| method.as_bytes() == name;
+        let taken = || Some(GIVEN.len() + TAKEN.iter().position(is_named)?);
+        let method = GIVEN.iter().position(is_named).or_else(taken);
         let method = method.ok_or_else(|| {
             c.misread_since(start, format!("a method: {}, {}", GIVEN.join(", "), TAKEN.join(", ")))
         })?;
@@ -85,13 +90,17 @@ impl<'l> Fastlin<'l> {
             return Err(ParseError::new(start, format!("at most {EVENTS_MAX} events"), "one more"));
         }
         let empty = method >= GIVEN.len() && value == Integer::from(-1i64);
-        let value =
-            if empty { PackedValue::NULL } else { self.loader.history.arena.encode(&value.to_value()) };
+        let value = match value.unsigned().and_then(PackedValue::of_natural) {
+            Some(packed) => packed,
+            None if empty => PackedValue::NULL,
+            None => self.loader.history.arena.encode(&value.to_value()),
+        };
         self.rows.push(Row { method, value, start: from, end: to });
         Ok(())
     }
 }
 
+#[inline(always)]
 fn time(c: &mut Cursor<'_>, expected: &'static str) -> Parse<u64> {
     let start = c.at;
     Integer::read(c, expected)?.unsigned().ok_or_else(|| c.misread_since(start, expected))

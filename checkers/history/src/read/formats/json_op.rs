@@ -132,7 +132,7 @@ fn events(c: &mut Cursor<'_>, loader: &mut Loader) -> Parse<()> {
 }
 
 /// Reads the object that describes the whole history.
-pub(super) fn header(c: &mut Cursor<'_>, loader: &mut Loader) -> Parse<()> {
+pub(crate) fn header(c: &mut Cursor<'_>, loader: &mut Loader) -> Parse<()> {
     let start = c.at;
     let header = json::value(c, DEPTH_MAX)?;
     let wrong = || {
