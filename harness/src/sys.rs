@@ -22,8 +22,8 @@ pub(crate) fn kill_with_parent(command: &mut Command) {
     }
 }
 
-/// Makes the allocator return large blocks to the system when they are freed. By default glibc stops doing so once such a
-/// block was freed, and each thread then keeps as much memory as its largest read of a set has needed.
+/// Makes the allocator return large blocks to the system when they are freed. By default glibc stops doing so once such
+/// a block was freed, and each thread then keeps as much memory as its largest read of a set has needed.
 pub(crate) fn return_large_blocks() {
     #[cfg(target_env = "gnu")]
     // SAFETY: the call only sets a parameter of the allocator, under the allocator's lock.

@@ -18,7 +18,7 @@ pub struct Omitted {
     pub first: usize,
 }
 
-/// What an excerpt records about the rest of its run.
+/// The facts that an excerpt records about the rest of its run.
 #[derive(Debug)]
 pub(crate) struct Rest {
     omitted: Vec<Omitted>,
@@ -56,9 +56,14 @@ impl History {
 
     /// Turns the positions in a verdict on this history into indices in its run.
     #[doc(hidden)]
-    pub fn with_indices_in_run(&self, mut verdict: Verdict) -> Verdict {
-        verdict.parts = verdict.parts.into_iter().map(|part| self.with_indices_in_run(part)).collect();
-        verdict.renumbered(|at| Some(self.index_in_run(at)))
+    pub fn with_indices_in_run(&self, verdict: Verdict) -> Verdict {
+        renumbered_with_parts(verdict, &|at| Some(self.index_in_run(at)))
+    }
+
+    /// The inverse of [`History::with_indices_in_run`]. Events that this history lacks are dropped.
+    #[doc(hidden)]
+    pub fn with_positions(&self, verdict: Verdict) -> Verdict {
+        renumbered_with_parts(verdict, &|index| self.position_of(index))
     }
 
     /// The position of the event that has this index in its run, if this history holds the event.
@@ -95,4 +100,9 @@ impl History {
         let candidates = self.records.iter().rev().take(if self.may_be_unordered { self.len() } else { 1 });
         candidates.map(|record| record.time_ns).chain(of_run).max().unwrap_or(0)
     }
+}
+
+fn renumbered_with_parts(mut verdict: Verdict, index: &dyn Fn(usize) -> Option<usize>) -> Verdict {
+    verdict.parts = verdict.parts.into_iter().map(|part| renumbered_with_parts(part, index)).collect();
+    verdict.renumbered(index)
 }

@@ -273,11 +273,17 @@ async fn run_and_judge(squall: &Squall, plan: Plan, store: &Store, mode: Mode) -
 /// The verdict on a run, and the history to which it refers. A history that was left on disk is judged in parts if
 /// possible, and an excerpt of it is returned.
 fn judge_run(judge: &Judge, history: Option<History>, run: &Run, config: &RunConfig) -> (Verdict, History) {
-    let budget = Budget::default().time(JUDGE_MAX);
+    // The time to judge a long run grows with its length.
+    let more =
+        if history.is_none() { Duration::from_secs_f64(config.time_limit_s / 2.0) } else { Duration::ZERO };
+    let budget = Budget::default().time(JUDGE_MAX + more);
     let whole = |history: History| (judge.judge(&history, &budget), history);
     let from_disk = || match long_run::judge(judge, run, config, false, &budget)? {
         Some(judged) => anyhow::Ok(judged),
-        None => Ok(whole(read_file(run.history_path())?.history)),
+        None => {
+            budget.ask().map_err(|spent| anyhow::anyhow!("{spent}"))?;
+            Ok(whole(read_file(run.history_path())?.history))
+        }
     };
     history.map_or_else(from_disk, |history| Ok(whole(history))).unwrap_or_else(|error| {
         let why = Verdict::unknown(BROKEN, format!("the history could not be read back: {error:#}"));

@@ -5,7 +5,7 @@ use std::fs::File;
 
 use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
-use serde_json::json;
+use serde_json::{Value, json};
 use squall_checkers::history::{JsonlWriter, Origin};
 use squall_checkers::{Budget, History, Judge, Op, Process, StoredRun, Type, Valid, Verdict};
 
@@ -49,7 +49,7 @@ fn compare(workload: &str, events: &[Op], is_cut_off: bool) -> Verdict {
     let (verdict, excerpt) = long.expect("a long run");
     assert_eq!(verdict.valid, whole.valid, "{workload}: {} | {}", verdict.summary, whole.summary);
     let part = |verdict: &Verdict, name| verdict.parts.iter().find(|part| part.checker == name).cloned();
-    for counts in ["stats", "errors"] {
+    for counts in ["stats", "errors", "messages"] {
         assert_eq!(part(&verdict, counts), part(&whole, counts), "{workload}");
     }
     assert!(excerpt.len() < events.len() / 4 + 50, "{workload}: {} of {}", excerpt.len(), events.len());
@@ -57,10 +57,10 @@ fn compare(workload: &str, events: &[Op], is_cut_off: bool) -> Verdict {
         let index = excerpt.index_in_run(event.index());
         assert_eq!(event.to_op(), Op { index: event.index(), ..events[index].clone() });
     }
-    if let Some(worst) = verdict.all_anomalies().first() {
-        let witness = excerpt.witness(&worst.witness);
+    for anomaly in verdict.all_anomalies().into_iter().take(20) {
+        let witness = excerpt.witness(&anomaly.witness);
         let alone = Judge::of(&witness).unwrap().judge(&witness, &Budget::default());
-        assert_eq!(alone.valid, Valid::False, "{workload}: {worst:?}");
+        assert_eq!(alone.valid, Valid::False, "{workload}: {anomaly:?}");
     }
     verdict
 }
@@ -76,7 +76,7 @@ fn is_judged_in_parts(workload: &str, ops: usize, fault: Fault, parts_min: u64) 
     }
     let invalid = events(workload, fault, ops);
     assert_eq!(compare(workload, &invalid, false).valid, Valid::False);
-    compare(workload, &invalid[..2 * ops - 100], false);
+    compare(workload, &invalid[..2 * ops - 100], workload == "log");
 }
 
 #[test]
@@ -105,7 +105,7 @@ fn a_final_read_is_judged_with_the_old_writes_of_its_key() {
             && !event.value[1].is_null()
     };
     let read = events.iter_mut().rev().find(is_old_read).unwrap();
-    read.value[1] = serde_json::Value::Null;
+    read.value[1] = Value::Null;
     assert!(read.index > 20_000);
     assert_eq!(compare("register", &events, false).all_anomalies()[0].kind, "stale-read");
 }
@@ -116,6 +116,33 @@ fn a_dequeue_is_judged_with_an_enqueue_that_failed_long_before() {
     let enqueue = events.iter_mut().find(|event| event.kind == Type::Ok && event.f == "enqueue").unwrap();
     enqueue.kind = Type::Fail;
     assert_eq!(compare("queue", &events, false).all_anomalies()[0].kind, "aborted-dequeue");
+}
+
+/// The events of these operations, one after the other, and the number of messages.
+fn in_turn(operations: impl IntoIterator<Item = (&'static str, Value, Value)>) -> Vec<Op> {
+    let op = |f, value| Op::new(f).process(Process::Client(0)).value(value);
+    let events =
+        operations.into_iter().flat_map(|(f, asked, told)| [op(f, asked), op(f, told).kind(Type::Ok)]);
+    events.chain([Judge::messages_event(900)]).zip(0..).map(|(event, at)| event.at(at * 1000)).collect()
+}
+
+#[test]
+fn the_witnesses_of_a_checker_with_parts_name_the_right_events() {
+    let write = |key: u64, value: u64| ("write", json!([key, value]), json!([key, value]));
+    let read = |key: u64, value: u64| ("read", json!([key, null]), json!([key, value]));
+    let key = |key| [write(key, 1), write(key, 2), read(key, if key == 200 { 1 } else { 2 })];
+    let verdict = compare("register", &in_turn((0..300).flat_map(key)), false);
+    let session = verdict.parts.iter().find(|part| part.checker == "session").unwrap();
+    assert!(session.valid == Valid::False && session.anomalies.is_empty(), "{session:#?}");
+}
+
+#[test]
+fn a_bank_whose_first_read_lacks_an_account_is_judged_as_a_whole() {
+    let transfer = json!({"from": 0, "to": 1, "amount": 5});
+    let first = [("read", Value::Null, json!({"0": 80})), ("transfer", transfer.clone(), transfer)];
+    let events = in_turn(first.into_iter().chain(vec![("read", Value::Null, json!({"0": 75, "1": 5})); 500]));
+    let (whole, long) = judged(Origin { workload: "bank".to_owned(), model: None }, &events, false);
+    assert!(whole.valid == Valid::True && long.is_none());
 }
 
 /// A short history of `set` or `queue` in which three clients get arbitrary, often plausible answers.

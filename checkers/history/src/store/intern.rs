@@ -52,8 +52,8 @@ impl Interner {
         self.text(value.to_value().to_string().as_bytes())
     }
 
-    /// Loads the table entries of these integers into the processor's cache. The loads overlap because no branch depends
-    /// on them, so this and the lookups together are faster than the lookups alone.
+    /// Loads the table entries of these integers into the processor's cache. The loads overlap because no branch
+    /// depends on them, so this and the lookups together are faster than the lookups alone.
     #[inline]
     #[doc(hidden)]
     pub fn prefetch(&self, ints: impl Iterator<Item = i64>) {

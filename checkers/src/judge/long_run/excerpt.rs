@@ -50,8 +50,5 @@ pub(super) fn read(
     })?;
     let mut excerpt = events.into_history(stored);
     excerpt.set_omitted(omitted.into_values().collect(), period_ns, survey.end_ns);
-    if stored.is_cut_off {
-        excerpt.mark_cut_off();
-    }
     Ok(excerpt)
 }

@@ -47,7 +47,8 @@ impl Judge {
     /// Judges a long run without loading its history. Returns the verdict and an excerpt of the history, to whose
     /// positions the verdict refers. The check ends with the first part that has a violation.
     ///
-    /// Returns `None` if the history is not long, or if its checkers need all of it at once.
+    /// Returns `None` if the history is not long, if its checkers need all of it at once, or if the budget is spent
+    /// before the first pass is over.
     ///
     /// # Errors
     /// If the file cannot be read.
@@ -59,10 +60,11 @@ impl Judge {
     ) -> Result<Option<(Verdict, History)>, ReadError> {
         let division = Division::of(&stored.origin).filter(|_| self.is_built_in(&stored.origin));
         let Some(division) = division else { return Ok(None) };
-        let Some(survey) = Survey::of(stored, division)?.filter(|survey| survey.bytes > stored.bytes_max)
-        else {
+        let Some(survey) = Survey::of(stored, division, budget)? else { return Ok(None) };
+        if survey.bytes <= stored.bytes_max {
             return Ok(None);
-        };
+        }
+        let stored = &StoredRun { is_cut_off: stored.is_cut_off || survey.is_cut_off, ..stored.clone() };
         let mut sum = Sum::default();
         parts::visit(stored, division, &survey, &mut |part| {
             sum.add(run(&self.checkers, part, budget), part, division.can_show_violation(part));
@@ -74,7 +76,7 @@ impl Judge {
         let verdicts = self.checkers.iter().zip(sum.verdicts(is_complete)).map(|(checker, verdict)| {
             match models::only_counts(checker.as_ref()) {
                 true => checker.check(&excerpt),
-                false => verdict.renumbered(|index| excerpt.position_of(index)),
+                false => excerpt.with_positions(verdict),
             }
         });
         Ok(Some((Judge::with_rules(verdicts.collect(), &excerpt), excerpt)))
@@ -106,7 +108,7 @@ struct Sum {
 impl Sum {
     fn add(&mut self, verdicts: Vec<Verdict>, part: &History, can_show_violation: bool) {
         self.parts += 1;
-        let anomalies = || verdicts.iter().flat_map(|verdict| &verdict.anomalies);
+        let anomalies = || verdicts.iter().flat_map(Verdict::all_anomalies);
         let is_meaningful = can_show_violation || anomalies().next().is_some();
         if anomalies().next().is_some() {
             let pairs = part.pairs();
@@ -131,7 +133,7 @@ impl Sum {
     /// The verdict of each checker. Counts that hold for one part only are left out.
     fn verdicts(self, is_complete: bool) -> impl Iterator<Item = Verdict> {
         let (parts, is_violated) = (self.parts, !self.witnesses.is_empty());
-        self.worst.into_iter().map(move |verdict| match verdict.valid {
+        self.worst.into_iter().map(move |mut verdict| match verdict.valid {
             Valid::True if is_violated => {
                 Verdict::unknown(verdict.checker, "the check of this long run ended at its first violation")
             }
@@ -141,8 +143,15 @@ impl Sum {
             Valid::True => {
                 Verdict::valid(verdict.checker, "holds in every part of the history").stat("parts", parts)
             }
-            Valid::False => Verdict { summary: verdict.anomalies[0].sentence.clone(), ..verdict },
-            Valid::Unknown => Verdict { summary: verdict.reason.clone().unwrap_or_default(), ..verdict },
+            Valid::False | Valid::Unknown => {
+                let worst = verdict.all_anomalies().first().map(|worst| worst.sentence.clone());
+                let finding = worst.or_else(|| verdict.reason.clone()).unwrap_or_default();
+                if !verdict.summary.contains(&finding) {
+                    verdict.summary = finding;
+                }
+                verdict.stats.retain(|_, stat| !stat.is_number());
+                verdict
+            }
         })
     }
 }

@@ -17,7 +17,7 @@ pub(super) fn visit(
     survey: &Survey,
     judge: &mut dyn FnMut(&History) -> ControlFlow<()>,
 ) -> Result<(), ReadError> {
-    let (mut window, mut kept_bytes, mut is_cut_off) = (Events::default(), 0, stored.is_cut_off);
+    let (mut window, mut kept_bytes) = (Events::default(), 0);
     let mut flow = ControlFlow::Continue(());
     visit_events(stored.path, &mut |index, event| {
         // The file of a run that is in progress has grown since the survey.
@@ -30,7 +30,6 @@ pub(super) fn visit(
         } else if event.is_client() {
             window.push(index, event);
         }
-        is_cut_off |= event.marks_cut_off();
         if window.history.memory_bytes() >= stored.part_bytes().max(2 * kept_bytes) {
             let part = window.split(division, survey, index + 1);
             kept_bytes = window.history.memory_bytes();
@@ -48,9 +47,6 @@ pub(super) fn visit(
         if division == Division::Set {
             // A reduced read of two elements looks like a key and a value.
             last.set_keyed(false);
-        }
-        if is_cut_off {
-            last.mark_cut_off();
         }
         let _ = judge(&last);
     }
@@ -71,7 +67,7 @@ struct Operation<'a> {
     completion: Option<OpRef<'a>>,
 }
 
-/// What becomes of an operation when the window is split.
+/// The place of an operation after the window is split.
 #[derive(Clone, Copy, Default)]
 struct Fate {
     is_in_part: bool,
@@ -87,6 +83,9 @@ impl Events {
     pub(super) fn into_history(mut self, stored: &StoredRun<'_>) -> History {
         self.history.set_origin(stored.origin.clone());
         self.history.set_indices_in_run(self.indices);
+        if stored.is_cut_off {
+            self.history.mark_cut_off();
+        }
         self.history
     }
 

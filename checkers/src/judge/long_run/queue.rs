@@ -7,14 +7,14 @@ use crate::history::{OpRef, Raw, Refusal};
 use crate::intern::FastBuild;
 use crate::judge::live::ranges::Ranges;
 
-/// What became of the elements of a queue.
+/// The fate of each element of a queue.
 #[derive(Debug, Default)]
 pub(super) struct QueueSurvey {
-    /// Those whose enqueue has begun.
+    /// The elements whose enqueue has begun.
     begun: Ranges,
     failed: Ranges,
     dequeued: Ranges,
-    /// Those that were dequeued before their enqueue began, or although it failed.
+    /// The elements that were dequeued before their enqueue began, or although it failed.
     suspects: HashSet<i64, FastBuild>,
     /// The latest invocation of a dequeue that found the queue empty.
     emptied: Option<usize>,

@@ -8,10 +8,13 @@ use super::division::Division;
 use super::queue::QueueSurvey;
 use super::set::SetSurvey;
 use crate::history::{OpRef, Raw, ReadError, visit_events};
-use crate::intern::FastBuild;
+use crate::intern::{FastBuild, Interner};
 use crate::judge::coverage::has_write;
 use crate::judge::live::ranges::Ranges;
-use crate::{Process, Type};
+use crate::{Budget, Process, Type};
+
+/// The number of events between two budget checks.
+const CHECK_INTERVAL: usize = 1 << 16;
 
 #[derive(Debug, Default)]
 pub(super) struct Survey {
@@ -19,30 +22,40 @@ pub(super) struct Survey {
     /// The memory that the whole history would take.
     pub(super) bytes: usize,
     pub(super) end_ns: u64,
+    pub(super) is_cut_off: bool,
     pub(super) keys: KeyUses,
     pub(super) queue: QueueSurvey,
     pub(super) set: SetSurvey,
     /// The operations that never complete, by process: the index of the invocation, and its value if it is an integer.
     open: HashMap<Process, (usize, Option<i64>), FastBuild>,
+    /// The accounts of a bank's first read.
+    accounts: Option<Interner>,
     first_failure: Option<usize>,
     first_committed_write: Option<usize>,
     last_success: Option<usize>,
 }
 
 impl Survey {
-    /// Surveys a history. Returns `None` if it has events that its workload does not produce.
-    pub(super) fn of(stored: &StoredRun<'_>, division: Division) -> Result<Option<Survey>, ReadError> {
+    /// Surveys a history. Returns `None` if it has events that its workload does not produce, or if the budget is
+    /// spent.
+    pub(super) fn of(
+        stored: &StoredRun<'_>,
+        division: Division,
+        budget: &Budget,
+    ) -> Result<Option<Survey>, ReadError> {
         // At this period, the keys in use fill about half of a part.
         let keys = KeyUses { period: (stored.part_bytes() / 256).max(1), ..KeyUses::default() };
-        let (mut survey, mut is_usual) = (Survey { keys, ..Survey::default() }, true);
+        let (mut survey, mut goes_on) = (Survey { keys, ..Survey::default() }, true);
         visit_events(stored.path, &mut |index, event| {
             (survey.events, survey.end_ns) = (index + 1, event.time_ns());
             survey.bytes += event.memory_bytes();
             survey.keys.forget_idle_keys(index);
-            is_usual = !event.is_client() || survey.note(index, event, division).is_some();
-            if is_usual { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+            goes_on = !event.is_client() || survey.note(index, event, division).is_some();
+            goes_on &= index % CHECK_INTERVAL != 0 || budget.ask().is_ok();
+            survey.is_cut_off |= event.marks_cut_off();
+            if goes_on { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         })?;
-        Ok(is_usual.then_some(survey))
+        Ok(goes_on.then_some(survey))
     }
 
     fn note(&mut self, index: usize, event: OpRef<'_>, division: Division) -> Option<()> {
@@ -69,8 +82,18 @@ impl Survey {
         match division {
             Division::Queue => self.queue.note(event, invocation, argument),
             Division::Set => self.set.note(event, invocation, argument),
+            Division::Bank if event.kind() == Type::Ok && event.f() == "read" => self.note_accounts(event),
             _ => Some(()),
         }
+    }
+
+    /// Returns `None` if a read has an account that the first one lacks. Whether that account exists depends on the
+    /// transfers of the whole run.
+    fn note_accounts(&mut self, read: OpRef<'_>) -> Option<()> {
+        let known = self.accounts.as_ref().map(Interner::len);
+        let accounts = self.accounts.get_or_insert_default();
+        read.raw().entries()?.for_each(|(account, _)| _ = accounts.intern_raw(account));
+        known.is_none_or(|known| known == accounts.len()).then_some(())
     }
 
     /// The invocations of the operations that the judge's rules look at, besides counting the others.

@@ -16,6 +16,9 @@ use crate::cli::test::BROKEN;
 use crate::exit::{BadArgument, NothingRan};
 use crate::long_run;
 
+/// A history whose file is no larger than this is read even if the time is up, so that the verdict has its totals.
+const LOADED_ANYWAY: u64 = 1 << 20;
+
 impl Checking<'_> {
     pub(super) fn run(&self, wanted: &str) -> Result<Judged> {
         let run = find(self.store, wanted).map_err(|error| match wanted {
@@ -42,7 +45,11 @@ impl Checking<'_> {
                 (verdict, None, None)
             }
             None => {
-                if let Err(spent) = self.load(&run, &mut data, begun)? {
+                let loaded = match budget.ask() {
+                    Err(spent) if run.history_path().metadata()?.len() > LOADED_ANYWAY => Err(spent),
+                    _ => self.load(&run, &mut data, begun)?,
+                };
+                if let Err(spent) = loaded {
                     return Ok(Judged::unread(run.id(), spent));
                 }
                 let damage = damage(&run, &data.history);

@@ -39,6 +39,7 @@ fn the_witness_of_a_long_run_names_the_events_of_its_file() {
     let witness = run.history().witness(&Vec::from_iter(events.map(|event| event as usize)));
     assert_eq!(squall_checkers::check(&witness).valid, squall_checkers::Valid::False);
     assert!(run.holds("report.html", "This run is long") && run.holds("report.html", "After healing"));
+    assert!(!run.holds("evidence.json", "lost for good"), "a stale read loses nothing");
 }
 
 #[test]

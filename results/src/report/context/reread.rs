@@ -237,6 +237,10 @@ impl Write {
         own: &OpRow,
         known_ns: u64,
     ) -> Option<Write> {
+        // An excerpt may lack the operation that overwrote a value.
+        if history.excerpt_ns().is_some() && !self.is_element {
+            return None;
+        }
         let (keyed, mut missed_on) = (history.is_keyed(), BTreeSet::new());
         // An operation of unknown outcome may take effect at any later time.
         let may_be_later = |row: &&OpRow| row.outcome != Outcome::Ok || row.end_ns >= own.start_ns;
@@ -256,7 +260,10 @@ impl Write {
                 }
             }
         }
-        self.missed_on = missed_on.into_iter().map(str::to_owned).collect();
+        // An excerpt may lack reads on other nodes that also missed the write.
+        if history.excerpt_ns().is_none() {
+            self.missed_on = missed_on.into_iter().map(str::to_owned).collect();
+        }
         Some(self)
     }
 }

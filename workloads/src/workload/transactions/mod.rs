@@ -28,8 +28,8 @@ const WRITES_MAX: u64 = 256;
 /// The number of keys that are read at the end.
 const FINAL_KEYS: u64 = 32;
 
-/// After this many transactions all keys are replaced at once. No transaction links the old keys with the new ones, so a
-/// long history can be checked in parts.
+/// After this many transactions all keys are replaced at once. No transaction links the old keys with the new ones, so
+/// a long history can be checked in parts.
 const EPOCH_TXNS: u64 = 10_000;
 
 /// The active keys, each with its number of writes so far, and the next unused key.

@@ -49,6 +49,11 @@ class Overview extends Track {
     }
     const rates = density.rates(axis.min, axis.max * 1.0000001, columns);
     drawStack(ctx, rates, columns, axis.gutter, axis.plot, height - 4, height, maxRate(rates));
+    if (run.meta.excerpt) {
+      const [from, to] = [run.meta.excerpt.from_ns, run.meta.excerpt.to_ns].map(x);
+      ctx.fillStyle = theme.quiet;
+      for (let at = axis.gutter; at < axis.gutter + axis.plot; at += 6) if (at < from || at > to) ctx.fillRect(at, 0, 1, height);
+    }
     ctx.fillStyle = theme.bad;
     // Anomalies without a card are marked too; many share a pixel.
     const others = run.meta.also.map(event => run.end[run.opOfEvent[event]]).filter(time => time !== undefined);
@@ -68,6 +73,7 @@ class Overview extends Track {
     ctx.strokeRect(left + .5, .5, Math.max(2, right - left - 1), height - 1);
     const legend = [["ok", theme.ok], ["fail", theme.fail], ["info", theme.info]];
     if (bands.length) legend.push(["shaded: fault", theme.quiet]);
+    if (run.meta.excerpt) legend.push(["striped: not on this page", theme.quiet]);
     if (this.marks.size) legend.push(["▼ anomaly", theme.bad]);
     this.say("Whole run", legend);
   }
