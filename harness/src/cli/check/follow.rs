@@ -42,13 +42,15 @@ pub(super) struct Watch<'a> {
 /// The input that is to be judged.
 pub(super) struct Followed {
     pub(super) input: Box<dyn Read + Send>,
-    /// Whether the input was cut off at a violation, before the writer finished.
+    /// Whether the input was cut off at a violation or a malformed line, before the writer finished.
     pub(super) is_cut_off: bool,
 }
 
 /// Why a watch has ended.
 enum End {
     Violation,
+    /// A complete line is malformed, whatever may follow it.
+    Malformed,
     /// The input has ended, the user has interrupted the watch, or this kind of history cannot be judged by a prefix.
     ReadTheRest,
 }
@@ -62,7 +64,7 @@ impl Watch<'_> {
         let rest = Chunks::of(source);
         let mut spool = Spool { file, len: 0, lines_end: 0, rest, next_check: Instant::now() + FIRST_CHECK };
         let Err(end) = self.watch(&mut spool);
-        let is_cut_off = matches!(end, End::Violation);
+        let is_cut_off = matches!(end, End::Violation | End::Malformed);
         let Spool { file, len, lines_end, rest, .. } = spool;
         let input: Box<dyn Read + Send> = match is_cut_off {
             true => Box::new(Part { file, at: 0, end: lines_end }),
@@ -97,7 +99,9 @@ impl Watch<'_> {
         let mut suspected = None;
         loop {
             let judged = spool.lines_end;
-            let parsed = self.parse(&spool.text(0, judged)?)?;
+            let text = spool.text(0, judged)?;
+            let parsed =
+                self.parse(&text).map_err(|end| if is_json_lines(&text) { end } else { End::ReadTheRest })?;
             // Do not judge a single client's events: the input may continue with the clients whose writes it has read.
             let prepared = has_several_clients(&parsed.history).then(|| (self.prepare)(parsed)).flatten();
             let Some((history, judge)) = prepared else { return Ok(None) };
@@ -117,7 +121,7 @@ impl Watch<'_> {
         }
     }
 
-    /// Feeds the lines to the live judge as they arrive, until it sees a violation.
+    /// Feeds the lines to the live judge as they arrive, until it sees a violation or a batch that it cannot read.
     fn check_batches(&self, spool: &mut Spool, mut live: LiveJudge<'_>) -> Result<(), End> {
         // A batch is parsed as a history, so it begins with the invocations that are still open.
         let (mut fed, mut open, mut open_count, mut has_warned) = (0, Vec::new(), 0, false);
@@ -127,7 +131,7 @@ impl Watch<'_> {
                 let new = spool.batch(fed)?;
                 fed += new.len() as u64;
                 let text = [open, new].concat();
-                let batch = self.parse(&text)?.history;
+                let Ok(Parsed { history: batch, .. }) = self.parse(&text) else { return Ok(()) };
                 batch.iter().skip(open_count).for_each(|event| live.push_event(event));
                 (open, open_count) = open_invocations(&text, &batch);
                 match live.check(&Budget::default().time(CHECK_MAX)) {
@@ -146,7 +150,7 @@ impl Watch<'_> {
     /// Parses the input, which must have one event per line (apart from a header) in time order. Other formats cannot
     /// be judged by a prefix, because a later line may explain an earlier one.
     fn parse(&self, text: &[u8]) -> Result<Parsed, End> {
-        let parsed = history::read_with(text, "", self.options).map_err(|_| End::ReadTheRest)?;
+        let parsed = history::read_with(text, "", self.options).map_err(|_| End::Malformed)?;
         let (events, lines) = (parsed.history.len(), lines(text).count());
         let is_plain = (lines.saturating_sub(1)..=lines).contains(&events)
             && parsed.history.has_real_time()
@@ -160,6 +164,14 @@ impl Watch<'_> {
 pub(super) fn determines_checker(facts: &Facts) -> bool {
     const UPDATES: [&str; 7] = ["write", "put", "cas", "append", "enqueue", "push", "txn"];
     facts.transactions() || UPDATES.iter().any(|f| facts.fs.contains(*f)) && !facts.fs.contains("acquire")
+}
+
+/// Whether the text begins with a JSON object on one line. In other formats, later lines may complete earlier ones.
+fn is_json_lines(text: &[u8]) -> bool {
+    FileFormat::detect(text) == Some(FileFormat::Jsonl)
+        && lines(text)
+            .next()
+            .is_some_and(|line| serde_json::from_slice::<serde::de::IgnoredAny>(line).is_ok())
 }
 
 fn has_several_clients(history: &History) -> bool {

@@ -50,6 +50,16 @@ fn a_violation_late_in_a_long_input_is_reported() {
 }
 
 #[test]
+fn a_malformed_line_is_named_while_the_input_is_open() {
+    for keys in [2, 9000] {
+        let said =
+            check(&[rounds(0..keys, 1), "{\"process\":}\n".to_owned() + &rounds(keys..keys + 1, 1)], true);
+        assert!(said.stderr.contains(&format!("standard input:{}:", 4 * keys + 1)), "{said:#?}");
+        said.code(254);
+    }
+}
+
+#[test]
 fn a_valid_input_is_judged_to_its_end() {
     let whole = rounds(0..9000, 1);
     let (first, second) = whole.split_at(1_500_001);
