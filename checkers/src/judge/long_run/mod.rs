@@ -51,7 +51,7 @@ impl Judge {
     /// before the first pass is over.
     ///
     /// # Errors
-    /// If the file cannot be read.
+    /// If the file cannot be read again after the first pass.
     #[doc(hidden)]
     pub fn judge_long_run(
         &self,
@@ -60,7 +60,7 @@ impl Judge {
     ) -> Result<Option<(Verdict, History)>, ReadError> {
         let division = Division::of(&stored.origin).filter(|_| self.is_built_in(&stored.origin));
         let Some(division) = division else { return Ok(None) };
-        let Some(survey) = Survey::of(stored, division, budget)? else { return Ok(None) };
+        let Some(survey) = Survey::of(stored, division, budget) else { return Ok(None) };
         if survey.bytes <= stored.bytes_max {
             return Ok(None);
         }

@@ -7,7 +7,7 @@ use super::StoredRun;
 use super::division::Division;
 use super::queue::QueueSurvey;
 use super::set::SetSurvey;
-use crate::history::{OpRef, Raw, ReadError, visit_events};
+use crate::history::{OpRef, Raw, visit_events};
 use crate::intern::{FastBuild, Interner};
 use crate::judge::coverage::has_write;
 use crate::judge::live::ranges::Ranges;
@@ -36,13 +36,9 @@ pub(super) struct Survey {
 }
 
 impl Survey {
-    /// Surveys a history. Returns `None` if it has events that its workload does not produce, or if the budget is
-    /// spent.
-    pub(super) fn of(
-        stored: &StoredRun<'_>,
-        division: Division,
-        budget: &Budget,
-    ) -> Result<Option<Survey>, ReadError> {
+    /// Surveys a history. Returns `None` if the budget is spent, or if the file is not as a run of its workload writes
+    /// it. The general reader then either reads the file or says what is wrong with it.
+    pub(super) fn of(stored: &StoredRun<'_>, division: Division, budget: &Budget) -> Option<Survey> {
         // At this period, the keys in use fill about half of a part.
         let keys = KeyUses { period: (stored.part_bytes() / 256).max(1), ..KeyUses::default() };
         let (mut survey, mut goes_on) = (Survey { keys, ..Survey::default() }, true);
@@ -54,8 +50,9 @@ impl Survey {
             goes_on &= index % CHECK_INTERVAL != 0 || budget.ask().is_ok();
             survey.is_cut_off |= event.marks_cut_off();
             if goes_on { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
-        })?;
-        Ok(goes_on.then_some(survey))
+        })
+        .ok()?;
+        goes_on.then_some(survey)
     }
 
     fn note(&mut self, index: usize, event: OpRef<'_>, division: Division) -> Option<()> {
