@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use crate::{History, OpRef, Type, Verdict};
+use crate::{History, Label, OpRef, Type, Verdict};
 
 /// The operations of clients that an excerpt leaves out, as far as they have one function and one outcome.
 #[derive(Clone, Debug)]
@@ -18,12 +18,22 @@ pub struct Omitted {
     pub first: usize,
 }
 
+/// A number of events with one type, function and error. Another count may have the same three.
+#[derive(Clone, Copy, Debug)]
+#[doc(hidden)]
+pub struct EventCount<'a> {
+    pub kind: Type,
+    pub f: &'a str,
+    pub error: Option<&'a str>,
+    pub count: usize,
+}
+
 /// The facts that an excerpt records about the rest of its run.
 #[derive(Debug)]
 pub(crate) struct Rest {
     omitted: Vec<Omitted>,
     complete_ns: Range<u64>,
-    end_ns: u64,
+    pub(crate) end_ns: u64,
 }
 
 impl History {
@@ -57,13 +67,13 @@ impl History {
     /// Turns the positions in a verdict on this history into indices in its run.
     #[doc(hidden)]
     pub fn with_indices_in_run(&self, verdict: Verdict) -> Verdict {
-        renumbered_with_parts(verdict, &|at| Some(self.index_in_run(at)))
+        verdict.renumbered(|at| Some(self.index_in_run(at)))
     }
 
     /// The inverse of [`History::with_indices_in_run`]. Events that this history lacks are dropped.
     #[doc(hidden)]
     pub fn with_positions(&self, verdict: Verdict) -> Verdict {
-        renumbered_with_parts(verdict, &|index| self.position_of(index))
+        verdict.renumbered(|index| self.position_of(index))
     }
 
     /// The position of the event that has this index in its run, if this history holds the event.
@@ -82,10 +92,27 @@ impl History {
         self.about.rest = Some(Arc::new(Rest { omitted, complete_ns, end_ns }));
     }
 
-    /// The operations of the run that this history lacks. Code that counts operations must add them.
+    /// The operations of the run that this history lacks. Code that counts operations must add them, or use
+    /// [`History::event_counts`].
     #[doc(hidden)]
     pub fn omitted(&self) -> &[Omitted] {
         self.about.rest.as_ref().map_or(&[], |rest| &rest.omitted)
+    }
+
+    /// Counts the clients' events in the whole run, the omitted ones included.
+    #[doc(hidden)]
+    pub fn event_counts(&self) -> impl Iterator<Item = EventCount<'_>> {
+        let present = self.labels_of_clients().into_iter().filter(|label| label.events > 0);
+        let present = present.map(|Label { kind, f, error, events }| EventCount {
+            kind,
+            f,
+            error,
+            count: events as usize,
+        });
+        present.chain(self.omitted().iter().flat_map(|Omitted { kind, f, error, count, .. }| {
+            let invocations = EventCount { kind: Type::Invoke, f, error: None, count: *count };
+            [invocations, EventCount { kind: *kind, error: error.as_deref(), ..invocations }]
+        }))
     }
 
     /// If this is an excerpt of a long run, the period of which it has all operations.
@@ -93,16 +120,4 @@ impl History {
     pub fn excerpt_ns(&self) -> Option<Range<u64>> {
         self.about.rest.as_ref().map(|rest| rest.complete_ns.clone())
     }
-
-    /// The latest time of an event, in nanoseconds since the start of the run.
-    pub fn end_ns(&self) -> u64 {
-        let of_run = self.about.rest.as_ref().map(|rest| rest.end_ns);
-        let candidates = self.records.iter().rev().take(if self.may_be_unordered { self.len() } else { 1 });
-        candidates.map(|record| record.time_ns).chain(of_run).max().unwrap_or(0)
-    }
-}
-
-fn renumbered_with_parts(mut verdict: Verdict, index: &dyn Fn(usize) -> Option<usize>) -> Verdict {
-    verdict.parts = verdict.parts.into_iter().map(|part| renumbered_with_parts(part, index)).collect();
-    verdict.renumbered(index)
 }

@@ -53,7 +53,7 @@ use std::sync::OnceLock;
 pub use budget::{Budget, Lease, Spent};
 pub use checker::{Checker, Properties, from_fn};
 #[doc(hidden)]
-pub use excerpt::Omitted;
+pub use excerpt::{EventCount, Omitted};
 pub use format::FileFormat;
 #[doc(hidden)]
 pub use journal::crash::Crash;
@@ -318,8 +318,14 @@ impl History {
 
     /// The index of an event in the recorded history; none for a synthetic event.
     fn number(&self, index: usize) -> Option<usize> {
-        let index = index.checked_sub(self.about.synthetic)?;
-        Some(self.about.numbers.get(index).copied().unwrap_or(index))
+        Some(self.index_in_run(index.checked_sub(self.about.synthetic)?))
+    }
+
+    /// The latest time of an event, in nanoseconds since the start of the run.
+    pub fn end_ns(&self) -> u64 {
+        let of_run = self.about.rest.as_ref().map(|rest| rest.end_ns);
+        let candidates = self.records.iter().rev().take(if self.may_be_unordered { self.len() } else { 1 });
+        candidates.map(|record| record.time_ns).chain(of_run).max().unwrap_or(0)
     }
 
     /// Every distinct type, function and error, with the number of events that have it.

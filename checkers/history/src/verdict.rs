@@ -233,9 +233,12 @@ impl Verdict {
         if events.is_empty() { self } else { self.stat(Verdict::ALSO_AT, events.join(" ")) }
     }
 
-    /// Maps event indices to those of another history. Events without one are dropped.
+    /// Maps the event indices in this verdict and its parts to those of another history. Events without one are
+    /// dropped.
     #[doc(hidden)]
     pub fn renumbered(mut self, index: impl Fn(usize) -> Option<usize>) -> Verdict {
+        let index: &dyn Fn(usize) -> Option<usize> = &index;
+        self.parts = self.parts.into_iter().map(|part| part.renumbered(index)).collect();
         for anomaly in &mut self.anomalies {
             anomaly.witness = anomaly.witness.iter().filter_map(|&at| index(at)).collect();
             let moved = |edge: Edge| Some(Edge { from: index(edge.from)?, to: index(edge.to)?, ..edge });

@@ -9,9 +9,8 @@ pub(super) const NAME: &str = "messages";
 /// A valid verdict with the figures; `None` if the history records no count, or has no operations.
 pub(super) fn summarize(history: &History) -> Option<Verdict> {
     let messages = super::recorded(history, NAME, "between_servers")?.as_u64()?;
-    let invocations = history.iter().filter(|event| event.is_client() && event.kind() == Type::Invoke);
-    let operations =
-        invocations.count() + history.omitted().iter().map(|omitted| omitted.count).sum::<usize>();
+    let invocations = history.event_counts().filter(|events| events.kind == Type::Invoke);
+    let operations: usize = invocations.map(|events| events.count).sum();
     let per_op = (operations > 0).then(|| messages as f64 / operations as f64)?;
     let (all, of) = (thousands(messages as usize), count(operations, "operation"));
     let summary = format!("{per_op:.2} per operation: {all} between servers, {of}");

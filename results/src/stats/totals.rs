@@ -34,14 +34,9 @@ impl Totals {
     /// Counts a history and a fault journal.
     pub fn of(history: &History, faults: &[FaultEvent]) -> Totals {
         let mut totals = Totals { duration_ns: history.end_ns(), ..Totals::default() };
-        let present =
-            history.labels_of_clients().into_iter().map(|label| (label.kind, u64::from(label.events)));
-        let omitted = history
-            .omitted()
-            .iter()
-            .flat_map(|it| [Type::Invoke, it.kind].map(|kind| (kind, it.count as u64)));
-        for (kind, events) in present.chain(omitted) {
-            match kind {
+        for counted in history.event_counts() {
+            let events = counted.count as u64;
+            match counted.kind {
                 Type::Invoke => totals.ops += events,
                 Type::Ok => totals.ok += events,
                 Type::Fail => totals.fail += events,

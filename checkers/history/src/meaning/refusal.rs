@@ -73,11 +73,8 @@ impl History {
     /// The most frequent client error among the functions that match `wanted`, with its count.
     pub fn usual_error(&self, wanted: impl Fn(&str) -> bool) -> Option<(&str, u64)> {
         let mut errors: HashMap<&str, u64> = HashMap::new();
-        for event in self.iter().filter(|event| event.is_client() && wanted(event.f())) {
-            event.error().into_iter().for_each(|error| *errors.entry(error).or_default() += 1);
-        }
-        for omitted in self.omitted().iter().filter(|omitted| wanted(&omitted.f)) {
-            omitted.error.iter().for_each(|error| *errors.entry(error).or_default() += omitted.count as u64);
+        for events in self.event_counts().filter(|events| wanted(events.f)) {
+            events.error.iter().for_each(|error| *errors.entry(error).or_default() += events.count as u64);
         }
         errors.into_iter().max_by_key(|&(error, count)| (count, std::cmp::Reverse(error)))
     }

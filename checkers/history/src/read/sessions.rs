@@ -66,8 +66,8 @@ impl Txn {
             out.extend_from_slice(tail);
             out.truncate(start + tail_at + tail_len);
         };
-        let tails = [(b",null]", gap, 6), (b"]     ", end, 1)];
-        let ((tail, at, len), (closing, ..)) = (tails[usize::from(writes)], tails[1]);
+        let closing = b"]     ";
+        let (tail, at, len) = std::hint::select_unpredictable(writes, (closing, end, 1), (b",null]", gap, 6));
         append(&mut self.asked, tail, at, len);
         append(&mut self.told, closing, end, 1);
         self.reads |= !writes;
