@@ -17,6 +17,9 @@ use squall_checkers::{FaultEvent, History, Phase};
 /// A command that takes this long counts as hung. No test comes close, even on a busy machine.
 const HANG: Duration = Duration::from_secs(180);
 
+/// The operations per second of a run that names no rate. The default rate would double the CPU time of most runs.
+const RATE: &str = "100";
+
 /// The user and the group `nobody`.
 pub(crate) const NOBODY: u32 = 65_534;
 
@@ -55,7 +58,7 @@ impl Folder {
         {
             command.env_remove(name);
         }
-        command.env("PATH", squall_testkit::search_path());
+        command.env("PATH", squall_testkit::search_path()).env("SQUALL_RATE", RATE);
         command.current_dir(self.path()).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
         command
     }
@@ -250,15 +253,19 @@ pub(crate) fn said(child: Child) -> Said {
     Said { code, stdout: text(stdout), stderr: text(stderr) }
 }
 
-/// Polls `ask` until it returns a value. Fails the test after [`HANG`].
+/// Polls `ask` until it returns a value. Fails the test after [`HANG`]. An `ask` that takes long, such as one that
+/// starts a process, is called less often, so that polling leaves the processor to the other tests.
 pub(crate) fn until<T>(what: &str, mut ask: impl FnMut() -> Option<T>) -> T {
     let deadline = Instant::now() + HANG;
     loop {
+        let asked = Instant::now();
         match ask() {
             Some(answer) => return answer,
             None => assert!(Instant::now() < deadline, "this did not come: {what}"),
         }
-        std::thread::sleep(Duration::from_millis(5));
+        std::thread::sleep(
+            (10 * asked.elapsed()).clamp(Duration::from_millis(10), Duration::from_millis(500)),
+        );
     }
 }
 

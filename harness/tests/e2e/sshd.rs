@@ -230,7 +230,7 @@ impl Machines {
                 println!("nothing is left after {:?}", start.elapsed());
                 return;
             }
-            std::thread::sleep(Duration::from_millis(20));
+            std::thread::sleep(Duration::from_millis(200));
         }
         panic!("this is left: {left:#?}");
     }
