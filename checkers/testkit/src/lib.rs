@@ -15,7 +15,7 @@ mod random;
 pub mod refkv;
 mod skip;
 
-pub use random::{Random, cases, chosen};
+pub use random::{Random, cases, chosen, one_in};
 pub use skip::{
     find_program, has, has_fuse, has_root, is_child, is_child_entry, reasons_in, runs_long_tests,
     search_path, skip,

@@ -13,12 +13,17 @@ pub fn cases<N: Div<Output = N> + From<u8>>(whole: N) -> N {
     if LONG.is_some() { whole } else { whole / N::from(50) }
 }
 
-/// Selects every 47th case of an exhaustive series, or all with `SQUALL_LONG`. A prime step hits all kinds of cases.
+/// Selects every 47th case of an exhaustive series, or all with `SQUALL_LONG`.
 pub fn chosen() -> impl FnMut() -> bool {
+    one_in(47)
+}
+
+/// Selects one in `step` cases of a series, or all with `SQUALL_LONG`. A prime step hits all kinds of cases.
+pub fn one_in(step: usize) -> impl FnMut() -> bool {
     let mut count = 0;
     move || {
         count += 1;
-        LONG.is_some() || count % 47 == 1
+        LONG.is_some() || count % step == 1
     }
 }
 

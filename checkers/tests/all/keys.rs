@@ -99,7 +99,7 @@ fn keys_are_judged_one_by_one_in_every_form() {
     let mut rng = Random(12);
     for (draw, models) in OBJECTS {
         let (mut valid, mut invalid) = (0, 0);
-        for _ in 0..100 {
+        for _ in 0..squall_testkit::cases(2_000) {
             let events = events(&mut rng, draw);
             // Skip histories in which every event has a value: `[key, value]` could then be read as one plain value.
             if !events.iter().any(|event| event["value"].is_null()) {

@@ -8,9 +8,9 @@ use squall_checkers::Valid;
 use squall_refkv::catalog::{BUGS, Bug, BugKind, Bugs, DESIGNS, Design};
 use std::collections::BTreeSet;
 
-/// The number of random runs of each correct design. The environment variable `SEEDS` overrides it, and `ONLY` selects
-/// designs or bugs by name.
-const SEEDS: u64 = 12;
+/// The number of random runs of each correct design at night. The environment variable `SEEDS` overrides it, and `ONLY`
+/// selects designs or bugs by name.
+const SEEDS: u64 = 200;
 /// Each bug must be found within this many seeds.
 const BUG_SEEDS: u64 = 400;
 
@@ -47,7 +47,7 @@ fn is_wanted(name: &str) -> bool {
 
 #[test]
 fn correct_designs_keep_their_promises() {
-    let seeds = std::env::var("SEEDS").map_or(SEEDS, |seeds| seeds.parse().unwrap());
+    let seeds = std::env::var("SEEDS").map_or(squall_testkit::cases(SEEDS), |seeds| seeds.parse().unwrap());
     for (design, (op_set, promise)) in
         designs().flat_map(|design| op_sets(design).map(move |promise| (design, promise)))
     {

@@ -88,8 +88,14 @@ fn registers_and_transactions_are_judged_in_parts() {
 }
 
 #[test]
-fn logs_queues_and_sets_are_judged_in_parts() {
-    is_judged_in_parts("log", 24_000, Fault::LostWrite(2_000), 2);
+fn logs_are_judged_in_parts() {
+    if squall_testkit::runs_long_tests() {
+        is_judged_in_parts("log", 24_000, Fault::LostWrite(2_000), 2);
+    }
+}
+
+#[test]
+fn queues_and_sets_are_judged_in_parts() {
     is_judged_in_parts("queue", 3_000, Fault::LostWrite(500), 1);
     is_judged_in_parts("set", 3_000, Fault::LostWrite(1_000), 1);
     is_judged_in_parts("set-reads", 1_500, Fault::StaleRead(50), 1);
@@ -174,7 +180,7 @@ fn arbitrary(workload: &str, rng: &mut SmallRng) -> Vec<Op> {
 #[test]
 fn leaving_out_elements_of_a_set_or_a_queue_hides_no_kind_of_violation() {
     let (mut rng, mut kinds) = (SmallRng::seed_from_u64(1), BTreeSet::new());
-    for workload in ["set", "queue"].repeat(4_000) {
+    for workload in ["set", "queue"].repeat(squall_testkit::cases(50_000)) {
         let events = arbitrary(workload, &mut rng);
         let (whole, long) = judged(Origin { workload: workload.to_owned(), model: None }, &events, false);
         let worst = |verdict: &Verdict| verdict.all_anomalies().first().map(|anomaly| anomaly.kind.clone());

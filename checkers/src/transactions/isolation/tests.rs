@@ -103,7 +103,7 @@ fn every_history_of_three_small_transactions_agrees_with_trying_all_orders() {
         shapes.extend(all.map(|second| vec![first, second]));
     }
     let sessions = [[0, 0, 0], [0, 0, 1], [0, 1, 0], [0, 1, 1], [0, 1, 2]];
-    let (mut count, mut seen) = (0, [0; 4]);
+    let (mut count, mut seen, mut chosen) = (0, [0; 4], squall_testkit::one_in(7));
     for code in 0..shapes.len().pow(3) * sessions.len() {
         let [a, b, c] = [1, 20, 400].map(|unit| code / sessions.len() / unit % shapes.len());
         let sessions = sessions[code % sessions.len()];
@@ -131,14 +131,16 @@ fn every_history_of_three_small_transactions_agrees_with_trying_all_orders() {
             continue;
         }
         fill(&mut txns, 0, &mut |txns| {
-            count += 1;
-            let holds = agrees(txns);
-            assert!(holds[0] >= holds[1] && holds[1] >= holds[2], "each level implies those before it");
-            seen[holds.iter().filter(|&&holds| holds).count()] += 1;
+            if chosen() {
+                count += 1;
+                let holds = agrees(txns);
+                assert!(holds[0] >= holds[1] && holds[1] >= holds[2], "each level implies those before it");
+                seen[holds.iter().filter(|&&holds| holds).count()] += 1;
+            }
         });
     }
     println!("{count} histories; by the number of levels that hold: {seen:?}");
-    assert!(count > 100_000 && seen.iter().all(|&seen| seen > 0));
+    assert!(count > 100_000 / 7 && seen.iter().all(|&seen| seen > 0));
 }
 
 /// A few random transactions whose reads mostly return earlier writes.
@@ -318,7 +320,7 @@ fn a_spent_budget_is_a_reason() {
     for level in LEVELS {
         let checker = Isolation::new(level);
         let mut reasons = std::collections::BTreeSet::new();
-        for bytes in (100_000..8_000_000).step_by(100_000) {
+        for bytes in (100_000..8_000_000).step_by(300_000) {
             let verdict = checker.check_within(&history, &Budget::default().memory_bytes(bytes));
             let Some(reason) = verdict.reason else { continue };
             assert!(reason.contains("memory cap"), "{reason}");

@@ -122,7 +122,8 @@ pub(crate) fn judged(checker: &RwRegister, history: &History) -> Verdict {
 fn every_witness_of_registers_fails_by_itself() {
     let mut rng = Random::of(33);
     let (mut judged_alone, mut grown, mut sizes) = (0, 0, [0; 12]);
-    for round in 0..5_000 {
+    let rounds = squall_testkit::cases(75_000);
+    for round in 0..rounds {
         let most = 3 + rng.below(8);
         let txns =
             if round % 2 == 0 { weak::random(&mut rng, most) } else { weak::random_updates(&mut rng, most) };
@@ -156,7 +157,7 @@ fn every_witness_of_registers_fails_by_itself() {
         }
     }
     println!("{judged_alone} witnesses, of sizes {sizes:?}; {grown} would not have failed by themselves");
-    assert!(judged_alone > 3_000 && grown > 20, "{judged_alone} {grown}");
+    assert!(judged_alone > rounds * 3 / 5 && grown > rounds / 250, "{judged_alone} {grown}");
 }
 
 #[test]

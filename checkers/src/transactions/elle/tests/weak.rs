@@ -239,7 +239,8 @@ fn witnesses_of_lists_fail_by_themselves() {
     let mut rng = Random::of(34);
     let mut alone: BTreeMap<String, usize> = BTreeMap::new();
     let mut wrong: BTreeMap<String, usize> = BTreeMap::new();
-    for round in 0..6_000 {
+    let rounds = squall_testkit::cases(75_000);
+    for round in 0..rounds {
         let txns = if round % 2 == 0 { random(&mut rng, 5) } else { random_updates(&mut rng, 5) };
         let history = oracle::record(&txns, Store::Lists);
         for model in [
@@ -259,13 +260,16 @@ fn witnesses_of_lists_fail_by_themselves() {
         }
     }
     println!("judged alone: {alone:?} {wrong:?}");
-    assert!(wrong.is_empty() && alone["lost-update"] > 100 && alone.len() > 10, "{wrong:?} {alone:?}");
+    assert!(
+        wrong.is_empty() && alone["lost-update"] > rounds / 60 && alone.len() > 10,
+        "{wrong:?} {alone:?}"
+    );
 }
 
 #[test]
 fn each_checker_fails_when_its_model_is_broken() {
     let mut rng = Random::of(26);
-    for _ in 0..2_000 {
+    for _ in 0..squall_testkit::cases(25_000) {
         let history = oracle::record(&random(&mut rng, 4), Store::Lists);
         let all = Append::default().check(&history);
         let broken = broken(&all);

@@ -83,7 +83,7 @@ fn processes_that_take_turns_need_no_memory() {
 /// groups transactions into chains of reads instead.
 #[test]
 fn without_sessions_each_transaction_has_its_own() {
-    let (rounds, invalid) = (20_000, AtomicU64::new(0));
+    let (rounds, invalid) = (squall_testkit::cases(200_000), AtomicU64::new(0));
     let held = each(rounds, 3, |rng| {
         let count = size(rng);
         let shape = [Mops::Any, Mops::Updates][rng.below(2)];

@@ -34,8 +34,8 @@ fn from_a_witness_no_transaction_can_be_taken() {
 #[test]
 fn what_nobody_saw_and_longer_intervals_break_nothing() {
     let mut rng = Random::of(4);
-    let mut valid = 0;
-    for _ in 0..4_000 {
+    let (mut valid, rounds) = (0, squall_testkit::cases(50_000));
+    for _ in 0..rounds {
         let mut txns = nearly(&mut rng, 10, Mops::Any);
         let before = MODELS.map(|model| Polygraph::new(model).check(&oracle::record(&txns)).valid);
         for txn in &mut txns {
@@ -54,5 +54,5 @@ fn what_nobody_saw_and_longer_intervals_break_nothing() {
         }
     }
     println!("{valid} valid verdicts stayed so");
-    assert!(valid > 2_000);
+    assert!(valid > rounds / 2);
 }
