@@ -43,6 +43,9 @@ fn every_design_keeps_its_promise_and_gets_the_same_verdict_in_every_way() {
     let plan = Folder::new().squall("suite --only correct --quick --dry-run").code(0).stdout;
     let tests: Vec<Vec<String>> = plan.lines().map(|line| shell_words(line).split_off(2)).collect();
     assert_eq!(tests.len(), squall_refkv::catalog::DESIGNS.len(), "{plan}");
+    // The simulator of the reference KV covers all designs every day.
+    let mut chosen = squall_testkit::one_in(3);
+    let tests = Vec::from_iter(tests.into_iter().filter(|_| chosen()));
     let run = |words: &Vec<String>| {
         let (folder, args) =
             (Folder::new(), words.join(" ").replace("--time-limit 5s", "--time-limit 3s --rate 100"));

@@ -178,6 +178,9 @@ fault = "power:lost@all"
 
 #[test]
 fn etcd_keeps_every_element_through_power_failures_and_slow_disks() {
+    if !squall_testkit::runs_long_tests() {
+        return;
+    }
     let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../targets/systems/etcd.toml");
     if !has(&["etcd"]) || !has_fuse() {
         return;

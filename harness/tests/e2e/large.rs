@@ -92,6 +92,9 @@ fn twenty_five_nodes_recover_from_several_faults_and_the_run_can_be_replayed() {
 
 #[test]
 fn a_hundred_nodes_are_all_killed_and_come_back() {
+    if !runs_long_tests() {
+        return;
+    }
     let folder = Folder::new();
     folder.write("faults.toml", "[[step]]\nat = \"1s\"\nfor = \"1h\"\nfault = \"kill@all\"\n");
     // On a busy machine the second before the kill may pass without an ok of each kind of operation.
@@ -112,6 +115,9 @@ fn a_hard_limit_on_open_files_that_is_too_low_is_explained() {
 
 #[test]
 fn twenty_five_maelstrom_nodes_serve_through_a_partition() {
+    if !runs_long_tests() {
+        return;
+    }
     if has(&["python3"]) {
         let folder = maelstrom_node();
         let args = format!("{} --nodes 25 --time-limit 2s --schedule faults.toml", maelstrom("lin-kv"));

@@ -15,6 +15,9 @@ const SYSTEMS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../targets/systems")
 
 #[test]
 fn etcd_stays_linearizable_with_its_clocks_an_hour_ahead_and_its_leader_cut_off() {
+    if !squall_testkit::runs_long_tests() {
+        return;
+    }
     if !has(&["etcd"]) {
         return;
     }
@@ -76,6 +79,9 @@ fn nats_keeps_logs_in_order_while_it_is_killed() {
 /// The built-in file with a client in Python instead of the built-in one.
 #[test]
 fn a_client_in_another_language_serves_a_target_file() {
+    if !squall_testkit::runs_long_tests() {
+        return;
+    }
     if !has(&["etcd", "python3"]) {
         return;
     }
@@ -217,6 +223,9 @@ fn postgres_keeps_what_each_isolation_level_promises_and_no_more() {
 /// installs it.
 #[test]
 fn the_track_record_of_a_system_is_run_again() {
+    if !squall_testkit::runs_long_tests() {
+        return;
+    }
     let folder = Folder::new();
     let said = folder.squall("suite track-record --only memcached --runs 3 --json");
     let rows = said.json();

@@ -153,6 +153,9 @@ fn runs_that_are_unknown_are_not_clean() {
 /// Regression: faults were healed before a real server had elected a new leader.
 #[test]
 fn a_hunt_measures_the_failover_of_a_real_server() {
+    if !squall_testkit::runs_long_tests() {
+        return;
+    }
     if !squall_testkit::has(&["etcd"]) {
         return;
     }

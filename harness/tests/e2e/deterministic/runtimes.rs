@@ -22,7 +22,7 @@ fn compiled(name: &str, source: &str, command: &[&str]) -> Folder {
 
 #[test]
 fn python() {
-    if has(&["python3"]) {
+    if runs_long_tests() && has(&["python3"]) {
         repeats(
             &with_program("node.py", include_str!("../maelstrom/node.py")),
             "--bin ./node.py -w broadcast",

@@ -7,6 +7,9 @@ use crate::squall::Folder;
 
 #[test]
 fn etcd_repeats_under_partitions_and_kills() {
+    if !runs_long_tests() {
+        return;
+    }
     if has(&["etcd"]) {
         let folder = Folder::new();
         same_twice(

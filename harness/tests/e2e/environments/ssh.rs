@@ -222,6 +222,9 @@ fn a_node_that_cannot_be_used_is_exit_code_3_with_its_reason() {
 /// Regression: csh takes no newline between quotes, and fish has other escapes there.
 #[test]
 fn the_login_shell_of_a_node_does_not_matter() {
+    if !squall_testkit::runs_long_tests() {
+        return;
+    }
     in_namespaces("environments::ssh::the_login_shell_of_a_node_does_not_matter", || {
         let machines = Machines::start(1);
         let login = format!("--ssh-option User={}", USER.0);
@@ -244,6 +247,9 @@ fn the_login_shell_of_a_node_does_not_matter() {
 /// Regression: squall used the connection of the user's own session, and the run ended with it.
 #[test]
 fn a_connection_that_the_user_shares_is_left_to_them() {
+    if !squall_testkit::runs_long_tests() {
+        return;
+    }
     in_namespaces("environments::ssh::a_connection_that_the_user_shares_is_left_to_them", || {
         let machines = Machines::start(1);
         let config = machines.config();
@@ -294,6 +300,9 @@ fn an_old_nft_cuts_nodes_off_and_leaves_nothing() {
 
 #[test]
 fn two_runs_do_not_share_a_node() {
+    if !squall_testkit::runs_long_tests() {
+        return;
+    }
     in_namespaces("environments::ssh::two_runs_do_not_share_a_node", || {
         let machines = Machines::start(1);
         let child = in_the_thick_of_it_alone(&machines);
@@ -339,6 +348,9 @@ fn a_controller_on_a_node_keeps_its_nodes_through_a_cut() {
 
 #[test]
 fn doctor_says_of_each_node_what_a_run_would_find_and_heal_removes_what_is_left() {
+    if !squall_testkit::runs_long_tests() {
+        return;
+    }
     in_namespaces(
         "environments::ssh::doctor_says_of_each_node_what_a_run_would_find_and_heal_removes_what_is_left",
         || {
@@ -427,6 +439,9 @@ fn doctor_says_of_each_node_what_a_run_would_find_and_heal_removes_what_is_left(
 
 #[test]
 fn an_ordinary_user_can_do_less_and_leaves_as_little() {
+    if !squall_testkit::runs_long_tests() {
+        return;
+    }
     in_namespaces("environments::ssh::an_ordinary_user_can_do_less_and_leaves_as_little", || {
         let machines = Machines::with(2, "SetEnv PATH=/run/fake:/usr/bin:/bin:/usr/sbin:/sbin");
         let login = format!("--ssh-option User={}", USER.0);

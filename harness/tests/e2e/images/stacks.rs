@@ -128,6 +128,9 @@ impl Drop for Stack {
 
 #[test]
 fn clients_and_faults_follow_containers_that_swap_their_addresses() {
+    if !runs_long_tests() {
+        return;
+    }
     let Some(stack) = Stack::up_or_skip(etcd_or_skip(), "etcd", "a") else { return };
     let addresses = || stack.inspect("{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}");
     let before = addresses();
@@ -187,6 +190,9 @@ fn a_restart_by_the_engine_is_followed_and_reported() {
 
 #[test]
 fn a_stack_found_by_its_project_name_is_restored_when_squall_is_killed() {
+    if !runs_long_tests() {
+        return;
+    }
     let Some(stack) = Stack::up_or_skip(etcd_or_skip(), "etcd", "a") else { return };
     until("etcd", || {
         (stack

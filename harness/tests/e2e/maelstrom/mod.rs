@@ -62,6 +62,9 @@ fn finds(folder: &Folder, args: &str) -> Said {
 
 #[test]
 fn a_broadcast_must_be_repeated_where_the_network_loses_messages() {
+    if !squall_testkit::runs_long_tests() {
+        return;
+    }
     let Some(folder) = python_or_skip() else { return };
     let args = "-o bin=./node.py -w broadcast --schedule cut.toml";
     let said = run(&folder, args).code(0);
@@ -108,6 +111,9 @@ fn a_store_on_a_sequential_service_is_not_linearizable() {
 
 #[test]
 fn nodes_on_machines_reached_by_ssh_do_the_same() {
+    if !squall_testkit::runs_long_tests() {
+        return;
+    }
     in_namespaces("maelstrom::nodes_on_machines_reached_by_ssh_do_the_same", || {
         if !has(&["python3"]) {
             return;

@@ -229,6 +229,9 @@ fn mistakes_are_explained_before_anything_runs() {
 
 #[test]
 fn a_fault_is_injected_at_a_point_on_machines_reached_by_ssh() {
+    if !squall_testkit::runs_long_tests() {
+        return;
+    }
     in_namespaces("points::a_fault_is_injected_at_a_point_on_machines_reached_by_ssh", || {
         let machines = Machines::start(3);
         machines.folder.write("kill.toml", step("fsync:wal#3", r#"fault = "kill@event"; for = "100ms""#));

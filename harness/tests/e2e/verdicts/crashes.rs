@@ -57,6 +57,9 @@ fn log_lines_and_exits_are_findings_as_the_target_file_says() {
 
 #[test]
 fn a_server_in_the_background_or_behind_a_wrapper_is_watched_too() {
+    if !squall_testkit::runs_long_tests() {
+        return;
+    }
     if !has(&["python3"]) {
         return;
     }

@@ -394,6 +394,9 @@ fn what_is_written_through_a_memory_map_is_saved_by_msync() {
 /// be rolled back in journal mode `delete`, because the directory is not fsynced. That does happen on this disk.)
 #[test]
 fn sqlite_keeps_what_it_committed() {
+    if !squall_testkit::runs_long_tests() {
+        return;
+    }
     if !has(&["sqlite3"]) {
         return;
     }
