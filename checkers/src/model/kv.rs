@@ -127,6 +127,10 @@ impl Model for Kv {
         Some(RegisterNames { read: "get", write: "put", cas: None })
     }
 
+    fn is_map_of_strings(&self) -> bool {
+        true
+    }
+
     fn as_register(&self, op: &KvOp) -> Option<RegisterOp> {
         match op {
             KvOp::Get(_, value) => Some(RegisterOp::Read(*value)),

@@ -125,6 +125,12 @@ pub trait Model: Send + Sync {
         None
     }
 
+    /// Whether this is the specification [`Kv`], which has a fast path of its own.
+    #[doc(hidden)]
+    fn is_map_of_strings(&self) -> bool {
+        false
+    }
+
     /// The collection that this specification describes exactly, if any, so that the specialized engine can be used.
     #[doc(hidden)]
     fn collection(&self) -> Option<CollectionKind> {

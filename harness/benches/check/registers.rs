@@ -27,9 +27,20 @@ pub(crate) struct Event {
     key: u64,
     /// A register's value: the number of the last write, followed by the numbers appended since.
     value: Vec<u64>,
+    is_applied: bool,
 }
 
 impl Event {
+    fn apply(&mut self, state: &mut [Vec<u64>]) {
+        let held = &mut state[self.key as usize];
+        match self.f {
+            "read" => self.value.clone_from(held),
+            "write" => held.clone_from(&self.value),
+            _ => held.extend(&self.value),
+        }
+        self.is_applied = true;
+    }
+
     fn number(&self, none: &str) -> String {
         self.value.first().map_or_else(|| none.to_owned(), u64::to_string)
     }
@@ -64,7 +75,8 @@ pub(crate) fn porcupine(Event { process, kind, f, key, value, .. }: &Event) -> S
     format!("{{:process {process}, :type :{kind}, :f :{f}, :key \"{key}\", :value {value}}}")
 }
 
-/// Writes a history in which clients take steps in random order, and each operation takes effect at its completion.
+/// Writes a history in which clients take steps in random order. Half of the operations take effect at their
+/// invocation, and the others at their completion.
 pub(crate) fn write(load: Load, out: &mut dyn Write) -> io::Result<()> {
     let mut rng = SmallRng::seed_from_u64(1);
     let mut state = vec![Vec::new(); load.keys as usize];
@@ -77,11 +89,8 @@ pub(crate) fn write(load: Load, out: &mut dyn Write) -> io::Result<()> {
         let client = client.unwrap_or_else(|| rng.random_range(0..CLIENTS));
         let event = match open[client].take() {
             Some(mut event) => {
-                let held = &mut state[event.key as usize];
-                match event.f {
-                    "read" => event.value.clone_from(held),
-                    "write" => held.clone_from(&event.value),
-                    _ => held.extend(&event.value),
+                if !event.is_applied {
+                    event.apply(&mut state);
                 }
                 let times_out = rng.random_bool(load.time_outs);
                 processes[client] += CLIENTS * usize::from(times_out);
@@ -95,9 +104,13 @@ pub(crate) fn write(load: Load, out: &mut dyn Write) -> io::Result<()> {
                 };
                 let (key, value) =
                     (rng.random_range(0..load.keys), Vec::from_iter((f != "read").then_some(index)));
-                open[client]
-                    .insert(Event { index, process: processes[client], kind: "invoke", f, key, value })
-                    .clone()
+                let process = processes[client];
+                let invocation = Event { index, process, kind: "invoke", f, key, value, is_applied: false };
+                let pending = open[client].insert(invocation.clone());
+                if rng.random() {
+                    pending.apply(&mut state);
+                }
+                invocation
             }
         };
         writeln!(out, "{}", (load.line)(&event))?;

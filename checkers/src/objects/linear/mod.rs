@@ -4,14 +4,15 @@
 //! Operations whose outcome is unknown may take effect at any time after their invocation, or never.
 //!
 //! Registers whose values are each set once are checked directly from the events, in near-linear time
-//! ([`unique_writes`], [`clusters`]: Gibbons & Korach 1997). Everything else is split into independent objects
-//! ([`split`]), which are searched separately and in parallel. Two engines take turns ([`portfolio`]): a depth-first
-//! search (Wing & Gong 1993, Lowe 2017) and a just-in-time search that proceeds return by return (Lowe 2017). The cost
-//! is exponential in the number of operations pending at once, and linear in the length of the history. A violation is
-//! explained by a small witness.
+//! ([`unique_writes`], [`clusters`]: Gibbons & Korach 1997), and maps with appends are first tried in
+//! [`completion_order`]. Everything else is split into independent objects ([`split`]), which are searched separately
+//! and in parallel. Two engines take turns ([`portfolio`]): a depth-first search (Wing & Gong 1993, Lowe 2017) and a
+//! just-in-time search that proceeds return by return (Lowe 2017). The cost is exponential in the number of operations
+//! pending at once, and linear in the length of the history. A violation is explained by a small witness.
 
 mod begun;
 pub(crate) mod clusters;
+mod completion_order;
 mod explain;
 mod fate;
 mod interner;
@@ -197,30 +198,40 @@ impl<M: Model> Linearizable<M> {
         let nothing =
             |limit: &dyn fmt::Display| Verdict::unknown(&self.name, format!("{limit}; nothing is decided"));
         let mut objects = Objects::default();
+        // Clusters cannot decide a key that has appends.
+        let has_many_appends =
+            history.labels().any(|label| label.f == "append" && label.events as usize * 16 > history.len());
+        let is_empty_map =
+            self.model.is_map_of_strings() && self.keys == Keys::Independent && initial.is_null();
         let direct = match model.register_names() {
-            Some(names) => {
+            _ if has_many_appends && is_empty_map => completion_order::judge(history, &mut objects, budget),
+            Some(names) if !has_many_appends => {
                 let initial = (&initial, unique_writes::empty_is_initial(&model, &names, &initial));
                 unique_writes::judge(&names, self.keys, initial, history, &mut objects, budget)
             }
-            None => Ok(None),
+            _ => Ok(None),
         };
         let direct = match direct {
             Ok(direct) => direct,
             Err(spent) => return nothing(&spent),
         };
-        let decided = |object: usize| direct.as_ref().is_some_and(|d| d.decided.get(object) == Some(&true));
         if let Some(direct) = direct.as_ref().filter(|direct| direct.decided.iter().all(|&decided| decided)) {
             let found = Found::Linearizable;
             let report = Report { memory_bytes: direct.memory_bytes, ..Report::new(found) };
             return valid(&self.name, direct.keys, direct.ops, &[report]);
         }
         let values = Values::starting_at(&initial);
-        let wanted = |object| !decided(object);
-        let split = match split::split(&model, self.keys, history, values, wanted, &mut objects, budget) {
-            Ok(split) => split,
-            Err(Stop::Unfit(why)) => return Verdict::unknown(&self.name, why),
-            Err(Stop::Spent(spent)) => return nothing(&spent),
+        let Ok(_objects_of_events) =
+            budget.lease(direct.as_ref().map_or(0, |it| size_of_val(&*it.object_of)))
+        else {
+            return nothing(&"no memory is left for the search");
         };
+        let split =
+            match split::split(&model, self.keys, history, values, direct.as_ref(), &mut objects, budget) {
+                Ok(split) => split,
+                Err(Stop::Unfit(why)) => return Verdict::unknown(&self.name, why),
+                Err(Stop::Spent(spent)) => return nothing(&spent),
+            };
         let reports = judge(&split.parts, self.steps_max, budget);
         let searched: usize = split.parts.iter().map(|part| part.problem.entries.len()).sum();
         let (keys, ops) = match &direct {

@@ -3,6 +3,7 @@
 use serde_json::Value;
 
 use super::problem::{Draft, NEVER, Problem};
+use super::unique_writes::Direct;
 use crate::history::{Kind, OpRef, Pairs, Raw};
 use crate::intern::Interner;
 use crate::model::{Model, Operation, Outcome, RawCall, Values};
@@ -52,13 +53,13 @@ pub(crate) struct Split<'m, 'b> {
     _lease: Lease<'b>,
 }
 
-/// Splits a history by key, keeping only the `wanted` objects.
+/// Splits a history by key, leaving out the objects that a fast path has decided.
 pub(crate) fn split<'m, 'b, M: Model>(
     model: &'m M,
     keys: Keys,
     history: &History,
     values: Values,
-    wanted: impl Fn(usize) -> bool,
+    direct: Option<&Direct>,
     objects: &mut Objects,
     budget: &'b Budget,
 ) -> Result<Split<'m, 'b>, Stop> {
@@ -70,7 +71,12 @@ pub(crate) fn split<'m, 'b, M: Model>(
     let mut splitter = Splitter { model, values, drafts: Vec::new(), ops: 0, heap_bytes: 0 };
     let mut lease = budget.lease(history.len() * size_of::<u32>())?;
     let (pairs, mut batch) = (history.pairs(), Vec::new());
+    let is_decided = |object: usize| direct.is_some_and(|direct| direct.decided.get(object) == Some(&true));
     for event in history.iter().filter(|event| event.is_client()) {
+        let known = direct.and_then(|direct| direct.object_of.get(event.index()));
+        if known.is_some_and(|&object| is_decided(object as usize)) {
+            continue;
+        }
         let completion = completion(history, &pairs, event).map_err(Stop::Unfit)?;
         let Some(completion) = completion else { continue };
         let (key, call) = operation(keys == Keys::Independent, event, completion);
@@ -84,7 +90,7 @@ pub(crate) fn split<'m, 'b, M: Model>(
                 Some(key) => 1 + objects.0.intern(&key) as usize,
             },
         };
-        if !wanted(object) {
+        if is_decided(object) {
             continue;
         }
         // A failed operation that observed something did so before its completion.
@@ -197,6 +203,6 @@ impl<'m, M: Model> Splitter<'m, M> {
 }
 
 /// Whether the call is a read that did not succeed. If it has no key, its object is unknown.
-fn says_nothing(call: &RawCall<'_>) -> bool {
+pub(super) fn says_nothing(call: &RawCall<'_>) -> bool {
     Kind::of(call.f) == Some(Kind::Read) && !matches!(call.outcome, Outcome::Ok(_))
 }

@@ -15,10 +15,12 @@ use crate::intern::{FastBuild, Interner};
 use crate::model::{Model, Operation, Outcome, RawCall, RegisterNames, RegisterOp, Symbol, Values};
 use crate::{Budget, History, Lease, Process, Type};
 
-/// The result of the pass.
+/// The result of a fast path.
 pub(crate) struct Direct {
     /// For each object, whether it is known to be linearizable.
     pub(crate) decided: Vec<bool>,
+    /// The object of each event, if the pass has recorded that; otherwise empty.
+    pub(crate) object_of: Vec<u32>,
     /// The number of objects that have operations.
     pub(crate) keys: usize,
     /// The number of operations on the decided objects.
@@ -54,10 +56,6 @@ pub(crate) fn judge(
     objects: &mut Objects,
     budget: &Budget,
 ) -> Result<Option<Direct>, Limit> {
-    // This pass cannot decide a key that has appends, so skip it if appends are common.
-    if history.labels().any(|label| label.f == "append" && label.events as usize * 16 > history.len()) {
-        return Ok(None);
-    }
     let single: History = [crate::Op::new("initial").value(initial.clone())].into_iter().collect();
     let mut pass = Pass::new(names, keys == Keys::Independent, single.get(0).raw(), history);
     pass.empty_is_initial = empty_is_initial;
@@ -105,7 +103,7 @@ pub(crate) fn judge(
     let decided: Vec<bool> =
         illegal.iter().zip(&undecided).map(|(illegal, undecided)| !illegal && !undecided).collect();
     let ops = decided.iter().zip(ops).map(|(&decided, ops)| if decided { ops } else { 0 }).sum();
-    Ok(Some(Direct { decided, keys, ops, memory_bytes }))
+    Ok(Some(Direct { decided, object_of: Vec::new(), keys, ops, memory_bytes }))
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

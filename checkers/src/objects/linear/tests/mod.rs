@@ -3,6 +3,7 @@
 mod brute;
 mod generate;
 mod kinds;
+mod maps;
 mod oracle;
 mod small;
 mod unique;

@@ -1,0 +1,73 @@
+//! Compares the fast path for maps with brute force.
+
+use serde_json::{Value, json};
+
+use super::generate::{Shape, random};
+use super::kinds::kv_ops;
+use super::{NEVER, Timed, brute};
+use crate::model::{Kv, KvOp, KvValue};
+use crate::objects::linear::{Objects, completion_order};
+use crate::testing::Random;
+use crate::{Budget, Checker, History, Linearizable, Op, Process, Type, Valid};
+
+/// The events of one key's operations. The choice among the equivalent ways to record an operation is random.
+fn events(key: u32, ops: &[Timed<KvOp>], rng: &mut Random) -> Vec<Op> {
+    let mut events = Vec::new();
+    for (timed, number) in ops.iter().zip(0..) {
+        let as_null = rng.below(2) == 0;
+        let value = |value: &KvValue| match value {
+            KvValue::Text(text) if text.is_empty() && as_null => Value::Null,
+            KvValue::Text(text) => text.replace('y', "\"").into(),
+            KvValue::Json(_) => json!(9),
+        };
+        let (f, input, output) = match &timed.op {
+            KvOp::Get(seen, _) => ("get", Value::Null, value(seen)),
+            KvOp::Put(put, _) if value(put).is_null() => ("delete", Value::Null, Value::Null),
+            KvOp::Put(put, _) => ("put", value(put), value(put)),
+            KvOp::Append(end) => ("append", value(&KvValue::Text(end.clone())), Value::Null),
+        };
+        let event = |kind, value, time: u32| {
+            let process = Process::Client(100 * key + number);
+            Op::new(f).kind(kind).process(process).value(json!([key.to_string(), value])).at(time.into())
+        };
+        events.push(event(Type::Invoke, input, timed.invoke));
+        match timed.complete {
+            NEVER if as_null => {}
+            NEVER => events.push(event(Type::Info, Value::Null, timed.invoke)),
+            time => events.push(event(Type::Ok, output, time)),
+        }
+    }
+    let failed =
+        Op::new("append").process(Process::Client(100 * key + 99)).value(json!([key.to_string(), "x"]));
+    events.extend([failed.clone(), failed.kind(Type::Fail)]);
+    events
+}
+
+#[test]
+fn keys_that_the_order_of_completions_decides_are_linearizable() {
+    let (mut rng, rounds) = (Random::of(1), squall_testkit::cases(200_000));
+    let (mut fast, mut searched, mut invalid) = (0, 0, 0);
+    for _ in 0..rounds {
+        let shape = Shape { ops: 2 + rng.below(8), processes: 1 + rng.below(3), crash_every: 10 };
+        let keys = [(); 2].map(|()| random(&Kv, &kv_ops(), shape, &mut rng));
+        let mut all = Vec::from_iter((0..).zip(&keys).flat_map(|(key, ops)| events(key, ops, &mut rng)));
+        all.sort_by_key(|event| event.time_ns);
+        let history: History = all.iter().cloned().collect();
+        let is_legal = keys.iter().all(|ops| brute::linearizable(&Kv, ops));
+
+        let direct = completion_order::judge(&history, &mut Objects::default(), &Budget::default());
+        let is_decided = direct.unwrap().unwrap().decided.iter().all(|&decided| decided);
+        assert!(is_legal || !is_decided, "{all:#?}");
+        let verdict = Linearizable::new("kv", Kv).independent().check(&history);
+        assert_eq!(verdict.valid, if is_legal { Valid::True } else { Valid::False }, "{all:#?}");
+        assert_eq!(verdict.stats["keys"], 2);
+        *(if is_decided {
+            &mut fast
+        } else if is_legal {
+            &mut searched
+        } else {
+            &mut invalid
+        }) += 1;
+    }
+    assert!(fast.min(searched).min(invalid) > rounds / 20, "{fast} {searched} {invalid}");
+}
