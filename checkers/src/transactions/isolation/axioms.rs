@@ -37,12 +37,13 @@ impl<'a> Saturated<'a> {
 /// rest follows by transitivity, because successive writers read for one key are ordered too.
 pub(super) fn read_committed<'a>(plan: &Plan, budget: &'a Budget) -> Result<Saturated<'a>, Spent> {
     let mut saturated = Saturated::new(budget)?;
-    let _lease = budget.lease(plan.nodes() * 4 + plan.keys * 16)?;
-    let mut seen = vec![NONE; plan.nodes()];
+    let _lease = budget.lease(plan.nodes() * 12 + plan.keys * 16)?;
+    let (mut seen, written) = (vec![NONE; plan.nodes()], written_keys(plan));
     // For each key: the current reader, the writer from which it next reads the key, the next different writer after
     // that, and whether there is such a second writer.
     let mut next = vec![(NONE, NONE, NONE, false); plan.keys];
-    let (mut first, mut keys): (Vec<bool>, Vec<u32>) = (Vec::new(), Vec::new());
+    // For each read: the filter of the keys that its writer wrote, if this is the first read from that writer.
+    let (mut first, mut keys): (Vec<u64>, Vec<u32>) = (Vec::new(), Vec::new());
     for by in 0..plan.nodes() as u32 {
         if (by as usize).is_multiple_of(CHECK_INTERVAL) {
             saturated.charge(budget)?;
@@ -53,13 +54,13 @@ pub(super) fn read_committed<'a>(plan: &Plan, budget: &'a Budget) -> Result<Satu
         }
         first.clear();
         keys.clear();
-        first.extend(
-            reads
-                .iter()
-                .map(|read| read.from != NONE && std::mem::replace(&mut seen[read.from as usize], by) != by),
-        );
+        first.extend(reads.iter().map(|read| match written.get(read.from as usize) {
+            Some(&keys) => keys * u64::from(std::mem::replace(&mut seen[read.from as usize], by) != by),
+            None => 0,
+        }));
+        let mut read_later = 0;
         for (&Read { key, from }, &first) in reads.iter().zip(&first).rev() {
-            if first {
+            if first & read_later != 0 {
                 shared(
                     plan,
                     from,
@@ -75,6 +76,7 @@ pub(super) fn read_committed<'a>(plan: &Plan, budget: &'a Budget) -> Result<Satu
                     },
                 );
             }
+            read_later |= bit(key);
             let slot = &mut next[key as usize];
             if slot.0 != by {
                 keys.push(key);
@@ -92,9 +94,9 @@ pub(super) fn read_committed<'a>(plan: &Plan, budget: &'a Budget) -> Result<Satu
 /// precedes it in its session, commits before `b`. Each key must be read from one writer only.
 pub(super) fn read_atomic<'a>(plan: &Plan, budget: &'a Budget) -> Result<Saturated<'a>, Spent> {
     let mut saturated = Saturated::new(budget)?;
-    let _lease = budget.lease(plan.nodes() * 4 + plan.keys * 8)?;
+    let _lease = budget.lease(plan.nodes() * 12 + plan.keys * 8)?;
     read_atomic_sessions(plan, &mut saturated, budget)?;
-    let mut seen = vec![NONE; plan.nodes()];
+    let (mut seen, written) = (vec![NONE; plan.nodes()], written_keys(plan));
     let mut source = vec![(NONE, NONE); plan.keys];
     let mut keys: Vec<u32> = Vec::new();
     for by in 0..plan.nodes() as u32 {
@@ -106,13 +108,20 @@ pub(super) fn read_atomic<'a>(plan: &Plan, budget: &'a Budget) -> Result<Saturat
             continue;
         }
         keys.clear();
+        // The bits of the keys that were read, and the bits that belong to several reads.
+        let (mut once, mut twice) = (0, 0);
         for read in reads {
+            twice |= once & bit(read.key);
+            once |= bit(read.key);
             if std::mem::replace(&mut source[read.key as usize], (by, read.from)).0 != by {
                 keys.push(read.key);
             }
         }
-        for &Read { from, .. } in reads {
-            if from == NONE || std::mem::replace(&mut seen[from as usize], by) == by {
+        for &Read { from, key } in reads {
+            let of_other_reads = once & !bit(key) | twice;
+            if written.get(from as usize).is_none_or(|keys| keys & of_other_reads == 0)
+                || std::mem::replace(&mut seen[from as usize], by) == by
+            {
                 continue;
             }
             shared(
@@ -164,6 +173,17 @@ fn read_atomic_sessions(plan: &Plan, saturated: &mut Saturated, budget: &Budget)
         }
     }
     Ok(())
+}
+
+/// A key's bit in a filter of keys. Two sets of keys are disjoint if their filters are.
+fn bit(key: u32) -> u64 {
+    1 << (key % u64::BITS)
+}
+
+/// The filter of the keys that each node wrote. It saves most lookups of the keys themselves, which miss the cache.
+fn written_keys(plan: &Plan) -> Vec<u64> {
+    let filter = |node| plan.writes.row(node).iter().fold(0, |all, &key| all | bit(key));
+    (0..plan.nodes() as u32).map(filter).collect()
 }
 
 /// Visits the keys in `keys` that `writer` wrote. `read` must test membership in `keys`.

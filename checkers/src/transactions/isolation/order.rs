@@ -101,13 +101,11 @@ fn successors(plan: &Plan, forced: &[Forced]) -> (Vec<u32>, Vec<u32>, Vec<u32>) 
     let nodes = plan.nodes();
     let mut starts = vec![0u32; nodes + 1];
     let mut waiting = vec![0u32; nodes];
-    let each = |visit: &mut dyn FnMut(u32, u32)| {
-        for node in 0..nodes as u32 {
-            plan.preds(node).for_each(|pred| visit(pred, node));
-        }
-        forced.iter().filter(|edge| edge.to != NONE).for_each(|edge| visit(edge.from, edge.to));
+    let edges = || {
+        let direct = (0..nodes as u32).flat_map(|node| plan.preds(node).map(move |pred| (pred, node)));
+        direct.chain(forced.iter().filter(|edge| edge.to != NONE).map(|edge| (edge.from, edge.to)))
     };
-    each(&mut |from, to| {
+    edges().for_each(|(from, to)| {
         starts[from as usize + 1] += 1;
         waiting[to as usize] += 1;
     });
@@ -116,7 +114,7 @@ fn successors(plan: &Plan, forced: &[Forced]) -> (Vec<u32>, Vec<u32>, Vec<u32>) 
     }
     let mut fill = starts.clone();
     let mut successors = vec![0u32; starts[nodes] as usize];
-    each(&mut |from, to| {
+    edges().for_each(|(from, to)| {
         successors[fill[from as usize] as usize] = to;
         fill[from as usize] += 1;
     });
