@@ -135,6 +135,9 @@ impl Plan {
 /// The number of nodes between two budget checks.
 const CHECK_INTERVAL: usize = 4096;
 
+/// The number of transactions whose writers are loaded together.
+const PREFETCHED: u32 = 32;
+
 /// A plan, and the problems found while building it.
 pub(super) struct BuiltPlan<'a> {
     pub(super) plan: Plan,
@@ -164,6 +167,9 @@ pub(super) fn draw<'a>(
     for txn in 0..txns.list.len() as u32 {
         if (txn as usize).is_multiple_of(CHECK_INTERVAL) {
             budget.ask()?;
+        }
+        if txn.is_multiple_of(PREFETCHED) {
+            drawer.prefetch(txn);
         }
         if drawer.node[txn as usize] != NONE {
             drawer.add(txn);
@@ -206,15 +212,18 @@ impl Drawer<'_, '_> {
         plan.interleaved = switches > latest.len();
     }
 
+    /// Loads the writers that the next transactions read from into the cache. The loads of one loop overlap.
+    fn prefetch(&self, first: u32) {
+        let mops = self.txns.mops_of(first..first + PREFETCHED);
+        let elements = || mops.iter().filter_map(|mop| self.txns.elements.get(mop.version() as usize));
+        std::hint::black_box(elements().fold(0, |all, element| all ^ element.writer));
+        let nodes = elements().filter_map(|element| self.node.get(element.writer as usize));
+        std::hint::black_box(nodes.fold(0, |all, node| all ^ node));
+    }
+
     fn add(&mut self, txn: u32) {
         let plan = &mut self.drawn.plan;
         let start = plan.writes.items.len();
-        // Loading the writers of all versions first lets the processor overlap the cache misses.
-        let elements =
-            self.txns.mops(txn).iter().filter_map(|mop| self.txns.elements.get(mop.version() as usize));
-        std::hint::black_box(
-            elements.filter_map(|it| self.node.get(it.writer as usize)).fold(0, |all, it| all ^ it),
-        );
         for &mop in self.txns.mops(txn) {
             let key = mop.key();
             if mop.element().is_some() && std::mem::replace(&mut self.wrote[key as usize], txn) != txn {

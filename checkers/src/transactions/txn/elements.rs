@@ -37,11 +37,9 @@ impl Index {
 
     /// Loads the first versions with these values into the processor's cache, like `Interner::prefetch`.
     #[inline]
-    pub(super) fn prefetch(&self, values: impl Iterator<Item = u32>, elements: &[Element]) {
-        // While no two keys have had the same value, a value has the same number as its element.
-        let load =
-            |value: u32| Some(self.by_value.get(value as usize)?.1 ^ elements.get(value as usize)?.writer);
-        std::hint::black_box(values.filter_map(load).fold(0, |all, word| all ^ word));
+    pub(super) fn prefetch(&self, values: impl Iterator<Item = u32>) {
+        let versions = values.filter_map(|value| self.by_value.get(value as usize));
+        std::hint::black_box(versions.fold(0, |all, version| all ^ version.1));
     }
 
     fn find_tabled(&mut self, key: u32, value: u32, elements: &mut Vec<Element>) -> u32 {

@@ -14,6 +14,7 @@ mod reads;
 mod title;
 
 use std::collections::{HashMap, HashSet};
+use std::ops::Range;
 
 pub(crate) use describer::Describer;
 pub(crate) use reads::{BadRead, ReadResolution, Replay};
@@ -193,8 +194,14 @@ impl<'a> Txns<'a> {
     /// The micro-operations of a transaction, in order.
     #[inline]
     pub(crate) fn mops(&self, txn: u32) -> &[Mop] {
-        let first = |txn: usize| self.list.get(txn).map_or(self.mops.len(), |txn| txn.first as usize);
-        &self.mops[first(txn as usize)..first(txn as usize + 1)]
+        self.mops_of(txn..txn.saturating_add(1))
+    }
+
+    /// The micro-operations of successive transactions. The range may extend beyond the last one.
+    #[inline]
+    pub(crate) fn mops_of(&self, txns: Range<u32>) -> &[Mop] {
+        let first = |txn: u32| self.list.get(txn as usize).map_or(self.mops.len(), |txn| txn.first as usize);
+        &self.mops[first(txns.start)..first(txns.end)]
     }
 
     /// The elements of a list that was read.

@@ -13,6 +13,9 @@ use crate::{Budget, History, Process, Spent, Type};
 /// The number of transactions between two budget checks.
 const CHECK_INTERVAL: usize = 1024;
 
+/// The number of micro-operations whose elements are looked up together.
+const STEPS_MAX: usize = 256;
+
 /// Placeholder for a missing key; the leading space keeps it apart from JSON null.
 const NAMELESS: Raw<'static> = Raw::Text(b" null");
 
@@ -57,6 +60,7 @@ pub(super) fn parse<'a>(history: &'a History, shape: Shape, budget: &'a Budget) 
         let complete = pairs.of(invoke.index()).map(|at| history.get(at));
         parser.push(invoke, complete)?;
     }
+    parser.resolve_steps();
     parser.charge().map_err(spent)?;
     parser.ambiguous().map_or(Ok(parser.txns), Err)
 }
@@ -68,7 +72,7 @@ struct Parser<'a> {
     keyed: bool,
     /// Whether the keys are registers that begin as null, so that no integer is an initial value.
     has_plain_registers: bool,
-    /// Scratch space for [`Parser::integer_mops`].
+    /// The micro-operations that follow those in `txns`, and whose elements have not been looked up yet.
     steps: Vec<Step>,
     /// For each key, the last transaction that wrote to it and the element that it wrote.
     latest: Vec<(u32, u32)>,
@@ -82,6 +86,7 @@ struct Parser<'a> {
 
 /// A micro-operation on integers. `id` is first that of its value, and then that of its element.
 struct Step {
+    txn: u32,
     writes: bool,
     key: u32,
     value: i64,
@@ -119,12 +124,15 @@ impl Parser<'_> {
             session,
             invoke: invoke.index() as u32,
             end: complete.map_or(NONE, |op| op.index() as u32),
-            first: self.txns.mops.len() as u32,
+            first: (self.txns.mops.len() + self.steps.len()) as u32,
             outcome,
         });
         let read = match what {
             OpForm::Txn => self.mops(id, outcome, at.raw()),
-            OpForm::Single(kind) => self.single(id, outcome, kind, operation(self.keyed, invoke, complete)),
+            OpForm::Single(kind) => {
+                self.resolve_steps();
+                self.single(id, outcome, kind, operation(self.keyed, invoke, complete))
+            }
         };
         read.ok_or_else(|| self.malformed(what, at))
     }
@@ -192,6 +200,7 @@ impl Parser<'_> {
         if outcome == Outcome::Ok && self.has_plain_registers && self.integer_mops(txn, &mut scan) {
             return scan.is_done().then_some(());
         }
+        self.resolve_steps();
         loop {
             self.mop(txn, outcome, &mut scan)?;
             if scan.eat(b']') {
@@ -204,20 +213,37 @@ impl Parser<'_> {
     }
 
     /// Parses the leading micro-operations of a committed transaction that have only integers, and returns whether they
-    /// are all. Each kind of lookup has a loop of its own, so that the processor can overlap its cache misses.
+    /// are all. Their elements are unknown until [`Parser::resolve_steps`] is called.
     fn integer_mops(&mut self, txn: u32, scan: &mut Scan) -> bool {
-        let (mut steps, mut is_over) = (std::mem::take(&mut self.steps), false);
+        let mut is_over = false;
         while !is_over && let Some((writes, key, value, after)) = scan.integer_mop() {
-            steps.push(Step { writes, key: self.key(Raw::Int(key)), value, id: NONE });
+            let key = self.key(Raw::Int(key));
+            self.steps.push(Step { txn, writes, key, value, id: NONE });
             is_over = after == b']';
         }
+        if self.steps.len() >= STEPS_MAX {
+            self.resolve_steps();
+        }
+        is_over
+    }
+
+    /// Turns the pending steps into micro-operations. Each kind of lookup has a loop of its own, so that the processor
+    /// can overlap its cache misses.
+    fn resolve_steps(&mut self) {
+        if self.steps.is_empty() {
+            return;
+        }
+        let mut steps = std::mem::take(&mut self.steps);
         self.txns.values.prefetch(steps.iter().map(|step| step.value));
         steps.iter_mut().for_each(|step| step.id = self.txns.values.intern_raw(Raw::Int(step.value)));
-        self.index.prefetch(steps.iter().map(|step| step.id), &self.txns.elements);
+        self.index.prefetch(steps.iter().map(|step| step.id));
         steps
             .iter_mut()
             .for_each(|step| step.id = self.index.find(step.key, step.id, &mut self.txns.elements));
-        for Step { writes, key, id: element, .. } in steps.drain(..) {
+        // A read does not touch its element, so it loads the first one instead.
+        let writer = |step: &Step| self.txns.elements[step.id as usize * usize::from(step.writes)].writer;
+        std::hint::black_box(steps.iter().map(writer).fold(0, |all, txn| all ^ txn));
+        for Step { txn, writes, key, id: element, .. } in steps.drain(..) {
             if writes {
                 self.note_writer(element, txn, Outcome::Ok);
                 self.note_last(txn, Outcome::Ok, key, element);
@@ -225,7 +251,6 @@ impl Parser<'_> {
             self.txns.mops.push(if writes { Mop::Write { key, element } } else { Mop::Get { key, element } });
         }
         self.steps = steps;
-        is_over
     }
 
     fn mop(&mut self, txn: u32, outcome: Outcome, scan: &mut Scan) -> Option<()> {
