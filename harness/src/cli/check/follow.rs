@@ -99,9 +99,10 @@ impl Watch<'_> {
         let mut suspected = None;
         loop {
             let judged = spool.lines_end;
-            let text = spool.text(0, judged)?;
-            let parsed =
-                self.parse(&text).map_err(|end| if is_json_lines(&text) { end } else { End::ReadTheRest })?;
+            let parsed = match self.parse(spool.reader()?, spool.count_lines()?) {
+                Err(_) if !is_json_lines(&spool.batch(0)?) => Err(End::ReadTheRest),
+                parsed => parsed,
+            }?;
             // Do not judge a single client's events: the input may continue with the clients whose writes it has read.
             let prepared = has_several_clients(&parsed.history).then(|| (self.prepare)(parsed)).flatten();
             let Some((history, judge)) = prepared else { return Ok(None) };
@@ -131,7 +132,9 @@ impl Watch<'_> {
                 let new = spool.batch(fed)?;
                 fed += new.len() as u64;
                 let text = [open, new].concat();
-                let Ok(Parsed { history: batch, .. }) = self.parse(&text) else { return Ok(()) };
+                let Ok(Parsed { history: batch, .. }) = self.parse(&*text, lines(&text).count()) else {
+                    return Ok(());
+                };
                 batch.iter().skip(open_count).for_each(|event| live.push_event(event));
                 (open, open_count) = open_invocations(&text, &batch);
                 match live.check(&Budget::default().time(CHECK_MAX)) {
@@ -149,10 +152,9 @@ impl Watch<'_> {
 
     /// Parses the input, which must have one event per line (apart from a header) in time order. Other formats cannot
     /// be judged by a prefix, because a later line may explain an earlier one.
-    fn parse(&self, text: &[u8]) -> Result<Parsed, End> {
+    fn parse(&self, text: impl Read, lines: usize) -> Result<Parsed, End> {
         let parsed = history::read_with(text, "", self.options).map_err(|_| End::Malformed)?;
-        let (events, lines) = (parsed.history.len(), lines(text).count());
-        let is_plain = (lines.saturating_sub(1)..=lines).contains(&events)
+        let is_plain = (lines.saturating_sub(1)..=lines).contains(&parsed.history.len())
             && parsed.history.has_real_time()
             && parsed.history.is_in_file_order();
         if is_plain { Ok(parsed) } else { Err(End::ReadTheRest) }
@@ -245,6 +247,21 @@ impl Spool {
 
     fn pause_after(&mut self, check_began: Instant) {
         self.next_check = Instant::now() + EVERY.max(check_began.elapsed() * PAUSE_FACTOR).min(FIRST_CHECK);
+    }
+
+    /// Reads the complete lines. Their text is not loaded at once, since it is several times as large as the history.
+    fn reader(&self) -> Result<Part, End> {
+        Ok(Part { file: self.file.try_clone().map_err(|_| End::ReadTheRest)?, at: 0, end: self.lines_end })
+    }
+
+    /// The number of complete lines that are not blank.
+    fn count_lines(&self) -> Result<usize, End> {
+        let (mut from, mut count) = (0, 0);
+        while from < self.lines_end {
+            let batch = self.batch(from)?;
+            (from, count) = (from + batch.len() as u64, count + lines(&batch).count());
+        }
+        Ok(count)
     }
 
     fn text(&self, from: u64, to: u64) -> Result<Vec<u8>, End> {
