@@ -23,7 +23,7 @@ pub fn one_in(step: usize) -> impl FnMut() -> bool {
     let mut count = 0;
     move || {
         count += 1;
-        LONG.is_some() || count % step == 1
+        LONG.is_some() || (count - 1) % step == 0
     }
 }
 

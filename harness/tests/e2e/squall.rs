@@ -51,7 +51,8 @@ impl Folder {
         fs::write(self.path().join(name), text).expect("a file in a temporary folder");
     }
 
-    /// A command that runs `program` in this folder, without the `SQUALL_` variables of the test's environment.
+    /// A command that runs `program` in this folder, without the `SQUALL_` variables of the test's environment, and
+    /// with [`RATE`].
     pub(crate) fn command(&self, program: &str) -> Command {
         let mut command = Command::new(program);
         for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("SQUALL_"))
@@ -88,7 +89,12 @@ impl Folder {
 
     /// `squall` with these arguments, exactly once.
     pub(crate) fn squall_once(&self, args: &str) -> Said {
-        ended(self.command(SQUALL).args(args.split_whitespace()))
+        let mut squall = self.command(SQUALL);
+        // A hunt chooses the rate of each run, unless one is given.
+        if args.starts_with("hunt") {
+            squall.env_remove("SQUALL_RATE");
+        }
+        ended(squall.args(args.split_whitespace()))
     }
 
     /// A busy machine may get little done within a time limit, so a run that is not `enough`, or that has too few

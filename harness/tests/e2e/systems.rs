@@ -223,9 +223,6 @@ fn postgres_keeps_what_each_isolation_level_promises_and_no_more() {
 /// installs it.
 #[test]
 fn the_track_record_of_a_system_is_run_again() {
-    if !squall_testkit::runs_long_tests() {
-        return;
-    }
     let folder = Folder::new();
     let said = folder.squall("suite track-record --only memcached --runs 3 --json");
     let rows = said.json();

@@ -89,9 +89,7 @@ fn registers_and_transactions_are_judged_in_parts() {
 
 #[test]
 fn logs_are_judged_in_parts() {
-    if squall_testkit::runs_long_tests() {
-        is_judged_in_parts("log", 24_000, Fault::LostWrite(2_000), 2);
-    }
+    is_judged_in_parts("log", 24_000, Fault::LostWrite(2_000), 2);
 }
 
 #[test]

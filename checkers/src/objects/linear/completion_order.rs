@@ -6,8 +6,7 @@
 
 use super::clusters::NONE;
 use super::meter::{Limit, growing};
-use super::split::{Objects, says_nothing};
-use super::unique_writes::Direct;
+use super::split::{Direct, Objects, says_nothing};
 use crate::history::Raw;
 use crate::model::{Outcome, RawCall};
 use crate::operations::operation;
@@ -74,6 +73,9 @@ pub(super) fn judge(
     objects: &mut Objects,
     budget: &Budget,
 ) -> Result<Option<Direct>, Limit> {
+    if history.keying().clash(history).is_some() {
+        return Ok(None);
+    }
     let _per_event = budget.lease(2 * history.len() * size_of::<u32>())?;
     let (pairs, mut object_of) = (history.pairs(), vec![NONE; history.len()]);
     let (mut keys, mut text_bytes, mut lease) = (Vec::<Key>::new(), 0, budget.lease(0)?);

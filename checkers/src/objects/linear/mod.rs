@@ -221,10 +221,9 @@ impl<M: Model> Linearizable<M> {
             return valid(&self.name, direct.keys, direct.ops, &[report]);
         }
         let values = Values::starting_at(&initial);
-        let Ok(_objects_of_events) =
-            budget.lease(direct.as_ref().map_or(0, |it| size_of_val(&*it.object_of)))
-        else {
-            return nothing(&"no memory is left for the search");
+        let _lease = match budget.lease(direct.as_ref().map_or(0, |it| size_of_val(&*it.object_of))) {
+            Ok(lease) => lease,
+            Err(spent) => return nothing(&spent),
         };
         let split =
             match split::split(&model, self.keys, history, values, direct.as_ref(), &mut objects, budget) {

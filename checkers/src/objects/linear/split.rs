@@ -3,7 +3,6 @@
 use serde_json::Value;
 
 use super::problem::{Draft, NEVER, Problem};
-use super::unique_writes::Direct;
 use crate::history::{Kind, OpRef, Pairs, Raw};
 use crate::intern::Interner;
 use crate::model::{Model, Operation, Outcome, RawCall, Values};
@@ -44,6 +43,20 @@ impl Objects {
     pub(crate) fn memory_bytes(&self) -> usize {
         self.0.memory_bytes()
     }
+}
+
+/// The result of a fast path.
+pub(crate) struct Direct {
+    /// For each object, whether it is known to be linearizable.
+    pub(crate) decided: Vec<bool>,
+    /// The object of each event, if the pass has recorded that; otherwise empty.
+    pub(crate) object_of: Vec<u32>,
+    /// The number of objects that have operations.
+    pub(crate) keys: usize,
+    /// The number of operations on the decided objects.
+    pub(crate) ops: usize,
+    /// The peak memory use in bytes.
+    pub(crate) memory_bytes: usize,
 }
 
 /// The objects of a history.

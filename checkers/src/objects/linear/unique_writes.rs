@@ -9,25 +9,11 @@ use serde_json::Value;
 
 use super::clusters::{self, BYTES_PER_CLUSTER, Cluster, NONE};
 use super::meter::{Limit, growing, growing_map};
-use super::split::{Keys, Objects};
+use super::split::{Direct, Keys, Objects};
 use crate::history::{OpRef, Raw, split_input, split_output};
 use crate::intern::{FastBuild, Interner};
 use crate::model::{Model, Operation, Outcome, RawCall, RegisterNames, RegisterOp, Symbol, Values};
 use crate::{Budget, History, Lease, Process, Type};
-
-/// The result of a fast path.
-pub(crate) struct Direct {
-    /// For each object, whether it is known to be linearizable.
-    pub(crate) decided: Vec<bool>,
-    /// The object of each event, if the pass has recorded that; otherwise empty.
-    pub(crate) object_of: Vec<u32>,
-    /// The number of objects that have operations.
-    pub(crate) keys: usize,
-    /// The number of operations on the decided objects.
-    pub(crate) ops: usize,
-    /// The peak memory use in bytes.
-    pub(crate) memory_bytes: usize,
-}
 
 /// The number of events between two budget checks.
 const INTERVAL: usize = 4096;

@@ -357,3 +357,16 @@ fn there_are_as_many_chains_as_clients_at_a_time() {
     assert_eq!(count(u32::from), 1);
     assert_eq!(count(|n| u32::from(n) / 20 * 2 + u32::from(n) % 2), 2);
 }
+
+/// Keys whose numbers differ by 64 share a bit in the filters of [`super::axioms`].
+#[test]
+fn a_fractured_read_of_keys_with_one_bit_is_found() {
+    let txn = |process, mops| TinyTxn { process, kind: Type::Ok, mops };
+    let history = record(&[
+        txn(0, (0..=64).map(|key| W(key, 1)).collect()),
+        txn(1, vec![R(0, Some(1)), W(0, 2), W(64, 2)]),
+        txn(2, vec![R(0, Some(2)), R(64, Some(1))]),
+    ]);
+    let verdict = Isolation::new(IsolationLevel::ReadAtomic).check(&history);
+    assert_eq!(verdict.anomalies[0].kind, "fractured-read");
+}

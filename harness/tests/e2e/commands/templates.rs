@@ -43,9 +43,6 @@ fn a_new_client_works_at_once_in_javascript() {
 
 #[test]
 fn a_new_client_works_at_once_in_java() {
-    if !squall_testkit::runs_long_tests() {
-        return;
-    }
     works_at_once("java", "javac");
 }
 

@@ -131,9 +131,6 @@ fn a_suite_of_too_many_tests_is_refused() {
 /// The second node sends more datagrams than the switch can hold back for the delay.
 #[test]
 fn a_run_warns_of_packets_that_the_switch_had_no_room_for() {
-    if !squall_testkit::runs_long_tests() {
-        return;
-    }
     if !has(&["python3"]) {
         return;
     }

@@ -101,9 +101,6 @@ impl Drop for Jvm {
 
 #[test]
 fn java_tells_the_time_that_it_is_given_and_its_waits_end() {
-    if !squall_testkit::runs_long_tests() {
-        return;
-    }
     if !squall_testkit::has(&["java", "javac"]) {
         return;
     }

@@ -12,7 +12,9 @@ use crate::{Budget, Checker, History, Linearizable, Op, Process, Type, Valid};
 
 /// The events of one key's operations. The choice among the equivalent ways to record an operation is random.
 fn events(key: u32, ops: &[Timed<KvOp>], rng: &mut Random) -> Vec<Op> {
-    let mut events = Vec::new();
+    // The verdict on a history without a successful operation would be unknown.
+    let first = Op::new("get").process(Process::Client(100 * key)).value(json!([key.to_string(), null]));
+    let mut events = vec![first.clone(), first.kind(Type::Ok)];
     for (timed, number) in ops.iter().zip(0..) {
         let as_null = rng.below(2) == 0;
         let value = |value: &KvValue| match value {
@@ -70,4 +72,16 @@ fn keys_that_the_order_of_completions_decides_are_linearizable() {
         }) += 1;
     }
     assert!(fast.min(searched).min(invalid) > rounds / 20, "{fast} {searched} {invalid}");
+}
+
+/// Regression: the fast path decided a history in which only some events had a key field.
+#[test]
+fn events_that_disagree_about_keys_are_refused() {
+    let text = r#"{"process":0,"type":"invoke","f":"append","key":"a","value":"x"}
+        {"process":0,"type":"ok","f":"append","key":"a","value":"x"}
+        {"process":0,"type":"invoke","f":"get","value":"a"}
+        {"process":0,"type":"ok","f":"get","value":"x"}"#;
+    let history = crate::history::read(text.as_bytes(), "h.jsonl").unwrap().history;
+    let verdict = Linearizable::new("kv", Kv).independent().check(&history);
+    assert!(verdict.reason.is_some_and(|reason| reason.contains("event 2 does not")));
 }
