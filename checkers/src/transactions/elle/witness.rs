@@ -131,14 +131,14 @@ impl Trial<'_> {
             add(element.writer);
             add(element.aborted);
         }
-        let touches = |mop: &Mop| match by {
+        let is_wanted = |&id: &u32| match by {
             Grow::Writers => false,
-            Grow::Versions => version(mop).is_some_and(|element| elements[element as usize]),
-            Grow::Keys => keys[mop.key() as usize],
+            Grow::Versions => txns.mops(id).iter().filter_map(version).any(|it| elements[it as usize]),
+            Grow::Keys => txns.mops(id).iter().any(|mop| keys[mop.key() as usize]),
             Grow::All => true,
         };
         if by != Grow::Writers {
-            (0..txns.list.len() as u32).filter(|&id| txns.mops(id).iter().any(touches)).for_each(add);
+            (0..txns.list.len() as u32).filter(is_wanted).for_each(add);
         }
     }
 }
@@ -152,6 +152,7 @@ enum Grow {
     Versions,
     /// The transactions that read or wrote one of the witness's keys.
     Keys,
+    /// Also the transactions without micro-operations: a read with an unknown outcome ends its session.
     All,
 }
 

@@ -116,13 +116,27 @@ pub(crate) fn judged(checker: &RwRegister, history: &History) -> Verdict {
     checker.judge(&Txns::parse(history, Shape::Registers, &budget).unwrap(), &budget).unwrap()
 }
 
+/// Regression: the witness lacked the read that ended the session, and wrongly said that it showed no anomaly.
+#[test]
+fn a_witness_has_the_unknown_read_that_ends_a_session() {
+    let txn = |mops| crate::Op::new("txn").process(crate::Process::Client(0)).value(mops);
+    let (write, read) = (json!([["w", 0, 1]]), json!([["r", 0, null]]));
+    let history: History = [(write, Type::Ok), (read.clone(), Type::Info), (read, Type::Ok)]
+        .into_iter()
+        .flat_map(|(mops, kind)| [txn(mops.clone()), txn(mops).kind(kind)])
+        .collect();
+    let verdict = RwRegister::new(Consistency::StrongSnapshotIsolation).check(&history);
+    let anomaly = &verdict.anomalies[0];
+    assert_eq!((&*anomaly.kind, &*anomaly.witness), ("G-single-realtime", &[1, 3, 5][..]));
+}
+
 /// A cycle's transactions alone may form a valid history, so the witness must include more: for example the writer of a
 /// value that two transactions updated, or the readers whose timing reveals the version order.
 #[test]
 fn every_witness_of_registers_fails_by_itself() {
     let mut rng = Random::of(33);
     let (mut judged_alone, mut grown, mut sizes) = (0, 0, [0; 12]);
-    let rounds = squall_testkit::cases(75_000);
+    let rounds = cases(75_000);
     for round in 0..rounds {
         let most = 3 + rng.below(8);
         let txns =
