@@ -57,13 +57,16 @@ fn correct_designs_keep_their_promises() {
         // A sloppy quorum needs spare nodes in addition to the replicas.
         let nodes = if design.name == "quorum-sloppy" { 5 } else { 3 };
         let plan = Plan { design: design.name, op_set, nodes, replicas: 3, bugs: Bugs::default() };
-        let mut done = 0;
+        let (mut done, mut unknown) = (0, 0);
         for seed in 0..seeds {
             let history = run(seed, plan);
             let verdict = judge(&history, promise);
             done += history.iter().filter(|op| op.kind() == squall_checkers::Type::Ok).count();
-            assert_eq!(verdict.valid, Valid::True, "{}, {op_set}, seed {seed}: {verdict}", design.name);
+            assert_ne!(verdict.valid, Valid::False, "{}, {op_set}, seed {seed}: {verdict}", design.name);
+            unknown += u64::from(verdict.valid == Valid::Unknown);
         }
+        // Rarely, faults leave too few final reads for a verdict.
+        assert!(unknown <= seeds / 50, "{}, {op_set}: {unknown} verdicts are unknown", design.name);
         println!("{}, {op_set}: {promise} in {seeds} seeds, {done} operations", design.name);
         assert!(done > 30 * seeds as usize, "{}, {op_set}: only {done} operations", design.name);
     }

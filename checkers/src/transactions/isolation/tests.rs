@@ -365,7 +365,7 @@ fn a_fractured_read_of_keys_with_one_bit_is_found() {
     let history = record(&[
         txn(0, (0..=64).map(|key| W(key, 1)).collect()),
         txn(1, vec![R(0, Some(1)), W(0, 2), W(64, 2)]),
-        txn(2, vec![R(0, Some(2)), R(64, Some(1))]),
+        txn(2, vec![R(64, Some(1)), R(0, Some(2))]),
     ]);
     let verdict = Isolation::new(IsolationLevel::ReadAtomic).check(&history);
     assert_eq!(verdict.anomalies[0].kind, "fractured-read");
