@@ -88,6 +88,15 @@ fn paxos_answers_when_a_round_takes_longer_than_its_first_time_out() {
     assert!(!is_served(Bugs::only(BugKind::RoundsNeverBackOff)));
 }
 
+/// Regression test: a late acknowledgement of an invalidation ended a newer lease, whose copy then outlived a write.
+#[test]
+fn a_cache_ends_only_the_lease_that_a_borrower_gave_up() {
+    let plan =
+        Plan { design: "cache", op_set: "register-delete", nodes: 3, replicas: 3, bugs: Bugs::default() };
+    let verdict = judge(&run(40, plan), "linearizable");
+    assert_eq!(verdict.valid, Valid::True, "{verdict}");
+}
+
 /// The op set of the workload that finds a bug, with its guarantee. If two fit, the one with more kinds of operation.
 fn op_set_of(bug: &Bug) -> (&'static str, &'static str) {
     let design = DESIGNS.iter().find(|design| design.name == bug.design).unwrap();

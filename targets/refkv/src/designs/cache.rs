@@ -63,10 +63,10 @@ pub(crate) enum Message {
     Run(u64, Command),
     /// The response to `Run`: the command's result.
     Ran(u64, Reply),
-    /// Tells a borrower to invalidate its copy of a key.
-    Drop(String),
-    /// Acknowledges `Drop`.
-    Dropped(String),
+    /// Tells a borrower to invalidate its copy of a key, and so to give up the lease with this id.
+    Drop(u64, String),
+    /// Acknowledges `Drop`. If it arrives late or twice, the id keeps it from ending a newer lease.
+    Dropped(u64, String),
     /// Asks the home for the expensive value, which is the number of times that it has been computed.
     Compute(u64),
     /// The response to `Compute`: that number.
@@ -105,10 +105,16 @@ struct Stored {
 /// The number of write results that a home remembers per key, for deduplicating retries.
 const DONE_MAX: usize = 64;
 
-/// The leases that the home has granted on a key, each with its expiry time.
+#[derive(Debug)]
+struct Lease {
+    id: u64,
+    until_ms: u64,
+}
+
+/// The leases that the home has granted on a key.
 #[derive(Debug, Default)]
 struct KeyLeases {
-    borrowers: BTreeMap<NodeId, u64>,
+    borrowers: BTreeMap<NodeId, Lease>,
     /// Writes that wait until no copy is left. No new lease is granted while any are waiting.
     waiting: VecDeque<(NodeId, u64, Command)>,
 }
@@ -172,7 +178,8 @@ impl<const MODE: usize> Cache<MODE> {
             return;
         }
         if from != core.me() {
-            loans.borrowers.insert(from.clone(), core.now.ms + LEASE_MS);
+            let lease = Lease { id: self.requests.number(), until_ms: core.now.ms + LEASE_MS };
+            loans.borrowers.insert(from.clone(), lease);
         }
         let value = self.store.get(key).map(|stored| stored.value.clone()).unwrap_or_default();
         core.send(&from, &Message::Fetched(id, value));
@@ -191,8 +198,9 @@ impl<const MODE: usize> Cache<MODE> {
             loans.waiting.push_back((from, id, command));
         }
         if Self::MODE == Mode::Through {
-            let borrowers: Vec<NodeId> = loans.borrowers.keys().cloned().collect();
-            borrowers.iter().for_each(|node| core.send(node, &Message::Drop(key.clone())));
+            for (node, lease) in &loans.borrowers {
+                core.send(node, &Message::Drop(lease.id, key.clone()));
+            }
         }
         self.settle(core, &key);
     }
@@ -200,7 +208,7 @@ impl<const MODE: usize> Cache<MODE> {
     /// On the home: runs the writes that are waiting for a key, once no copy is left.
     fn settle(&mut self, core: &mut Core, key: &str) {
         let Some(loans) = self.loans.get_mut(key) else { return };
-        loans.borrowers.retain(|_, until| core.now.ms < *until);
+        loans.borrowers.retain(|_, lease| core.now.ms < lease.until_ms);
         let lent = !loans.borrowers.is_empty() || self.lent_until_ms.is_none_or(|until| core.now.ms < until);
         // Broken under the bug: borrowers keep answering with the old value until the invalidation arrives.
         if Self::MODE == Mode::Through && lent && !core.has(BugKind::WrittenBeforeDropped) {
@@ -325,14 +333,14 @@ impl<const MODE: usize> Rules for Cache<MODE> {
                     core.answer(ticket, reply);
                 }
             }
-            Message::Drop(key) => {
+            Message::Drop(id, key) => {
                 self.copies.remove(&key);
                 self.dropped.insert(key.clone(), core.now.ms);
-                core.send(&from, &Message::Dropped(key));
+                core.send(&from, &Message::Dropped(id, key));
             }
-            Message::Dropped(key) => {
+            Message::Dropped(id, key) => {
                 if let Some(loans) = self.loans.get_mut(&key) {
-                    loans.borrowers.remove(&from);
+                    loans.borrowers.retain(|node, lease| (node, lease.id) != (&from, id));
                 }
                 self.settle(core, &key);
             }
