@@ -73,9 +73,6 @@ pub(super) fn judge(
     objects: &mut Objects,
     budget: &Budget,
 ) -> Result<Option<Direct>, Limit> {
-    if history.keying().clash(history).is_some() {
-        return Ok(None);
-    }
     let _per_event = budget.lease(2 * history.len() * size_of::<u32>())?;
     let (pairs, mut object_of) = (history.pairs(), vec![NONE; history.len()]);
     let (mut keys, mut text_bytes, mut lease) = (Vec::<Key>::new(), 0, budget.lease(0)?);

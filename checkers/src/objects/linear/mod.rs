@@ -195,6 +195,11 @@ impl<M: Model> Linearizable<M> {
         if given.is_some() && self.model.starting_at(&initial).is_none() {
             return Verdict::unknown(&self.name, format!("this object cannot start with {initial}"));
         }
+        if self.keys == Keys::Independent
+            && let Some(clash) = history.keying().clash(history)
+        {
+            return Verdict::unknown(&self.name, clash);
+        }
         let nothing =
             |limit: &dyn fmt::Display| Verdict::unknown(&self.name, format!("{limit}; nothing is decided"));
         let mut objects = Objects::default();

@@ -76,11 +76,6 @@ pub(crate) fn split<'m, 'b, M: Model>(
     objects: &mut Objects,
     budget: &'b Budget,
 ) -> Result<Split<'m, 'b>, Stop> {
-    if keys == Keys::Independent
-        && let Some(clash) = history.keying().clash(history)
-    {
-        return Err(Stop::Unfit(clash));
-    }
     let mut splitter = Splitter { model, values, drafts: Vec::new(), ops: 0, heap_bytes: 0 };
     let mut lease = budget.lease(history.len() * size_of::<u32>())?;
     let (pairs, mut batch) = (history.pairs(), Vec::new());

@@ -1,5 +1,7 @@
 //! Compares the fast path for maps with brute force.
 
+use std::collections::BTreeMap;
+
 use serde_json::{Value, json};
 
 use super::generate::{Shape, random};
@@ -48,7 +50,7 @@ fn events(key: u32, ops: &[Timed<KvOp>], rng: &mut Random) -> Vec<Op> {
 #[test]
 fn keys_that_the_order_of_completions_decides_are_linearizable() {
     let (mut rng, rounds) = (Random::of(1), squall_testkit::cases(200_000));
-    let (mut fast, mut searched, mut invalid) = (0, 0, 0);
+    let mut counts = BTreeMap::new();
     for _ in 0..rounds {
         let shape = Shape { ops: 2 + rng.below(8), processes: 1 + rng.below(3), crash_every: 10 };
         let keys = [(); 2].map(|()| random(&Kv, &kv_ops(), shape, &mut rng));
@@ -63,25 +65,21 @@ fn keys_that_the_order_of_completions_decides_are_linearizable() {
         let verdict = Linearizable::new("kv", Kv).independent().check(&history);
         assert_eq!(verdict.valid, if is_legal { Valid::True } else { Valid::False }, "{all:#?}");
         assert_eq!(verdict.stats["keys"], 2);
-        *(if is_decided {
-            &mut fast
-        } else if is_legal {
-            &mut searched
-        } else {
-            &mut invalid
-        }) += 1;
+        *counts.entry((is_legal, is_decided)).or_insert(0) += 1;
     }
-    assert!(fast.min(searched).min(invalid) > rounds / 20, "{fast} {searched} {invalid}");
+    assert!(counts.len() == 3 && counts.values().all(|&count| count > rounds / 20), "{counts:?}");
 }
 
-/// Regression: the fast path decided a history in which only some events had a key field.
+/// Regression: the fast paths decided a history in which only some events had a key field.
 #[test]
 fn events_that_disagree_about_keys_are_refused() {
     let text = r#"{"process":0,"type":"invoke","f":"append","key":"a","value":"x"}
         {"process":0,"type":"ok","f":"append","key":"a","value":"x"}
         {"process":0,"type":"invoke","f":"get","value":"a"}
         {"process":0,"type":"ok","f":"get","value":"x"}"#;
-    let history = crate::history::read(text.as_bytes(), "h.jsonl").unwrap().history;
-    let verdict = Linearizable::new("kv", Kv).independent().check(&history);
-    assert!(verdict.reason.is_some_and(|reason| reason.contains("event 2 does not")));
+    for text in [text.to_owned(), text.replace("append", "put")] {
+        let history = crate::history::read(text.as_bytes(), "h.jsonl").unwrap().history;
+        let verdict = Linearizable::new("kv", Kv).independent().check(&history);
+        assert!(verdict.reason.is_some_and(|reason| reason.contains("event 2 does not")), "{text}");
+    }
 }
