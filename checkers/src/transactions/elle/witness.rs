@@ -137,14 +137,12 @@ impl Trial<'_> {
             Grow::Keys => txns.mops(id).iter().any(|mop| keys[mop.key() as usize]),
             Grow::All => true,
         };
-        if by != Grow::Writers {
-            (0..txns.list.len() as u32).filter(is_wanted).for_each(add);
-        }
+        (0..txns.list.len() as u32).filter(is_wanted).for_each(add);
     }
 }
 
 /// Which transactions to add to a witness.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy)]
 enum Grow {
     /// The writers of the versions that the witness read.
     Writers,

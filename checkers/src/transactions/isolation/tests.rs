@@ -131,16 +131,16 @@ fn every_history_of_three_small_transactions_agrees_with_trying_all_orders() {
             continue;
         }
         fill(&mut txns, 0, &mut |txns| {
+            count += 1;
             if chosen() {
-                count += 1;
                 let holds = agrees(txns);
                 assert!(holds[0] >= holds[1] && holds[1] >= holds[2], "each level implies those before it");
                 seen[holds.iter().filter(|&&holds| holds).count()] += 1;
             }
         });
     }
-    println!("{count} histories; by the number of levels that hold: {seen:?}");
-    assert!(count > 100_000 / 7 && seen.iter().all(|&seen| seen > 0));
+    println!("{count} histories; of those judged, by the number of levels that hold: {seen:?}");
+    assert!(count > 100_000 && seen.iter().all(|&seen| seen > 0));
 }
 
 /// A few random transactions whose reads mostly return earlier writes.
@@ -320,7 +320,8 @@ fn a_spent_budget_is_a_reason() {
     for level in LEVELS {
         let checker = Isolation::new(level);
         let mut reasons = std::collections::BTreeSet::new();
-        for bytes in (100_000..8_000_000).step_by(300_000) {
+        let mut chosen = squall_testkit::one_in(3);
+        for bytes in (100_000..8_000_000).step_by(100_000).filter(|_| chosen()) {
             let verdict = checker.check_within(&history, &Budget::default().memory_bytes(bytes));
             let Some(reason) = verdict.reason else { continue };
             assert!(reason.contains("memory cap"), "{reason}");

@@ -67,7 +67,7 @@ fn every_history_of_three_small_transactions_agrees_with_trying_all_orders() {
         [(0, 0, 1), (0, 2, 3), (0, 4, 5)],
         [(0, 0, 2), (1, 1, 3), (1, 4, 5)],
     ];
-    let (mut seen, mut chosen) = (std::collections::BTreeMap::new(), squall_testkit::one_in(7));
+    let (mut count, mut seen, mut chosen) = (0, std::collections::BTreeMap::new(), squall_testkit::one_in(7));
     for code in 0..6 * 6 * 6 * 3 * 3 {
         let (time, kind) = (times[code % 3], [Type::Ok, Type::Info, Type::Fail][code / 3 % 3]);
         if kind != Type::Ok && code % 3 != 1 {
@@ -92,13 +92,14 @@ fn every_history_of_three_small_transactions_agrees_with_trying_all_orders() {
             })
             .collect();
         fill(&mut txns, 0, &mut |txns| {
+            count += 1;
             if chosen() {
                 *seen.entry(agrees(txns)).or_insert(0) += 1;
             }
         });
     }
-    println!("{} histories: {seen:?}", seen.values().sum::<i32>());
-    assert!(seen.len() == 4 && seen.values().sum::<i32>() > 10_000 / 7, "{seen:?}");
+    println!("{count} histories; of those judged: {seen:?}");
+    assert!(seen.len() == 4 && count > 10_000, "{seen:?}");
 }
 
 /// Simulates random transactions on a list store, each taking effect within a random interval, and then often corrupts
