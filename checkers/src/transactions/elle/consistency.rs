@@ -171,6 +171,22 @@ struct Row {
     rules_out: &'static [Phenomenon],
 }
 
+/// For each model, the bit set of the models that it implies, including itself.
+const WEAKER: [u64; ROWS.len()] = {
+    let (mut sets, mut model) = ([0; ROWS.len()], 0);
+    while model < ROWS.len() {
+        sets[model] = 1 << model;
+        let mut weaker = ROWS[model].implies;
+        // The rows of weaker models come first, so their sets are complete.
+        while let [next, rest @ ..] = weaker {
+            sets[model] |= sets[*next as usize];
+            weaker = rest;
+        }
+        model += 1;
+    }
+    sets
+};
+
 impl Consistency {
     /// All models; each comes after those that it implies.
     pub fn all() -> impl Iterator<Item = Consistency> {
@@ -196,14 +212,7 @@ impl Consistency {
 
     /// Whether every history that satisfies this model also satisfies `other`.
     pub const fn implies(self, other: Consistency) -> bool {
-        let mut weaker = self.row().implies;
-        while let [next, rest @ ..] = weaker {
-            if next.implies(other) {
-                return true;
-            }
-            weaker = rest;
-        }
-        self as u8 == other as u8
+        WEAKER[self as usize] >> other as u8 & 1 == 1
     }
 
     /// Whether the model depends on real-time order.
