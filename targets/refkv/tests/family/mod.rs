@@ -7,7 +7,8 @@ use clients::Client;
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
-use squall_checkers::{History, registry};
+use squall_checkers::history::Recovery;
+use squall_checkers::{History, Op, Process, Type, registry};
 use squall_checkers::{Valid, Verdict, check, check_model};
 use squall_refkv::catalog::Bugs;
 use squall_refkv::designs::Disk;
@@ -84,6 +85,11 @@ pub(crate) fn run(seed: u64, plan: Plan) -> History {
     while world.now < CHAOS_MS + QUIET_MS {
         world.millisecond(0.0);
     }
+    // As in a real run, this marks the earlier reads as ones that need not have converged.
+    let recovered = serde_json::to_value(Recovery::default()).unwrap();
+    let recover = Op::new("recover").process(Process::Nemesis).value(recovered).at(world.now * 1_000_000);
+    world.history.push(&recover);
+    world.history.push(&recover.kind(Type::Info));
     world.read_everything();
     while world.now < CHAOS_MS + QUIET_MS + FINAL_MS {
         world.millisecond(0.0);
