@@ -41,6 +41,9 @@ pub fn dump(browser: &Path, address: &str, width: u32, budget_ms: Option<u32>) -
         "--disable-background-networking",
         "--disable-component-update",
         "--disable-sync",
+        // The browser's own interface and a spare renderer take more than a third of the CPU time of a start.
+        "--disable-features=InitialWebUI,WebUIOmniboxPopup,WebUIOmniboxAimPopup,SpareRendererForSitePerProcess",
+        "--disable-software-rasterizer",
         "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
         "--dump-dom",
     ]);

@@ -301,7 +301,7 @@ mod tests {
         let time =
             || Duration::from(clock_gettime(clock_getcpuclockid(Pid::from_raw(pid)).unwrap()).unwrap());
         let (began, before) = (Instant::now(), time());
-        thread::sleep(Duration::from_secs(1));
+        thread::sleep(5 * PERIOD);
         100.0 * (time() - before).as_secs_f64() / began.elapsed().as_secs_f64()
     }
 

@@ -1,4 +1,5 @@
-//! Runs tests concurrently: one CPU-bound test per core, and as many mostly waiting tests as the machine can bear.
+//! Runs tests concurrently: one CPU-bound test per core, one more so that no core idles between two short tests, and as
+//! many mostly waiting tests as the machine can bear.
 
 use std::collections::VecDeque;
 use std::fs::{self, File};
@@ -58,7 +59,7 @@ pub(crate) fn run(tests: Vec<Test>, mut report: impl FnMut(Ended)) -> io::Result
             allowed = if has_spare { count(&running, Kind::Waits) + 1 } else { least }.clamp(least, most);
         }
         for (kind, queue, limit) in
-            [(Kind::Waits, &mut waiting, allowed), (Kind::Computes, &mut computing, cores)]
+            [(Kind::Waits, &mut waiting, allowed), (Kind::Computes, &mut computing, cores + 1)]
         {
             while count(&running, kind) < limit
                 && let Some(test) = queue.pop_front()

@@ -77,7 +77,7 @@ fn figures_are_what_was_asked(by: By) {
 }
 by_both!(figures_are_what_was_asked);
 
-/// Gigabits that a TCP connection carries from node 1 to node 2 in a second.
+/// Gigabits that a TCP connection carries from node 1 to node 2 per second.
 fn gbit(net: &TestNet) -> f64 {
     let listener = net.on(2, || TcpListener::bind((address(2, 4), 0)).unwrap());
     let to = listener.local_addr().unwrap();
@@ -87,7 +87,7 @@ fn gbit(net: &TestNet) -> f64 {
     std::thread::scope(|scope| {
         scope.spawn(move || {
             let block = vec![7; 256 << 10];
-            while start.elapsed() < Duration::from_secs(1) && sender.write_all(&block).is_ok() {}
+            while start.elapsed() < Duration::from_millis(200) && sender.write_all(&block).is_ok() {}
         });
         let (mut block, mut bytes) = (vec![0; 256 << 10], 0);
         while let Ok(read @ 1..) = receiver.read(&mut block) {
@@ -105,10 +105,7 @@ fn throughput(by: By) {
         net.on(2, || fault.inject(&args(1, 4, "loss=0.0001%"), &[])).unwrap();
         let gbit = gbit(&net);
         let counts = net.on(2, || fault.heal(&[])).unwrap().measured;
-        println!(
-            "throughput by {}: {gbit:.2} Gbit/s, {} packets in a second",
-            counts["by"], counts["packets"]
-        );
+        println!("throughput by {}: {gbit:.2} Gbit/s, {} packets", counts["by"], counts["packets"]);
         assert!(gbit > 0.0 && counts["packets"] != 0, "{counts:?}");
     }
 }
