@@ -79,7 +79,7 @@ pub use judge::Judge;
 #[doc(hidden)]
 pub use judge::live::{LiveJudge, LiveVerdict};
 #[doc(hidden)]
-pub use judge::long_run::StoredRun;
+pub use judge::long_run::{RecordedBy, StoredRun};
 pub use judge::profile::{self, Profile};
 pub use model::Model;
 pub use objects::collection::Collection;

@@ -1,7 +1,7 @@
 //! Judges the stored history of a run that is too long to load.
 
 use anyhow::Result;
-use squall_checkers::{Budget, History, Judge, StoredRun, Verdict};
+use squall_checkers::{Budget, History, Judge, RecordedBy, StoredRun, Verdict};
 use squall_results::{Run, RunConfig};
 
 use crate::exit::BadArgument;
@@ -35,5 +35,6 @@ pub(crate) fn judge(
     if path.metadata().is_ok_and(|file| file.len().saturating_mul(COMPRESSION_MAX) < bytes_max as u64) {
         return Ok(None);
     }
-    Ok(judge.judge_long_run(&StoredRun { path, origin: config.origin(), is_cut_off, bytes_max }, budget)?)
+    let recorded_by = RecordedBy::Squall(config.origin());
+    Ok(judge.judge_long_run(&StoredRun { path, recorded_by, is_cut_off, bytes_max }, budget)?)
 }

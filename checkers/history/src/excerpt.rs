@@ -47,6 +47,18 @@ impl History {
         self.push_record(record.time_ns, event.process(), label, value);
     }
 
+    /// Gives this part of a history the properties of another part, such as its keying and its initial value.
+    #[doc(hidden)]
+    pub fn inherit(&mut self, other: &History) {
+        self.about = other.empty_part(&[]).about;
+    }
+
+    /// The number of events in the whole run, the omitted ones included.
+    #[doc(hidden)]
+    pub fn len_of_run(&self) -> usize {
+        self.len() + self.omitted().iter().map(|operations| 2 * operations.count).sum::<usize>()
+    }
+
     /// Declares the index that each event has in its run, in ascending order. Messages use these numbers.
     #[doc(hidden)]
     pub fn set_indices_in_run(&mut self, indices: Vec<usize>) {

@@ -52,8 +52,7 @@ impl Totals {
         totals
     }
 
-    /// Counts the invoked operations and the clients that invoked them. The loop is in this crate for speed, because
-    /// release builds do not optimize the command-line crate.
+    /// Counts the invoked operations and the clients that invoked them.
     #[doc(hidden)]
     pub fn ops_and_clients(history: &History) -> (usize, usize) {
         let (mut ops, mut is_known, mut others) = (0, vec![false; history.len()], HashSet::new());

@@ -6,8 +6,8 @@ use std::fs::File;
 use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
 use serde_json::{Value, json};
-use squall_checkers::history::{JsonlWriter, Origin};
-use squall_checkers::{Budget, History, Judge, Op, Process, StoredRun, Type, Valid, Verdict};
+use squall_checkers::history::{self, JsonlWriter, Origin};
+use squall_checkers::{Budget, History, Judge, Op, Process, RecordedBy, StoredRun, Type, Valid, Verdict};
 
 use super::ALL;
 use super::testing::{simulate, test_options};
@@ -36,7 +36,7 @@ fn judged(origin: Origin, events: &[Op], is_cut_off: bool) -> (Verdict, Option<(
     let (judge, budget) = (Judge::of(&whole).unwrap(), Budget::default());
     let stored = StoredRun {
         path: &path,
-        origin,
+        recorded_by: RecordedBy::Squall(origin),
         is_cut_off,
         bytes_max: whole.iter().map(|event| event.memory_bytes()).sum::<usize>() / 4,
     };
@@ -201,4 +201,76 @@ fn models_with_sessions_and_other_workloads_are_judged_as_a_whole() {
         let (whole, long) = judged(origin, &events(workload, Fault::None, 1_000), false);
         assert_eq!(long.map(|(verdict, _)| verdict.valid), is_in_parts.then_some(whole.valid), "{model:?}");
     }
+}
+
+/// The events as another tool would write them, one JSON object for each line.
+fn foreign(events: &[Op]) -> Vec<Value> {
+    let line = |op: &Op| match op.process {
+        Process::Client(id) => {
+            let (kind, time, error) = (op.kind.name(), op.time_ns, &op.error);
+            json!({"process": id, "type": kind, "f": op.f, "value": op.value, "time": time, "error": error})
+        }
+        Process::Nemesis => unreachable!("a simulation has no faults"),
+    };
+    events.iter().map(line).collect()
+}
+
+/// The verdict on an imported history in parts, if it can be judged so. It must agree with the one on the whole.
+fn imported_in_parts(lines: &[Value]) -> Option<Verdict> {
+    let text = |lines: &[Value]| String::from_iter(lines.iter().map(|line| format!("{line}\n")));
+    let read = |lines| history::read(text(lines).as_bytes(), "h.jsonl").map(|parsed| parsed.history);
+    let (file, beginning) = (tempfile::NamedTempFile::new().unwrap(), read(&lines[..400]).unwrap());
+    std::fs::write(&file, text(lines)).unwrap();
+    let (recorded_by, budget) = (RecordedBy::Other(&beginning), Budget::default());
+    let stored = StoredRun { path: file.path(), recorded_by, is_cut_off: false, bytes_max: 1 << 14 };
+    let (verdict, excerpt) = Judge::of(&beginning).unwrap().judge_long_run(&stored, &budget).unwrap()?;
+    let whole = read(lines).unwrap();
+    assert_eq!(verdict.valid, Judge::of(&whole).unwrap().judge(&whole, &budget).valid, "{verdict}");
+    assert!(excerpt.len_of_run() == lines.len() && excerpt.len() < lines.len() / 2);
+    Some(verdict)
+}
+
+#[test]
+fn imported_registers_and_transactions_are_judged_in_parts() {
+    for workload in ["register", "append", "rw-register"] {
+        for (fault, valid) in [(Fault::None, Valid::True), (Fault::StaleRead(100), Valid::False)] {
+            let verdict = imported_in_parts(&foreign(&events(workload, fault, 1_500)));
+            assert_eq!(verdict.map(|verdict| verdict.valid), Some(valid), "{workload}");
+        }
+    }
+}
+
+#[test]
+fn an_import_with_an_unusual_event_is_left_to_the_general_reader() {
+    // The workload, and the function, the type and the new fields of the event that changes.
+    let cases = [
+        ("register", "write", "invoke", json!({"time": 0})),
+        ("register", "write", "invoke", json!({"process": "alice"})),
+        ("register", "write", "invoke", json!({"value": [0, null]})),
+        ("register", "write", "invoke", json!({"value": ["x", 1]})),
+        ("register", "write", "invoke", json!({"f": "enqueue"})),
+        ("register", "write", "invoke", json!({"node": "n1", "payload": 1})),
+        ("register", "read", "invoke", json!({"value": null})),
+        ("register", "read", "ok", json!({"key": 0, "value": 1})),
+        ("register", "read", "ok", json!({"value": [-1, 1]})),
+        ("register", "write", "ok", json!({"f": "read"})),
+        ("append", "txn", "ok", json!({"value": []})),
+    ];
+    let histories = ["register", "append"].map(|workload| foreign(&events(workload, Fault::None, 1_000)));
+    for (workload, f, kind, change) in cases {
+        let mut lines = histories[usize::from(workload == "append")].clone();
+        let line = lines[1_500..].iter_mut().find(|line| line["f"] == f && line["type"] == kind).unwrap();
+        line.as_object_mut().unwrap().extend(change.as_object().unwrap().clone());
+        assert!(imported_in_parts(&lines).is_none(), "{change}");
+    }
+    // The server may choose the value of the first step. The checker of lists cannot judge the second.
+    for step in [json!(["append", 0, null]), json!(["w", 0, 1])] {
+        let mut lines = histories[1].clone();
+        let time = lines.last().unwrap()["time"].clone();
+        lines.push(json!({"process": 9_999, "type": "invoke", "f": "txn", "value": [step], "time": time}));
+        assert!(imported_in_parts(&lines).is_none(), "{step}");
+    }
+    let mut since_1970 = histories[0].clone();
+    since_1970.iter_mut().for_each(|line| line["time"] = json!(line["time"].as_u64().unwrap() + (1 << 60)));
+    assert!(imported_in_parts(&histories[0]).is_some() && imported_in_parts(&since_1970).is_none());
 }

@@ -15,25 +15,29 @@ use super::shape::Shapes;
 use crate::syntax::cursor::Cursor;
 use crate::syntax::error::{Parse, ParseError, ReadError, unreadable};
 use crate::syntax::plain::Language;
-use crate::{FileFormat, OpRef};
+use crate::{FileFormat, OpRef, Process};
 
 /// Receives the index of an event in its file, and the event.
 type Visitor<'a> = &'a mut dyn FnMut(usize, OpRef<'_>) -> ControlFlow<()>;
 
-/// Visits the events of a file that [`JsonlWriter`](crate::JsonlWriter) wrote, until `visit` breaks. An incomplete last
-/// event is skipped. Events with equal labels have the same [`OpRef::label`], in every pass over the file.
+/// Visits the events of a file in the layout of [`JsonlWriter`](crate::JsonlWriter), until `visit` breaks. An
+/// incomplete last event is skipped. Events with equal labels have the same [`OpRef::label`], in every pass.
+///
+/// Returns the nonstandard names among the fields of these events.
 ///
 /// # Errors
 /// If the file cannot be read, or a line is not such an event.
 #[doc(hidden)]
-pub fn visit_events(path: &Path, visit: Visitor<'_>) -> Result<(), ReadError> {
+pub fn visit_events(path: &Path, visit: Visitor<'_>) -> Result<Vec<String>, ReadError> {
     let name = path.display().to_string();
     let frames = File::open(path).and_then(Frames::new).map_err(|error| unreadable(&name, &error))?;
     let loader = Loader::new(FileFormat::Jsonl, &Default::default());
-    let mut events =
-        Events { loader, shapes: Shapes::new(Language::Json), visit, index: 0, is_stopped: false };
-    read_lines(frames, &name, &mut events)
-        .or_else(|error| if events.is_stopped { Ok(()) } else { Err(error) })
+    let shapes = Shapes::new(Language::Json);
+    let mut events = Events { loader, shapes, visit, index: 0, has_key_fields: None, is_stopped: false };
+    match read_lines(frames, &name, &mut events) {
+        Err(error) if !events.is_stopped => Err(error),
+        _ => Ok(events.loader.synonyms.names()),
+    }
 }
 
 struct Events<'a> {
@@ -42,11 +46,13 @@ struct Events<'a> {
     shapes: Shapes,
     visit: Visitor<'a>,
     index: usize,
+    /// Whether the first event of a client has a separate key field.
+    has_key_fields: Option<bool>,
     is_stopped: bool,
 }
 
 impl Lines for Events<'_> {
-    fn line(&mut self, c: &mut Cursor<'_>, _line: usize) -> Parse<()> {
+    fn line(&mut self, c: &mut Cursor<'_>, line: usize) -> Parse<()> {
         if is_blank(c) {
             return Ok(());
         }
@@ -65,6 +71,10 @@ impl Lines for Events<'_> {
                 "another",
             ));
         };
+        if process != Process::Nemesis && *self.has_key_fields.get_or_insert(fields.keyed) != fields.keyed {
+            return Err(ParseError::new(fields.at, "a key field in all events or in none", "a mix"));
+        }
+        self.loader.check_index(&fields, line)?;
         let history = &mut self.loader.history;
         let label = history.labels.intern(kind, f, || Cow::Owned(f.to_string()), fields.error.as_deref());
         history.push_record(time_ns, process, label, fields.value);

@@ -58,7 +58,7 @@ pub(crate) struct Loader {
     keyless: bool,
     /// The indices at which runs of events with a separate key field start and end, alternately.
     key_changes: Vec<usize>,
-    synonyms: Usage,
+    pub(super) synonyms: Usage,
 }
 
 /// State for events without a process, as in Elle's hand-written examples. An invocation is paired with the next
@@ -372,7 +372,7 @@ impl Loader {
 
     /// Events are indexed by position. Warns if the file's indices differ from the positions. Fails if they do not
     /// increase, because the order of events is then unknown.
-    fn check_index(&mut self, fields: &Fields<'_>, line: usize) -> Parse<()> {
+    pub(super) fn check_index(&mut self, fields: &Fields<'_>, line: usize) -> Parse<()> {
         let Some(index) = fields.index else { return Ok(()) };
         if let Some(last) = self.last_index.filter(|&last| index <= last) {
             let expected = format!("{} to be above {last}, that of the event before", self.key("index"));

@@ -61,6 +61,11 @@ impl Usage {
         !self.skipped.is_empty()
     }
 
+    /// The alternative names and the names of the skipped fields.
+    pub(super) fn names(self) -> Vec<String> {
+        self.used.into_iter().map(|used| used.name).chain(self.skipped).collect()
+    }
+
     /// Whether timestamps were read from a field with a nonstandard name.
     pub(super) fn has_times(&self) -> bool {
         self.used.iter().any(|used| used.role.field() == Field::Time)

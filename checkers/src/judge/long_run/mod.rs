@@ -1,4 +1,4 @@
-//! Judges the stored history of a run that is too long for memory, in three passes over its file.
+//! Judges a stored history that is too long for memory, in three passes over its file.
 //!
 //! The [`survey`] finds out what can be forgotten when. The second pass divides the history into [`parts`]
 //! that the checkers judge one at a time: the history is valid if and only if every part is. The third pass collects an
@@ -6,6 +6,7 @@
 
 mod division;
 mod excerpt;
+mod import;
 mod parts;
 mod queue;
 mod set;
@@ -20,12 +21,21 @@ use super::{Judge, run};
 use crate::history::{Origin, ReadError};
 use crate::{Budget, History, Valid, Verdict, models, registry};
 
+/// The program that recorded a stored history.
+#[derive(Clone, Debug)]
+#[doc(hidden)]
+pub enum RecordedBy<'a> {
+    Squall(Origin),
+    /// Another tool, with the beginning of its history as the general reader has read it.
+    Other(&'a History),
+}
+
 /// The stored history of a run.
 #[derive(Clone, Debug)]
 #[doc(hidden)]
 pub struct StoredRun<'a> {
     pub path: &'a Path,
-    pub origin: Origin,
+    pub recorded_by: RecordedBy<'a>,
     /// Whether the run was cut off, even if its file does not say so.
     pub is_cut_off: bool,
     /// A history that takes more memory than this is long.
@@ -47,8 +57,8 @@ impl Judge {
     /// Judges a long run without loading its history. Returns the verdict and an excerpt of the history, to whose
     /// positions the verdict refers. The check ends with the first part that has a violation.
     ///
-    /// Returns `None` if the history is not long, if its checkers need all of it at once, or if the budget is spent
-    /// before the first pass is over.
+    /// Returns `None` if the history is not long, if its checkers need all of it at once, if the budget is spent before
+    /// the first pass is over, or if another tool has recorded it in a form that only the general reader understands.
     ///
     /// # Errors
     /// If the file cannot be read again after the first pass.
@@ -58,20 +68,35 @@ impl Judge {
         stored: &StoredRun<'_>,
         budget: &Budget,
     ) -> Result<Option<(Verdict, History)>, ReadError> {
-        let division = Division::of(&stored.origin).filter(|_| self.is_built_in(&stored.origin));
+        let division = match &stored.recorded_by {
+            RecordedBy::Squall(origin) => Division::of(origin).filter(|_| self.is_built_in(origin)),
+            RecordedBy::Other(beginning) => import::division(self, beginning),
+        };
         let Some(division) = division else { return Ok(None) };
         let Some(survey) = Survey::of(stored, division, budget) else { return Ok(None) };
         if survey.bytes <= stored.bytes_max {
             return Ok(None);
         }
         let stored = &StoredRun { is_cut_off: stored.is_cut_off || survey.is_cut_off, ..stored.clone() };
-        let mut sum = Sum::default();
+        let (mut sum, mut is_plain) = (Sum::default(), true);
         parts::visit(stored, division, &survey, &mut |part| {
+            if let RecordedBy::Other(beginning) = stored.recorded_by
+                && !import::is_plain(division, beginning, part)
+            {
+                is_plain = false;
+                return ControlFlow::Break(());
+            }
             sum.add(run(&self.checkers, part, budget), part, division.can_show_violation(part));
             let is_over = !sum.witnesses.is_empty() || budget.ask().is_err();
             if is_over { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         })?;
         let is_complete = budget.ask().is_ok();
+        // The checker of an import was chosen for its beginning, and another one may be able to judge the whole.
+        let is_misjudged = matches!(stored.recorded_by, RecordedBy::Other(_))
+            && sum.worst.iter().any(|verdict| verdict.valid == Valid::Unknown);
+        if !is_plain || is_misjudged && is_complete {
+            return Ok(None);
+        }
         let excerpt = excerpt::read(stored, &survey, &sum.witnesses)?;
         let verdicts = self.checkers.iter().zip(sum.verdicts(is_complete)).map(|(checker, verdict)| {
             match models::only_counts(checker.as_ref()) {

@@ -3,9 +3,9 @@
 use std::collections::HashSet;
 use std::ops::ControlFlow;
 
-use super::StoredRun;
 use super::division::Division;
 use super::survey::Survey;
+use super::{RecordedBy, StoredRun};
 use crate::history::{OpRef, ReadError, visit_events};
 use crate::intern::FastBuild;
 use crate::{History, Type};
@@ -81,7 +81,10 @@ impl Events {
     }
 
     pub(super) fn into_history(mut self, stored: &StoredRun<'_>) -> History {
-        self.history.set_origin(stored.origin.clone());
+        match &stored.recorded_by {
+            RecordedBy::Squall(origin) => self.history.set_origin(origin.clone()),
+            RecordedBy::Other(beginning) => self.history.inherit(beginning),
+        }
         self.history.set_indices_in_run(self.indices);
         if stored.is_cut_off {
             self.history.mark_cut_off();

@@ -3,10 +3,10 @@
 use std::collections::HashMap;
 use std::ops::ControlFlow;
 
-use super::StoredRun;
 use super::division::Division;
 use super::queue::QueueSurvey;
 use super::set::SetSurvey;
+use super::{RecordedBy, StoredRun, import};
 use crate::history::{OpRef, Raw, visit_events};
 use crate::intern::{FastBuild, Interner};
 use crate::judge::coverage::has_write;
@@ -42,16 +42,22 @@ impl Survey {
         // At this period, the keys in use fill about half of a part.
         let keys = KeyUses { period: (stored.part_bytes() / 256).max(1), ..KeyUses::default() };
         let (mut survey, mut goes_on) = (Survey { keys, ..Survey::default() }, true);
-        visit_events(stored.path, &mut |index, event| {
+        let other_fields = visit_events(stored.path, &mut |index, event| {
+            if let RecordedBy::Other(beginning) = stored.recorded_by {
+                goes_on = event.time_ns() >= survey.end_ns && import::is_read_alike(beginning, index, event);
+            }
             (survey.events, survey.end_ns) = (index + 1, event.time_ns());
             survey.bytes += event.memory_bytes();
             survey.keys.forget_idle_keys(index);
-            goes_on = !event.is_client() || survey.note(index, event, division).is_some();
+            goes_on &= !event.is_client() || survey.note(index, event, division).is_some();
             goes_on &= index % CHECK_INTERVAL != 0 || budget.ask().is_ok();
             survey.is_cut_off |= event.marks_cut_off();
             if goes_on { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         })
         .ok()?;
+        if let RecordedBy::Other(beginning) = stored.recorded_by {
+            goes_on &= other_fields.iter().all(|name| beginning.skipped_fields().contains(name));
+        }
         goes_on.then_some(survey)
     }
 

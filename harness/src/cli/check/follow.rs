@@ -1,18 +1,21 @@
 //! Watches a history on standard input while it is still being written, so that a violation is reported at once.
 //!
-//! The input is copied to a temporary file. This module only decides where the input ends: the verdict comes from the
-//! ordinary check of everything up to there.
+//! The input is copied to a temporary file. This module only decides where the input ends: the verdict comes from a
+//! check of everything up to there, which reads a long input in parts if it can.
 
 use std::fs::File;
 use std::io::{self, Cursor, Read, Write as _};
+use std::os::fd::AsRawFd as _;
 use std::os::unix::fs::FileExt as _;
+use std::path::Path;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
 use std::time::{Duration, Instant};
 
 use squall_checkers::history::{self, FileFormat, Parsed, ReadOptions};
 use squall_checkers::registry::Facts;
-use squall_checkers::{Budget, History, Judge, LiveJudge, LiveVerdict, Type};
+use squall_checkers::{Budget, History, Judge, LiveJudge, LiveVerdict, Type, Valid};
 
+use super::Judged;
 use crate::controller::live_check::{CHECK_MAX, EVERY, PAUSE_FACTOR};
 
 /// Input that arrives without a pause of [`EVERY`] is first checked after this time, because it may be a complete file
@@ -36,18 +39,26 @@ pub(super) struct Watch<'a> {
     pub(super) options: &'a ReadOptions,
     /// Returns the normalized history and its judge, or `None` if no judge fits the operations so far.
     pub(super) prepare: &'a dyn Fn(Parsed) -> Option<(History, Judge)>,
+    /// Judges a long file in parts, given its beginning and whether it is cut off.
+    pub(super) judge_in_parts: &'a dyn Fn(&Path, Parsed, bool) -> Option<Judged>,
     pub(super) must_stop: &'a dyn Fn() -> bool,
 }
 
-/// The input that is to be judged.
-pub(super) struct Followed {
-    pub(super) input: Box<dyn Read + Send>,
-    /// Whether the input was cut off at a violation or a malformed line, before the writer finished.
-    pub(super) is_cut_off: bool,
+/// The result of a watch.
+pub(super) enum Followed {
+    /// The input that is to be judged.
+    Input {
+        input: Box<dyn Read + Send>,
+        /// Whether the input was cut off at a violation or a malformed line, before the writer finished.
+        is_cut_off: bool,
+    },
+    Judged(Box<Judged>),
 }
 
 /// Why a watch has ended.
 enum End {
+    /// A long input has been judged in parts.
+    Judged(Box<Judged>),
     Violation,
     /// A complete line is malformed, whatever may follow it.
     Malformed,
@@ -59,18 +70,23 @@ impl Watch<'_> {
     /// Waits until the source ends or shows a violation.
     pub(super) fn follow(&self, source: impl Read + Send + 'static) -> Followed {
         let Ok(file) = tempfile::tempfile() else {
-            return Followed { input: Box::new(source), is_cut_off: false };
+            return Followed::Input { input: Box::new(source), is_cut_off: false };
         };
         let rest = Chunks::of(source);
-        let mut spool = Spool { file, len: 0, lines_end: 0, rest, next_check: Instant::now() + FIRST_CHECK };
+        let next_check = Instant::now() + FIRST_CHECK;
+        let mut spool = Spool { file, len: 0, lines_end: 0, rest, has_ended: false, next_check };
         let Err(end) = self.watch(&mut spool);
-        let is_cut_off = matches!(end, End::Violation | End::Malformed);
+        let is_cut_off = match end {
+            End::Judged(judged) => return Followed::Judged(judged),
+            End::Violation | End::Malformed => true,
+            End::ReadTheRest => false,
+        };
         let Spool { file, len, lines_end, rest, .. } = spool;
         let input: Box<dyn Read + Send> = match is_cut_off {
             true => Box::new(Part { file, at: 0, end: lines_end }),
             false => Box::new(Part { file, at: 0, end: len }.chain(rest)),
         };
-        Followed { input, is_cut_off }
+        Followed::Input { input, is_cut_off }
     }
 
     fn watch(&self, spool: &mut Spool) -> Result<std::convert::Infallible, End> {
@@ -86,10 +102,27 @@ impl Watch<'_> {
             {
                 let live = LiveJudge::of_history(&judge, &history);
                 drop(history);
-                self.check_batches(spool, live)?;
+                let suspicion = self.check_batches(spool, live);
+                let is_complete = spool.has_ended && spool.len == spool.lines_end;
                 // A batch lacks context, so confirm the violation on the whole history.
+                if suspicion.is_ok() || is_complete {
+                    self.check_in_parts(spool, is_complete)?;
+                }
+                suspicion?;
                 self.check_all(spool)?;
             }
+        }
+    }
+
+    /// Judges all lines so far without loading them, if that is possible. Ends the watch if the verdict is final.
+    fn check_in_parts(&self, spool: &Spool, is_complete: bool) -> Result<(), End> {
+        let (text, path) = (spool.batch(0)?, format!("/proc/self/fd/{}", spool.file.as_raw_fd()));
+        let Ok(beginning) = self.parse(&*text, lines(&text).count()) else { return Ok(()) };
+        match (self.judge_in_parts)(Path::new(&path), beginning, !is_complete) {
+            Some(judged) if is_complete || judged.verdict().valid == Valid::False => {
+                Err(End::Judged(Box::new(judged)))
+            }
+            _ => Ok(()),
         }
     }
 
@@ -204,6 +237,8 @@ struct Spool {
     /// The end of the last complete line.
     lines_end: u64,
     rest: Chunks,
+    /// Whether the writer has finished, and all its input is in the file.
+    has_ended: bool,
     next_check: Instant,
 }
 
@@ -219,7 +254,10 @@ impl Spool {
                     break;
                 }
                 Err(RecvTimeoutError::Timeout) => true,
-                Err(RecvTimeoutError::Disconnected) => break,
+                Err(RecvTimeoutError::Disconnected) => {
+                    self.has_ended = true;
+                    break;
+                }
             };
             if self.lines_end > checked && (Instant::now() >= self.next_check || is_idle && checked == 0) {
                 return Ok(());

@@ -23,7 +23,7 @@ use squall_checkers::history::text::count;
 use squall_checkers::history::{self, FileFormat, Parsed, ReadOptions};
 use squall_checkers::parallel::{in_parallel, threads};
 use squall_checkers::registry::{self, Facts};
-use squall_checkers::{Budget, History, Judge, Profile, Spent, Verdict};
+use squall_checkers::{Budget, History, Judge, Profile, RecordedBy, Spent, StoredRun, Verdict};
 use squall_results::{Report, Run, RunConfig, RunData, Store, Totals};
 
 use self::choice::{Choice, Chosen};
@@ -158,6 +158,32 @@ impl Judged {
         Judged { data, format: None, of_transactions: false, why: None, report: None, profile: None }
     }
 
+    /// An external history with its verdict, or with that of `--profile`.
+    fn of_import(
+        name: &str,
+        format: FileFormat,
+        Parsed { history, warnings, .. }: Parsed,
+        (Chosen { judge, why }, facts): (Chosen, Facts),
+        (mut verdict, profile): (Verdict, Option<Profile>),
+    ) -> Judged {
+        let names: Vec<&str> = judge.checkers().iter().map(|checker| checker.name()).collect();
+        let why = why.map(|why| format!("{}, {why}", names.join(", ")));
+        let mut data = RunData { id: name.to_owned(), history, notes: warnings, ..RunData::default() };
+        if profile.is_none() {
+            data.notes.extend(hints::hints(&data.history, format, &judge, &verdict));
+            verdict.checker = name.to_owned();
+        }
+        data.verdict = Some(verdict);
+        Judged {
+            data,
+            format: Some(format),
+            of_transactions: facts.transactions(),
+            why,
+            report: None,
+            profile,
+        }
+    }
+
     fn verdict(&self) -> &Verdict {
         self.data.verdict.as_ref().expect("it was judged")
     }
@@ -206,17 +232,37 @@ impl Checking<'_> {
         };
         let is_late = || self.args.time_cap.is_some_and(|cap| opened.elapsed() > cap);
         let must_stop = || is_late() || self.interrupt.received().is_some();
-        let watch = Watch { options: &self.read_options, prepare: &prepare, must_stop: &must_stop };
-        let Followed { input, is_cut_off } = watch.follow(io::stdin());
         // The default time limit covers only the check, not the time that the other program takes to write the history.
-        let begun = if self.args.time_cap.is_some() { opened } else { Instant::now() };
+        let begin = || if self.args.time_cap.is_some() { opened } else { Instant::now() };
+        let bytes_max = crate::long_run::bytes_max()?;
+        let judge_in_parts = |path: &Path, mut parsed: Parsed, is_cut_off: bool| {
+            // A report shows the whole history.
+            if self.args.report.is_some() {
+                return None;
+            }
+            let format = parsed.file_format();
+            let (chosen, facts) = self.prepare(&mut parsed, name, &named).ok()?;
+            self.begin_with_initial(&chosen.judge, &mut parsed.history).ok()?;
+            let stored =
+                StoredRun { path, recorded_by: RecordedBy::Other(&parsed.history), is_cut_off, bytes_max };
+            let (verdict, excerpt) = chosen.judge.judge_long_run(&stored, &self.budget(begin())).ok()??;
+            // The excerpt ends with the event that marks it as cut off.
+            parsed.warnings.extend(is_cut_off.then(|| still_open(excerpt.len_of_run() - 1)));
+            parsed.history = excerpt;
+            Some(Judged::of_import(name, format, parsed, (chosen, facts), (verdict, None)))
+        };
+        let options = &self.read_options;
+        let watch =
+            Watch { options, prepare: &prepare, judge_in_parts: &judge_in_parts, must_stop: &must_stop };
+        let (input, is_cut_off) = match watch.follow(io::stdin()) {
+            Followed::Input { input, is_cut_off } => (input, is_cut_off),
+            Followed::Judged(judged) => return Ok(*judged),
+        };
+        let begun = begin();
         match self.parse(name, self.read_options.clone(), begun, || Ok(input))? {
             Ok(mut parsed) => {
                 if is_cut_off {
-                    let events = count(parsed.history.len(), "event");
-                    parsed
-                        .warnings
-                        .push(format!("the input was still open; the verdict covers its first {events}"));
+                    parsed.warnings.push(still_open(parsed.history.len()));
                     parsed.history.mark_cut_off();
                 }
                 self.foreign(parsed, name, &named, begun)
@@ -330,25 +376,8 @@ impl Checking<'_> {
     fn foreign(&self, mut parsed: Parsed, name: &str, named: &Named, begun: Instant) -> Result<Judged> {
         let format = parsed.file_format();
         let (chosen, facts) = self.prepare(&mut parsed, name, named)?;
-        let history = parsed.history;
-        let Chosen { judge, why } = chosen;
-        let names: Vec<&str> = judge.checkers().iter().map(|checker| checker.name()).collect();
-        let why = why.map(|why| format!("{}, {why}", names.join(", ")));
-        let mut data = RunData { id: name.to_owned(), history, notes: parsed.warnings, ..RunData::default() };
-        let (mut verdict, profile) = self.judge(&judge, &mut data.history, &self.budget(begun))?;
-        if profile.is_none() {
-            data.notes.extend(hints::hints(&data.history, format, &judge, &verdict));
-            verdict.checker = name.to_owned();
-        }
-        data.verdict = Some(verdict);
-        Ok(Judged {
-            data,
-            format: Some(format),
-            of_transactions: facts.transactions(),
-            why,
-            report: None,
-            profile,
-        })
+        let judged = self.judge(&chosen.judge, &mut parsed.history, &self.budget(begun))?;
+        Ok(Judged::of_import(name, format, parsed, (chosen, facts), judged))
     }
 
     fn begin_with_initial(&self, judge: &Judge, history: &mut History) -> Result<(), BadArgument> {
@@ -372,6 +401,10 @@ impl Checking<'_> {
     }
 }
 
+fn still_open(events: usize) -> String {
+    format!("the input was still open; the verdict covers its first {}", count(events, "event"))
+}
+
 /// The stored run whose history is this file, with its configuration.
 fn run_of_file(file: &Path) -> Option<(Run, RunConfig)> {
     let file = file.canonicalize().ok()?;
@@ -383,8 +416,12 @@ fn run_of_file(file: &Path) -> Option<(Run, RunConfig)> {
 /// How a history was read: the numbers of operations and clients, whether it has keys, and its initial value.
 fn describe_history(history: &History, of_transactions: bool) -> String {
     let (ops, clients) = Totals::ops_and_clients(history);
-    let ops = count(ops, "operation");
-    let mut said = format!("{ops} of {}", count(clients, "client"));
+    let omitted: usize = history.omitted().iter().map(|operations| operations.count).sum();
+    let ops = count(ops + omitted, "operation");
+    let mut said = match history.excerpt_ns() {
+        Some(_) => format!("{ops}, checked in parts"),
+        None => format!("{ops} of {}", count(clients, "client")),
+    };
     if !of_transactions {
         said += if history.is_keyed() { ", values are [key, value]" } else { ", without keys" };
     }

@@ -81,9 +81,7 @@ impl Place {
             Err(error) if self.is_output() && error.kind() == ErrorKind::BrokenPipe => return Ok(()),
             written => written.with_context(|| format!("cannot write {shown}"))?,
         }
-        let omitted: usize =
-            judged.data.history.omitted().iter().map(|operations| 2 * operations.count).sum();
-        let events = format!("{} of {} events", witness.len(), judged.data.history.len() + omitted);
+        let events = format!("{} of {} events", witness.len(), judged.data.history.len_of_run());
         let of = if args.histories.len() > 1 { format!(" of {name}") } else { String::new() };
         let initial = if args.initial.is_some() { " with the same --initial" } else { "" };
         eprintln!(

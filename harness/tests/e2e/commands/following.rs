@@ -9,8 +9,15 @@ use crate::squall::{Folder, SQUALL, Said, said};
 
 /// Checks these pieces of input, with a pause after each that is long enough for a check.
 fn check(pieces: &[String], stays_open: bool) -> Said {
+    check_with_limit(pieces, stays_open, "1GiB")
+}
+
+/// Like [`check`], where a history that takes more memory than `limit` is long.
+fn check_with_limit(pieces: &[String], stays_open: bool, limit: &str) -> Said {
     let folder = Folder::new();
-    let mut child = folder.command(SQUALL).args(["check", "-"]).stdin(Stdio::piped()).spawn().unwrap();
+    let mut squall = folder.command(SQUALL);
+    squall.args(["check", "-"]).env("SQUALL_LONG_HISTORY", limit);
+    let mut child = squall.stdin(Stdio::piped()).spawn().unwrap();
     let mut input = child.stdin.take().unwrap();
     for piece in pieces {
         input.write_all(piece.as_bytes()).unwrap();
@@ -47,6 +54,19 @@ fn a_violation_late_in_a_long_input_is_reported() {
     let pieces = [rounds(0..6000, 1), rounds(6000..20_000, 1), rounds(20_000..20_001, 2)];
     let said = check(&pieces, true).code(1);
     assert!(said.stdout.contains("the verdict covers its first 80,004 events"), "{said:#?}");
+}
+
+/// Together, the pauses are longer than the watch ever waits for its next check, so it begins before the input ends.
+#[test]
+fn a_long_input_is_judged_in_parts() {
+    let valid = [rounds(0..6000, 1), rounds(6000..20_000, 1), rounds(20_000..40_000, 1)];
+    let said = check_with_limit(&valid, false, "256KiB").code(0);
+    assert!(said.stdout.contains("80,000 operations, checked in parts"), "{said:#?}");
+
+    let invalid = [&valid[..], &[rounds(40_000..40_001, 2)]].concat();
+    let said = check_with_limit(&invalid, true, "256KiB").code(1);
+    assert!(said.stdout.contains("80,002 operations, checked in parts"), "{said:#?}");
+    assert!(said.stdout.contains("the verdict covers its first 160,004 events"), "{said:#?}");
 }
 
 #[test]
