@@ -3,7 +3,7 @@
 
 mod family;
 
-use family::{Plan, judge, run, run_slowly};
+use family::{Plan, judge, run, run_slowly, run_with_echoes};
 use squall_checkers::Valid;
 use squall_refkv::catalog::{BUGS, Bug, BugKind, Bugs, DESIGNS, Design};
 use std::collections::BTreeSet;
@@ -88,13 +88,15 @@ fn paxos_answers_when_a_round_takes_longer_than_its_first_time_out() {
     assert!(!is_served(Bugs::only(BugKind::RoundsNeverBackOff)));
 }
 
-/// Regression test: a late acknowledgement of an invalidation ended a newer lease, whose copy then outlived a write.
+/// Regression test: a late acknowledgement of an invalidation ended a newer lease, and a late retry of a write was
+/// applied again once the home had forgotten its result.
 #[test]
-fn a_cache_ends_only_the_lease_that_a_borrower_gave_up() {
-    let plan =
-        Plan { design: "cache", op_set: "register-delete", nodes: 3, replicas: 3, bugs: Bugs::default() };
-    let verdict = judge(&run(40, plan), "linearizable");
-    assert_eq!(verdict.valid, Valid::True, "{verdict}");
+fn a_cache_ignores_late_copies_of_messages() {
+    let plan = Plan { design: "cache", op_set: "register", nodes: 3, replicas: 3, bugs: Bugs::default() };
+    for history in [run(40, plan), run_with_echoes(1, plan)] {
+        let verdict = judge(&history, "linearizable");
+        assert_eq!(verdict.valid, Valid::True, "{verdict}");
+    }
 }
 
 /// The op set of the workload that finds a bug, with its guarantee. If two fit, the one with more kinds of operation.

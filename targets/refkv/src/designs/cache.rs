@@ -32,6 +32,7 @@ use crate::parts::swim::{self, Members};
 use crate::parts::{Core, Kept, Requests, Rules};
 use crate::protocol::{NodeId, Status};
 use crate::state::objects::Call;
+use crate::state::session::{RequestId, Seen, Sessions};
 use crate::state::store::{Command, Query, Reply, Store};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -60,7 +61,7 @@ pub(crate) enum Message {
     /// The response to `Fetch`: the value.
     Fetched(u64, Value),
     /// Forwards a command to the key's home.
-    Run(u64, Command),
+    Run(RequestId, Command),
     /// The response to `Run`: the command's result.
     Ran(u64, Reply),
     /// Tells a borrower to invalidate its copy of a key, and so to give up the lease with this id.
@@ -95,15 +96,13 @@ impl Work {
 /// The key that determines the home of the expensive value.
 const COMPUTED: &str = "computed";
 
-/// A key at its home: its value, and the results of the latest writes, for deduplicating retries.
+/// A key at its home: its value, and the results of the writes that their senders may still retry.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 struct Stored {
     value: Value,
-    done: VecDeque<(NodeId, u64, Reply)>,
+    #[serde(default)]
+    sessions: Sessions,
 }
-
-/// The number of write results that a home remembers per key, for deduplicating retries.
-const DONE_MAX: usize = 64;
 
 #[derive(Debug)]
 struct Lease {
@@ -116,7 +115,7 @@ struct Lease {
 struct KeyLeases {
     borrowers: BTreeMap<NodeId, Lease>,
     /// Writes that wait until no copy is left. No new lease is granted while any are waiting.
-    waiting: VecDeque<(NodeId, u64, Command)>,
+    waiting: VecDeque<(NodeId, RequestId, Command)>,
 }
 
 /// A node: the home of some keys, and a cache of the others.
@@ -162,12 +161,23 @@ impl<const MODE: usize> Cache<MODE> {
 
     fn ask(&mut self, core: &mut Core, id: u64) {
         let Some(work) = self.requests.get(id) else { return };
+        let key = work.key().to_owned();
         let message = match work {
-            Work::Read { key, .. } => Message::Fetch(id, key.clone()),
-            Work::Write { command, .. } => Message::Run(id, command.clone()),
+            Work::Read { .. } => Message::Fetch(id, key.clone()),
+            Work::Write { command, .. } => {
+                let command = command.clone();
+                Message::Run(self.request_id(core, &key, id), command)
+            }
             Work::Compute => Message::Compute(id),
         };
-        core.send(&self.ring.home(work.key()), &message);
+        core.send(&self.ring.home(&key), &message);
+    }
+
+    /// Identifies a write to its key's home, which may forget the results of writes that this node no longer retries.
+    fn request_id(&self, core: &Core, key: &str, seq: u64) -> RequestId {
+        let open = self.requests.lowest_where(|work| work.key() == key);
+        let low = open.into_iter().chain(self.behind.get(key).map(|&(id, ..)| id)).fold(seq, u64::min);
+        RequestId { session: format!("{}/{}", core.me(), core.setup.boot), seq, low }
     }
 
     /// On the home: returns a key's value and grants a lease on it.
@@ -186,15 +196,15 @@ impl<const MODE: usize> Cache<MODE> {
     }
 
     /// On the home: handles a forwarded write.
-    fn take(&mut self, core: &mut Core, from: NodeId, id: u64, command: Command) {
+    fn take(&mut self, core: &mut Core, from: NodeId, id: RequestId, command: Command) {
         let Some(key) = key_of(&command) else { return };
-        let done = self.store.get(&key).into_iter().flat_map(|stored| &stored.done);
-        if let Some((_, _, reply)) = done.into_iter().find(|(node, number, _)| (node, *number) == (&from, id))
-        {
-            return core.send(&from, &Message::Ran(id, reply.clone()));
+        match self.store.get(&key).map_or(Seen::New, |stored| stored.sessions.seen(&id)) {
+            Seen::Done(reply) => return core.send(&from, &Message::Ran(id.seq, reply)),
+            Seen::Forgotten => return,
+            Seen::New => {}
         }
         let loans = self.loans.entry(key.clone()).or_default();
-        if !loans.waiting.iter().any(|(node, number, _)| (node, *number) == (&from, id)) {
+        if !loans.waiting.iter().any(|(_, other, _)| (other.seq, &other.session) == (id.seq, &id.session)) {
             loans.waiting.push_back((from, id, command));
         }
         if Self::MODE == Mode::Through {
@@ -219,11 +229,8 @@ impl<const MODE: usize> Cache<MODE> {
             let mut store = Store::of([(key.to_owned(), std::mem::take(&mut stored.value))].into());
             let reply = store.apply(&command);
             stored.value = store.into_keys().remove(key).unwrap_or_default();
-            core.send(&from, &Message::Ran(id, reply.clone()));
-            stored.done.push_back((from, id, reply));
-            if stored.done.len() > DONE_MAX {
-                stored.done.pop_front();
-            }
+            core.send(&from, &Message::Ran(id.seq, reply.clone()));
+            stored.sessions.record(core.now.wall_ms, &id, reply);
             core.keep(&format!("key/{key}"), stored);
         }
     }
@@ -298,10 +305,11 @@ impl<const MODE: usize> Rules for Cache<MODE> {
         for key in waiting.map(|(key, _)| key.clone()).collect::<Vec<_>>() {
             self.settle(core, &key);
         }
-        for (key, (id, command, due_ms)) in self.behind.iter_mut().filter(|(_, (.., due_ms))| now >= *due_ms)
-        {
+        for (key, (id, command, _)) in self.behind.iter().filter(|(_, (.., due_ms))| now >= *due_ms) {
+            core.send(&self.ring.home(key), &Message::Run(self.request_id(core, key, *id), command.clone()));
+        }
+        for (.., due_ms) in self.behind.values_mut().filter(|(.., due_ms)| now >= *due_ms) {
             *due_ms = now + BEHIND_MS;
-            core.send(&self.ring.home(key), &Message::Run(*id, command.clone()));
         }
         self.dropped.retain(|_, at| now < *at + core.setup.request_timeout_ms);
     }

@@ -51,6 +51,11 @@ impl<W> Requests<W> {
         self.open.keys().next().copied()
     }
 
+    /// The lowest id of a pending request whose state meets a condition.
+    pub(crate) fn lowest_where(&self, condition: impl Fn(&W) -> bool) -> Option<u64> {
+        self.open.iter().find(|(_, open)| condition(&open.work)).map(|(&id, _)| id)
+    }
+
     /// The state of a request, if it is still pending.
     pub fn get(&mut self, id: u64) -> Option<&mut W> {
         self.open.get_mut(&id).map(|open| &mut open.work)

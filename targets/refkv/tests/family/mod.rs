@@ -59,6 +59,8 @@ pub(crate) struct World {
     /// The nodes that are currently slow, each with the maximum delay of the messages that it sends.
     slow: BTreeMap<NodeId, u64>,
     shortest_ms: u64,
+    /// If set, every message arrives a second time after this delay.
+    echo_ms: Option<u64>,
     /// Whether this run stalls nodes. Only some runs do, because few operations complete in them.
     has_stalls: bool,
     /// A node whose messages to and from others all take [`STALL_MS`] longer, and until when.
@@ -104,6 +106,16 @@ pub(crate) fn run_slowly(seed: u64, plan: Plan, delay_ms: u64) -> History {
     world.shortest_ms = delay_ms;
     while world.now < 8 * CHAOS_MS {
         world.millisecond(0.0003);
+    }
+    world.history
+}
+
+/// Runs `plan` at full speed and without faults on a network that repeats every message much later.
+pub(crate) fn run_with_echoes(seed: u64, plan: Plan) -> History {
+    let mut world = World::new(seed, plan);
+    world.echo_ms = Some(CHAOS_MS);
+    while world.now < 3 * CHAOS_MS {
+        world.millisecond(1.0);
     }
     world.history
 }
@@ -154,6 +166,7 @@ impl World {
             cut: BTreeSet::new(),
             slow: BTreeMap::new(),
             shortest_ms: 1,
+            echo_ms: None,
             has_stalls: seed.is_multiple_of(4),
             stalled: None,
             tickets: BTreeMap::new(),
@@ -281,6 +294,10 @@ impl World {
             self.sent += 1;
             let at = self.now + stall_ms + self.rng.random_range(self.shortest_ms..=longest);
             self.under_way.insert((at, self.sent), (from.clone(), to.clone(), message.clone()));
+        }
+        if let Some(echo_ms) = self.echo_ms {
+            self.sent += 1;
+            self.under_way.insert((self.now + echo_ms, self.sent), (from.clone(), to, message));
         }
     }
 }
