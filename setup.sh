@@ -70,7 +70,7 @@ fi
 
 [ "$(id -u)" != 0 ] || sudo=""
 command -v apt-get >/dev/null 2>&1 || { echo "setup: there is no apt-get; install these yourself:$need" >&2; exit 1; }
-$sudo true || { echo "setup: it takes root or sudo to install$need" >&2; exit 1; }
+$sudo true 2>/dev/null || { echo "setup: it takes root or sudo to install$need" >&2; exit 1; }
 # Nobody asked for a machine that can be logged into: the tests start an sshd of their own.
 case "$need" in
 *openssh-server*) ! command -v systemctl >/dev/null 2>&1 || $sudo systemctl mask -q ssh.service ssh.socket || true ;;

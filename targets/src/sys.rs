@@ -359,12 +359,13 @@ pub(crate) fn filter_thread(filter: &[libc::sock_filter]) -> io::Result<()> {
     Errno::result(done).map(drop).map_err(Into::into)
 }
 
-/// Makes the child of `command` issue a test system call. The spawn fails unless that call fails with `answer`.
+/// Makes the child of `command` issue a test system call and exit, without executing a program. The spawn fails unless
+/// that call fails with `answer`.
 pub(crate) fn issue_test_call(command: &mut Command, answer: Errno) {
-    // SAFETY: the closure makes one system call, on an invalid descriptor, and touches no memory.
+    // SAFETY: the closure makes one system call on an invalid descriptor and exits. It touches no memory.
     unsafe {
         command.pre_exec(move || match Errno::result(libc::fsync(-1)) {
-            Err(errno) if errno == answer => Ok(()),
+            Err(errno) if errno == answer => libc::_exit(0),
             _ => Err(Errno::ENOSYS.into()),
         });
     }

@@ -19,7 +19,7 @@ fn all_confirmed(run: &RunDir) -> String {
 
 /// Runs squall in new namespaces in which the system's program folders are hidden.
 #[test]
-fn network_faults_need_no_program_and_no_root() {
+fn faults_need_no_program_and_no_root() {
     if !squall_testkit::has(&["unshare", "mount", "setpriv"]) {
         return;
     }
@@ -50,6 +50,15 @@ fn network_faults_need_no_program_and_no_root() {
         assert!(matches!(said.code, 0 | 2), "{said:#?}");
         let journal = all_confirmed(&folder.run());
         assert!(journal.contains(r#""by":"switch""#) && journal.contains("held by switch"), "{journal}");
+
+        // Each fault is tried on a scratch process before the run begins.
+        let mut args = vec!["demo", "test --nodes 1 --time-limit 500ms -n slow,cpu,memory"];
+        args.extend(cfg!(target_arch = "x86_64").then_some("test --nodes 1 --time-limit 500ms -n clock"));
+        for said in args.into_iter().map(run) {
+            assert!(matches!(said.code, 0 | 2), "{said:#?}");
+        }
+        let doctor = run("doctor");
+        assert!(!doctor.stdout.contains("cannot be watched"), "{doctor:#?}");
     }
 }
 

@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::process::Command;
 use std::sync::{Mutex, PoisonError};
 
 use anyhow::{Context as _, Result};
 use nix::errno::Errno;
 use nix::sys::signal::{self, Signal as Sig};
+use nix::sys::wait::waitpid;
 use nix::unistd::Pid;
 use squall_targets::supervision;
 
@@ -42,10 +42,10 @@ pub(super) fn is_held_by_another(pid: i32, fault: &str) -> bool {
 
 /// Runs `act` on a scratch process.
 pub(super) fn on_a_process(act: impl FnOnce(i32) -> Result<()>) -> Result<()> {
-    let mut process = Command::new("sleep").arg("60").spawn().context("starting a process to try it on")?;
-    let tried = act(process.id() as i32);
-    process.kill()?;
-    process.wait()?;
+    let pid = crate::sys::fork_sleeper().context("starting a process to try it on")?;
+    let tried = act(pid);
+    send(pid, Sig::SIGKILL)?;
+    while waitpid(Pid::from_raw(pid), None) == Err(Errno::EINTR) {}
     tried
 }
 
@@ -82,7 +82,7 @@ fn supervised_state(pid: i32) -> Option<char> {
 #[cfg(test)]
 pub(super) mod tests {
     use std::io::{BufRead as _, BufReader};
-    use std::process::{Child, Stdio};
+    use std::process::{Child, Command, Stdio};
     use std::time::{Duration, Instant};
 
     use super::*;

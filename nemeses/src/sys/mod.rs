@@ -32,6 +32,22 @@ pub(crate) fn prefer_this_thread() {
     }
 }
 
+/// Starts a child that executes no program and only sleeps. It dies with the calling thread, or after a minute.
+pub(crate) fn fork_sleeper() -> io::Result<i32> {
+    // SAFETY: the child makes only async-signal-safe calls, so it needs no lock that another thread may have held.
+    unsafe {
+        match libc::fork() {
+            -1 => Err(io::Error::last_os_error()),
+            0 => {
+                libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL as libc::c_ulong);
+                libc::sleep(60);
+                libc::_exit(0)
+            }
+            child => Ok(child),
+        }
+    }
+}
+
 /// Sets a process's soft data limit (RLIMIT_DATA, in bytes), capped at its hard limit. Returns the previous soft limit.
 pub(crate) fn limit_data(pid: i32, bytes: u64) -> io::Result<u64> {
     let mut before = libc::rlimit64 { rlim_cur: 0, rlim_max: 0 };

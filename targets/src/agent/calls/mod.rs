@@ -183,7 +183,7 @@ impl Calls {
         let tried = || -> Result<()> {
             ensure!(!supervision::is_active(), "faults cannot intercept system calls in a deterministic run");
             let calls = Calls::new([Arc::new(ProbeHandler) as Arc<dyn Answers>])?;
-            let mut command = Command::new("true");
+            let mut command = Command::new("/proc/self/exe");
             calls.watch(&mut command)?;
             sys::issue_test_call(&mut command, ProbeHandler::ANSWER);
             let status = command.status().context("starting a test process")?;
