@@ -14,7 +14,9 @@ const KINDS: [&str; 3] = ["partition", "packets", "regions"];
 /// Asserts that each kind of fault was confirmed, and returns the journal.
 fn all_confirmed(run: &RunDir) -> String {
     assert!(run.confirms(&KINDS), "{:#?}", run.faults());
-    run.text("faults.jsonl")
+    let journal = run.text("faults.jsonl");
+    assert!(journal.contains("4 directions cut") && journal.contains("packets from 2 senders"), "{journal}");
+    journal
 }
 
 /// Runs squall in new namespaces in which the system's program folders are hidden.

@@ -1,5 +1,6 @@
 //! The faults that an agent injects on its node, or on the switch between nodes.
 
+mod addresses;
 mod chain;
 mod clock;
 mod cut;

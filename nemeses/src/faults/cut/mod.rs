@@ -150,6 +150,10 @@ fn open(at: At) -> Result<Box<dyn Filter>> {
     }
 }
 
+fn directions<'a>(pairs: impl IntoIterator<Item = &'a Pair>) -> usize {
+    super::addresses::count_nodes(pairs.into_iter().map(|(from, _)| from))
+}
+
 /// Ignores lock poisoning: the filter is still usable after a thread panicked.
 fn locked(filter: &Mutex<Box<dyn Filter>>) -> MutexGuard<'_, Box<dyn Filter>> {
     filter.lock().unwrap_or_else(PoisonError::into_inner)
@@ -188,11 +192,11 @@ impl NodeFault for Cut {
             (filter.program(), there)
         };
         let mut receipt = if there == asked && !asked.is_empty() {
-            Receipt::confirmed(format!("{} cut", count(asked.len() as u64, "direction")))
+            Receipt::confirmed(format!("{} cut", count(directions(&asked) as u64, "direction")))
         } else {
-            Receipt::unconfirmed(format!("{} of {} directions cut", there.len(), asked.len()))
+            Receipt::unconfirmed(format!("{} of {} directions cut", directions(&there), directions(&asked)))
         }
-        .with("directions", there.len())
+        .with("directions", directions(&there))
         .with("by", by);
         if how.reset {
             // Busy connections hit the rule; idle ones are reset here. If that fails, they stay open until they send.
@@ -255,7 +259,7 @@ impl NodeFault for Cut {
 
 fn dropped(counts: &[(Pair, u64)]) -> Receipt {
     let total: u64 = counts.iter().map(|(_, packets)| packets).sum();
-    let hit = counts.iter().filter(|(_, packets)| *packets > 0).count();
+    let hit = directions(counts.iter().filter(|(_, packets)| *packets > 0).map(|(pair, _)| pair));
     match (counts.len(), total) {
         (0, _) => Receipt::unconfirmed("nothing was cut"),
         (_, 0) => Receipt::unconfirmed("no packet was dropped"),
@@ -263,6 +267,6 @@ fn dropped(counts: &[(Pair, u64)]) -> Receipt {
         _ => Receipt::confirmed(format!("{} packets dropped", thousands(total))),
     }
     .with("dropped", total)
-    .with("directions", counts.len())
+    .with("directions", directions(counts.iter().map(|(pair, _)| pair)))
     .with("directions_hit", hit)
 }

@@ -119,9 +119,10 @@ impl NodeFault for Packets {
         let asked = sources.len();
         let there = there.keys().filter(|from| sources.contains(from)).count();
         let receipt = if there == asked {
-            Receipt::confirmed(format!("packets from {} held by {by}", count(there as u64, "sender")))
+            let senders = super::addresses::count_nodes(&sources);
+            Receipt::confirmed(format!("packets from {} held by {by}", count(senders as u64, "sender")))
         } else {
-            Receipt::unconfirmed(format!("packets from {there} of {asked} senders held by {by}"))
+            Receipt::unconfirmed(format!("packets from {there} of {asked} addresses held by {by}"))
         };
         Ok(receipt.with("flows", there).with("by", by))
     }

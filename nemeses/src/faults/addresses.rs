@@ -1,0 +1,10 @@
+//! Counts nodes by their addresses, for receipts.
+
+use std::net::IpAddr;
+
+/// The number of nodes that these addresses stand for, given that a node may appear once for each IP version.
+pub(super) fn count_nodes<'a>(addresses: impl IntoIterator<Item = &'a IpAddr>) -> usize {
+    let mut counts = [0, 0];
+    addresses.into_iter().for_each(|address| counts[usize::from(address.is_ipv6())] += 1);
+    counts[0].max(counts[1])
+}
