@@ -166,7 +166,10 @@ pub(crate) fn warnings(data: &RunData, status: RunStatus, bands: &[Fault]) -> Ve
     let mut warnings = data.notes.clone();
     let asked = !data.config.nemeses.is_empty() || !bands.is_empty();
     if asked && bands.is_empty() && status != RunStatus::Invalid {
-        warnings.push("No fault was injected: the run was too short, or squall.log says why.".to_owned());
+        warnings.push(
+            "No fault was injected: the run was too short for its --interval, or squall.log says why."
+                .to_owned(),
+        );
     } else if asked && status == RunStatus::Valid && bands.iter().all(|band| !band.confirmed) {
         warnings.push(
             "No fault is proven to have taken effect, so this pass says nothing about behaviour under faults."
