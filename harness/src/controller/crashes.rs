@@ -49,8 +49,8 @@ impl CrashWatch {
         while !is_last {
             is_last = tokio::select! { () = sleep(interval) => false, _ = &mut end => true };
             let nodes = &self.cluster.nodes;
-            let replies =
-                join_all(nodes.iter().map(|node| node.crashes(&self.rules, || self.start.elapsed()))).await;
+            let now = || self.start.elapsed();
+            let replies = join_all(nodes.iter().map(|node| node.crashes(&self.rules, is_last, now))).await;
             for (node, reply) in nodes.iter().zip(replies) {
                 // Other requests report an agent that is gone.
                 let Ok((crashes, logs)) = reply else { continue };

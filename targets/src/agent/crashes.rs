@@ -35,6 +35,9 @@ const ERROR_WITHIN: usize = 30;
 /// Further matching lines within this time belong to the same report, such as a panic and its backtrace.
 const SAME_REPORT: Duration = Duration::from_secs(1);
 
+/// How long the agent waits for the lines that follow a matching line. A runtime writes its report in several calls.
+const NEXT_LINES_WITHIN: Duration = Duration::from_millis(250);
+
 /// The maximum number of crashes that are kept until the controller fetches them.
 const WAITING_MAX: usize = 32;
 
@@ -82,6 +85,8 @@ struct Log {
     /// The last line that announced an exit, and when it was seen.
     exit_message: Option<(Instant, String)>,
     last_match: Option<Instant>,
+    /// The lines of the last match, until they are reported.
+    unreported: Vec<String>,
     is_trimmed: bool,
 }
 
@@ -112,10 +117,10 @@ pub(super) fn is_fatal(status: ExitStatus) -> bool {
 impl Crashes {
     /// Registers the log of a process that is about to start.
     pub(super) fn starts(&mut self, name: &str, file: File) {
-        self.scan_logs();
+        self.scan(true);
         let start = file.metadata().map_or(0, |metadata| metadata.len());
         let is_trimmed = self.logs.get(name).is_some_and(|log| log.is_trimmed);
-        let (session, last_match, exit_message) = Default::default();
+        let (session, last_match, unreported, exit_message) = Default::default();
         let log = Log {
             file,
             start,
@@ -124,6 +129,7 @@ impl Crashes {
             length: start,
             exit_message,
             last_match,
+            unreported,
             is_trimmed,
         };
         self.logs.insert(name.to_owned(), log);
@@ -142,6 +148,11 @@ impl Crashes {
 
     /// Searches the new lines of each log, and keeps the logs within their limit.
     pub(super) fn scan_logs(&mut self) {
+        self.scan(false);
+    }
+
+    /// With `is_final`, a match is reported without waiting for the lines after it.
+    fn scan(&mut self, is_final: bool) {
         for (name, log) in &mut self.logs {
             let Ok(length) = log.file.metadata().map(|metadata| metadata.len()) else { continue };
             // The target may have emptied its log.
@@ -155,11 +166,18 @@ impl Crashes {
                 log.exit_message = quoted(&text[at..]).into_iter().next().map(|line| (Instant::now(), line));
             }
             log.searched = from + text.len() as u64;
-            if log.last_match.is_none_or(|last| last.elapsed() > SAME_REPORT)
+            if !log.unreported.is_empty() {
+                log.unreported.extend(quoted(&text));
+                log.unreported.truncate(LINES);
+            } else if log.last_match.is_none_or(|last| last.elapsed() > SAME_REPORT)
                 && let Some(at) = first_match(&text, &self.patterns, &self.ignore)
             {
-                log.last_match = Some(Instant::now());
-                self.waiting.push((Instant::now(), crash(name, quoted(&text[at..])), false));
+                (log.last_match, log.unreported) = (Some(Instant::now()), quoted(&text[at..]));
+            }
+            if let Some(at) = log.last_match.filter(|_| !log.unreported.is_empty())
+                && (is_final || log.unreported.len() == LINES || at.elapsed() > NEXT_LINES_WITHIN)
+            {
+                self.waiting.push((at, crash(name, std::mem::take(&mut log.unreported)), false));
             }
             if let Some(removed) = logs::trim(&log.file) {
                 let moved = |offset: u64| offset.saturating_sub(removed);
@@ -176,7 +194,7 @@ impl Crashes {
         if exit.name.is_none() && !is_fatal(status) && (!is_last || self.has_ended) {
             return;
         }
-        self.scan_logs();
+        self.scan(true);
         // Find the process's log. For an orphan, that is its session's log or, if it has left the session, probably the
         // most recently modified log.
         let likelihood = |(name, log): &(&String, &Log)| {
@@ -206,9 +224,9 @@ impl Crashes {
         self.waiting.push((Instant::now(), crash, exit.name.is_some() && status.code().is_some()));
     }
 
-    /// Returns the crashes detected since the last call.
-    pub(super) fn take(&mut self) -> CrashReport {
-        self.scan_logs();
+    /// Returns the crashes detected since the last call. After the last call, none is held back.
+    pub(super) fn take(&mut self, is_last: bool) -> CrashReport {
+        self.scan(is_last);
         let trimmed = self.logs.iter().filter(|(_, log)| log.is_trimmed).map(|(name, _)| name.clone());
         let mut noticed = CrashReport { trimmed: trimmed.collect(), ..CrashReport::default() };
         for (at, crash, is_exit) in self.waiting.drain(..) {
@@ -271,6 +289,8 @@ fn shortened(line: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::io::Write as _;
+
     use super::*;
 
     #[test]
@@ -281,6 +301,29 @@ mod tests {
             |ignore| quoted(&log[first_match(log, &texts(&["BUG", "^panic: "]), &texts(ignore)).unwrap()..]);
         assert_eq!(found(&[])[0], "ok: BUG 1 (known)");
         assert_eq!(found(&["known"]), ["panic: nil map", "goroutine 1", "BUG 2"]);
+    }
+
+    /// Regression: only the first line was quoted if the log was searched between two writes.
+    #[test]
+    fn a_report_that_is_written_in_parts_is_quoted_whole_and_never_lost() {
+        for (rest, is_last, expected) in [
+            ("nil map\nat a.go:7\nmore\n", false, &["panic: x", "nil map", "at a.go:7"][..]),
+            ("nil map\n", true, &["panic: x", "nil map"]),
+            ("", true, &["panic: x"]),
+        ] {
+            let mut file = tempfile::tempfile().unwrap();
+            let mut crashes = Crashes { patterns: vec!["panic: ".to_owned()], ..Crashes::default() };
+            crashes.starts("db", file.try_clone().unwrap());
+            file.write_all(b"panic: x\n").unwrap();
+            let begun = Instant::now();
+            let early = crashes.take(false).crashes;
+            assert!(early.is_empty() || begun.elapsed() > NEXT_LINES_WITHIN);
+            file.write_all(rest.as_bytes()).unwrap();
+            if early.is_empty() {
+                assert_eq!(crashes.take(is_last).crashes[0].1.log, expected);
+            }
+            assert!(crashes.take(true).crashes.is_empty());
+        }
     }
 
     #[test]

@@ -114,7 +114,7 @@ impl Node {
 
     pub(super) fn perform(&mut self, message: Message) -> Result<Reply> {
         // Skip reaping for the frequent polls for crashes and crash points: the main loop has just reaped.
-        if !matches!(message, Message::Crashes | Message::Points(_)) {
+        if !matches!(message, Message::Crashes { .. } | Message::Points(_)) {
             self.reap(Cause::Itself);
         }
         let request = match message {
@@ -161,8 +161,8 @@ impl Node {
                 (self.crashes.patterns, self.crashes.ignore) = (patterns, ignore);
                 return Ok(Reply::Done);
             }
-            Message::Crashes => {
-                return Ok(Reply::Observed { what: serde_json::to_value(self.crashes.take())? });
+            Message::Crashes { last } => {
+                return Ok(Reply::Observed { what: serde_json::to_value(self.crashes.take(last))? });
             }
             Message::Time => return Ok(Reply::Observed { what: unix_ns().into() }),
             Message::StampLogs { offset_ns } => {

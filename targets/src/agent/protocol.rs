@@ -215,7 +215,11 @@ pub enum Message {
         exit_messages: Vec<String>,
     },
     /// The crashes since the last such request. Reply: `Observed`.
-    Crashes,
+    Crashes {
+        /// Whether no such request follows, so that the agent must not wait for further lines of a report.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        last: bool,
+    },
     /// The agent's wall time in nanoseconds since 1970. Reply: `Observed`.
     Time,
     /// From now on, record when the logs grow. Reply: `Done`.

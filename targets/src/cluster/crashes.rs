@@ -76,13 +76,16 @@ impl NodeHandle {
     }
 
     /// The crashes since the last call, and the processes whose logs were trimmed. `now` reads the clock of the run.
+    /// A report that is still being logged is left to a later call, unless this is the `last`.
     #[doc(hidden)]
     pub async fn crashes(
         &self,
         rules: &CrashRules,
+        last: bool,
         now: impl Fn() -> Duration,
     ) -> Result<(Vec<Crash>, Vec<String>)> {
-        let CrashReport { crashes, mut exits, trimmed } = self.observed("crashes", Message::Crashes).await?;
+        let CrashReport { crashes, mut exits, trimmed } =
+            self.observed("crashes", Message::Crashes { last }).await?;
         // Ignore set-up jobs, which had exited before the node was ready. They may fail when they are run again.
         exits.retain(|(_, exit)| self.wanted().is_standing(&exit.process));
         let placed = |(age_ms, mut crash): (u64, Crash)| {

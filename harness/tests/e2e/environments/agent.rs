@@ -30,7 +30,7 @@ fn name(message: &Message) -> &'static str {
         Message::Request(request) => request,
         Message::Prepare(_) => return "prepare",
         Message::WatchLogs { .. } => return "watch-logs",
-        Message::Crashes => return "crashes",
+        Message::Crashes { .. } => return "crashes",
         other => panic!("{other:?} has no name"),
     };
     match request {

@@ -23,7 +23,7 @@ def misbehave():
         print("lost the lease\nbye from", sys.argv, flush=True)
         os._exit(75)
     elif mode == "panic":
-        print("thread 'gc' panicked at src/gc.rs:7:1:\nno such page \x1b[2J", flush=True)
+        os.write(1, b"thread 'gc' panicked at src/gc.rs:7:1:\nno such page \x1b[2J\n")
     elif mode == "custom":
         print("checksum mismatch in page 7", flush=True)
     elif mode == "flood":
