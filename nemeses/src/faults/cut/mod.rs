@@ -99,7 +99,7 @@ pub struct Cut {
     /// Declared before `filter`, so that the flapper's thread stops before the filter is dropped.
     flapper: Option<Flapper>,
     filter: Option<Placed>,
-    asked: usize,
+    asked: Vec<Pair>,
     /// Opens a filter that is tried before netfilter.
     preferred: Option<Box<Opener>>,
 }
@@ -177,7 +177,7 @@ impl NodeFault for Cut {
         asked.sort_unstable();
         asked.dedup();
         self.flapper = None;
-        self.asked = asked.len();
+        self.asked.clone_from(&asked);
         let set = locked(self.filter(at)?).set(&asked, &how);
         if set.is_err() {
             // The filter's state is unknown, so start over with a new one.
@@ -194,7 +194,7 @@ impl NodeFault for Cut {
         let mut receipt = if there == asked && !asked.is_empty() {
             Receipt::confirmed(format!("{} cut", count(directions(&asked) as u64, "direction")))
         } else {
-            Receipt::unconfirmed(format!("{} of {} directions cut", directions(&there), directions(&asked)))
+            Receipt::unconfirmed(format!("{} of {} pairs of addresses cut", there.len(), asked.len()))
         }
         .with("directions", directions(&there))
         .with("by", by);
@@ -226,15 +226,12 @@ impl NodeFault for Cut {
         };
         let asked = std::mem::take(&mut self.asked);
         let mut receipt = match healed {
-            Ok(counts) if counts.len() == asked => dropped(&counts),
-            Ok(counts) => Receipt {
-                confirmed: false,
-                evidence: format!("only {} of {asked} directions were still cut", counts.len()),
-                ..dropped(&counts).with(LOST, asked.saturating_sub(counts.len()))
-            },
+            Ok(counts) if counts.len() == asked.len() => dropped(&counts),
+            Ok(counts) => partly_lost(&asked, &counts),
             Err(error) => {
                 self.filter = None;
-                return Ok(Receipt::unconfirmed(format!("the rules were gone: {error:#}")).with(LOST, asked));
+                return Ok(Receipt::unconfirmed(format!("the rules were gone: {error:#}"))
+                    .with(LOST, directions(&asked)));
             }
         };
         if let Some(flapped) = flapped {
@@ -255,6 +252,13 @@ impl NodeFault for Cut {
         let CutArgs { at, .. } = CutArgs::deserialize(args).context("the arguments of a cut")?;
         self.filter(at).map(drop)
     }
+}
+
+/// The receipt for a cut of which only the pairs in `counts` were left at healing.
+fn partly_lost(asked: &[Pair], counts: &[(Pair, u64)]) -> Receipt {
+    let lost = asked.iter().filter(|pair| counts.iter().all(|(left, _)| left != *pair));
+    let evidence = format!("only {} of {} pairs of addresses were still cut", counts.len(), asked.len());
+    Receipt { confirmed: false, evidence, ..dropped(counts).with(LOST, directions(lost)) }
 }
 
 fn dropped(counts: &[(Pair, u64)]) -> Receipt {

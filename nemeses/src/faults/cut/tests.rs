@@ -290,3 +290,14 @@ fn wrong_arguments_are_told() {
     assert_eq!(error, "10.0.0.1 and fd00::1 are of different IP versions");
     assert!(cut.inject(&json!({"at": "moon", "pairs": []}), &[]).is_err());
 }
+
+#[test]
+fn a_cut_that_lost_rules_counts_each_direction_once_for_both_ip_versions() {
+    let pair = |from: &str, to: &str| (from.parse().unwrap(), to.parse().unwrap());
+    let asked = [pair("10.0.0.1", "10.0.0.2"), pair("fd00::1", "fd00::2")];
+    for (left, evidence) in [(&[][..], "only 0 of 2 pairs"), (&[(asked[0], 5)], "only 1 of 2 pairs")] {
+        let receipt = partly_lost(&asked, left);
+        assert!(!receipt.confirmed && receipt.evidence.starts_with(evidence), "{receipt:?}");
+        assert_eq!(receipt.measured[LOST], 1);
+    }
+}
