@@ -177,7 +177,7 @@ impl<const MODE: usize> Cache<MODE> {
     fn request_id(&self, core: &Core, key: &str, seq: u64) -> RequestId {
         let open = self.requests.lowest_where(|work| work.key() == key);
         let low = open.into_iter().chain(self.behind.get(key).map(|&(id, ..)| id)).fold(seq, u64::min);
-        RequestId { session: format!("{}/{}", core.me(), core.setup.boot), seq, low }
+        RequestId { session: core.session(), seq, low }
     }
 
     /// On the home: returns a key's value and grants a lease on it.

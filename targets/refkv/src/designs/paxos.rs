@@ -270,8 +270,7 @@ impl Rules for Paxos {
             Some((session, seq)) => RequestId { session, seq, low: seq.saturating_sub(CLIENT_WINDOW) },
             None => {
                 let seq = self.requests.next_id();
-                let session = format!("{}/{}", core.me(), core.setup.boot);
-                RequestId { session, seq, low: self.requests.lowest().unwrap_or(seq) }
+                RequestId { session: core.session(), seq, low: self.requests.lowest().unwrap_or(seq) }
             }
         };
         self.open(core, ticket, place, Work::Write(id, command));

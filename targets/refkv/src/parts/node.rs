@@ -86,6 +86,11 @@ impl Core {
         &self.setup.id
     }
 
+    /// The session of the writes that this node makes for clients without one. It is new after each restart.
+    pub(crate) fn session(&self) -> String {
+        format!("{}/{}", self.me(), self.setup.boot)
+    }
+
     /// The size of a majority of all nodes.
     pub fn majority(&self) -> usize {
         self.nodes.len() / 2 + 1

@@ -48,7 +48,7 @@ impl<W> Requests<W> {
 
     /// The lowest id of a pending request.
     pub fn lowest(&self) -> Option<u64> {
-        self.open.keys().next().copied()
+        self.lowest_where(|_| true)
     }
 
     /// The lowest id of a pending request whose state meets a condition.

@@ -79,7 +79,7 @@ impl<const ASYNC: bool> Primary<ASYNC> {
         key: Option<(String, u64)>,
         command: Command,
     ) {
-        let own = format!("{}/{}", core.me(), core.setup.boot);
+        let own = core.session();
         let entry = |session, seq, low| Entry { id: RequestId { session, seq, low }, command };
         let entry = match key {
             Some((session, seq)) => entry(session, seq, seq.saturating_sub(CLIENT_WINDOW)),
