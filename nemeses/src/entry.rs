@@ -8,12 +8,10 @@ use serde_json::Value;
 use squall_history::Unknown;
 use squall_targets::Target;
 
+pub use crate::faults::settings::Named;
 use crate::injection::{Injection, nothing};
 use crate::nemesis::Nemesis;
 use crate::nodes::NodeChoice;
-
-/// A name and its description.
-pub type Named = (&'static str, &'static str);
 
 /// Chooses the value of an injecting operation, which holds the fault's settings and nodes.
 pub type Draw = Box<dyn Fn(&mut ChaCha8Rng) -> Value + Send + Sync>;

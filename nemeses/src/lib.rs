@@ -7,7 +7,6 @@
 mod compat;
 mod damage;
 mod entry;
-pub mod faults;
 mod grudge;
 mod injection;
 pub mod journal;
@@ -24,7 +23,6 @@ mod runner;
 mod schedule;
 mod start;
 mod streams;
-mod sys;
 #[cfg(test)]
 mod testing;
 mod words;
@@ -61,4 +59,6 @@ pub use runner::wrappers::{Timeout, Validate};
 pub use schedule::{
     ActKind, Composition, Forecast, Foreseen, Load, Remainder, Schedule, Symptom, Theme, Triggers,
 };
+#[doc(inline)]
+pub use squall_faults as faults;
 pub use squall_history::{FaultEvent, Phase, Receipt};

@@ -5,7 +5,7 @@ use std::os::unix::fs::FileExt as _;
 
 use anyhow::{Context as _, Result, ensure};
 use nix::libc;
-use squall_nemeses::faults::simulated::Vdso;
+use squall_faults::simulated::Vdso;
 
 use crate::calls::{self, CLOCK_WORDS};
 use crate::network::CONTROLLER;

@@ -12,7 +12,7 @@ use anyhow::Result;
 use nix::libc::{self, user_regs_struct};
 use nix::sys::epoll::{Epoll, EpollCreateFlags, EpollEvent, EpollFlags};
 use nix::sys::signal::{Signal, kill};
-use squall_nemeses::faults::simulated::Faults;
+use squall_faults::simulated::Faults;
 use squall_targets::agent::calls::Watched;
 
 use crate::chance::{self, Bytes, mix};

@@ -14,9 +14,10 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("squall-workloads", &["squall-checkers"]),
     ("squall-refkv", &[]),
     ("squall-targets", &["squall-history", "squall-workloads"]),
-    ("squall-nemeses", &["squall-history", "squall-workloads", "squall-targets"]),
+    ("squall-faults", &["squall-history", "squall-targets"]),
+    ("squall-nemeses", &["squall-history", "squall-workloads", "squall-targets", "squall-faults"]),
     ("squall-results", &["squall-history"]),
-    ("squall-determinism", &["squall-targets", "squall-nemeses"]),
+    ("squall-determinism", &["squall-targets", "squall-faults"]),
     (
         "squall",
         &[

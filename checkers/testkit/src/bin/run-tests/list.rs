@@ -13,7 +13,7 @@ pub(crate) const DOC_TESTS: &str = "doc tests";
 const CLUSTERS: [&str; 5] = ["harness/e2e", "nemeses/cluster", "targets/cell", "harness/own", "refkv/server"];
 
 /// Other binaries whose tests run real processes.
-const PROCESSES: [&str; 3] = ["nemeses/lib", "targets/lib", "results/browser"];
+const PROCESSES: [&str; 4] = ["faults/lib", "nemeses/lib", "targets/lib", "results/browser"];
 
 /// How a test spends its time.
 #[derive(Clone, Copy, PartialEq)]

@@ -1,0 +1,77 @@
+//! The faults that an agent injects on its node, or on the switch between nodes.
+//!
+//! Use them as `squall_nemeses::faults`. They are a crate of their own because they handle every packet and every call
+//! to a disk, so a release build optimizes them and not the nemeses.
+
+mod addresses;
+mod chain;
+mod clock;
+mod cut;
+mod disk;
+mod files;
+mod listening;
+mod memory;
+mod packets;
+mod processes;
+#[doc(hidden)]
+pub mod settings;
+mod signal;
+#[doc(hidden)]
+pub mod simulated;
+mod switch;
+mod sys;
+#[cfg(test)]
+mod testnet;
+mod throttle;
+
+pub use clock::{CALLS, CLOCK, Clock, Clocks, MACHINE_CLOCK, MachineClock, MachineClockArgs, Skew};
+#[doc(hidden)]
+pub use cut::LOST;
+pub use cut::{At, Cut, CutArgs, CutOptions, CutOptions as How, Flap};
+#[doc(hidden)]
+pub use disk::ANNOUNCE_POWER_FAILURE;
+pub use disk::{DISK, Disk, DiskArgs, DiskProfile, FUSE};
+pub use files::{Act, Damage, FILES, Files, FilesArgs};
+pub use memory::{Headroom, Memory};
+#[doc(hidden)]
+pub use packets::CORRUPT;
+pub use packets::{Flow, Gilbert, PacketArgs, Packets, Profile, Spread};
+pub use signal::Signal;
+use squall_targets::agent::NodeFault;
+#[doc(hidden)]
+pub use switch::{KERNEL, SWITCH, SwitchPackets, TRAFFIC};
+pub use throttle::{Share, Throttle};
+
+/// If an effect was expected this many times and never occurred, the fault is considered not to work.
+const EXPECTED_EFFECTS_MIN: f64 = 20.0;
+
+/// One instance of every fault, for an agent.
+pub fn all() -> Vec<Box<dyn NodeFault>> {
+    let [packets, regions] = Packets::both();
+    let switch = switch::Switch::default();
+    let [switch_packets, switch_regions] = SwitchPackets::both(&switch);
+    let mut all: Vec<Box<dyn NodeFault>> = vec![
+        Box::new(Clock::default()),
+        Box::new(MachineClock::default()),
+        Box::new(switch.cut()),
+        Box::new(Disk::default()),
+        Box::new(Files::default()),
+        Box::new(packets),
+        Box::new(regions),
+        Box::new(Signal::default()),
+        Box::new(Throttle::slow()),
+        Box::new(Throttle::cpu()),
+        Box::new(Memory::default()),
+        Box::new(switch_packets),
+        Box::new(switch_regions),
+        Box::new(switch::Tracing(switch.clone())),
+        Box::new(switch::Counting::new(switch.clone())),
+        Box::new(switch),
+    ];
+    if squall_targets::supervision::is_active() {
+        let simulated = simulated::faults();
+        all.retain(|fault| simulated.iter().all(|other| other.kind() != fault.kind()));
+        all.extend(simulated);
+    }
+    all
+}
