@@ -134,6 +134,31 @@ fn of_weak_isolation() -> Vec<Row> {
     ]
 }
 
+/// Writes a serializable history of 20 sessions in dbcop's binary format.
+fn write_dbcop(txns: usize, mops: usize, out: &mut dyn Write) -> io::Result<()> {
+    let load = sessions::Load { txns, mops, sessions: 20, keys: 1_000, lag: 0 };
+    let all = sessions::registers(&mut Random(1), load);
+    let integer = |n: usize| (n as u64).to_le_bytes();
+    out.write_all(&[0, load.sessions, load.keys, txns, mops].map(integer).concat())?;
+    for text in ["generated", "2026-01-01T00:00:00+00:00", "2026-01-01T00:00:01+00:00"] {
+        out.write_all(&[&integer(text.len()), text.as_bytes()].concat())?;
+    }
+    out.write_all(&integer(load.sessions))?;
+    for session in 0..load.sessions {
+        let own = || all.iter().filter(|(of, _)| *of == session);
+        out.write_all(&integer(own().count()))?;
+        for (_, steps) in own() {
+            out.write_all(&integer(steps.len()))?;
+            for step in steps {
+                let kind = [u8::from(step.write)];
+                out.write_all(&[&kind[..], &integer(step.key), &integer(step.value), &[1]].concat())?;
+            }
+            out.write_all(&[1])?;
+        }
+    }
+    Ok(())
+}
+
 fn of_strong_models() -> Vec<Row> {
     let store = |txns, store| {
         let load = isolated::Load { txns, clients: 20, mops: 8, keys: 1_000, reads: 50, skew: 0.0 };
@@ -153,6 +178,13 @@ fn of_strong_models() -> Vec<Row> {
             jsonl(|| stores::lists(&mut Random(1), 100_000, 20)),
         )
         .peer("adya check -m list-append -c strict-serializable"),
+        Row::new(
+            "serializable, 2,000 transactions without times",
+            "sessions.bincode",
+            Box::new(|out| write_dbcop(2_000, 15, out)),
+        )
+        .flags(serial)
+        .peer("veristrong --pruning fast"),
         valid("serializable, 10^4 transactions", "serial-4.jsonl", 10_000, Store::Serial).flags(serial),
         valid("serializable, 10^5 transactions", "serial-5.jsonl", 100_000, Store::Serial).flags(serial),
         stale("serializable, 10^5 with a stale read", "serial-stale.jsonl", Store::Serial).flags(serial),
