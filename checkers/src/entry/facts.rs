@@ -71,6 +71,18 @@ struct Singles {
     leaders: bool,
 }
 
+impl Singles {
+    /// Whether no event with this value can add an observation. In a long history this is true of nearly all values, so
+    /// the processor predicts it, unlike the branches on an event's function and type.
+    fn covers(&self, value: Raw<'_>) -> bool {
+        match value {
+            Raw::Pair(..) => self.scalars_keyed,
+            Raw::Text(text) => self.scalars_keyed && text.starts_with(b"[\"") && !text.ends_with(b"]]"),
+            Raw::Null | Raw::Bool(_) | Raw::Int(_) => self.scalars && self.others,
+        }
+    }
+}
+
 /// Observations about transactions.
 #[derive(Clone, Copy, Debug, Default)]
 struct Seen {
@@ -117,6 +129,9 @@ impl Facts {
         facts.fs = used.map(|(named, _)| named.f.to_owned()).collect();
         let has_telling_values = named.iter().any(|named| named.kind.is_some()) || history.may_contain("[[");
         for op in history.iter().take_while(|_| has_telling_values).filter(|op| op.is_client()) {
+            if singles.covers(op.raw()) {
+                continue;
+            }
             let Named { f, kind } = named[op.label()];
             match kind {
                 _ if !matches!(op.raw(), Raw::Text([b'[', b'[', ..])) && kind.is_none() => {}
@@ -224,5 +239,52 @@ impl Facts {
     /// Whether there are transactions.
     pub fn transactions(&self) -> bool {
         self.lists || self.registers || self.has("txn")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::Op;
+    use crate::testing::{Random, cases};
+
+    /// Events are skipped once earlier ones have covered them, so a wrong rule would make the order matter.
+    #[test]
+    fn facts_and_keying_do_not_depend_on_the_order_of_operations() {
+        let usual = json!([[[1, 2], [3, 4], [5, null]], [["k", "v"], ["l", "w"], ["k", null]], [1, 2, null]]);
+        let odd = json!([
+            null, true, 7, "k", [], [1, 2], [1, null], [1, 2, 3], [1, [2, 3]], [[1], 2], ["k", "v"], ["k", [1]],
+            ["k", {"a": 1}], {"a": 1}, {"term": 1, "leader": "n1"}, [["w", 1, 2]], [["append", 1, 2]]
+        ]);
+        let rng = &mut Random::of(1);
+        let pick =
+            |rng: &mut Random, all: &serde_json::Value| all[rng.below(all.as_array().unwrap().len())].clone();
+        for _ in 0..cases(50_000) {
+            let usual = pick(rng, &usual);
+            let operation = |rng: &mut Random, values, functions| {
+                let f = ["read", "write", "cas", "delete", "add", "txn", "pop"][rng.below(functions)];
+                [Type::Invoke, Type::Ok].map(|kind| Op::new(f).kind(kind).value(pick(rng, values)))
+            };
+            let mut operations = Vec::from_iter((0..rng.below(12)).map(|_| operation(rng, &usual, 2)));
+            operations.push(operation(rng, &odd, 7));
+            let told = |history: History| {
+                let keying = history.keying();
+                format!(
+                    "{:?} {} {}",
+                    Facts::of(&history),
+                    keying.is_guess(),
+                    keying.clash(&history).is_some()
+                )
+            };
+            let [last, first] = [0, 1].map(|by| {
+                operations.rotate_right(by);
+                History::from_iter(operations.concat())
+            });
+            if last.habits().is_empty() && first.habits().is_empty() {
+                assert_eq!(told(last), told(first), "{operations:?}");
+            }
+        }
     }
 }

@@ -98,6 +98,12 @@ struct Evidence {
 }
 
 impl Evidence {
+    /// Whether a read or a write of a [`Raw::Pair`] can add nothing. Skipping those events saves the mispredicted
+    /// branches of [`note`](Evidence::note).
+    fn covers_pairs(&self) -> bool {
+        self.asks_several && self.with.is_some() && self.returns_pairs && self.scalars && self.others
+    }
+
     fn note_other(&mut self, invocation: OpRef<'_>) {
         match invocation.raw().pair() {
             Some((_, Raw::Null)) => self.other_keys = true,
@@ -229,7 +235,14 @@ impl Keying {
             if evidence.other_plain && !needs_all {
                 break;
             }
-            match kinds[event.label()] {
+            let kind = kinds[event.label()];
+            if evidence.covers_pairs()
+                && matches!(kind, Some(Kind::Read | Kind::Write))
+                && matches!(event.raw(), Raw::Pair(..))
+            {
+                continue;
+            }
+            match kind {
                 None if event.kind() != Type::Invoke => {}
                 None if event.f() == "txn" => (evidence.other_plain, evidence.transactions) = (true, true),
                 None if evidence.other_plain => {}
