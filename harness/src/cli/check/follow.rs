@@ -34,13 +34,16 @@ const CHUNKS_IN_FLIGHT: usize = 64;
 /// The number of bytes by which a format is recognized.
 const HEAD_BYTES: u64 = 4096;
 
+/// Judges a long file in parts, given its beginning and whether it is cut off.
+type JudgeInParts<'a> = &'a dyn Fn(&Path, Parsed, bool) -> Option<Judged>;
+
 /// The parts of `squall check` that a watch needs.
 pub(super) struct Watch<'a> {
     pub(super) options: &'a ReadOptions,
     /// Returns the normalized history and its judge, or `None` if no judge fits the operations so far.
     pub(super) prepare: &'a dyn Fn(Parsed) -> Option<(History, Judge)>,
-    /// Judges a long file in parts, given its beginning and whether it is cut off.
-    pub(super) judge_in_parts: &'a dyn Fn(&Path, Parsed, bool) -> Option<Judged>,
+    /// `None` if the whole history is needed.
+    pub(super) judge_in_parts: Option<JudgeInParts<'a>>,
     pub(super) must_stop: &'a dyn Fn() -> bool,
 }
 
@@ -116,9 +119,10 @@ impl Watch<'_> {
 
     /// Judges all lines so far without loading them, if that is possible. Ends the watch if the verdict is final.
     fn check_in_parts(&self, spool: &Spool, is_complete: bool) -> Result<(), End> {
+        let Some(judge_in_parts) = self.judge_in_parts else { return Ok(()) };
         let (text, path) = (spool.batch(0)?, format!("/proc/self/fd/{}", spool.file.as_raw_fd()));
         let Ok(beginning) = self.parse(&*text, lines(&text).count()) else { return Ok(()) };
-        match (self.judge_in_parts)(Path::new(&path), beginning, !is_complete) {
+        match judge_in_parts(Path::new(&path), beginning, !is_complete) {
             Some(judged) if is_complete || judged.verdict().valid == Valid::False => {
                 Err(End::Judged(Box::new(judged)))
             }

@@ -236,10 +236,6 @@ impl Checking<'_> {
         let begin = || if self.args.time_cap.is_some() { opened } else { Instant::now() };
         let bytes_max = crate::long_run::bytes_max()?;
         let judge_in_parts = |path: &Path, mut parsed: Parsed, is_cut_off: bool| {
-            // A report shows the whole history.
-            if self.args.report.is_some() {
-                return None;
-            }
             let format = parsed.file_format();
             let (chosen, facts) = self.prepare(&mut parsed, name, &named).ok()?;
             self.begin_with_initial(&chosen.judge, &mut parsed.history).ok()?;
@@ -252,8 +248,9 @@ impl Checking<'_> {
             Some(Judged::of_import(name, format, parsed, (chosen, facts), (verdict, None)))
         };
         let options = &self.read_options;
-        let watch =
-            Watch { options, prepare: &prepare, judge_in_parts: &judge_in_parts, must_stop: &must_stop };
+        // A report shows the whole history.
+        let judge_in_parts = self.args.report.is_none().then_some(&judge_in_parts as _);
+        let watch = Watch { options, prepare: &prepare, judge_in_parts, must_stop: &must_stop };
         let (input, is_cut_off) = match watch.follow(io::stdin()) {
             Followed::Input { input, is_cut_off } => (input, is_cut_off),
             Followed::Judged(judged) => return Ok(*judged),
