@@ -85,8 +85,8 @@ struct Log {
     /// The last line that announced an exit, and when it was seen.
     exit_message: Option<(Instant, String)>,
     last_match: Option<Instant>,
-    /// The lines of the last match, until they are reported.
-    unreported: Vec<String>,
+    /// The text from the line of the last match on, until it is reported.
+    unreported: Vec<u8>,
     is_trimmed: bool,
 }
 
@@ -160,24 +160,25 @@ impl Crashes {
             let mut text = read(&log.file, from, length);
             // An unfinished line is searched once it has stopped growing.
             if std::mem::replace(&mut log.length, length) != length {
-                text.truncate(memchr::memrchr(b'\n', &text).map_or(0, |end| end + 1));
+                text.truncate(whole_lines(&text).len());
             }
             if let Some(at) = first_match(&text, &self.exit_messages, &[]) {
                 log.exit_message = quoted(&text[at..]).into_iter().next().map(|line| (Instant::now(), line));
             }
             log.searched = from + text.len() as u64;
             if !log.unreported.is_empty() {
-                log.unreported.extend(quoted(&text));
-                log.unreported.truncate(LINES);
+                log.unreported.extend(&text);
             } else if log.last_match.is_none_or(|last| last.elapsed() > SAME_REPORT)
                 && let Some(at) = first_match(&text, &self.patterns, &self.ignore)
             {
-                (log.last_match, log.unreported) = (Some(Instant::now()), quoted(&text[at..]));
+                (log.last_match, log.unreported) = (Some(Instant::now()), text[at..].to_vec());
             }
             if let Some(at) = log.last_match.filter(|_| !log.unreported.is_empty())
-                && (is_final || log.unreported.len() == LINES || at.elapsed() > NEXT_LINES_WITHIN)
+                && (is_final
+                    || quoted(whole_lines(&log.unreported)).len() == LINES
+                    || at.elapsed() > NEXT_LINES_WITHIN)
             {
-                self.waiting.push((at, crash(name, std::mem::take(&mut log.unreported)), false));
+                self.waiting.push((at, crash(name, quoted(&std::mem::take(&mut log.unreported))), false));
             }
             if let Some(removed) = logs::trim(&log.file) {
                 let moved = |offset: u64| offset.saturating_sub(removed);
@@ -249,6 +250,11 @@ fn read(file: &File, from: u64, to: u64) -> Vec<u8> {
     if bytes.is_empty() || file.read_exact_at(&mut bytes, from).is_ok() { bytes } else { Vec::new() }
 }
 
+/// The text without an unfinished last line.
+fn whole_lines(text: &[u8]) -> &[u8] {
+    &text[..memchr::memrchr(b'\n', text).map_or(0, |end| end + 1)]
+}
+
 /// The offset of the first line that contains one of `patterns` and none of `ignore`.
 fn first_match(text: &[u8], patterns: &[String], ignore: &[String]) -> Option<usize> {
     let first = |pattern: &String| {
@@ -307,15 +313,17 @@ mod tests {
     #[test]
     fn a_report_that_is_written_in_parts_is_quoted_whole_and_never_lost() {
         for (rest, is_last, expected) in [
-            ("nil map\nat a.go:7\nmore\n", false, &["panic: x", "nil map", "at a.go:7"][..]),
-            ("nil map\n", true, &["panic: x", "nil map"]),
-            ("", true, &["panic: x"]),
+            ("map\nat a.go:7\nmore\n", false, &["panic: x", "nil map", "at a.go:7"][..]),
+            ("map\n", true, &["panic: x", "nil map"]),
+            ("", true, &["panic: x", "nil"]),
         ] {
             let mut file = tempfile::tempfile().unwrap();
             let mut crashes = Crashes { patterns: vec!["panic: ".to_owned()], ..Crashes::default() };
             crashes.starts("db", file.try_clone().unwrap());
-            file.write_all(b"panic: x\n").unwrap();
+            file.write_all(b"panic: x\nnil ").unwrap();
             let begun = Instant::now();
+            // The second search takes the unfinished line, because it has not grown.
+            crashes.scan_logs();
             let early = crashes.take(false).crashes;
             assert!(early.is_empty() || begun.elapsed() > NEXT_LINES_WITHIN);
             file.write_all(rest.as_bytes()).unwrap();
