@@ -7,7 +7,7 @@ use super::start::{CONTROLLER_IP, NODES_MAX, ip, ip6, name};
 use crate::isolation::neighbours::mac;
 use crate::isolation::rtnl::Rtnl;
 
-/// The interface in the cell that leads to one node. Shared with `squall-nemeses`; not a stable interface.
+/// The interface in the cell that leads to one node. Shared with `squall-faults`; not a stable interface.
 #[doc(hidden)]
 #[derive(Clone, Debug)]
 #[non_exhaustive]
