@@ -322,24 +322,16 @@ impl Kept {
 
     /// The value stored under `name`.
     pub fn get<T: DeserializeOwned>(&self, name: &str) -> Option<T> {
-        decode(self.0.get(name)?)
+        serde_json::from_value(self.0.get(name)?.clone()).ok()
     }
 
     /// The values whose names start with `prefix`, keyed by the rest of the name.
     pub fn all<T: DeserializeOwned>(&self, prefix: &str) -> BTreeMap<String, T> {
         let from = self.0.range(prefix.to_owned()..);
-        // `collect` would compile a sort for each `T`.
-        let mut all = BTreeMap::new();
-        for (name, value) in from.map_while(|(name, value)| Some((name.strip_prefix(prefix)?, value))) {
-            all.extend(decode(value).map(|value| (name.to_owned(), value)));
-        }
-        all
+        from.map_while(|(name, value)| Some((name.strip_prefix(prefix)?.to_owned(), value)))
+            .filter_map(|(name, value)| Some((name, serde_json::from_value(value.clone()).ok()?)))
+            .collect()
     }
-}
-
-/// Decodes by way of text, as messages are, so that each type's deserializer is compiled only once.
-fn decode<T: DeserializeOwned>(value: &Value) -> Option<T> {
-    serde_json::from_slice(&json(value)).ok()
 }
 
 #[cfg(test)]
