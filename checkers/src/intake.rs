@@ -127,7 +127,7 @@ fn where_a_read_names_its_key_changes_no_verdict() {
         // Keys come in the order in which they are first named.
         let kinds = |verdict: &Verdict| {
             let mut kinds: Vec<_> = verdict.anomalies.iter().map(|anomaly| anomaly.kind.clone()).collect();
-            kinds.sort();
+            kinds.sort_unstable();
             kinds
         };
         assert_eq!(kinds(&early), kinds(&late));

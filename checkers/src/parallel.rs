@@ -21,7 +21,7 @@ pub fn in_parallel<T: Sync, R: Send>(items: &[T], work: impl Fn(&T) -> R + Sync)
         );
         done
     });
-    done.sort_by_key(|&(at, _)| at);
+    done.sort_by_cached_key(|&(at, _)| at);
     done.into_iter().map(|(_, result)| result).collect()
 }
 

@@ -90,7 +90,7 @@ impl<'a> Findings<'a> {
     /// The verdict: invalid if there are anomalies, else unknown if `undecided` is set, else valid. The counts become
     /// its stats.
     pub(super) fn verdict(mut self, summary: String, undecided: Option<String>) -> Verdict {
-        self.anomalies.sort_by_key(|(rank, _)| *rank);
+        self.anomalies.sort_by_cached_key(|(rank, _)| *rank);
         let anomalies: Vec<Anomaly> = self.anomalies.into_iter().map(|(_, anomaly)| anomaly).collect();
         let mut verdict = match (anomalies.is_empty(), undecided) {
             (false, _) => Verdict::invalid(self.checker, summary, anomalies),

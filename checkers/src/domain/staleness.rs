@@ -233,7 +233,7 @@ impl Registers {
     /// For each version, the version that overwrote it first, or `NONE`.
     fn overwritten(&self) -> Vec<u32> {
         let mut by_key = self.written.clone();
-        by_key.sort_by_key(|&id| self.versions[id as usize].key);
+        by_key.sort_by_cached_key(|&id| self.versions[id as usize].key);
         let mut ranges = vec![0..0; self.keys.len().max(1)];
         let mut from = 0;
         for group in by_key.chunk_by(|&a, &b| self.versions[a as usize].key == self.versions[b as usize].key)

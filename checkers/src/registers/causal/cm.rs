@@ -97,7 +97,7 @@ fn memory_by(kv: &Sessions, past: Past, cap: u64, threads: usize, budget: &Budge
     if spent.is_none() {
         found.retain(|&(session, _)| session < decided);
     }
-    found.sort_by_key(|&(session, _)| session);
+    found.sort_by_cached_key(|&(session, _)| session);
     Memory { patterns: found.into_iter().map(|(_, pattern)| pattern).collect(), decided, work, spent }
 }
 

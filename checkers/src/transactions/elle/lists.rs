@@ -108,7 +108,7 @@ impl<'a> Orders<'a> {
             }
         }
         orders.check_external();
-        orders.unread.sort_by_key(|unread| unread.key);
+        orders.unread.sort_by_cached_key(|unread| unread.key);
         orders.check_updaters();
         Ok(orders)
     }

@@ -240,7 +240,7 @@ impl<'a> Registers<'a> {
                 .filter(|touch| touch.last != NONE && txn(touch).outcome == Outcome::Ok)
                 .filter_map(|touch| Some((txn(touch).complete()?, touch)))
                 .collect();
-            ends.sort_unstable_by_key(|end| end.0);
+            ends.sort_by_cached_key(|end| end.0);
             let mut ends = ends.into_iter().peekable();
             let mut latest: Vec<(u32, &KeyAccess)> = Vec::new();
             for touch in touches {

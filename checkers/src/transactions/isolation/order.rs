@@ -159,7 +159,7 @@ pub(super) fn cycles(
         components = graph.components(SO | WR | CO, |_| true, budget)?;
     }
     let total = components.len();
-    components.sort_by_key(Vec::len);
+    components.sort_by_cached_key(Vec::len);
     for component in components.into_iter().take(count) {
         found.extend(shortest(&graph, component, budget)?);
     }
