@@ -88,20 +88,23 @@ impl Rules {
         process: Process,
         kind: Type,
     ) -> impl Iterator<Item = Problem> + use<> {
-        let before_ns = std::mem::replace(&mut self.last_ns, time_ns);
+        let before_ns = self.last_ns;
         let backwards = (time_ns < before_ns).then_some(Problem::TimeBackwards { index, time_ns, before_ns });
-        let unpaired = match process {
-            Process::Nemesis => None,
-            Process::Client(id) if kind == Type::Invoke => {
-                let open = self.open.insert(id, index as u32);
-                open.map(|open| Problem::StillOpen { index, open: open as usize, process })
-            }
-            Process::Client(id) => {
-                let open = self.open.remove(id);
-                open.is_none().then_some(Problem::NotInvoked { index, process })
-            }
+        let unpaired = match (self.note(index, time_ns, process, kind), kind) {
+            _ if process == Process::Nemesis => None,
+            (Some(open), Type::Invoke) => Some(Problem::StillOpen { index, open: open as usize, process }),
+            (None, Type::Invoke) | (Some(_), _) => None,
+            (None, _) => Some(Problem::NotInvoked { index, process }),
         };
         backwards.into_iter().chain(unpaired)
+    }
+
+    /// Records the next event without checking it. Returns the invocation that its process had open.
+    #[inline]
+    pub(crate) fn note(&mut self, index: usize, time_ns: u64, process: Process, kind: Type) -> Option<u32> {
+        self.last_ns = time_ns;
+        let Process::Client(id) = process else { return None };
+        if kind == Type::Invoke { self.open.insert(id, index as u32) } else { self.open.remove(id) }
     }
 }
 

@@ -1,12 +1,12 @@
 //! Reads a large file ahead of the parser, and parses its lines on other threads.
 //!
 //! The other threads try only the [event layouts](super::shape) that the parser has already seen. The parser still
-//! walks through the whole text, and takes their result wherever it arrives at the start of a line that they have
-//! parsed. So the history, its warnings and its errors are the same as with one thread.
+//! walks through the text. It takes their result for the lines that hold an ordinary event, and parses the others
+//! itself. So the history, its warnings and its errors are the same as with one thread.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
-use std::io::{self, Read};
+use std::io::{self, BufRead, Read};
 use std::rc::Rc;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, LazyLock, Mutex};
@@ -26,12 +26,12 @@ pub(super) struct Division {
 
 impl Division {
     pub(super) fn for_this_machine() -> Division {
-        /// More workers would not help: this many already parse events as fast as the main parser can append them.
+        /// More workers would not help: this many parse events about as fast as the main parser can append them.
         const WORKERS_MAX: usize = 3;
         // Asking for the number of cores reads several files, and a check may read thousands of histories.
         static CORES: LazyLock<usize> =
             LazyLock::new(|| thread::available_parallelism().map_or(1, usize::from));
-        Division { serial_bytes: 1 << 23, block_bytes: 1 << 18, workers: (*CORES - 1).min(WORKERS_MAX) }
+        Division { serial_bytes: 1 << 21, block_bytes: 1 << 18, workers: (*CORES - 1).min(WORKERS_MAX) }
     }
 }
 
@@ -85,27 +85,35 @@ impl<R: Read> ReadAhead<R> {
         }
     }
 
-    /// Starts threads that end when this reader is dropped. If none can start, the parser's thread runs all jobs.
+    /// Starts threads, once, that end when this reader is dropped. Without any, the parser's thread runs all jobs.
     fn start_workers(&mut self) {
-        self.has_workers = true;
-        for _ in 0..self.division.workers {
+        let has_workers = std::mem::replace(&mut self.has_workers, true);
+        for _ in (0..self.division.workers).filter(|_| !has_workers) {
             let unclaimed = self.unclaimed.clone();
             let next = move || unclaimed.lock().ok()?.recv().ok();
             let _ = thread::Builder::new().spawn(move || std::iter::from_fn(next).for_each(Job::run));
         }
     }
 
+    /// A buffer of the size of a block. The one that was consumed last is used again.
+    fn take_buffer(&mut self) -> Vec<u8> {
+        let mut buffer = std::mem::take(&mut self.current).into_inner();
+        buffer.resize(self.division.block_bytes, 0);
+        buffer
+    }
+
     /// Reads blocks until every thread has a few waiting.
     fn queue_blocks(&mut self, parser: &BlockParser) {
-        let Division { block_bytes, workers, .. } = self.division;
-        while self.end.is_none() && self.pending.len() < 3 * (workers + 1) {
-            let mut text = std::mem::take(&mut self.current).into_inner();
-            text.clear();
-            text.reserve(block_bytes);
-            let read = (&mut self.source).take(block_bytes as u64).read_to_end(&mut text);
-            if read.is_err() || text.len() < block_bytes {
-                self.end = Some(read.map(drop));
+        while self.end.is_none() && self.pending.len() < 3 * (self.division.workers + 1) {
+            let (mut text, mut len) = (self.take_buffer(), 0);
+            while self.end.is_none() && len < text.len() {
+                match self.source.read(&mut text[len..]) {
+                    Err(e) if e.kind() == io::ErrorKind::Interrupted => {}
+                    end @ (Ok(0) | Err(_)) => self.end = Some(end.map(drop)),
+                    Ok(read) => len += read,
+                }
             }
+            text.truncate(len);
             let (offset, (done, result)) = (self.offset, channel());
             self.offset += text.len() as u64;
             self.jobs
@@ -130,28 +138,43 @@ impl<R: Read> ReadAhead<R> {
     }
 }
 
+impl<R: Read> BufRead for ReadAhead<R> {
+    fn fill_buf(&mut self) -> io::Result<&[u8]> {
+        while self.current.fill_buf()?.is_empty() {
+            let is_large = self.offset >= self.division.serial_bytes;
+            let parser = self.parsed.borrow().block_parser.clone();
+            if let Some(parser) = parser.filter(|_| is_large) {
+                self.start_workers();
+                self.queue_blocks(&parser);
+            }
+            if let Some(result) = self.pending.pop_front() {
+                let (text, block) = self.wait_for(&result);
+                self.parsed.borrow_mut().add(block);
+                self.current = io::Cursor::new(text);
+            } else if let Some(end) = &mut self.end {
+                return std::mem::replace(end, Ok(())).map(|()| &[][..]);
+            } else {
+                // Take whatever has arrived, so that an error in a slow pipe is reported at once.
+                let mut text = self.take_buffer();
+                let len = self.source.read(&mut text)?;
+                text.truncate(len);
+                self.offset += len as u64;
+                self.end = (len == 0).then_some(Ok(()));
+                self.current = io::Cursor::new(text);
+            }
+        }
+        self.current.fill_buf()
+    }
+
+    fn consume(&mut self, len: usize) {
+        self.current.consume(len);
+    }
+}
+
 impl<R: Read> Read for ReadAhead<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        loop {
-            let length = self.current.read(buffer)?;
-            if length > 0 || buffer.is_empty() {
-                return Ok(length);
-            }
-            let is_large = self.division.workers > 0 && self.offset >= self.division.serial_bytes;
-            let Some(parser) = self.parsed.borrow().block_parser.clone().filter(|_| is_large) else {
-                return self.source.read(buffer).inspect(|&length| self.offset += length as u64);
-            };
-            if !self.has_workers {
-                self.start_workers();
-            }
-            self.queue_blocks(&parser);
-            let Some(result) = self.pending.pop_front() else {
-                return self.end.replace(Ok(())).unwrap_or(Ok(())).map(|()| 0);
-            };
-            let (text, block) = self.wait_for(&result);
-            self.parsed.borrow_mut().add(block);
-            self.current = io::Cursor::new(text);
-        }
+        self.fill_buf()?;
+        self.current.read(buffer)
     }
 }
 
@@ -161,7 +184,7 @@ mod tests {
 
     use super::*;
     use crate::read::loader::Loader;
-    use crate::{FileFormat, Op};
+    use crate::{FileFormat, Op, ReadOptions};
 
     /// Returns at most 200 bytes at a time, and fails at its end if `fails` is set.
     struct Pipe<'a> {
@@ -178,72 +201,94 @@ mod tests {
         }
     }
 
-    /// The events with their warnings, or the error.
-    type Outcome = Result<(Vec<Op>, Vec<String>), String>;
+    /// The events, whether they have keys, and the warnings; or the error.
+    type Outcome = Result<(Vec<Op>, bool, Vec<String>), String>;
 
-    /// Reads the text, and also returns the number of events that other threads parsed.
-    fn read(text: &str, format: FileFormat, fails: bool, workers: usize) -> (Outcome, usize) {
-        let (mut loader, pipe) =
-            (Loader::new(format, &Default::default()), Pipe { rest: text.as_bytes(), fails });
-        let division = Division { serial_bytes: 300, block_bytes: 1_000, workers };
+    /// Reads the text, with this many workers or without blocks. Also returns the number of events from blocks.
+    fn read(text: &str, format: FileFormat, fails: bool, workers: Option<usize>) -> (Outcome, usize) {
+        let options = ReadOptions::default().function("frobnicate", "cas");
+        let (mut loader, pipe) = (Loader::new(format, &options), Pipe { rest: text.as_bytes(), fails });
+        let serial_bytes = workers.map_or(u64::MAX, |_| 300);
+        let division = Division { serial_bytes, block_bytes: 1_000, workers: workers.unwrap_or(0) };
         let read = crate::read::stream(format, pipe, division, "h", &mut loader);
         let taken = loader.ahead.borrow().taken;
         let events = read.map_err(|error| error.to_string()).map(|()| {
             loader.finish();
-            (loader.history.iter().map(|event| event.to_op()).collect(), loader.warnings)
+            let events = loader.history.iter().map(|event| event.to_op()).collect();
+            (events, loader.history.is_keyed(), loader.warnings)
         });
         (events, taken)
     }
 
-    /// The two events of an operation, with varied layouts, names and values.
-    fn operation(rng: &mut Random, format: FileFormat, time: usize) -> String {
-        let f = ["read", "write", "frobnicate"][rng.below(3)];
-        let value = ["1", "[3, 4]", r#""a b""#, r#"[["r", 1, [2, 3]]]"#, "1.5", r#""\n""#][rng.below(6)];
-        let process = ["0", "1", r#""alice""#][rng.below(3)];
-        let (end, error) = [("ok", ""), ("ok", ""), ("fail", "no"), ("info", "timed out")][rng.below(4)];
-        let event = |kind: &str, error: &str| match (format, error) {
-            (FileFormat::Jsonl, "") => {
-                format!(r#"{{"time":{time},"process":{process},"type":"{kind}","f":"{f}","value":{value}}}"#)
+    /// The lines of a history of interleaved clients. Each has one of a few layouts, and rarely something unusual.
+    fn lines(rng: &mut Random, format: FileFormat, count: usize) -> Vec<String> {
+        let [has_index, has_time, has_key] = [(); 3].map(|()| rng.below(2) == 0);
+        let (mut open, mut skipped) = ([None; 6], 0);
+        let line = |at: usize| {
+            let oddity = rng.below(count);
+            let client = rng.below(3 + 3 * at / count);
+            let process = ["0", "\"alice\"", "1", "\"bob\"", "70"][client].to_owned();
+            let (kind, f) = match open[client].take() {
+                None => ("invoke", *open[client].insert(["read", "write", "frobnicate"][rng.below(3)])),
+                Some(f) => {
+                    (["ok", "ok", "fail", "info"][rng.below(4)], if oddity == 0 { "other" } else { f })
+                }
+            };
+            let value = ["1", "[3, 4]", "\"a b\"", "[[\"r\", 1, [2, 3]]]", "1.5"][rng.below(41) / 10];
+            let name =
+                |name: &str| if format == FileFormat::Edn { format!(":{name}") } else { format!("{name:?}") };
+            skipped += usize::from(oddity == 1);
+            let time = if oddity == 2 && format == FileFormat::Edn { 0 } else { 10 * at };
+            let fields = [
+                ("index", has_index.then(|| (at + skipped).to_string())),
+                ("time", (has_time != (oddity == 3)).then(|| time.to_string())),
+                ("process", Some(process)),
+                ("type", Some(name(kind))),
+                ("f", Some(name(f))),
+                ("error", (kind == "fail").then(|| name(["no", "full"][rng.below(2)]))),
+                ("key", (has_key != (oddity == 4)).then(|| "7".to_owned())),
+                ("value", Some(value.to_owned())),
+            ];
+            let colon = if format == FileFormat::Edn { " " } else { ":" };
+            let fields = fields.into_iter().filter_map(|(field, value)| Some(name(field) + colon + &value?));
+            let event = format!("{{{}}}", Vec::from_iter(fields).join(", "));
+            match (format, rng.below(60)) {
+                (FileFormat::Edn, 0) => format!("#_\n{event}\n{event}\n"),
+                (FileFormat::Edn, 1) => format!("{event} "),
+                (FileFormat::Edn, 2) => event.replace(", :type", "\n:type") + "\n",
+                (_, 3) => format!("{event}\r\n\n "),
+                (_, 4) => format!("{event}\r\n"),
+                _ => format!("{event}\n"),
             }
-            (FileFormat::Jsonl, _) => {
-                format!(
-                    r#"{{"process":{process},"type":"{kind}","f":"{f}","error":"{error}","key":7,"value":{value}}}"#
-                )
-            }
-            _ => format!("{{:time {time}, :process {process}, :type :{kind}, :f :{f}, :value {value}}}"),
         };
-        let between = match (format, rng.below(20)) {
-            (FileFormat::Edn, 0) => format!("\n#_\n{}\n", event("ok", "")),
-            (FileFormat::Edn, 1) => " ".to_owned(),
-            (_, 2) => "\r\n\n ".to_owned(),
-            _ => "\n".to_owned(),
-        };
-        format!("{}{between}{}\n", event("invoke", ""), event(end, error))
+        (0..count).map(line).collect()
     }
 
     #[test]
-    fn threads_change_neither_events_nor_errors() {
+    fn blocks_and_threads_change_neither_events_nor_errors() {
         let mut rng = Random::of(1);
         // EDN needs longer inputs, because its reader consumes 128 KiB at a time.
-        for (format, operations, rounds) in [(FileFormat::Jsonl, 200, 100), (FileFormat::Edn, 2_500, 12)] {
+        for (format, count, rounds) in [(FileFormat::Jsonl, 400, 420), (FileFormat::Edn, 6_000, 28)] {
             let (mut taken, mut errors) = (0, 0);
             for round in 0..rounds {
-                let mut text: String =
-                    (0..operations).map(|time| operation(&mut rng, format, time)).collect();
-                let at = text.len() / 2 + rng.below(text.len() / 2);
-                match round % 4 {
-                    1 => text.truncate(at),
-                    2 => text.insert(at, ['}', '\n', '"', '9'][rng.below(4)]),
+                let mut lines = lines(&mut rng, format, count);
+                let at = count / 2 + rng.below(count / 2 - 9);
+                let within = rng.below(lines[at].len());
+                match round % 7 {
+                    1 => lines[at].truncate(within),
+                    2 => lines[at].insert(within, ['}', '\n', '"', '9'][rng.below(4)]),
+                    3 => drop(lines.remove(at)),
+                    4 => lines.swap(at, at + 1 + rng.below(8)),
                     _ => {}
                 }
-                let [alone, shared] = [0, 2].map(|workers| read(&text, format, round % 4 == 3, workers));
-                assert_eq!(alone, (shared.0, 0), "{format:?}, round {round}");
-                (taken, errors) = (taken + shared.1, errors + usize::from(alone.0.is_err()));
+                lines.truncate(if round % 14 == 1 { at + 1 } else { count });
+                let [plain, alone, shared] = [None, Some(0), Some(2)]
+                    .map(|workers| read(&lines.concat(), format, round % 7 == 5, workers));
+                assert_eq!([&plain.0, &plain.0], [&alone.0, &shared.0], "{format:?}, round {round}");
+                assert_eq!(plain.1, 0);
+                (taken, errors) = (taken + shared.1, errors + usize::from(plain.0.is_err()));
             }
-            assert!(
-                taken > operations * rounds / 4 && (1..rounds * 3 / 4 + 1).contains(&errors),
-                "{taken} {errors}"
-            );
+            assert!(taken > count * rounds / 4 && (1..rounds * 3 / 4).contains(&errors), "{taken} {errors}");
         }
     }
 }

@@ -34,7 +34,7 @@ pub fn visit_events(path: &Path, visit: Visitor<'_>) -> Result<Vec<String>, Read
     let loader = Loader::new(FileFormat::Jsonl, &Default::default());
     let shapes = Shapes::new(Language::Json);
     let mut events = Events { loader, shapes, visit, index: 0, has_key_fields: None, is_stopped: false };
-    match read_lines(frames, &name, &mut events) {
+    match read_lines(std::io::BufReader::with_capacity(1 << 17, frames), &name, &mut events) {
         Err(error) if !events.is_stopped => Err(error),
         _ => Ok(events.loader.synonyms.names()),
     }

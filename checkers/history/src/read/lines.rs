@@ -1,13 +1,10 @@
 //! Streaming for formats with one record per line. The whole file is never held in memory.
 
-use std::io::{self, Read};
+use std::io::{self, BufRead};
 
 use super::loader::Loader;
 use crate::syntax::cursor::Cursor;
 use crate::syntax::error::{Parse, ParseError, ReadError};
-
-/// The initial buffer size. The buffer grows when a line does not fit.
-const BUFFER_BYTES: usize = 1 << 17;
 
 /// A longer line is an error: it bounds the memory that a corrupt file can take.
 const LINE_BYTES_MAX: usize = 1 << 28;
@@ -17,45 +14,47 @@ pub(crate) trait Lines {
     /// Parses the line under the cursor, leaving the cursor before the newline.
     fn line(&mut self, c: &mut Cursor<'_>, line: usize) -> Parse<()>;
 
+    /// Takes the lines after this one that were parsed ahead, as [`Loader::push_parsed`] does.
+    fn take_parsed(&mut self, _: &mut Cursor<'_>, _line: usize) -> usize {
+        0
+    }
+
     /// The loader that receives the parsed events.
     fn loader(&mut self) -> &mut Loader;
 }
 
 /// Reads all lines from `source`. An incomplete last line without a newline marks the file as torn and is not an error.
 pub(crate) fn read_lines(
-    mut source: impl Read,
+    mut source: impl BufRead,
     file: &str,
     format: &mut impl Lines,
 ) -> Result<(), ReadError> {
-    let mut buffer = vec![0; BUFFER_BYTES];
-    let (mut len, mut line) = (0, 1);
+    // The beginning of a line that did not end in the source's buffer. All other lines are parsed in that buffer.
+    let (mut begun, mut line) = (Vec::new(), 1);
     loop {
-        if len == buffer.len() {
-            if len >= LINE_BYTES_MAX {
-                let misread =
-                    ParseError::new(0, format!("a line of at most {LINE_BYTES_MAX} bytes"), "a longer one");
-                return Err(misread.locate(file, b"", line));
-            }
-            buffer.resize(2 * len, 0);
-        }
-        let read = match source.read(&mut buffer[len..]) {
+        let text = match source.fill_buf() {
             Err(e) if e.kind() == io::ErrorKind::Interrupted => continue,
             Err(e) => return Err(ParseError::new(0, "readable data", e.to_string()).locate(file, b"", line)),
-            Ok(read) => read,
+            Ok([]) => return last_line(&begun, file, line, format),
+            Ok(text) => text,
         };
-        let new = len..len + read;
-        len += read;
-        if read == 0 {
-            return last_line(&buffer[..len], file, line, format);
+        let newline =
+            if begun.is_empty() { memchr::memrchr(b'\n', text) } else { memchr::memchr(b'\n', text) };
+        let used = newline.map_or(text.len(), |at| at + 1);
+        if newline.is_some() && begun.is_empty() {
+            lines(&text[..used], file, &mut line, format)?;
+        } else if begun.len() + used > LINE_BYTES_MAX {
+            let misread =
+                ParseError::new(0, format!("a line of at most {LINE_BYTES_MAX} bytes"), "a longer one");
+            return Err(misread.locate(file, b"", line));
+        } else {
+            begun.extend_from_slice(&text[..used]);
+            if newline.is_some() {
+                lines(&begun, file, &mut line, format)?;
+                begun.clear();
+            }
         }
-        let Some(end) = buffer[new.clone()].iter().rposition(|&b| b == b'\n').map(|at| new.start + at + 1)
-        else {
-            continue;
-        };
-        lines(&buffer[..end], file, &mut line, format)?;
-        format.loader().ahead.borrow_mut().text_offset += end as u64;
-        buffer.copy_within(end..len, 0);
-        len -= end;
+        source.consume(used);
     }
 }
 
@@ -68,9 +67,10 @@ fn lines(text: &[u8], file: &str, line: &mut usize, format: &mut impl Lines) -> 
             misread.at -= start;
             misread.locate(file, &text[start..], *line)
         })?;
+        *line += 1 + format.take_parsed(&mut c, *line);
         c.at += 1;
-        *line += 1;
     }
+    format.loader().ahead.borrow_mut().text_offset += text.len() as u64;
     Ok(())
 }
 

@@ -1,13 +1,14 @@
-//! The events that another thread has parsed from a block of the file, stored until the parser arrives at them.
+//! The events that were parsed from a block of the file, stored until the parser arrives at them.
 
 use std::borrow::Cow;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
 use super::fields::{Fields, Stamp};
+use crate::store::intern::Texts;
+use crate::store::label::Labels;
 use crate::store::value::{Arena, PackedValue};
 use crate::syntax::cursor::Cursor;
-use crate::syntax::plain::COMMON_FUNCTIONS;
 use crate::{Process, Type};
 
 /// Parses a block of text that begins at this offset in the file.
@@ -21,117 +22,117 @@ pub(crate) struct ParsedAhead {
     /// The number of events that the parser has taken from here.
     #[cfg(test)]
     pub(crate) taken: usize,
-    /// Parses the event layouts that the parser has seen. `None` until it has seen one.
+    /// Parses the event layouts that the parser has seen. `None` until it has seen one, and if that is of little use.
     pub(super) block_parser: Option<BlockParser>,
     blocks: VecDeque<ParsedBlock>,
 }
 
+#[derive(Default)]
 pub(crate) struct ParsedBlock {
     /// The offset of the block in the file.
-    offset: u64,
-    events: std::vec::IntoIter<Event>,
-    /// The values of the events, until they are moved to the history.
-    arena: Arena,
-    /// The offset in the history's arena to which the values were moved.
-    moved_to: Option<usize>,
+    pub(super) offset: u64,
+    pub(super) events: Vec<Event>,
+    /// The number of events that the parser has passed, and of those that it has taken.
+    pub(super) passed: usize,
+    pub(super) taken: usize,
+    pub(super) tables: Tables,
 }
 
-/// A parsed event. It is smaller than [`Fields`] and does not borrow the text, and has only the fields that the fast
-/// path supports.
-struct Event {
-    /// The event's range in its block.
-    start: u32,
-    len: u32,
-    index: Option<u64>,
-    time: Option<u64>,
-    value: PackedValue,
-    process: Option<Process>,
-    kind: Option<Type>,
-    keyed: bool,
-    f: Name,
-    error: Name,
-    named: Name,
+/// The values, labels and process names to which the events of a block refer. Each comes with its place in the history,
+/// once it has one.
+#[derive(Default)]
+pub(super) struct Tables {
+    pub(super) arena: Arena,
+    pub(super) arena_moved_to: Option<usize>,
+    pub(super) labels: Labels,
+    pub(super) label_ids: Vec<Option<u32>>,
+    pub(super) names: Texts,
+    pub(super) processes: Vec<Option<Process>>,
 }
 
-#[derive(Clone, Copy)]
-enum Name {
-    Absent,
-    /// An index into [`COMMON_FUNCTIONS`].
-    Common(u8),
-    /// The start and the end of the name within its event.
-    Within(u16, u16),
+/// A client's event that has a line to itself. It is kept small, because it moves from one core to another.
+pub(super) struct Event {
+    /// The offsets in the block of the newlines before and after the line.
+    pub(super) start: u32,
+    pub(super) end: u32,
+    index: u64,
+    time: u64,
+    pub(super) value: PackedValue,
+    /// The number of the process, or the position of its name if it `is_named`.
+    pub(super) process: u32,
+    pub(super) is_named: bool,
+    pub(super) label: u16,
+    pub(super) keyed: bool,
 }
 
-impl Name {
-    /// Stores a name without borrowing the event's text. `None` if its offset in the event does not fit in 16 bits.
-    fn of(name: Option<&str>, event: &[u8]) -> Option<Name> {
-        let Some(name) = name else { return Some(Name::Absent) };
-        if !event.as_ptr_range().contains(&name.as_ptr()) {
-            return COMMON_FUNCTIONS
-                .iter()
-                .position(|common| *common == name)
-                .map(|at| Name::Common(at as u8));
-        }
-        let start = name.as_ptr().addr() - event.as_ptr().addr();
-        Some(Name::Within(start.try_into().ok()?, (start + name.len()).try_into().ok()?))
-    }
-
-    #[inline]
-    fn text(self, event: &[u8]) -> Option<Cow<'_, str>> {
-        match self {
-            Name::Absent => None,
-            Name::Common(at) => Some(Cow::Borrowed(COMMON_FUNCTIONS[usize::from(at)])),
-            Name::Within(start, end) => {
-                str::from_utf8(&event[start.into()..end.into()]).ok().map(Cow::Borrowed)
-            }
-        }
-    }
-}
+/// The index or the time of an event that has none. It has more digits than the fast path reads.
+const ABSENT: u64 = u64::MAX;
 
 impl Event {
-    fn of(fields: &Fields<'_>, text: &[u8]) -> Option<Event> {
+    #[inline]
+    fn of(fields: &Fields<'_>, (start, end): (usize, usize), tables: &mut Tables) -> Option<Event> {
+        let (kind, f): (Type, &str) = (fields.kind?, fields.f.as_deref()?);
+        let label = tables.labels.intern(kind, f, || Cow::Owned(f.to_owned()), fields.error.as_deref());
+        let process = match (&fields.named, fields.process) {
+            (Some(name), _) => {
+                let (_, at) = tables.names.intern(name.as_bytes(), 0);
+                tables.processes.resize(tables.processes.len().max(at as usize + 1), None);
+                at
+            }
+            (None, Some(Process::Client(id))) => id,
+            (None, _) => return None,
+        };
         Some(Event {
-            start: fields.at as u32,
-            len: text.len() as u32,
-            index: fields.index,
+            start: start as u32,
+            end: end as u32,
+            index: fields.index.unwrap_or(ABSENT),
             time: match fields.time {
-                None => None,
-                Some(Stamp::Number(number)) => Some(number),
+                None => ABSENT,
+                Some(Stamp::Number(number)) => number,
                 Some(_) => return None,
             },
             value: fields.value,
-            process: fields.process,
-            kind: fields.kind,
+            process,
+            is_named: fields.named.is_some(),
+            label: label.try_into().ok()?,
             keyed: fields.keyed,
-            f: Name::of(fields.f.as_deref(), text)?,
-            error: Name::of(fields.error.as_deref(), text)?,
-            named: Name::of(fields.named.as_deref(), text)?,
         })
+    }
+
+    pub(super) fn index(&self) -> Option<u64> {
+        Some(self.index).filter(|&index| index != ABSENT)
+    }
+
+    pub(super) fn time(&self) -> Option<Stamp> {
+        (self.time != ABSENT).then_some(Stamp::Number(self.time))
     }
 }
 
 impl ParsedBlock {
-    /// Parses the lines at whose start `read` finds an event. The block may begin and end in the middle of a line.
+    /// Parses the lines in which `read` finds one event. The block may begin and end in the middle of a line.
     pub(super) fn parse<'a>(
         text: &'a [u8],
         offset: u64,
         mut read: impl FnMut(&mut Cursor<'a>, &mut Arena) -> Option<Fields<'a>>,
     ) -> ParsedBlock {
-        let (mut events, mut arena) = (Vec::with_capacity(text.len() / 48), Arena::default());
+        let (mut events, mut tables) = (Vec::with_capacity(text.len() / 48), Tables::default());
         let mut c = Cursor::new(text);
         loop {
             let newline = match c.rest() {
                 [b'\n', ..] => Some(0),
                 rest => memchr::memchr(b'\n', rest),
             };
-            let Some(newline) = newline else { break };
-            c.at += newline + 1;
+            let Some(start) = newline.map(|newline| c.at + newline) else { break };
+            c.at = start + 1;
             while c.eat(b' ') {}
-            if let Some(fields) = read(&mut c, &mut arena) {
-                events.extend(Event::of(&fields, &text[fields.at..c.at]));
+            let Some(fields) = &read(&mut c, &mut tables.arena) else { continue };
+            c.eat(b'\r');
+            if c.peek() == Some(b'\n') {
+                events.extend(Event::of(fields, (start, c.at), &mut tables));
             }
         }
-        ParsedBlock { offset, events: events.into_iter(), arena, moved_to: None }
+        tables.label_ids = vec![None; tables.labels.len()];
+        ParsedBlock { offset, events, tables, ..ParsedBlock::default() }
     }
 }
 
@@ -140,43 +141,19 @@ impl ParsedAhead {
         self.blocks.push_back(block);
     }
 
-    /// The event under the cursor, if another thread has parsed it. Forgets the events before the cursor.
-    #[inline]
-    pub(super) fn take<'a>(&mut self, c: &mut Cursor<'a>, arena: &mut Arena) -> Option<Fields<'a>> {
-        let wanted = self.text_offset + c.at as u64;
-        loop {
-            let block = self.blocks.front_mut()?;
-            let Some(event) = block.events.as_slice().first() else {
-                self.blocks.pop_front();
-                continue;
-            };
-            let start = block.offset + u64::from(event.start);
-            if start < wanted {
-                block.events.next();
-                continue;
+    /// Forgets the events before this offset in the file, and returns the block of the next one.
+    pub(super) fn skip_to(&mut self, offset: u64) -> Option<&mut ParsedBlock> {
+        while let Some(block) = self.blocks.front_mut() {
+            let is_passed = |event: &&Event| block.offset + u64::from(event.start) < offset;
+            block.passed += block.events[block.passed..].iter().take_while(is_passed).count();
+            if block.passed < block.events.len() {
+                break;
             }
-            // The parser's buffer may end within the event.
-            let text = c.text.get(c.at..c.at + event.len as usize).filter(|_| start == wanted)?;
-            let moved_to = *block.moved_to.get_or_insert_with(|| arena.append(&block.arena));
-            let fields = Fields {
-                index: event.index,
-                time: event.time.map(Stamp::Number),
-                value: event.value.moved_by(moved_to),
-                process: event.process,
-                kind: event.kind,
-                keyed: event.keyed,
-                f: event.f.text(text),
-                error: event.error.text(text),
-                named: event.named.text(text),
-                ..Fields::new(c.at)
-            };
-            block.events.next();
-            c.at += text.len();
-            #[cfg(test)]
-            {
-                self.taken += 1;
+            if block.taken < block.events.len() / 4 {
+                self.block_parser = None;
             }
-            return Some(fields);
+            self.blocks.pop_front();
         }
+        self.blocks.front_mut()
     }
 }

@@ -20,8 +20,8 @@ pub(crate) struct Names {
 
 impl Names {
     pub(crate) fn number(&mut self, name: &str) -> Process {
-        if let Some(&number) = self.numbers.get(name) {
-            return Process::Client(number);
+        if let Some(process) = self.get(name) {
+            return process;
         }
         let number = LAST - self.list.len() as u32;
         self.numbers.insert(name.to_owned(), number);
@@ -29,8 +29,14 @@ impl Names {
         Process::Client(number)
     }
 
-    pub(crate) fn has(&self, name: &str) -> bool {
-        self.numbers.contains_key(name)
+    pub(crate) fn get(&self, name: &str) -> Option<Process> {
+        self.numbers.get(name).copied().map(Process::Client)
+    }
+
+    /// Whether this number or a higher one was [noted](Names::note).
+    #[inline]
+    pub(crate) fn has_noted(&self, id: u32) -> bool {
+        id < self.next
     }
 
     /// Records a process that has a number in the file.

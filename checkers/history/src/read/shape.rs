@@ -72,9 +72,6 @@ impl Shapes {
         parse: fn(&mut Cursor<'a>, &mut Loader) -> Parse<Fields<'a>>,
     ) -> Parse<Fields<'a>> {
         let (arena, mut last) = (&mut loader.history.arena, self.last);
-        if let Some(fields) = loader.ahead.borrow_mut().take(c, arena) {
-            return Ok(fields);
-        }
         if let Some(fields) = self.read_known(c, &mut last, arena) {
             self.last = last;
             return Ok(fields);

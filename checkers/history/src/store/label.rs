@@ -133,6 +133,7 @@ struct Names {
 }
 
 impl Names {
+    #[inline]
     fn intern(&mut self, name: &str, own: impl FnOnce() -> Cow<'static, str>) -> u32 {
         /// A few names make up most of a history, and a linear search finds them faster than hashing.
         const COMMON: usize = 8;

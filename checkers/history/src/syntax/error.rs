@@ -86,6 +86,11 @@ impl LineCounter {
         self.counted = at;
         self.line
     }
+
+    /// Moves to `at`, which is known to be this many lines further.
+    pub(crate) fn skip(&mut self, lines: usize, at: usize) {
+        (self.line, self.counted) = (self.line + lines, at);
+    }
 }
 
 fn count_newlines(text: &[u8]) -> usize {

@@ -32,9 +32,18 @@ fn in_chunks(mut source: impl Read, chunk: usize, name: &str, loader: &mut Loade
         let (mut c, mut lines) = (Cursor { at: done, ..Cursor::new(&text) }, LineCounter::new());
         let end = loop {
             match frame.next(&mut c, &mut shapes, loader) {
-                Ok(Some(fields)) => loader
-                    .push(&fields, lines_before + lines.line(&text, fields.at))
-                    .map_err(|misread| misread.locate(name, &text, lines_before + 1))?,
+                Ok(Some(fields)) => {
+                    let line = lines_before + lines.line(&text, fields.at);
+                    loader
+                        .push(&fields, line)
+                        .map_err(|misread| misread.locate(name, &text, lines_before + 1))?;
+                    c.eat(b'\r');
+                    if c.peek() == Some(b'\n') {
+                        let line = lines_before + lines.line(&text, c.at);
+                        let count = loader.push_parsed(&mut c, line);
+                        lines.skip(count, c.at);
+                    }
+                }
                 end => break end.map(drop),
             }
             done = c.at;

@@ -36,6 +36,10 @@ impl Lines for JsonLines<'_> {
         end_of_line(c, "the end of the line after the operation")
     }
 
+    fn take_parsed(&mut self, c: &mut Cursor<'_>, line: usize) -> usize {
+        self.loader.push_parsed(c, line)
+    }
+
     fn loader(&mut self) -> &mut Loader {
         self.loader
     }

@@ -1,5 +1,7 @@
 //! Builds a history from parsed events, and collects the warnings.
 
+mod ordinary;
+
 use std::borrow::Cow;
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -322,7 +324,7 @@ impl Loader {
     /// Whether a named process is an additional nemesis, which logs `info` without having invoked anything.
     fn is_nemesis(&self, name: &str, kind: Type) -> bool {
         kind == Type::Info
-            && !self.names.has(name)
+            && self.names.get(name).is_none()
             && (self.format == FileFormat::JepsenLog || name.contains("nemesis"))
     }
 
