@@ -128,7 +128,11 @@ impl Facts {
         let used = named.iter().zip(&labels).filter(|(_, label)| label.events > 0);
         facts.fs = used.map(|(named, _)| named.f.to_owned()).collect();
         let has_telling_values = named.iter().any(|named| named.kind.is_some()) || history.may_contain("[[");
+        let are_transactions = facts.fs.iter().all(|f| f == "txn");
         for op in history.iter().take_while(|_| has_telling_values).filter(|op| op.is_client()) {
+            if are_transactions && seen.settled == Some(true) {
+                break;
+            }
             if singles.covers(op.raw()) {
                 continue;
             }

@@ -13,64 +13,58 @@ use std::collections::HashSet;
 use serde_json::Value;
 
 use super::loader::Loader;
-use crate::store::value::{PackedValue, write_integer};
+use crate::store::steps::{Step, write_steps};
+use crate::store::value::PackedValue;
 use crate::syntax::cursor::Cursor;
 use crate::syntax::error::{Parse, ParseError};
-use crate::syntax::json::small_integer;
+use crate::syntax::json::{small_integer, write_integer};
 use crate::{EVENTS_MAX, Process, Raw, Type};
 
 /// A transaction under construction.
 #[derive(Default)]
 pub(crate) struct Txn {
+    /// The micro-operations, as long as all of them fit. After that they are text.
+    steps: Vec<Step>,
     /// The micro-operations as invoked: JSON text without the outer brackets. Reads are null.
     asked: Vec<u8>,
     /// The micro-operations as completed, with the results of the reads.
     told: Vec<u8>,
-    reads: bool,
     /// Whether a read of 0 is stored as null.
     reads_zero: bool,
 }
 
-/// The number of bytes that [`Txn::add_plain`] copies at once. They hold two integers of 18 characters and more.
-const PLAIN_BYTES: usize = 40;
-
 impl Txn {
     pub(crate) fn is_empty(&self) -> bool {
-        self.told.is_empty()
+        self.steps.is_empty() && self.told.is_empty()
     }
 
     /// Adds a write. `key` and `value` are JSON text.
     pub(crate) fn write(&mut self, key: &[u8], value: &[u8]) {
+        self.convert_to_text();
         push(&mut self.asked, b"[\"w\",", key, value);
         push(&mut self.told, b"[\"w\",", key, value);
     }
 
     /// Adds a read. `key` and `value` are JSON text; null stands for the initial value.
     pub(crate) fn read(&mut self, key: &[u8], value: &[u8]) {
-        self.reads = true;
+        self.convert_to_text();
         push(&mut self.asked, b"[\"r\",", key, b"null");
         push(&mut self.told, b"[\"r\",", key, value);
     }
 
-    /// Adds a micro-operation whose key is `text[..gap]` and whose value is `text[gap + 1..end]`. This is faster than
-    /// `write` and `read`, because it copies a fixed number of bytes and does not branch on the kind.
+    /// Adds a micro-operation, unless it must be added as text.
     #[inline]
-    pub(crate) fn add_plain(&mut self, writes: bool, text: &[u8; PLAIN_BYTES], gap: usize, end: usize) {
-        let append = |out: &mut Vec<u8>, tail: &[u8; 6], tail_at: usize, tail_len: usize| {
-            out.extend_from_slice(if out.is_empty() { b"" } else { b"," });
-            let start = out.len() + 5;
-            out.extend_from_slice(&[b'[', b'"', if writes { b'w' } else { b'r' }, b'"', b',']);
-            out.extend_from_slice(text);
-            out[start + gap] = b',';
-            out.truncate(start + tail_at);
-            out.extend_from_slice(tail);
-            out.truncate(start + tail_at + tail_len);
-        };
-        let closing = b"]     ";
-        let (tail, at, len) = std::hint::select_unpredictable(writes, (closing, end, 1), (b",null]", gap, 6));
-        append(&mut self.asked, tail, at, len);
-        append(&mut self.told, closing, end, 1);
-        self.reads |= !writes;
+    pub(crate) fn add(&mut self, writes: bool, key: Integer, value: Option<Integer>) -> Option<()> {
+        let value = value.map_or(Some(None), |value| value.unsigned().map(Some))?;
+        let step = Step::new(writes, key.unsigned()?, value).filter(|_| self.told.is_empty())?;
+        self.steps.push(step);
+        Some(())
+    }
+
+    fn convert_to_text(&mut self) {
+        write_steps(&self.steps, false, &mut self.asked);
+        write_steps(&self.steps, true, &mut self.told);
+        self.steps.clear();
     }
 }
 
@@ -107,27 +101,26 @@ impl Sessions<'_> {
 
     /// Adds a micro-operation on integers to a transaction, in a format where 0 may be the initial value.
     pub(crate) fn mop(&mut self, txn: &mut Txn, writes: bool, key: Integer, value: Integer) {
+        let is_zero = value == Integer::ZERO;
+        if is_zero {
+            (if writes { &mut self.zeros_written } else { &mut self.zeros_read }).insert(key);
+            txn.reads_zero |= !writes;
+        }
+        // Store a read of 0 as null for now. `null` is longer than `0`, so `finish` can restore the 0 in place if a
+        // transaction turns out to write 0 to this key.
+        let value = Some(value).filter(|_| writes || !is_zero);
+        if txn.add(writes, key, value).is_some() {
+            return;
+        }
         let (k, v) = &mut self.text;
         k.clear();
         v.clear();
         key.write(k);
-        value.write(v);
-        match (writes, value == Integer::ZERO) {
-            (true, zero) => {
-                txn.write(k, v);
-                if zero {
-                    self.zeros_written.insert(key);
-                }
-            }
-            (false, false) => txn.read(k, v),
-            (false, true) => {
-                // Store a read of 0 as null for now. `null` is longer than `0`, so `finish` can restore the 0 in place
-                // if a transaction turns out to write 0 to this key.
-                txn.read(k, b"null");
-                txn.reads_zero = true;
-                self.zeros_read.insert(key);
-            }
+        match value {
+            Some(value) => value.write(v),
+            None => v.extend_from_slice(b"null"),
         }
+        if writes { txn.write(k, v) } else { txn.read(k, v) }
     }
 
     /// Appends a session's transaction and clears `txn`. Empty transactions are skipped.
@@ -139,10 +132,13 @@ impl Sessions<'_> {
         if history.len() + 2 > EVENTS_MAX {
             return Err(ParseError::new(at, format!("at most {EVENTS_MAX} events"), "one more"));
         }
-        let asked = array(history, &txn.asked);
-        let told = if txn.reads && committed { array(history, &txn.told) } else { asked };
-        let end = if committed { Type::Ok } else { Type::Fail };
-        for (kind, value) in [(Type::Invoke, asked), (end, told)] {
+        let [asked, told] = match txn.told.is_empty() {
+            true => history.arena.store_steps(&txn.steps),
+            false => [&txn.asked, &txn.told].map(|mops| array(history, mops)),
+        };
+        for (kind, value) in
+            [(Type::Invoke, asked), if committed { (Type::Ok, told) } else { (Type::Fail, asked) }]
+        {
             let label = history.labels.intern(kind, "txn", || Cow::Borrowed("txn"), None);
             history.push_record(history.len() as u64, Process::Client(session), label, value);
         }
@@ -151,7 +147,7 @@ impl Sessions<'_> {
         }
         txn.asked.clear();
         txn.told.clear();
-        txn.reads = false;
+        txn.steps.clear();
         Ok(())
     }
 
@@ -164,9 +160,11 @@ impl Sessions<'_> {
         let history = &mut self.loader.history;
         let mut text = Vec::new();
         for value in self.zero_readers.iter().map(|&at| history.records[at].value) {
-            text.clear();
-            with_zeros(history.arena.raw(value), &written, &mut text);
-            history.arena.shorten(value, &text);
+            if history.arena.read_zeros(value, |key| written.contains(&key.into())).is_none() {
+                text.clear();
+                with_zeros(history.arena.raw(value), &written, &mut text);
+                history.arena.shorten(value, &text);
+            }
         }
     }
 }

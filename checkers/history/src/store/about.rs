@@ -22,6 +22,8 @@ pub(crate) struct About {
     pub(crate) is_reordered: bool,
     /// The reader has derived each invocation from its completion.
     pub(crate) has_derived_invocations: bool,
+    /// The times are fractions whose unit nothing states or implies.
+    pub(crate) lacks_time_unit: bool,
     /// The kind of object that the operations are on.
     pub(crate) object: Option<Box<str>>,
     /// Whether values are `[key, value]`; `None` if that must be inferred.

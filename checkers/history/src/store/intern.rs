@@ -52,12 +52,12 @@ impl Interner {
         self.text(value.to_value().to_string().as_bytes())
     }
 
-    /// Loads the table entries of these integers into the processor's cache. The loads overlap because no branch
-    /// depends on them, so this and the lookups together are faster than the lookups alone.
+    /// The id of an integer if the table has it, and otherwise `u32::MAX`. For prefetching: it has no branch that the
+    /// processor cannot predict.
     #[inline]
     #[doc(hidden)]
-    pub fn prefetch(&self, ints: impl Iterator<Item = i64>) {
-        std::hint::black_box(ints.filter_map(|int| self.dense.get(int as usize)).fold(0, |all, id| all ^ id));
+    pub fn peek(&self, int: i64) -> u32 {
+        self.dense.get(int as usize).copied().unwrap_or(NONE)
     }
 
     #[inline]

@@ -6,4 +6,5 @@ pub(crate) mod label;
 pub(crate) mod open_ops;
 pub(crate) mod raw;
 pub(crate) mod scan;
+pub(crate) mod steps;
 pub(crate) mod value;

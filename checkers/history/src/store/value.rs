@@ -3,16 +3,18 @@
 use serde_json::Value;
 
 use super::raw::Raw;
+use super::steps::{Step, Transactions};
 use crate::syntax::cursor::{Cursor, DEPTH_MAX};
 use crate::syntax::error::Parse;
-use crate::syntax::json;
+use crate::syntax::json::{self, write_integer};
 use crate::syntax::plain;
 use crate::syntax::plain::Language;
 
 /// A value in one machine word: small values inline, others as an offset into an [`Arena`].
 ///
 /// The low two bits are the tag; the other 62 hold null and booleans, an integer, a pair of small integers
-/// (an independent key and its value, the commonest case), or the offset.
+/// (an independent key and its value, the commonest case), or the offset. The numbers after those of null and the
+/// booleans are the values of [`Transactions`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct PackedValue(u64);
 
@@ -23,6 +25,12 @@ impl PackedValue {
     #[inline]
     pub(crate) fn of_natural(n: u64) -> Option<PackedValue> {
         (n <= INT_MAX as u64).then_some(PackedValue(TAG_INT | n << 2))
+    }
+
+    /// The number of this value in [`Transactions`], if it is one of those.
+    #[inline]
+    fn in_transactions(self) -> Option<usize> {
+        ((self.0 >> 2) as usize).checked_sub(CONSTANTS).filter(|_| self.0 & 3 == TAG_CONST)
     }
 
     /// The same value, after its arena was [appended](Arena::append) to another at this position.
@@ -36,6 +44,9 @@ const TAG_CONST: u64 = 0;
 const TAG_INT: u64 = 1;
 const TAG_PAIR: u64 = 2;
 const TAG_ARENA: u64 = 3;
+
+/// The number of constants: null, false and true.
+const CONSTANTS: usize = 3;
 
 const INT_MIN: i64 = -(1 << 61);
 const INT_MAX: i64 = (1 << 61) - 1;
@@ -51,6 +62,7 @@ const LENGTH_BYTES: usize = 4;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Arena {
     bytes: Vec<u8>,
+    transactions: Transactions,
 }
 
 impl Arena {
@@ -86,7 +98,8 @@ impl Arena {
         match word.0 & 3 {
             TAG_CONST => match word.0 >> 2 {
                 0 => Raw::Null,
-                n => Raw::Bool(n == 2),
+                n @ (1 | 2) => Raw::Bool(n == 2),
+                n => Raw::Text(self.transactions.text(n as usize - CONSTANTS)),
             },
             TAG_INT => Raw::Int((word.0 as i64) >> 2),
             TAG_PAIR => Raw::Pair(half_of(word.0 >> 2), half_of(word.0 >> 33)),
@@ -106,7 +119,7 @@ impl Arena {
                 write_half(out, word.0 >> 33);
                 out.push(b']');
             }
-            _ => serde_json::to_writer(out, &self.decode(word)).expect("a Value is always JSON"),
+            _ => self.raw(word).write_json(out),
         }
     }
 
@@ -181,15 +194,40 @@ impl Arena {
 
     /// Stores a value of another arena.
     pub(crate) fn copy_from(&mut self, other: &Arena, word: PackedValue) -> PackedValue {
-        match word.0 & 3 {
-            TAG_ARENA => self.store(|bytes| bytes.extend_from_slice(other.stored(word))),
-            _ => word,
-        }
+        other.text(word).map_or(word, |text| self.store(|bytes| bytes.extend_from_slice(text)))
     }
 
-    /// The bytes that a value takes in the arena.
+    /// The bytes that a value takes in the arena as text.
     pub(crate) fn bytes_of(&self, word: PackedValue) -> usize {
-        if word.0 & 3 == TAG_ARENA { LENGTH_BYTES + self.stored(word).len() } else { 0 }
+        self.text(word).map_or(0, |text| LENGTH_BYTES + text.len())
+    }
+
+    /// The JSON text of a value that does not fit a word.
+    #[inline]
+    fn text(&self, word: PackedValue) -> Option<&[u8]> {
+        let of_transaction = || Some(self.transactions.text(word.in_transactions()?));
+        if word.0 & 3 == TAG_ARENA { Some(self.stored(word)) } else { of_transaction() }
+    }
+
+    /// Stores a transaction, and returns the values of its invocation and of its completion.
+    pub(crate) fn store_steps(&mut self, steps: &[Step]) -> [PackedValue; 2] {
+        let first = CONSTANTS + self.transactions.push(steps);
+        [first, first + 1].map(|number| PackedValue(TAG_CONST | (number as u64) << 2))
+    }
+
+    /// The steps, if this is the value that `store_steps` returned for a completion.
+    #[inline]
+    pub(crate) fn steps(&self, word: PackedValue) -> Option<&[Step]> {
+        self.transactions.completed(word.in_transactions()?)
+    }
+
+    /// See [`Transactions::read_zeros`]. Returns `None` for a value that is stored as text.
+    pub(crate) fn read_zeros(&mut self, word: PackedValue, has_zero: impl Fn(i64) -> bool) -> Option<()> {
+        word.in_transactions().map(|value| self.transactions.read_zeros(value, has_zero))
+    }
+
+    pub(crate) fn memory_bytes(&self) -> usize {
+        self.len() + self.transactions.memory_bytes()
     }
 
     /// Discards everything stored after the first `len` bytes.
@@ -200,12 +238,12 @@ impl Arena {
 
     /// Whether these bytes may be in the text of some value.
     pub(crate) fn contains(&self, bytes: &[u8]) -> bool {
-        memchr::memmem::find(&self.bytes, bytes).is_some()
+        self.transactions.may_contain(bytes) || memchr::memmem::find(&self.bytes, bytes).is_some()
     }
 
     /// Whether the value is an array.
     pub(crate) fn is_array(&self, word: PackedValue) -> bool {
-        word.0 & 3 == TAG_PAIR || word.0 & 3 == TAG_ARENA && self.stored(word).first() == Some(&b'[')
+        word.0 & 3 == TAG_PAIR || self.text(word).is_some_and(|text| text.starts_with(b"["))
     }
 
     #[inline]
@@ -250,7 +288,7 @@ impl Arena {
 
 /// Packs the value at the start of `text` if it is null, a boolean, a small integer, or a pair of nulls or small
 /// integers. Also returns its length in `text`.
-#[inline]
+#[inline(always)]
 fn inline_word(text: &[u8], language: Language) -> Option<(PackedValue, usize)> {
     let null = null(language);
     match text.first()? {
@@ -280,17 +318,13 @@ fn null(language: Language) -> &'static [u8] {
     }
 }
 
-#[inline]
+#[inline(always)]
 fn half_text(text: &[u8], null: &[u8]) -> Option<(u64, usize)> {
     if text.first() == Some(&b'n') {
         return text.starts_with(null).then_some((HALF_NULL as u64 & HALF_MASK, null.len()));
     }
     let (n, len) = json::small_integer(text)?;
     (n.abs() < -HALF_NULL).then_some((n as u64 & HALF_MASK, len))
-}
-
-pub(crate) fn write_integer(out: &mut Vec<u8>, n: impl serde::Serialize) {
-    serde_json::to_writer(out, &n).expect("an integer is always JSON");
 }
 
 fn write_half(out: &mut Vec<u8>, bits: u64) {
@@ -306,6 +340,7 @@ fn half(value: &Value) -> Option<u64> {
     Some(n as u64 & HALF_MASK)
 }
 
+#[inline]
 fn half_of(bits: u64) -> Option<i32> {
     let n = ((bits & HALF_MASK) << 33) as i64 >> 33;
     (n != HALF_NULL).then_some(n as i32)

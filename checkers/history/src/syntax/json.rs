@@ -232,6 +232,11 @@ fn hex4(c: &mut Cursor<'_>) -> Parse<u32> {
     Ok(code)
 }
 
+/// Appends an integer, or null for `None`.
+pub(crate) fn write_integer(out: &mut Vec<u8>, n: impl serde::Serialize) {
+    serde_json::to_writer(out, &n).expect("an integer is always JSON");
+}
+
 /// Parses a leading integer of at most 17 digits, in the form that `serde_json` writes. Also returns its length.
 #[inline(always)]
 pub(crate) fn small_integer(text: &[u8]) -> Option<(i64, usize)> {
@@ -257,7 +262,7 @@ pub(crate) fn small_integer(text: &[u8]) -> Option<(i64, usize)> {
 /// Parses the leading digits of these bytes in parallel within one machine word. Returns the number and the digit
 /// count.
 #[inline(always)]
-fn leading_digits(bytes: [u8; 8]) -> (i64, usize) {
+pub(crate) fn leading_digits(bytes: [u8; 8]) -> (i64, usize) {
     let digits = u64::from_le_bytes(bytes) ^ 0x3030_3030_3030_3030;
     // Set the high bit of each non-digit byte. Only a non-digit can carry into the next byte.
     let others = (digits | digits.wrapping_add(0x7676_7676_7676_7676)) & 0x8080_8080_8080_8080;

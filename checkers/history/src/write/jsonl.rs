@@ -6,7 +6,7 @@ use zstd::bulk::Compressor;
 use zstd::zstd_safe::CParameter;
 
 use crate::read::formats::jsonl::HEADER;
-use crate::store::value::write_integer;
+use crate::syntax::json::write_integer;
 use crate::{History, Keying, Op, OpRef, Origin, Process, Raw, Type};
 
 /// A frame is closed when its text reaches this size.

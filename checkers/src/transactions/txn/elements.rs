@@ -2,12 +2,14 @@
 
 use super::{Element, NONE};
 
-/// An index of versions. The first version with a given value is stored in a table indexed by value, which suffices if
-/// values are globally unique. Other versions are in a hash table that keeps successive values of one key adjacent, so
-/// that the common access patterns (recent values, and lists) stay in the cache.
+/// An index of versions. While values are globally unique, each element has the number of its value, and no table is
+/// needed. Otherwise the first version with a given value is stored in a table indexed by value. Other versions are in
+/// a hash table that keeps successive values of one key adjacent, so that the common access patterns (recent values,
+/// and lists) stay in the cache.
 #[derive(Debug, Default)]
 pub(super) struct Index {
-    /// Indexed by value: the key and the element number of the first version with that value.
+    /// Indexed by value: the key and the element number of the first version with that value. Empty while values are
+    /// unique.
     by_value: Vec<(u32, u32)>,
     /// A hash table with linear probing, at most half full. Each entry has a hash tag in its upper 32 bits and an
     /// element number in its lower 32 bits.
@@ -22,8 +24,15 @@ const EMPTY: u64 = u64::MAX;
 
 impl Index {
     /// The element of a version, which is appended to `elements` if it is new.
-    #[inline]
+    #[inline(always)]
     pub(super) fn find(&mut self, key: u32, value: u32, elements: &mut Vec<Element>) -> u32 {
+        if self.by_value.is_empty() {
+            match elements.get(value as usize) {
+                Some(element) if element.key == key => return value,
+                None if value as usize == elements.len() => return push(key, value, elements),
+                _ => self.index_values(elements),
+            }
+        }
         if value as usize >= self.by_value.len() {
             self.by_value.resize(value as usize + 1, (NONE, NONE));
         }
@@ -35,11 +44,24 @@ impl Index {
         if of == key { first } else { self.find_tabled(key, value, elements) }
     }
 
-    /// Loads the first versions with these values into the processor's cache, like `Interner::prefetch`.
+    /// Loads the first versions with these values into the processor's cache. The loads overlap because no branch
+    /// depends on them, so this and the lookups together are faster than the lookups alone. A new value loads the last
+    /// entry.
     #[inline]
-    pub(super) fn prefetch(&self, values: impl Iterator<Item = u32>) {
-        let versions = values.filter_map(|value| self.by_value.get(value as usize));
-        std::hint::black_box(versions.fold(0, |all, version| all ^ version.1));
+    pub(super) fn prefetch(&self, values: impl Iterator<Item = u32>, elements: &[Element]) {
+        let Some(last) = elements.len().checked_sub(1) else { return };
+        let first = |value: u32| match self.by_value.len().checked_sub(1) {
+            Some(last) => self.by_value[last.min(value as usize)].1,
+            None => value,
+        };
+        std::hint::black_box(
+            values.fold(0, |all, value| all ^ elements[last.min(first(value) as usize)].writer),
+        );
+    }
+
+    #[cold]
+    fn index_values(&mut self, elements: &[Element]) {
+        self.by_value.extend(elements.iter().map(|element| (element.key, element.value)));
     }
 
     fn find_tabled(&mut self, key: u32, value: u32, elements: &mut Vec<Element>) -> u32 {

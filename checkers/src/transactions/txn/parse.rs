@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use super::elements::Index;
 use super::{Mop, NONE, Outcome, Shape, Txn, Txns};
-use crate::history::{Does, Kind, OpRef, Raw, Scan};
+use crate::history::{self, Does, Kind, OpRef, Raw, Scan};
 use crate::intern::{FastBuild, Interner};
 use crate::model::{self, RawCall};
 use crate::operations::operation;
@@ -84,13 +84,12 @@ struct Parser<'a> {
     again: HashMap<u32, (u32, u32), FastBuild>,
 }
 
-/// A micro-operation on integers. `id` is first that of its value, and then that of its element.
+/// A micro-operation on integers.
 struct Step {
     txn: u32,
     writes: bool,
     key: u32,
     value: i64,
-    id: u32,
 }
 
 /// The form of an operation.
@@ -128,7 +127,13 @@ impl Parser<'_> {
             outcome,
         });
         let read = match what {
-            OpForm::Txn => self.mops(id, outcome, at.raw()),
+            OpForm::Txn => match at.steps().filter(|_| self.has_plain_registers) {
+                Some(steps) => {
+                    self.stored_steps(id, steps);
+                    Some(())
+                }
+                None => self.mops(id, outcome, at.raw()),
+            },
             OpForm::Single(kind) => {
                 self.resolve_steps();
                 self.single(id, outcome, kind, operation(self.keyed, invoke, complete))
@@ -172,9 +177,12 @@ impl Parser<'_> {
     }
 
     fn what(&self, invoke: OpRef, complete: Option<OpRef>) -> Option<OpForm> {
+        if invoke.f() == "txn" {
+            return Some(OpForm::Txn);
+        }
         let value = complete.filter(|op| op.kind() == Type::Ok).unwrap_or(invoke).raw();
         let mut mops = value.items().into_iter().flatten();
-        if invoke.f() == "txn" || value.is_transaction() && mops.all(|mop| self.takes(mop)) {
+        if value.is_transaction() && mops.all(|mop| self.takes(mop)) {
             return Some(OpForm::Txn);
         }
         let single = Kind::of(invoke.f()).filter(|_| self.txns.shape == Shape::Registers);
@@ -218,7 +226,7 @@ impl Parser<'_> {
         let mut is_over = false;
         while !is_over && let Some((writes, key, value, after)) = scan.integer_mop() {
             let key = self.key(Raw::Int(key));
-            self.steps.push(Step { txn, writes, key, value, id: NONE });
+            self.steps.push(Step { txn, writes, key, value });
             is_over = after == b']';
         }
         if self.steps.len() >= STEPS_MAX {
@@ -227,23 +235,35 @@ impl Parser<'_> {
         is_over
     }
 
-    /// Turns the pending steps into micro-operations. Each kind of lookup has a loop of its own, so that the processor
-    /// can overlap its cache misses.
+    /// Adds the micro-operations of a committed transaction that the history holds as numbers.
+    fn stored_steps(&mut self, txn: u32, steps: &[history::Step]) {
+        for step in steps {
+            let key = self.key(Raw::Int(step.key()));
+            match step.value() {
+                Some(value) => self.steps.push(Step { txn, writes: step.writes(), key, value }),
+                None => {
+                    self.resolve_steps();
+                    self.get(key, Raw::Null);
+                }
+            }
+        }
+        if self.steps.len() >= STEPS_MAX {
+            self.resolve_steps();
+        }
+    }
+
+    /// Turns the pending steps into micro-operations. They are looked up together, so that their cache misses overlap.
     fn resolve_steps(&mut self) {
         if self.steps.is_empty() {
             return;
         }
         let mut steps = std::mem::take(&mut self.steps);
-        self.txns.values.prefetch(steps.iter().map(|step| step.value));
-        steps.iter_mut().for_each(|step| step.id = self.txns.values.intern_raw(Raw::Int(step.value)));
-        self.index.prefetch(steps.iter().map(|step| step.id));
-        steps
-            .iter_mut()
-            .for_each(|step| step.id = self.index.find(step.key, step.id, &mut self.txns.elements));
-        // A read does not touch its element, so it loads the first one instead.
-        let writer = |step: &Step| self.txns.elements[step.id as usize * usize::from(step.writes)].writer;
-        std::hint::black_box(steps.iter().map(writer).fold(0, |all, txn| all ^ txn));
-        for Step { txn, writes, key, id: element, .. } in steps.drain(..) {
+        let values = || steps.iter().map(|step| self.txns.values.peek(step.value));
+        // Load the values first: a loop with two dependent loads overlaps fewer of them.
+        std::hint::black_box(values().fold(0, |all, value| all ^ value));
+        self.index.prefetch(values(), &self.txns.elements);
+        for Step { txn, writes, key, value } in steps.drain(..) {
+            let element = self.element(key, Raw::Int(value));
             if writes {
                 self.note_writer(element, txn, Outcome::Ok);
                 self.note_last(txn, Outcome::Ok, key, element);
@@ -396,6 +416,7 @@ impl Parser<'_> {
         self.txns.keys.intern_raw(key)
     }
 
+    #[inline(always)]
     fn element(&mut self, key: u32, value: Raw) -> u32 {
         let value = self.txns.values.intern_raw(value);
         self.index.find(key, value, &mut self.txns.elements)
@@ -415,6 +436,7 @@ impl Parser<'_> {
 
     /// Marks `element` as the transaction's last write to the key, and unmarks its previous one. A failed transaction
     /// does not change the mark of an element that another transaction also wrote.
+    #[inline]
     fn note_last(&mut self, txn: u32, outcome: Outcome, key: u32, element: u32) {
         if key as usize >= self.latest.len() {
             self.latest.resize(key as usize + 1, (NONE, NONE));

@@ -7,7 +7,7 @@ use crate::read::loader::Loader;
 use crate::read::sessions::{Integer, Sessions, Txn};
 use crate::syntax::cursor::Cursor;
 use crate::syntax::error::{Parse, ParseError};
-use crate::syntax::json::small_integer;
+use crate::syntax::json::leading_digits;
 
 pub(crate) struct AwditTest<'l> {
     sessions: Sessions<'l>,
@@ -34,18 +34,19 @@ impl<'l> AwditTest<'l> {
         self.sessions.push(self.session, &mut self.txn, true, at)
     }
 
-    /// Reads a line of the usual form: single spaces, small integers, and a value other than 0.
+    /// Reads a line of the usual form: single spaces, numbers of at most 8 digits, and a value other than 0.
     #[inline]
     fn plain_step(&mut self, c: &mut Cursor<'_>) -> Option<()> {
-        let (&[f, space], rest) = c.rest().split_first_chunk()?;
-        let text = rest.first_chunk().filter(|_| matches!(f, b'r' | b'w') && space == b' ')?;
-        let (_, gap) = small_integer(text).filter(|&(_, gap)| text[gap] == b' ')?;
-        let (value, len) = small_integer(&text[gap + 1..])?;
-        let end = gap + 1 + len;
-        (value != 0 && text[end] == b'\n').then(|| {
-            self.txn.add_plain(f == b'w', text, gap, end);
-            c.at += 2 + end;
-        })
+        let line: &[u8; 20] = c.rest().first_chunk()?;
+        let digits = |at: usize| line[at..].first_chunk().map(|bytes| leading_digits(*bytes));
+        let (key, key_len) = digits(2)?;
+        let (value, value_len) = digits(3 + key_len)?;
+        let end = 3 + key_len + value_len;
+        let has_separators = [line[1], line[2 + key_len], line[end]] == *b"  \n";
+        (matches!(line[0], b'r' | b'w') && has_separators && key_len > 0 && value != 0).then_some(())?;
+        self.txn.add(line[0] == b'w', key.into(), Some(value.into()))?;
+        c.at += end;
+        Some(())
     }
 
     fn end_session(&mut self, at: usize) -> Parse<()> {

@@ -1,0 +1,126 @@
+//! The parts of an event inside a history.
+
+use serde_json::Value;
+
+use crate::{History, Op, OpRef, Process, Raw, Record, Step, Type, sentence};
+
+impl<'a> OpRef<'a> {
+    #[inline]
+    pub(crate) fn record(self) -> &'a Record {
+        &self.history.records[self.index]
+    }
+
+    /// Position in the history.
+    #[inline]
+    pub fn index(self) -> usize {
+        self.index
+    }
+
+    /// The history that contains this event.
+    #[doc(hidden)]
+    pub fn history(self) -> &'a History {
+        self.history
+    }
+
+    /// The name of this event in messages: see [`History::event_name`].
+    #[doc(hidden)]
+    pub fn name(self) -> String {
+        self.history.event_name(self.index)
+    }
+
+    /// Names the event's process (`process 3`) for use in a verdict's text, as [`sentence`] markup.
+    #[doc(hidden)]
+    pub fn actor(self) -> String {
+        if self.index < self.history.about.synthetic {
+            return "--initial".to_owned();
+        }
+        sentence::Part::process(self.process()).to_string()
+    }
+
+    /// Nanoseconds since the start of the run.
+    #[inline]
+    pub fn time_ns(self) -> u64 {
+        self.record().time_ns
+    }
+
+    /// The process that performed the operation.
+    #[inline]
+    pub fn process(self) -> Process {
+        match self.record().process {
+            u32::MAX => Process::Nemesis,
+            id => Process::Client(id),
+        }
+    }
+
+    /// The event's type: `invoke`, `ok`, `fail` or `info`.
+    #[inline]
+    pub fn kind(self) -> Type {
+        self.history.labels.kind(self.record().label)
+    }
+
+    /// The operation's function, such as `read` or `write`.
+    #[inline]
+    pub fn f(self) -> &'a str {
+        self.history.labels.f(self.record().label)
+    }
+
+    /// The index in [`History::labels`] of this event's combination of type, function and error.
+    #[inline]
+    #[doc(hidden)]
+    pub fn label(self) -> usize {
+        self.record().label as usize
+    }
+
+    /// The value, decoded.
+    pub fn value(self) -> Value {
+        self.history.arena.decode(self.record().value)
+    }
+
+    /// The value in its stored form, which is faster than decoding it.
+    #[inline(always)]
+    pub fn raw(self) -> Raw<'a> {
+        self.history.arena.raw(self.record().value)
+    }
+
+    /// The steps of a completed transaction, if they are stored as numbers. This is much faster than parsing its value.
+    #[inline]
+    #[doc(hidden)]
+    pub fn steps(self) -> Option<&'a [Step]> {
+        self.history.arena.steps(self.record().value)
+    }
+
+    /// Bytes that the event takes in memory.
+    #[doc(hidden)]
+    pub fn memory_bytes(self) -> usize {
+        size_of::<Record>() + self.history.arena.bytes_of(self.record().value)
+    }
+
+    /// Appends the value as JSON.
+    pub(crate) fn write_value(self, out: &mut Vec<u8>) {
+        self.history.arena.write_json(self.record().value, out);
+    }
+
+    /// The error that explains a `fail` or `info` completion.
+    pub fn error(self) -> Option<&'a str> {
+        self.history.labels.error(self.record().label)
+    }
+
+    /// Whether the event belongs to a client rather than the nemesis.
+    #[inline]
+    pub fn is_client(self) -> bool {
+        self.process() != Process::Nemesis
+    }
+
+    /// An owned copy of the event.
+    pub fn to_op(self) -> Op {
+        Op {
+            index: self.index,
+            time_ns: self.time_ns(),
+            process: self.process(),
+            kind: self.kind(),
+            f: self.history.labels.f(self.record().label).clone(),
+            value: self.value(),
+            error: self.error().map(str::to_owned),
+        }
+    }
+}
