@@ -3,3 +3,4 @@
 pub(crate) mod collection;
 mod dispatch;
 pub mod linear;
+mod shard;

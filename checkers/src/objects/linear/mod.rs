@@ -44,6 +44,7 @@ use split::{Objects, Part};
 
 use serde_json::Value;
 
+use super::shard::Shard;
 use crate::checker::without_real_time;
 use crate::entry::{CheckerEntry, Facts, Object, Order};
 use crate::history::text::count;
@@ -212,7 +213,8 @@ impl<M: Model> Linearizable<M> {
             _ if has_many_appends && is_empty_map => completion_order::judge(history, &mut objects, budget),
             Some(names) if !has_many_appends => {
                 let initial = (&initial, unique_writes::empty_is_initial(&model, &names, &initial));
-                unique_writes::judge(&names, self.keys, initial, history, &mut objects, budget)
+                let keys = (self.keys, Shard::count_for(history));
+                unique_writes::judge(&names, keys, initial, history, &mut objects, budget)
             }
             _ => Ok(None),
         };

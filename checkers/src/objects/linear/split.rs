@@ -36,7 +36,7 @@ impl Objects {
         key.map_or(0, |key| 1 + self.0.intern_raw(key) as usize)
     }
 
-    fn key(&self, number: usize) -> Option<Value> {
+    pub(super) fn key(&self, number: usize) -> Option<Value> {
         Some(self.0.value(number.checked_sub(1)? as u32))
     }
 
@@ -46,6 +46,7 @@ impl Objects {
 }
 
 /// The result of a fast path.
+#[derive(Debug, PartialEq)]
 pub(crate) struct Direct {
     /// For each object, whether it is known to be linearizable.
     pub(crate) decided: Vec<bool>,

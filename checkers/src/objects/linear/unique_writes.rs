@@ -13,6 +13,8 @@ use super::split::{Direct, Keys, Objects};
 use crate::history::{OpRef, Raw, split_input, split_output};
 use crate::intern::{FastBuild, Interner};
 use crate::model::{Model, Operation, Outcome, RawCall, RegisterNames, RegisterOp, Symbol, Values};
+use crate::objects::shard::{Selection, Shard};
+use crate::parallel::in_parallel;
 use crate::{Budget, History, Lease, Process, Type};
 
 /// The number of events between two budget checks.
@@ -32,64 +34,53 @@ pub(crate) fn empty_is_initial<M: Model>(model: &M, names: &RegisterNames, initi
     op.and_then(|op| model.as_register(&op)) == Some(RegisterOp::Read(Symbol::NIL))
 }
 
-/// Checks the objects of a history. Returns `None` if the whole history is left to the search, for example to report a
-/// completion that has no invocation.
+/// Checks the objects of a history, on this many threads if it has keys. The result does not depend on that number.
+/// Returns `None` if the whole history is left to the search, for example to report a completion without an invocation.
 pub(crate) fn judge(
     names: &RegisterNames,
-    keys: Keys,
+    (keys, shards): (Keys, usize),
     (initial, empty_is_initial): (&Value, bool),
     history: &History,
     objects: &mut Objects,
     budget: &Budget,
 ) -> Result<Option<Direct>, Limit> {
     let single: History = [crate::Op::new("initial").value(initial.clone())].into_iter().collect();
-    let mut pass = Pass::new(names, keys == Keys::Independent, single.get(0).raw(), history);
-    pass.empty_is_initial = empty_is_initial;
-    let (mut lease, mut opens) = (budget.lease(0)?, budget.lease(0)?);
-    pass.hold(&mut lease, objects)?;
-    pass.reserve();
-    let processes_max = history.len().saturating_mul(4).clamp(PROCESSES_FEW, PROCESSES_MAX);
-    for (at, event) in history.iter().enumerate() {
-        if at % INTERVAL == 0 {
-            pass.hold(&mut lease, objects)?;
-            budget.ask()?;
-        }
-        let Process::Client(process) = event.process() else { continue };
-        let action = pass.actions[event.label()];
-        let time = at as u32 + 1;
-        let taken = match action {
-            Action::Begin(role) => {
-                (process as usize) < processes_max && {
-                    pass.widen(process as usize, &mut opens)?;
-                    let (key, value) = split_input(pass.independent, event.f(), event.raw());
-                    if pass.independent && key.is_none() && role == Role::Read {
-                        pass.opens[process as usize] = Open { role, called: time, object: LATE, ..NOTHING };
-                    } else {
-                        pass.begin(process, role, (objects.number(key), key.is_some()), value, time);
-                    }
-                    true
-                }
-            }
-            Action::End(kind) => pass.end(process, kind, event, objects),
-            Action::Mismatch => {
-                pass.give_up(process, event, objects);
-                true
-            }
-        };
-        if !taken {
-            return Ok(None);
+    let pass = |shard: Shard, objects: &mut Objects| {
+        let pass = Pass::new(names, keys == Keys::Independent, single.get(0).raw(), history, shard);
+        Pass { empty_is_initial, ..pass }.run(history, objects, budget)
+    };
+    if keys == Keys::Independent && shards > 1 {
+        let shards = Vec::from_iter((0..shards).map(|number| Shard { number, count: shards }));
+        let results = in_parallel(&shards, |&shard| pass(shard, &mut Objects::default()).ok().flatten());
+        // One pass needs less memory, and accepts more histories.
+        if let Some(results) = results.into_iter().collect() {
+            return Ok(Some(joined(results, history, objects)));
         }
     }
-    pass.hold(&mut lease, objects)?;
-    let memory_bytes =
-        pass.clusters.len() * (size_of::<Cluster>() + BYTES_PER_CLUSTER) + 4 * pass.dense.len();
-    let Pass { mut clusters, initials, undecided, ops, keyless, .. } = pass;
-    let keys = initials.len().saturating_sub(usize::from(!keyless));
-    let illegal = clusters::illegal(&mut clusters, initials.len(), budget)?;
-    let decided: Vec<bool> =
-        illegal.iter().zip(&undecided).map(|(illegal, undecided)| !illegal && !undecided).collect();
-    let ops = decided.iter().zip(ops).map(|(&decided, ops)| if decided { ops } else { 0 }).sum();
-    Ok(Some(Direct { decided, object_of: Vec::new(), keys, ops, memory_bytes }))
+    Ok(pass(Shard::WHOLE, objects)?.map(|(direct, _)| direct))
+}
+
+/// The result of a pass, and for each object the time at which it first appears.
+type Passed = (Direct, Vec<u32>);
+
+/// Joins the results of all shards. The objects are numbered as in a single pass.
+fn joined(results: Vec<Passed>, history: &History, objects: &mut Objects) -> Direct {
+    // Object 0 stands for the operations without a key, of which there are none.
+    let mut all = Direct { decided: vec![true], object_of: Vec::new(), keys: 0, ops: 0, memory_bytes: 0 };
+    let mut firsts: Vec<(u32, bool)> = Vec::new();
+    for (direct, times) in results {
+        firsts.extend(times.into_iter().zip(direct.decided).skip(1));
+        all.keys += direct.keys;
+        all.ops += direct.ops;
+        all.memory_bytes += direct.memory_bytes;
+    }
+    firsts.sort_unstable();
+    for (time, is_decided) in firsts {
+        let first = history.get(time as usize - 1);
+        objects.number(split_input(true, first.f(), first.raw()).0);
+        all.decided.push(is_decided);
+    }
+    all
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -145,11 +136,12 @@ impl Open {
 }
 
 struct Pass<'h> {
+    shard: Shard,
     actions: Vec<Action>,
     independent: bool,
     initial: Raw<'h>,
     empty_is_initial: bool,
-    /// An upper bound on the number of values that will be set.
+    /// The number of values that are expected to be set.
     setters: usize,
     opens: Vec<Open>,
     clusters: Vec<Cluster>,
@@ -167,12 +159,20 @@ struct Pass<'h> {
     latest: Vec<(&'h [u8], u32)>,
     /// Operations of each object.
     ops: Vec<usize>,
+    /// The time at which each object first appears.
+    firsts: Vec<u32>,
     /// Whether any operation has no key.
     keyless: bool,
 }
 
 impl<'h> Pass<'h> {
-    fn new(names: &RegisterNames, independent: bool, initial: Raw<'h>, history: &History) -> Pass<'h> {
+    fn new(
+        names: &RegisterNames,
+        independent: bool,
+        initial: Raw<'h>,
+        history: &History,
+        shard: Shard,
+    ) -> Pass<'h> {
         let role = |f: &str| match f {
             f if f == names.read => Role::Read,
             f if f == names.write => Role::Write,
@@ -187,12 +187,16 @@ impl<'h> Pass<'h> {
         let sets = |f: &str| matches!(role(f), Role::Write | Role::Cas);
         let setters =
             history.labels().filter(|l| l.kind == Type::Invoke && sets(l.f)).map(|l| l.events as usize);
+        let setters: usize = setters.sum();
         Pass {
+            shard,
+            firsts: Vec::new(),
             actions: history.labels().map(|label| action(label.kind, label.f, label.error)).collect(),
             independent,
             initial,
             empty_is_initial: false,
-            setters: setters.sum(),
+            // Shards differ a little in size.
+            setters: setters.min(setters / shard.count * 9 / 8 + 8),
             opens: Vec::new(),
             clusters: Vec::new(),
             initials: Vec::new(),
@@ -207,8 +211,48 @@ impl<'h> Pass<'h> {
         }
     }
 
-    fn reserve(&mut self) {
+    fn run(
+        mut self,
+        history: &'h History,
+        objects: &mut Objects,
+        budget: &Budget,
+    ) -> Result<Option<Passed>, Limit> {
+        let processes_max = history.len().saturating_mul(4).clamp(PROCESSES_FEW, PROCESSES_MAX);
+        let mut selection = Selection::new(self.shard);
+        let _selection = budget.lease(selection.bytes_max(INTERVAL.min(history.len()), processes_max))?;
+        let (mut lease, mut opens) = (budget.lease(0)?, budget.lease(0)?);
+        self.hold(&mut lease, objects)?;
         self.clusters.reserve_exact(self.setters + INTERVAL);
+        for start in (0..history.len()).step_by(INTERVAL) {
+            self.hold(&mut lease, objects)?;
+            budget.ask()?;
+            let range = start..history.len().min(start + INTERVAL);
+            let Some(events) = selection.of(history, range, processes_max) else { return Ok(None) };
+            for event in events.iter().map(|&at| history.get(at as usize)) {
+                let Process::Client(process) = event.process() else { continue };
+                let action = self.actions[event.label()];
+                match action {
+                    Action::Begin(_) if process as usize >= processes_max => return Ok(None),
+                    Action::Begin(role) => {
+                        self.widen(process as usize, &mut opens)?;
+                        self.begin(process, role, event, objects);
+                    }
+                    Action::End(kind) if !self.end(process, kind, event, objects) => return Ok(None),
+                    Action::End(_) => {}
+                    Action::Mismatch => self.give_up(process, event, objects),
+                }
+            }
+        }
+        self.hold(&mut lease, objects)?;
+        let Pass { mut clusters, initials, undecided, ops, keyless, firsts, .. } = self;
+        let unused = usize::from(!keyless);
+        let (keys, values) = (initials.len().saturating_sub(unused), clusters.len().saturating_sub(unused));
+        let memory_bytes = values * (size_of::<Cluster>() + BYTES_PER_CLUSTER + size_of::<u32>());
+        let illegal = clusters::illegal(&mut clusters, initials.len(), budget)?;
+        let decided: Vec<bool> =
+            illegal.iter().zip(&undecided).map(|(illegal, undecided)| !illegal && !undecided).collect();
+        let ops = decided.iter().zip(ops).map(|(&decided, ops)| if decided { ops } else { 0 }).sum();
+        Ok(Some((Direct { decided, object_of: Vec::new(), keys, ops, memory_bytes }, firsts)))
     }
 
     /// Reserves the memory that the next events and the final check of the clusters may need.
@@ -219,18 +263,24 @@ impl<'h> Pass<'h> {
         let grows = set + 3 * INTERVAL > capacity && capacity == self.clusters.capacity();
         let clusters = if grows { 3 * capacity + 3 * INTERVAL } else { capacity };
         // A single integer may grow the table to the maximum size allowed at that point.
-        let dense = (4 * (set + 3 * INTERVAL) + INTERVAL).next_power_of_two();
+        let dense = self.dense_below(set + 3 * INTERVAL).next_power_of_two();
         let dense = if dense > self.dense.len() { dense } else { 0 };
         let bytes = clusters * size_of::<Cluster>()
             + (set + 3 * INTERVAL).max(self.setters) * BYTES_PER_CLUSTER
             + (2 * INTERVAL + self.dense.len() + (2 * self.dense.len()).max(dense)) * size_of::<u32>()
             + others
             + growing(&self.initials)
+            + growing(&self.firsts)
             + growing(&self.of_texts)
             + growing(&self.latest)
             + 2 * self.texts.memory_bytes()
             + 2 * objects.memory_bytes();
         Ok(lease.resize(bytes)?)
+    }
+
+    /// With this many clusters, the integers below this bound go into `dense`.
+    fn dense_below(&self, clusters: usize) -> usize {
+        6 * self.shard.count * clusters + INTERVAL
     }
 
     /// Grows the table of processes to include `process`, whose number may be far beyond all earlier ones.
@@ -247,15 +297,17 @@ impl<'h> Pass<'h> {
         Ok(lease.resize(self.opens.capacity() * size_of::<Open>())?)
     }
 
-    fn begin(
-        &mut self,
-        process: u32,
-        role: Role,
-        (object, keyed): (usize, bool),
-        value: Raw<'h>,
-        called: u32,
-    ) {
-        self.meet(object);
+    /// Handles an invocation.
+    #[inline]
+    fn begin(&mut self, process: u32, role: Role, event: OpRef<'h>, objects: &mut Objects) {
+        let (key, value) = split_input(self.independent, event.f(), event.raw());
+        let (keyed, called) = (key.is_some(), event.index() as u32 + 1);
+        if self.independent && !keyed && role == Role::Read {
+            self.opens[process as usize] = Open { role, called, object: LATE, ..NOTHING };
+            return;
+        }
+        let object = objects.number(key);
+        self.meet(object, called);
         let mut open = Open { role, keyed, object: object as u32, called, cluster: NONE };
         match role {
             _ if self.undecided[object] => open.role = Role::Other,
@@ -270,12 +322,13 @@ impl<'h> Pass<'h> {
     }
 
     /// Records that an operation acts on this object, creating the object's state if needed.
-    fn meet(&mut self, object: usize) {
+    fn meet(&mut self, object: usize, time: u32) {
         while object >= self.initials.len() {
             self.initials.push(self.clusters.len() as u32);
             self.clusters.push(Cluster::initial(self.initials.len() as u32 - 1));
             self.undecided.push(false);
             self.ops.push(0);
+            self.firsts.push(time);
         }
         self.keyless |= object == 0;
     }
@@ -327,7 +380,7 @@ impl<'h> Pass<'h> {
             (Role::Read, Type::Ok) if open.object == LATE => {
                 let (key, value) = split_output(true, None, event.raw());
                 let object = objects.number(key);
-                self.meet(object);
+                self.meet(object, time);
                 self.ops[object] += 1;
                 let cluster = self.cluster(object as u32, value);
                 self.clusters[cluster as usize].read(open.called, time);
@@ -386,7 +439,7 @@ impl<'h> Pass<'h> {
 
     /// The slow path of `cluster`, for an integer that `dense` does not hold for this object.
     fn rare(&mut self, object: u32, int: i64, at: usize) -> u32 {
-        if at < 4 * self.clusters.len() + INTERVAL {
+        if at < self.dense_below(self.clusters.len()) {
             if at >= self.dense.len() {
                 self.dense.resize((at + 1).next_power_of_two(), NONE);
             }

@@ -5,11 +5,12 @@ use serde_json::json;
 use super::generate::{Shape, random};
 use super::oracle::{agree, show};
 use super::{Timed, problem};
-use crate::model::{Counter, CounterOp, Register, RegisterOp, Symbol};
+use crate::model::{Counter, CounterOp, Model, Register, RegisterOp, Symbol};
 use crate::objects::linear::problem::NEVER;
 use crate::objects::linear::zones::UniqueWrites;
+use crate::objects::linear::{Keys, Objects, unique_writes};
 use crate::testing::{Random, cases};
-use crate::{Checker, History, Linearizable, Op, Process, Type, Valid};
+use crate::{Budget, Checker, History, Linearizable, Op, Process, Type, Valid};
 
 /// Compares both forms of the unique-write check, on a `Problem` and directly on a history, with brute force.
 #[test]
@@ -36,6 +37,73 @@ fn random_unique_values_agree_with_brute_force() {
     );
     assert_eq!(unique, histories);
     assert!(histories / 20 < legal && legal < histories * 19 / 20, "{legal} of {histories}");
+}
+
+/// The events of several registers, interleaved. Clients move from key to key, and some events are unusual.
+fn with_keys(source: &mut Random) -> History {
+    let mut registers = Vec::from_iter((0..1 + source.below(8)).map(|number| {
+        let key = [json!(number), json!(format!("k{number}")), json!(1_u64 << (40 + number))]
+            [source.below(3)]
+        .clone();
+        let shape = Shape { ops: 2 + source.below(9), processes: 1 + source.below(4), crash_every: 6 };
+        let events = Vec::from_iter(history(&unique_values(source, shape)).iter().map(|event| event.to_op()));
+        (number, key, events.into_iter())
+    }));
+    let (mut clients, mut all) = (Vec::new(), History::new());
+    while !registers.is_empty() {
+        let at = source.below(registers.len());
+        let (number, key, events) = &mut registers[at];
+        let Some(op) = events.next() else {
+            registers.swap_remove(at);
+            continue;
+        };
+        let operation = Some((*number, op.process));
+        let wanted = operation.filter(|_| op.kind != Type::Invoke);
+        clients.push(None);
+        let client = clients.iter().position(|&open| open == wanted).expect("a free client or the invoker");
+        clients[client] = operation.filter(|_| op.kind == Type::Invoke);
+        let value = json!([key, op.value]);
+        let op = op.process(Process::Client(client as u32)).value(value);
+        match source.below(400) {
+            0 => all.push(&op.value(json!(null))),
+            1 => all.push(&op.process(Process::Nemesis)),
+            2 => all.push(&Op { error: Some("no match".to_owned()), ..op.kind(Type::Fail) }),
+            _ => all.push(&op),
+        }
+    }
+    all
+}
+
+#[test]
+fn the_number_of_shards_does_not_change_the_result() {
+    let (mut source, names) = (Random::of(5), Register.register_names().unwrap());
+    let (mut decided, mut undecided) = (0, 0);
+    for _ in 0..cases(30_000) {
+        let history = with_keys(&mut source);
+        let [one, two, three] = [1, 2, 3].map(|shards| {
+            let (keys, mut objects) = ((Keys::Independent, shards), Objects::default());
+            let direct = unique_writes::judge(
+                &names,
+                keys,
+                (&json!(null), false),
+                &history,
+                &mut objects,
+                &Budget::default(),
+            );
+            let direct = direct.expect("no limit")?;
+            Some((Vec::from_iter((0..direct.decided.len()).map(|number| objects.key(number))), direct))
+        });
+        assert_eq!(
+            [&one, &one],
+            [&two, &three],
+            "{:#?}",
+            Vec::from_iter(history.iter().map(|it| it.to_op()))
+        );
+        for &is_decided in one.iter().flat_map(|(_, direct)| &direct.decided[1..]) {
+            *(if is_decided { &mut decided } else { &mut undecided }) += 1;
+        }
+    }
+    assert!(decided > undecided && undecided > decided / 20, "{decided} {undecided}");
 }
 
 /// A random execution of a register in which every write or cas sets a new value. In half of the cases, one read is
