@@ -29,6 +29,9 @@ pub(crate) const JUDGE_MAX: Duration = Duration::from_secs(600);
 /// clients, the final reads, removing keys and writing the report.
 const OVERHEAD_MAX: Duration = Duration::from_secs(300);
 
+/// A longer test of a set has only as many operations as one of this length, unless it names a rate.
+const SET_GROWS_FOR: Duration = Duration::from_secs(30 * 60);
+
 /// The clients of the target cannot perform the operations of the workload. Exit code 254.
 #[derive(Debug)]
 pub(crate) struct UnsupportedWorkload(String);
@@ -218,6 +221,15 @@ pub(crate) fn system(squall: &Squall, spec: &TestSpec) -> Result<System> {
     Ok(System { name: target_name, target, environment, options: target_options, spec })
 }
 
+/// The rate of operations; `None` for as many as the clients can do. A read returns the whole set, so only a bound on
+/// the set's size can bound the controller's memory and the time that the final reads take.
+fn rate_hz(spec: &TestSpec, op_set: &str) -> Option<f64> {
+    if op_set == "set" && spec.rate == TestSpec::default().rate && spec.time_limit > SET_GROWS_FOR {
+        return Some((spec.rate * SET_GROWS_FOR.div_duration_f64(spec.time_limit)).floor().max(1.0));
+    }
+    (spec.rate > 0.0).then_some(spec.rate)
+}
+
 /// Builds the plan for one run of this test.
 ///
 /// # Errors
@@ -298,7 +310,7 @@ pub(crate) fn plan(squall: &Squall, spec: &TestSpec, store: &Store, seed: u64, q
         nodes,
         concurrency: concurrency as u32,
         schedule: schedule_text,
-        rate_hz: (spec.rate > 0.0).then_some(spec.rate),
+        rate_hz: rate_hz(spec, &workload.op_set),
         time_limit_s: spec.time_limit.as_secs_f64(),
         extra: recorded(&environment, promise),
         ..RunConfig::default()
@@ -413,5 +425,20 @@ mod tests {
         assert_eq!(usual(&[], &["lock"]), "lock");
         assert_eq!(usual(&["delivered-is-gone"], &["queue"]), "queue", "the one that shows the bug");
         assert_eq!(usual(&[], &[]), "register", "a client that knows nothing is told so");
+    }
+
+    #[test]
+    fn a_long_test_of_a_set_has_no_more_operations_than_one_of_half_an_hour() {
+        let folder = tempfile::tempdir().unwrap();
+        let (squall, store) = (Squall::new(), Store::open(folder.path()));
+        let test = |workload, minutes: u64| {
+            TestSpec::default().workload(workload).time_limit(Duration::from_secs(60 * minutes))
+        };
+        let rate = |spec: TestSpec| plan(&squall, &spec, &store, 0, true).unwrap().config.rate_hz;
+        let rates = [1, 30, 60, 8 * 60].map(|minutes| rate(test("set", minutes)));
+        assert_eq!(rates, [300.0, 300.0, 150.0, 18.0].map(Some));
+        assert_eq!(rate(test("set-reads", 60)), Some(150.0));
+        assert_eq!(rate(test("register", 60)), Some(300.0));
+        assert_eq!([500.0, 0.0].map(|given| rate(test("set", 60).rate(given))), [Some(500.0), None]);
     }
 }

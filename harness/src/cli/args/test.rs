@@ -93,7 +93,8 @@ pub(crate) struct TestArgs {
     /// Keep each client on its node. By default a client moves on to the next node when its node does not answer.
     #[arg(long, help_heading = CLIENTS, env = "SQUALL_STICKY")]
     pub(crate) sticky: bool,
-    /// Operations per second over all clients; 0 for as many as they can.
+    /// Operations per second over all clients; 0 for as many as they can. For a set, the default falls in tests of
+    /// more than 30 minutes.
     #[arg(long, short, help_heading = CLIENTS, env = "SQUALL_RATE", value_name = "HZ")]
     #[arg(default_value = TestSpec::default_of("rate"), value_parser = parse_rate)]
     pub(crate) rate: f64,
