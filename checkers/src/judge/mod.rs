@@ -168,6 +168,13 @@ impl Judge {
         self.checkers.iter().any(|checker| models::properties(checker.as_ref()).real_time)
     }
 
+    /// The name of a checker whose result is a duration, and so depends on the unit of the history's times.
+    #[doc(hidden)]
+    pub fn measures_time(&self) -> Option<&str> {
+        let mut names = self.checkers.iter().map(|checker| checker.name());
+        names.find(|name| ["staleness", "delta-atomicity"].contains(name))
+    }
+
     /// Whether any of the checkers can find a violation while the run is still in progress.
     pub fn judges_live_prefixes(&self) -> bool {
         self.checkers.iter().any(|checker| checker.judges_live_prefixes())

@@ -367,6 +367,12 @@ impl Checking<'_> {
                 None => self.choice.of_operations(history, &facts)?,
             },
         };
+        if let Some(checker) = chosen.judge.measures_time().filter(|_| history.lacks_time_unit()) {
+            bail!(BadArgument(format!(
+                "{name}: the times are fractions of an unknown unit, and {checker} measures time; state the unit, as in \
+                 --time-unit s"
+            )));
+        }
         Ok((chosen, facts))
     }
 

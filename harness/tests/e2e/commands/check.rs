@@ -375,6 +375,22 @@ fn skipped_fields_are_named_and_flags_read_them() {
     refused(&folder, "check own.jsonl --field payload=value", &["squall's name comes first"]);
 }
 
+#[test]
+fn a_checker_that_measures_time_needs_the_unit_of_fractions() {
+    let folder = Folder::new();
+    for (file, seconds) in [("bare.jsonl", "0"), ("dates.jsonl", "1790000000")] {
+        let line =
+            |(at, line): (usize, &str)| line.replacen('{', &format!("{{\"time\":{seconds}.{at}5,"), 1) + "\n";
+        folder.write(file, String::from_iter(format!("{WRITTEN}{READ}").lines().enumerate().map(line)));
+        folder.squall(&format!("check {file}")).code(0);
+    }
+    for checker in ["staleness", "delta-atomicity"] {
+        refused(&folder, &format!("check bare.jsonl -c {checker}"), &[checker, "--time-unit"]);
+        folder.squall(&format!("check bare.jsonl -c {checker} --time-unit ms")).code(0);
+        folder.squall(&format!("check dates.jsonl -c {checker}")).code(0);
+    }
+}
+
 /// The operations alone suggest linearizability, which a stale read violates. The named workload allows stale reads.
 #[test]
 fn a_folder_of_maelstrom_is_judged_by_the_workload_that_it_names() {
