@@ -6,6 +6,17 @@ use squall_history::Unknown;
 /// A name and its description.
 pub type Named = (&'static str, &'static str);
 
+/// The text that [`each`] parses, from the name, the amount and the value of each setting. Omits the amounts of 0.
+pub(crate) fn text(settings: impl IntoIterator<Item = (&'static str, f64, String)>) -> String {
+    let set = settings.into_iter().filter(|(_, amount, _)| *amount > 0.0);
+    Vec::from_iter(set.map(|(name, _, value)| format!("{name}={value}"))).join("+")
+}
+
+/// Formats a share from 0 to 1.
+pub(crate) fn percent(share: f64) -> String {
+    format!("{}%", round(share * 100.0))
+}
+
 /// Calls `set` with the name and the value of each setting in `text`. `known` lists the valid names, each with a
 /// description of its value.
 ///

@@ -9,6 +9,7 @@ mod placed;
 #[cfg(test)]
 mod tests;
 
+use std::collections::HashSet;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -256,7 +257,8 @@ impl NodeFault for Cut {
 
 /// The receipt for a cut of which only the pairs in `counts` were left at healing.
 fn partly_lost(asked: &[Pair], counts: &[(Pair, u64)]) -> Receipt {
-    let lost = asked.iter().filter(|pair| counts.iter().all(|(left, _)| left != *pair));
+    let left: HashSet<&Pair> = counts.iter().map(|(pair, _)| pair).collect();
+    let lost = asked.iter().filter(|pair| !left.contains(pair));
     let evidence = format!("only {} of {} pairs of addresses were still cut", counts.len(), asked.len());
     Receipt { confirmed: false, evidence, ..dropped(counts).with(LOST, directions(lost)) }
 }

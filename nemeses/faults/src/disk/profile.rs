@@ -7,7 +7,7 @@ use anyhow::{Result, ensure};
 use serde::{Deserialize, Serialize};
 
 use crate::settings;
-use crate::settings::Named;
+use crate::settings::{Named, percent};
 
 /// How a disk fails. Text: `slow-fsync=50ms+eio-fsync=5%`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -95,7 +95,6 @@ impl FromStr for Profile {
 
 impl fmt::Display for Profile {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let percent = |share: f64| format!("{}%", settings::round(share * 100.0));
         let settings = [
             ("eio-fsync", self.eio_fsync, percent(self.eio_fsync)),
             ("eio-read", self.eio_read, percent(self.eio_read)),
@@ -104,10 +103,8 @@ impl fmt::Display for Profile {
             ("slow-read", self.slow_read_ms, format!("{}ms", self.slow_read_ms)),
             ("slow-write", self.slow_write_ms, format!("{}ms", self.slow_write_ms)),
         ];
-        let set = settings.into_iter().filter(|(_, value, _)| *value > 0.0);
-        let mut text: Vec<String> = set.map(|(name, _, text)| format!("{name}={text}")).collect();
-        text.extend(self.room_mib.map(|mib| format!("room={mib}MiB")));
-        f.write_str(&text.join("+"))
+        let room = self.room_mib.map(|mib| ("room", 1.0, format!("{mib}MiB")));
+        f.write_str(&settings::text(settings.into_iter().chain(room)))
     }
 }
 

@@ -7,7 +7,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 use serde::{Deserialize, Serialize};
 
 use crate::settings;
-use crate::settings::Named;
+use crate::settings::{Named, percent};
 
 /// The faults applied to a flow's packets, in the terms of `tc netem`. Text: `delay=100ms+jitter=20ms+loss=5%`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -105,10 +105,6 @@ impl fmt::Display for Gilbert {
         }
         Ok(())
     }
-}
-
-fn percent(share: f64) -> String {
-    format!("{}%", settings::round(share * 100.0))
 }
 
 /// The setting names in the text form of a [`Profile`], each with the expected value.
@@ -236,9 +232,7 @@ impl fmt::Display for Profile {
             ("corrupt", self.corrupt, percent(self.corrupt)),
             ("rate", self.rate_kbit, format!("{}kbit", self.rate_kbit)),
         ];
-        let set = settings.into_iter().filter(|(_, value, _)| *value > 0.0);
-        let text: Vec<String> = set.map(|(name, _, text)| format!("{name}={text}")).collect();
-        f.write_str(&text.join("+"))
+        f.write_str(&settings::text(settings))
     }
 }
 
