@@ -150,7 +150,7 @@ impl Trials {
                 };
             }
             None => {
-                let word = if self.trouble.is_empty() { "VALID" } else { "UNKNOWN" };
+                let word = if self.trouble.is_empty() && self.runs > 0 { "VALID" } else { "UNKNOWN" };
                 let _ = writeln!(text, "{word}  not invalid {again}in {runs}");
                 text.extend(
                     exactly
@@ -220,6 +220,7 @@ mod tests {
         let trials = Trials { runs: 3, ..Trials::default() };
         assert_eq!(trials.text("latest", false), "VALID  not invalid in 3 runs\n");
         assert_eq!(trials.text("latest", true), "VALID  not invalid again in 3 runs\n");
+        assert_eq!(Trials::default().text("latest", false), "UNKNOWN  not invalid in 0 runs\n");
     }
 
     #[test]
