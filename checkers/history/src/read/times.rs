@@ -106,7 +106,8 @@ impl Times {
             self.is_inferred = true;
             self.scale(unit_ns, history);
         }
-        history.about.lacks_time_unit = self.is_inferred && self.first < Some(SINCE_1970_NS);
+        history.about.lacks_time_unit =
+            self.is_inferred && self.first.is_some_and(|first| !TODAY_S.contains(&(first / SECOND_NS)));
         if let Some(first) = self.first.filter(|&first| first >= SINCE_1970_NS) {
             history
                 .records

@@ -369,8 +369,8 @@ impl Checking<'_> {
         };
         if let Some(checker) = chosen.judge.measures_time().filter(|_| history.lacks_time_unit()) {
             bail!(BadArgument(format!(
-                "{name}: the times are fractions of an unknown unit, and {checker} measures time; state the unit, as in \
-                 --time-unit s"
+                "{name}: the times are fractions of an unknown unit, and {checker} measures time; state the unit, \
+                 as in --time-unit s"
             )));
         }
         Ok((chosen, facts))

@@ -378,7 +378,8 @@ fn skipped_fields_are_named_and_flags_read_them() {
 #[test]
 fn a_checker_that_measures_time_needs_the_unit_of_fractions() {
     let folder = Folder::new();
-    for (file, seconds) in [("bare.jsonl", "0"), ("dates.jsonl", "1790000000")] {
+    for (file, seconds) in [("bare.jsonl", "0"), ("uptime.jsonl", "200000000"), ("dates.jsonl", "1790000000")]
+    {
         let line =
             |(at, line): (usize, &str)| line.replacen('{', &format!("{{\"time\":{seconds}.{at}5,"), 1) + "\n";
         folder.write(file, String::from_iter(format!("{WRITTEN}{READ}").lines().enumerate().map(line)));
@@ -386,6 +387,7 @@ fn a_checker_that_measures_time_needs_the_unit_of_fractions() {
     }
     for checker in ["staleness", "delta-atomicity"] {
         refused(&folder, &format!("check bare.jsonl -c {checker}"), &[checker, "--time-unit"]);
+        refused(&folder, &format!("check uptime.jsonl -c {checker}"), &[checker, "--time-unit"]);
         folder.squall(&format!("check bare.jsonl -c {checker} --time-unit ms")).code(0);
         folder.squall(&format!("check dates.jsonl -c {checker}")).code(0);
     }
