@@ -54,8 +54,8 @@ pub(super) fn suite(squall: &Squall, args: &SuiteArgs, store: &Store, json: bool
 
 /// `squall compare`.
 pub(super) fn compare(squall: &Squall, args: &CompareArgs, store: &Store, json: bool) -> Result<Exit> {
-    let mut spec = parse::test(&[])?.nemesis(&args.nemesis).rate(args.rate).time_limit(args.time_limit);
+    let mut spec = parse::test(&[])?.nemesis(&args.nemesis).time_limit(args.time_limit);
     spec.environment.nodes = args.nodes.map(|nodes| nodes.to_string()).or(spec.environment.nodes);
-    let spec = TestSpec { seed: args.seed, ..spec.interval(args.interval) };
+    let spec = TestSpec { seed: args.seed, rate: args.rate, ..spec.interval(args.interval) };
     runtime()?.block_on(crate::compare::compare(squall, &args.systems, spec, store, json))
 }

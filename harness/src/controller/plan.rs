@@ -29,6 +29,9 @@ pub(crate) const JUDGE_MAX: Duration = Duration::from_secs(600);
 /// clients, the final reads, removing keys and writing the report.
 const OVERHEAD_MAX: Duration = Duration::from_secs(300);
 
+/// The operations per second of a test that names no rate.
+const RATE_HZ: f64 = 300.0;
+
 /// A longer test of a set has only as many operations as one of this length, unless it names a rate.
 const SET_GROWS_FOR: Duration = Duration::from_secs(30 * 60);
 
@@ -221,13 +224,11 @@ pub(crate) fn system(squall: &Squall, spec: &TestSpec) -> Result<System> {
     Ok(System { name: target_name, target, environment, options: target_options, spec })
 }
 
-/// The rate of operations; `None` for as many as the clients can do. A read returns the whole set, so only a bound on
-/// the set's size can bound the controller's memory and the time that the final reads take.
-fn rate_hz(spec: &TestSpec, op_set: &str) -> Option<f64> {
-    if op_set == "set" && spec.rate == TestSpec::default().rate && spec.time_limit > SET_GROWS_FOR {
-        return Some((spec.rate * SET_GROWS_FOR.div_duration_f64(spec.time_limit)).floor().max(1.0));
-    }
-    (spec.rate > 0.0).then_some(spec.rate)
+/// The rate for a long test of a set that names none. A read returns the whole set, so only a bound on the set's size
+/// can bound the controller's memory and the time that the final reads take.
+fn lowered_rate(spec: &TestSpec, op_set: &str) -> Option<f64> {
+    let applies = op_set == "set" && spec.rate.is_none() && spec.time_limit > SET_GROWS_FOR;
+    applies.then(|| (RATE_HZ * SET_GROWS_FOR.div_duration_f64(spec.time_limit)).floor().max(1.0))
 }
 
 /// Builds the plan for one run of this test.
@@ -298,6 +299,7 @@ pub(crate) fn plan(squall: &Squall, spec: &TestSpec, store: &Store, seed: u64, q
     };
     schedule.check_maintenance(target.as_ref(), nodes.len()).map_err(|error| bad(&format!("{error:#}")))?;
     let stored = spec.redacted(|option| target.is_choice(option));
+    let lowered_rate = lowered_rate(spec, &workload.op_set);
     let config = RunConfig {
         version: env!("CARGO_PKG_VERSION").to_owned(),
         argv: stored.command_line(),
@@ -310,7 +312,7 @@ pub(crate) fn plan(squall: &Squall, spec: &TestSpec, store: &Store, seed: u64, q
         nodes,
         concurrency: concurrency as u32,
         schedule: schedule_text,
-        rate_hz: rate_hz(spec, &workload.op_set),
+        rate_hz: Some(spec.rate.or(lowered_rate).unwrap_or(RATE_HZ)).filter(|&rate| rate > 0.0),
         time_limit_s: spec.time_limit.as_secs_f64(),
         extra: recorded(&environment, promise),
         ..RunConfig::default()
@@ -354,6 +356,7 @@ pub(crate) fn plan(squall: &Squall, spec: &TestSpec, store: &Store, seed: u64, q
         hold: false,
         hold_at: None,
         ends_at_crash: false,
+        lowered_rate,
         pcap: spec.pcap,
         data_cap: spec.data_cap,
         target_file: systems::file::file_of(&spec.target),
@@ -439,6 +442,6 @@ mod tests {
         assert_eq!(rates, [300.0, 300.0, 150.0, 18.0].map(Some));
         assert_eq!(rate(test("set-reads", 60)), Some(150.0));
         assert_eq!(rate(test("register", 60)), Some(300.0));
-        assert_eq!([500.0, 0.0].map(|given| rate(test("set", 60).rate(given))), [Some(500.0), None]);
+        assert_eq!([RATE_HZ, 0.0].map(|given| rate(test("set", 60).rate(given))), [Some(RATE_HZ), None]);
     }
 }

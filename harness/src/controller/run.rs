@@ -56,6 +56,8 @@ pub(crate) struct Plan {
     pub(crate) secrets: Vec<String>,
     /// The operations that the clients perform.
     pub(crate) workload: Workload,
+    /// The rate of operations, if it is lower than the usual default in order to bound the size of a set.
+    pub(crate) lowered_rate: Option<f64>,
     /// The faults and their timing.
     pub(crate) schedule: Schedule,
     /// Whether the run goes past its time limit until the schedule is over, as a replay does.
@@ -117,6 +119,11 @@ pub(crate) async fn run(
     run: &Run,
     stop: watch::Receiver<bool>,
 ) -> Result<(Ran, OpenCluster)> {
+    if let Some(rate) = plan.lowered_rate.filter(|_| !plan.quiet) {
+        eprintln!(
+            "note     The rate is {rate} ops/s, so that the set stays small enough to read; --rate sets another."
+        );
+    }
     let mut display = Display::new(Duration::from_secs_f64(plan.config.time_limit_s), plan.quiet);
     let [opening, starting, _] = plan.environment.phases();
     display.event(Event::Phase(opening));

@@ -53,7 +53,8 @@ pub struct TestSpec {
     /// A number, or a multiple of the number of nodes such as `2n`.
     pub(crate) concurrency: String,
     pub(crate) sticky: bool,
-    pub(crate) rate: f64,
+    /// `None` for the default, which depends on the workload and the time limit.
+    pub(crate) rate: Option<f64>,
     pub(crate) time_limit: Duration,
     pub(crate) interval: Duration,
     pub(crate) op_timeout: Duration,
@@ -166,7 +167,7 @@ impl Default for TestSpec {
             environment: EnvironmentSpec::default(),
             concurrency: "2n".to_owned(),
             sticky: false,
-            rate: 300.0,
+            rate: None,
             time_limit: Duration::from_secs(30),
             interval: Duration::from_secs(5),
             op_timeout: Duration::from_secs(5),
@@ -222,7 +223,7 @@ impl TestSpec {
 
     /// Sets the operations per second over all clients; 0 means as many as possible.
     pub fn rate(self, rate: f64) -> TestSpec {
-        TestSpec { rate, ..self }
+        TestSpec { rate: Some(rate), ..self }
     }
 
     /// Sets the run time of the clients, without start-up, healing and final reads.

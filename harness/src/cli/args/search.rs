@@ -7,7 +7,6 @@ use clap::{Arg, Args, Subcommand, ValueEnum};
 use squall_targets::cluster::local::NODES_MAX;
 
 use super::test::TestArgs;
-use crate::TestSpec;
 use crate::spec::values::{parse_duration, parse_rate, parse_seed};
 
 /// `squall hunt`.
@@ -274,9 +273,9 @@ pub(crate) struct CompareArgs {
     /// Number of nodes.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=NODES_MAX as i64))]
     pub(crate) nodes: Option<u8>,
-    /// Operations per second over all clients.
-    #[arg(long, short, value_name = "HZ", default_value = TestSpec::default_of("rate"), value_parser = parse_rate)]
-    pub(crate) rate: f64,
+    /// Operations per second over all clients; by default as in `squall test`.
+    #[arg(long, short, value_name = "HZ", value_parser = parse_rate)]
+    pub(crate) rate: Option<f64>,
     /// Run time of the clients in each run.
     #[arg(long, value_name = "TIME", default_value = "20s", value_parser = parse_duration)]
     pub(crate) time_limit: Duration,

@@ -93,11 +93,11 @@ pub(crate) struct TestArgs {
     /// Keep each client on its node. By default a client moves on to the next node when its node does not answer.
     #[arg(long, help_heading = CLIENTS, env = "SQUALL_STICKY")]
     pub(crate) sticky: bool,
-    /// Operations per second over all clients; 0 for as many as they can. For a set, the default falls in tests of
-    /// more than 30 minutes.
+    /// Operations per second over all clients; 0 for as many as they can. By default 300, and less for a set in a test
+    /// of more than 30 minutes.
     #[arg(long, short, help_heading = CLIENTS, env = "SQUALL_RATE", value_name = "HZ")]
-    #[arg(default_value = TestSpec::default_of("rate"), value_parser = parse_rate)]
-    pub(crate) rate: f64,
+    #[arg(value_parser = parse_rate)]
+    pub(crate) rate: Option<f64>,
     /// Run time of the clients, without start-up, healing and final reads.
     #[arg(long, help_heading = CLIENTS, env = "SQUALL_TIME_LIMIT", value_name = "TIME")]
     #[arg(default_value = TestSpec::default_of("time-limit"), value_parser = parse_seconds)]

@@ -388,7 +388,7 @@ impl Space<'_> {
             spec.concurrency = clients.concurrency;
         }
         if !self.is_given("rate") {
-            spec.rate = clients.rate;
+            spec.rate = Some(clients.rate);
         }
         // `overload` treats a time-out at the end of the run as a violation.
         if !self.is_given("op_timeout") && workload != "overload" {

@@ -67,7 +67,9 @@ fn two_hundred_runs_have_every_kind_of_fault_and_of_run() {
         squall_nemeses::registry::built_in().map(|entry| entry.name).filter(dealt).collect();
     assert_eq!(kinds(&runs), all);
     assert!(runs.iter().any(|run| run.spec.environment.node_count() == 1 && !run.faults.is_empty()));
-    assert!(runs.iter().any(|run| run.spec.rate == 0.0 && run.spec.faults == Faults::List("none".into())));
+    assert!(
+        runs.iter().any(|run| run.spec.rate == Some(0.0) && run.spec.faults == Faults::List("none".into()))
+    );
     assert!(runs.iter().any(|run| run.spec.options.len() > QUICK_OPTIONS + 1), "options are combined");
     let general = |run: &&Drawn| {
         ["register", "set", "set-reads", "append"].contains(&run.spec.workload.as_deref().unwrap())
