@@ -87,8 +87,10 @@ impl<R: Read> ReadAhead<R> {
 
     /// Starts threads, once, that end when this reader is dropped. Without any, the parser's thread runs all jobs.
     fn start_workers(&mut self) {
-        let has_workers = std::mem::replace(&mut self.has_workers, true);
-        for _ in (0..self.division.workers).filter(|_| !has_workers) {
+        if std::mem::replace(&mut self.has_workers, true) {
+            return;
+        }
+        for _ in 0..self.division.workers {
             let unclaimed = self.unclaimed.clone();
             let next = move || unclaimed.lock().ok()?.recv().ok();
             let _ = thread::Builder::new().spawn(move || std::iter::from_fn(next).for_each(Job::run));

@@ -22,7 +22,8 @@ pub(crate) struct ParsedAhead {
     /// The number of events that the parser has taken from here.
     #[cfg(test)]
     pub(crate) taken: usize,
-    /// Parses the event layouts that the parser has seen. `None` until it has seen one, and if that is of little use.
+    /// Parses the event layouts that the parser has seen. `None` before the first layout, and after a block
+    /// of which the parser could take only a few events.
     pub(super) block_parser: Option<BlockParser>,
     blocks: VecDeque<ParsedBlock>,
 }

@@ -7,7 +7,7 @@ use crate::syntax::json::write_integer;
 /// The number of transactions whose texts are made together.
 const CHUNK: usize = 256;
 
-/// A text that has every sequence of bytes other than digits that the text of a transaction can have.
+/// Any part of a transaction's text that has no digit is also a part of this text.
 const SAMPLE: &[u8] = br#"[["r",0,null],["r",0,null],["w",0,0],["r",0,null]] [["w",0,0],["w",0,0]]"#;
 
 /// A read or a write of a register whose key and value are small natural numbers.

@@ -213,8 +213,8 @@ impl<M: Model> Linearizable<M> {
             _ if has_many_appends && is_empty_map => completion_order::judge(history, &mut objects, budget),
             Some(names) if !has_many_appends => {
                 let initial = (&initial, unique_writes::empty_is_initial(&model, &names, &initial));
-                let keys = (self.keys, Shard::count_for(history));
-                unique_writes::judge(&names, keys, initial, history, &mut objects, budget)
+                let shards = Shard::count_for(history);
+                unique_writes::judge(&names, self.keys, shards, initial, history, &mut objects, budget)
             }
             _ => Ok(None),
         };

@@ -38,7 +38,8 @@ pub(crate) fn empty_is_initial<M: Model>(model: &M, names: &RegisterNames, initi
 /// Returns `None` if the whole history is left to the search, for example to report a completion without an invocation.
 pub(crate) fn judge(
     names: &RegisterNames,
-    (keys, shards): (Keys, usize),
+    keys: Keys,
+    shards: usize,
     (initial, empty_is_initial): (&Value, bool),
     history: &History,
     objects: &mut Objects,
@@ -280,7 +281,8 @@ impl<'h> Pass<'h> {
 
     /// With this many clusters, the integers below this bound go into `dense`.
     fn dense_below(&self, clusters: usize) -> usize {
-        6 * self.shard.count * clusters + INTERVAL
+        // A shard has only its share of the values, and shares differ in size.
+        (6 * self.shard.count - 2) * clusters + INTERVAL
     }
 
     /// Grows the table of processes to include `process`, whose number may be far beyond all earlier ones.

@@ -43,6 +43,7 @@ impl Loader {
         count
     }
 
+    /// This notes the label and the time before it decides. That is harmless, because `push` would note the same ones.
     #[inline]
     fn push_if_ordinary(&mut self, event: &Event, tables: &mut Tables) -> Option<()> {
         let index = self.history.len();

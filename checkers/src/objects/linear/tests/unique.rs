@@ -81,10 +81,11 @@ fn the_number_of_shards_does_not_change_the_result() {
     for _ in 0..cases(30_000) {
         let history = with_keys(&mut source);
         let [one, two, three] = [1, 2, 3].map(|shards| {
-            let (keys, mut objects) = ((Keys::Independent, shards), Objects::default());
+            let (keys, mut objects) = (Keys::Independent, Objects::default());
             let direct = unique_writes::judge(
                 &names,
                 keys,
+                shards,
                 (&json!(null), false),
                 &history,
                 &mut objects,
