@@ -55,14 +55,16 @@ impl Totals {
     /// Counts the invoked operations and the clients that invoked them.
     #[doc(hidden)]
     pub fn ops_and_clients(history: &History) -> (usize, usize) {
-        let (mut ops, mut is_known, mut others) = (0, vec![false; history.len()], HashSet::new());
-        for op in history.iter().filter(|op| op.kind() == Type::Invoke) {
+        let invocations = history.labels_of_clients().into_iter().filter(|label| label.kind == Type::Invoke);
+        let ops = invocations.map(|label| label.events as usize).sum();
+        let (mut is_known, mut others) = (vec![false; history.len()], HashSet::new());
+        // Completions name no further clients, but skipping them would cost a mispredicted branch.
+        for op in history.iter() {
             let Process::Client(id) = op.process() else { continue };
             match is_known.get_mut(id as usize) {
                 Some(is_known) => *is_known = true,
                 None => _ = others.insert(id),
             }
-            ops += 1;
         }
         (ops, is_known.into_iter().filter(|&is_known| is_known).count() + others.len())
     }
