@@ -68,12 +68,12 @@ pub(crate) struct Transactions {
     steps: Vec<Step>,
     /// For each transaction, the end of its steps.
     ends: Vec<usize>,
-    texts: Vec<OnceLock<Texts>>,
+    texts: Vec<OnceLock<Chunk>>,
 }
 
 /// The texts of the values of [`CHUNK`] transactions.
 #[derive(Clone, Debug)]
-struct Texts {
+struct Chunk {
     bytes: Vec<u8>,
     /// The start of each text, and the end of the last.
     bounds: Vec<usize>,
@@ -121,7 +121,7 @@ impl Transactions {
                 bounds.push(bytes.len());
             }
             bytes.shrink_to_fit();
-            Texts { bytes, bounds }
+            Chunk { bytes, bounds }
         });
         &texts.bytes[texts.bounds[at]..texts.bounds[at + 1]]
     }
