@@ -225,10 +225,11 @@ mod tests {
     /// The lines of a history of interleaved clients. Each has one of a few layouts, and rarely something unusual.
     fn lines(rng: &mut Random, format: FileFormat, count: usize) -> Vec<String> {
         let [has_index, has_time, has_key] = [(); 3].map(|()| rng.below(2) == 0);
-        let (mut open, mut skipped) = ([None; 6], 0);
+        let (is_serial, mut open, mut skipped) = (rng.below(4) == 0, [None; 6], 0);
         let line = |at: usize| {
             let oddity = rng.below(count);
-            let client = rng.below(3 + 3 * at / count);
+            let busy = open.iter().position(Option::is_some).filter(|_| is_serial);
+            let client = busy.unwrap_or_else(|| rng.below(3 + 3 * at / count));
             let process = ["0", "\"alice\"", "1", "\"bob\"", "70"][client].to_owned();
             let (kind, f) = match open[client].take() {
                 None => ("invoke", *open[client].insert(["read", "write", "frobnicate"][rng.below(3)])),
@@ -236,11 +237,12 @@ mod tests {
                     (["ok", "ok", "fail", "info"][rng.below(4)], if oddity == 0 { "other" } else { f })
                 }
             };
-            let value = ["1", "[3, 4]", "\"a b\"", "[[\"r\", 1, [2, 3]]]", "1.5"][rng.below(41) / 10];
+            let value = ["1", "[3, 4]", "\"a b\"", "[[\"r\", 1, [2, 3]]]"][rng.below(4)];
+            let value = if rng.below(20) == 0 { ["1.5", r#""\n""#][rng.below(2)] } else { value };
             let name =
                 |name: &str| if format == FileFormat::Edn { format!(":{name}") } else { format!("{name:?}") };
             skipped += usize::from(oddity == 1);
-            let time = if oddity == 2 && format == FileFormat::Edn { 0 } else { 10 * at };
+            let time = if oddity == 2 && (is_serial || format == FileFormat::Edn) { 0 } else { 10 * at };
             let fields = [
                 ("index", has_index.then(|| (at + skipped).to_string())),
                 ("time", (has_time != (oddity == 3)).then(|| time.to_string())),
