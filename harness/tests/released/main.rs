@@ -4,6 +4,8 @@
 //! so this test stops compiling when one changes. The tests below try the old names that forward to new ones.
 #![expect(deprecated)]
 
+mod refkv;
+
 #[expect(unused, clippy::all, reason = "generated code that only has to compile")]
 mod ed465d2 {
     mod harness {

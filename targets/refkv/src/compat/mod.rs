@@ -11,8 +11,6 @@ pub mod raft;
 pub(crate) mod runtime;
 pub(crate) mod state;
 mod sys;
-#[cfg(test)]
-mod tests;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;

@@ -1,12 +1,12 @@
-//! Tests that the old names still work.
+//! Tests that the old names of the reference KV still work.
 
-use crate::bug::{BUGS, Bugs, DESIGNS, LEASE};
-use crate::peer::{Hello, Links, read_link};
-use crate::raft::{Body, Config, Durable, Input, Message, Node, Payload, Record, Vote};
-use crate::server::{Event, View};
-use crate::store::{Command, Query, Reply};
-use crate::wal::Wal;
 use serde_json::Value;
+use squall_refkv::bug::{BUGS, Bugs, DESIGNS, LEASE};
+use squall_refkv::peer::{Hello, Links, read_link};
+use squall_refkv::raft::{Body, Config, Durable, Input, Message, Node, Payload, Record, Vote};
+use squall_refkv::server::{Event, View};
+use squall_refkv::store::{Command, Query, Reply};
+use squall_refkv::wal::Wal;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::{mpsc, watch};
 
@@ -39,7 +39,10 @@ async fn messages_cross_a_link() {
 #[test]
 fn bugs_and_designs_are_todays_of_the_same_name() {
     for bug in BUGS {
-        assert_eq!(format!("{:?}", bug.kind), format!("{:?}", crate::catalog::BugKind::from(bug.kind)));
+        assert_eq!(
+            format!("{:?}", bug.kind),
+            format!("{:?}", squall_refkv::catalog::BugKind::from(bug.kind))
+        );
     }
     assert_eq!([DESIGNS[0].name, DESIGNS[1].name], ["raft", LEASE]);
 }
@@ -63,7 +66,11 @@ async fn a_node_serves_a_write_through_the_router() {
     assert_eq!((node.status().role, node.log().len()), ("leader", 1));
     let view = View { status: node.status(), wal: Default::default(), sent: 0, dropped: 0, connects: 0 };
     let (events, mut inbox) = mpsc::channel(1);
-    let router = crate::http::router(crate::http::Api { events, view: watch::channel(view).1, peer_port: 1 });
+    let router = squall_refkv::http::router(squall_refkv::http::Api {
+        events,
+        view: watch::channel(view).1,
+        peer_port: 1,
+    });
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let addr = listener.local_addr().unwrap();
     tokio::spawn(axum::serve(listener, router).into_future());
