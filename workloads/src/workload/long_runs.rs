@@ -89,7 +89,15 @@ fn registers_and_transactions_are_judged_in_parts() {
 
 #[test]
 fn logs_are_judged_in_parts() {
-    is_judged_in_parts("log", 24_000, Fault::LostWrite(2_000), 2);
+    let invalid = events("log", Fault::LostWrite(2_000), 24_000);
+    assert_eq!(compare("log", &invalid, false).valid, Valid::False);
+}
+
+#[test]
+fn valid_logs_and_logs_that_are_cut_off_are_judged_in_parts() {
+    if squall_testkit::runs_long_tests() {
+        is_judged_in_parts("log", 24_000, Fault::LostWrite(2_000), 2);
+    }
 }
 
 #[test]
