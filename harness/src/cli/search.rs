@@ -201,12 +201,7 @@ pub(super) fn rerun(
     } else {
         print!("{}", trials.text(&summary::name(run.dir()), was_invalid));
     }
-    Ok(match trials.signalled {
-        _ if !trials.hits.is_empty() => Exit::Invalid,
-        Some(exit) => exit,
-        None if !trials.trouble.is_empty() => Exit::Unknown,
-        None => Exit::Valid,
-    })
+    Ok(trials.signalled.filter(|_| trials.hits.is_empty()).unwrap_or(trials.valid().into()))
 }
 
 /// `squall shrink`.

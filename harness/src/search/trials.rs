@@ -118,9 +118,16 @@ impl Trials {
             _ => child.forget(),
         }
     }
-}
 
-impl Trials {
+    /// The verdict on all runs together. It is unknown if there was none, or if one had no verdict.
+    pub(crate) fn valid(&self) -> Valid {
+        match self.hits.is_empty() {
+            false => Valid::False,
+            true if self.trouble.is_empty() && self.runs > 0 => Valid::True,
+            true => Valid::Unknown,
+        }
+    }
+
     /// The final summary as text, for the run with this [name](crate::output::summary::name).
     pub(crate) fn text(&self, run: &str, was_invalid: bool) -> String {
         let again = if was_invalid { "again " } else { "" };
@@ -150,8 +157,7 @@ impl Trials {
                 };
             }
             None => {
-                let word = if self.trouble.is_empty() && self.runs > 0 { "VALID" } else { "UNKNOWN" };
-                let _ = writeln!(text, "{word}  not invalid {again}in {runs}");
+                let _ = writeln!(text, "{}  not invalid {again}in {runs}", self.valid().word());
                 text.extend(
                     exactly
                         .is_some()
