@@ -22,6 +22,7 @@ mod switch;
 mod sys;
 #[cfg(test)]
 mod testnet;
+mod threads;
 mod throttle;
 
 pub use clock::{CALLS, CLOCK, Clock, Clocks, MACHINE_CLOCK, MachineClock, MachineClockArgs, Skew};

@@ -263,7 +263,7 @@ impl NodeFault for Throttle {
         let shared = Arc::new(Shared { kind: self.kind, when: self.when, share, look, stop, seen });
         let keeper = {
             let shared = shared.clone();
-            thread::Builder::new().name(self.kind.into()).spawn(move || shared.keep())?
+            crate::threads::spawn(self.kind, move || shared.keep())?
         };
         self.acting = Some((shared.clone(), keeper));
         thread::sleep(FIRST);

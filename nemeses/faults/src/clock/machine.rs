@@ -194,7 +194,7 @@ impl NodeFault for MachineClock {
         let is_ns = truth.ahead_ns();
         let keeper = {
             let shared = shared.clone();
-            thread::Builder::new().name("machine-clock".into()).spawn(move || shared.keep())
+            crate::threads::spawn("machine-clock", move || shared.keep())
         };
         let confirmed = is_ns.abs_diff(asked_ns) < OTHERS_NS;
         match keeper {

@@ -100,7 +100,7 @@ fn hang(caller: u32, reply: ReplyEmpty) {
         reply.error(Errno::EIO);
     };
     // If no thread can be spawned, the reply is dropped and the call fails with an error.
-    let _ = thread::Builder::new().name("held".into()).spawn(held);
+    let _ = crate::threads::spawn("held", held);
 }
 
 /// Whether the thread has a pending SIGKILL or has exited.

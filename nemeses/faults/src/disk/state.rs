@@ -3,7 +3,6 @@
 use std::collections::HashMap;
 use std::ffi::OsString;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError, mpsc};
-use std::thread;
 use std::time::{Duration, Instant};
 
 use nix::errno::Errno;
@@ -210,7 +209,8 @@ impl Disk {
             return done(&mut state, false);
         }
         let number = state.waiting.begin();
-        let (disk, (hand, handed)) = (self.clone(), mpsc::channel::<F>());
+        let (disk, (hand, handed)) =
+            (self.clone(), mpsc::channel::<Box<dyn FnOnce(&mut State, bool) + Send>>());
         let late = move || {
             // The callback is sent only after this thread has been spawned.
             let Ok(done) = handed.recv() else { return };
@@ -224,10 +224,10 @@ impl Disk {
             done(&mut state, failed);
         };
         // One thread per delayed call, so at most as many as the target has threads.
-        match thread::Builder::new().name("held".into()).spawn(late) {
+        match crate::threads::spawn("held", late) {
             Ok(_) => {
                 state.counts.held[deed as usize] += 1;
-                let _ = hand.send(done);
+                let _ = hand.send(Box::new(done));
             }
             Err(error) => {
                 eprintln!("cannot start a thread to delay a call: {error}; the call is not delayed");

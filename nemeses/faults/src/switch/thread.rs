@@ -5,7 +5,7 @@ use std::os::fd::{AsFd as _, OwnedFd};
 use std::os::unix::net::UnixStream;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
-use std::thread::{Builder, JoinHandle};
+use std::thread::JoinHandle;
 use std::time::Instant;
 
 use anyhow::{Context as _, Result, ensure};
@@ -61,7 +61,7 @@ impl Running {
         }
         let (own, isolated) = (shared.clone(), Isolated::new(ports.clone()).context("isolating the ports")?);
         // The thread inherits this network namespace. It owns `isolated`, so the bridge takes over however it exits.
-        let thread = Builder::new().name("switch".into()).spawn(move || {
+        let thread = crate::threads::spawn("switch", move || {
             let _isolated = isolated;
             crate::sys::prefer_this_thread();
             if let Err(error) = serve(&own, &socket, &woken) {

@@ -8,7 +8,7 @@ use std::os::fd::AsFd as _;
 use std::path::PathBuf;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::thread::{Builder, JoinHandle};
+use std::thread::JoinHandle;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context as _, Result};
@@ -96,8 +96,7 @@ impl Tap {
         let ports = Port::all().context("listing the ports")?;
         let ring = open_ring(&ports).context("opening a packet socket")?;
         let (stop, stopped) = mpsc::channel();
-        let thread =
-            Builder::new().name("tap".into()).spawn(move || tap(ring, &ports, &traffic, &stopped))?;
+        let thread = crate::threads::spawn("tap", move || tap(ring, &ports, &traffic, &stopped))?;
         Ok(Tap(Some((stop, thread))))
     }
 }

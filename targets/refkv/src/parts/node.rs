@@ -327,10 +327,13 @@ impl Kept {
 
     /// The values whose names start with `prefix`, keyed by the rest of the name.
     pub fn all<T: DeserializeOwned>(&self, prefix: &str) -> BTreeMap<String, T> {
-        let from = self.0.range(prefix.to_owned()..);
-        from.map_while(|(name, value)| Some((name.strip_prefix(prefix)?.to_owned(), value)))
-            .filter_map(|(name, value)| Some((name, serde_json::from_value(value.clone()).ok()?)))
-            .collect()
+        // `collect` would compile a sort for each type of value.
+        let mut all = BTreeMap::new();
+        for (name, value) in self.0.range(prefix.to_owned()..) {
+            let Some(rest) = name.strip_prefix(prefix) else { break };
+            all.extend(serde_json::from_value(value.clone()).map(|value| (rest.to_owned(), value)));
+        }
+        all
     }
 }
 

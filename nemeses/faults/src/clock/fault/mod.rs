@@ -285,7 +285,7 @@ impl Clock {
         let done = shared.skew(pids, false);
         let keeper = {
             let shared = shared.clone();
-            thread::Builder::new().name("clock".into()).spawn(move || shared.keep())?
+            crate::threads::spawn("clock", move || shared.keep())?
         };
         self.acting = Some(Acting { shared: shared.clone(), keeper, is_healed });
         Ok((shared, done?))
