@@ -58,8 +58,6 @@ mod models;
 mod objects;
 mod operations;
 mod outcome;
-#[doc(hidden)]
-pub mod parallel;
 mod prefilled;
 mod recovered;
 mod registers;
@@ -93,8 +91,11 @@ pub use registers::sequential::{self, Sequential};
 pub use registers::session::{self, Guarantee, Session};
 pub use squall_history as history;
 use squall_history::intern;
+#[doc(hidden)]
+pub use squall_history::parallel;
 #[doc(inline)]
 pub use squall_history::read_file;
+use squall_history::sort;
 pub use squall_history::{
     Anomaly, Budget, Checker, Edge, Fault, FaultEvent, FaultSummary, History, Lease, Op, Phase, Process,
     Properties, Receipt, Recovery, Spent, Type, Unknown, Valid, Value, Verdict, checker, from_fn, oks_by_key,

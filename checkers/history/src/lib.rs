@@ -35,11 +35,15 @@ mod meaning;
 pub mod node_names;
 mod op;
 mod op_ref;
+#[doc(hidden)]
+pub mod parallel;
 mod quantile;
 mod read;
 #[doc(hidden)]
 pub mod sentence;
 mod shell;
+#[doc(hidden)]
+pub mod sort;
 mod store;
 mod syntax;
 #[doc(hidden)]
@@ -48,6 +52,7 @@ pub mod unknown;
 pub mod verdict;
 mod write;
 
+use std::collections::HashSet;
 use std::fmt;
 use std::sync::OnceLock;
 
@@ -86,7 +91,8 @@ pub use store::about::Origin;
 #[doc(hidden)]
 pub use store::intern;
 use store::label::Labels;
-use store::open_ops::OpenOps;
+#[doc(hidden)]
+pub use store::open_ops::OpenOps;
 pub use store::raw::{Entries, Items, Raw};
 #[doc(hidden)]
 pub use store::scan::{Does, Scan};
@@ -195,7 +201,21 @@ impl History {
     /// All events in order.
     #[inline]
     pub fn iter(&self) -> impl ExactSizeIterator<Item = OpRef<'_>> + Clone {
-        (0..self.len()).map(|index| OpRef { history: self, index })
+        self.between(0..self.len())
+    }
+
+    /// The number of client processes.
+    #[doc(hidden)]
+    pub fn client_count(&self) -> usize {
+        let (mut is_known, mut others) = (vec![false; self.len()], HashSet::new());
+        // Completions name no further clients, but skipping them would cost a mispredicted branch.
+        for record in self.records.iter().filter(|record| record.process != u32::MAX) {
+            match is_known.get_mut(record.process as usize) {
+                Some(is_known) => *is_known = true,
+                None => _ = others.insert(record.process),
+            }
+        }
+        is_known.into_iter().filter(|&is_known| is_known).count() + others.len()
     }
 
     /// Whether the events are in real-time order. Formats that only list each session's operations have no such order:

@@ -77,7 +77,8 @@ impl Singles {
     fn covers(&self, value: Raw<'_>) -> bool {
         match value {
             Raw::Pair(..) => self.scalars_keyed,
-            Raw::Text(text) => self.scalars_keyed && text.starts_with(b"[\"") && !text.ends_with(b"]]"),
+            Raw::Text([.., b']', b']']) => false,
+            Raw::Text(text) => self.scalars_keyed && matches!(text, [b'[', b'"', ..]),
             Raw::Null | Raw::Bool(_) | Raw::Int(_) => self.scalars && self.others,
         }
     }

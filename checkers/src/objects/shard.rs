@@ -6,14 +6,12 @@ use std::ops::Range;
 
 use crate::history::{Raw, split_input};
 use crate::intern::FastBuild;
-use crate::parallel::threads;
 use crate::{History, Process, Type};
 
-/// A shorter history is checked in a few milliseconds.
-const EVENTS_MIN: usize = 1 << 17;
-
-/// Every shard scans all events, so more would add much work and save little time.
-const SHARDS_MAX: usize = 4;
+/// The maximum size of a table of processes. Histories with higher process numbers are left to slower methods.
+pub(super) fn processes_max(history: &History) -> usize {
+    history.len().saturating_mul(4).clamp(1 << 12, 1 << 22)
+}
 
 /// One of several disjoint groups of keys.
 #[derive(Clone, Copy, Debug)]
@@ -25,11 +23,6 @@ pub(super) struct Shard {
 impl Shard {
     /// All operations, with or without keys.
     pub(super) const WHOLE: Shard = Shard { number: 0, count: 1 };
-
-    /// The number of shards that is worthwhile for a history with keys.
-    pub(super) fn count_for(history: &History) -> usize {
-        if history.len() < EVENTS_MIN { 1 } else { threads(SHARDS_MAX) }
-    }
 
     #[inline(always)]
     fn has(self, key: Raw<'_>) -> bool {
@@ -56,26 +49,24 @@ impl Selection {
     }
 
     /// The shard's events in this range. `None` if the history cannot be divided, because an invocation has no key or a
-    /// process has a number of `processes_max` or more.
-    pub(super) fn of(
-        &mut self,
-        history: &History,
-        range: Range<usize>,
-        processes_max: usize,
-    ) -> Option<&[u32]> {
-        self.events.clear();
-        self.events.extend(range.clone().map(|at| at as u32));
+    /// process has a number of [`processes_max`] or more.
+    pub(super) fn of(&mut self, history: &History, range: Range<usize>) -> Option<&[u32]> {
         if self.shard.count == 1 {
+            self.events.clear();
+            self.events.extend(range.start as u32..range.end as u32);
             return Some(&self.events);
         }
+        self.events.resize(range.len(), 0);
         let mut count = 0;
-        for event in range.map(|at| history.get(at)) {
+        for event in history.iter().skip(range.start).take(range.len()) {
             let Process::Client(process) = event.process() else { continue };
             let process = process as usize;
             if process >= self.has_last.len() {
                 // A completion without any invocation goes to the first shard.
-                self.has_last
-                    .resize(Some(process + 1).filter(|&len| len <= processes_max)?, self.shard.number == 0);
+                self.has_last.resize(
+                    Some(process + 1).filter(|&len| len <= processes_max(history))?,
+                    self.shard.number == 0,
+                );
             }
             // The processor could predict no branch on an event's type or shard, so the usual values need none.
             let (is_invocation, has_last) = (event.kind() == Type::Invoke, &mut self.has_last[process]);
@@ -94,7 +85,8 @@ impl Selection {
     }
 
     /// An upper bound on the memory that this selection takes, even while it grows.
-    pub(super) fn bytes_max(&self, range_len: usize, processes_max: usize) -> usize {
-        range_len * size_of::<u32>() + if self.shard.count == 1 { 0 } else { 3 * processes_max }
+    pub(super) fn bytes_max(&self, history: &History, range_len: usize) -> usize {
+        let processes = if self.shard.count == 1 { 0 } else { processes_max(history) };
+        range_len.min(history.len()) * size_of::<u32>() + 3 * processes
     }
 }

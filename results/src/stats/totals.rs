@@ -1,10 +1,8 @@
 //! Counts of the operations and faults of a run.
 
-use std::collections::HashSet;
-
 use serde::{Deserialize, Serialize};
 use squall_history::{self as history, FinalRecovery};
-use squall_history::{FaultEvent, FaultSummary, History, Process, Type};
+use squall_history::{FaultEvent, FaultSummary, History, Type};
 
 /// The counts of a run, stored in `verdict.json` so that listing runs does not require reading their histories.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -57,16 +55,7 @@ impl Totals {
     pub fn ops_and_clients(history: &History) -> (usize, usize) {
         let invocations = history.labels_of_clients().into_iter().filter(|label| label.kind == Type::Invoke);
         let ops = invocations.map(|label| label.events as usize).sum();
-        let (mut is_known, mut others) = (vec![false; history.len()], HashSet::new());
-        // Completions name no further clients, but skipping them would cost a mispredicted branch.
-        for op in history.iter() {
-            let Process::Client(id) = op.process() else { continue };
-            match is_known.get_mut(id as usize) {
-                Some(is_known) => *is_known = true,
-                None => _ = others.insert(id),
-            }
-        }
-        (ops, is_known.into_iter().filter(|&is_known| is_known).count() + others.len())
+        (ops, history.client_count())
     }
 }
 
@@ -78,7 +67,7 @@ pub(crate) fn mismatches(history: &History) -> u64 {
 #[cfg(test)]
 mod tests {
     use serde_json::json;
-    use squall_history::{Op, Phase, Receipt};
+    use squall_history::{Op, Phase, Process, Receipt};
 
     use super::*;
 

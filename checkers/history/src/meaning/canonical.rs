@@ -326,8 +326,9 @@ fn bare_lists(history: &History) -> Vec<Edit> {
         return Vec::new();
     }
     let is_list = |write: &OpRef<'_>| matches!(write.raw(), Raw::Text([.., b']', b']']));
-    let written = || history.events(Type::Invoke, writes);
-    let lists: HashSet<Value> = written().filter(is_list).map(OpRef::value).collect();
+    // Most histories have no nested lists at all, which is faster to establish than to select the writes.
+    let written = history.any(|event| is_list(&event)).then(|| history.events(Type::Invoke, writes));
+    let lists: HashSet<Value> = written.into_iter().flatten().filter(is_list).map(OpRef::value).collect();
     if lists.is_empty() && !history.labels().any(|label| adds(label.f) || label.f == "drain") {
         return Vec::new();
     }

@@ -9,10 +9,11 @@ use std::collections::VecDeque;
 use std::io::{self, BufRead, Read};
 use std::rc::Rc;
 use std::sync::mpsc::{Receiver, Sender, channel};
-use std::sync::{Arc, LazyLock, Mutex};
+use std::sync::{Arc, Mutex};
 use std::thread;
 
 use super::parsed::{BlockParser, ParsedAhead, ParsedBlock};
+use crate::parallel::threads;
 
 /// When and how the work is divided.
 #[derive(Clone, Copy)]
@@ -28,10 +29,7 @@ impl Division {
     pub(super) fn for_this_machine() -> Division {
         /// More workers would not help: this many parse events about as fast as the main parser can append them.
         const WORKERS_MAX: usize = 3;
-        // Asking for the number of cores reads several files, and a check may read thousands of histories.
-        static CORES: LazyLock<usize> =
-            LazyLock::new(|| thread::available_parallelism().map_or(1, usize::from));
-        Division { serial_bytes: 1 << 21, block_bytes: 1 << 18, workers: (*CORES - 1).min(WORKERS_MAX) }
+        Division { serial_bytes: 1 << 21, block_bytes: 1 << 18, workers: threads(WORKERS_MAX + 1) - 1 }
     }
 }
 

@@ -24,7 +24,7 @@ fn repeats(history: &History) -> (bool, bool) {
         (None, Some(mut items)) => event.f() == "cas" && items.all(|item| item.items().is_none()),
         _ => true,
     };
-    if events(Type::Invoke).any(|event| inner(event).is_some()) {
+    if history.any(|event| inner(event).is_some() && event.kind() == Type::Invoke) {
         let is_sure =
             events(Type::Invoke).any(|event| takes_no_argument(event.f()) && inner(event).is_some());
         let answers = events(Type::Ok).all(fits);

@@ -1,6 +1,7 @@
 //! The compact representation of events and values in memory.
 
 pub(crate) mod about;
+mod events;
 pub mod intern;
 pub(crate) mod label;
 pub(crate) mod open_ops;

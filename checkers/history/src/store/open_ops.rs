@@ -9,7 +9,7 @@ const SLOTS: usize = 1 << 12;
 
 /// The open operation of each process, by process id.
 #[derive(Clone, Debug)]
-pub(crate) struct OpenOps<T> {
+pub struct OpenOps<T> {
     /// A process and its operation, at the process id modulo [`SLOTS`].
     slots: Vec<Option<(u32, T)>>,
     /// The operations that found their slot taken.
@@ -25,7 +25,7 @@ impl<T> Default for OpenOps<T> {
 impl<T> OpenOps<T> {
     /// Records the open operation of a process. Returns the previous one, if that was still open.
     #[inline]
-    pub(crate) fn insert(&mut self, process: u32, op: T) -> Option<T> {
+    pub fn insert(&mut self, process: u32, op: T) -> Option<T> {
         let (previous, at) = (self.remove(process), slot(process));
         if at >= self.slots.len() {
             self.slots.resize_with(at + 1, || None);
@@ -49,12 +49,17 @@ impl<T> OpenOps<T> {
 
     /// Removes and returns the open operation of a process.
     #[inline]
-    pub(crate) fn remove(&mut self, process: u32) -> Option<T> {
+    pub fn remove(&mut self, process: u32) -> Option<T> {
         match self.slots.get_mut(slot(process))?.take_if(|(owner, _)| *owner == process) {
             Some((_, op)) => Some(op),
             None if self.others.is_empty() => None,
             None => self.others.remove(&process),
         }
+    }
+
+    /// The operations that are still open, in no particular order.
+    pub fn into_ops(self) -> impl Iterator<Item = T> {
+        self.slots.into_iter().flatten().chain(self.others).map(|(_, op)| op)
     }
 }
 

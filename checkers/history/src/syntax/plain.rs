@@ -142,7 +142,7 @@ pub(crate) fn name(text: &[u8]) -> Option<&[u8]> {
 }
 
 /// The most common function names.
-pub(crate) const COMMON_FUNCTIONS: [&str; 7] = ["read", "write", "cas", "get", "put", "append", "txn"];
+const COMMON_FUNCTIONS: [&str; 7] = ["read", "write", "cas", "get", "put", "append", "txn"];
 
 /// Converts a name to a string. The common function names skip UTF-8 validation.
 #[inline]

@@ -4,13 +4,14 @@
 //! completion, the key is linearizable. An update with an unknown outcome is taken to have had no effect. This decides
 //! most keys of a large map, since few operations on one key overlap. The other keys are left to the search.
 
-use super::clusters::NONE;
 use super::meter::{Limit, growing};
-use super::split::{Direct, Objects, says_nothing};
-use crate::history::Raw;
+use super::problem::NEVER;
+use super::split::{Direct, Left, Objects, Passed, says_nothing};
+use crate::history::{OpRef, OpenOps, Raw, split_input};
 use crate::model::{Outcome, RawCall};
+use crate::objects::shard::{Selection, Shard};
 use crate::operations::operation;
-use crate::{Budget, History, Type};
+use crate::{Budget, History, Process, Type};
 
 /// The number of events between two budget checks.
 const INTERVAL: usize = 1024;
@@ -67,51 +68,106 @@ fn string(value: Raw<'_>) -> Option<&[u8]> {
     }
 }
 
-/// Checks the keys of a map that is empty at first. Returns `None` if the whole history is left to the search.
+/// Checks the keys of a map that is empty at first, on this many threads. Returns `None` if the whole history is left
+/// to the search.
 pub(super) fn judge(
+    shards: usize,
     history: &History,
     objects: &mut Objects,
     budget: &Budget,
 ) -> Result<Option<Direct>, Limit> {
-    let _per_event = budget.lease(2 * history.len() * size_of::<u32>())?;
-    let (pairs, mut object_of) = (history.pairs(), vec![NONE; history.len()]);
-    let (mut keys, mut text_bytes, mut lease) = (Vec::<Key>::new(), 0, budget.lease(0)?);
-    for event in history.iter() {
-        if event.index() % INTERVAL == 0 {
-            let ahead = INTERVAL * size_of::<Key>();
-            lease.resize(2 * (text_bytes + objects.memory_bytes()) + growing(&keys) + ahead)?;
+    Direct::of_shards(shards, history, objects, &|shard, objects| {
+        let (keys, firsts) = (vec![Key::default()], vec![0]);
+        Pass { objects, keys, firsts, ops: Vec::new(), text_bytes: 0 }.run(shard, history, budget)
+    })
+}
+
+/// An invocation, and its object if it names a key.
+type Open<'h> = (OpRef<'h>, Option<usize>);
+
+struct Pass<'o> {
+    objects: &'o mut Objects,
+    /// The state of each object. Object 0 stands for the operations without a key.
+    keys: Vec<Key>,
+    /// The time at which each object first appears.
+    firsts: Vec<u32>,
+    /// Every operation so far, with its object.
+    ops: Vec<(Left, u32)>,
+    text_bytes: usize,
+}
+
+impl Pass<'_> {
+    fn run(mut self, shard: Shard, history: &History, budget: &Budget) -> Result<Option<Passed>, Limit> {
+        let (mut selection, mut open) = (Selection::new(shard), OpenOps::default());
+        let _selection = budget.lease(selection.bytes_max(history, INTERVAL))?;
+        let mut lease = budget.lease(0)?;
+        self.ops.reserve_exact((history.len() / 2 / shard.count * 9 / 8).min(history.len() / 2) + INTERVAL);
+        for start in (0..history.len()).step_by(INTERVAL) {
+            let is_full = self.ops.len() + INTERVAL > self.ops.capacity();
+            let ops = self.ops.capacity() * size_of::<(Left, u32)>() * if is_full { 3 } else { 1 };
+            let keys = growing(&self.keys) + growing(&self.firsts) + INTERVAL * size_of::<Key>();
+            lease.resize(2 * (self.text_bytes + self.objects.memory_bytes()) + keys + ops)?;
             budget.ask()?;
+            let range = start..history.len().min(start + INTERVAL);
+            let Some(events) = selection.of(history, range) else { return Ok(None) };
+            for &at in events {
+                if self.take(history.get(at as usize), &mut open).is_none() {
+                    return Ok(None);
+                }
+            }
         }
-        let (invocation, completion) = match (event.kind(), pairs.of(event.index())) {
-            _ if !event.is_client() => continue,
-            (Type::Invoke, Some(_)) => continue,
-            (Type::Invoke, None) => (event, None),
-            (_, Some(invocation)) => (history.get(invocation), Some(event)),
-            (_, None) => return Ok(None),
+        if open.into_ops().any(|open| self.end(open, None).is_none()) {
+            return Ok(None);
+        }
+        let Pass { keys, firsts, mut ops, text_bytes, .. } = self;
+        let decided: Vec<bool> = keys.iter().map(|key| !key.is_undecided).collect();
+        ops.retain(|&(_, object)| !decided[object as usize]);
+        let _left = budget.lease(ops.len() * size_of::<Left>())?;
+        let mut left: Vec<Left> = ops.iter().map(|&(events, _)| events).collect();
+        left.sort_unstable();
+        let direct = Direct {
+            decided,
+            left: Some(left),
+            keys: keys.len() - 1,
+            ops: keys.iter().filter(|key| !key.is_undecided).map(|key| key.ops).sum(),
+            memory_bytes: text_bytes + size_of_val(&keys[1..]),
         };
+        Ok(Some((direct, firsts)))
+    }
+
+    /// Takes the next event. Like [`end`](Pass::end), it returns `None` if the whole history is left to the search.
+    #[inline(always)]
+    fn take<'h>(&mut self, event: OpRef<'h>, open: &mut OpenOps<Open<'h>>) -> Option<()> {
+        let Process::Client(process) = event.process() else { return Some(()) };
+        if event.kind() != Type::Invoke {
+            return self.end(open.remove(process)?, Some(event));
+        }
+        let object = split_input(true, event.f(), event.raw()).0.map(|key| self.object(key, event));
+        open.insert(process, (event, object)).map_or(Some(()), |abandoned| self.end(abandoned, None))
+    }
+
+    #[inline(always)]
+    fn object(&mut self, key: Raw<'_>, invocation: OpRef<'_>) -> usize {
+        let object = self.objects.number(Some(key));
+        if object == self.keys.len() {
+            self.keys.push(Key::default());
+            self.firsts.push(invocation.index() as u32 + 1);
+        }
+        object
+    }
+
+    fn end(&mut self, (invocation, object): Open<'_>, completion: Option<OpRef<'_>>) -> Option<()> {
         let (name, call) = operation(true, invocation, completion);
-        match name {
-            None if says_nothing(&call) => continue,
-            None => return Ok(None),
-            Some(_) => {}
-        }
-        let object = objects.number(name);
-        (object_of[invocation.index()], object_of[event.index()]) = (object as u32, object as u32);
-        if object >= keys.len() {
-            keys.resize(object + 1, Key::default());
-        }
-        let key = &mut keys[object];
+        let Some(name) = name else { return says_nothing(&call).then_some(()) };
+        let object = object.unwrap_or_else(|| self.object(name, invocation));
+        let end = completion.map_or(NEVER, |end| end.index() as u32);
+        self.ops.push(((invocation.index() as u32, end), object as u32));
+        let key = &mut self.keys[object];
         if !key.is_undecided {
             let before = key.text.capacity();
-            key.is_undecided = key.apply(&call, invocation.index(), event.index()).is_none();
-            text_bytes += key.text.capacity() - before;
+            key.is_undecided = key.apply(&call, invocation.index(), end as usize).is_none();
+            self.text_bytes += key.text.capacity() - before;
         }
+        Some(())
     }
-    Ok(Some(Direct {
-        decided: keys.iter().map(|key| !key.is_undecided).collect(),
-        object_of,
-        keys: keys.len().saturating_sub(1),
-        ops: keys.iter().filter(|key| !key.is_undecided).map(|key| key.ops).sum(),
-        memory_bytes: text_bytes + size_of_val(&*keys),
-    }))
 }

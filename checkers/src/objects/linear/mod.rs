@@ -44,7 +44,6 @@ use split::{Objects, Part};
 
 use serde_json::Value;
 
-use super::shard::Shard;
 use crate::checker::without_real_time;
 use crate::entry::{CheckerEntry, Facts, Object, Order};
 use crate::history::text::count;
@@ -203,17 +202,18 @@ impl<M: Model> Linearizable<M> {
         }
         let nothing =
             |limit: &dyn fmt::Display| Verdict::unknown(&self.name, format!("{limit}; nothing is decided"));
-        let mut objects = Objects::default();
+        let (mut objects, shards) = (Objects::default(), history.threads());
         // Clusters cannot decide a key that has appends.
         let has_many_appends =
             history.labels().any(|label| label.f == "append" && label.events as usize * 16 > history.len());
         let is_empty_map =
             self.model.is_map_of_strings() && self.keys == Keys::Independent && initial.is_null();
         let direct = match model.register_names() {
-            _ if has_many_appends && is_empty_map => completion_order::judge(history, &mut objects, budget),
+            _ if has_many_appends && is_empty_map => {
+                completion_order::judge(shards, history, &mut objects, budget)
+            }
             Some(names) if !has_many_appends => {
                 let initial = (&initial, unique_writes::empty_is_initial(&model, &names, &initial));
-                let shards = Shard::count_for(history);
                 unique_writes::judge(&names, self.keys, shards, initial, history, &mut objects, budget)
             }
             _ => Ok(None),
@@ -228,10 +228,11 @@ impl<M: Model> Linearizable<M> {
             return valid(&self.name, direct.keys, direct.ops, &[report]);
         }
         let values = Values::starting_at(&initial);
-        let _lease = match budget.lease(direct.as_ref().map_or(0, |it| size_of_val(&*it.object_of))) {
-            Ok(lease) => lease,
-            Err(spent) => return nothing(&spent),
-        };
+        let _lease =
+            match budget.lease(direct.as_ref().and_then(|it| it.left.as_deref()).map_or(0, size_of_val)) {
+                Ok(lease) => lease,
+                Err(spent) => return nothing(&spent),
+            };
         let split =
             match split::split(&model, self.keys, history, values, direct.as_ref(), &mut objects, budget) {
                 Ok(split) => split,

@@ -2,11 +2,14 @@
 
 use serde_json::Value;
 
+use super::meter::Limit;
 use super::problem::{Draft, NEVER, Problem};
-use crate::history::{Kind, OpRef, Pairs, Raw};
+use crate::history::{Kind, OpRef, Raw, split_input};
 use crate::intern::Interner;
 use crate::model::{Model, Operation, Outcome, RawCall, Values};
+use crate::objects::shard::Shard;
 use crate::operations::operation;
+use crate::parallel::in_parallel;
 use crate::stop::Stop;
 use crate::{Budget, History, Lease, Type};
 
@@ -50,14 +53,65 @@ impl Objects {
 pub(crate) struct Direct {
     /// For each object, whether it is known to be linearizable.
     pub(crate) decided: Vec<bool>,
-    /// The object of each event, if the pass has recorded that; otherwise empty.
-    pub(crate) object_of: Vec<u32>,
+    /// The operations on the other objects in the order of their invocations, if the pass has recorded them.
+    pub(crate) left: Option<Vec<Left>>,
     /// The number of objects that have operations.
     pub(crate) keys: usize,
     /// The number of operations on the decided objects.
     pub(crate) ops: usize,
     /// The peak memory use in bytes.
     pub(crate) memory_bytes: usize,
+}
+
+/// The indices of an operation's invocation and completion. The second is [`NEVER`] if it is missing.
+pub(crate) type Left = (u32, u32);
+
+/// The result of a pass over a shard, and for each object one more than the index of its first invocation.
+pub(super) type Passed = (Direct, Vec<u32>);
+
+/// A fast path. It returns `None` if it leaves the whole history to the search.
+type Pass<'a> = dyn Fn(Shard, &mut Objects) -> Result<Option<Passed>, Limit> + Sync + 'a;
+
+impl Direct {
+    /// Runs a fast path on this many shards at once. The result does not depend on that number.
+    pub(super) fn of_shards(
+        count: usize,
+        history: &History,
+        objects: &mut Objects,
+        pass: &Pass<'_>,
+    ) -> Result<Option<Direct>, Limit> {
+        if count > 1 {
+            let shards = Vec::from_iter((0..count).map(|number| Shard { number, count }));
+            let results = in_parallel(&shards, |&shard| pass(shard, &mut Objects::default()).ok().flatten());
+            // One pass needs less memory, and accepts more histories.
+            if let Some(results) = results.into_iter().collect() {
+                return Ok(Some(Direct::joined(results, history, objects)));
+            }
+        }
+        Ok(pass(Shard::WHOLE, objects)?.map(|(direct, _)| direct))
+    }
+
+    /// Joins the results of all shards. The objects are numbered as in a single pass.
+    fn joined(results: Vec<Passed>, history: &History, objects: &mut Objects) -> Direct {
+        // Object 0 stands for the operations without a key, of which there are none.
+        let mut all = Direct { decided: vec![true], left: None, keys: 0, ops: 0, memory_bytes: 0 };
+        let mut firsts: Vec<(u32, bool)> = Vec::new();
+        for (direct, times) in results {
+            firsts.extend(times.into_iter().zip(direct.decided).skip(1));
+            direct.left.into_iter().for_each(|left| all.left.get_or_insert_default().extend(left));
+            all.keys += direct.keys;
+            all.ops += direct.ops;
+            all.memory_bytes += direct.memory_bytes;
+        }
+        all.left.iter_mut().for_each(|left| left.sort_unstable());
+        firsts.sort_unstable();
+        for (time, is_decided) in firsts {
+            let first = history.get(time as usize - 1);
+            objects.number(split_input(true, first.f(), first.raw()).0);
+            all.decided.push(is_decided);
+        }
+        all
+    }
 }
 
 /// The objects of a history.
@@ -79,15 +133,10 @@ pub(crate) fn split<'m, 'b, M: Model>(
 ) -> Result<Split<'m, 'b>, Stop> {
     let mut splitter = Splitter { model, values, drafts: Vec::new(), ops: 0, heap_bytes: 0 };
     let mut lease = budget.lease(history.len() * size_of::<u32>())?;
-    let (pairs, mut batch) = (history.pairs(), Vec::new());
+    let mut batch = Vec::new();
     let is_decided = |object: usize| direct.is_some_and(|direct| direct.decided.get(object) == Some(&true));
-    for event in history.iter().filter(|event| event.is_client()) {
-        let known = direct.and_then(|direct| direct.object_of.get(event.index()));
-        if known.is_some_and(|&object| is_decided(object as usize)) {
-            continue;
-        }
-        let completion = completion(history, &pairs, event).map_err(Stop::Unfit)?;
-        let Some(completion) = completion else { continue };
+    for events in operations(history, direct) {
+        let (event, completion) = events.map_err(Stop::Unfit)?;
         let (key, call) = operation(keys == Keys::Independent, event, completion);
         if key.is_none() && keys == Keys::Independent && says_nothing(&call) {
             continue;
@@ -111,22 +160,33 @@ pub(crate) fn split<'m, 'b, M: Model>(
     }
     splitter.take_all(&mut batch, history, objects, &mut lease, budget)?;
     drop(batch);
-    drop(pairs);
     lease.resize(splitter.memory_bytes() + objects.memory_bytes())?;
     Ok(splitter.finish(objects, lease))
 }
 
-/// For an invocation, `Some` of its completion, which may be missing. `None` for any other event.
-fn completion<'h>(
+/// An invocation and its completion, which may be missing; or the reason why the history cannot be judged.
+type Events<'h> = Result<(OpRef<'h>, Option<OpRef<'h>>), String>;
+
+/// The operations that a fast path has left, or else all, in the order of their invocations.
+fn operations<'h>(
     history: &'h History,
-    pairs: &Pairs,
-    event: OpRef<'h>,
-) -> Result<Option<Option<OpRef<'h>>>, String> {
-    match (event.kind(), pairs.of(event.index())) {
-        (Type::Invoke, completion) => Ok(Some(completion.map(|at| history.get(at)))),
-        (Type::Ok, None) => Err(format!("{} completes an operation that was never invoked", event.name())),
-        _ => Ok(None),
+    direct: Option<&'h Direct>,
+) -> Box<dyn Iterator<Item = Events<'h>> + 'h> {
+    if let Some(left) = direct.and_then(|direct| direct.left.as_ref()) {
+        let get = |at: u32| history.get(at as usize);
+        return Box::new(
+            left.iter().map(move |&(begin, end)| Ok((get(begin), (end != NEVER).then(|| get(end))))),
+        );
     }
+    let pairs = history.pairs();
+    Box::new(history.iter().filter_map(move |event| match (event.kind(), pairs.of(event.index())) {
+        _ if !event.is_client() => None,
+        (Type::Invoke, completion) => Some(Ok((event, completion.map(|at| history.get(at))))),
+        (Type::Ok, None) => {
+            Some(Err(format!("{} completes an operation that was never invoked", event.name())))
+        }
+        _ => None,
+    }))
 }
 
 /// An operation that is not decoded yet.
@@ -162,7 +222,7 @@ impl<'m, M: Model> Splitter<'m, M> {
         lease: &mut Lease<'_>,
         budget: &Budget,
     ) -> Result<(), Stop> {
-        batch.sort_by_cached_key(|op| op.object as u32);
+        crate::sort::by_number(batch, |op| op.object as u32);
         for op in &*batch {
             self.take(op)
                 .map_err(|why| Stop::Unfit(format!("{}: {why}", history.event_name(op.invoke as usize))))?;

@@ -9,21 +9,15 @@ use serde_json::Value;
 
 use super::clusters::{self, BYTES_PER_CLUSTER, Cluster, NONE};
 use super::meter::{Limit, growing, growing_map};
-use super::split::{Direct, Keys, Objects};
+use super::split::{Direct, Keys, Objects, Passed};
 use crate::history::{OpRef, Raw, split_input, split_output};
 use crate::intern::{FastBuild, Interner};
 use crate::model::{Model, Operation, Outcome, RawCall, RegisterNames, RegisterOp, Symbol, Values};
-use crate::objects::shard::{Selection, Shard};
-use crate::parallel::in_parallel;
+use crate::objects::shard::{Selection, Shard, processes_max};
 use crate::{Budget, History, Lease, Process, Type};
 
 /// The number of events between two budget checks.
 const INTERVAL: usize = 4096;
-
-/// The maximum size of the table of processes; for short histories it is [`PROCESSES_FEW`]. Histories with higher
-/// process numbers are left to the search.
-const PROCESSES_MAX: usize = 1 << 22;
-const PROCESSES_FEW: usize = 1 << 12;
 
 const EMPTY: Raw<'static> = Raw::Text(b"\"\"");
 
@@ -50,38 +44,7 @@ pub(crate) fn judge(
         let pass = Pass::new(names, keys == Keys::Independent, single.get(0).raw(), history, shard);
         Pass { empty_is_initial, ..pass }.run(history, objects, budget)
     };
-    if keys == Keys::Independent && shards > 1 {
-        let shards = Vec::from_iter((0..shards).map(|number| Shard { number, count: shards }));
-        let results = in_parallel(&shards, |&shard| pass(shard, &mut Objects::default()).ok().flatten());
-        // One pass needs less memory, and accepts more histories.
-        if let Some(results) = results.into_iter().collect() {
-            return Ok(Some(joined(results, history, objects)));
-        }
-    }
-    Ok(pass(Shard::WHOLE, objects)?.map(|(direct, _)| direct))
-}
-
-/// The result of a pass, and for each object the time at which it first appears.
-type Passed = (Direct, Vec<u32>);
-
-/// Joins the results of all shards. The objects are numbered as in a single pass.
-fn joined(results: Vec<Passed>, history: &History, objects: &mut Objects) -> Direct {
-    // Object 0 stands for the operations without a key, of which there are none.
-    let mut all = Direct { decided: vec![true], object_of: Vec::new(), keys: 0, ops: 0, memory_bytes: 0 };
-    let mut firsts: Vec<(u32, bool)> = Vec::new();
-    for (direct, times) in results {
-        firsts.extend(times.into_iter().zip(direct.decided).skip(1));
-        all.keys += direct.keys;
-        all.ops += direct.ops;
-        all.memory_bytes += direct.memory_bytes;
-    }
-    firsts.sort_unstable();
-    for (time, is_decided) in firsts {
-        let first = history.get(time as usize - 1);
-        objects.number(split_input(true, first.f(), first.raw()).0);
-        all.decided.push(is_decided);
-    }
-    all
+    Direct::of_shards(if keys == Keys::Independent { shards } else { 1 }, history, objects, &pass)
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -218,9 +181,9 @@ impl<'h> Pass<'h> {
         objects: &mut Objects,
         budget: &Budget,
     ) -> Result<Option<Passed>, Limit> {
-        let processes_max = history.len().saturating_mul(4).clamp(PROCESSES_FEW, PROCESSES_MAX);
+        let processes_max = processes_max(history);
         let mut selection = Selection::new(self.shard);
-        let _selection = budget.lease(selection.bytes_max(INTERVAL.min(history.len()), processes_max))?;
+        let _selection = budget.lease(selection.bytes_max(history, INTERVAL))?;
         let (mut lease, mut opens) = (budget.lease(0)?, budget.lease(0)?);
         self.hold(&mut lease, objects)?;
         self.clusters.reserve_exact(self.setters + INTERVAL);
@@ -228,7 +191,7 @@ impl<'h> Pass<'h> {
             self.hold(&mut lease, objects)?;
             budget.ask()?;
             let range = start..history.len().min(start + INTERVAL);
-            let Some(events) = selection.of(history, range, processes_max) else { return Ok(None) };
+            let Some(events) = selection.of(history, range) else { return Ok(None) };
             for event in events.iter().map(|&at| history.get(at as usize)) {
                 let Process::Client(process) = event.process() else { continue };
                 let action = self.actions[event.label()];
@@ -253,7 +216,7 @@ impl<'h> Pass<'h> {
         let decided: Vec<bool> =
             illegal.iter().zip(&undecided).map(|(illegal, undecided)| !illegal && !undecided).collect();
         let ops = decided.iter().zip(ops).map(|(&decided, ops)| if decided { ops } else { 0 }).sum();
-        Ok(Some((Direct { decided, object_of: Vec::new(), keys, ops, memory_bytes }, firsts)))
+        Ok(Some((Direct { decided, left: None, keys, ops, memory_bytes }, firsts)))
     }
 
     /// Reserves the memory that the next events and the final check of the clusters may need.

@@ -21,7 +21,6 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::thread;
 
 use super::cc::Pattern;
 use super::ccv::{CAUSAL, CONFLICT, shortest};
@@ -84,11 +83,7 @@ fn memory_by(kv: &Sessions, past: Past, cap: u64, threads: usize, budget: &Budge
         Ok(_lease) => Saturation::new(&shared, &writers).run(),
         Err(spent) => shared.progress().spent = Some(spent),
     };
-    if threads == 1 {
-        work();
-    } else {
-        thread::scope(|scope| (0..threads).for_each(|_| drop(scope.spawn(work))));
-    }
+    crate::parallel::on_threads(threads, &work);
     drop(lease);
     let Progress { decided, work, mut found, spent, .. } =
         shared.progress.into_inner().unwrap_or_else(PoisonError::into_inner);
@@ -97,7 +92,7 @@ fn memory_by(kv: &Sessions, past: Past, cap: u64, threads: usize, budget: &Budge
     if spent.is_none() {
         found.retain(|&(session, _)| session < decided);
     }
-    found.sort_by_cached_key(|&(session, _)| session);
+    crate::sort::by_key(&mut found, |&(session, _)| session);
     Memory { patterns: found.into_iter().map(|(_, pattern)| pattern).collect(), decided, work, spent }
 }
 
@@ -397,7 +392,7 @@ impl<'a> Saturation<'a> {
         self.work += self.past.len() as u64;
         let budget = self.shared.budget;
         let graph = self.graph(&ops, &pairs)?;
-        let components = graph.components(CAUSAL | CONFLICT, |_| true, budget)?;
+        let components = graph.components(CAUSAL | CONFLICT, None, budget)?;
         let Some(component) = components.first() else { return Ok(None) };
         let steps = shortest(&graph, component, 1, self.shared.cap, &mut self.work, budget)?;
         let steps = steps.into_iter().map(|step| step.map(|node| ops[node as usize]));

@@ -154,12 +154,12 @@ pub(super) fn cycles(
     let _lease = budget.lease(arcs.capacity() * size_of::<Arc>())?;
     let graph = Graph::new(plan.nodes(), &arcs, budget)?;
     let mut found = Vec::new();
-    let mut components = graph.components(SO | WR, |_| true, budget)?;
+    let mut components = graph.components(SO | WR, None, budget)?;
     if components.is_empty() {
-        components = graph.components(SO | WR | CO, |_| true, budget)?;
+        components = graph.components(SO | WR | CO, None, budget)?;
     }
     let total = components.len();
-    components.sort_by_cached_key(Vec::len);
+    crate::sort::by_key(&mut components, Vec::len);
     for component in components.into_iter().take(count) {
         found.extend(shortest(&graph, component, budget)?);
     }

@@ -59,8 +59,13 @@ fn keys_that_the_order_of_completions_decides_are_linearizable() {
         let history: History = all.iter().cloned().collect();
         let is_legal = keys.iter().all(|ops| brute::linearizable(&Kv, ops));
 
-        let direct = completion_order::judge(&history, &mut Objects::default(), &Budget::default());
-        let is_decided = direct.unwrap().unwrap().decided.iter().all(|&decided| decided);
+        let [one, more] = [1, 2 + rng.below(3)].map(|shards| {
+            let mut objects = Objects::default();
+            let direct = completion_order::judge(shards, &history, &mut objects, &Budget::default());
+            (direct.unwrap().unwrap(), [1, 2].map(|number| objects.key(number)))
+        });
+        assert_eq!(one, more, "{all:#?}");
+        let is_decided = one.0.decided.iter().all(|&decided| decided);
         assert!(is_legal || !is_decided, "{all:#?}");
         let verdict = Linearizable::new("kv", Kv).independent().check(&history);
         assert_eq!(verdict.valid, if is_legal { Valid::True } else { Valid::False }, "{all:#?}");
