@@ -45,7 +45,7 @@ impl History {
     /// The number of threads that is worthwhile for one pass over the events.
     #[doc(hidden)]
     pub fn threads(&self) -> usize {
-        /// More would add much work and save little time.
+        /// A check that divides the keys scans all events on every thread, so more would save little time.
         const THREADS_MAX: usize = 4;
         if self.len() < EVENTS_MIN { 1 } else { threads(THREADS_MAX) }
     }

@@ -37,7 +37,7 @@ pub(super) struct Findings<'a> {
     events: usize,
 }
 
-/// What a verdict keeps of an anomaly.
+/// The part of an anomaly that a verdict keeps.
 enum Wanted {
     /// Its sentence and witness. `rank` is the position of its kind.
     Explanation { rank: usize },
@@ -76,7 +76,7 @@ impl<'a> Findings<'a> {
         }
     }
 
-    /// Counts an anomaly, and says what is wanted of it. It is separate from `add` so that it is compiled once.
+    /// Counts an anomaly, and returns the part to keep. It is separate from `add` so that it is compiled once.
     fn note(&mut self, kind: &'static str) -> Option<Wanted> {
         let rank = self.kinds.iter().position(|known| *known == kind).expect("a kind of this checker");
         self.counts[rank] += 1;

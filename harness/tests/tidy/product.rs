@@ -3,7 +3,7 @@
 use crate::sources::{assert_none, crates};
 
 /// The budget of product code. A feature may raise it; a clean-up lowers it.
-const LINES_MAX: usize = 114_800;
+const LINES_MAX: usize = 115_000;
 
 #[test]
 fn the_product_stays_within_its_budget_of_lines() {

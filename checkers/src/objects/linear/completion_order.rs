@@ -103,10 +103,7 @@ impl Pass<'_> {
         let mut lease = budget.lease(0)?;
         self.ops.reserve_exact((history.len() / 2 / shard.count * 9 / 8).min(history.len() / 2) + INTERVAL);
         for start in (0..history.len()).step_by(INTERVAL) {
-            let is_full = self.ops.len() + INTERVAL > self.ops.capacity();
-            let ops = self.ops.capacity() * size_of::<(Left, u32)>() * if is_full { 3 } else { 1 };
-            let keys = growing(&self.keys) + growing(&self.firsts) + INTERVAL * size_of::<Key>();
-            lease.resize(2 * (self.text_bytes + self.objects.memory_bytes()) + keys + ops)?;
+            lease.resize(self.bytes_after(INTERVAL))?;
             budget.ask()?;
             let range = start..history.len().min(start + INTERVAL);
             let Some(events) = selection.of(history, range) else { return Ok(None) };
@@ -116,7 +113,9 @@ impl Pass<'_> {
                 }
             }
         }
-        if open.into_ops().any(|open| self.end(open, None).is_none()) {
+        let open = Vec::from_iter(open.into_ops());
+        lease.resize(self.bytes_after(open.len()) + size_of_val(&*open))?;
+        if open.into_iter().any(|open| self.end(open, None).is_none()) {
             return Ok(None);
         }
         let Pass { keys, firsts, mut ops, text_bytes, .. } = self;
@@ -133,6 +132,14 @@ impl Pass<'_> {
             memory_bytes: text_bytes + size_of_val(&keys[1..]),
         };
         Ok(Some((direct, firsts)))
+    }
+
+    /// An upper bound on the memory while this many further operations are added.
+    fn bytes_after(&self, more: usize) -> usize {
+        let (capacity, needed) = (self.ops.capacity(), self.ops.len() + more);
+        let ops = if needed > capacity { 3 * needed } else { capacity };
+        let keys = growing(&self.keys) + growing(&self.firsts) + INTERVAL * size_of::<Key>();
+        2 * (self.text_bytes + self.objects.memory_bytes()) + keys + ops * size_of::<(Left, u32)>()
     }
 
     /// Takes the next event. Like [`end`](Pass::end), it returns `None` if the whole history is left to the search.

@@ -66,11 +66,11 @@ pub(crate) struct Direct {
 /// The indices of an operation's invocation and completion. The second is [`NEVER`] if it is missing.
 pub(crate) type Left = (u32, u32);
 
-/// The result of a pass over a shard, and for each object one more than the index of its first invocation.
+/// The result of one shard, and the time at which each object first appears: its invocation's index plus one.
 pub(super) type Passed = (Direct, Vec<u32>);
 
 /// A fast path. It returns `None` if it leaves the whole history to the search.
-type Pass<'a> = dyn Fn(Shard, &mut Objects) -> Result<Option<Passed>, Limit> + Sync + 'a;
+type FastPath<'a> = dyn Fn(Shard, &mut Objects) -> Result<Option<Passed>, Limit> + Sync + 'a;
 
 impl Direct {
     /// Runs a fast path on this many shards at once. The result does not depend on that number.
@@ -78,7 +78,7 @@ impl Direct {
         count: usize,
         history: &History,
         objects: &mut Objects,
-        pass: &Pass<'_>,
+        pass: &FastPath<'_>,
     ) -> Result<Option<Direct>, Limit> {
         if count > 1 {
             let shards = Vec::from_iter((0..count).map(|number| Shard { number, count }));
@@ -165,13 +165,13 @@ pub(crate) fn split<'m, 'b, M: Model>(
 }
 
 /// An invocation and its completion, which may be missing; or the reason why the history cannot be judged.
-type Events<'h> = Result<(OpRef<'h>, Option<OpRef<'h>>), String>;
+type Paired<'h> = Result<(OpRef<'h>, Option<OpRef<'h>>), String>;
 
 /// The operations that a fast path has left, or else all, in the order of their invocations.
 fn operations<'h>(
     history: &'h History,
     direct: Option<&'h Direct>,
-) -> Box<dyn Iterator<Item = Events<'h>> + 'h> {
+) -> Box<dyn Iterator<Item = Paired<'h>> + 'h> {
     if let Some(left) = direct.and_then(|direct| direct.left.as_ref()) {
         let get = |at: u32| history.get(at as usize);
         return Box::new(
