@@ -2,14 +2,13 @@
 //!
 //! `cargo bench -p squall --bench controller`; the throughput is in invocations, each with its completion.
 
-use std::hint::black_box;
 use std::sync::Arc;
 use std::time::Instant;
 
-use criterion::{BenchmarkId, Criterion, Throughput};
 use squall::event::{Event, Sink};
 use squall::interpreter::{Crew, Interpreter};
 use squall_checkers::{History, Op};
+use squall_testkit::timing::print_time_per_item;
 use squall_workloads::Node;
 use squall_workloads::client::NoopClient;
 use squall_workloads::generator::{GeneratorExt as _, clients, from_fn};
@@ -43,22 +42,13 @@ async fn run(concurrency: usize) -> History {
     memory.0
 }
 
-fn controller(criterion: &mut Criterion) {
-    let mut group = criterion.benchmark_group("controller");
-    group.throughput(Throughput::Elements(OPS as u64)).sample_size(10);
+fn main() {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().expect("a runtime");
     for concurrency in [10, 100] {
         let bytes = runtime.block_on(run(concurrency)).memory_bytes();
         println!("concurrency {concurrency}: {} bytes of memory per op", bytes / OPS);
-        group.bench_with_input(BenchmarkId::new("noop", concurrency), &concurrency, |b, &concurrency| {
-            b.iter(|| black_box(runtime.block_on(run(concurrency)).len()));
+        print_time_per_item(&format!("concurrency {concurrency}"), OPS, || {
+            runtime.block_on(run(concurrency))
         });
     }
-    group.finish();
-}
-
-fn main() {
-    let mut criterion = Criterion::default().configure_from_args();
-    controller(&mut criterion);
-    criterion.final_summary();
 }

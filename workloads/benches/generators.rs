@@ -6,11 +6,13 @@
 use std::hint::black_box;
 use std::time::Duration;
 
-use criterion::{Criterion, Throughput};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng as _;
+use squall_testkit::timing::print_time_per_item;
 use squall_workloads::generator::{GeneratorExt as _, Threads, clients, clients_and_nemesis, forever};
 use squall_workloads::{Context, Generator, Next, Op, Options, Process, Type, append, register, set};
+
+const STEPS: usize = 200_000;
 
 /// A simulated run at full load: whenever no worker is free, the oldest open operation completes.
 struct Run {
@@ -80,16 +82,13 @@ fn stacks(options: &Options) -> Vec<(&'static str, Box<dyn Generator>)> {
 }
 
 fn main() {
-    let mut criterion = Criterion::default().configure_from_args();
     for concurrency in [10, 100] {
         let nodes = (1..=5).map(|i| format!("n{i}")).collect();
         let options = Options { concurrency, nodes, ops_per_key: 200 };
-        let mut group = criterion.benchmark_group(format!("concurrency {concurrency}"));
-        group.throughput(Throughput::Elements(1));
         for (name, generator) in stacks(&options) {
-            let mut run = Run::new(concurrency, generator);
-            group.bench_function(name, |bencher| bencher.iter(|| run.step()));
+            let (mut run, name) =
+                (Run::new(concurrency, generator), format!("concurrency {concurrency}, {name}"));
+            print_time_per_item(&name, STEPS, || (0..STEPS).for_each(|_| run.step()));
         }
     }
-    criterion.final_summary();
 }

@@ -14,6 +14,7 @@ pub mod ports;
 mod random;
 pub mod refkv;
 mod skip;
+pub mod timing;
 
 pub use random::{Random, cases, chosen, one_in};
 pub use skip::{
