@@ -3,10 +3,13 @@
 use std::io::{self, Read};
 use std::ops::Range;
 
-use zstd::stream::raw::{Decoder, InBuffer, Operation, OutBuffer};
+use zstd::stream::raw::{DParameter, Decoder, InBuffer, Operation, OutBuffer};
 
 const MAGIC: [u8; 4] = [0x28, 0xB5, 0x2F, 0xFD];
 const INPUT_BYTES: usize = 1 << 17;
+
+/// The largest window that `zstd --long` writes. The decoder's default limit is 27.
+const WINDOW_LOG_MAX: u32 = if usize::BITS < 64 { 30 } else { 31 };
 
 /// The text of a file that may be compressed: a sequence of zstd frames, or plain bytes.
 ///
@@ -31,7 +34,7 @@ impl<R: Read> Frames<R> {
             Frames { source, input, left: 0..0, passed: 0, decoder: None, in_frame: false, torn: false };
         while frames.left().len() < MAGIC.len() && frames.fill()? {}
         if frames.left().starts_with(&MAGIC) {
-            frames.decoder = Some(Decoder::new()?);
+            frames.decoder.insert(Decoder::new()?).set_parameter(DParameter::WindowLogMax(WINDOW_LOG_MAX))?;
         } else if !frames.left().is_empty() && MAGIC.starts_with(frames.left()) {
             frames.torn = true;
         }
@@ -177,6 +180,16 @@ mod tests {
         }
         assert_eq!(text(&[&whole[..], &[0; 200_000]].concat()).unwrap(), ("abc".into(), true));
         assert_eq!(text(&MAGIC[..3]).unwrap(), (String::new(), true));
+    }
+
+    /// Regression: a file from `zstd --long=30` was refused as corrupt.
+    #[test]
+    fn frames_with_large_windows_are_read() {
+        for log in 27..=WINDOW_LOG_MAX as u8 {
+            // A frame header with a window of 2^log bytes, and one raw block of three bytes.
+            let frame = [&MAGIC[..], &[0, (log - 10) << 3, (3 << 3) | 1, 0, 0], b"abc"].concat();
+            assert_eq!(text(&frame).unwrap(), ("abc".into(), false), "{log}");
+        }
     }
 
     #[test]
