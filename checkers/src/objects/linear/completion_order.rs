@@ -100,8 +100,9 @@ impl Pass<'_> {
     fn run(mut self, shard: Shard, history: &History, budget: &Budget) -> Result<Option<Passed>, Limit> {
         let (mut selection, mut open) = (Selection::new(shard), OpenOps::default());
         let _selection = budget.lease(selection.bytes_max(history, INTERVAL))?;
-        let mut lease = budget.lease(0)?;
-        self.ops.reserve_exact((history.len() / 2 / shard.count * 9 / 8).min(history.len() / 2) + INTERVAL);
+        let expected = (history.len() / 2 / shard.count * 9 / 8).min(history.len() / 2) + INTERVAL;
+        let mut lease = budget.lease(expected * size_of::<(Left, u32)>())?;
+        self.ops.reserve_exact(expected);
         for start in (0..history.len()).step_by(INTERVAL) {
             lease.resize(self.bytes_after(INTERVAL))?;
             budget.ask()?;

@@ -132,10 +132,12 @@ pub(crate) fn split<'m, 'b, M: Model>(
     budget: &'b Budget,
 ) -> Result<Split<'m, 'b>, Stop> {
     let mut splitter = Splitter { model, values, drafts: Vec::new(), ops: 0, heap_bytes: 0 };
-    let mut lease = budget.lease(history.len() * size_of::<u32>())?;
+    let left = direct.and_then(|direct| direct.left.as_deref());
+    let pairs = budget.lease(if left.is_some() { 0 } else { history.len() * size_of::<u32>() })?;
+    let mut lease = budget.lease(0)?;
     let mut batch = Vec::new();
     let is_decided = |object: usize| direct.is_some_and(|direct| direct.decided.get(object) == Some(&true));
-    for events in operations(history, direct) {
+    for events in operations(history, left) {
         let (event, completion) = events.map_err(Stop::Unfit)?;
         let (key, call) = operation(keys == Keys::Independent, event, completion);
         if key.is_none() && keys == Keys::Independent && says_nothing(&call) {
@@ -159,7 +161,7 @@ pub(crate) fn split<'m, 'b, M: Model>(
         }
     }
     splitter.take_all(&mut batch, history, objects, &mut lease, budget)?;
-    drop(batch);
+    drop((batch, pairs));
     lease.resize(splitter.memory_bytes() + objects.memory_bytes())?;
     Ok(splitter.finish(objects, lease))
 }
@@ -170,9 +172,9 @@ type Paired<'h> = Result<(OpRef<'h>, Option<OpRef<'h>>), String>;
 /// The operations that a fast path has left, or else all, in the order of their invocations.
 fn operations<'h>(
     history: &'h History,
-    direct: Option<&'h Direct>,
+    left: Option<&'h [Left]>,
 ) -> Box<dyn Iterator<Item = Paired<'h>> + 'h> {
-    if let Some(left) = direct.and_then(|direct| direct.left.as_ref()) {
+    if let Some(left) = left {
         let get = |at: u32| history.get(at as usize);
         return Box::new(
             left.iter().map(move |&(begin, end)| Ok((get(begin), (end != NEVER).then(|| get(end))))),
@@ -230,7 +232,7 @@ impl<'m, M: Model> Splitter<'m, M> {
                 let bytes = self.memory_bytes()
                     + objects.memory_bytes()
                     + 3 * self.batch_len() * size_of::<Pending<'_>>();
-                lease.resize(history.len() * size_of::<u32>() + bytes)?;
+                lease.resize(bytes)?;
                 budget.ask()?;
             }
         }
