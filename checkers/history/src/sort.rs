@@ -19,7 +19,7 @@ pub fn by_key<T, K: Ord>(items: &mut [T], key: impl Fn(&T) -> K) {
     permute(order, &mut |a, b| items.swap(a, b));
 }
 
-/// The positions of the items in sorted order, in the low half of each entry.
+/// The positions of the items in sorted order, in the low half of each entry. It may be empty if no item moves.
 type Order = Vec<u64>;
 
 fn positions(len: usize) -> Order {
@@ -36,6 +36,9 @@ fn order_of_numbers(len: usize, number: &dyn Fn(usize) -> u32) -> Order {
 
 #[inline(never)]
 fn order_of_keys(len: usize, compare: &dyn Fn(usize, usize) -> Ordering) -> Order {
+    if (1..len).all(|at| compare(at - 1, at).is_le()) {
+        return Order::new();
+    }
     let mut order = positions(len);
     order.sort_by(|&a, &b| compare(a as usize, b as usize));
     order
