@@ -1,5 +1,5 @@
-//! Links an unoptimized `squall` at a fixed address. The tests start it thousands of times, and relocating it would
-//! take more than half of each start.
+//! Links an unoptimized `squall` at a fixed address. The tests start it thousands of times, and a
+//! position-independent binary needs about 200,000 relocations at each start.
 
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
