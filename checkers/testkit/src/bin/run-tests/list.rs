@@ -12,7 +12,7 @@ pub(crate) const DOC_TESTS: &str = "doc tests";
 /// Binaries whose tests start clusters, longest first. `--quick` leaves them out.
 const CLUSTERS: [&str; 5] = ["harness/e2e", "nemeses/cluster", "targets/cell", "harness/own", "refkv/server"];
 
-/// Other binaries whose tests run real processes.
+/// Other binaries whose tests run real processes. They start first, because two tests of faults wait for a minute.
 const PROCESSES: [&str; 4] = ["faults/lib", "nemeses/lib", "targets/lib", "results/browser"];
 
 /// How a test spends its time.
@@ -84,7 +84,7 @@ impl Binary {
 
     /// The binary's position among those whose tests mostly wait; `None` for any other binary.
     fn rank(&self) -> Option<usize> {
-        CLUSTERS.iter().chain(&PROCESSES).position(|name| *name == self.name)
+        PROCESSES.iter().chain(&CLUSTERS).position(|name| *name == self.name)
     }
 
     fn tests(&self) -> io::Result<Vec<Test>> {
