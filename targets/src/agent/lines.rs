@@ -40,19 +40,40 @@ impl Lines {
             Err(error) if error.kind() == io::ErrorKind::Interrupted => 0,
             Err(error) => return Err(error),
         };
-        self.partial.extend(&buffer[..length]);
-        let Some(end) = self.partial.iter().rposition(|&byte| byte == b'\n') else {
-            return Ok(Some(Vec::new()));
-        };
-        let rest = self.partial.split_off(end + 1);
-        let whole = std::mem::replace(&mut self.partial, rest);
-        let lines = whole.split(|&byte| byte == b'\n').filter(|line| !line.is_empty());
-        Ok(Some(lines.map(<[u8]>::to_vec).collect()))
+        // Search only the new bytes: a packet fault on 100 nodes is a line of megabytes.
+        let mut lines = Vec::new();
+        for (at, piece) in buffer[..length].split(|&byte| byte == b'\n').enumerate() {
+            if at > 0 && !self.partial.is_empty() {
+                lines.push(std::mem::take(&mut self.partial));
+            }
+            self.partial.extend_from_slice(piece);
+        }
+        Ok(Some(lines))
     }
 
     pub(super) fn write(&mut self, message: &impl Serialize) -> io::Result<()> {
         let mut line = serde_json::to_vec(message)?;
         line.push(b'\n');
         self.output.write_all(&line)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Seek as _;
+
+    use super::*;
+
+    #[test]
+    fn lines_arrive_whole_wherever_a_read_ends() {
+        for first in [1, (16 << 10) - 1, 16 << 10, (16 << 10) + 1, 3 << 20] {
+            let long = "x".repeat(first);
+            let mut input = tempfile::tempfile().unwrap();
+            input.write_all(format!("{long}\n\na\n{long}\nunfinished").as_bytes()).unwrap();
+            input.rewind().unwrap();
+            let mut lines = Lines { input, output: tempfile::tempfile().unwrap(), partial: Vec::new() };
+            let read: Vec<Vec<u8>> = std::iter::from_fn(|| lines.read().unwrap()).flatten().collect();
+            assert!(read == [long.as_bytes(), b"a", long.as_bytes()], "{first}");
+        }
     }
 }
