@@ -1,6 +1,6 @@
 //! Measures the controller's overhead: operations per second on one core, with a client that does nothing.
 //!
-//! `cargo bench -p squall --bench controller`; the throughput is in invocations, each with its completion.
+//! `cargo bench -p squall --bench controller`; an operation is an invocation with its completion.
 
 use std::sync::Arc;
 use std::time::Instant;
