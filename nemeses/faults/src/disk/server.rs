@@ -32,7 +32,7 @@ use super::tree::Attributes;
 /// How long the server may take to answer.
 const ANSWER_MAX: Duration = Duration::from_secs(10);
 /// The number of calls that the server handles concurrently.
-const THREADS: usize = 2;
+pub(super) const THREADS: usize = 2;
 /// The major and minor device numbers of `/dev/fuse`, from the kernel's device list.
 const FUSE: (u64, u64) = (10, 229);
 const REMEDY: &str = "load the module (sudo modprobe fuse) and let this user open the device (sudo chmod 666 \

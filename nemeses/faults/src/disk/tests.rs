@@ -316,6 +316,15 @@ fn a_call_for_which_there_is_no_thread_is_not_held_back() {
         let bench = Bench::new();
         let mut file = bench.file("f", b"");
         bench.fail("slow-fsync=5s");
+        // Each FUSE thread allocates a buffer before its first read, which must happen before memory is limited.
+        let is_reading = |task: &fs::DirEntry| {
+            let text = |name| fs::read_to_string(task.path().join(name)).unwrap();
+            text("comm").starts_with("fuser-") && text("syscall").starts_with(&format!("{} ", libc::SYS_read))
+        };
+        while fs::read_dir("/proc/self/task").unwrap().flatten().filter(is_reading).count() < server::THREADS
+        {
+            std::thread::sleep(Duration::from_millis(1));
+        }
         // Limit the address space, so that the stack of another thread cannot be allocated.
         let status = fs::read_to_string("/proc/self/status").unwrap();
         let has = status.lines().find_map(|line| line.strip_prefix("VmSize:")).unwrap();
