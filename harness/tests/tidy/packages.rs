@@ -99,14 +99,13 @@ fn every_dependency_has_a_licence_that_we_accept() {
     }
 }
 
-/// Regression: `dist` inherited the low optimization levels that keep a release build short.
+/// Regression: to shorten the build, `release` compiled the controller and the clients without optimization.
 #[test]
-fn the_profile_dist_optimizes_every_package_fully() {
-    let manifest: toml::Table = include_str!("../../../Cargo.toml").parse().expect("TOML");
-    let (release, dist) = (&manifest["profile"]["release"], &manifest["profile"]["dist"]);
-    assert_eq!(dist["opt-level"].as_integer(), Some(3));
-    for (name, inherited) in release["package"].as_table().expect("a table") {
-        let level = &dist["package"].get(name).unwrap_or(inherited)["opt-level"];
-        assert_eq!(level.as_integer(), Some(3), "add {name} to [profile.dist.package]");
-    }
+fn the_release_build_is_optimized_throughout() {
+    let text = include_str!("../../../Cargo.toml");
+    let levels = text.lines().filter(|line| line.contains("opt-level")).count();
+    assert!(levels <= 20, "Cargo.toml has {levels} lines with opt-level");
+    let manifest: toml::Table = text.parse().expect("TOML");
+    let release = manifest["profile"]["release"].to_string();
+    assert!(!release.contains("opt-level"), "`release` keeps cargo's level for every package: {release}");
 }

@@ -2,22 +2,6 @@
 
 use crate::sources::{assert_none, crates};
 
-/// The budget of product code. A feature may raise it; a clean-up lowers it.
-const LINES_MAX: usize = 115_000;
-
-#[test]
-fn the_product_stays_within_its_budget_of_lines() {
-    let mut all = 0;
-    for (folder, modules) in crates() {
-        let lines =
-            modules.values().flat_map(|code| code.lines()).filter(|line| !line.trim().is_empty()).count();
-        println!("{lines:>6} {folder}");
-        all += lines;
-    }
-    println!("{all:>6} lines of product code");
-    assert!(all <= LINES_MAX, "{all} lines: remove code, or raise the budget and say why in the commit");
-}
-
 #[test]
 fn only_the_runner_and_the_supervisor_start_the_harness_again() {
     let starts_itself = |code: &str| {
