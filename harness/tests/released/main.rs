@@ -1,7 +1,7 @@
 //! The library of each release keeps working.
 //!
-//! The files in `ed465d2/` and `0455a98/` use every public path, signature, field, variant and trait of those releases,
-//! so this test stops compiling when one changes. The tests below try the old names that forward to new ones.
+//! The files in the folder of a release use every public path, signature, field, variant and trait of that release, so
+//! this test stops compiling when one changes. The tests below try the old names that forward to new ones.
 #![expect(deprecated)]
 
 mod refkv;
@@ -56,6 +56,37 @@ mod v0455a98 {
     }
     mod workloads {
         include!("0455a98/squall_workloads.txt");
+    }
+}
+
+#[expect(unused, clippy::all, reason = "generated code that only has to compile")]
+mod v33e05fca {
+    mod harness {
+        include!("33e05fca/squall.txt");
+    }
+    mod checkers {
+        include!("33e05fca/squall_checkers.txt");
+    }
+    mod faults {
+        include!("33e05fca/squall_faults.txt");
+    }
+    mod history {
+        include!("33e05fca/squall_history.txt");
+    }
+    mod nemeses {
+        include!("33e05fca/squall_nemeses.txt");
+    }
+    mod refkv {
+        include!("33e05fca/squall_refkv.txt");
+    }
+    mod results {
+        include!("33e05fca/squall_results.txt");
+    }
+    mod targets {
+        include!("33e05fca/squall_targets.txt");
+    }
+    mod workloads {
+        include!("33e05fca/squall_workloads.txt");
     }
 }
 
