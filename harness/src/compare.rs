@@ -14,9 +14,9 @@ use squall_checkers::history::text::thousands;
 use squall_checkers::{Budget, Judge, Unknown, Valid};
 use squall_results::{Availability, Losses, Report, RunData, Store, seed_hex};
 
-use crate::controller::plan::{UnsupportedWorkload, plan};
 use crate::exit::{BadArgument, Exit, NothingRan};
 use crate::output::table::{Align, Table, paragraph};
+use crate::run::{UnsupportedWorkload, plan};
 use crate::runner::{Caller, Runner};
 use crate::{Squall, TestSpec};
 
@@ -89,7 +89,7 @@ pub(crate) async fn compare(
         systems.iter().map(|name| of_system(squall, name, &base)).collect::<Result<_, _>>()?;
     // A system that cannot take part is reported before the others have run.
     for (name, spec) in systems.iter().zip(&specs) {
-        let planned = plan(squall, &spec.clone().workload(REGISTERS), store, seed, true);
+        let planned = plan(squall, &spec.clone().workload(REGISTERS), store, seed);
         planned.map_err(|error| NothingRan(format!("{name}, {REGISTERS}: {error:#}")))?;
     }
     eprintln!("seed     {}", seed_hex(seed));
@@ -100,7 +100,7 @@ pub(crate) async fn compare(
         for workload in [REGISTERS, ELEMENTS] {
             eprintln!("running  {name}, workload {workload}");
             let spec = spec.clone().workload(workload);
-            let planned = plan(squall, &spec, store, seed, true);
+            let planned = plan(squall, &spec, store, seed);
             if workload == ELEMENTS && planned.is_err_and(|error| error.is::<UnsupportedWorkload>()) {
                 continue;
             }

@@ -32,8 +32,10 @@ pub enum Exit {
 impl Exit {
     /// The table for `--help`.
     pub const HELP: &str = "Exit codes:
-  0 valid   1 invalid   2 unknown, or too few ok ops   3 the environment cannot do it   4 nothing ran
-  130/143 interrupted (healed, partial run kept)   254 bad arguments   255 squall itself failed";
+  0 valid   1 invalid   2 unknown, or too few ok ops
+  3 the environment cannot do it   4 nothing ran
+  130/143 interrupted (healed, partial run kept)
+  254 bad arguments   255 squall itself failed";
 
     /// The variant with this code, if there is one.
     pub(crate) fn from_code(code: i32) -> Option<Exit> {
@@ -69,9 +71,21 @@ impl From<Exit> for ExitCode {
     }
 }
 
+/// The exit code with which to pass on that of a child process.
+pub(crate) fn code_of_child(code: i32) -> u8 {
+    u8::try_from(code).unwrap_or(Exit::Internal as u8)
+}
+
 /// An argument that parses but is invalid. Exit code 254.
 #[derive(Debug)]
 pub(crate) struct BadArgument(pub(crate) String);
+
+impl BadArgument {
+    /// Blames the arguments for an error.
+    pub(crate) fn of<E: fmt::Display>(error: E) -> BadArgument {
+        BadArgument(format!("{error:#}"))
+    }
+}
 
 impl fmt::Display for BadArgument {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

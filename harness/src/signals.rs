@@ -90,6 +90,12 @@ impl Stop {
         *self.requested.borrow()
     }
 
+    /// Completes on the request.
+    pub(crate) async fn requested(&self) {
+        // The sender is a field of `self`, so the wait cannot fail.
+        let _ = self.subscribe().wait_for(|&stop| stop).await;
+    }
+
     /// A channel that turns true on the request.
     pub(crate) fn subscribe(&self) -> watch::Receiver<bool> {
         self.requested.subscribe()

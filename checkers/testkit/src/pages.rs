@@ -51,6 +51,16 @@ pub fn assert_generated(page: &str, text: &str, test: &str) {
     }
 }
 
+/// Like [`assert_generated`], for the table of a page that has the same header line as `table`.
+#[track_caller]
+pub fn assert_generated_table(page: &str, table: &str, test: &str) {
+    let text = fs::read_to_string(crate::workspace().join("harness/docs").join(page)).expect("a page");
+    let head = table.lines().next().expect("a line");
+    let start = text.find(head).unwrap_or_else(|| panic!("{page} has no table {head}"));
+    let end = text[start..].find("\n\n").map_or(text.len(), |at| start + at + 1);
+    assert_generated(page, &[&text[..start], table, &text[end..]].concat(), test);
+}
+
 /// All commands of all pages.
 pub fn commands() -> Vec<Named> {
     let of = |path: PathBuf| {

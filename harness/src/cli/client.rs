@@ -17,9 +17,9 @@ use squall_targets::systems::running::{Spec, somebody_accepts};
 use squall_workloads::client::{AtomClient, TimeoutClient, ValidatedClient};
 use squall_workloads::{Client, Completion, Node};
 
-use crate::controller::environment::resolved;
 use crate::controller::key_cleanup;
 use crate::controller::readiness::start_target;
+use crate::environment::resolved;
 use crate::exit::{BadArgument, Exit, NothingRan};
 
 /// `squall client`.

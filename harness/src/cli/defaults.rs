@@ -1,16 +1,16 @@
 //! Defaults from `squall.toml`. In order of precedence: a flag, an environment variable, this file, the built-in
 //! default.
 
-use std::ffi::OsString;
 use std::path::Path;
 
 use clap::builder::Resettable;
 use clap::error::ErrorKind;
 use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Command, CommandFactory as _};
-use squall_results::{Store, seed_hex};
+use squall_results::Store;
 
 use super::args::Cli;
+use crate::spec::{FLAGS, Flag, TestSpec};
 
 const FILE: &str = "squall.toml";
 
@@ -82,29 +82,12 @@ pub(super) fn of_run(store: &Store, wanted: &str) -> Result<(Command, String), c
         anyhow::Ok((name, run.repeatable_config()?))
     };
     let (run, config) = find().map_err(|error| wrong(format!("--replay {wanted}: {error:#}")))?;
-    let given = Cli::command().try_get_matches_from(&config.argv)?;
-    let Some(("test", given)) = given.subcommand() else {
-        return Err(wrong(format!("--replay {wanted}: its run.toml does not say how it was started")));
+    let unknown = || wrong(format!("--replay {wanted}: its run.toml does not say how it was started"));
+    let stored = TestSpec::of_run(&config).ok_or_else(unknown)?;
+    let with_default = |test: Command, flag: &Flag| {
+        test.mut_arg(flag.id(), |arg| arg.env(Resettable::Reset).default_values(flag.values(&stored)))
     };
-    let mut command = Cli::command();
-    for arg in Cli::command().find_subcommand("test").into_iter().flat_map(Command::get_arguments) {
-        let id = arg.get_id().as_str().to_owned();
-        let values: Vec<OsString> = match id.as_str() {
-            "nemesis" | "schedule" | "replay" => Vec::new(),
-            "seed" => vec![seed_hex(config.seed).into()],
-            id if given.value_source(id) == Some(ValueSource::CommandLine) => {
-                given.get_raw(id).into_iter().flatten().map(OsString::from).collect()
-            }
-            _ => Vec::new(),
-        };
-        command = command.mut_subcommand("test", |sub| {
-            sub.mut_arg(id, |arg| {
-                let arg = arg.env(Resettable::Reset);
-                if values.is_empty() { arg } else { arg.default_values(values) }
-            })
-        });
-    }
-    Ok((command, run))
+    Ok((Cli::command().mut_subcommand("test", |test| FLAGS.iter().fold(test, with_default)), run))
 }
 
 #[cfg(test)]
@@ -113,7 +96,7 @@ mod tests {
 
     use super::*;
     use crate::cli::args::Command as Sub;
-    use crate::controller::environment::Environment;
+    use crate::environment::Environment;
 
     fn nodes(text: &str, args: &[&str]) -> Result<usize, String> {
         let command = apply_text(Cli::command(), text).map_err(|error| error.to_string())?;
@@ -121,7 +104,7 @@ mod tests {
         match Cli::from_arg_matches(&matches).map_err(|error| error.to_string())?.command {
             Sub::Test(args) => {
                 let environment =
-                    Environment::new(&args.environment.spec()).map_err(|error| error.to_string())?;
+                    Environment::new(&args.spec().environment).map_err(|error| error.to_string())?;
                 Ok(environment.names().len())
             }
             other => Err(format!("{other:?}")),

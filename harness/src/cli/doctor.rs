@@ -15,7 +15,7 @@ use squall_checkers::history::text::count;
 use squall_nemeses::registry::{MEANS, Means};
 use squall_nemeses::{Scene, Schedule, Setting, journal};
 use squall_results::Store;
-use squall_targets::cluster::local::{self, Place};
+use squall_targets::cluster::local;
 use squall_targets::cluster::ssh::Access;
 use squall_targets::target::TargetOptions;
 use squall_targets::{Client, Cluster, NodeHandle, Target, Unavailable};
@@ -23,9 +23,9 @@ use squall_targets::{Client, Cluster, NodeHandle, Target, Unavailable};
 use super::args::DoctorArgs;
 use super::{BadArgument, Ended, runtime};
 use crate::Squall;
-use crate::controller::environment::Environment;
 use crate::controller::readiness::start_target;
 use crate::controller::run_log::RunLog;
+use crate::environment::Environment;
 use crate::exit::Exit;
 use crate::output::table::{Align, Table, paragraph};
 use crate::signals::Signals;
@@ -79,38 +79,37 @@ pub(super) fn doctor(squall: &Squall, args: &DoctorArgs, store: &Store, json: bo
     let asked = Asked::new(squall, args)?;
     let environment = Environment::new(&asked.environment)?;
     let mut checks = Vec::new();
-    match &environment {
-        Environment::Local(_) => {
-            checks.extend(this_machine());
-            checks.push(journals(store));
-            if checks.iter().all(|check| check.ok || !check.needed) {
-                if let Place::Outside { code } = local::enter()? {
-                    return Ok(Ended::Code(u8::try_from(code).unwrap_or(Exit::Internal as u8)));
-                }
-                checks.extend(runtime()?.block_on(asked.on_cluster(&environment, "this machine")));
-            }
+    if let Some(machines) = environment.machines() {
+        let found = runtime()?.block_on(async {
+            let mut signals = Signals::listen()?;
+            anyhow::Ok(tokio::select! {
+                found = asked.on_nodes(machines) => Ok(found),
+                exit = signals.next() => Err(exit),
+            })
+        })?;
+        match found {
+            Ok(found) => checks.extend(found),
+            Err(exit) => return Ok(Ended::Exit(exit)),
         }
-        Environment::Ssh(options) => {
-            let found = runtime()?.block_on(async {
-                let mut signals = Signals::listen()?;
-                anyhow::Ok(tokio::select! {
-                    found = asked.on_nodes(options) => Ok(found),
-                    exit = signals.next() => Err(exit),
-                })
-            })?;
-            match found {
-                Ok(found) => checks.extend(found),
-                Err(exit) => return Ok(Ended::Exit(exit)),
+    } else {
+        checks.extend(this_machine());
+        checks.push(journals(store));
+        if checks.iter().all(|check| check.ok || !check.needed) {
+            if let Some(code) = environment.enter(None)? {
+                return Ok(Ended::Code(code));
             }
+            checks.extend(runtime()?.block_on(asked.on_cluster(&environment, "this machine")));
         }
-        // The flags of this command cannot select a running cluster.
-        Environment::Running(_) => {}
     }
     let fine = checks.iter().all(|check| check.ok || !check.needed);
     if json {
         println!("{}", serde_json::to_string_pretty(&checks)?);
     } else {
         print!("{}", table(&checks));
+        let lacks = Vec::from_iter(environment.lacks().into_iter().map(|(feature, _)| feature));
+        if !lacks.is_empty() {
+            print!("\n{}", paragraph("without  ", &lacks.join("; ")));
+        }
         println!("\n{}", asked.verdict(fine));
     }
     Ok(Ended::Exit(if fine { Exit::Valid } else { Exit::Environment }))
@@ -164,23 +163,16 @@ struct Asked<'a> {
 
 impl<'a> Asked<'a> {
     fn new(squall: &'a Squall, args: &DoctorArgs) -> Result<Asked<'a>> {
-        let given = args.environment.spec();
-        Environment::new(&given)?;
-        let target: Option<(String, Arc<dyn Target>)> = match &args.target {
-            None => None,
+        let mut environment = args.nodes.spec.environment.clone();
+        let unfitted = Environment::new(&environment)?;
+        let target = match &args.target {
+            None if args.option.is_empty() => None,
+            None => bail!(BadArgument::of("-o sets an option of a target: choose the target with -t")),
             Some(name) => {
-                let bad = |error: &dyn std::fmt::Display| BadArgument(format!("{error:#}"));
-                let options = TargetOptions::parse(&args.option).map_err(|error| bad(&error))?;
-                let (name, target) = squall.make_target(name, &options).map_err(|error| bad(&error))?;
-                Some((name, Arc::from(target)))
+                let options = TargetOptions::parse(&args.option).map_err(BadArgument::of)?;
+                let (name, target) = squall.make_target(name, &options).map_err(BadArgument::of)?;
+                Some((name, unfitted.with_target(target, &mut environment)?.1))
             }
-        };
-        if target.is_none() && !args.option.is_empty() {
-            bail!(BadArgument("-o sets an option of a target: choose the target with -t".to_owned()));
-        }
-        let environment = match &target {
-            Some((_, target)) => given.suited_to(target.as_ref())?,
-            None => given,
         };
         let asked = Asked {
             squall,
@@ -191,9 +183,7 @@ impl<'a> Asked<'a> {
             environment,
         };
         // Reject invalid arguments before running any check.
-        asked
-            .schedule(args.nemesis.as_deref().unwrap_or("none"))
-            .map_err(|error| BadArgument(format!("{error:#}")))?;
+        asked.schedule(args.nemesis.as_deref().unwrap_or("none")).map_err(BadArgument::of)?;
         Ok(asked)
     }
 
@@ -298,7 +288,7 @@ impl<'a> Asked<'a> {
             let (nemeses, options) = (self.nemeses.clone(), Vec::new());
             let environment = self.environment.clone();
             let alone = Asked { target: None, nemeses, options, environment, ..*self };
-            checks.extend(alone.on_cluster(&Environment::Ssh(Box::new(one)), &on).await);
+            checks.extend(alone.on_cluster(&Environment::of_machines(one), &on).await);
             checks
         });
         let mut checks: Vec<Check> = join_all(each).await.into_iter().flatten().collect();
@@ -308,7 +298,7 @@ impl<'a> Asked<'a> {
             checks.push(self.together(options).await);
         }
         if reached {
-            checks.extend(self.try_target(&Environment::Ssh(Box::new(options.clone())), "all nodes").await);
+            checks.extend(self.try_target(&Environment::of_machines(options.clone()), "all nodes").await);
         }
         checks
     }
@@ -316,7 +306,7 @@ impl<'a> Asked<'a> {
     /// Checks that the nodes are distinct machines.
     async fn together(&self, options: &Access) -> Check {
         let tried = async {
-            let folder = Scratch::new(&Environment::Ssh(Box::new(options.clone())))?;
+            let folder = Scratch::new(&Environment::of_machines(options.clone()))?;
             let cluster = options.start(&folder.id, &folder.path, &[]).await?;
             let ips: Vec<String> =
                 cluster.nodes.iter().map(|node| format!("{} {}", node.name(), node.node.ip)).collect();
@@ -369,11 +359,8 @@ impl Scratch {
         static COUNT: AtomicUsize = AtomicUsize::new(0);
         let number = COUNT.fetch_add(1, Ordering::Relaxed);
         let id = format!("doctor-{:x}-{}-{number}", crate::seed::fresh(), std::process::id());
-        let parent = match environment {
-            // The cell has a private `/run`, which disappears with the cell however the cell ends.
-            Environment::Local(_) => PathBuf::from("/run"),
-            Environment::Ssh(_) | Environment::Running(_) => std::env::temp_dir(),
-        };
+        // The cell has a private `/run`, which disappears with the cell however the cell ends.
+        let parent = if environment.is_local() { PathBuf::from("/run") } else { std::env::temp_dir() };
         let path = parent.join(format!("squall-{id}"));
         fs::create_dir(&path).with_context(|| format!("making {}", path.display()))?;
         Ok(Scratch { id, path })

@@ -19,8 +19,8 @@ use squall_testkit::pages;
 use super::args::{self, Cli, Command};
 use super::list;
 use crate::Squall;
-use crate::controller::environment::Environment;
-use crate::controller::plan::usual_workload;
+use crate::environment::Environment;
+use crate::run::usual_workload;
 use crate::spec::{RECIPE, TestSpec};
 
 /// Whether a word such as `FILE` or `RUN` is a placeholder for the reader's own value.

@@ -3,22 +3,25 @@
 use anyhow::Result;
 use squall_results::{Store, seed_hex};
 
-use crate::controller::environment::Environment;
-use crate::controller::plan::plan;
+use super::args::TestArgs;
+use crate::Squall;
 use crate::exit::Exit;
-use crate::{Squall, TestSpec, seed};
+use crate::output::table::paragraph;
 
 /// Prints what a run of this test would do.
-pub(super) fn print(squall: &Squall, spec: &TestSpec, store: &Store, json: bool) -> Result<Exit> {
-    let seed = spec.seed.unwrap_or_else(seed::fresh);
-    let plan = plan(squall, spec, store, seed, true)?;
-    let forecast = plan.forecast(spec.time_limit);
-    let (on_nodes, resources) = match &plan.environment {
-        Environment::Running(running) => (running.acts().on_nodes(), running.acts().resources()),
-        Environment::Local(_) | Environment::Ssh(_) => (Vec::new(), None),
-    };
+pub(super) fn print(squall: &Squall, args: &TestArgs, store: &Store, json: bool) -> Result<Exit> {
+    let spec = args.spec();
+    let plan = super::test::plan(squall, &spec, store, args.hold)?;
+    let (seed, forecast, environment) =
+        (plan.config.seed, plan.forecast(spec.time_limit), &plan.system.environment);
+    let acts = environment.running().map(|running| running.acts());
+    let (on_nodes, resources) = acts.map(|acts| (acts.on_nodes(), acts.resources())).unwrap_or_default();
+    let lacks = environment.lacks();
     if json {
         let mut document = serde_json::json!({ "seed": seed_hex(seed), "schedule": forecast });
+        if !lacks.is_empty() {
+            document["without"] = lacks.into_iter().collect();
+        }
         if !on_nodes.is_empty() {
             document["nodes"] = serde_json::to_value(&on_nodes)?;
         }
@@ -33,6 +36,9 @@ pub(super) fn print(squall: &Squall, spec: &TestSpec, store: &Store, json: bool)
             println!("the resources of a partition, here of n1 from the others:");
             println!("{}", serde_json::to_string_pretty(&resources)?);
         }
+        lacks
+            .iter()
+            .for_each(|(feature, why)| print!("{}", paragraph("without  ", &format!("{feature}: {why}"))));
     }
     Ok(Exit::Valid)
 }

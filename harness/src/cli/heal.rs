@@ -12,13 +12,13 @@ use squall_targets::target::TargetOptions;
 
 use super::{BadArgument, runtime};
 use crate::Squall;
-use crate::controller::environment;
-use crate::controller::environment::Environment;
 use crate::controller::key_cleanup::OwnKeys;
 use crate::controller::run_log::RunLog;
-use crate::controller::up;
+use crate::environment;
+use crate::environment::Environment;
 use crate::exit::Exit;
 use crate::output::summary::RESULTS;
+use crate::run::up;
 use crate::spec::{EnvironmentSpec, TestSpec};
 
 /// Cleans up after runs that were killed. Removes their keys from clusters that they did not start. Marks unhealed
@@ -35,8 +35,8 @@ pub(super) fn heal(squall: &Squall, args: &EnvironmentSpec, store: &Store) -> Re
     let mut clean: Vec<String> = Vec::new();
     let mut exit = Exit::Valid;
     // Node names without --env ssh are an error, and then nothing is healed.
-    if let Environment::Ssh(options) = Environment::new(args)? {
-        clean = heal_nodes(&options)?;
+    if let Some(options) = Environment::new(args)?.machines() {
+        clean = heal_nodes(options)?;
         if clean.len() < options.nodes.len() {
             exit = Exit::Environment;
         }

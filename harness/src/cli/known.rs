@@ -28,7 +28,7 @@ pub(super) fn entries(squall: &Squall, flag: Option<&Path>) -> Result<Option<Vec
 
 fn load(squall: &Squall, flag: Option<&Path>) -> Result<KnownFile, BadArgument> {
     let path = flag.unwrap_or(Path::new(FILE));
-    let file = KnownFile::load(path).map_err(|error| BadArgument(format!("{error:#}")))?;
+    let file = KnownFile::load(path).map_err(BadArgument::of)?;
     for Known { anomaly, .. } in file.entries.iter().filter(|entry| explain::topic(&entry.anomaly).is_none())
     {
         // A custom checker may report any name, so only a likely misspelling is an error.
@@ -113,7 +113,7 @@ fn add(file: &mut KnownFile, id: &str, reason: &str, store: &Store) -> Result<Kn
         return Ok(entry.clone());
     }
     let entry = Known::new(&target, signature.clone(), reason);
-    file.add(entry.clone()).map_err(|error| BadArgument(format!("{error:#}")))?;
+    file.add(entry.clone()).map_err(BadArgument::of)?;
     eprintln!("added to {path}; commit that file");
     if !signature.point.is_empty() {
         eprintln!("the entry matches at every crash point; to narrow it, add: point = {:?}", signature.point);

@@ -32,13 +32,14 @@ use anyhow::Result;
 use squall_checkers::history::ReadError;
 use squall_results::{FindError, Store};
 use squall_targets::cluster::Unavailable;
-use squall_targets::cluster::local::{self, Place};
 use squall_targets::systems::maelstrom::MaelstromNode;
 use squall_targets::target::TargetOptions;
 
 use crate::Squall;
-use crate::controller::plan::UnsupportedWorkload;
+use crate::environment::Environment;
 use crate::exit::{BadArgument, Exit, NothingRan};
+use crate::run::UnsupportedWorkload;
+use crate::spec::EnvironmentSpec;
 use args::{Cli, Command};
 
 /// Parses the arguments, executes the command, and returns its exit code.
@@ -98,47 +99,37 @@ fn exit_of(error: &anyhow::Error) -> Exit {
 
 /// Implements `squall client`. If the system has to be started, it runs in a new cell.
 fn try_client(squall: &Squall, args: &client::ClientArgs, results: &Path, json: bool) -> Result<Ended> {
-    let bad = |error: &dyn std::fmt::Display| BadArgument(error.to_string());
     args.check_running()?;
-    let options = TargetOptions::parse(&args.option).map_err(|error| bad(&error))?;
-    let (_, target) =
-        squall.make_target(&args.target, &options).map_err(|error| bad(&format!("{error:#}")))?;
+    let options = TargetOptions::parse(&args.option).map_err(BadArgument::of)?;
+    let (_, target) = squall.make_target(&args.target, &options).map_err(BadArgument::of)?;
     let op_set = match &args.workload {
-        Some(name) => squall.find_workload_for(name, target.op_sets()).map_err(|error| bad(&error))?.op_set,
-        None => target.op_sets().first().copied().ok_or_else(|| bad(&"this target has no client"))?,
+        Some(name) => squall.find_workload_for(name, target.op_sets()).map_err(BadArgument::of)?.op_set,
+        None => {
+            target.op_sets().first().copied().ok_or_else(|| BadArgument::of("this target has no client"))?
+        }
     };
     if !target.op_sets().contains(&op_set) {
         let known = target.op_sets().join(", ");
-        return Err(bad(&format!("the client does not support op set {op_set}, only {known}")).into());
+        return Err(BadArgument(format!("the client does not support op set {op_set}, only {known}")).into());
     }
     if args.running.is_none()
-        && let Place::Outside { code } = enter_cell(target.as_ref())?
+        && let Some(code) = Environment::new(&EnvironmentSpec::default())?.enter(Some(target.as_ref()))?
     {
-        return Ok(Ended::Code(u8::try_from(code).unwrap_or(Exit::Internal as u8)));
+        return Ok(Ended::Code(code));
     }
     let logs = results.join("client");
     let tried = client::run(target.as_ref(), op_set, args, &logs, json);
     Ok(Ended::Exit(runtime()?.block_on(tried)?))
 }
 
-/// Enters the namespaces of a local cluster. They have no outside network access, so the target first fetches what it
-/// needs.
-fn enter_cell(target: &dyn squall_targets::Target) -> Result<Place> {
-    target.fetch().map_err(|error| match error.is::<squall_targets::Unavailable>() {
-        true => error,
-        false => BadArgument(format!("{error:#}")).into(),
-    })?;
-    local::enter()
-}
-
 fn dispatch(squall: &Squall, cli: Cli) -> Result<Ended> {
     let store = Store::open(&cli.results);
     let exit = match cli.command {
         Command::Demo(args) => return test::demo(squall, &args, &store, cli.json, cli.quiet),
-        Command::Test(args) if args.dry_run => dry_run::print(squall, &args.spec(), &store, cli.json)?,
+        Command::Test(args) if args.dry_run => dry_run::print(squall, &args, &store, cli.json)?,
         Command::Child { shortcuts, flags } => return test::child(squall, &flags, &store, shortcuts),
         Command::Test(args) => {
-            let mode = test::Mode { json: cli.json, quiet: cli.quiet, hold: args.hold, ..Default::default() };
+            let mode = test::Mode::new(cli.json, cli.quiet, args.hold);
             return test::test(squall, &args.spec(), &store, mode);
         }
         Command::Logs(args) => debug::listings::logs(&args, &store, cli.json)?,
@@ -157,7 +148,7 @@ fn dispatch(squall: &Squall, cli: Cli) -> Result<Ended> {
         Command::Compare(args) => suite::compare(squall, &args, &store, cli.json)?,
         Command::New(new::NewCommand::Client(args)) => {
             let workload = squall.find_workload(&args.workload);
-            new::client(&args, workload.map_err(|error| BadArgument(error.to_string()))?.op_set)?
+            new::client(&args, workload.map_err(BadArgument::of)?.op_set)?
         }
         Command::Client(args) => return try_client(squall, &args, &cli.results, cli.json),
         Command::Check(args) => check::check(squall, &args, &store, cli.json)?,
@@ -168,7 +159,7 @@ fn dispatch(squall: &Squall, cli: Cli) -> Result<Ended> {
         Command::List { what } => list::list(squall, what, cli.json)?,
         Command::Explain { name, example } => list::explain(squall, &name, example)?,
         Command::Doctor(args) => return doctor::doctor(squall, &args, &store, cli.json),
-        Command::Heal(args) => heal::heal(squall, &args.environment.spec(), &store)?,
+        Command::Heal(args) => heal::heal(squall, &args.nodes.spec.environment, &store)?,
         Command::Completions { shell } => {
             let mut text = Vec::new();
             clap_complete::generate(shell, &mut args::command(), "squall", &mut text);

@@ -196,7 +196,7 @@ fn label(store: &Store, args: &LabelArgs, json: bool) -> Result<Exit> {
     let mut remarks = if args.clear { Remarks::default() } else { run.remarks() };
     remarks.labels.extend(args.labels.iter().cloned());
     remarks.note = args.note.clone().unwrap_or(remarks.note);
-    run.write_remarks(&remarks).map_err(|error| BadArgument(format!("{error:#}")))?;
+    run.write_remarks(&remarks).map_err(BadArgument::of)?;
     show(store, &run.dir().display().to_string(), json)
 }
 

@@ -14,10 +14,10 @@ use squall_targets::target::TargetOptions;
 
 use super::args::{HuntArgs, RerunArgs, ShrinkArgs};
 use super::{BadArgument, Ended, create_results_dir, deterministic, known};
-use crate::controller::environment::Environment;
-use crate::controller::plan::plan;
+use crate::environment::{Environment, Feature};
 use crate::exit::Exit;
 use crate::output::{ci, summary};
+use crate::run::plan;
 use crate::search::outputs::Outputs;
 use crate::search::{self, Candidate, Capacity, Plan, Shrink, Space, Table, Tally, Trials, Until};
 use crate::spec::{Faults, TestSpec};
@@ -33,7 +33,7 @@ const GROWTH: usize = 4;
 pub(super) fn hunt(squall: &Squall, args: HuntArgs, store: &Store, json: bool, quiet: bool) -> Result<Ended> {
     let HuntArgs { max, jobs, keep_runs, without, stored, test, given } = args;
     let mut base = test.spec();
-    if test.replay.is_some() || test.dry_run {
+    if matches!(base.faults, Faults::Replay(_)) || test.dry_run {
         let what = "hunt generates its own runs: it takes neither --replay nor --dry-run";
         return Err(BadArgument(what.to_owned()).into());
     }
@@ -43,13 +43,11 @@ pub(super) fn hunt(squall: &Squall, args: HuntArgs, store: &Store, json: bool, q
     }
     let (given_seed, keep_going) = (base.seed.take(), std::mem::take(&mut base.keep_going));
     let environment = Environment::of(&base)?;
-    if matches!(environment, Environment::Running(_)) && jobs.is_some_and(|jobs| jobs > 1) {
-        let what =
-            "--jobs: a running cluster takes one run at a time, or one run's faults would affect the others";
-        return Err(BadArgument(what.to_owned()).into());
+    if jobs.is_some_and(|jobs| jobs > 1) {
+        environment.require(Feature::ParallelRuns).context("--jobs")?;
     }
     let least = side_by_side(jobs, &environment);
-    let grows = jobs.is_none() && matches!(environment, Environment::Local(_));
+    let grows = jobs.is_none() && environment.has(Feature::ParallelRuns);
     let capacity = Capacity::new(least..=if grows { GROWTH * least } else { least });
     let command = hunt_command(&base, &given, &without);
     // Report invalid arguments once, before the first run.
@@ -88,7 +86,7 @@ pub(super) fn hunt(squall: &Squall, args: HuntArgs, store: &Store, json: bool, q
     let mut table = Table::new(title, max, quiet || json);
     let seed = u64::from_str_radix(&hunt.header.seed, 16).context("the stored hunt has no seed")?;
     let plan = Plan { space, seed, max, capacity, keep_going, keep_runs };
-    let is_local = matches!(environment, Environment::Local(_));
+    let is_local = environment.is_local();
     search::remove_abandoned(&tally.stored.hunt, store, is_local);
     let signalled = super::runtime()?.block_on(search::hunt(plan, &mut tally, squall, store, &mut table));
     // Clean up again: the runs of a killed hunt may still have been healing when this hunt began.
@@ -130,11 +128,10 @@ fn introduce(hunt: &Hunt, was_asked_to_resume: bool) {
 
 /// The number of parallel runs: `jobs` if given, otherwise the default for the environment.
 fn side_by_side(jobs: Option<u32>, environment: &Environment) -> usize {
-    match (jobs, environment) {
-        (Some(jobs), _) => jobs as usize,
-        (None, Environment::Local(_)) => RUNS_A_PROCESSOR * available_parallelism().map_or(1, usize::from),
-        // A real machine can take part in only one run at a time.
-        (None, Environment::Ssh(_) | Environment::Running(_)) => 1,
+    match jobs {
+        Some(jobs) => jobs as usize,
+        None if !environment.has(Feature::ParallelRuns) => 1,
+        None => RUNS_A_PROCESSOR * available_parallelism().map_or(1, usize::from),
     }
 }
 
@@ -145,7 +142,7 @@ fn spec_of(run: &Run) -> Result<TestSpec> {
     let unknown = || format!("{}: its run.toml does not say how it was started", run.id());
     let spec = TestSpec::of_run(&config).with_context(unknown)?;
     // Fail early: a missing secret would make every run fail.
-    TargetOptions::parse(&spec.options).map_err(|error| BadArgument(error.to_string()))?;
+    TargetOptions::parse(&spec.options).map_err(BadArgument::of)?;
     if matches!(spec.faults, Faults::Replay(_)) || config.schedule.is_empty() {
         return Ok(spec);
     }
@@ -175,7 +172,7 @@ pub(super) fn rerun(
     test.deterministic |= args.deterministic;
     // Report a test that cannot be deterministic once, instead of in every run.
     if args.deterministic {
-        plan(squall, &test, store, 0, true)?;
+        plan(squall, &test, store, 0)?;
     }
     let until = Until {
         hits: args.hits as usize,
@@ -226,7 +223,7 @@ pub(super) fn shrink(
     };
     let scratch = run.dir().join("shrinking.toml");
     // Keep options such as `fsync=always`: without them the system is a different one, with different violations.
-    let target = plan(squall, &before.spec, store, 0, true)?.target;
+    let target = plan(squall, &before.spec, store, 0)?.system.target;
     let mut kept = before.spec.options.clone();
     let hints = target.hunt_hints();
     kept.retain(|option| !hints.varies(option));
@@ -235,7 +232,7 @@ pub(super) fn shrink(
     let is_possible = |candidate: &Candidate| {
         let spec = candidate.written_to(&scratch);
         kept.iter().all(|option| candidate.spec.options.contains(option))
-            && spec.and_then(|spec| plan(squall, &spec, store, 0, true)).is_ok()
+            && spec.and_then(|spec| plan(squall, &spec, store, 0)).is_ok()
     };
     let search = Shrink {
         squall,
@@ -243,7 +240,7 @@ pub(super) fn shrink(
         is_possible: &is_possible,
         schedule: run.dir().join("shrunk.toml"),
         scratch: scratch.clone(),
-        jobs: side_by_side(args.jobs, &Environment::new(&before.spec.environment)?),
+        jobs: side_by_side(args.jobs, &Environment::of(&before.spec)?),
         deadline: Instant::now() + args.max,
         rng: ChaCha8Rng::seed_from_u64(args.seed.unwrap_or_else(seed::fresh)),
         progress: &progress,

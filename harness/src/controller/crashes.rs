@@ -22,27 +22,27 @@ const INTERVAL: Duration = Duration::from_millis(100);
 const PER_NODE_MAX: usize = 10;
 
 /// Turns the crashes of a run into events of its history.
-pub(super) struct CrashWatch {
-    pub(super) cluster: Cluster,
-    pub(super) rules: CrashRules,
-    pub(super) journal: PathBuf,
+pub(crate) struct CrashWatch {
+    pub(crate) cluster: Cluster,
+    pub(crate) rules: CrashRules,
+    pub(crate) journal: PathBuf,
     /// When the run began.
-    pub(super) start: Instant,
+    pub(crate) start: Instant,
     /// Whether a node is allowed to fail to restart after a fault.
-    pub(super) allow_unrecovered: bool,
+    pub(crate) allow_unrecovered: bool,
     /// If set, used to end the run at the first crash that no fault excuses.
-    pub(super) found: Option<watch::Sender<bool>>,
-    pub(super) events: mpsc::UnboundedSender<Op>,
+    pub(crate) found: Option<watch::Sender<bool>>,
+    pub(crate) events: mpsc::UnboundedSender<Op>,
 }
 
 /// Tells every agent to search its logs for crashes. Errors are ignored: the run then merely detects fewer crashes.
-pub(super) async fn watch_logs(cluster: &Cluster, rules: &CrashRules) {
+pub(crate) async fn watch_logs(cluster: &Cluster, rules: &CrashRules) {
     join_all(cluster.nodes.iter().map(|node| node.watch_logs(rules))).await;
 }
 
 impl CrashWatch {
     /// Polls for crashes until `end`, polls one last time, and returns warnings.
-    pub(super) async fn watch(self, mut end: oneshot::Receiver<()>) -> Vec<String> {
+    pub(crate) async fn watch(self, mut end: oneshot::Receiver<()>) -> Vec<String> {
         let interval = INTERVAL * self.cluster.nodes.len().div_ceil(node_names::FEW) as u32;
         let (mut recorded, mut trimmed) = (BTreeMap::<(String, bool), usize>::new(), BTreeSet::new());
         let (mut is_last, mut warnings) = (false, BTreeSet::new());

@@ -4,18 +4,18 @@ use tokio::sync::{oneshot, watch};
 use tokio::task::JoinSet;
 
 /// Ends a run at a signal, at a failure of squall's own machinery, or at the first violation.
-pub(super) struct Ending {
+pub(crate) struct Ending {
     /// Turns true at a signal or a failure.
-    pub(super) stop: watch::Receiver<bool>,
+    pub(crate) stop: watch::Receiver<bool>,
     /// Turns true with `stop`, or at the first violation.
-    pub(super) now: watch::Sender<bool>,
+    pub(crate) now: watch::Sender<bool>,
     failure: oneshot::Receiver<anyhow::Error>,
     /// The task that waits for the signal and the failure. Dropping this ends the task.
     _waiting: JoinSet<()>,
 }
 
 impl Ending {
-    pub(super) fn new(
+    pub(crate) fn new(
         mut signal: watch::Receiver<bool>,
         failure: impl Future<Output = anyhow::Error> + Send + 'static,
     ) -> Ending {
@@ -33,16 +33,16 @@ impl Ending {
         Ending { stop, now, failure: reason, _waiting: waiting }
     }
 
-    pub(super) fn is_stopped(&self) -> bool {
+    pub(crate) fn is_stopped(&self) -> bool {
         *self.stop.borrow()
     }
 
-    pub(super) fn is_violated(&self) -> bool {
+    pub(crate) fn is_violated(&self) -> bool {
         !self.is_stopped() && *self.now.borrow()
     }
 
     /// The failure that stopped the run, if one did. Call it before the cluster is closed.
-    pub(super) fn failure(&mut self) -> Option<anyhow::Error> {
+    pub(crate) fn failure(&mut self) -> Option<anyhow::Error> {
         self.failure.try_recv().ok()
     }
 }

@@ -14,7 +14,7 @@ const LOOK_EVERY_NS: u64 = 10_000_000;
 
 /// Applies the time limit to the generators of the clients and of the nemesis. With `overtime`, both continue until the
 /// nemesis has no operations left, so its schedule must be finite.
-pub(super) fn limited(
+pub(crate) fn limited(
     clients: Box<dyn Generator>,
     nemesis: Box<dyn Generator>,
     limit: Duration,

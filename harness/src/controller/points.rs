@@ -28,15 +28,15 @@ const READY_MAX: Duration = Duration::from_secs(1);
 
 /// The controller's side of the crash points of a run.
 #[derive(Clone)]
-pub(super) struct Points {
-    pub(super) triggers: Triggers,
-    pub(super) target: Arc<dyn Target>,
-    pub(super) cluster: Cluster,
+pub(crate) struct Points {
+    pub(crate) triggers: Triggers,
+    pub(crate) target: Arc<dyn Target>,
+    pub(crate) cluster: Cluster,
 }
 
 impl Points {
     /// Marks the end of the nodes' start-up, and arms the points that a client's first operation may reach.
-    pub(super) async fn begin(&self) -> Result<()> {
+    pub(crate) async fn begin(&self) -> Result<()> {
         let arm = async |node: &NodeHandle| {
             node.points::<Status>(PointsRequest::Arm { arms: self.triggers.arms(node.name()) }).await
         };
@@ -44,7 +44,7 @@ impl Points {
     }
 
     /// Polls the agents until the future is dropped. Disarms all points at the time limit, before the final healing.
-    pub(super) async fn watch(self, start: Instant, time_limit: Duration) {
+    pub(crate) async fn watch(self, start: Instant, time_limit: Duration) {
         let nodes = self.cluster.nodes.iter().map(async |node| {
             let is_restarting = AtomicBool::new(false);
             tokio::join!(self.poll(node, start, &is_restarting), self.end_restarts(node, &is_restarting));
@@ -88,13 +88,13 @@ impl Points {
     }
 
     /// Releases all held calls. No call is held afterwards.
-    pub(super) async fn disarm(&self) {
+    pub(crate) async fn disarm(&self) {
         join_all(self.cluster.nodes.iter().map(|node| node.points::<()>(PointsRequest::Disarm))).await;
     }
 
     /// Writes `points.json`. Returns a warning for each node whose points are missing, and one if the file cannot be
     /// written.
-    pub(super) async fn store(&self, run: &Run, faults: &[FaultEvent]) -> Vec<String> {
+    pub(crate) async fn store(&self, run: &Run, faults: &[FaultEvent]) -> Vec<String> {
         let nodes = &self.cluster.nodes;
         let lists =
             join_all(nodes.iter().map(|node| node.points::<Vec<PointCount>>(PointsRequest::List))).await;

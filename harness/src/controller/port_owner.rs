@@ -9,7 +9,7 @@ use serde_json::Value;
 use squall_targets::{Cluster, NodeHandle, Target};
 use tokio::time::sleep;
 
-use super::environment::Environment;
+use crate::environment::Environment;
 use crate::exit::NothingRan;
 
 /// Nemeses that affect a whole node, regardless of who started the processes on it.
@@ -40,7 +40,7 @@ pub(crate) async fn refuse(
                 let commands = node.commands().await?;
                 let started: Vec<&str> =
                     commands.iter().filter_map(|(_, argv)| Some(argv.first()?.as_str())).collect();
-                if matches!(environment, Environment::Running(_)) {
+                if environment.running().is_some() {
                     bail!(NothingRan(format!(
                         "none of the processes that [running] names on {name} ({}) listens for connections, \
                          but others there do: {nemesis} would miss the server that clients use. Correct service, \
@@ -58,7 +58,7 @@ pub(crate) async fn refuse(
             sleep(Duration::from_millis(200)).await;
         }
     }
-    let Environment::Running(running) = environment else { return Ok(()) };
+    let Some(running) = environment.running() else { return Ok(()) };
     if running.is_behind_proxy() || target.redirects_clients() {
         return Ok(());
     }

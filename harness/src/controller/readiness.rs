@@ -75,7 +75,7 @@ pub(crate) async fn start_target(target: &dyn Target, cluster: &Cluster, logs: &
 }
 
 /// Records the server's version in the run's configuration. Returns a warning if it is unknown.
-pub(super) async fn record_version(
+pub(crate) async fn record_version(
     target: &dyn Target,
     cluster: &Cluster,
     config: &mut RunConfig,
@@ -129,7 +129,7 @@ async fn unready<'a>(target: &dyn Target, cluster: &'a Cluster) -> Vec<(&'a str,
 }
 
 /// For a start that was interrupted: how many nodes are not ready, and why the first is not.
-pub(super) async fn why_not_started(target: &dyn Target, cluster: &Cluster) -> Option<String> {
+pub(crate) async fn why_not_started(target: &dyn Target, cluster: &Cluster) -> Option<String> {
     let unready = timeout(LAST_PROBE_MAX, unready(target, cluster)).await.ok()?;
     let (_, first) = unready.first()?;
     Some(match cluster.nodes.len() - unready.len() {

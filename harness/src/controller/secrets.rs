@@ -20,17 +20,17 @@ const PART_MIN: usize = 2;
 static SECRETS: OnceLock<Vec<String>> = OnceLock::new();
 
 /// Registers the secrets of this process's run.
-pub(super) fn register(secrets: &[String]) {
+pub(crate) fn register(secrets: &[String]) {
     SECRETS.get_or_init(|| secrets.to_vec());
 }
 
-pub(super) fn all() -> &'static [String] {
+pub(crate) fn all() -> &'static [String] {
     SECRETS.get().map_or(&[], Vec::as_slice)
 }
 
 /// Replaces each secret in a message with asterisks. Also replaces a partial secret next to the `…` of a truncated
 /// line.
-pub(super) fn hidden(text: String) -> String {
+pub(crate) fn hidden(text: String) -> String {
     all().iter().fold(text, |text, secret| without(&text, secret))
 }
 
@@ -51,10 +51,10 @@ fn without(text: &str, secret: &str) -> String {
 
 /// Overwrites secrets in the logs as they grow, so that none remain if the run is killed. Servers may log their
 /// settings. On drop, searches the logs once more from the beginning.
-pub(super) struct LogWatch(Option<(mpsc::Sender<()>, JoinHandle<()>)>);
+pub(crate) struct LogWatch(Option<(mpsc::Sender<()>, JoinHandle<()>)>);
 
 impl LogWatch {
-    pub(super) fn start(nodes: &Path) -> LogWatch {
+    pub(crate) fn start(nodes: &Path) -> LogWatch {
         LogWatch((!all().is_empty()).then(|| {
             let (nodes, (stop, stopped)) = (nodes.to_owned(), mpsc::channel());
             let watch = move || {

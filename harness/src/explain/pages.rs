@@ -9,24 +9,15 @@ use std::path::Path;
 
 use squall_checkers::profile::{REGISTERS, Rung, TRANSACTIONS};
 use squall_checkers::registry::{self, MODELS, find_model};
+use squall_testkit::pages;
 
 use super::{examples, picture, topic, topics};
 
 /// Compares a file in `harness/docs` with the generated text: the whole file for a picture, or for a page the table
 /// that has the same header line.
 fn hold(file: &str, made: &str) {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs").join(file);
-    let text = fs::read_to_string(&path).unwrap_or_default();
-    let head = made.lines().next().expect("a line");
-    let (start, end) = match file.ends_with(".svg") {
-        true => (0, text.len()),
-        false => {
-            let start = text.find(head).unwrap_or_else(|| panic!("{file} has no table {head}"));
-            (start, text[start..].find("\n\n").map_or(text.len(), |at| start + at + 1))
-        }
-    };
-    let whole = [&text[..start], made, &text[end..]].concat();
-    squall_testkit::pages::assert_generated(file, &whole, "-p squall --lib explain::pages");
+    let assert = if file.ends_with(".svg") { pages::assert_generated } else { pages::assert_generated_table };
+    assert(file, made, "-p squall --lib explain::pages");
 }
 
 /// The meaning of a model, in one phrase.

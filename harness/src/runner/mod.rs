@@ -24,8 +24,8 @@ use tokio::time::{sleep, timeout};
 pub(crate) use self::child_run::ChildRun;
 pub use self::child_run::RunError;
 pub(crate) use self::hunt::{ChildHunt, HuntCommand};
-use crate::controller::plan::plan;
 use crate::exit::BadArgument;
+use crate::run::{Shortcuts, plan};
 use crate::signals::{SecondSignal, Stop};
 use crate::spec::values::parse_duration;
 use crate::{Squall, TestSpec};
@@ -47,20 +47,6 @@ pub(crate) enum Caller {
     Command,
     /// A test written in Rust. The process keeps its own signal handlers, and shares standard error with the child.
     Library,
-}
-
-/// Work that a child may skip when it is part of a search.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::Args)]
-pub(crate) struct Shortcuts {
-    /// Write no report unless the run is invalid or failed midway, because its folder is about to be removed.
-    #[arg(long)]
-    pub(crate) discarded: bool,
-    /// End at the first crash that is a finding, without looking for its consequences.
-    #[arg(long)]
-    pub(crate) ends_at_crash: bool,
-    /// Stop the target of a deterministic run at this time, and hold the cluster.
-    #[arg(long, value_parser = parse_duration)]
-    pub(crate) hold_at: Option<Duration>,
 }
 
 /// Runs any number of tests in parallel.
@@ -140,8 +126,7 @@ impl<'a> Runner<'a> {
             // No time limit: the user can see and stop this run, and virtual time can be much slower than real time.
             Err(_) if self.caller == Caller::Command => Ok(Duration::MAX),
             Err(_) => {
-                Ok(plan(self.squall, spec, self.store, 0, true)
-                    .map_or(REFUSAL_MAX, |plan| plan.duration_max()))
+                Ok(plan(self.squall, spec, self.store, 0).map_or(REFUSAL_MAX, |plan| plan.duration_max()))
             }
         }
     }

@@ -102,9 +102,9 @@ async fn a_stopped_run_keeps_only_an_invalid_verdict() {
 fn the_time_limit_leaves_room_for_everything_that_the_spec_and_the_target_allow() {
     let folder = tempfile::tempdir().unwrap();
     let (squall, store) = (Squall::new(), Store::open(folder.path()));
-    let limit = |spec: TestSpec| plan(&squall, &spec, &store, 0, true).unwrap().duration_max();
+    let limit = |spec: TestSpec| plan(&squall, &spec, &store, 0).unwrap().duration_max();
     let day = Duration::from_secs(24 * 3600);
-    assert!(limit(TestSpec::default()) > crate::controller::plan::JUDGE_MAX);
+    assert!(limit(TestSpec::default()) > crate::run::JUDGE_MAX);
     assert!(limit(TestSpec::default().time_limit(day)) > day);
     assert!(limit(TestSpec::default().op_timeout(day)) > day);
     assert_eq!(limit(TestSpec::default().time_limit(Duration::MAX)), Duration::MAX);

@@ -7,7 +7,7 @@ use anyhow::{Context as _, Result};
 use squall_checkers::history::node_names::FEW;
 use toml::{Table, Value};
 
-use crate::controller::environment::Environment;
+use crate::environment::Environment;
 use crate::spec::values::parse_concurrency;
 use crate::spec::{Faults, TestSpec};
 
@@ -89,8 +89,8 @@ impl Candidate {
                     nodes @ ..=FEW => nodes.checked_sub(at + 1).filter(|&nodes| nodes > 0)?,
                     nodes => nodes - nodes.checked_shr(at as u32 + 1).filter(|&fewer| fewer > 0)?,
                 };
-                spec.environment.nodes = matches!(Environment::of(spec), Ok(Environment::Local(_)))
-                    .then(|| Some(nodes.to_string()))?;
+                spec.environment.nodes =
+                    Environment::of(spec).is_ok_and(|it| it.is_local()).then(|| Some(nodes.to_string()))?;
                 // Keep the number of clients, which may have been given as a multiple of the nodes.
                 spec.concurrency = self.clients().to_string();
             }

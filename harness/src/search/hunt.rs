@@ -17,7 +17,8 @@ use super::tally::Tally;
 use super::under_way;
 use crate::Squall;
 use crate::exit::Exit;
-use crate::runner::{Caller, Runner, Shortcuts};
+use crate::run::Shortcuts;
+use crate::runner::{Caller, Runner};
 
 /// How often the table is drawn and the machine is measured.
 const TICK: Duration = Duration::from_millis(200);

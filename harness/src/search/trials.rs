@@ -14,7 +14,8 @@ use squall_checkers::{Valid, Verdict};
 use squall_results::{Run, Store, seed_hex};
 
 use crate::exit::Exit;
-use crate::runner::{Caller, ChildRun, RunError, Runner, Shortcuts};
+use crate::run::Shortcuts;
+use crate::runner::{Caller, ChildRun, RunError, Runner};
 use crate::{Squall, TestSpec};
 
 /// The accepted probability that a series of runs is clean although the bug is still there.

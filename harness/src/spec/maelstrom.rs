@@ -1,19 +1,10 @@
-//! The flags of `maelstrom test` that have no counterpart of the same meaning in squall.
+//! Maelstrom's `--consistency-models`, whose names do not all have the same meaning in squall.
 
 use squall_checkers::{Consistency, Unknown};
-use squall_targets::systems::maelstrom::NAME;
 
 use super::TestSpec;
 
 impl TestSpec {
-    /// Applies `--bin`, `--latency`, `--latency-dist` or `--topology`: each is an option of the target `maelstrom`.
-    pub(crate) fn set_maelstrom_option(&mut self, name: &str, value: &str) {
-        if name == "bin" {
-            NAME.clone_into(&mut self.target);
-        }
-        self.options.push(format!("{name}={value}"));
-    }
-
     /// The model that the test asks for, with `--model` or `--consistency-models`. As in Maelstrom, the second flag
     /// applies only to transactions.
     pub(crate) fn model_for(&self, op_set: &str) -> Result<Option<&str>, String> {

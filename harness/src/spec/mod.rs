@@ -1,9 +1,11 @@
 //! A test as a value: the system, the workload, the faults and the load. All defaults of a test are here.
 
-mod flags;
-pub(crate) mod maelstrom;
+mod flag;
+mod maelstrom;
+mod table;
 #[cfg(test)]
 pub(crate) mod tests;
+mod text;
 pub(crate) mod values;
 
 use std::fmt::Display;
@@ -12,7 +14,9 @@ use std::time::Duration;
 
 use squall_targets::cluster::ssh::{SshOptions, Via};
 
-pub use self::flags::SpecError;
+pub(crate) use self::flag::{Flag, Group};
+pub(crate) use self::table::FLAGS;
+pub use self::text::SpecError;
 
 /// The number of local nodes, unless the spec or the target asks for another.
 pub(crate) const LOCAL_NODES: usize = 5;

@@ -14,6 +14,10 @@ pub(crate) fn parse_seconds(text: &str) -> Result<Duration, String> {
     if is_number { parse_duration(&format!("{text}s")) } else { parse_duration(text) }
 }
 
+pub(crate) fn parse_count(text: &str) -> Result<u32, String> {
+    text.parse().ok().filter(|&count| count > 0).ok_or_else(|| "must be a positive integer".to_owned())
+}
+
 /// The share of operations that must succeed.
 pub(crate) fn parse_availability(text: &str) -> Result<f64, String> {
     let share = if text == "total" { Some(1.0) } else { text.parse().ok() };

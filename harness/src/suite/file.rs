@@ -12,9 +12,9 @@ use toml::{Table, Value};
 use super::case::{Case, redacted};
 use super::names::{default_runs, make_distinct};
 use super::{Options, Suite};
-use crate::controller::environment::Environment;
-use crate::controller::plan::plan;
+use crate::environment::Feature;
 use crate::exit::{BadArgument, Exit};
+use crate::run::plan;
 
 /// Keys that are not flags of `squall test`.
 const OWN: [&str; 6] = ["name", "expect", "runs", "strict", "test", "options"];
@@ -57,8 +57,8 @@ pub(crate) fn run(path: &Path, mut options: Options<'_>) -> Result<Exit> {
         let name = case.name.clone();
         let wrong = |error: anyhow::Error| wrong(format!("{name}: {error:#}"));
         let case = case.parsed(options.parse).map_err(|error| wrong(error.into()))?;
-        let plan = plan(options.squall, &case.spec, options.store, 0, true).map_err(wrong)?;
-        shares_cluster |= !matches!(plan.environment, Environment::Local(_));
+        let plan = plan(options.squall, &case.spec, options.store, 0).map_err(wrong)?;
+        shares_cluster |= !plan.system.environment.has(Feature::ParallelRuns);
         cases.push(case);
     }
     if shares_cluster && options.jobs > 1 {

@@ -176,7 +176,7 @@ mod tests {
     use squall_results::{Store, TestRecord};
 
     use super::*;
-    use crate::controller::plan::plan;
+    use crate::run::plan;
     use crate::runner::ChildHunt;
     use crate::{Squall, TestSpec};
 
@@ -199,7 +199,7 @@ mod tests {
             };
             let words = ["-t", &bug.target].into_iter().chain(bug.tuned.split(' ')).map(word);
             let spec = TestSpec::from_flags(Vec::from_iter(words)).unwrap();
-            plan(&squall, &spec, &store, 0, true).unwrap_or_else(|error| panic!("{}: {error:#}", bug.name));
+            plan(&squall, &spec, &store, 0).unwrap_or_else(|error| panic!("{}: {error:#}", bug.name));
         }
     }
 

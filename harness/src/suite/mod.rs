@@ -72,14 +72,7 @@ fn run(suite: &Suite, options: &Options<'_>) -> Result<(Vec<TestRecord>, Exit)> 
     let is_own = |&(at, _): &(usize, &Case)| options.shard.is_none_or(|shard| shards::has(shard, at));
     let cases = Vec::from_iter(suite.cases.iter().enumerate().filter(is_own));
     if options.dry_run {
-        for (_, case) in &cases {
-            if let Some(hunts) = &case.hunts {
-                println!("{}  # {}", hunts.command, case.name);
-                continue;
-            }
-            let words: Vec<String> = case.words.iter().map(|word| shell_quoted(word)).collect();
-            println!("{:<9} squall test {}", case.expected(), words.join(" "));
-        }
+        cases.iter().for_each(|(_, case)| print_command(case));
         return Ok((Vec::new(), Exit::Valid));
     }
     // Create the folder first: the output files may be in it.
@@ -136,19 +129,7 @@ fn run(suite: &Suite, options: &Options<'_>) -> Result<(Vec<TestRecord>, Exit)> 
         None => None,
     };
     let all = Vec::from_iter(cases.iter().map(|&(at, _)| all[at].clone()));
-    if options.json && !options.is_silent {
-        println!("{}", serde_json::to_string_pretty(&all)?);
-    } else if tells {
-        for change in trend.iter().flat_map(|trend| &trend.changes) {
-            print!("{}", paragraph("changed  ", &format!("{}: {}", change.test, change.sentence)));
-        }
-        print!("\n{}", outputs::end(&all));
-    }
-    // An error in writing one file does not prevent writing the other.
-    let tests = || Vec::from_iter(all.iter().map(|done| ci::Test::of(done, options.store)));
-    let junit = options.junit.map(|path| ci::write_junit(path, &suite.title, &tests()));
-    let summary = options.summary.map(|path| outputs::write_summary(path, suite, &all, trend.as_ref()));
-    junit.into_iter().chain(summary).collect::<Result<()>>()?;
+    report(suite, &all, trend.as_ref(), options)?;
     if let Some(exit) = stopped {
         eprintln!("{} of {} tests are done; --resume continues from here", done.len(), cases.len());
         return Ok((done, exit));
@@ -157,6 +138,32 @@ fn run(suite: &Suite, options: &Options<'_>) -> Result<(Vec<TestRecord>, Exit)> 
     // A job may have more shards than the suite has tests.
     let exit = if cases.is_empty() && options.shard.is_some() { Exit::Valid } else { exit(&done) };
     Ok((done, exit))
+}
+
+/// Prints the command of a test, for `--dry-run`.
+fn print_command(case: &Case) {
+    if let Some(hunts) = &case.hunts {
+        return println!("{}  # {}", hunts.command, case.name);
+    }
+    let words: Vec<String> = case.words.iter().map(|word| shell_quoted(word)).collect();
+    println!("{:<9} squall test {}", case.expected(), words.join(" "));
+}
+
+/// Prints the end of a suite's results, and writes the files for CI.
+fn report(suite: &Suite, all: &[TestRecord], trend: Option<&Trend>, options: &Options<'_>) -> Result<()> {
+    if options.json && !options.is_silent {
+        println!("{}", serde_json::to_string_pretty(all)?);
+    } else if !options.is_silent {
+        for change in trend.iter().flat_map(|trend| &trend.changes) {
+            print!("{}", paragraph("changed  ", &format!("{}: {}", change.test, change.sentence)));
+        }
+        print!("\n{}", outputs::end(all));
+    }
+    // An error in writing one file does not prevent writing the other.
+    let tests = || Vec::from_iter(all.iter().map(|done| ci::Test::of(done, options.store)));
+    let junit = options.junit.map(|path| ci::write_junit(path, &suite.title, &tests()));
+    let summary = options.summary.map(|path| outputs::write_summary(path, suite, all, trend));
+    junit.into_iter().chain(summary).collect()
 }
 
 /// The `nth` seed derived from `seed`. Consecutive seeds also differ in their leading digits, which name a run.

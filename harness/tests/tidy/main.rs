@@ -2,6 +2,7 @@
 
 mod circles;
 mod files;
+mod harness;
 mod packages;
 mod ports;
 mod product;

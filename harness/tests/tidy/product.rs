@@ -11,7 +11,7 @@ fn only_the_runner_and_the_supervisor_start_the_harness_again() {
     let harness = &crates()["harness"];
     let places = harness.iter().filter(|(_, code)| starts_itself(code)).map(|(module, _)| module.join("::"));
     // The supervisor of a deterministic run starts the controller of that same run.
-    let expected = ["controller::environment::supervised", "runner"];
+    let expected = ["environment::supervised", "runner"];
     assert_eq!(places.collect::<Vec<_>>(), expected, "child runs go through the runner");
 }
 

@@ -98,6 +98,12 @@ pub trait Target: Send + Sync {
         Ok(())
     }
 
+    /// Whether some process runs in an image.
+    #[doc(hidden)]
+    fn has_images(&self) -> bool {
+        false
+    }
+
     /// Whether clients connect to the nodes only to discover the real server's address, as with Redis Sentinel.
     fn redirects_clients(&self) -> bool {
         false

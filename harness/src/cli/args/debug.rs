@@ -6,9 +6,8 @@ use std::path::PathBuf;
 use clap::Args;
 use squall_results::Around;
 
-use super::environment::EnvironmentArgs;
-use crate::spec::values::parse_bug;
-use crate::spec::{Faults, TestSpec};
+use super::spec::{OfSystem, SpecArgs};
+use crate::spec::Group;
 
 /// `squall logs`.
 #[derive(Debug, Args)]
@@ -51,40 +50,11 @@ fn parse_around(text: &str) -> Result<Around, String> {
 /// `squall up`.
 #[derive(Debug, Args)]
 pub(crate) struct UpArgs {
-    /// System to start: a name from `squall list targets`, or a target file.
-    #[arg(long, short, env = "SQUALL_TARGET", value_name = "NAME|FILE", default_value = TestSpec::default_of("target"))]
-    target: String,
-    /// Option of the target: see `squall explain TARGET`.
-    #[arg(long, short = 'o', value_name = "KEY=VALUE")]
-    option: Vec<String>,
-    /// Built-in client for the services of a compose file, such as `etcd`. Short for `-o driver=NAME`.
-    #[arg(long, value_name = "NAME")]
-    driver: Option<String>,
-    /// Switch on a bug of the reference KV: see `squall list bugs`.
-    #[arg(long, env = "SQUALL_BUG", value_name = "NAME,..", value_parser = parse_bug, value_delimiter = ',')]
-    bug: Vec<String>,
-    /// Faults to prepare the nodes for, without injecting them. `power`, `disk` and `clock` need this preparation.
-    #[arg(long, short, value_name = "NAME,..", default_value = TestSpec::default_of("nemesis"))]
-    nemesis: String,
     #[command(flatten)]
-    environment: EnvironmentArgs,
-}
-
-impl UpArgs {
-    pub(crate) fn spec(&self) -> TestSpec {
-        TestSpec {
-            options: self
-                .option
-                .iter()
-                .cloned()
-                .chain(self.driver.iter().map(|name| format!("driver={name}")))
-                .collect(),
-            bugs: self.bug.clone(),
-            faults: Faults::List(self.nemesis.clone()),
-            environment: self.environment.spec(),
-            ..TestSpec::new(&self.target)
-        }
-    }
+    pub(crate) flags: SpecArgs<OfSystem>,
+    /// Faults to prepare the nodes for, without injecting them. `power`, `disk` and `clock` need this preparation.
+    #[arg(long, short, help_heading = Group::Faults.heading(), value_name = "NAME,..", default_value = "none")]
+    pub(crate) nemesis: String,
 }
 
 /// Selects a held cluster: one that `squall up` or `squall test --hold` keeps running.

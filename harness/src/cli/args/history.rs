@@ -9,9 +9,15 @@ use clap::{Args, Subcommand, ValueEnum};
 use squall_checkers::Value;
 use squall_checkers::history::FileFormat;
 
-use super::environment::EnvironmentArgs;
+use super::spec::{OfNodes, SpecArgs};
 use super::values::{parse_format, parse_listen, parse_pair, parse_size, parse_value};
 use crate::spec::values::parse_duration;
+
+/// Headings in `squall check --help`.
+const JUDGING: &str = "Checkers";
+const INPUT: &str = "Reading the history";
+const LIMITS: &str = "Limits";
+const OUTPUT: &str = "Output";
 
 /// `squall check`.
 #[derive(Debug, Args)]
@@ -21,52 +27,52 @@ pub(crate) struct CheckArgs {
     pub(crate) histories: Vec<String>,
     /// Checkers to run, separated by commas: see `squall list checkers`. By default those of the run's workload, or the
     /// one that fits the operations.
-    #[arg(long, short, value_name = "NAME,..", value_delimiter = ',')]
+    #[arg(help_heading = JUDGING, long, short, value_name = "NAME,..", value_delimiter = ',')]
     pub(crate) checker: Vec<String>,
     /// Models to check, separated by commas: `register`, `queue`, `serializable`, `causal` … (`squall list models`).
-    #[arg(long, short, value_name = "NAME,..", value_delimiter = ',')]
+    #[arg(help_heading = JUDGING, long, short, value_name = "NAME,..", value_delimiter = ',')]
     pub(crate) model: Vec<String>,
     /// Run the checkers of this workload: see `squall list workloads`.
-    #[arg(long, short, value_name = "NAME")]
+    #[arg(help_heading = JUDGING, long, short, value_name = "NAME")]
     pub(crate) workload: Option<String>,
     /// Check every model that fits the operations, from strong to weak, and report which hold and which anomalies
     /// refute the others.
-    #[arg(long, conflicts_with_all = ["checker", "model", "workload", "witness", "report"])]
+    #[arg(help_heading = JUDGING, long, conflicts_with_all = ["checker", "model", "workload", "witness", "report"])]
     pub(crate) profile: bool,
     /// Format of the files; by default recognised by their content (`squall explain formats`).
-    #[arg(long, value_name = "NAME", value_parser = parse_format)]
+    #[arg(help_heading = INPUT, long, value_name = "NAME", value_parser = parse_format)]
     pub(crate) format: Option<FileFormat>,
     /// Map a field of squall to a field of the file, as in `value=payload` or `f=request.op`. The fields are process,
     /// type, f, key, value, input, output, error, index, time, start and end.
-    #[arg(long, value_name = "FIELD=NAME,..", value_delimiter = ',', value_parser = parse_pair)]
+    #[arg(help_heading = INPUT, long, value_name = "FIELD=NAME,..", value_delimiter = ',', value_parser = parse_pair)]
     pub(crate) field: Vec<(String, String)>,
     /// Map a function name in the file to one that squall supports, as in `fetch=read`.
-    #[arg(long, value_name = "NAME=FUNCTION,..", value_delimiter = ',', value_parser = parse_pair)]
+    #[arg(help_heading = INPUT, long, value_name = "NAME=FUNCTION,..", value_delimiter = ',', value_parser = parse_pair)]
     pub(crate) function: Vec<(String, String)>,
     /// Unit of the times in the files. By default nanoseconds, unless they are dates in another unit.
-    #[arg(long, value_name = "UNIT")]
+    #[arg(help_heading = INPUT, long, value_name = "UNIT")]
     pub(crate) time_unit: Option<TimeUnit>,
     /// Time limit for each history, such as 10s; anything undecided by then is unknown. By default 10m, which does not
     /// count the time for which standard input is watched.
-    #[arg(long, env = "SQUALL_TIME_CAP", value_name = "TIME", value_parser = parse_duration)]
+    #[arg(help_heading = LIMITS, long, env = "SQUALL_TIME_CAP", value_name = "TIME", value_parser = parse_duration)]
     pub(crate) time_cap: Option<Duration>,
     /// Memory limit of the checkers, such as 512MiB; the verdict is unknown if a single history file needs more.
-    #[arg(long, env = "SQUALL_MEMORY_CAP", value_name = "SIZE", value_parser = parse_size)]
+    #[arg(help_heading = LIMITS, long, env = "SQUALL_MEMORY_CAP", value_name = "SIZE", value_parser = parse_size)]
     pub(crate) memory_cap: Option<usize>,
     /// Whether values are `[key, value]`, with an independent object for each key. By default inferred from the
     /// operations.
-    #[arg(long, value_name = "yes|no", value_parser = clap::builder::BoolishValueParser::new())]
+    #[arg(help_heading = INPUT, long, value_name = "yes|no", value_parser = clap::builder::BoolishValueParser::new())]
     pub(crate) key: Option<bool>,
     /// Initial value of registers, keys, counters, banks, queues, stacks, sets or locks, as JSON: 0, '"word"' or '[1,
     /// 2]'. By default null, for counters 0.
-    #[arg(long, value_name = "VALUE", value_parser = parse_value, allow_negative_numbers = true)]
+    #[arg(help_heading = INPUT, long, value_name = "VALUE", value_parser = parse_value, allow_negative_numbers = true)]
     pub(crate) initial: Option<Value>,
     /// Write an HTML report of the history to this file.
-    #[arg(long, value_name = "FILE")]
+    #[arg(help_heading = OUTPUT, long, value_name = "FILE")]
     pub(crate) report: Option<PathBuf>,
     /// Write the witness of the first anomaly to this file, as a history. With `-` it goes to standard output, and the
     /// verdict to standard error.
-    #[arg(long, value_name = "FILE")]
+    #[arg(help_heading = OUTPUT, long, value_name = "FILE")]
     pub(crate) witness: Option<PathBuf>,
 }
 
@@ -84,7 +90,7 @@ pub(crate) enum TimeUnit {
 pub(crate) struct DoctorArgs {
     /// The nodes to check.
     #[command(flatten)]
-    pub(crate) environment: EnvironmentArgs,
+    pub(crate) nodes: SpecArgs<OfNodes>,
     /// Target to start there: see `squall list targets`.
     #[arg(long, short, value_name = "NAME")]
     pub(crate) target: Option<String>,
@@ -101,7 +107,7 @@ pub(crate) struct DoctorArgs {
 pub(crate) struct HealArgs {
     /// The nodes to clean up.
     #[command(flatten)]
-    pub(crate) environment: EnvironmentArgs,
+    pub(crate) nodes: SpecArgs<OfNodes>,
 }
 
 /// A command on one run.

@@ -1,49 +1,55 @@
-//! The definition of the command line. Parsing, help and completions are all derived from it.
+//! The definition of the command line. Parsing, help and completions are all derived from it. The flags of a test
+//! come from [`crate::spec::FLAGS`].
 
 mod debug;
-mod environment;
+mod help;
 mod history;
 mod search;
+mod spec;
 mod test;
 mod values;
 
 use std::path::PathBuf;
 
-use clap::{Arg, CommandFactory as _, Parser, Subcommand};
+use clap::{ArgAction, CommandFactory as _, Parser, Subcommand};
 
 pub(crate) use self::debug::*;
-pub(crate) use self::environment::EnvironmentArgs;
 pub(crate) use self::history::*;
 pub(crate) use self::search::*;
 pub(crate) use self::test::*;
 use super::client::ClientArgs;
 use super::new::NewCommand;
-use crate::exit::Exit;
 use crate::output::summary::RESULTS;
+
+/// The heading of the flags that every command takes.
+const GENERAL: &str = "General";
 
 /// Test a distributed system: run clients against it, inject faults, and judge what the clients saw.
 #[derive(Debug, Parser)]
-#[command(name = "squall", version, after_help = Exit::HELP)]
+#[command(name = "squall", version, disable_help_flag = true)]
 pub(crate) struct Cli {
     /// The sub-command to run.
     #[command(subcommand)]
     pub(crate) command: Command,
-    // Without `display_order`, the places of these flags in the help depend on the number of sub-commands.
     /// Folder that runs are stored in.
-    #[arg(long, global = true, env = "SQUALL_RESULTS", value_name = "DIR", default_value = RESULTS, display_order = 23)]
+    #[arg(long, global = true, help_heading = GENERAL, env = "SQUALL_RESULTS", value_name = "DIR")]
+    #[arg(default_value = RESULTS)]
     pub(crate) results: PathBuf,
     /// Print one JSON document instead of text.
-    #[arg(long, global = true, env = "SQUALL_JSON", display_order = 24)]
+    #[arg(long, global = true, help_heading = GENERAL, env = "SQUALL_JSON")]
     pub(crate) json: bool,
     /// Show no progress.
-    #[arg(long, short, global = true, env = "SQUALL_QUIET", display_order = 25)]
+    #[arg(long, short, global = true, help_heading = GENERAL, env = "SQUALL_QUIET")]
     pub(crate) quiet: bool,
+    /// Print help.
+    #[arg(long, short, global = true, help_heading = GENERAL, action = ArgAction::Help)]
+    help: Option<bool>,
 }
 
 /// Sub-commands.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Break the reference KV on this machine: no root, no configuration, under a minute.
+    /// Test the built-in store: no root, no set-up, under a minute.
     #[command(after_help = "Examples:
   squall demo                        a correct Raft under partitions, kills and pauses
   squall demo --bug stale-read       the same with a bug for squall to find
@@ -66,7 +72,7 @@ pub(crate) enum Command {
 A default for any flag can be set in squall.toml, in a table [test], or by SQUALL_<FLAG>."
     )]
     Test(Box<TestArgs>),
-    /// Search for a violation: run short random tests in parallel until one is invalid.
+    /// Run short random tests in parallel until one finds a violation.
     #[command(
         mut_args = search::drawn_unless_given,
         after_help = "Examples:
@@ -89,18 +95,18 @@ A known finding neither stops a hunt nor changes its exit code. Commit the file,
   squall merge downloads --junit results.xml
 The exit code is that of the whole hunt or suite; a missing shard makes it 2 at best.")]
     Merge(MergeArgs),
-    /// Repeat a run with new seeds, and count how often it is invalid again.
+    /// Repeat a run with new seeds, and count how often it is invalid.
     #[command(after_help = "Examples:
   squall rerun latest                until it was invalid three times, in 20 runs at most
   squall rerun 7f3a --runs 40 --hits 40
 The verdict of a run depends on timing, which no seed decides: the same seed often gives a valid run.")]
     Rerun(RerunArgs),
-    /// Find the fewest faults, nodes, clients and keys that still show the violation of a run.
+    /// Find the fewest faults, nodes and clients that show a violation.
     #[command(after_help = "Examples:
   squall shrink latest
   squall shrink 7f3a --for 20m")]
     Shrink(ShrinkArgs),
-    /// List the log lines, faults and operations of a run in order of time.
+    /// List the log lines, faults and operations of a run by time.
     #[command(after_help = "Examples:
   squall logs latest --around anomaly-1
   squall logs latest --around 0.845s --node n2
@@ -134,25 +140,23 @@ The shell starts in the node's data directory, and sees its network and its proc
   squall fault                       list the faults in force
   squall fault heal")]
     Fault(FaultArgs),
-    /// List the crash points of a run: the places in the code where nodes write, sync, rename, delete or send.
+    /// List the crash points of a run: where nodes write, sync or send.
     #[command(after_help = "Examples:
   squall test -t etcd -n kill --points     record them
   squall points latest
   squall points latest --stacks
 A step of a schedule with when = \"point:KEY\" injects its faults exactly there.")]
     Points(PointsArgs),
-    /// Run a suite of tests with expected verdicts: your own, or the one that tests squall itself.
+    /// Run a list of tests, each with its expected verdict.
     #[command(
         alias = "test-all",
         after_help = "Examples:
   squall suite ci.toml --junit results.xml
   squall suite ci.toml --resume      after an interruption
-  squall suite                       correct designs must pass, every bug must be found
-  squall suite --only bugs --tries 5
-  squall suite track-record          the real systems that are installed"
+  squall suite                       the reference KV: designs must pass, bugs must be found"
     )]
     Suite(SuiteArgs),
-    /// Run several systems under the same faults, and show side by side what each gives up for its consistency.
+    /// Run several systems under the same faults, and compare them.
     #[command(after_help = "Examples:
   squall compare raft raft-lease     designs of the reference KV
   squall compare raft etcd nats -n partition --time-limit 30s
@@ -165,7 +169,7 @@ Each system runs twice: once with reads and writes of registers, once with a set
   squall new client --lang python    a working client, and a target file"
     )]
     New(NewCommand),
-    /// Try out a client: send it one operation of each kind, and report every wrong answer.
+    /// Send a client one operation of each kind, and check its answers.
     #[command(after_help = "Examples:
   squall client system.toml          starts the system on this machine
   squall client system.toml 'write [1,5]' 'read [1,null]'
@@ -227,10 +231,11 @@ The exit code is that of the worst verdict. See squall list models, squall list 
         /// The category to list.
         what: Option<Listed>,
     },
-    /// Explain a term: an anomaly, a model, a fault, a bug …; for a built-in system, print its target file.
+    /// Explain an anomaly, a model, a fault or a built-in system.
     #[command(after_help = "Examples:
   squall explain stale-read
   squall explain serializable
+  squall explain etcd                prints its target file
   squall explain serializable --example | squall check - --profile")]
     Explain {
         /// The term, as `squall list` or a verdict names it.
@@ -239,13 +244,13 @@ The exit code is that of the worst verdict. See squall list models, squall list 
         #[arg(long)]
         example: bool,
     },
-    /// Check that this machine (or ssh nodes) can run tests, and say how to fix what is missing.
+    /// Check that a machine can run tests, and say how to fix it.
     #[command(after_help = "Examples:
   squall doctor                      exits with 3 where squall demo cannot run
   squall doctor -t refkv -n clock,packets --json
   squall doctor --env ssh --nodes root@db1,root@db2 -n partition")]
     Doctor(DoctorArgs),
-    /// Clean up after runs that were killed, on this machine and on ssh nodes.
+    /// Clean up after killed runs, here and on ssh nodes.
     #[command(after_help = "Examples:
   squall heal                        after a crash; safe to repeat
   squall heal --env ssh --nodes root@db1,root@db2")]
@@ -268,7 +273,7 @@ The exit code is that of the worst verdict. See squall list models, squall list 
     #[command(hide = true)]
     Child {
         #[command(flatten)]
-        shortcuts: crate::runner::Shortcuts,
+        shortcuts: crate::run::Shortcuts,
         #[arg(last = true)]
         flags: Vec<String>,
     },
@@ -283,49 +288,9 @@ The exit code is that of the worst verdict. See squall list models, squall list 
     Maelstrom(MaelstromArgs),
 }
 
-/// Builds the command line. A global flag is hidden from the help of sub-commands on which it has no effect, but is
-/// still accepted there.
+/// Builds the command line, with its help.
 pub(crate) fn command() -> clap::Command {
-    let idle: [(&str, &[&str]); 20] = [
-        ("logs", &["quiet"]),
-        ("ops", &["quiet"]),
-        ("up", &["json", "quiet"]),
-        ("shell", &["json", "quiet"]),
-        ("exec", &["json", "quiet"]),
-        ("fault", &["quiet"]),
-        ("known", &["quiet"]),
-        ("merge", &["quiet"]),
-        ("new", &["results", "json", "quiet"]),
-        ("client", &["quiet"]),
-        ("check", &["quiet"]),
-        ("export", &["json", "quiet"]),
-        ("report", &["json", "quiet"]),
-        ("serve", &["json", "quiet"]),
-        ("runs", &["quiet"]),
-        ("list", &["results", "quiet"]),
-        ("explain", &["results", "json", "quiet"]),
-        ("heal", &["json", "quiet"]),
-        ("completions", &["results", "json", "quiet"]),
-        ("man", &["results", "json", "quiet"]),
-    ];
-    let help = format!(
-        "{}\n\nMost flags can also be set by a variable, such as --time-limit by SQUALL_TIME_LIMIT.",
-        Exit::HELP
-    );
-    let command = without_variables(Cli::command().after_help(help));
-    idle.into_iter().fold(command, |command, (name, flags)| {
-        let hidden: Vec<Arg> = command
-            .get_arguments()
-            .filter(|arg| flags.contains(&arg.get_id().as_str()))
-            .map(|arg| arg.clone().hide(true))
-            .collect();
-        command.mut_subcommand(name, |sub| sub.args(hidden))
-    })
-}
-
-/// Hides the environment variables in the help: they would make up a third of it, and their names all follow one rule.
-fn without_variables(command: clap::Command) -> clap::Command {
-    command.mut_args(|arg| arg.hide_env(true)).mut_subcommands(without_variables)
+    help::arrange(Cli::command())
 }
 
 #[cfg(test)]

@@ -11,6 +11,7 @@ use crate::spec::values::{parse_duration, parse_rate, parse_seed};
 
 /// `squall hunt`.
 #[derive(Clone, Debug, Args)]
+#[command(next_help_heading = "Search")]
 pub(crate) struct HuntArgs {
     /// Time limit of the search.
     #[arg(long = "for", env = "SQUALL_FOR", value_name = "TIME", default_value = "10m", value_parser = parse_duration)]
@@ -149,6 +150,9 @@ pub(crate) struct ShrinkArgs {
     pub(crate) deterministic: bool,
 }
 
+/// Heading in `squall suite --help`.
+const OF_REFKV: &str = "Suite of the reference KV";
+
 /// `squall suite`.
 #[derive(Debug, Args)]
 #[command(args_conflicts_with_subcommands = true)]
@@ -160,19 +164,19 @@ pub(crate) struct SuiteArgs {
     #[arg(value_name = "FILE", conflicts_with_all = ["only", "quick", "tries", "time_limit"])]
     pub(crate) file: Option<PathBuf>,
     /// Run a part of the matrix only.
-    #[arg(long)]
+    #[arg(help_heading = OF_REFKV, long)]
     pub(crate) only: Option<SuitePart>,
     /// Use short runs, and only one for each correct design.
-    #[arg(long)]
+    #[arg(help_heading = OF_REFKV, long)]
     pub(crate) quick: bool,
     /// Tests to run in parallel; always one if a test uses ssh nodes or a running cluster.
     #[arg(long, short, value_name = "N", default_value_t = 2, value_parser = clap::value_parser!(u32).range(1..=64))]
     pub(crate) jobs: u32,
     /// Attempts to find each bug.
-    #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..))]
+    #[arg(help_heading = OF_REFKV, long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) tries: u32,
     /// Run time of the clients in each test.
-    #[arg(long, value_name = "TIME", default_value = "30s", value_parser = parse_duration)]
+    #[arg(help_heading = OF_REFKV, long, value_name = "TIME", default_value = "30s", value_parser = parse_duration)]
     pub(crate) time_limit: Duration,
     /// Seed for all random choices (hexadecimal).
     #[arg(long, value_name = "HEX", value_parser = parse_seed)]
@@ -183,6 +187,7 @@ pub(crate) struct SuiteArgs {
 
 /// The flags that all suites share.
 #[derive(Debug, Args)]
+#[command(next_help_heading = "Results")]
 pub(crate) struct SuiteOutputs {
     /// Write the results as JUnit XML to this file.
     #[arg(long, value_name = "FILE")]
@@ -202,18 +207,24 @@ pub(crate) struct SuiteOutputs {
     pub(crate) dry_run: bool,
 }
 
-/// The built-in suites other than that of the reference KV.
+/// The benchmarks of squall itself, which the help does not list.
 #[derive(Debug, Subcommand)]
 pub(crate) enum SuiteTable {
     /// Repeat the recorded tests of real systems, such as which lose acknowledged writes, and compare the results.
-    #[command(after_help = "Examples:
+    #[command(
+        hide = true,
+        after_help = "Examples:
   squall suite track-record --only redis
-  squall suite track-record --markdown > systems.md")]
+  squall suite track-record --markdown > systems.md"
+    )]
     TrackRecord(TrackRecordArgs),
     /// Check that `squall hunt`, with default settings, finds published bugs of real systems.
-    #[command(after_help = "Examples:
+    #[command(
+        hide = true,
+        after_help = "Examples:
   squall suite known-bugs --dry-run
-  squall suite known-bugs --only etcd --tries 1 --for 2m")]
+  squall suite known-bugs --only etcd --tries 1 --for 2m"
+    )]
     KnownBugs(KnownBugsArgs),
 }
 
@@ -299,7 +310,7 @@ pub(crate) enum SuitePart {
 /// Adapts the help of `squall test` to `squall hunt`: hides the defaults that a hunt replaces with random values, and
 /// the flags that a hunt rejects.
 pub(super) fn drawn_unless_given(arg: Arg) -> Arg {
-    if ["replay", "dry_run"].contains(&arg.get_id().as_str()) {
+    if ["replay", "dry_run", "hold"].contains(&arg.get_id().as_str()) {
         return arg.hide(true);
     }
     let counts =

@@ -12,9 +12,9 @@ use squall_results::{Run, RunConfig, RunData, Store, Totals};
 
 use super::choice::Chosen;
 use super::{Checking, Judged};
-use crate::cli::test::BROKEN;
 use crate::exit::{BadArgument, NothingRan};
 use crate::long_run;
+use crate::run::BROKEN;
 
 /// A history whose file is no larger than this is read even if the time is up, so that the verdict has its totals.
 const LOADED_ANYWAY: u64 = 1 << 20;

@@ -8,39 +8,36 @@ use anyhow::{Context as _, Result, bail};
 use squall_checkers::Unknown;
 use squall_nemeses::Setting;
 use squall_results::{Run, Store, Timestamp};
-use squall_targets::cluster::local::{self, Place};
+use squall_targets::cluster::local::{self};
 
 use crate::Squall;
 use crate::cli::args::{ClusterArg, FaultArgs, UpArgs};
-use crate::cli::{Ended, create_results_dir, enter_cell, runtime};
-use crate::controller::environment::Environment;
+use crate::cli::{Ended, create_results_dir, runtime};
 use crate::controller::hold::socket::{self, Reply, Request};
-use crate::controller::{self, plan};
 use crate::exit::{BadArgument, Exit, NothingRan};
+use crate::run;
 use crate::signals::{SecondSignal, Stop};
 
 pub(in crate::cli) fn up(squall: &Squall, args: &UpArgs, store: &Store) -> Result<Ended> {
-    let spec = args.spec();
-    let system = plan::system(squall, &spec)?;
+    let spec = &args.flags.spec;
+    let system = run::system(squall, spec)?;
     let setting = Setting::of(Some(system.target.as_ref()), system.environment.names().len(), spec.interval);
-    let schedule = squall.schedule_of_list(spec.faults.list().unwrap_or_default(), &setting);
-    let prepared = schedule.map_err(|error| BadArgument(format!("{error:#}")))?.preparations(0);
+    let schedule = squall.schedule_of_list(&args.nemesis, &setting);
+    let prepared = schedule.map_err(BadArgument::of)?.preparations(0);
     create_results_dir(store)?;
     // Name the folder before entering the cell: inside their cells, all controllers have the same pid.
-    let folder = store.dir().join(controller::up::FOLDER).join(format!(
+    let folder = store.dir().join(run::up::FOLDER).join(format!(
         "{}-{}",
         Timestamp::now().compact(),
         std::process::id()
     ));
-    if let Environment::Local(_) = system.environment
-        && let Place::Outside { code } = enter_cell(system.target.as_ref())?
-    {
-        return Ok(Ended::Code(u8::try_from(code).unwrap_or(Exit::Internal as u8)));
+    if let Some(code) = system.environment.enter(Some(system.target.as_ref()))? {
+        return Ok(Ended::Code(code));
     }
     std::fs::create_dir_all(&folder).with_context(|| format!("cannot create {}", folder.display()))?;
     runtime()?.block_on(async {
         let stop = Stop::on_signal("healing faults and ending the cluster", SecondSignal::Exit)?;
-        controller::up::up(&system, &prepared, &squall.nemeses, &Run::at(&folder), stop.subscribe()).await
+        run::up::up(&system, &prepared, &squall.nemeses, &Run::at(&folder), stop.subscribe()).await
     })?;
     Ok(Ended::Exit(Exit::Valid))
 }
@@ -51,9 +48,7 @@ fn ask(held: &ClusterArg, store: &Store, request: &Request) -> Result<(Reply, Op
         |folder: PathBuf| std::fs::read_dir(folder).into_iter().flatten().flatten().map(|it| it.path());
     let mut folders: Vec<PathBuf> = match &held.cluster {
         Some(folder) => vec![folder.clone()],
-        None => {
-            below(store.dir().to_owned()).chain(below(store.dir().join(controller::up::FOLDER))).collect()
-        }
+        None => below(store.dir().to_owned()).chain(below(store.dir().join(run::up::FOLDER))).collect(),
     };
     folders.sort();
     runtime()?.block_on(async {
@@ -91,9 +86,7 @@ pub(in crate::cli) fn exec(
     if !reply.nodes.iter().any(|name| name == node) {
         bail!(BadArgument(Unknown::new("node", node, reply.nodes.iter().map(String::as_str)).to_string()));
     }
-    if !reply.is_local {
-        bail!(BadArgument(format!("{node} is another machine: reach it with ssh")));
-    }
+    reply.done.map_err(BadArgument)?;
     let controller =
         controller.filter(|&pid| pid > 0).context("the cluster runs in another pid namespace")?;
     let shell =

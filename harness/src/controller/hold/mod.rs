@@ -14,7 +14,7 @@ use tokio::sync::watch;
 
 use self::faults::ManualFaults;
 use self::socket::{Listener, Reply, Request};
-use super::environment::Environment;
+use crate::environment::{Environment, Feature};
 
 /// A cluster to hold.
 pub(crate) struct Held<'a> {
@@ -36,8 +36,7 @@ impl Held<'_> {
     pub(crate) async fn hold(&self, mut stop: watch::Receiver<bool>) -> Result<bool> {
         let listener = Listener::bind(self.run.dir())?;
         let (mut faults, mut was_touched) = (ManualFaults::new(self), false);
-        let is_local = matches!(self.environment, Environment::Local(_));
-        self.introduce(&faults.in_force().await, is_local);
+        self.introduce(&faults.in_force().await);
         loop {
             let accepted = tokio::select! {
                 accepted = listener.accept() => accepted,
@@ -46,12 +45,15 @@ impl Held<'_> {
             let Some((request, connection)) = accepted else { continue };
             was_touched |= matches!(request, Request::Enter | Request::Inject(_));
             let done = match request {
-                Request::Describe | Request::Enter => Ok(faults.in_force().await),
+                Request::Describe => Ok(faults.in_force().await),
+                Request::Enter => {
+                    self.environment.require(Feature::Shell).map(|()| Vec::new()).map_err(Into::into)
+                }
                 Request::Inject(item) => faults.inject(&item).await.map(|line| vec![line]),
                 Request::Heal => faults.heal(true).await,
             };
             let done = done.map_err(|error| super::secrets::hidden(format!("{error:#}")));
-            connection.answer(&Reply { nodes: self.cluster.names(), is_local, done }).await;
+            connection.answer(&Reply { nodes: self.cluster.names(), done }).await;
         }
         if let Err(error) = faults.heal(false).await {
             eprintln!("warning  {error:#}");
@@ -59,13 +61,13 @@ impl Held<'_> {
         Ok(was_touched)
     }
 
-    fn introduce(&self, in_force: &[String], is_local: bool) {
+    fn introduce(&self, in_force: &[String]) {
         let first = self.cluster.nodes[0].name();
         let in_force = if in_force.is_empty() { "no fault".to_owned() } else { in_force.join(", ") };
         let flag = cluster_flag(self.run);
         let on_node = [format!("shell {first}{flag}"), format!("exec {first}{flag} -- COMMAND")];
         let faults = [format!("fault pause:{first}{flag}"), format!("fault heal{flag}")];
-        let commands = on_node.iter().filter(|_| is_local).chain(&faults);
+        let commands = on_node.iter().filter(|_| self.environment.has(Feature::Shell)).chain(&faults);
         let commands = String::from_iter(commands.map(|command| format!("\n         squall {command}")));
         eprintln!(
             "holding  the cluster until Ctrl-C, with {in_force} in force. In another terminal:{commands}"
@@ -94,7 +96,7 @@ impl std::fmt::Display for Released {
 impl std::error::Error for Released {}
 
 /// Serves `squall shell` and `exec` for a deterministic run whose target is stopped, until `stop` turns true.
-pub(super) async fn hold_stopped(
+pub(crate) async fn hold_stopped(
     cluster: &Cluster,
     run: &Run,
     mut stop: watch::Receiver<bool>,
@@ -123,13 +125,13 @@ pub(super) async fn hold_stopped(
             Request::Enter => Ok(Vec::new()),
             _ => Err("the target is stopped by --hold-at, so faults cannot be listed or changed".to_owned()),
         };
-        connection.answer(&Reply { nodes: cluster.names(), is_local: true, done }).await;
+        connection.answer(&Reply { nodes: cluster.names(), done }).await;
     }
 }
 
 /// Starts the switch of a local cluster that will be held, because the user may later request any network fault.
-pub(super) async fn prepare(cluster: &Cluster, environment: &Environment) {
-    if let Environment::Local(_) = environment {
+pub(crate) async fn prepare(cluster: &Cluster, environment: &Environment) {
+    if environment.has(Feature::Switch) {
         // If the switch cannot run, network faults fall back to the kernel.
         let _ = squall_nemeses::network::use_switch(cluster).await;
     }

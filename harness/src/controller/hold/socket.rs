@@ -35,7 +35,6 @@ pub(crate) enum Request {
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Reply {
     pub(crate) nodes: Vec<String>,
-    pub(crate) is_local: bool,
     /// Lines for the user, or an error.
     pub(crate) done: Result<Vec<String>, String>,
 }

@@ -44,10 +44,10 @@ use self::options::Variations;
 use self::pairs::{Card, Cards};
 use self::points::Points;
 use crate::Squall;
-use crate::controller::environment::Environment;
-use crate::controller::environment::supervised::UNSUPPORTED_FAULTS;
-use crate::controller::plan::plan;
+use crate::environment::Environment;
+use crate::environment::supervised::UNSUPPORTED_FAULTS;
 use crate::exit::BadArgument;
+use crate::run::plan;
 use crate::spec::{SWARM, TestSpec};
 
 /// The sizes of the replicated clusters that a hunt chooses from. A repeated size is chosen more often.
@@ -170,35 +170,34 @@ impl<'a> Space<'a> {
         mut given: Vec<String>,
         without: &[String],
     ) -> Result<Space<'a>> {
-        let is_running = matches!(Environment::of(&base)?, Environment::Running(_));
+        let is_running = Environment::of(&base)?.running().is_some();
         let is_swarm = base.faults.list() == Some(SWARM);
         let tried = |spec: &TestSpec| match is_swarm {
-            true => plan(squall, &spec.clone().nemesis("none"), store, 0, true),
-            false => plan(squall, spec, store, 0, true),
+            true => plan(squall, &spec.clone().nemesis("none"), store, 0),
+            false => plan(squall, spec, store, 0),
         };
         let mut first = tried(&base)?;
-        let variations = Variations::new(first.target.as_ref(), &first.target.hunt_hints(), &base.options);
+        let variations =
+            Variations::new(first.system.target.as_ref(), &first.system.target.hunt_hints(), &base.options);
         let is_given = |flag: &str| given.iter().any(|given| given == flag);
         // Decide whether the target's time-outs may be shortened. The user's own faults are timed for the default
         // time-outs. Over a real network, or among many nodes on one machine, short time-outs would expire without any
         // fault.
         let has_own_times =
             is_given("interval") || (!is_swarm && (is_given("nemesis") || is_given("schedule")));
-        let is_close = matches!(first.environment, Environment::Local(_)) && first.config.nodes.len() <= FEW;
+        let is_close = first.system.environment.is_local() && first.config.nodes.len() <= FEW;
         let may_shorten_timeouts = is_close && !has_own_times;
-        let quick = options::quick(&first.target.hunt_hints(), &base.options);
+        let quick = options::quick(&first.system.target.hunt_hints(), &base.options);
         if may_shorten_timeouts && !quick.is_empty() {
             base.options.extend(quick);
             first = tried(&base)?;
         }
-        let (target, name, nodes) = (first.target, first.config.target, first.config.nodes.len());
+        let (target, name, nodes) = (first.system.target, first.config.target, first.config.nodes.len());
         // From here on, `nodes` counts only those on which faults act.
         let nodes = nodes - target.spared_nodes();
         base.workload = Some(first.config.workload);
         let hints = target.hunt_hints();
-        if !is_running {
-            base.environment = base.environment.suited_to(target.as_ref())?;
-        }
+        base.environment = first.system.spec.environment;
         // Keep the cluster size if the user gave the faults: they may name nodes that a smaller cluster lacks.
         let has_fixed_size = is_running
             || target.nodes().is_some()
@@ -214,7 +213,7 @@ impl<'a> Space<'a> {
         given.extend(target.serves_one_workload().then(|| "workload".to_owned()));
         if !hints.maintenance.is_empty() {
             // Report a mistake in a maintenance operation now. Otherwise it would silently disable all of them.
-            plan(squall, &base.clone().nemesis("maintenance"), store, 0, true)?;
+            plan(squall, &base.clone().nemesis("maintenance"), store, 0)?;
         }
         let anything = Setting::of(None, nodes.max(5), Duration::from_secs(1));
         let is_valid = |fault: &str| squall.schedule_of_list(fault, &anything).map(drop);
@@ -364,7 +363,7 @@ impl<'a> Space<'a> {
             if !self.is_given("nodes") {
                 spec = spec.nodes(nodes);
             }
-            plan(self.squall, &spec, self.store, 0, true).is_ok()
+            plan(self.squall, &spec, self.store, 0).is_ok()
         } else {
             self.squall.schedule_of_list(fault, &self.setting(nodes, Duration::from_secs(1))).is_ok()
         }

@@ -47,7 +47,7 @@ fn runs_after(
     let mut draw = |_| {
         let spec = space.draw(rng).unwrap().unwrap();
         space.pending.clear();
-        let planned = plan(&squall, &spec, &store, spec.seed.unwrap(), true);
+        let planned = plan(&squall, &spec, &store, spec.seed.unwrap());
         let text = planned.unwrap_or_else(|error| panic!("{error:#}: {spec:?}")).config.schedule;
         Drawn { faults: named_faults(&text.parse().unwrap()), spec, schedule: text }
     };

@@ -63,22 +63,6 @@ fn a_thread_that_never_ends_its_turn_is_an_error() {
 }
 
 #[test]
-fn flags_that_cannot_work_are_refused() {
-    let folder = Folder::new();
-    for (flags, why) in [
-        ("-n memory", "does not support the nemesis memory"),
-        ("--pcap", "leave out --pcap"),
-        ("--network kernel", "leave out --network"),
-        ("--env ssh --nodes db1", "needs local nodes"),
-        ("--hold", "--hold-at"),
-    ] {
-        let said = folder.squall_once(&format!("test --deterministic {flags}")).code(254);
-        assert!(said.stderr.contains(why), "{said:#?}");
-    }
-    assert!(folder.runs().is_empty());
-}
-
-#[test]
 fn an_interrupted_run_is_stored_and_summarized() {
     let folder = Folder::new();
     let args = "test --deterministic --nodes 3 --rate 50 --time-limit 1h -n partition --interval 1s";

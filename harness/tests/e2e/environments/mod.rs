@@ -1,5 +1,6 @@
 //! Where nodes run: over ssh, in a virtual machine, in a cluster that is already running, or without namespaces.
 
+mod abilities;
 mod agent;
 mod forbidden;
 mod guest;

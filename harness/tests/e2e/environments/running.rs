@@ -31,7 +31,7 @@ while [ -e "$1.on" ]; do sh "./$1" & echo $! > "$1.pid"; wait; done
 "#;
 
 /// The file that describes the cluster to a run.
-const FILE: &str = r#"[running]
+pub(super) const FILE: &str = r#"[running]
 clients = ["10.94.0.1:8080", "10.94.0.2:8080", "10.94.0.3:8080"]
 nodes = ["db1", "db2", "db3"]
 via = "nsenter --net=/run/netns/{node}"
@@ -78,10 +78,10 @@ step = [
 "#;
 
 /// Three nodes of the reference KV, `db1` to `db3`.
-struct Nodes(Folder);
+pub(super) struct Nodes(pub(super) Folder);
 
 impl Nodes {
-    fn start(bug: &str) -> Nodes {
+    pub(super) fn start(bug: &str) -> Nodes {
         let folder = Folder::new();
         folder.write("running.toml", FILE);
         folder.write("systemctl", SYSTEMCTL);
@@ -111,7 +111,7 @@ impl Nodes {
         nodes
     }
 
-    fn squall(&self, args: &str) -> Command {
+    pub(super) fn squall(&self, args: &str) -> Command {
         self.squall_by("running.toml", args)
     }
 
@@ -153,13 +153,13 @@ impl Nodes {
         all
     }
 
-    fn until_as_before(&self) {
+    pub(super) fn until_as_before(&self) {
         until("the cluster as it was", || self.changes().is_empty().then_some(()));
     }
 }
 
 /// Runs a test in its own namespaces. Skips it without root or without the required programs.
-fn in_namespaces(test: &str, body: impl FnOnce()) {
+pub(super) fn in_namespaces(test: &str, body: impl FnOnce()) {
     if has_root() && has(&["ip", "nsenter", "nft"]) {
         crate::sshd::as_root_in_namespaces(test, body);
     }

@@ -9,13 +9,13 @@ use tempfile::TempDir;
 
 use crate::squall::{Folder, Said, ended};
 
-pub(super) struct Images {
-    pub(super) folder: Folder,
+pub(crate) struct Images {
+    pub(crate) folder: Folder,
     /// The image cache. It is not below `/tmp`, which nodes cannot see.
     cache: TempDir,
 }
 
-pub(super) fn has_docker() -> bool {
+pub(crate) fn has_docker() -> bool {
     let answers = Command::new("docker").arg("info").output().is_ok_and(|output| output.status.success());
     if !answers {
         squall_testkit::skip("no Docker engine");
@@ -24,24 +24,24 @@ pub(super) fn has_docker() -> bool {
 }
 
 impl Images {
-    pub(super) fn new() -> Images {
+    pub(crate) fn new() -> Images {
         let images = Images { folder: Folder::new(), cache: TempDir::new_in("/var/tmp").unwrap() };
         images.shell(&format!("chmod 777 {}", images.cache.path().display()));
         images
     }
 
-    pub(super) fn shell(&self, script: &str) -> String {
+    pub(crate) fn shell(&self, script: &str) -> String {
         ended(self.folder.command("sh").args(["-ec", script])).code(0).stdout
     }
 
     /// Adds an executable file to an image that is not built yet.
-    pub(super) fn add(&self, image: &str, path: &str, text: &str) {
+    pub(crate) fn add(&self, image: &str, path: &str, text: &str) {
         self.shell(&format!("install -D /dev/null {image}.root/{path}"));
         self.folder.write(&format!("{image}.root/{path}"), text);
     }
 
     /// Writes `NAME.tar` and the folder `NAME.image`. Both are a Docker archive and an OCI layout at once.
-    pub(super) fn build(&self, name: &str, programs: &[&str], folders: &[&str], config: &Value) {
+    pub(crate) fn build(&self, name: &str, programs: &[&str], folders: &[&str], config: &Value) {
         let (programs, folders) = (programs.join(" "), folders.join(" "));
         self.shell(&format!(
             r#"mkdir -p {name}.root/tmp {name}.image/blobs/sha256
@@ -73,23 +73,23 @@ impl Images {
     }
 
     /// A folder outside of `/tmp` and of `/var/tmp/squall-*`, which other tests expect to stay as they are.
-    pub(super) fn scratch(&self) -> &Path {
+    pub(crate) fn scratch(&self) -> &Path {
         self.cache.path()
     }
 
-    pub(super) fn clear_cache(&self) {
+    pub(crate) fn clear_cache(&self) {
         let _ = fs::remove_dir_all(self.cache.path().join("squall"));
     }
 
-    pub(super) fn squall(&self, args: &str) -> Said {
+    pub(crate) fn squall(&self, args: &str) -> Said {
         self.run(self.folder.command(env!("CARGO_BIN_EXE_squall")), args)
     }
 
-    pub(super) fn squall_unprivileged(&self, args: &str) -> Said {
+    pub(crate) fn squall_unprivileged(&self, args: &str) -> Said {
         self.run(self.folder.unprivileged(self.folder.own_squall()), args)
     }
 
-    pub(super) fn run(&self, mut squall: Command, args: &str) -> Said {
+    pub(crate) fn run(&self, mut squall: Command, args: &str) -> Said {
         ended(squall.args(args.split(' ')).env("XDG_CACHE_HOME", self.cache.path()))
     }
 }

@@ -1,6 +1,6 @@
 //! Images as nodes, and compose files. The images are made of this machine's programs.
 
-mod builder;
+pub(crate) mod builder;
 mod sources;
 mod stacks;
 

@@ -96,11 +96,17 @@ impl Transcript {
 fn help_of_every_command() {
     fn record(transcript: &mut Transcript, command: &str) {
         let help = transcript.record(format!("{command} --help").trim()).code(0).stdout;
+        let is_heading = |line: &str| line.ends_with(':') && !line.starts_with(' ');
+        // The main help has its commands under several headings, up to its own flags.
+        let lines = help
+            .lines()
+            .skip_while(|line| if command.is_empty() { !is_heading(line) } else { *line != "Commands:" });
         let table =
-            help.lines().skip_while(|line| *line != "Commands:").skip(1).take_while(|line| !line.is_empty());
+            lines.take_while(|line| if command.is_empty() { *line != "General:" } else { !line.is_empty() });
         // A continuation line is indented further, so its first word here is empty.
-        for name in
-            table.filter_map(|line| line[2..].split(' ').next()).filter(|name| !["", "help"].contains(name))
+        for name in table
+            .filter_map(|line| line.strip_prefix("  ")?.split(' ').next())
+            .filter(|name| !["", "help"].contains(name))
         {
             record(transcript, &format!("{command} {name}"));
         }

@@ -444,6 +444,10 @@ impl Target for FileTarget {
         self.load_images()
     }
 
+    fn has_images(&self) -> bool {
+        self.spec.process.iter().chain(&self.spec.one_shots).any(|process| process.image.is_some())
+    }
+
     fn spared_nodes(&self) -> usize {
         self.spec.spared_nodes.len()
     }

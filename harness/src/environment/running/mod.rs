@@ -18,7 +18,9 @@ use squall_workloads::Node;
 
 use self::acts::{FaultMethod, PlannedActions};
 use self::chaos_mesh::ChaosMesh;
-use crate::exit::BadArgument;
+use super::abilities::{Feature, Kind};
+use super::machines;
+use crate::exit::{BadArgument, NothingRan};
 use crate::spec::{EnvironmentSpec, TestSpec};
 
 /// The `--via` command for containers and processes on this machine. It only runs the command that follows it.
@@ -68,7 +70,7 @@ impl Running {
             Some(name) if is_project(name) => (Some(name), None),
             given => return Running::new(given, &test.target, &test.allow, &test.environment),
         };
-        let options = TargetOptions::parse(&test.options).map_err(|error| BadArgument(error.to_string()))?;
+        let options = TargetOptions::parse(&test.options).map_err(BadArgument::of)?;
         let stack = Stack::find(project, file.unwrap_or(&test.target), &options).map_err(|error| {
             BadArgument(format!("--running {}: {error:#}", project.or(file).unwrap_or_default()))
         })?;
@@ -165,6 +167,11 @@ impl Running {
         &self.addresses
     }
 
+    /// Checks that some node accepts connections.
+    pub(crate) async fn accepts_clients(&self) -> Result<(), NothingRan> {
+        running::somebody_accepts(&self.addresses).await.map_err(|error| NothingRan(format!("{error:#}")))
+    }
+
     /// Whether the agents record the output of the cluster's containers.
     pub(crate) fn has_logs(&self) -> bool {
         self.access().is_some() && self.spec.managed_container(1, "").is_some()
@@ -236,10 +243,9 @@ impl Running {
 
     fn act(&self, kind: &str) -> Result<&'static FaultMethod, String> {
         let Some(act) = acts::find(kind) else {
-            return Err(format!(
-                "{kind} needs a system that squall has started; an already running cluster supports {}",
-                acts::names().join(", ")
-            ));
+            let refusal = Kind::Running.require(Feature::DataFaults, &format!("the nemesis {kind}"));
+            let refusal = refusal.expect_err("the table and the methods of faults agree");
+            return Err(format!("{refusal}; it supports {}", acts::names().join(", ")));
         };
         if self.shares_network && !act.on_processes {
             return Err(format!(
@@ -389,7 +395,7 @@ fn are_processes_here(spec: &Spec, addresses: &[SocketAddr], args: &EnvironmentS
 fn access_here(count: usize, args: &EnvironmentSpec) -> Result<Access> {
     let names: Vec<String> = (1..=count).map(|id| format!("n{id}")).collect();
     let via = Some(HERE.parse().map_err(BadArgument)?);
-    let mut access = super::access(&EnvironmentSpec { via, ..args.clone() }, Some(&names.join(",")))?;
+    let mut access = machines::access(&EnvironmentSpec { via, ..args.clone() }, Some(&names.join(",")))?;
     let [a, b, c] = SHARED;
     for (node, id) in access.ssh.nodes.iter_mut().zip(1..) {
         node.ips = vec![[a, b, c, id].into()];
@@ -424,7 +430,7 @@ fn access(spec: &Spec, addresses: &[SocketAddr], args: &EnvironmentSpec) -> Resu
         (None, Some(_)) => hosts(),
         (None, None) => return Ok(None),
     };
-    let mut access = super::access(&EnvironmentSpec { via, ..args.clone() }, Some(&nodes))?;
+    let mut access = machines::access(&EnvironmentSpec { via, ..args.clone() }, Some(&nodes))?;
     if access.nodes.len() != addresses.len() {
         bail!(BadArgument(format!(
             "{} hosts (--nodes) and {} addresses for clients: give one of each for each node, in \

@@ -6,15 +6,11 @@ use std::os::unix::process::CommandExt as _;
 use std::process::Command;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Context as _, Result};
 use squall_checkers::History;
 use squall_results::{Determinism, Run, RunConfig, Timestamp, seed_hex};
 use squall_targets::supervision::{self, Recorded, Request};
 use tokio::sync::oneshot;
-
-use super::Environment;
-use crate::exit::BadArgument;
-use crate::spec::TestSpec;
 
 /// The nemeses that depend on the real use of processors and memory.
 pub(crate) const UNSUPPORTED_FAULTS: [&str; 2] = ["cpu", "memory"];
@@ -22,32 +18,23 @@ pub(crate) const UNSUPPORTED_FAULTS: [&str; 2] = ["cpu", "memory"];
 /// The variable that gives the supervised controller the real time of its start, in milliseconds since 1970.
 const STARTED: &str = "SQUALL_STARTED_MS";
 
-/// Checks that a test can run deterministically, given the kinds of its faults.
-///
-/// # Errors
-/// [`BadArgument`], naming the part of the test that cannot run deterministically.
-pub(crate) fn check(spec: &TestSpec, environment: &Environment, kinds: &[String]) -> Result<()> {
-    let fault = kinds.iter().find(|kind| UNSUPPORTED_FAULTS.contains(&kind.as_str()));
-    let problem = match fault {
-        _ if !matches!(environment, Environment::Local(_)) => {
-            "needs local nodes that squall starts".to_owned()
-        }
-        _ if spec.environment.network.is_some() => "has its own network: leave out --network".to_owned(),
-        _ if spec.pcap => "sends no real packets: leave out --pcap".to_owned(),
-        Some(fault) => format!("does not support the nemesis {fault}, which acts on real resources"),
-        None => return Ok(()),
-    };
-    bail!(BadArgument(format!("--deterministic {problem}")))
-}
-
-/// Runs this program's command line again under the supervisor, and returns its exit code. Call it in the cell.
-pub(crate) fn supervise(config: &RunConfig, has_points: bool) -> Result<i32> {
+/// Runs this program's command line again under the supervisor, and returns its exit code. Under the supervisor,
+/// returns `None`. Call it in the cell.
+pub(crate) fn supervise(config: &RunConfig, has_points: bool) -> Result<Option<u8>> {
+    if supervision::is_active() {
+        return Ok(None);
+    }
     let mut command = Command::new("/proc/self/exe");
     command.arg0("squall").args(std::env::args_os().skip(1)).env(STARTED, config.started.unix_ms.to_string());
     #[cfg(target_arch = "x86_64")]
-    return squall_determinism::supervise(command, config.seed, has_points);
+    return squall_determinism::supervise(command, config.seed, has_points)
+        .map(crate::exit::code_of_child)
+        .map(Some);
     #[cfg(not(target_arch = "x86_64"))]
-    bail!(squall_targets::Unavailable::new("--deterministic needs an x86-64 machine", "leave the flag out"))
+    anyhow::bail!(squall_targets::Unavailable::new(
+        "--deterministic needs an x86-64 machine",
+        "leave the flag out"
+    ))
 }
 
 /// The real time at which a run began, which names its folder.

@@ -1,46 +1,36 @@
 //! Environments, which provide the nodes of a run: local namespaces, ssh machines, or an already running cluster.
 
-use std::fs::File;
-use std::path::Path;
-
-use anyhow::{Result, bail};
-use squall_nemeses::network;
-use squall_results::RunConfig;
-use squall_targets::cluster::local::{LocalCluster, NODES_MAX as LOCAL_NODES_MAX};
-use squall_targets::cluster::ssh::{self, Access, SshAddress, SshOptions};
-use squall_targets::{Cluster, Target, supervision};
-
-use crate::exit::BadArgument;
-use crate::spec::{EnvironmentSpec, LOCAL_NODES, Network, TestSpec};
-
+mod abilities;
+mod machines;
 mod running;
 pub(crate) mod supervised;
 
-pub(crate) use running::{Running, is_here, resolved};
+use std::path::Path;
+use std::sync::Arc;
+
+use anyhow::{Result, bail};
+use futures_util::future::join_all;
+use squall_nemeses::network;
+use squall_results::{Run, RunConfig};
+use squall_targets::agent::LogStamps;
+use squall_targets::cluster::local::{self, LocalCluster, NODES_MAX, Place};
+use squall_targets::cluster::ssh::{Access, SshAddress};
+use squall_targets::{Cluster, Target, Unavailable};
+
+pub(crate) use self::abilities::Feature;
+use self::abilities::{Ability, Kind};
+pub(crate) use self::running::{Running, is_here, resolved};
+use crate::exit::{self, BadArgument};
+use crate::spec::{EnvironmentSpec, LOCAL_NODES, Network, TestSpec};
 
 impl EnvironmentSpec {
     /// The number of nodes, or 0 if the flags conflict.
     pub(crate) fn node_count(&self) -> usize {
         Environment::new(self).map_or(0, |environment| environment.names().len())
     }
-
-    /// Returns this spec with the number of local nodes that the target requires, if the user gave no number.
-    ///
-    /// # Errors
-    /// [`BadArgument`], if the user asked for a different number, or the flags conflict.
-    pub(crate) fn suited_to(&self, target: &dyn Target) -> Result<EnvironmentSpec> {
-        let count = Environment::new(self)?.names().len();
-        match target.nodes().filter(|&nodes| nodes != count) {
-            None => Ok(self.clone()),
-            Some(nodes) if self.nodes.is_none() => {
-                Ok(EnvironmentSpec { nodes: Some(nodes.to_string()), ..self.clone() })
-            }
-            Some(nodes) => bail!(BadArgument(format!("this target takes --nodes {nodes}, not {count}"))),
-        }
-    }
 }
 
-/// Where the nodes of a run come from.
+/// Where the nodes of a run come from. Only this module tells the variants apart; other code asks for a [`Feature`].
 #[derive(Clone, Debug)]
 pub(crate) enum Environment {
     /// Namespaces on this machine.
@@ -56,6 +46,7 @@ pub(crate) enum Environment {
 pub(crate) struct Local {
     nodes: usize,
     network: Option<Network>,
+    is_deterministic: bool,
 }
 
 impl Local {
@@ -65,19 +56,11 @@ impl Local {
             Some(Network::Switch) => network::use_switch(&cluster).await?,
             Some(Network::Kernel) => network::use_kernel(&cluster).await?,
             // In a deterministic run the supervisor simulates the network, so the user-space switch must not start.
-            None if supervision::is_active() => network::use_kernel(&cluster).await?,
+            None if self.is_deterministic => network::use_kernel(&cluster).await?,
             None => {}
         }
         Ok(cluster)
     }
-}
-
-/// Refuses `--network switch` for nodes that are not local.
-fn refuse_switch(args: &EnvironmentSpec) -> Result<()> {
-    if args.network == Some(Network::Switch) {
-        bail!(BadArgument("--network switch is for local nodes; other nodes use their kernel".to_owned()));
-    }
-    Ok(())
 }
 
 impl Environment {
@@ -88,15 +71,15 @@ impl Environment {
     pub(crate) fn new(args: &EnvironmentSpec) -> Result<Environment> {
         let given = args.nodes.as_deref();
         if args.ssh || args.via.is_some() {
-            refuse_switch(args)?;
-            return Ok(Environment::Ssh(Box::new(access(args, given)?)));
+            return Environment::Ssh(Box::new(machines::access(args, given)?)).with_network(args);
         }
-        let local = |nodes| Ok(Environment::Local(Local { nodes, network: args.network }));
+        let local =
+            |nodes| Ok(Environment::Local(Local { nodes, network: args.network, is_deterministic: false }));
         match given.map(str::parse::<usize>) {
             None => local(LOCAL_NODES),
-            Some(Ok(nodes @ 1..=LOCAL_NODES_MAX)) => local(nodes),
+            Some(Ok(nodes @ 1..=NODES_MAX)) => local(nodes),
             Some(Ok(nodes)) => {
-                bail!(BadArgument(format!("--nodes {nodes}: there are 1 to {LOCAL_NODES_MAX} local nodes")))
+                bail!(BadArgument(format!("--nodes {nodes}: there are 1 to {NODES_MAX} local nodes")))
             }
             Some(Err(_)) => bail!(BadArgument(format!(
                 "--nodes {}: give a number of local nodes (--nodes 3); machines need --env ssh",
@@ -110,12 +93,135 @@ impl Environment {
     /// # Errors
     /// [`BadArgument`], if the flags conflict.
     pub(crate) fn of(spec: &TestSpec) -> Result<Environment> {
-        match Running::of(spec)? {
-            Some(running) => {
-                refuse_switch(&spec.environment).map(|()| Environment::Running(Box::new(running)))
-            }
-            None => Environment::new(&spec.environment),
+        let mut environment = match Running::of(spec)? {
+            Some(running) => Environment::Running(Box::new(running)),
+            None => Environment::new(&spec.environment)?,
+        };
+        if spec.deterministic {
+            environment.require(Feature::Determinism)?;
         }
+        if let Environment::Local(local) = &mut environment {
+            local.is_deterministic = spec.deterministic;
+        }
+        if spec.pcap {
+            environment.require(Feature::PacketCapture)?;
+        }
+        environment.with_network(&spec.environment)
+    }
+
+    /// Checks that this environment has the mechanism of `--network`.
+    fn with_network(self, args: &EnvironmentSpec) -> Result<Environment> {
+        match args.network {
+            Some(Network::Switch) => self.require(Feature::Switch)?,
+            Some(Network::Kernel) => self.require(Feature::KernelNetwork)?,
+            None => {}
+        }
+        Ok(self)
+    }
+
+    /// Fits the environment and a target to each other. If the user gave no number of nodes, `args` gets the number
+    /// that the target requires.
+    ///
+    /// # Errors
+    /// [`BadArgument`], if the target cannot run here.
+    pub(crate) fn with_target(
+        mut self,
+        target: Box<dyn Target>,
+        args: &mut EnvironmentSpec,
+    ) -> Result<(Environment, Arc<dyn Target>)> {
+        if let Environment::Running(running) = &self {
+            let target = Arc::new(running.wrap(target));
+            return Ok((self, target));
+        }
+        if target.has_images() {
+            self.require(Feature::Images)?;
+        }
+        let count = self.names().len();
+        match (target.nodes().filter(|&nodes| nodes != count), &mut self) {
+            (None, _) => {}
+            (Some(nodes), Environment::Local(local)) if args.nodes.is_none() => {
+                args.nodes = Some(nodes.to_string());
+                local.nodes = Environment::new(args)?.names().len();
+            }
+            (Some(nodes), _) => bail!(BadArgument(format!("this target takes --nodes {nodes}, not {count}"))),
+        }
+        Ok((self, target.into()))
+    }
+
+    /// Prepares the environment for a run with these kinds of fault.
+    ///
+    /// # Errors
+    /// [`BadArgument`], if one of them cannot or may not be injected here.
+    pub(crate) fn admit_faults(&mut self, kinds: &[String]) -> Result<()> {
+        kinds.iter().try_for_each(|kind| self.require_resources(kind))?;
+        if let Environment::Running(running) = self {
+            **running = running.for_faults(kinds)?;
+        }
+        Ok(())
+    }
+
+    /// Refuses a kind of fault that acts on real processors or memory where there are none.
+    pub(crate) fn require_resources(&self, kind: &str) -> Result<(), BadArgument> {
+        match supervised::UNSUPPORTED_FAULTS.contains(&kind) {
+            true => self.kind().require(Feature::ResourceFaults, &format!("the nemesis {kind}")),
+            false => Ok(()),
+        }
+    }
+
+    fn kind(&self) -> Kind {
+        match self {
+            Environment::Local(local) if local.is_deterministic => Kind::Deterministic,
+            Environment::Local(_) => Kind::Local,
+            Environment::Ssh(_) => Kind::Ssh,
+            Environment::Running(_) => Kind::Running,
+        }
+    }
+
+    pub(crate) fn has(&self, feature: Feature) -> bool {
+        self.require(feature).is_ok()
+    }
+
+    /// Refuses a feature that this environment lacks, with the reason.
+    pub(crate) fn require(&self, feature: Feature) -> Result<(), BadArgument> {
+        self.kind().require(feature, feature.name())
+    }
+
+    /// The names of the features that this environment lacks, each with the reason.
+    pub(crate) fn lacks(&self) -> Vec<(&'static str, &'static str)> {
+        let lack = |(name, cell)| if let Ability::No(why) = cell { Some((name, why)) } else { None };
+        self.kind().column().filter_map(lack).collect()
+    }
+
+    /// Whether the nodes are namespaces on this machine, which exist only while their run does.
+    pub(crate) fn is_local(&self) -> bool {
+        matches!(self, Environment::Local(_))
+    }
+
+    /// The machines on which squall starts the system, unless the nodes are local or already running.
+    pub(crate) fn machines(&self) -> Option<&Access> {
+        if let Environment::Ssh(access) = self { Some(access) } else { None }
+    }
+
+    /// The environment of these machines.
+    pub(crate) fn of_machines(access: Access) -> Environment {
+        Environment::Ssh(Box::new(access))
+    }
+
+    /// The cluster, if it is already running.
+    pub(crate) fn running(&self) -> Option<&Running> {
+        if let Environment::Running(running) = self { Some(running) } else { None }
+    }
+
+    /// For local nodes, continues in a new process inside the cell; in the process that stays outside, returns the exit
+    /// code of that process. The cell has no outside network, so the target first fetches what it needs.
+    pub(crate) fn enter(&self, target: Option<&dyn Target>) -> Result<Option<u8>> {
+        if !self.is_local() {
+            return Ok(None);
+        }
+        if let Err(error) = target.map_or(Ok(()), Target::fetch) {
+            return Err(if error.is::<Unavailable>() { error } else { BadArgument::of(error).into() });
+        }
+        Ok(if let Place::Outside { code } = local::enter()? { Some(exit::code_of_child(code)) } else { None })
     }
 
     /// The nodes' names.
@@ -162,6 +268,21 @@ impl Environment {
             Environment::Running(running) => running.start(run, logs).await,
         }
     }
+
+    /// Starts timestamping the log lines. For local nodes, this continues until the result is dropped.
+    pub(crate) async fn stamp_logs(&self, cluster: &Cluster, run: &Run) -> Result<Option<LogStamps>> {
+        let nodes = cluster.nodes.iter();
+        match self {
+            Environment::Local(_) => {
+                Ok(Some(LogStamps::start(nodes.map(|it| run.node_dir(it.name())).collect(), 0)?))
+            }
+            Environment::Running(running) if !running.has_logs() => Ok(None),
+            Environment::Ssh(_) | Environment::Running(_) => {
+                let stamped = join_all(nodes.map(|node| node.stamp_logs())).await;
+                stamped.into_iter().collect::<Result<()>>().map(|()| None)
+            }
+        }
+    }
 }
 
 /// The key under which a run stores its `--via` command.
@@ -172,59 +293,6 @@ pub(crate) fn ssh_nodes(config: &RunConfig) -> Vec<String> {
     let table = config.extra.get("ssh").and_then(toml::Value::as_table);
     let address = |name: &String| table?.get(name)?.as_str().map(str::to_owned);
     config.nodes.iter().filter_map(address).collect()
-}
-
-fn access(args: &EnvironmentSpec, nodes: Option<&str>) -> Result<Access> {
-    Ok(Access { via: args.via.clone(), ..ssh_options(args, nodes)?.into() })
-}
-
-fn ssh_options(args: &EnvironmentSpec, nodes: Option<&str>) -> Result<SshOptions> {
-    let Some(nodes) = nodes else {
-        bail!(BadArgument("--env ssh needs its nodes: --nodes db1,db2,root@db3:2222".to_owned()));
-    };
-    if nodes.parse::<usize>().is_ok() {
-        bail!(BadArgument(format!("--nodes {nodes}: --env ssh needs names (--nodes db1,db2), not a number")));
-    }
-    let addresses: Result<Vec<SshAddress>, String> =
-        nodes.split(',').map(|node| node.trim().parse()).collect();
-    let nodes = addresses.map_err(|error| BadArgument(format!("--nodes: {error}")))?;
-    for (at, node) in nodes.iter().enumerate() {
-        let same = |other: &SshAddress| (other.host(), other.port) == (node.host(), node.port);
-        if nodes[..at].iter().any(same) {
-            bail!(BadArgument(format!(
-                "--nodes: {node} is listed twice; each node needs a machine of its own"
-            )));
-        }
-    }
-    for (flag, path) in [("--ssh-config", &args.ssh_config), ("--agent", &args.agent)] {
-        let Some(path) = path else { continue };
-        let why = match File::open(path).and_then(|file| file.metadata()) {
-            Ok(metadata) if metadata.is_file() => continue,
-            Ok(_) => "not a regular file".to_owned(),
-            Err(error) => error.to_string(),
-        };
-        bail!(BadArgument(format!("{flag} {}: {why}", path.display())));
-    }
-    let is_setting = |option: &str| option.split_once(['=', ' ']).is_some_and(|(key, _)| !key.is_empty());
-    if let Some(option) = args.ssh_options.iter().find(|option| !is_setting(option)) {
-        bail!(BadArgument(format!("--ssh-option {option}: it is written as KEY=VALUE, such as Port=2222")));
-    }
-    if !args.ssh_dir.is_absolute() {
-        let dir = args.ssh_dir.display();
-        bail!(BadArgument(format!("--ssh-dir {dir}: must be an absolute path, such as {}", SshOptions::DIR)));
-    }
-    if nodes.len() > ssh::NODES_MAX {
-        bail!(BadArgument(format!("--nodes: there are at most {} ssh nodes", ssh::NODES_MAX)));
-    }
-    Ok(SshOptions {
-        config: args.ssh_config.clone(),
-        options: args.ssh_options.clone(),
-        sudo: args.sudo,
-        dir: args.ssh_dir.clone(),
-        agent: args.agent.clone(),
-        keep: args.keep,
-        ..SshOptions::new(nodes)
-    })
 }
 
 #[cfg(test)]

@@ -7,11 +7,10 @@ use squall_nemeses::registry::Entry;
 use squall_results::{Run, RunConfig, Timestamp};
 use tokio::sync::watch;
 
-use super::hold::{self, Held};
-use super::open_cluster::stamp_logs;
-use super::plan::System;
-use super::readiness::start_target;
-use super::secrets;
+use super::System;
+use crate::controller::hold::{self, Held};
+use crate::controller::readiness::start_target;
+use crate::controller::secrets;
 
 /// The subfolder of the results folder that holds the logs of these clusters.
 pub(crate) const FOLDER: &str = "up";
@@ -43,7 +42,7 @@ pub(crate) async fn up(
     let _log_watch = secrets::LogWatch::start(&logs);
     let cluster = environment.start(run.id(), &logs, prepared).await?;
     hold::prepare(&cluster, environment).await;
-    let stamps = stamp_logs(&cluster, environment, run).await;
+    let stamps = environment.stamp_logs(&cluster, run).await;
     let _stamps = stamps.inspect_err(|error| eprintln!("warning  the log lines have no times: {error:#}"));
     let held = Held { cluster: &cluster, target, environment, run, nemeses, prepared, of_run: None };
     let started = tokio::select! {

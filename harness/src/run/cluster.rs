@@ -1,0 +1,152 @@
+//! The nodes of a run. They stay up until the verdict is known, so that they can be held and examined.
+
+use std::time::Duration;
+
+use anyhow::Result;
+use squall_nemeses::{Chaos, network};
+use squall_targets::Cluster;
+use squall_targets::agent::LogStamps;
+use squall_workloads::Client;
+
+use super::{Context, Record};
+use crate::controller::key_cleanup::{self, KeysFile};
+use crate::controller::readiness::RecoveryWait;
+use crate::controller::run_log::RunLog;
+use crate::controller::secrets::{self, LogWatch};
+use crate::environment::{Feature, supervised};
+use crate::event::{Event, Sink as _};
+use crate::output::progress::Display;
+
+/// The nodes of a run, and every resource that must be released with them.
+pub(super) struct OpenCluster<'a> {
+    run: &'a Context,
+    pub(super) cluster: Cluster,
+    /// The still active faults of a run whose cluster will be held.
+    pub(super) unhealed: Option<(Chaos, RecoveryWait)>,
+    pub(super) display: Display,
+    pub(super) keys_file: Option<KeysFile>,
+    stamps: Option<LogStamps>,
+    /// `None` once the cluster is closed.
+    log_watch: Option<LogWatch>,
+    /// The lock on this log shows `squall heal` that the run is still in progress.
+    pub(super) log: Option<RunLog>,
+}
+
+impl<'a> OpenCluster<'a> {
+    /// Starts the nodes, without the target.
+    pub(super) async fn start(run: &'a Context) -> Result<OpenCluster<'a>> {
+        let (environment, logs) = (&run.system.environment, run.logs());
+        let mut display = Display::new(Duration::from_secs_f64(run.config.time_limit_s), run.options.quiet);
+        let [opening, starting, _] = environment.phases();
+        display.event(Event::Phase(opening));
+        secrets::register(&run.system.secrets());
+        let log_watch = Some(LogWatch::start(&logs));
+        let cluster = environment.start(run.folder.id(), &logs, &run.prepared).await?;
+        display.event(Event::Phase(starting));
+        let (unhealed, keys_file, stamps, log) = Default::default();
+        Ok(OpenCluster { run, cluster, unhealed, display, keys_file, stamps, log_watch, log })
+    }
+
+    /// Starts timestamping the logs and counting packets. Failures are returned as warnings: a run works without
+    /// either.
+    ///
+    /// # Errors
+    /// A packet capture was requested and cannot be made.
+    pub(super) async fn start_recording(&mut self) -> Result<Vec<String>> {
+        let Context { system, folder, .. } = self.run;
+        let stamps = system.environment.stamp_logs(&self.cluster, folder).await;
+        let failed = stamps.map(|stamps| self.stamps = stamps).err();
+        let mut warnings =
+            Vec::from_iter(failed.map(|error| format!("The log lines have no times: {error:#}.")));
+        let pcap = system.spec.pcap;
+        let capture = pcap.then(|| std::path::absolute(folder.pcap_path())).transpose()?;
+        if system.environment.has(Feature::PacketCapture) && (self.cluster.nodes.len() > 1 || pcap) {
+            match network::count_traffic(&self.cluster, capture.as_deref()).await {
+                Err(error) if pcap => return Err(error.context("--pcap")),
+                Err(error) => warnings.push(format!("The packets between nodes are not counted: {error:#}.")),
+                Ok(()) => {}
+            }
+        }
+        Ok(warnings)
+    }
+
+    pub(super) fn is_open(&self) -> bool {
+        self.log_watch.is_some()
+    }
+
+    /// The nodes to which clients connect.
+    pub(super) fn serving(&self) -> Cluster {
+        let (mut cluster, names) = (self.cluster.clone(), self.run.config.client_nodes());
+        cluster.nodes.retain(|node| names.contains(&node.name()));
+        cluster
+    }
+
+    /// An unconnected client for the keys of this run.
+    pub(super) fn client(&self) -> Result<Box<dyn Client>> {
+        let Context { system, op_set, folder, config, .. } = self.run;
+        system.target.client_of_run(op_set, &supervised::name_for_keys(folder, config), &self.run.logs())
+    }
+
+    /// Heals the faults that were left in force for a hold.
+    pub(super) async fn heal(&mut self, record: &mut Record) {
+        if let Some((chaos, mut recovery_wait)) = self.unhealed.take() {
+            record.notes.extend(recovery_wait.heal(&chaos, false).await.iter().map(not_healed));
+            record.faults = chaos.events().await;
+        }
+    }
+
+    /// Shuts down the cluster, unless it is already closed, and completes the files of the nodes.
+    pub(super) async fn close(&mut self, record: &mut Record) {
+        let Some(log_watch) = self.log_watch.take() else { return };
+        let environment = &self.run.system.environment;
+        self.heal(record).await;
+        if let Some(file) = self.keys_file.take() {
+            self.display.event(Event::Phase("removing the keys of the run"));
+            record.notes.extend(self.remove_keys(file).await);
+        }
+        if environment.has(Feature::PacketCapture) {
+            record.notes.extend(self.store_traffic().await);
+        }
+        self.display.event(Event::Phase(environment.phases()[2]));
+        self.cluster.close().await;
+        drop((self.stamps.take(), log_watch));
+        // Redact again: the data of ssh nodes is only fetched when the cluster closes.
+        secrets::hide_in_data(&self.run.logs(), secrets::all());
+        self.display.finish();
+        self.log = None;
+    }
+
+    async fn store_traffic(&self) -> Option<String> {
+        // A failure of the switch has already been reported.
+        let traffic = network::traffic(&self.cluster).await.ok().filter(|traffic| traffic.is_object())?;
+        if let Err(error) = self.run.folder.write_traffic(&traffic) {
+            return Some(format!("The packet counts were not stored: {error:#}."));
+        }
+        let left_out = traffic["not_captured"].as_u64().filter(|&packets| packets > 0)?;
+        Some(format!(
+            "packets.pcapng lacks the last {left_out} packets: it reached its limit, or the disk is full."
+        ))
+    }
+
+    /// Removes the clients' keys from a cluster that outlives the run. Returns a warning if any remain.
+    async fn remove_keys(&self, file: KeysFile) -> Option<String> {
+        let serving = self.serving();
+        let removed = match self.client() {
+            Ok(client) => key_cleanup::remove(client.as_ref(), serving.nodes.iter().map(|it| &it.node)).await,
+            Err(error) => Err(error),
+        };
+        let remains = "The keys of this run, whose names contain its id, are still on the cluster:";
+        match removed {
+            Ok(is_clean) => {
+                file.delete();
+                (!is_clean).then(|| format!("{remains} this client cannot remove them."))
+            }
+            Err(error) => Some(format!("{remains} {error:#}. Once it answers, `squall heal` removes them.")),
+        }
+    }
+}
+
+/// The warning for a fault that could not be healed.
+pub(super) fn not_healed((fault, error): &(String, anyhow::Error)) -> String {
+    format!("A {fault} could not be healed: {error:#}.")
+}

@@ -1,0 +1,145 @@
+//! The main phase of a run: clients and faults act until the time limit.
+
+use std::time::{Duration, Instant, SystemTime};
+
+use anyhow::Result;
+use squall_checkers::Judge;
+use squall_nemeses::{Chaos, Composition, Journal};
+use squall_targets::Cluster;
+use squall_workloads::generator::{GeneratorExt as _, clients, clients_and_nemesis, seq};
+use squall_workloads::{Client, Generator};
+use tokio::task::JoinHandle;
+
+use super::monitors::Monitors;
+use super::start::{Connected, Ready};
+use super::{Context, Record};
+use crate::controller::ending::Ending;
+use crate::controller::readiness::{NemesisClient, RecoveryWait};
+use crate::controller::write_probe::Operations;
+use crate::controller::{overtime, secrets};
+use crate::event::{Event, Sink};
+use crate::interpreter::{Crew, Interpreter};
+
+/// The clients, the nemesis and the monitors of a run, from its first operation to its final reads.
+pub(super) struct Driver<'a> {
+    pub(super) run: &'a Context,
+    pub(super) ending: &'a Ending,
+    pub(super) sink: &'a mut dyn Sink,
+    pub(super) record: &'a mut Record,
+    pub(super) interpreter: Interpreter,
+    pub(super) clients: Connected,
+    /// The parts that the nemesis process acts with.
+    pub(super) nemesis: NemesisClient,
+    pub(super) has_faults: bool,
+    pub(super) monitors: Monitors,
+    storing_config: Option<JoinHandle<Result<()>>>,
+}
+
+/// The operations of a run.
+pub(super) struct Generators {
+    /// The operations of the clients and of the nemesis, until the time limit.
+    pub(super) main: Box<dyn Generator>,
+    pub(super) final_reads: Option<Box<dyn Generator>>,
+}
+
+impl<'a> Driver<'a> {
+    /// Starts the clock of the history, the workers and the monitors.
+    pub(super) async fn new(
+        run: &'a Context,
+        cluster: &Cluster,
+        ready: Ready,
+        ending: &'a Ending,
+        sink: &'a mut dyn Sink,
+        record: &'a mut Record,
+    ) -> Result<(Driver<'a>, Generators)> {
+        let Ready { mut config, workload, schedule, overtime, clients: connected } = ready;
+        let (spec, target, seed) = (&run.system.spec, &run.system.target, config.seed);
+        let mut monitors = Monitors::arm(run, cluster, &schedule).await?;
+        let Composition { nemeses, generator: faults, final_generator: heal } = schedule.compose(seed);
+        let start = Instant::now();
+        config.set_zero(SystemTime::now());
+        let folder = run.folder.clone();
+        // On another thread, because the file is synced and the clients must not start late.
+        let storing_config = Some(tokio::task::spawn_blocking(move || folder.write_config(&config)));
+        let has_faults = !nemeses.is_empty();
+        let skews_clocks = nemeses.iter().any(|nemesis| nemesis.fault() == "clock");
+        let journal = Journal::create(&run.folder.faults_path(), start)?;
+        let nemesis = NemesisClient {
+            chaos: Chaos::new(nemeses, journal, cluster.clone(), target.clone(), seed)?,
+            recovery_wait: RecoveryWait {
+                target: target.clone(),
+                cluster: cluster.clone(),
+                stop: ending.stop.clone(),
+                logs: run.logs(),
+                within: run.system.recover_within(),
+                allow_unrecovered: spec.allow_unrecovered,
+                restarted: Vec::new(),
+            },
+            operations: Operations::new(workload.generator),
+            start,
+            time_limit: Duration::from_secs_f64(run.config.time_limit_s),
+        };
+        nemesis.chaos.hide_secrets_with(secrets::hidden).await;
+        let crew = Crew {
+            concurrency: run.config.concurrency as usize,
+            client: connected.pool.clone(),
+            nodes: connected.nodes.clone(),
+            nemesis: has_faults.then(|| Box::new(nemesis.clone()) as Box<dyn Client>),
+        };
+        let interpreter = Interpreter::new(crew, start, seed, ending.now.subscribe())?;
+        let mut interpreter = monitors.report_to(interpreter.with_errors_as(secrets::hidden));
+        if let Some(share) = spec.availability {
+            // Record this first in the history, so that a run that is killed has it too.
+            monitors.observe(Judge::availability_event(share));
+            interpreter.record_observed(sink);
+        }
+        if spec.sticky || connected.are_pinned {
+            interpreter = interpreter.sticky();
+        }
+        monitors.start(run, &nemesis, ending, has_faults, skews_clocks);
+        let main = nemesis.operations.clone().rate(run.config.rate_hz.unwrap_or(0.0)).boxed();
+        let [main, faults] = overtime::limited(main, faults, nemesis.time_limit, overtime && has_faults);
+        let main = match has_faults {
+            // In-flight operations may block for as long as the faults last, so healing does not wait for them.
+            true => clients_and_nemesis(main, seq([faults, heal])).boxed(),
+            false => clients(main).boxed(),
+        };
+        let clients = connected;
+        Ok((
+            Driver {
+                run,
+                ending,
+                sink,
+                record,
+                interpreter,
+                clients,
+                nemesis,
+                has_faults,
+                monitors,
+                storing_config,
+            },
+            Generators { main, final_reads: workload.final_generator },
+        ))
+    }
+
+    /// Runs the main phase, until it is over or the run is ended.
+    pub(super) async fn drive(&mut self, mut main: Box<dyn Generator>) -> Result<()> {
+        self.sink.event(Event::Phase("running"));
+        let driven = self.interpreter.run(main.as_mut(), self.sink).await;
+        self.monitors.end_main_phase().await;
+        if let Some(storing) = self.storing_config.take()
+            && let Err(error) = storing.await?
+        {
+            self.record.notes.push(format!("The wall-clock start time was not stored: {error:#}."));
+        }
+        driven
+    }
+
+    /// Ends the monitors, and records their last events.
+    pub(super) async fn finish(mut self) -> Result<()> {
+        let warnings = self.monitors.finish(&self.run.folder, &self.record.faults).await?;
+        self.record.notes.extend(warnings);
+        self.interpreter.record_observed(self.sink);
+        Ok(())
+    }
+}

@@ -1,0 +1,195 @@
+//! One run, from its plan to its stored verdict, as a list of phases.
+
+mod cluster;
+mod drive;
+mod examine;
+mod judge;
+mod monitors;
+mod plan;
+mod record;
+mod recover;
+mod rereads;
+mod start;
+mod store;
+mod system;
+pub(crate) mod up;
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use anyhow::Result;
+use squall_checkers::{FaultEvent, History};
+use squall_results::{Run, RunConfig, RunData, Store};
+use squall_targets::Unavailable;
+
+pub(crate) use self::judge::BROKEN;
+pub(crate) use self::plan::{Plan, UnsupportedWorkload, plan};
+pub(crate) use self::system::{System, find_bug, system};
+use crate::Squall;
+use crate::controller::hold::Released;
+use crate::exit::Exit;
+use crate::signals::{SecondSignal, Stop};
+use crate::spec::values::parse_duration;
+
+#[cfg(test)]
+pub(crate) use self::plan::usual_workload;
+
+/// The time limit for checking a run's history. It equals the default of `squall check`, where the user can raise it.
+pub(crate) const JUDGE_MAX: Duration = Duration::from_secs(600);
+
+/// Runs a plan, and judges and stores the result, however the run ends. Call [`Plan::enter`] first.
+///
+/// # Errors
+/// The run could not start, or it was aborted before it found a violation.
+pub(crate) async fn run(
+    squall: &Squall,
+    plan: Plan,
+    options: Options,
+    results: &Store,
+    print: Print<'_>,
+) -> Result<Ended> {
+    let (run, mut record) = Context::new(&plan, options, results)?;
+    let recorded = async {
+        let (mut cluster, ready) = start::start(&run, plan, &mut record).await?;
+        record::record(&run, &mut cluster, ready, &mut record).await.map(|()| cluster)
+    };
+    let mut cluster = match recorded.await {
+        Ok(cluster) => cluster,
+        Err(error) => return run.abandon(error),
+    };
+    let verdict = judge::judge(&run, &mut cluster, &mut record).await?;
+    let hold = examine::hold(squall, &run, &mut cluster, &mut record, &verdict, print).await;
+    let evidence = examine::examine(&run, &mut cluster, &record, &verdict, hold.as_ref()).await;
+    cluster.close(&mut record).await;
+    store::finish(&run, record, &verdict, evidence, hold.map(|hold| hold.printed), print).map(Ended::Judged)
+}
+
+/// The settings that do not affect the test itself, and so are left out of the command that repeats it.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Options {
+    /// Whether to show no progress.
+    pub(crate) quiet: bool,
+    /// Whether the cluster stays up after a violation, with its faults in force.
+    pub(crate) hold: bool,
+    pub(crate) shortcuts: Shortcuts,
+}
+
+/// Work that a run may skip when it is part of a search.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::Args)]
+pub(crate) struct Shortcuts {
+    /// Write no report unless the run is invalid or failed midway, because its folder is about to be removed.
+    #[arg(long)]
+    pub(crate) discarded: bool,
+    /// End at the first crash that is a finding, without looking for its consequences.
+    #[arg(long)]
+    pub(crate) ends_at_crash: bool,
+    /// Stop the target of a deterministic run at this time, and hold the cluster.
+    #[arg(long, value_parser = parse_duration)]
+    pub(crate) hold_at: Option<Duration>,
+}
+
+/// Prints the summary of a run, given the path of its report and the sentence about its state after healing. A held
+/// run calls it before the hold.
+pub(crate) type Print<'a> = &'a dyn Fn(&RunData, Option<String>, Option<String>) -> Result<()>;
+
+/// How a run ended.
+pub(crate) enum Ended {
+    /// The run has a verdict, which was printed.
+    Judged(Exit),
+    /// A signal came before the clients began.
+    Stopped { id: String, why: String, exit: Exit },
+    /// The run was held by `--hold-at`, so it has no verdict and no folder.
+    Released,
+}
+
+/// The parts of a run that all phases read.
+struct Context {
+    system: System,
+    /// The configuration as it was planned.
+    config: RunConfig,
+    judge: std::sync::Arc<squall_checkers::Judge>,
+    op_set: String,
+    /// The kinds of fault for which the nodes are prepared.
+    prepared: Vec<String>,
+    options: Options,
+    folder: Run,
+    stop: Stop,
+    /// While this lock is held, listings show the run as running. A file system may have no locks.
+    _running: Option<std::fs::File>,
+}
+
+/// The results of a run so far, which are kept even if it does not finish.
+#[derive(Default)]
+struct Record {
+    /// The whole history, unless it is long and was left on disk. Judging such a history puts an excerpt here.
+    history: Option<History>,
+    /// The fault journal.
+    faults: Vec<FaultEvent>,
+    /// Warnings for the user.
+    notes: Vec<String>,
+    /// The nemeses that never injected a fault because a machine lacks a feature, each with the missing feature.
+    lacking: Vec<(String, Unavailable)>,
+    /// Whether a signal or a failure ended the run.
+    is_interrupted: bool,
+    /// Why the controller stopped early, if it did. The history recorded until then is still checked.
+    broken: Option<anyhow::Error>,
+}
+
+impl Context {
+    /// Creates the run's folder, with copies of its input files.
+    fn new(plan: &Plan, options: Options, results: &Store) -> Result<(Context, Record)> {
+        let is_held_at = options.shortcuts.hold_at.is_some();
+        let next = if is_held_at { "ending the cluster" } else { "healing faults and saving the run" };
+        // Handle signals before creating the folder, so that a signal cannot leave an unexplained folder behind.
+        let stop = Stop::on_signal(next, SecondSignal::Exit)?;
+        let folder = results.create(&plan.config)?;
+        let running = folder.hold().ok();
+        let (mut config, mut record) = (plan.config.clone(), Record::default());
+        let [target_file, program] = plan.system.input_files();
+        if let Err(error) = folder.keep_inputs(&mut config, target_file.as_deref(), program.as_deref()) {
+            record.notes.push(format!("The run has no copy of its input files: {error:#}."));
+        }
+        let run = Context {
+            system: plan.system.clone(),
+            judge: plan.judge.clone(),
+            op_set: plan.workload.op_set.clone(),
+            prepared: plan.schedule.preparations(config.seed),
+            config,
+            options,
+            folder,
+            stop,
+            _running: running,
+        };
+        Ok((run, record))
+    }
+
+    /// The folder of the nodes' logs.
+    fn logs(&self) -> PathBuf {
+        self.folder.dir().join("nodes")
+    }
+
+    /// The configuration with the facts that the run has added to its file.
+    fn stored_config(&self) -> RunConfig {
+        self.folder.config().unwrap_or_else(|_| self.config.clone())
+    }
+
+    /// Ends a run that has no history to judge.
+    fn abandon(&self, error: anyhow::Error) -> Result<Ended> {
+        let signal = self.stop.signal();
+        if error.is::<Released>() || (self.options.shortcuts.hold_at.is_some() && signal.is_some()) {
+            std::fs::remove_dir_all(self.folder.dir()).unwrap_or_else(|error| warn(error.into()));
+            return Ok(Ended::Released);
+        }
+        let why = format!("{error:#}");
+        if let Some(exit) = signal {
+            return Ok(Ended::Stopped { id: self.folder.id().to_owned(), why, exit });
+        }
+        // Ignore a failure to store the error: it is printed in any case.
+        let _ = self.folder.refuse(&why);
+        Err(error)
+    }
+}
+
+fn warn(error: anyhow::Error) {
+    eprintln!("warning  {error:#}");
+}

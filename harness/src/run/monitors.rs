@@ -1,0 +1,143 @@
+//! The tasks that watch a cluster beside its clients: for crashes, crash points, clocks, the events that the schedule
+//! waits for, and an early end of the run.
+
+use anyhow::Result;
+use squall_checkers::{FaultEvent, Op};
+use squall_nemeses::{Chaos, Schedule, Triggers};
+use squall_results::Run;
+use squall_targets::Cluster;
+use tokio::sync::{mpsc, oneshot, watch};
+use tokio::task::{JoinHandle, JoinSet};
+
+use super::Context;
+use crate::controller::clocks;
+use crate::controller::crashes::CrashWatch;
+use crate::controller::ending::Ending;
+use crate::controller::points::Points;
+use crate::controller::readiness::NemesisClient;
+use crate::controller::watcher::Watcher;
+use crate::interpreter::Interpreter;
+
+/// The monitors of a run. Dropping this ends them.
+pub(super) struct Monitors {
+    pub(super) triggers: Triggers,
+    points: Option<Points>,
+    /// Takes events for the history.
+    events: mpsc::UnboundedSender<Op>,
+    /// Turns true when the faults of a run that ends early are healed.
+    healed: watch::Sender<bool>,
+    /// The tasks that end with the main phase.
+    of_main_phase: JoinSet<()>,
+    of_whole_run: JoinSet<()>,
+    /// The search for crashes, and the sender that asks it for a last look. Dropping the sender does so, too.
+    crashes: Option<(JoinHandle<Vec<String>>, oneshot::Sender<()>)>,
+}
+
+impl Monitors {
+    /// Arms the crash points that the first operation of a client may reach.
+    pub(super) async fn arm(run: &Context, cluster: &Cluster, schedule: &Schedule) -> Result<Monitors> {
+        let (triggers, target) = (schedule.triggers(), &run.system.target);
+        let points = schedule.records_points().then(|| Points {
+            triggers: triggers.clone(),
+            target: target.clone(),
+            cluster: cluster.without_last(target.spared_nodes()),
+        });
+        if let Some(points) = &points {
+            points.begin().await?;
+        }
+        let (events, healed) = (mpsc::unbounded_channel().0, watch::Sender::new(false));
+        let (of_main_phase, of_whole_run) = (JoinSet::new(), JoinSet::new());
+        Ok(Monitors { triggers, points, events, healed, of_main_phase, of_whole_run, crashes: None })
+    }
+
+    /// Makes the interpreter receive the monitors' events.
+    pub(super) fn report_to(&mut self, interpreter: Interpreter) -> Interpreter {
+        let observed;
+        (self.events, observed) = mpsc::unbounded_channel();
+        interpreter.healed(self.healed.subscribe()).observing(observed)
+    }
+
+    /// Adds an event to the history.
+    pub(super) fn observe(&self, event: Op) {
+        // The receiver lives as long as the interpreter.
+        let _ = self.events.send(event);
+    }
+
+    pub(super) fn start(
+        &mut self,
+        run: &Context,
+        nemesis: &NemesisClient,
+        ending: &Ending,
+        has_faults: bool,
+        skews_clocks: bool,
+    ) {
+        let (cluster, target, start) = (&nemesis.recovery_wait.cluster, &run.system.target, nemesis.start);
+        let (chaos, points, healed) = (nemesis.chaos.clone(), self.points.clone(), self.healed.clone());
+        let held = run.options.hold.then(|| ending.stop.clone());
+        self.of_whole_run.spawn(heal_at_the_end(chaos, points, ending.now.subscribe(), held, healed));
+        if skews_clocks {
+            self.of_whole_run.spawn(clocks::sample(cluster.clone(), run.folder.clocks_path(), start));
+        }
+        if has_faults {
+            let (triggers, target, cluster) = (self.triggers.clone(), target.clone(), cluster.clone());
+            let leaders = (cluster.nodes.len() > 1).then(|| run.folder.clone());
+            let watcher = Watcher { triggers, target, cluster, logs: run.logs(), leaders, start };
+            self.of_main_phase.spawn(watcher.watch());
+        }
+        let crashes = CrashWatch {
+            cluster: cluster.clone(),
+            rules: target.crash_rules(),
+            journal: run.folder.faults_path(),
+            start,
+            allow_unrecovered: run.system.spec.allow_unrecovered,
+            events: self.events.clone(),
+            found: run.options.shortcuts.ends_at_crash.then(|| ending.now.clone()),
+        };
+        let (end, ends) = oneshot::channel();
+        self.crashes = Some((tokio::spawn(crashes.watch(ends)), end));
+        if let Some(points) = self.points.clone() {
+            self.of_whole_run.spawn(points.watch(start, nemesis.time_limit));
+        }
+    }
+
+    pub(super) async fn end_main_phase(&mut self) {
+        self.of_main_phase.abort_all();
+        if let Some(points) = &self.points {
+            points.disarm().await;
+        }
+    }
+
+    /// Stores the crash points, and looks for crashes a last time. Returns warnings.
+    pub(super) async fn finish(self, folder: &Run, faults: &[FaultEvent]) -> Result<Vec<String>> {
+        let mut warnings = Vec::new();
+        if let Some(points) = &self.points {
+            warnings.extend(points.store(folder, faults).await);
+        }
+        if let Some((crashes, end)) = self.crashes {
+            drop(end);
+            warnings.extend(crashes.await?);
+        }
+        Ok(warnings)
+    }
+}
+
+/// Heals as soon as the run ends early, because in-flight operations may block for as long as the faults last. Faults
+/// that cannot be healed here are retried and reported once those operations have ended. For a run that will be held,
+/// `held` is its stop signal, and the run is healed here only if that signal ended it.
+async fn heal_at_the_end(
+    chaos: Chaos,
+    points: Option<Points>,
+    mut now: watch::Receiver<bool>,
+    held: Option<watch::Receiver<bool>>,
+    healed: watch::Sender<bool>,
+) {
+    if now.wait_for(|&now| now).await.is_ok() {
+        if let Some(points) = points {
+            points.disarm().await;
+        }
+        if held.is_none_or(|stop| *stop.borrow()) {
+            chaos.heal_all().await;
+        }
+        healed.send_replace(true);
+    }
+}

@@ -1,0 +1,79 @@
+//! Records the history of a run while its clients and faults act: on disk, in the log, on the display and for the live
+//! checker.
+
+use anyhow::Result;
+use squall_nemeses::network;
+
+use super::cluster::OpenCluster;
+use super::drive::Driver;
+use super::start::Ready;
+use super::{Context, Record, recover};
+use crate::controller::ending::Ending;
+use crate::controller::hold::{self, Released};
+use crate::controller::live_check::LiveCheck;
+use crate::controller::recorder::Recorder;
+use crate::controller::run_log::RunLog;
+use crate::environment::{Feature, supervised};
+use crate::event::{All, Sink};
+
+/// Runs the phases that make the history. A failure in one of them is put into [`Record::broken`].
+///
+/// # Errors
+/// There is no history to judge.
+pub(super) async fn record(
+    run: &Context,
+    open: &mut OpenCluster<'_>,
+    ready: Ready,
+    record: &mut Record,
+) -> Result<()> {
+    let (folder, cluster) = (&run.folder, &open.cluster);
+    let is_bounded = run.system.environment.has(Feature::BoundedMemory);
+    let bytes_max = if is_bounded { crate::long_run::bytes_max()? } else { usize::MAX };
+    let mut recorder = Recorder::create(&folder.history_path(), ready.config.origin())?;
+    let log = open.log.insert(RunLog::create(&folder.log_path())?);
+    let mut ending = Ending::new(run.stop.subscribe(), network::switch_failure(cluster.clone()));
+    let mut live_check = match run.system.spec.keep_going {
+        true => None,
+        false => LiveCheck::new(&run.judge, &ready.workload.name, ending.now.clone()),
+    };
+    let mut sinks = All(vec![&mut recorder, log, &mut open.display]);
+    sinks.0.extend(live_check.as_mut().map(|live_check| live_check as &mut dyn Sink));
+    let phases = async {
+        let (mut driver, generators) = Driver::new(run, cluster, ready, &ending, &mut sinks, record).await?;
+        let driven = driver.drive(generators.main).await;
+        if driven.is_ok() && run.options.hold && ending.is_violated() {
+            open.unhealed = Some(recover::leave_faults(&mut driver).await);
+            return driver.finish().await;
+        }
+        let unhealed = recover::heal(&mut driver, driven.is_ok()).await;
+        driven?;
+        let recovered = recover::recover(&mut driver, &unhealed, generators.final_reads).await;
+        driver.finish().await.and(recovered)
+    };
+    let ended = tokio::select! {
+        biased;
+        held = supervised::hold_after(run.options.shortcuts.hold_at) => {
+            held?;
+            hold::hold_stopped(cluster, folder, ending.stop.clone()).await?;
+            return Err(Released.into());
+        }
+        ended = phases => ended,
+    };
+    record.notes.extend(live_check.and_then(|live_check| live_check.warning()));
+    record.notes.extend(run.system.target.warnings());
+    record.notes.extend(network::warning(cluster).await);
+    let failure = ending.failure();
+    record.is_interrupted = ending.is_stopped() || failure.is_some() || ended.is_err();
+    if record.is_interrupted {
+        record.notes.push("The run was interrupted; the verdict covers the recorded part only.".to_owned());
+    }
+    // A run that ends at a violation has no final reads either.
+    let recorded = recorder.finish(record.is_interrupted || ending.is_violated(), bytes_max)?;
+    if let Some(history) = &recorded.history {
+        record.notes.extend(supervised::finish(folder, history)?);
+    }
+    // A failure to store the history also breaks the run: a verdict that cannot be rechecked is of little use.
+    record.broken = failure.or(ended.err()).or(recorded.on_disk.err());
+    record.history = recorded.history;
+    Ok(())
+}

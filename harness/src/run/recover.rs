@@ -1,0 +1,98 @@
+//! The phases after the time limit: heal the faults, wait until the cluster has recovered, and do the final reads.
+
+use std::time::Duration;
+
+use anyhow::{Error, Result};
+use squall_checkers::{Judge, Op, Type};
+use squall_nemeses::{Chaos, RECOVER, forgotten};
+use squall_workloads::Generator;
+use squall_workloads::generator::{GeneratorExt as _, clients, nemesis, once};
+
+use super::cluster::not_healed;
+use super::drive::Driver;
+use crate::controller::readiness::{NemesisClient, RecoveryWait};
+use crate::controller::secrets;
+use crate::event::Event;
+
+/// How long final reads may take altogether.
+const FINAL_MAX: Duration = Duration::from_secs(30);
+
+/// Leaves the faults in force for a hold. Returns the means to heal them later.
+pub(super) async fn leave_faults(driver: &mut Driver<'_>) -> (Chaos, RecoveryWait) {
+    driver.sink.event(Event::Phase("violation found"));
+    read_journal(driver).await;
+    (driver.nemesis.chaos.clone(), driver.nemesis.recovery_wait.clone())
+}
+
+/// Heals all faults, however the main phase ended; healing a fault a second time does nothing. Returns the faults that
+/// could not be healed.
+pub(super) async fn heal(driver: &mut Driver<'_>, is_intact: bool) -> Vec<(String, Error)> {
+    let is_violated = driver.ending.is_violated();
+    driver.sink.event(Event::Phase(if is_violated { "violation found, healing" } else { "healing" }));
+    let NemesisClient { chaos, recovery_wait, .. } = &mut driver.nemesis;
+    let unhealed = recovery_wait.heal(chaos, is_intact && !is_violated).await;
+    driver.record.notes.extend(unhealed.iter().map(not_healed));
+    read_journal(driver).await;
+    unhealed
+}
+
+async fn read_journal(driver: &mut Driver<'_>) {
+    driver.record.faults = driver.nemesis.chaos.events().await;
+    driver.record.lacking = driver.nemesis.chaos.lacking().await;
+}
+
+/// Waits for the cluster to recover, and reads its final state, unless the run has ended early.
+pub(super) async fn recover(
+    driver: &mut Driver<'_>,
+    unhealed: &[(String, Error)],
+    final_reads: Option<Box<dyn Generator>>,
+) -> Result<()> {
+    if driver.ending.is_stopped() || driver.ending.is_violated() {
+        return Ok(());
+    }
+    driver.record.notes.extend(driver.monitors.triggers.unmet());
+    await_recovery(driver, unhealed).await?;
+    if let Some(reads) = final_reads {
+        read_finally(driver, reads).await?;
+    }
+    if let Some(count) = driver.run.system.target.messages_between_servers().await {
+        driver.monitors.observe(Judge::messages_event(count));
+    }
+    Ok(())
+}
+
+/// Waits until every node answers and a write succeeds, and records the result in the history.
+async fn await_recovery(driver: &mut Driver<'_>, unhealed: &[(String, Error)]) -> Result<()> {
+    let Driver { sink, record, interpreter, has_faults, .. } = driver;
+    let NemesisClient { recovery_wait, operations, .. } = &mut driver.nemesis;
+    sink.event(Event::Phase("waiting for recovery"));
+    let mut probe = operations.probe(if *has_faults { recovery_wait.within } else { Duration::ZERO });
+    let (last, probed) = tokio::join!(
+        recovery_wait.last(operations, &record.faults, unhealed),
+        interpreter.run(&mut probe, *sink)
+    );
+    probed?;
+    let Some(mut last) = last else { return Ok(()) };
+    record.notes.extend(recovery_wait.notes(&last).await);
+    record.notes.extend(forgotten(&record.faults, recovery_wait.cluster.nodes.len()));
+    if !*has_faults {
+        return Ok(());
+    }
+    if let Some(expected) = &mut last.expected {
+        expected.write_error = operations.write_error();
+    }
+    last.recovery.silent.values_mut().for_each(|error| *error = secrets::hidden(error.clone()));
+    let line = Op::new(RECOVER).kind(Type::Info).value(serde_json::to_value(&last)?);
+    interpreter.run(&mut nemesis(once(line)), *sink).await
+}
+
+async fn read_finally(driver: &mut Driver<'_>, reads: Box<dyn Generator>) -> Result<()> {
+    driver.sink.event(Event::Phase("final reads"));
+    driver.interpreter.return_to_nodes()?;
+    if !driver.clients.are_pinned {
+        driver.interpreter.renew_clients()?;
+        // Ignore the error: if no client is ready, the final reads report the reason.
+        let _ = driver.clients.pool.refill(&driver.clients.nodes, driver.run.config.concurrency).await;
+    }
+    driver.interpreter.run(&mut clients(reads.time_limit(FINAL_MAX)), driver.sink).await
+}

@@ -1,0 +1,162 @@
+//! The first phase of a run: start the nodes, the target and the clients.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, bail};
+use squall_nemeses::{Scene, Schedule};
+use squall_results::RunConfig;
+use squall_targets::Unavailable;
+use squall_targets::systems::file::StartTimeout;
+use squall_workloads::client::{MovingClient, TimeoutClient, ValidatedClient};
+use squall_workloads::op_set::{Clients, OpSet};
+use squall_workloads::{Client, Node, Workload};
+
+use super::cluster::OpenCluster;
+use super::{Context, Plan, Record};
+use crate::controller::preopened::PreopenedClients;
+use crate::controller::readiness::{record_version, start_target, still_runs, why_not_started};
+use crate::controller::{crashes, hold, port_owner, secrets};
+use crate::environment::supervised;
+use crate::event::{Event, Sink as _};
+use crate::exit::NothingRan;
+use crate::output::progress::Display;
+
+/// The clients and the faults of a run whose target answers.
+pub(super) struct Ready {
+    /// The configuration, with the server's version.
+    pub(super) config: RunConfig,
+    pub(super) workload: Workload,
+    pub(super) schedule: Schedule,
+    /// Whether the run goes past its time limit until the schedule is over.
+    pub(super) overtime: bool,
+    pub(super) clients: Connected,
+}
+
+/// The open clients of a run.
+pub(super) struct Connected {
+    pub(super) pool: Arc<PreopenedClients>,
+    /// The nodes to which clients connect.
+    pub(super) nodes: Vec<Node>,
+    /// Whether each client is pinned to its node, because its operations depend on its earlier ones.
+    pub(super) are_pinned: bool,
+}
+
+/// Starts everything that the workload needs. After an error, nothing is left running.
+pub(super) async fn start<'a>(
+    run: &'a Context,
+    plan: Plan,
+    record: &mut Record,
+) -> Result<(OpenCluster<'a>, Ready)> {
+    let Plan { workload, mut schedule, overtime, .. } = plan;
+    let (target, mut config) = (run.system.target.as_ref(), run.config.clone());
+    allow_open_files(&config)?;
+    crate::sys::return_large_blocks();
+    supervised::record(&run.folder)?;
+    let mut open = OpenCluster::start(run).await?;
+    target.seed(config.seed);
+    let started = async {
+        if run.options.hold {
+            hold::prepare(&open.cluster, &run.system.environment).await;
+        }
+        let exposed = open.cluster.without_last(target.spared_nodes());
+        record.notes.extend(schedule.probe(config.seed, &Scene { cluster: &exposed, target }).await?);
+        record.notes.extend(open.start_recording().await?);
+        start_system(run, &open).await?;
+        start_clients(run, &mut open).await
+    };
+    match started.await {
+        Ok(clients) => {
+            record.notes.extend(record_version(target, &open.cluster, &mut config).await);
+            Ok((open, Ready { config, workload, schedule, overtime, clients }))
+        }
+        Err(error) => {
+            // Turn off the progress display, so that no further phases are printed before the error.
+            std::mem::replace(&mut open.display, Display::new(Duration::ZERO, true)).finish();
+            let mut closing = Record::default();
+            open.close(&mut closing).await;
+            closing.notes.iter().for_each(|warning| eprintln!("warning  {warning}"));
+            Err(supervised::with_warnings(with_missing_file(error, run)))
+        }
+    }
+}
+
+/// If the target failed to start on local nodes and a file from its `needs` is missing, adds that file and how to
+/// install it to the error.
+fn with_missing_file(error: anyhow::Error, run: &Context) -> anyhow::Error {
+    let applies = error.is::<NothingRan>() && run.system.environment.is_local();
+    match run.system.target.missing_files().first().filter(|_| applies) {
+        Some((file, how)) => {
+            Unavailable::new(format!("{file} does not exist, and {error:#}"), format!("install it: {how}"))
+                .into()
+        }
+        None => error,
+    }
+}
+
+/// Raises the limit on open files for the pipes to the agents and the clients' connections: the usual soft limit of
+/// 1,024 is too low for 100 nodes. The limit is raised no further than needed, because the nodes inherit it.
+fn allow_open_files(config: &RunConfig) -> Result<()> {
+    let (nodes, clients) = (config.nodes.len() as u64, u64::from(config.concurrency));
+    let wanted = 256 + 16 * nodes + 6 * clients;
+    let allowed = crate::sys::allow_open_files(wanted).context("raising the limit on open files")?;
+    if allowed < 32 + 4 * nodes + clients {
+        bail!(NothingRan(format!(
+            "{nodes} nodes and {clients} clients need more than the {allowed} open files that this process may \
+             have: raise the hard limit (ulimit -Hn) to {wanted}, or use fewer"
+        )));
+    }
+    Ok(())
+}
+
+/// Starts the target, and waits until it answers.
+async fn start_system(run: &Context, open: &OpenCluster<'_>) -> Result<()> {
+    let (target, cluster, logs) = (run.system.target.as_ref(), &open.cluster, run.logs());
+    if let Some(running) = run.system.environment.running() {
+        running.accepts_clients().await?;
+    }
+    crashes::watch_logs(cluster, &target.crash_rules()).await;
+    tokio::select! {
+        started = start_target(target, cluster, &logs) => match started {
+            Err(error) if error.is::<StartTimeout>() => bail!(NothingRan(format!("{error:#}"))),
+            started => started,
+        },
+        () = run.stop.requested() => {
+            let why = why_not_started(target, cluster).await.map(|why| format!(": {why}"));
+            bail!("interrupted while the target was starting{}", why.unwrap_or_default())
+        }
+    }
+}
+
+/// Sets up the workload's data, and opens a client for each thread.
+async fn start_clients(run: &Context, open: &mut OpenCluster<'_>) -> Result<Connected> {
+    let system = &run.system;
+    let client = ValidatedClient::of(open.client()?, &run.op_set);
+    let client = TimeoutClient::new(Box::new(client), system.spec.op_timeout);
+    let nodes = Vec::from_iter(open.serving().nodes.into_iter().map(|handle| handle.node));
+    let placement = OpSet::find(&run.op_set).map_or(Clients::Leave, |op_set| op_set.clients);
+    let client: Arc<dyn Client> = match placement {
+        Clients::Move => Arc::new(MovingClient::new(Box::new(client), nodes.clone())),
+        Clients::Leave | Clients::Stay => Arc::new(client),
+    };
+    open.keys_file = system.own_keys(&run.op_set).map(|keys| keys.write(&run.folder)).transpose()?;
+    set_up(client.as_ref(), nodes.first().context("no node serves clients")?).await?;
+    open.display.event(Event::Phase("starting the clients"));
+    let pool = tokio::select! {
+        pool = PreopenedClients::open(client, &nodes, run.config.concurrency) => Arc::new(pool?),
+        () = run.stop.requested() => bail!("interrupted while the clients were starting"),
+    };
+    still_runs(&open.cluster, &run.logs()).await?;
+    port_owner::refuse(&open.cluster, &run.config.nemeses, &system.environment, system.target.as_ref())
+        .await?;
+    Ok(Connected { pool, nodes, are_pinned: placement == Clients::Stay })
+}
+
+async fn set_up(client: &dyn Client, node: &Node) -> Result<()> {
+    let mut client = client.open(node).await.context("no client could be opened for the setup")?;
+    client.setup().await.map_err(|error| {
+        NothingRan(format!("the setup of the workload failed: {}", secrets::hidden(format!("{error:#}"))))
+    })?;
+    client.close().await;
+    Ok(())
+}

@@ -1,0 +1,143 @@
+//! The system that a test names: its target, the target's options, and the environment of its nodes.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Result, bail};
+use squall_checkers::Unknown;
+use squall_refkv::catalog::BUGS;
+use squall_targets::Target;
+use squall_targets::systems::file::{IN_PLACE, file_of, is_compose};
+use squall_targets::systems::maelstrom;
+use squall_targets::target::TargetOptions;
+
+use crate::Squall;
+use crate::controller::key_cleanup::OwnKeys;
+use crate::environment::Environment;
+use crate::exit::BadArgument;
+use crate::spec::TestSpec;
+
+/// The system of a test, and its nodes.
+#[derive(Clone)]
+pub(crate) struct System {
+    pub(crate) name: String,
+    pub(crate) target: Arc<dyn Target>,
+    pub(crate) environment: Environment,
+    pub(super) options: TargetOptions,
+    /// The test, with the target and the number of nodes filled in.
+    pub(crate) spec: TestSpec,
+}
+
+impl System {
+    /// The test as a run stores it, without the values of secrets.
+    pub(super) fn stored_spec(&self) -> TestSpec {
+        self.spec.redacted(|option| self.target.is_choice(option))
+    }
+
+    /// The options as a run stores them.
+    pub(super) fn stored_options(&self) -> toml::Table {
+        let spec = self.stored_spec();
+        let pairs = spec.options.iter().filter_map(|option| option.split_once('='));
+        let mut table: toml::Table = pairs.map(|(key, value)| (key.to_owned(), value.into())).collect();
+        if !spec.bugs.is_empty() {
+            table.insert("bug".to_owned(), spec.bugs.join(",").into());
+        }
+        table
+    }
+
+    /// The values of options that must not be stored.
+    pub(super) fn secrets(&self) -> Vec<String> {
+        self.options.split(|option| !self.target.is_choice(option)).0.secrets()
+    }
+
+    /// How long the cluster may take to recover after the last fault.
+    pub(super) fn recover_within(&self) -> Duration {
+        self.spec.recover_within.unwrap_or_else(|| self.target.ready_within() / 2)
+    }
+
+    /// The target file and the program of a Maelstrom node, of which a run keeps copies.
+    pub(super) fn input_files(&self) -> [Option<PathBuf>; 2] {
+        let program = self.options.last("bin").filter(|_| self.spec.target == maelstrom::NAME);
+        [file_of(&self.spec.target), program.map(Into::into)]
+    }
+
+    /// Where the keys of a run are, if the cluster outlives the run.
+    pub(super) fn own_keys(&self, op_set: &str) -> Option<OwnKeys> {
+        let running = self.environment.running()?;
+        let mut options = self.stored_spec().options;
+        options.extend(self.options.last(IN_PLACE).map(|value| format!("{IN_PLACE}={value}")));
+        let (addresses, hosts) = (self.of_serving(running.addresses()), self.of_serving(&running.hosts()));
+        let keys = OwnKeys::new(&self.spec.target, &options, op_set, (&addresses, hosts));
+        Some(OwnKeys { containers: self.of_serving(running.stack()), ..keys })
+    }
+
+    /// Of one item for each node, those of the nodes that serve clients.
+    fn of_serving<T: Clone>(&self, items: &[T]) -> Vec<T> {
+        let serving = items.iter().enumerate().filter(|(at, _)| self.target.serves_clients(*at));
+        serving.map(|(_, item)| item.clone()).collect()
+    }
+}
+
+/// The system that a test names.
+///
+/// # Errors
+/// The target, its options or its nodes are invalid.
+pub(crate) fn system(squall: &Squall, spec: &TestSpec) -> Result<System> {
+    // Report errors in the environment first.
+    let (environment, mut spec) = (Environment::of(spec)?, spec.clone());
+    if let Some(running) = environment.running() {
+        spec.target = running.target_of(&spec.target)?;
+    }
+    if let Some(workload) = &spec.workload {
+        squall.find_workload(workload).map_err(BadArgument::of)?;
+    }
+    let options = target_options(&spec, &environment)?;
+    let (name, target) = squall.make_target(&spec.target, &options).map_err(BadArgument::of)?;
+    let (environment, target) = environment.with_target(target, &mut spec.environment)?;
+    Ok(System { name, target, environment, options, spec })
+}
+
+/// The options that the user gave, and those that the bugs and the environment imply.
+fn target_options(spec: &TestSpec, environment: &Environment) -> Result<TargetOptions> {
+    let mut options = TargetOptions::parse(&spec.options).map_err(BadArgument::of)?;
+    for name in &spec.bugs {
+        let bug = find_bug(name)?;
+        options.push("bug", bug.name);
+        if options.last("design").is_none() {
+            options.push("design", bug.design);
+        }
+        bug.args.iter().for_each(|arg| options.push("flag", *arg));
+    }
+    if is_compose(spec.target.as_ref()) {
+        if options.last(IN_PLACE).is_some() {
+            bail!(BadArgument::of("to test a stack in place, give --running instead of this option"));
+        }
+        if environment.running().is_some() {
+            options.push(IN_PLACE, "true");
+        }
+    }
+    if spec.target == "refkv" {
+        check_design(&options, &spec.bugs).map_err(BadArgument)?;
+    }
+    Ok(options)
+}
+
+/// Checks that the chosen design of the reference KV exists, and that the bugs belong to that design.
+fn check_design(options: &TargetOptions, bugs: &[String]) -> Result<(), String> {
+    let Some(design) = options.last("design") else { return Ok(()) };
+    let names = || squall_refkv::catalog::DESIGNS.iter().map(|design| design.name);
+    if !names().any(|name| name == design) {
+        return Err(Unknown::new("design", design, names()).to_string());
+    }
+    let other = BUGS.iter().find(|bug| bugs.iter().any(|name| name == bug.name) && bug.design != design);
+    match other {
+        Some(bug) => Err(format!("bug {} belongs to design {}, not to {design}", bug.name, bug.design)),
+        None => Ok(()),
+    }
+}
+
+pub(crate) fn find_bug(name: &str) -> Result<&'static squall_refkv::catalog::Bug> {
+    let unknown = || BadArgument(Unknown::new("bug", name, BUGS.iter().map(|bug| bug.name)).to_string());
+    Ok(BUGS.iter().find(|bug| bug.name == name).ok_or_else(unknown)?)
+}

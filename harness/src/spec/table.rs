@@ -1,0 +1,165 @@
+//! The flags of a test. The command line and its help, `squall.toml`, and a [`TestSpec`] as flags or TOML all come from
+//! this table.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use squall_results::seed_hex;
+use squall_targets::cluster::ssh::Via;
+use squall_targets::systems::maelstrom;
+
+use self::Group::{Clients, Debugging, Maelstrom, Nodes, Running, System, Verdict};
+use super::flag::{Field, Flag, Group, Syntax, field};
+use super::values::{
+    format_size, parse_availability, parse_bug, parse_cap, parse_count, parse_duration, parse_rate,
+    parse_seconds, parse_seed,
+};
+use super::{Faults, Network, TestSpec};
+
+const TEXT: Syntax<String> = Syntax(|text| Ok(text.into()), String::clone);
+const PATH: Syntax<PathBuf> = Syntax(|text| Ok(text.into()), |path| path.display().to_string());
+const SWITCH: Syntax<bool> =
+    Syntax(|text| text.parse().map_err(|_| "must be true or false".to_owned()), bool::to_string);
+const TIME: Syntax<Duration> =
+    Syntax(parse_duration, |time| humantime::format_duration(*time).to_string().replace(' ', ""));
+const SECONDS: Syntax<Duration> = Syntax(parse_seconds, TIME.1);
+const COUNT: Syntax<u32> = Syntax(parse_count, u32::to_string);
+const RATE: Syntax<f64> = Syntax(parse_rate, f64::to_string);
+const SHARE: Syntax<f64> =
+    Syntax(parse_availability, |&share| if share < 1.0 { share.to_string() } else { "total".to_owned() });
+const SIZE: Syntax<u64> = Syntax(parse_cap, |&bytes| format_size(bytes));
+const SEED: Syntax<u64> = Syntax(parse_seed, |&seed| seed_hex(seed));
+const BUG: Syntax<String> = Syntax(parse_bug, String::clone);
+const VIA: Syntax<Via> = Syntax(str::parse, Via::to_string);
+const NETWORK: Syntax<Network> = Syntax(Network::parse, |network| network.name().to_owned());
+const IS_SSH: Syntax<bool> = Syntax(
+    |text| ["local", "ssh"].contains(&text).then_some(text == "ssh").ok_or("must be local or ssh".to_owned()),
+    |&is_ssh| if is_ssh { "ssh" } else { "local" }.to_owned(),
+);
+
+/// The field of a flag that chooses this source of faults, and so replaces the other two.
+macro_rules! faults {
+    ($source:ident, $syntax:expr) => {
+        Field {
+            set: |spec, text| $syntax.0(text).map(|value| spec.faults = Faults::$source(value)),
+            get: |spec| {
+                if let Faults::$source(value) = &spec.faults { vec![$syntax.1(value)] } else { vec![] }
+            },
+        }
+    };
+}
+
+/// The field of a flag that is short for `-o`, and is written in that form.
+macro_rules! option {
+    ($key:literal) => {
+        Field { set: |spec, text| add_option(spec, $key, text), get: |_| Vec::new() }
+    };
+}
+
+fn add_option(spec: &mut TestSpec, key: &str, value: &str) -> Result<(), String> {
+    if key == "bin" {
+        maelstrom::NAME.clone_into(&mut spec.target);
+    }
+    spec.options.push(format!("{key}={value}"));
+    Ok(())
+}
+
+/// All flags, in the order of the command lines that runs record. Each has its help on the lines below it.
+#[rustfmt::skip]
+pub(crate) static FLAGS: &[Flag] = &[
+    Flag::new(System, "target", "NAME|FILE", field!(target, TEXT)).short('t').help(
+        "System to test: a name of `squall list targets`, or a file that describes it (`squall explain etcd` prints \
+         one)"),
+    Flag::new(Clients, "workload", "NAME", field!(workload, TEXT)).short('w').help(
+        "Operations that clients run: see `squall list workloads`. By default the one that shows the bug of --bug, \
+         else `register`, else the first that the target can serve"),
+    Flag::new(Group::Faults, "nemesis", "NAME[:SPEC],..", faults!(List, TEXT)).short('n').help(
+        "Faults to inject, separated by commas: see `squall list nemeses`. `swarm` lets the seed choose, `recipe` \
+         triggers the bug of --bug"),
+    Flag::new(Group::Faults, "schedule", "FILE", faults!(File, PATH)).help(
+        "Read the fault schedule from a TOML file instead of -n: see `squall explain schedules`"),
+    Flag::new(Group::Faults, "replay", "RUN", faults!(Replay, TEXT)).without_variable().help(
+        "Repeat a stored run (`latest`, the beginning of its id, or its folder) with the same faults at the same \
+         times; flags given here override the run's"),
+    Flag::new(Running, "running", "FILE|PROJECT|HOST:PORT,..", field!(running, TEXT)).help(
+        "Test an already running cluster, given by its file, its compose file or project, or its client addresses. \
+         Squall starts and stops nothing there except as --allow permits: see `squall explain running`"),
+    Flag::new(Nodes, "env", "KIND", field!(environment.ssh, IS_SSH)).help(
+        "Environment of the nodes: `local` (namespaces on this machine, removed when the run ends), or `ssh`"),
+    Flag::new(Nodes, "nodes", "N|HOST,..", field!(environment.nodes, TEXT)).alias("node-count").help(
+        "Number of local nodes (1 to 100, 5 by default); or the ssh nodes, each as [user@]host[:port][/ip]. Give the \
+         ip if the other nodes reach the node at a different address than ssh does. Nodes are named n1, n2 …"),
+    Flag::new(Nodes, "network", "MECHANISM", field!(environment.network, NETWORK)).help(
+        "Mechanism of network faults between local nodes: `switch` (in user space, the default), or `kernel` \
+         (nftables, iptables and tc, as on other machines)"),
+    Flag::new(Group::Machines, "via", "COMMAND", field!(environment.via, VIA)).help(
+        "Command that reaches a node instead of ssh, such as 'docker exec -i {node}' or 'kubectl exec -i {node} --'"),
+    Flag::switch(Group::Machines, "sudo", field!(environment.sudo, SWITCH)).help(
+        "Use sudo on ssh nodes where the user is not root"),
+    Flag::switch(Group::Machines, "keep", field!(environment.keep, SWITCH)).help(
+        "Leave the data and logs of the run on the ssh nodes"),
+    Flag::new(Group::Machines, "ssh-option", "KEY=VALUE", field!(environment.ssh_options, TEXT)).repeated().help(
+        "Option for ssh, as in its configuration file: `IdentityFile=key`"),
+    Flag::new(Group::Machines, "ssh-config", "FILE", field!(environment.ssh_config, PATH)).help(
+        "Configuration file for ssh, instead of ~/.ssh/config"),
+    Flag::new(Group::Machines, "ssh-dir", "DIR", field!(environment.ssh_dir, PATH)).help(
+        "Folder on ssh nodes in which squall creates its working folder"),
+    Flag::new(Group::Machines, "agent", "FILE", field!(environment.agent, PATH)).help(
+        "squall binary to copy to ssh nodes, if the running binary does not work there"),
+    Flag::new(Clients, "concurrency", "N|Nn", field!(concurrency, TEXT)).short('c').help(
+        "Number of clients; `2n` is twice the number of nodes"),
+    Flag::new(Clients, "rate", "HZ", field!(rate, RATE)).short('r').help(
+        "Operations per second over all clients; 0 for as many as they can. By default 300, and less for a set in a \
+         test of more than 30 minutes"),
+    Flag::new(Clients, "time-limit", "TIME", field!(time_limit, SECONDS)).help(
+        "Run time of the clients, without start-up, healing and final reads"),
+    Flag::new(Group::Faults, "interval", "TIME", field!(interval, SECONDS)).alias("nemesis-interval").help(
+        "Mean time between a nemesis' fault and its healing, and from there to the next fault"),
+    Flag::new(Clients, "op-timeout", "TIME", field!(op_timeout, TIME)).help(
+        "Time-out of one operation; its outcome is then unknown"),
+    Flag::new(Clients, "ops-per-key", "N", field!(ops_per_key, COUNT)).help(
+        "Operations per key; then a new key takes its place"),
+    Flag::new(System, "bug", "NAME,..", field!(bugs, BUG)).list().help(
+        "Switch on a bug of the reference KV: see `squall list bugs`"),
+    Flag::new(Running, "allow", "NAME,..", field!(allow, TEXT)).list().help(
+        "Faults that may be injected into an already running cluster; none without it"),
+    Flag::switch(Clients, "sticky", field!(sticky, SWITCH)).help(
+        "Keep each client on its node. By default a client moves on to the next node when its node does not answer"),
+    Flag::new(System, "option", "KEY=VALUE", field!(options, TEXT)).short('o').repeated().help(
+        "Option of the target: see `squall explain TARGET`"),
+    Flag::new(System, "driver", "NAME", option!("driver")).without_variable().help(
+        "Built-in client for the services of a compose file, such as `etcd`. Short for `-o driver=NAME`"),
+    Flag::new(Maelstrom, "bin", "FILE", option!("bin")).without_variable().help(
+        "Program of a node; short for `-t maelstrom -o bin=FILE`"),
+    Flag::new(Maelstrom, "latency", "MS", option!("latency")).without_variable().help(
+        "Mean delay of a message between servers, in milliseconds"),
+    Flag::new(Maelstrom, "latency-dist", "NAME", option!("latency-dist")).without_variable().help(
+        "Distribution of that delay: constant (the default), uniform or exponential"),
+    Flag::new(Maelstrom, "topology", "NAME", option!("topology")).without_variable().help(
+        "Neighbours that `broadcast` suggests: grid (the default), line, total, tree2, tree3 or tree4"),
+    Flag::new(Verdict, "model", "NAME", field!(model, TEXT)).help(
+        "Model to judge the run by, such as `snapshot-isolation`, instead of what the target promises: see `squall \
+         list models`"),
+    Flag::new(Maelstrom, "consistency-models", "NAME,..", field!(consistency_models, TEXT)).without_variable().help(
+        "Isolation levels to judge transactions by, with the meaning that their names have in Maelstrom"),
+    Flag::new(Verdict, "availability", "SHARE", field!(availability, SHARE)).help(
+        "Share of the operations that must succeed, from 0 to 1, or `total`. Below it the run is invalid"),
+    Flag::switch(Verdict, "keep-going", field!(keep_going, SWITCH)).help(
+        "Continue after the first violation"),
+    Flag::new(Verdict, "recover-within", "TIME", field!(recover_within, TIME)).help(
+        "Time in which the cluster must recover after the last fault. By default it is half of the time in which the \
+         target must start, which is 30 s for most targets"),
+    Flag::switch(Verdict, "allow-unrecovered", field!(allow_unrecovered, SWITCH)).help(
+        "Only warn if a node or the cluster has not recovered in that time. Without it the run is invalid"),
+    Flag::switch(Group::Faults, "points", field!(points, SWITCH)).help(
+        "Record the crash points that the nodes reach: `squall points` lists them"),
+    Flag::switch(Debugging, "pcap", field!(pcap, SWITCH)).help(
+        "Capture the packets between local nodes in packets.pcapng, for Wireshark"),
+    Flag::new(Debugging, "data-cap", "SIZE", field!(data_cap, SIZE)).help(
+        "Maximum total size of the node data that an invalid run keeps; 0 keeps none"),
+    Flag::switch(Debugging, "deterministic", field!(deterministic, SWITCH)).help(
+        "Run one thread at a time, in virtual time, so that the same seed gives the same history: see `squall \
+         explain deterministic`"),
+    Flag::new(Debugging, "seed", "HEX", field!(seed, SEED)).help(
+        "Seed of all random choices, in hexadecimal. Each run prints its own"),
+];
