@@ -22,7 +22,7 @@ use nix::sys::time::TimeValLike as _;
 struct Args {
     /// Texts of which a row's name must contain one.
     rows: Vec<String>,
-    /// The program to measure, such as a build with the profile `dist`.
+    /// The program to measure, such as the build of an earlier release.
     #[arg(long, default_value = env!("CARGO_BIN_EXE_squall"))]
     squall: PathBuf,
     /// Another checker, as NAME=PATH.
