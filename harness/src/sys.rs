@@ -34,8 +34,6 @@ pub(crate) fn return_large_blocks() {
 
 /// The resident memory of this process, in bytes; 0 if `/proc` does not report it.
 pub(crate) fn resident_bytes() -> usize {
-    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let kib =
-        status.lines().find_map(|line| line.strip_prefix("VmRSS:")?.trim().strip_suffix(" kB")?.parse().ok());
-    kib.unwrap_or(0_usize) << 10
+    squall_node::procfs::Process::own().status().and_then(|status| status.bytes("VmRSS")).unwrap_or(0)
+        as usize
 }

@@ -1,18 +1,8 @@
-//! The systems that squall tests: clusters of nodes, the agent on each node, and the targets that run on them.
+//! The systems that squall tests, and the clusters of nodes that they run on.
 
-pub mod agent;
-pub mod cluster;
-mod engine;
-mod images;
 mod interface;
-mod isolation;
-mod programs;
 mod registry;
-#[doc(hidden)]
-pub mod supervision;
-mod sys;
 pub mod systems;
-mod unavailable;
 
 /// The trait for a system under test, and the built-in targets.
 pub mod target {
@@ -26,4 +16,7 @@ pub mod target {
 pub use cluster::{Cluster, NodeHandle, Unavailable};
 pub use interface::{BroughtUp, Flags, Membership, Primaries, Settling, Target, Transfer, bring_up};
 pub use squall_history::Receipt;
+#[doc(hidden)]
+pub use squall_node::supervision;
+pub use squall_node::{agent, cluster};
 pub use squall_workloads::{Client, Completion, Node};

@@ -19,7 +19,7 @@ use nix::sys::epoll::{Epoll, EpollEvent, EpollFlags};
 use nix::sys::socket::{MsgFlags, UnixAddr, connect, send};
 use nix::sys::stat::fstat;
 use squall_faults::simulated::{Fate, Faults, Route};
-use squall_targets::cluster::local::{CONTROLLER_IP, TCP_RTO_MAX_MS, ip, ip6};
+use squall_node::cluster::local::{CONTROLLER_IP, TCP_RTO_MAX_MS, ip, ip6};
 
 use crate::chance::{self, mix};
 use crate::steps::Steps;

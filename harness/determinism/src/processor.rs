@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use nix::mount::{MsFlags, mount};
 use nix::sched::{CpuSet, sched_getaffinity, sched_getcpu, sched_setaffinity};
 use nix::unistd::Pid;
+use squall_node::procfs;
 
 use crate::tracee::Tid;
 
@@ -63,10 +64,5 @@ fn move_to(number: usize, threads: impl IntoIterator<Item = Tid>) {
 }
 
 fn idle_times() -> BTreeMap<usize, u64> {
-    let stat = std::fs::read_to_string("/proc/stat").unwrap_or_default();
-    let row = |line: &str| {
-        let mut fields = line.strip_prefix("cpu")?.split(' ');
-        Some((fields.next()?.parse().ok()?, fields.nth(3)?.parse().ok()?))
-    };
-    stat.lines().filter_map(row).collect()
+    procfs::processors().into_iter().map(|(number, ticks)| (number, ticks.idle)).collect()
 }

@@ -51,17 +51,14 @@ impl VirtualVdso {
     fn install(&mut self, process: Tid, address: u64, clock_page: u64) -> std::io::Result<()> {
         self.image[self.address_at..][..8].copy_from_slice(&clock_page.to_ne_bytes());
         // Write through the process's `mem` file, which can modify read-only pages.
-        OpenOptions::new()
-            .write(true)
-            .open(format!("/proc/{}/mem", process.0))?
-            .write_all_at(&self.image, address)
+        OpenOptions::new().write(true).open(process.procfs().path("mem"))?.write_all_at(&self.image, address)
     }
 }
 
 /// Prepares a process that is stopped before the first instruction of a program.
 pub(crate) fn prepare(world: &mut World, vdso: &mut VirtualVdso, thread: Tid) -> Result<()> {
     let clock_page = replace_sources(world, vdso, thread).context("preparing a new program")?;
-    let (command, process) = (thread.proc_file("cmdline"), world.process_of(thread));
+    let (command, process) = (thread.procfs().read("cmdline").unwrap_or_default(), world.process_of(thread));
     let path = command.split('\0').next().unwrap_or_default();
     process.program = path.rsplit('/').next().unwrap_or_default().to_owned();
     (process.clock_page, process.segv_action) = (clock_page, None);

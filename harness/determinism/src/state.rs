@@ -13,7 +13,7 @@ use nix::libc::{self, user_regs_struct};
 use nix::sys::epoll::{Epoll, EpollCreateFlags, EpollEvent, EpollFlags};
 use nix::sys::signal::{Signal, kill};
 use squall_faults::simulated::Faults;
-use squall_targets::agent::calls::Watched;
+use squall_node::agent::calls::Watched;
 
 use crate::chance::{self, Bytes, mix};
 use crate::network::{CONTROLLER, Host, Network};

@@ -12,8 +12,9 @@ use nix::sys::epoll::EpollEvent;
 use nix::sys::ptrace::{self, Options};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use nix::sys::signal::{Signal, kill};
-use squall_targets::Unavailable;
-use squall_targets::agent::points;
+use squall_node::Unavailable;
+use squall_node::agent::points;
+use squall_node::procfs;
 
 use crate::calls::{self, Next};
 use crate::chance::mix;
@@ -330,7 +331,7 @@ impl Supervisor {
             while sys::wait(child.0) == Err(Errno::EINTR) {}
         }
         let (mut process, now_ns) = (self.world.threads[&thread].process, self.world.now_ns);
-        if !std::fs::exists(format!("/proc/{}/task/{}", process.0, child.0)).unwrap_or(false) {
+        if !std::fs::exists(procfs::Process::of(process.0).thread(child.0).path("")).unwrap_or(false) {
             let parent = self.world.process_of(thread);
             parent.children += 1;
             let forked = Process {
@@ -372,7 +373,7 @@ impl Supervisor {
     /// threads'.
     fn let_first_thread_exit(&mut self, thread: Tid) {
         let _ = sys::resume(thread.0, false, 0);
-        while thread.activity().is_some_and(|(state, _)| state != 'Z') {
+        while thread.procfs().stat().is_some_and(|stat| stat.state != 'Z') {
             std::thread::yield_now();
         }
         self.wake_joiners(thread);

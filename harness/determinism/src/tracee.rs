@@ -8,6 +8,7 @@ use nix::libc::{self, user_regs_struct};
 use nix::sys::ptrace;
 use nix::sys::uio::{RemoteIoVec, process_vm_readv, process_vm_writev};
 use nix::unistd::Pid;
+use squall_node::procfs::{Fields, Process};
 
 /// The id of a traced thread in the supervisor's pid namespace. A process has the id of its first thread.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -111,7 +112,8 @@ impl Tid {
     /// Classifies a descriptor by its name. Opening or closing a copy of it instead would send a request to a FUSE
     /// server, which cannot answer while the supervisor waits.
     pub(crate) fn descriptor(self, number: i32) -> nix::Result<Descriptor> {
-        let link = fs::read_link(format!("/proc/{}/fd/{number}", self.0)).map_err(|_| Errno::EBADF)?;
+        let link =
+            fs::read_link(Process::of(self.0).path(format_args!("fd/{number}"))).map_err(|_| Errno::EBADF)?;
         let name = link.to_string_lossy();
         let inode = name.strip_prefix("socket:[").and_then(|rest| rest.trim_end_matches(']').parse().ok());
         Ok(match inode {
@@ -122,32 +124,20 @@ impl Tid {
         })
     }
 
-    /// The text of one of the thread's files in `/proc`; empty if the thread is gone.
-    pub(crate) fn proc_file(self, name: &str) -> String {
-        let bytes = fs::read(format!("/proc/{0}/task/{0}/{name}", self.0)).unwrap_or_default();
-        String::from_utf8_lossy(&bytes).into_owned()
+    /// The thread's folder in `/proc`.
+    pub(crate) fn procfs(self) -> Process {
+        Process::of(self.0).thread(self.0)
+    }
+
+    /// The thread's status; empty if the thread is gone.
+    pub(crate) fn status(self) -> Fields {
+        self.procfs().status().unwrap_or_default()
     }
 
     pub(crate) fn signals(self) -> Signals {
-        let mut signals = Signals::default();
-        for (name, value) in self.proc_file("status").lines().filter_map(|line| line.split_once(":\t")) {
-            let mask = match name {
-                "SigPnd" | "ShdPnd" => &mut signals.pending,
-                "SigBlk" => &mut signals.blocked,
-                "SigCgt" => &mut signals.caught,
-                "SigIgn" => &mut signals.ignored,
-                _ => continue,
-            };
-            *mask |= u64::from_str_radix(value, 16).unwrap_or_default();
-        }
-        signals
-    }
-
-    /// The thread's state letter, and its CPU time in hundredths of a second (`proc_pid_stat(5)`).
-    pub(crate) fn activity(self) -> Option<(char, u64)> {
-        let stat = self.proc_file("stat");
-        let mut fields = stat.rsplit_once(')')?.1.split_ascii_whitespace();
-        let state = fields.next()?.chars().next()?;
-        Some((state, fields.skip(10).take(2).flat_map(str::parse::<u64>).sum()))
+        let status = self.status();
+        let [own, shared, blocked, caught, ignored] =
+            ["SigPnd", "ShdPnd", "SigBlk", "SigCgt", "SigIgn"].map(|name| status.mask(name));
+        Signals { pending: own | shared, blocked, caught, ignored }
     }
 }

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use squall_node::procfs::Stat;
+
 use crate::tracee::Tid;
 
 /// The interval between two checks, in real time.
@@ -22,7 +24,7 @@ pub(crate) struct Watchdog {
 impl Watchdog {
     /// Call this at every tick. If the thread has computed or slept for too long, returns a description of that.
     pub(crate) fn check(&mut self, thread: Tid) -> Option<String> {
-        let (state, cpu) = thread.activity()?;
+        let Stat { state, cpu_ticks: cpu, .. } = thread.procfs().stat()?;
         self.sleeps = if state == 'S' { self.sleeps + 1 } else { 0 };
         if cpu - *self.first_cpu.get_or_insert(cpu) >= 100 * LIMIT_S {
             return Some(format!(
@@ -31,7 +33,7 @@ impl Watchdog {
             ));
         }
         (TICK * self.sleeps >= Duration::from_secs(LIMIT_S)).then(|| {
-            let call = thread.proc_file("syscall");
+            let call = thread.procfs().read("syscall").unwrap_or_default();
             let number = call.split(' ').next().unwrap_or_default().trim();
             format!(
                 "has waited for {LIMIT_S} s in system call {number}, in a way that squall does not simulate"

@@ -6,6 +6,8 @@
 use std::fs::read_to_string;
 use std::ops::RangeInclusive;
 
+use squall_node::procfs;
+
 /// The minimum share of processor time that must be idle for a run to be added.
 const IDLE_MIN: f64 = 0.2;
 
@@ -26,10 +28,11 @@ impl Capacity {
 
     /// Samples the machine's load since the previous sample. Without `/proc`, assumes no spare capacity.
     pub(super) fn look(&mut self) {
-        let [stat, memory] =
-            ["/proc/stat", "/proc/meminfo"].map(|path| read_to_string(path).unwrap_or_default());
-        self.note(&stat, &memory);
-        self.has_room &= !is_confined(&stat);
+        let (processors, memory) = (procfs::processors(), procfs::memory());
+        let ticks =
+            processors.iter().fold((0, 0), |sum, (_, ticks)| (sum.0 + ticks.idle, sum.1 + ticks.total));
+        self.note(ticks, ["MemAvailable", "MemTotal"].map(|name| memory.bytes(name).unwrap_or(0)));
+        self.has_room &= !is_confined(processors.len());
     }
 
     /// Whether another run may start while `running` are active. Each sample admits at most one run above the minimum.
@@ -38,29 +41,18 @@ impl Capacity {
         running < *self.jobs.start() || (has_room && running < *self.jobs.end())
     }
 
-    fn note(&mut self, stat: &str, memory: &str) {
-        let cpu = numbers(stat, "cpu ");
-        let now = cpu.get(3).map(|&idle| (idle, cpu.iter().take(8).sum::<u64>()));
-        let is_idle = std::mem::replace(&mut self.ticks, now).zip(now).is_some_and(|(before, now)| {
+    fn note(&mut self, now: (u64, u64), [free, all]: [u64; 2]) {
+        let is_idle = self.ticks.replace(now).is_some_and(|before| {
             now.0.saturating_sub(before.0) as f64 > IDLE_MIN * now.1.saturating_sub(before.1) as f64
         });
-        let [free, all] =
-            ["MemAvailable:", "MemTotal:"].map(|name| numbers(memory, name).iter().sum::<u64>());
         self.has_room = is_idle && free > all / 2;
     }
 }
 
 /// Whether this process may use only a part of the machine that `/proc` describes, as in a container with limits.
-fn is_confined(stat: &str) -> bool {
-    let processors = stat.lines().skip(1).filter(|line| line.starts_with("cpu")).count();
+fn is_confined(processors: usize) -> bool {
     std::thread::available_parallelism().is_ok_and(|usable| usable.get() < processors)
         || read_to_string("/sys/fs/cgroup/memory.max").is_ok_and(|limit| limit.trim() != "max")
-}
-
-/// The numbers in the line that begins with this name.
-fn numbers(text: &str, name: &str) -> Vec<u64> {
-    let line = text.lines().find_map(|line| line.strip_prefix(name)).unwrap_or_default();
-    line.split_whitespace().filter_map(|word| word.parse().ok()).collect()
 }
 
 #[cfg(test)]
@@ -71,8 +63,7 @@ mod tests {
     fn runs_are_added_one_by_one_while_processors_and_memory_are_free() {
         let mut capacity = Capacity::new(2..=4);
         let mut admitted = |busy: u64, idle: u64, free: u64, running: usize| {
-            let memory = format!("MemTotal: 100 kB\nMemAvailable: {free} kB\n");
-            capacity.note(&format!("cpu  {busy} 0 0 {idle} 0 0 0 0 0 0\n"), &memory);
+            capacity.note((idle, busy + idle), [free, 100]);
             (running..).take_while(|&running| capacity.admits(running)).count()
         };
         assert_eq!(admitted(0, 0, 90, 0), 2, "the least");

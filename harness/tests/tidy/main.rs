@@ -4,6 +4,7 @@ mod circles;
 mod files;
 mod packages;
 mod ports;
+mod procfs;
 mod product;
 mod skips;
 mod sources;

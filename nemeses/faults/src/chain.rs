@@ -4,7 +4,7 @@ use std::io::Write as _;
 use std::process::{Command, Stdio};
 
 use anyhow::{Context as _, Result, bail};
-use squall_targets::agent::ControlPath;
+use squall_node::agent::ControlPath;
 
 /// The iptables program for each IP version, and whether that version is IPv4.
 pub(super) const VERSIONS: [(&str, bool); 2] = [("iptables", true), ("ip6tables", false)];
@@ -108,6 +108,19 @@ impl Drop for Chain {
     }
 }
 
+/// A program has exited with a failure status.
+#[derive(Debug)]
+pub(super) struct Failed {
+    command: String,
+    pub(super) stderr: String,
+}
+
+impl std::fmt::Display for Failed {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{}: {}", self.command, self.stderr)
+    }
+}
+
 /// Runs a program to its end and returns what it printed.
 pub(super) fn run(program: &str, args: &[&str], input: &str) -> Result<String> {
     let mut child = Command::new(program)
@@ -123,7 +136,7 @@ pub(super) fn run(program: &str, args: &[&str], input: &str) -> Result<String> {
     let output = child.wait_with_output()?;
     if !output.status.success() {
         let said = String::from_utf8_lossy(&output.stderr);
-        bail!("{program} {}: {}", args.join(" "), said.trim());
+        bail!(Failed { command: format!("{program} {}", args.join(" ")), stderr: said.trim().to_owned() });
     }
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }

@@ -1,7 +1,6 @@
 //! The faults that an agent injects on its node, or on the switch between nodes.
 //!
-//! Use them as `squall_nemeses::faults`. They are a crate of their own because they handle every packet and every call
-//! to a disk, so a release build optimizes them and not the nemeses.
+//! Use them as `squall_nemeses::faults`. They need only the runtime of a node, and no system under test.
 
 mod addresses;
 mod chain;
@@ -38,7 +37,7 @@ pub use memory::{Headroom, Memory};
 pub use packets::CORRUPT;
 pub use packets::{Flow, Gilbert, PacketArgs, Packets, Profile, Spread};
 pub use signal::Signal;
-use squall_targets::agent::NodeFault;
+use squall_node::agent::NodeFault;
 #[doc(hidden)]
 pub use switch::{KERNEL, SWITCH, SwitchPackets, TRAFFIC};
 pub use throttle::{Share, Throttle};
@@ -69,7 +68,7 @@ pub fn all() -> Vec<Box<dyn NodeFault>> {
         Box::new(switch::Counting::new(switch.clone())),
         Box::new(switch),
     ];
-    if squall_targets::supervision::is_active() {
+    if squall_node::supervision::is_active() {
         let simulated = simulated::faults();
         all.retain(|fault| simulated.iter().all(|other| other.kind() != fault.kind()));
         all.extend(simulated);

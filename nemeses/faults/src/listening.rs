@@ -5,13 +5,14 @@ use std::fs;
 use std::net::{IpAddr, SocketAddr};
 
 use serde_json::{Value, json};
+use squall_node::procfs::Process;
 
 /// Reports whether any of `pids` is listening, whether any other process listens on TCP, and the TCP addresses of both
 /// groups.
 pub(super) fn observe(pids: &[i32]) -> Value {
     let own: BTreeSet<String> = pids.iter().flat_map(|pid| sockets_of(*pid)).collect();
     // The processes may be in a separate network namespace.
-    let net = pids.first().map_or_else(|| "self".to_owned(), i32::to_string);
+    let net = pids.first().map_or_else(Process::own, Process::of);
     let sockets =
         |table: &str, column: usize, wished: fn(&[&str]) -> bool| sockets(&net, table, column, wished);
     // proc_pid_net(5): a listening socket has state 0A (TCP) or an equivalent flag (Unix). Any UDP socket counts.
@@ -47,7 +48,7 @@ fn address(text: &str) -> Option<SocketAddr> {
 
 /// The inode numbers of the sockets that a process has open.
 fn sockets_of(pid: i32) -> Vec<String> {
-    let open = fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
+    let open = fs::read_dir(Process::of(pid).path("fd")).into_iter().flatten().flatten();
     let socket = |target: std::path::PathBuf| {
         Some(target.to_str()?.strip_prefix("socket:[")?.strip_suffix(']')?.to_owned())
     };
@@ -55,8 +56,8 @@ fn sockets_of(pid: i32) -> Vec<String> {
 }
 
 /// The sockets whose rows match `wished`, in a `/proc/PID/net` table. `column` holds the inode number.
-fn sockets(process: &str, table: &str, column: usize, wished: fn(&[&str]) -> bool) -> Vec<Socket> {
-    let text = fs::read_to_string(format!("/proc/{process}/net/{table}")).unwrap_or_default();
+fn sockets(process: &Process, table: &str, column: usize, wished: fn(&[&str]) -> bool) -> Vec<Socket> {
+    let text = process.read(&format!("net/{table}")).unwrap_or_default();
     let rows = text.lines().skip(1).map(|line| line.split_ascii_whitespace().collect::<Vec<_>>());
     rows.filter(|row| row.len() > column && wished(row))
         .map(|row| Socket { inode: row[column].to_owned(), address: address(row[1]) })

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::fs;
 use std::str::FromStr;
 
 use anyhow::{Context as _, Result, ensure};
@@ -10,7 +9,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use squall_history::Receipt;
 use squall_history::text;
-use squall_targets::agent::{NodeFault, target_pids};
+use squall_node::agent::{NodeFault, target_pids};
+use squall_node::procfs::Process;
 
 use super::processes::{on_a_process, state};
 use crate::sys;
@@ -195,14 +195,12 @@ impl Drop for Memory {
 
 /// The size of a process's private writable memory.
 fn data_bytes(pid: i32) -> Option<u64> {
-    let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
-    let line = status.lines().find_map(|line| line.strip_prefix("VmData:"))?;
-    Some(line.trim().strip_suffix(" kB")?.parse::<u64>().ok()? << 10)
+    Process::of(pid).status()?.bytes("VmData")
 }
 
 /// The soft limit, as the kernel reports it. `None` if the process is gone.
 fn read_back(pid: i32) -> Option<u64> {
-    let limits = fs::read_to_string(format!("/proc/{pid}/limits")).ok()?;
+    let limits = Process::of(pid).read("limits").ok()?;
     let line = limits.lines().find_map(|line| line.strip_prefix("Max data size"))?;
     match line.split_whitespace().next()? {
         "unlimited" => Some(u64::MAX),

@@ -1,7 +1,6 @@
 //! The processes of a node: their states, and which faults keep them stopped.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
 use std::sync::{Mutex, PoisonError};
 
 use anyhow::{Context as _, Result};
@@ -9,7 +8,8 @@ use nix::errno::Errno;
 use nix::sys::signal::{self, Signal as Sig};
 use nix::sys::wait::waitpid;
 use nix::unistd::Pid;
-use squall_targets::supervision;
+use squall_node::procfs::Process;
+use squall_node::supervision;
 
 /// The faults that keep each process stopped. A process resumes when the last of them releases it.
 static HOLDS: Mutex<BTreeMap<i32, BTreeSet<&'static str>>> = Mutex::new(BTreeMap::new());
@@ -57,26 +57,17 @@ fn send(pid: i32, signal: Sig) -> Result<()> {
     }
 }
 
-/// The state letter of a process, from `/proc/PID/stat`. `None` if it has exited or is a zombie.
+/// The state letter of a process. `None` if it has exited or is a zombie.
 pub(super) fn state(pid: i32) -> Option<char> {
-    stat(pid).map(|(state, _)| state).filter(|state| !matches!(state, 'Z' | 'X'))
-}
-
-/// The state and the parent pid. The preceding name is in parentheses and may itself contain parentheses.
-pub(super) fn stat(pid: i32) -> Option<(char, i32)> {
-    let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-    let mut fields = stat[stat.rfind(')')? + 1..].split_whitespace();
-    let (state, parent) = (fields.next()?.chars().next()?, fields.next()?.parse().ok()?);
-    Some((if state == 't' && supervision::is_active() { supervised_state(pid)? } else { state }, parent))
-}
-
-/// The process state in a deterministic run. There the tracer stops every process that is not scheduled, so a process
-/// counts as paused only while SIGSTOP is pending.
-fn supervised_state(pid: i32) -> Option<char> {
-    let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
-    let pending =
-        status.lines().find_map(|line| u64::from_str_radix(line.strip_prefix("ShdPnd:")?.trim(), 16).ok())?;
-    Some(if pending >> (Sig::SIGSTOP as i32 - 1) & 1 == 1 { 'T' } else { 'S' })
+    let process = Process::of(pid);
+    match process.stat().filter(|stat| !stat.is_zombie())?.state {
+        // In a deterministic run the tracer stops every process that is not scheduled, so a process counts as paused
+        // only while SIGSTOP is pending.
+        't' if supervision::is_active() => {
+            Some(if process.status()?.has_signal("ShdPnd", Sig::SIGSTOP) { 'T' } else { 'S' })
+        }
+        state => Some(state),
+    }
 }
 
 #[cfg(test)]

@@ -1,18 +1,18 @@
 //! Pauses the processes of a node with SIGSTOP and resumes them with SIGCONT.
 
 use std::collections::BTreeSet;
-use std::fs;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Result, ensure};
 use serde_json::Value;
 use squall_history::Receipt;
 use squall_history::text::count;
-use squall_targets::agent::NodeFault;
+use squall_node::agent::NodeFault;
+use squall_node::procfs;
 
 use super::listening;
-use super::processes::{hold, on_a_process, release, stat, state};
+use super::processes::{hold, on_a_process, release, state};
 
 const KIND: &str = "signal";
 
@@ -44,7 +44,7 @@ impl NodeFault for Signal {
                 self.stopped.insert(pid);
             }
             settle(&self.stopped, |state| state == 'T');
-            all = with_descendants(&self.stopped)?;
+            all = with_descendants(&self.stopped);
             if all.is_subset(&self.stopped) || asked.elapsed() > SETTLE {
                 break;
             }
@@ -124,26 +124,9 @@ fn describe(pids: &BTreeSet<i32>, done: &str, wished: impl Fn(char) -> bool) -> 
         .with("processes", as_wished)
 }
 
-fn with_descendants(pids: &BTreeSet<i32>) -> Result<BTreeSet<i32>> {
-    let mut all = pids.clone();
-    let entries = fs::read_dir("/proc").context("cannot list /proc")?;
-    let mut family: Vec<(i32, i32)> = entries
-        .filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok())
-        .filter_map(|pid| stat(pid).filter(|(state, _)| *state != 'Z').map(|(_, parent)| (pid, parent)))
-        .collect();
-    loop {
-        let before = all.len();
-        family.retain(|(pid, parent)| {
-            let found = all.contains(parent);
-            if found {
-                all.insert(*pid);
-            }
-            !found
-        });
-        if all.len() == before {
-            return Ok(all);
-        }
-    }
+fn with_descendants(pids: &BTreeSet<i32>) -> BTreeSet<i32> {
+    let live = procfs::table().into_iter().filter(|stat| !stat.is_zombie());
+    procfs::family(&Vec::from_iter(live), pids.iter().copied())
 }
 
 #[cfg(test)]

@@ -10,7 +10,7 @@ use std::time::Duration;
 use nix::sched::{CloneFlags, CpuSet, sched_getcpu, sched_setaffinity, setns};
 use nix::unistd::Pid;
 
-use squall_targets::agent::NodeFault as _;
+use squall_node::agent::NodeFault as _;
 use squall_testkit::again;
 pub(crate) use squall_testkit::again::{in_guest, is_guest};
 

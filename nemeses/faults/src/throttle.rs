@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use squall_history::Receipt;
 use squall_history::text;
-use squall_targets::agent::{NodeFault, target_pids};
+use squall_node::agent::{NodeFault, target_pids};
 
 use super::processes::{hold, is_held_by_another, release, state};
 use super::signal::try_to_stop;

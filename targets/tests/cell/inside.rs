@@ -179,8 +179,9 @@ async fn data(node: &NodeHandle, logs: &Path) -> Result<()> {
     node.spawn(sh("ls", "ls -A; ls -d /etc")).await?;
     wait_for_log(logs, "n1/ls.log", "/etc\n").await?;
     let missing = Spawn { name: "no".into(), argv: vec!["/tmp/no-such".into()], ..Spawn::default() };
-    let error = format!("{:#}", node.spawn(missing).await.err().context("it started")?);
-    ensure!(error.starts_with("n1: starting /tmp/no-such (a local node has a /tmp"), "{error}");
+    let error = node.spawn(missing).await.err().context("it started")?;
+    let error = error.downcast::<squall_targets::Unavailable>()?;
+    ensure!(error.what.starts_with("starting /tmp/no-such (a local node has a /tmp"), "{error}");
     let error = format!("{:#}", node.spawn(sh("../up", "true")).await.err().context("it started")?);
     ensure!(error.contains("process name"), "{error}");
     Ok(())

@@ -20,7 +20,7 @@ use std::time::Duration;
 use nix::errno::Errno;
 use nix::libc::{self, user_regs_struct};
 use nix::sys::epoll::EpollFlags;
-use squall_targets::agent::calls::{Test, Watched, tracing_filter};
+use squall_node::agent::calls::{Test, Watched, tracing_filter};
 
 pub(crate) use self::counter::read_counter;
 use self::time::BOOTED_NS;

@@ -41,10 +41,7 @@ fn send_signal(world: &mut World, call: &Call) -> Handled {
     let (own, host) = (world.thread(call.thread).process, world.process_of(call.thread).host);
     // Go constantly signals its own threads, so recognize that case. The last id in `NStgid` is the pid as the process
     // itself sees it.
-    let status = if is_for_thread { own.proc_file("status") } else { String::new() };
-    let known_as =
-        status.lines().find(|line| line.starts_with("NStgid:")).and_then(|ids| ids.rsplit('\t').next());
-    let is_own = known_as.is_some_and(|id| id.parse() == Ok(first as i32));
+    let is_own = is_for_thread && own.status().numbers("NStgid").pop() == Some(first as i32);
     let finish = move |world: &mut World, thread, _| {
         world.notice_signals(
             |id, process| if is_own { id == own } else { host == CONTROLLER || process.host == host },

@@ -1,11 +1,11 @@
-//! Handles requests from the controller and the agents to the supervisor: see [`squall_targets::supervision`].
+//! Handles requests from the controller and the agents to the supervisor: see [`squall_node::supervision`].
 
 use anyhow::{Context as _, Result};
 use nix::errno::Errno;
 use nix::sys::ptrace;
 use nix::sys::signal::{Signal, kill};
 use serde_json::{Value, json};
-use squall_targets::supervision::{ASK, FETCH, MARK, OBSERVE, ObservedCall, Recorded, Request};
+use squall_node::supervision::{ASK, FETCH, MARK, OBSERVE, ObservedCall, Recorded, Request};
 
 use super::{Entry, Handled, Interruption, Outcome, Wait, entries};
 use crate::network::Host;
@@ -94,9 +94,7 @@ fn next_call(world: &mut World, agent: Tid) -> Option<ObservedCall> {
     while let Some(id) = observer.callers.pop_front() {
         if let Some(State::Observed(call)) = world.threads.get(&id).map(|thread| &thread.state) {
             // `NSpid` lists the thread's id in the supervisor's pid namespace first, then its id in the node's.
-            let status = id.proc_file("status");
-            let ids = status.lines().find_map(|line| line.strip_prefix("NSpid:"));
-            let thread = ids.and_then(|ids| ids.split_whitespace().nth(1)?.parse().ok()).unwrap_or_default();
+            let thread = id.status().numbers("NSpid").get(1).copied().unwrap_or_default();
             return Some(ObservedCall { id: id.0 as u64, thread, number: call.number(), args: call.args() });
         }
     }

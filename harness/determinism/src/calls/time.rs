@@ -2,7 +2,7 @@
 
 use nix::errno::Errno;
 use nix::libc;
-use squall_targets::supervision::EPOCH_UNIX_S;
+use squall_node::supervision::EPOCH_UNIX_S;
 
 use super::{Entry, FREE_CALLS, Handled, Interruption, Outcome, Wait, entries, unsupported};
 use crate::chance;

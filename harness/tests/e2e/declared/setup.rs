@@ -46,3 +46,13 @@ fn nothing_runs_if_a_step_keeps_failing() {
     assert!(said.stderr.contains("the set-up step `http://") && said.stderr.contains("/users"), "{said:#?}");
     assert!(!folder.path().join("steps").exists());
 }
+
+#[test]
+fn a_missing_program_is_reported_with_the_files_remedy() {
+    let client = "needs.absent = 'apt install absent'\nclient.driver = 'memcached'";
+    for process in ["argv = ['absent']", "init = ['absent'], argv = ['sleep', '600']"] {
+        let folder = folder_with(&format!("process = [{{ name = 'db', {process} }}]\n{client}"));
+        let said = folder.squall_once("test -t db.toml -w register --nodes 1 --time-limit 1s").code(3);
+        assert!(said.stderr.contains("apt install absent"), "{said:#?}");
+    }
+}

@@ -1,14 +1,15 @@
 //! Applies the skew to system calls that bypass the vDSO: clock reads, and waits with an absolute deadline.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError, RwLock};
-use std::{fmt, fs};
 
 use nix::libc;
 use nix::time::{ClockId, clock_gettime};
 use squall_history::text::count;
-use squall_targets::agent::calls::{Answer, Answers, Call, Test, Watched};
+use squall_node::agent::calls::{Answer, Answers, Call, Test, Watched};
+use squall_node::procfs::Process;
 
 use super::skew::Skews;
 use crate::sys::CLOCK_STUB_MARK;
@@ -203,8 +204,7 @@ fn moved_to(asked: [u8; 16], ahead_ns: i64) -> Option<[u8; 16]> {
 
 /// The id of the clock that a timerfd uses.
 fn timerfd_clock(thread: i32, descriptor: u64) -> Option<i32> {
-    let text = fs::read_to_string(format!("/proc/{thread}/fdinfo/{descriptor}")).ok()?;
-    text.lines().find_map(|line| line.strip_prefix("clockid:"))?.trim().parse().ok()
+    Process::of(thread).fields(&format!("fdinfo/{descriptor}"))?.numbers("clockid").pop()
 }
 
 #[cfg(test)]
@@ -216,8 +216,8 @@ mod tests {
 
     use nix::errno::Errno;
     use serde_json::Value;
-    use squall_targets::agent::NodeFault as _;
-    use squall_targets::agent::calls::Calls;
+    use squall_node::agent::NodeFault as _;
+    use squall_node::agent::calls::Calls;
 
     use super::super::Skew;
     use super::super::fault::Clock;

@@ -3,8 +3,8 @@
 use anyhow::Result;
 use serde_json::Value;
 use squall_history::Receipt;
-use squall_targets::Unavailable;
-use squall_targets::agent::NodeFault;
+use squall_node::Unavailable;
+use squall_node::agent::NodeFault;
 
 /// Reports that clock faults are unavailable.
 #[derive(Default)]

@@ -1,6 +1,6 @@
 //! Hooks and restores the clock functions in the vDSO of a running process.
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::{File, OpenOptions};
 use std::io;
 use std::os::unix::fs::FileExt as _;
 use std::thread;
@@ -10,6 +10,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 use nix::sys::signal::{Signal, kill};
 use nix::time::{ClockId, clock_gettime};
 use nix::unistd::Pid;
+use squall_node::procfs::{Process, Stat};
 
 use super::skew::Skews;
 use super::vdso::{self, Vdso};
@@ -53,7 +54,7 @@ impl<'a> Hook<'a> {
     pub(super) fn open(pid: i32, vdso: &'a Vdso) -> Result<Option<Hook<'a>>> {
         let asked = Instant::now();
         let range = loop {
-            match vdso::find(&pid.to_string()) {
+            match vdso::find(&Process::of(pid)) {
                 Ok(range) => break range,
                 // The lookup fails for a zombie (empty `/proc/PID/maps`) and for a reaped process (no such file).
                 Err(_) if is_gone(pid) => return Ok(None),
@@ -62,7 +63,7 @@ impl<'a> Hook<'a> {
                 Err(error) => return Err(error),
             }
         };
-        let memory = match OpenOptions::new().read(true).write(true).open(format!("/proc/{pid}/mem")) {
+        let memory = match OpenOptions::new().read(true).write(true).open(Process::of(pid).path("mem")) {
             Ok(memory) => memory,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(error) => return Err(error).with_context(|| format!("opening the memory of pid {pid}")),
@@ -222,7 +223,7 @@ impl<'a> Hook<'a> {
     /// Waits until all threads of the process have stopped.
     fn stopped(&self) -> Result<()> {
         let start = Instant::now();
-        while !states(self.pid)?.iter().all(|state| matches!(state, 'T' | 'Z' | 'X')) {
+        while !threads(self.pid)?.iter().all(|thread| thread.state == 'T' || thread.is_zombie()) {
             if start.elapsed() > STOP_TIMEOUT {
                 bail!("pid {} does not stop", self.pid);
             }
@@ -234,11 +235,10 @@ impl<'a> Hook<'a> {
     /// Whether no stopped thread is in the vDSO, nor about to return to it.
     fn nobody_inside(&self) -> Result<bool> {
         let vdso = self.base..self.base + self.vdso.image.len() as u64;
-        for thread in threads(self.pid)? {
+        for Stat { pid: thread, .. } in threads(self.pid)? {
             // The file has `NUMBER ARGUMENTS… STACK PROGRAM-COUNTER` during a system call, and otherwise
             // `-1 STACK PROGRAM-COUNTER`.
-            let path = format!("/proc/{}/task/{thread}/syscall", self.pid);
-            let Ok(text) = fs::read_to_string(&path) else { continue };
+            let Ok(text) = Process::of(self.pid).thread(thread).read("syscall") else { continue };
             let counter = text
                 .trim()
                 .rsplit(' ')
@@ -247,30 +247,22 @@ impl<'a> Hook<'a> {
             match counter {
                 Some(counter) if vdso.contains(&counter) => return Ok(false),
                 Some(_) => {}
-                None => bail!("{path} does not say where the thread is: {}", text.trim()),
+                None => bail!("/proc does not say where thread {thread} is: {}", text.trim()),
             }
         }
         Ok(true)
     }
 }
 
-fn threads(pid: i32) -> Result<Vec<i32>> {
-    let tasks = fs::read_dir(format!("/proc/{pid}/task")).with_context(|| format!("pid {pid} is gone"))?;
-    Ok(tasks.filter_map(|task| task.ok()?.file_name().to_str()?.parse().ok()).collect())
-}
-
-/// The state letter of each thread of a process, from `/proc`.
-fn states(pid: i32) -> Result<Vec<char>> {
-    let state = |thread: i32| {
-        let stat = fs::read_to_string(format!("/proc/{pid}/task/{thread}/stat")).ok()?;
-        stat.rsplit_once(") ")?.1.chars().next()
-    };
-    Ok(threads(pid)?.into_iter().filter_map(state).collect())
+/// The state of each thread of a process.
+fn threads(pid: i32) -> Result<Vec<Stat>> {
+    let process = Process::of(pid);
+    let ids = process.threads().with_context(|| format!("pid {pid} is gone"))?;
+    Ok(ids.into_iter().filter_map(|id| process.thread(id).stat()).collect())
 }
 
 pub(super) fn is_gone(pid: i32) -> bool {
-    states(pid).is_ok_and(|states| states.iter().all(|state| matches!(state, 'Z' | 'X')))
-        || threads(pid).is_err()
+    threads(pid).unwrap_or_default().into_iter().all(Stat::is_zombie)
 }
 
 /// The real-time and monotonic clocks of the calling process, in nanoseconds.

@@ -9,8 +9,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
-use squall_targets::agent::NodeFault as _;
-use squall_targets::agent::calls::Calls;
+use squall_node::agent::NodeFault as _;
+use squall_node::agent::calls::Calls;
 
 use super::fault::Clock;
 use super::hook::now;

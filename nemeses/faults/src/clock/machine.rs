@@ -14,8 +14,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use squall_history::Receipt;
 use squall_history::text::count;
-use squall_targets::Unavailable;
-use squall_targets::agent::NodeFault;
+use squall_node::Unavailable;
+use squall_node::agent::NodeFault;
+use squall_node::procfs::{self, Process};
 
 use super::skew::Skew;
 use super::words::{ahead, seconds};
@@ -278,12 +279,9 @@ fn boot_id() -> Result<String> {
 /// Whether this process has CAP_SYS_TIME on the host, rather than only within a user namespace.
 fn may_set_clocks() -> bool {
     const CAP_SYS_TIME: u32 = 25;
-    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let capabilities =
-        status.lines().find_map(|line| u64::from_str_radix(line.strip_prefix("CapEff:\t")?, 16).ok());
-    let users = fs::read_to_string("/proc/self/uid_map").unwrap_or_default();
-    let all_users = users.split_whitespace().eq(["0", "0", "4294967295"]);
-    all_users && capabilities.is_some_and(|all| all >> CAP_SYS_TIME & 1 == 1)
+    let own = Process::own();
+    let all_users = own.read("uid_map").is_ok_and(|map| map.split_whitespace().eq(["0", "0", "4294967295"]));
+    all_users && own.status().is_some_and(|status| status.mask("CapEff") >> CAP_SYS_TIME & 1 == 1)
 }
 
 /// The time synchronization daemon on this machine, if one is detected. Checks services as well as processes, because
@@ -293,15 +291,9 @@ fn setter() -> Option<&'static str> {
         let processes = format!("/sys/fs/cgroup/system.slice/{name}.service/cgroup.procs");
         fs::read_to_string(processes).is_ok_and(|pids| !pids.trim().is_empty())
     };
-    let names: Vec<String> = fs::read_dir("/proc")
-        .into_iter()
-        .flatten()
-        .flatten()
-        .filter_map(|entry| fs::read_to_string(entry.path().join("comm")).ok())
-        .map(|name| name.trim().to_owned())
-        .collect();
+    let names = Vec::from_iter(procfs::processes().flat_map(|process| process.read("comm")));
     // The kernel truncates process names to 15 bytes.
-    let process = |name: &&&str| names.iter().any(|running| *running == name[..name.len().min(15)]);
+    let process = |name: &&&str| names.iter().any(|running| *running.trim() == name[..name.len().min(15)]);
     SETTERS.iter().find(|name| service(name) || process(name)).copied()
 }
 

@@ -7,7 +7,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use nix::sys::ptrace;
-use squall_targets::agent::Tracee;
+use squall_node::agent::Tracee;
+use squall_node::procfs::Process;
 
 use super::hook::now;
 use super::vdso::{self, Vdso};
@@ -32,7 +33,7 @@ const SCRATCH: usize = 2048;
 /// Reads clock 0 (CLOCK_REALTIME) or 1 (CLOCK_MONOTONIC) in the process, in nanoseconds. Stops the main thread, makes
 /// it call its `clock_gettime`, and resumes it where it was.
 pub(super) fn clock(pid: i32, vdso: &Vdso, clock: u64) -> Result<i64> {
-    let entry = vdso::find(&pid.to_string())?.start + vdso.functions[0].start as u64;
+    let entry = vdso::find(&Process::of(pid))?.start + vdso.functions[0].start as u64;
     let read = || {
         let thread = Tracee::seize(pid)?;
         thread.interrupt(READS_MAX)?;
@@ -59,8 +60,8 @@ pub(super) fn offset(pid: i32, vdso: &Vdso, which: usize) -> Result<(i64, i64, D
 /// stack may be too small: the memory below a goroutine's stack belongs to another, running goroutine.
 fn call(thread: &Tracee, entry: u64, clock: u64) -> Result<i64> {
     let id = thread.id();
-    let scratch = vdso::mapping(&id.to_string(), "[stack]")?.context("it has no stack")?.start;
-    let memory = File::options().read(true).write(true).open(format!("/proc/{id}/mem"))?;
+    let scratch = vdso::mapping(&Process::of(id), "[stack]")?.context("it has no stack")?.start;
+    let memory = File::options().read(true).write(true).open(Process::of(id).path("mem"))?;
     let mut content = [0; SCRATCH];
     memory.read_exact_at(&mut content, scratch)?;
     let saved = ptrace::getregs(id)?;

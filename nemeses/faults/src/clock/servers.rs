@@ -6,7 +6,7 @@ use std::process::{Child, Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use squall_targets::agent::NodeFault as _;
+use squall_node::agent::NodeFault as _;
 
 use super::Skew;
 use super::fault::Clock;

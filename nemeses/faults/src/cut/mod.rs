@@ -18,8 +18,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use squall_history::Receipt;
 use squall_history::text::{count, thousands};
-use squall_targets::Unavailable;
-use squall_targets::agent::{Network, NodeFault};
+use squall_node::Unavailable;
+use squall_node::agent::{Network, NodeFault};
 
 use self::flapper::Flapper;
 use self::iptables::Iptables;

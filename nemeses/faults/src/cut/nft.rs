@@ -7,7 +7,7 @@ use std::thread;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow, bail};
-use squall_targets::agent::ControlPath;
+use squall_node::agent::ControlPath;
 
 use super::{At, CutOptions, Filter, Pair};
 use crate::chain::run;

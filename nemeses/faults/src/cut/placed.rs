@@ -1,8 +1,8 @@
 //! Places filters in the agent's network namespace, or in that of the target's container.
 
 use anyhow::{Context as _, Result};
-use squall_targets::Unavailable;
-use squall_targets::agent::Network;
+use squall_node::Unavailable;
+use squall_node::agent::Network;
 
 use super::nft::Nft;
 use super::{At, Filter, Shared};

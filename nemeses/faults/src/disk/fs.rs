@@ -14,6 +14,8 @@ use fuser::{
 };
 use nix::errno::Errno as Error;
 use nix::libc;
+use nix::sys::signal::Signal;
+use squall_node::procfs::Process;
 
 use super::content::{Content, PAGE};
 use super::state::{ANNOUNCEMENT_TIMEOUT, CallKind, Disk, Listing, State};
@@ -105,10 +107,7 @@ fn hang(caller: u32, reply: ReplyEmpty) {
 
 /// Whether the thread has a pending SIGKILL or has exited.
 fn is_being_killed(thread: u32) -> bool {
-    let Ok(status) = std::fs::read_to_string(format!("/proc/{thread}/status")) else { return true };
-    let pending = status.lines().find_map(|line| line.strip_prefix("SigPnd:"));
-    let pending = pending.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
-    pending.is_some_and(|mask| mask & (1 << (libc::SIGKILL - 1)) != 0)
+    Process::of(thread).status().is_none_or(|status| status.has_signal("SigPnd", Signal::SIGKILL))
 }
 
 impl Fs {

@@ -10,7 +10,8 @@ use nix::libc;
 use rand::Rng as _;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng as _;
-use squall_targets::agent::calls::{Answer, Answers, Call, Watched};
+use squall_node::agent::calls::{Answer, Answers, Call, Watched};
+use squall_node::procfs::Process;
 
 use super::profile::Profile;
 use super::state::{CallKind, Counts};
@@ -97,7 +98,7 @@ impl Answers for Fsyncs {
         if state.profile.is_idle() {
             return Answer::Pass;
         }
-        let file = fs::read_link(format!("/proc/{}/fd/{}", call.thread, call.args[0]));
+        let file = fs::read_link(Process::of(call.thread).path(format_args!("fd/{}", call.args[0])));
         if !file.is_ok_and(|file| file.starts_with(&self.data)) {
             return Answer::Pass;
         }
@@ -123,7 +124,7 @@ mod tests {
     use std::thread;
     use std::time::Instant;
 
-    use squall_targets::agent::calls::Calls;
+    use squall_node::agent::calls::Calls;
 
     use super::*;
 

@@ -33,9 +33,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use squall_history::Receipt;
 use squall_history::text::{count, thousands};
-use squall_targets::Unavailable;
-use squall_targets::agent::NodeFault;
-use squall_targets::agent::calls::{Answers, Calls};
+use squall_node::Unavailable;
+use squall_node::agent::NodeFault;
+use squall_node::agent::calls::{Answers, Calls};
 
 use self::content::Lost;
 use self::fsyncs::Fsyncs;

@@ -19,9 +19,10 @@ use nix::errno::Errno;
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use nix::sys::stat::{major, minor};
 use serde::{Deserialize, Serialize};
-use squall_targets::Unavailable;
-use squall_targets::agent::helper;
-use squall_targets::supervision::{self, Request};
+use squall_node::Unavailable;
+use squall_node::agent::helper;
+use squall_node::procfs;
+use squall_node::supervision::{self, Request};
 
 use super::content::Lost;
 use super::fs::Fs;
@@ -222,8 +223,5 @@ impl Drop for Mounted {
 /// The size of the disk: half of the available memory, where its files are kept, but at least 1 GiB.
 fn capacity() -> u64 {
     const LEAST: u64 = 1 << 30;
-    let text = fs::read_to_string("/proc/meminfo").unwrap_or_default();
-    let line = text.lines().find_map(|line| line.strip_prefix("MemAvailable:"));
-    let kib = line.and_then(|line| line.trim().trim_end_matches(" kB").parse::<u64>().ok());
-    kib.map_or(LEAST, |kib| (kib * 1024 / 2).max(LEAST))
+    procfs::memory().bytes("MemAvailable").map_or(LEAST, |bytes| (bytes / 2).max(LEAST))
 }

@@ -10,7 +10,7 @@ use rand::Rng as _;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng as _;
 use serde::{Deserialize, Serialize};
-use squall_targets::supervision::{self, Request};
+use squall_node::supervision::{self, Request};
 
 use super::content::Lost;
 use super::profile::Profile;

@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use squall_history::Receipt;
 use squall_history::text::{count, glob, thousands};
-use squall_targets::agent::NodeFault;
+use squall_node::agent::NodeFault;
 
 /// The kind of the fault.
 pub const FILES: &str = "files";

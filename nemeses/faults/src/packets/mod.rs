@@ -34,7 +34,7 @@ use serde_json::Value;
 pub(super) use shaper::{Fate, Shaper};
 use squall_history::Receipt;
 use squall_history::text::{count, thousands};
-use squall_targets::agent::NodeFault;
+use squall_node::agent::NodeFault;
 use wire::Wire;
 
 /// The probe argument that requires support for bit flips. Without it, any mechanism is accepted.

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use anyhow::{Context as _, Result, ensure};
 
-use super::super::chain::run;
+use super::super::chain::{Failed, run};
 use super::Flow;
 use super::counts::{BySender, Counts};
 use super::mechanism::Mechanism;
@@ -109,7 +109,13 @@ impl Netem {
         let made = match tc(&[format!("qdisc add dev {device} ingress")]) {
             Ok(()) => true,
             // The device already has an ingress queue, or a clsact queue, which includes one.
-            Err(error) if format!("{error:#}").contains("xclusivity flag on") => false,
+            Err(error)
+                if error
+                    .downcast_ref()
+                    .is_some_and(|tc: &Failed| tc.stderr.contains("xclusivity flag on")) =>
+            {
+                false
+            }
             Err(error) => return Err(error),
         };
         self.ready.insert(device.to_owned(), made);

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use anyhow::Result;
-use squall_targets::Unavailable;
-use squall_targets::agent::Network;
+use squall_node::Unavailable;
+use squall_node::agent::Network;
 
 use super::Flow;
 use super::counts::BySender;

@@ -6,8 +6,8 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use squall_history::Receipt;
 use squall_history::text::count;
-use squall_targets::agent::NodeFault;
-use squall_targets::supervision::{self, Request};
+use squall_node::agent::NodeFault;
+use squall_node::supervision::{self, Request};
 
 use super::{Change, ClockReading};
 use crate::clock::ahead;

@@ -9,7 +9,7 @@ use serde::Deserialize;
 use serde_json::{Map, Value, json};
 use squall_history::Receipt;
 use squall_history::text::count;
-use squall_targets::agent::NodeFault;
+use squall_node::agent::NodeFault;
 
 use super::forwarding::Cuts;
 use super::thread::Running;

@@ -5,7 +5,7 @@ use std::io;
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
-use squall_targets::cluster::local::Port;
+use squall_node::cluster::local::Port;
 
 use super::connections::{Connections, Direction};
 use super::frame::{self, ACK, Endpoint, Headers, IP, RST, Tcp};

@@ -22,9 +22,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 use anyhow::{Context as _, Result, bail};
 use serde_json::{Value, json};
 use squall_history::Receipt;
-use squall_targets::Unavailable;
-use squall_targets::agent::NodeFault;
-use squall_targets::cluster::local::Port;
+use squall_node::Unavailable;
+use squall_node::agent::NodeFault;
+use squall_node::cluster::local::Port;
 
 pub use self::faults::SwitchPackets;
 pub(crate) use self::faults::Tracing;

@@ -3,7 +3,7 @@
 use std::io;
 
 use nix::libc::{self, sock_filter};
-use squall_targets::cluster::local::Port;
+use squall_node::cluster::local::Port;
 
 use super::frame::{ETHERNET, IP};
 use crate::sys::PacketRing;

@@ -13,7 +13,7 @@ use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, ppoll};
 use nix::sys::time::TimeSpec;
 use nix::unistd::{getpid, getsid};
-use squall_targets::cluster::local::Port;
+use squall_node::cluster::local::Port;
 
 use super::forwarding::Forwarding;
 

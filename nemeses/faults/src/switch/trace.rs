@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 
 use serde::Serialize;
 use serde_json::{Value, json};
-use squall_targets::cluster::local::Port;
+use squall_node::cluster::local::Port;
 
 use super::frame::{ETHERNET, Headers};
 

@@ -16,8 +16,8 @@ use nix::poll::{PollFd, PollFlags, poll};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use squall_history::Receipt;
-use squall_targets::agent::NodeFault;
-use squall_targets::cluster::local::Port;
+use squall_node::agent::NodeFault;
+use squall_node::cluster::local::Port;
 
 use super::Switch;
 use super::frame::ETHERNET;

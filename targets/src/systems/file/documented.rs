@@ -52,7 +52,7 @@ const TABLES: [Table; 12] = [
         title: "`[crashes]`",
         intro: "",
         header: Some("[crashes]"),
-        schema: ("cluster/crashes.rs", "CrashRules"),
+        schema: ("../node/src/cluster/crashes.rs", "CrashRules"),
     },
     Table {
         title: "`[client]`",

@@ -3,8 +3,7 @@
 
 mod adapter;
 mod complaints;
-mod compose;
-mod container;
+mod containers;
 #[cfg(test)]
 mod documented;
 mod hunt;
@@ -14,13 +13,11 @@ mod places;
 mod probe;
 mod program;
 mod promise;
-mod registry;
 mod settled;
 mod setup;
 mod shared;
 mod shipped;
 mod spec;
-mod stack;
 
 use std::fs;
 use std::net::SocketAddr;
@@ -31,14 +28,15 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, bail, ensure};
 use async_trait::async_trait;
 use squall_history::Unknown;
+use squall_node::programs;
 use squall_workloads::{Client, Node};
 use tokio::time::sleep;
 
 use self::adapter::Adapter;
-use self::compose::ComposeFile;
+use self::containers::Containers;
+use self::containers::compose::ComposeFile;
 #[doc(hidden)]
-pub use self::compose::IN_PLACE;
-use self::container::Containers;
+pub use self::containers::{compose::IN_PLACE, stack::Stack};
 pub use self::installation::version_number;
 use self::maintenance::Outcomes;
 use self::places::Places;
@@ -46,8 +44,6 @@ use self::probe::{Answer, Probe, Prober};
 pub(crate) use self::shipped::make;
 pub use self::shipped::{file_of, missing, shipped};
 use self::spec::{Choice, Process, Spec, includes};
-#[doc(hidden)]
-pub use self::stack::Stack;
 use super::drivers::{self, Purpose};
 use super::endpoints::Endpoints;
 use super::login::{self, Login};
@@ -55,7 +51,6 @@ use super::running;
 use crate::agent::{Prepare, Spawn};
 use crate::cluster::{Cluster, CrashRules, NodeHandle, Unavailable};
 use crate::interface::{HuntHints, Maintenance, Primaries, Settling, Target, TargetOptions};
-use crate::programs;
 
 /// The default time limit for nodes to become ready and to form a cluster.
 const READY_MAX: Duration = Duration::from_secs(60);
@@ -240,12 +235,11 @@ impl FileTarget {
     }
 
     /// Explains why a program could not be started, and how to install it if it is missing.
-    fn cannot_start(&self, argv: &[String], error: anyhow::Error) -> anyhow::Error {
+    fn cannot_start(&self, node: &str, argv: &[String], error: anyhow::Error) -> anyhow::Error {
         let program = argv.first().map_or("", String::as_str);
-        // The agent reports the OS error only as text.
-        if !format!("{error:#}").contains("No such file") {
+        let Some(Unavailable { what, .. }) = error.downcast_ref() else {
             return error.context(format!("starting {program}"));
-        }
+        };
         let folders = program_folders(&self.spec, &self.chosen, &self.folder);
         let paths = folders.iter().filter_map(|folder| programs::find_in(folder, program));
         let is_hidden = paths.chain([program.into()]).any(|path| path.starts_with("/tmp") && path.exists());
@@ -256,7 +250,7 @@ impl FileTarget {
             Some(how) => format!("install it there: {how}"),
             None => "install it there, or correct argv in the target file".to_owned(),
         };
-        Unavailable::new(format!("{program} cannot be started: {error:#}"), remedy).into()
+        Unavailable::new(format!("{program} cannot be started: {node}: {what}"), remedy).into()
     }
 
     /// The placeholders that are the same on all nodes.
@@ -421,7 +415,7 @@ impl Target for FileTarget {
             }
             if let Some(wanted) = self.preparation(process, is_first, &node.node) {
                 let command = if process.init.is_empty() { &process.argv } else { &process.init };
-                node.prepare(wanted).await.map_err(|error| self.cannot_start(command, error))?;
+                node.prepare(wanted).await.map_err(|error| self.cannot_start(node.name(), command, error))?;
             }
             let more = process.bootstrap.iter().filter(|_| is_first && is_new);
             let more = more.chain(process.others.iter().filter(|_| !is_first));
@@ -435,7 +429,7 @@ impl Target for FileTarget {
             let argv = [self.command(&process.argv, &node.node), more].concat();
             let env = process.env.iter().map(|(name, value)| (name.clone(), places.fill(value))).collect();
             let spawned = node.spawn(Spawn { name: process.name.clone(), argv, env }).await;
-            spawned.map_err(|error| self.cannot_start(&process.argv, error))?;
+            spawned.map_err(|error| self.cannot_start(node.name(), &process.argv, error))?;
         }
         Ok(())
     }

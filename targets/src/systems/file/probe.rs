@@ -10,6 +10,7 @@ use anyhow::{Context as _, Result, ensure};
 use reqwest::Method;
 use serde::Deserialize;
 use serde_json::Value;
+use squall_node::programs;
 use squall_workloads::Node;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
@@ -17,7 +18,6 @@ use tokio::process::Command;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::places::Places;
-use crate::programs;
 use crate::systems::drivers::{mongodb, resp};
 use crate::systems::endpoints::Endpoints;
 use crate::systems::login::Login;
@@ -74,6 +74,10 @@ enum Parts {
 }
 
 impl Probe {
+    pub(super) fn is_command(&self) -> bool {
+        self.run.is_some()
+    }
+
     pub(super) fn checked(&self) -> Result<()> {
         self.within.as_deref().map(duration).transpose()?;
         ensure!(

@@ -4,12 +4,12 @@ use std::path::PathBuf;
 
 use anyhow::{Context as _, Result};
 use serde_json::{Map, Value, json};
+use squall_node::programs;
 
 use super::places::Places;
 use super::spec::Spec;
 use super::{FileTarget, is_compose};
 use crate::interface::{Target, TargetOptions};
-use crate::programs;
 
 const FILES: &[(&str, &str)] = &[
     ("etcd", include_str!("../../../systems/etcd.toml")),

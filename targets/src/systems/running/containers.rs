@@ -12,10 +12,10 @@ use async_trait::async_trait;
 use serde_json::Value;
 use squall_history::Receipt;
 use squall_history::text::count;
+use squall_node::containers::Engine;
 
 use crate::agent::{Message, Reply, Request};
 use crate::cluster::{AgentLink, Cluster};
-use crate::engine::Engine;
 
 /// The kinds of fault that act in a container's network namespace and have IP addresses in their arguments.
 const ON_NETWORK: [&str; 3] = ["cut", "packets", "regions"];

@@ -41,7 +41,7 @@ impl Tls {
             reason = "ring has no post-quantum key exchange, but aws-lc takes far longer to build"
         )]
         let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let verifier = Arc::new(Verifier { trusted, algorithms: provider.signature_verification_algorithms });
+        let verifier = Arc::new(Verifier::new(trusted, provider.signature_verification_algorithms));
         let builder = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;
         let builder = builder.dangerous().with_custom_certificate_verifier(verifier);
         let mut config = match identity {
@@ -88,7 +88,8 @@ fn client_identity(cert: &Path, key: &Path) -> Result<SingleCertAndKey> {
     let signer = any_supported_type(&der).map_err(|_| {
         anyhow!("{}: the key must be RSA of 2048 to 4096 bits, P-256, P-384 or Ed25519", key.display())
     })?;
-    let matches = Certificate::parse(&chain[0]).map(|own| own.public_key) == signer.public_key().as_deref();
+    let matches = Certificate::parse(&chain[0]).map(|own| own.public_key)
+        == signer.public_key().map(|key| key.to_vec());
     ensure!(matches, "{} is not the key of {}", key.display(), cert.display());
     Ok(CertifiedKey::new(chain, signer).into())
 }

@@ -11,31 +11,35 @@
 //! trusted authority itself nor key usages, so this module does. Errors have the wording of OpenSSL, which users can
 //! search for.
 
-use std::time::{Duration, UNIX_EPOCH};
-
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls13_signature_with_raw_key};
-use rustls::pki_types::{CertificateDer, ServerName, SignatureVerificationAlgorithm, TrustAnchor, UnixTime};
+use rustls::pki_types::{CertificateDer, ServerName, SignatureVerificationAlgorithm, UnixTime};
 use rustls::{CertificateError, DigitallySignedStruct, Error, SignatureScheme};
 use webpki::{EndEntityCert, KeyUsage, RawPublicKeyEntity};
 
-use super::certificate::{Certificate, sequence};
+use super::certificate::Certificate;
 
 /// Verifies server certificates, and reports a rejection as [`Error::General`] with the reason.
 #[derive(Debug)]
 pub(super) struct Verifier {
-    pub(super) trusted: Vec<CertificateDer<'static>>,
-    pub(super) algorithms: WebPkiSupportedAlgorithms,
+    trusted: Vec<(CertificateDer<'static>, Certificate)>,
+    algorithms: WebPkiSupportedAlgorithms,
 }
 
 impl Verifier {
-    fn is_signed_by(&self, roots: &[TrustAnchor<'_>], cert: &Certificate<'_>) -> bool {
-        let algorithms = || self.algorithms.all.iter().filter(|it| *it.signature_alg_id() == *cert.algorithm);
-        let mut issuers =
-            roots.iter().filter(|root| *root.subject == *cert.issuer && root.name_constraints.is_none());
-        issuers.any(|root| {
-            verifies(&sequence(&root.subject_public_key_info), algorithms(), cert.signed, cert.signature)
-        })
+    pub(super) fn new(
+        trusted: Vec<CertificateDer<'static>>,
+        algorithms: WebPkiSupportedAlgorithms,
+    ) -> Verifier {
+        let trusted = trusted.into_iter().filter_map(|der| Certificate::parse(&der).map(|it| (der, it)));
+        Verifier { trusted: trusted.collect(), algorithms }
+    }
+
+    fn has_signed(&self, root: &Certificate, cert: &Certificate) -> bool {
+        let algorithms = self.algorithms.all.iter().filter(|it| *it.signature_alg_id() == *cert.algorithm);
+        cert.names_as_issuer(root)
+            && !root.constrains_names()
+            && verifies(&root.public_key, algorithms, &cert.signed, &cert.signature)
     }
 }
 
@@ -51,36 +55,30 @@ impl ServerCertVerifier for Verifier {
         use webpki::Error::{CaUsedAsEndEntity, UnknownIssuer, UnsupportedCertVersion};
 
         let (cert, modern) = (parse(der)?, EndEntityCert::try_from(der));
-        let today = humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_secs(now.as_secs()));
-        let today = today.to_string().replace(['-', 'T', ':'], "").into_bytes();
         // A trusted certificate that is not a CA is trusted only as the server's own certificate.
-        let can_sign =
-            |it: Certificate<'_>| it.is_authority() && it.validity[0] <= today && today <= it.validity[1];
-        let (roots, unfit): (Vec<_>, Vec<_>) = self
-            .trusted
-            .iter()
-            .partition(|root| root[..] == der[..] || Certificate::parse(root).is_some_and(can_sign));
-        let roots: Vec<_> = roots.into_iter().flat_map(webpki::anchor_from_trusted_cert).collect();
+        let can_sign = |it: &Certificate| it.is_authority() && it.validity().contains(&now.as_secs());
+        let (fit, unfit): (Vec<_>, Vec<_>) =
+            self.trusted.iter().partition(|(bytes, root)| bytes[..] == der[..] || can_sign(root));
+        let roots = Vec::from_iter(fit.iter().flat_map(|(bytes, _)| webpki::anchor_from_trusted_cert(bytes)));
         let path = modern.as_ref().map_err(Clone::clone).and_then(|it| {
             it.verify_for_usage(self.algorithms.all, &roots, chain, now, KeyUsage::server_auth(), None, None)
                 .map(drop)
         });
         let has_name = modern.as_ref().is_ok_and(|it| it.verify_is_valid_for_subject_name(name).is_ok());
         let has_dns_names = modern.as_ref().is_ok_and(|it| it.valid_dns_names().next().is_some());
-        let is_self_signed = |der| Certificate::parse(der).is_some_and(|it| it.issuer == it.subject);
+        let is_self_signed = |der| Certificate::parse(der).is_some_and(|it| it.names_as_issuer(&it));
+        let is_signed = || fit.iter().any(|(_, root)| self.has_signed(root, &cert));
 
         let path = path.or_else(|error| match error {
-            UnsupportedCertVersion | CaUsedAsEndEntity if self.is_signed_by(&roots, &cert) => Ok(()),
+            UnsupportedCertVersion | CaUsedAsEndEntity if is_signed() => Ok(()),
             UnsupportedCertVersion | CaUsedAsEndEntity => Err(UnknownIssuer),
             other => Err(other),
         });
         let reason = match (path, name) {
-            _ if today < cert.validity[0] => "certificate is not yet valid",
-            _ if today > cert.validity[1] => "certificate has expired",
+            _ if now.as_secs() < *cert.validity().start() => "certificate is not yet valid",
+            _ if now.as_secs() > *cert.validity().end() => "certificate has expired",
             _ if !cert.is_for_servers() => "unsuitable certificate purpose",
-            (Err(UnknownIssuer), _)
-                if unfit.iter().flat_map(|it| parse(it)).any(|it| it.subject == cert.issuer) =>
-            {
+            (Err(UnknownIssuer), _) if unfit.iter().any(|(_, root)| cert.names_as_issuer(root)) => {
                 "invalid CA certificate: it has expired, or may not sign certificates"
             }
             (Err(UnknownIssuer), _) if is_self_signed(der) => "self-signed certificate",
@@ -107,7 +105,7 @@ impl ServerCertVerifier for Verifier {
     ) -> Result<HandshakeSignatureValid, Error> {
         let schemes = self.algorithms.mapping.iter().filter(|(scheme, _)| *scheme == signed.scheme);
         let is_valid =
-            verifies(parse(der)?.public_key, schemes.flat_map(|(_, all)| *all), message, signed.signature());
+            verifies(&parse(der)?.public_key, schemes.flat_map(|(_, all)| *all), message, signed.signature());
         is_valid.then(HandshakeSignatureValid::assertion).ok_or(CertificateError::BadSignature.into())
     }
 
@@ -125,7 +123,7 @@ impl ServerCertVerifier for Verifier {
     }
 }
 
-fn parse(der: &[u8]) -> Result<Certificate<'_>, CertificateError> {
+fn parse(der: &[u8]) -> Result<Certificate, CertificateError> {
     Certificate::parse(der).ok_or(CertificateError::BadEncoding)
 }
 

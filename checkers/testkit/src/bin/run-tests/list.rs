@@ -13,7 +13,7 @@ pub(crate) const DOC_TESTS: &str = "doc tests";
 const CLUSTERS: [&str; 5] = ["harness/e2e", "nemeses/cluster", "targets/cell", "harness/own", "refkv/server"];
 
 /// Other binaries whose tests run real processes. They start first, because two tests of faults wait for a minute.
-const PROCESSES: [&str; 4] = ["faults/lib", "nemeses/lib", "targets/lib", "results/browser"];
+const PROCESSES: [&str; 5] = ["faults/lib", "nemeses/lib", "node/lib", "targets/lib", "results/browser"];
 
 /// How a test spends its time.
 #[derive(Clone, Copy, PartialEq)]

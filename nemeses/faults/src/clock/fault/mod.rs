@@ -21,9 +21,9 @@ use serde::Deserialize as _;
 use serde_json::{Value, json};
 use squall_history::Receipt;
 use squall_history::text::count;
-use squall_targets::Unavailable;
-use squall_targets::agent::calls::{Answers, Calls};
-use squall_targets::agent::{NodeFault, target_pids};
+use squall_node::Unavailable;
+use squall_node::agent::calls::{Answers, Calls};
+use squall_node::agent::{NodeFault, target_pids};
 
 /// A skew expires this long after the agent last renewed it, so that a fault cannot outlive the agent.
 const LEASE: Duration = Duration::from_secs(10);

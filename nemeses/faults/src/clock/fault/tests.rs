@@ -233,7 +233,8 @@ fn a_clock_function_that_is_a_jump_is_replaced_too() {
         vdso.image[start + 16..start + 24].copy_from_slice(&[0xb8, 228, 0, 0, 0, 0x0f, 0x05, 0xc3]);
         vdso.functions[0].end = start + 5;
         let memory = File::options().read(true).write(true).open(format!("/proc/{}/mem", reader.pid()));
-        let (memory, at) = (memory.unwrap(), vdso::find(&reader.pid().to_string()).unwrap().start);
+        let (memory, at) =
+            (memory.unwrap(), vdso::find(&squall_node::procfs::Process::of(reader.pid())).unwrap().start);
         memory.write_all_at(&vdso.image, at).unwrap();
         near(reader.ahead_ms()[0], 0.0, 500.0);
 

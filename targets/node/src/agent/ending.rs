@@ -1,0 +1,177 @@
+//! Reaping, terminating and killing the processes of a node.
+
+use std::collections::BTreeMap;
+use std::os::unix::process::ExitStatusExt;
+use std::process::ExitStatus;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, bail};
+use nix::errno::Errno;
+use nix::sys::signal::{Signal, kill};
+use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
+use nix::unistd::{Pid, getpid};
+use squall_history::Receipt;
+use squall_history::text;
+
+use super::adopted;
+use super::crashes::{Cause, Exit, is_fatal};
+use super::node::Node;
+use super::process_table;
+use crate::procfs::Stat;
+
+/// How long a killed process may take to disappear. It takes longer only in uninterruptible sleep or a frozen cgroup.
+const KILL_TIMEOUT: Duration = Duration::from_secs(10);
+/// The interval between checks whether a process is gone.
+const POLL: Duration = Duration::from_millis(2);
+
+impl Node {
+    /// Reaps the target's exited processes, including orphans. Faults reap their own processes.
+    pub(super) fn reap(&mut self, cause: Cause) {
+        let own = getpid().as_raw();
+        for entry in process_table::started().into_iter().filter(|e| e.is_zombie() && e.parent == own) {
+            let status = match waitpid(Pid::from_raw(entry.pid), Some(WaitPidFlag::WNOHANG)) {
+                Ok(WaitStatus::Exited(_, code)) => ExitStatus::from_raw(code << 8),
+                Ok(WaitStatus::Signaled(_, signal, _)) => ExitStatus::from_raw(signal as i32),
+                _ => continue,
+            };
+            let name = self.spawned.remove(&entry.pid);
+            name.iter().for_each(|name| eprintln!("{name} (pid {}) ended: {status}", entry.pid));
+            let is_crash = match cause {
+                // No exit counts as a crash during a kill: a process may notice that another one was killed, and exit
+                // before its own SIGKILL arrives.
+                Cause::Killed => false,
+                Cause::Terminated => is_fatal(status),
+                Cause::Itself => true,
+            };
+            if is_crash && entry.session != 0 {
+                let is_last = process_table::target_pids().is_empty();
+                self.crashes.ended(&Exit { name, session: entry.session, status, is_last });
+            }
+            if is_fatal(status) {
+                self.collect_core();
+            }
+            self.ended.insert(entry.pid, status);
+        }
+    }
+
+    /// Kills every process of the target.
+    pub(super) fn kill(&mut self) -> Result<Receipt> {
+        self.ended.clear();
+        let killed = self.kill_all()?;
+        if killed.is_empty() {
+            return Ok(Receipt::unconfirmed("no process was running"));
+        }
+        let mut evidence = format!("{} gone (SIGKILL)", text::pids(&killed));
+        for (pid, status) in std::mem::take(&mut self.ended) {
+            if killed.contains(&pid) && status.signal() != Some(Signal::SIGKILL as i32) {
+                evidence.push_str(&format!(", pid {pid} had already exited ({status})"));
+            }
+        }
+        Ok(Receipt::confirmed(evidence).with("pids", killed))
+    }
+
+    /// Stops the target gracefully, as a service manager does: SIGTERM goes to the top-level processes, not to their
+    /// children. Once those have exited or the grace period is over, all remaining processes are killed.
+    pub(super) fn terminate(&mut self, grace: Duration) -> Result<Receipt> {
+        self.ended.clear();
+        let own = getpid().as_raw();
+        let live = || process_table::target().into_iter().filter(|entry| !entry.is_zombie());
+        let first = |entry: &Stat| entry.parent == own || adopted::is_there();
+        let asked: Vec<i32> = live().filter(first).map(|entry| entry.pid).collect();
+        if asked.is_empty() {
+            return Ok(Receipt::unconfirmed("no process was running"));
+        }
+        let began = Instant::now();
+        adopted::goes_down()?;
+        if !adopted::stop(grace)? {
+            for &pid in &asked {
+                signal(pid, Signal::SIGTERM)?;
+            }
+        }
+        // A process is gone only once it is reaped: it may be a zombie while one of its threads still waits for the
+        // disk.
+        let is_gone = |ended: &BTreeMap<i32, ExitStatus>, pid: &i32| {
+            ended.contains_key(pid) || (adopted::is_there() && !process_table::lives(*pid))
+        };
+        while !asked.iter().all(|pid| is_gone(&self.ended, pid)) && began.elapsed() < grace {
+            sleep(POLL);
+            self.reap(Cause::Terminated);
+        }
+        let took_ms = began.elapsed().as_millis() as u64;
+        let late: Vec<i32> = asked.iter().copied().filter(|pid| !is_gone(&self.ended, pid)).collect();
+        let mut phrases: Vec<String> = self
+            .ended
+            .iter()
+            .filter(|(pid, _)| asked.contains(pid))
+            .map(|(pid, status)| format!("pid {pid} ended within {took_ms} ms of SIGTERM ({status})"))
+            .collect();
+        if adopted::is_there() && late.len() < asked.len() {
+            let ended: Vec<i32> = asked.iter().copied().filter(|pid| !late.contains(pid)).collect();
+            phrases.push(format!("{} ended within {took_ms} ms of the stop request", text::pids(&ended)));
+        }
+        let killed = self.kill_live()?;
+        let left: Vec<i32> = killed.iter().copied().filter(|pid| !late.contains(pid)).collect();
+        if !late.is_empty() {
+            let grace_s = grace.as_secs_f64();
+            phrases.push(format!("{} still running {grace_s} s after SIGTERM and killed", text::pids(&late)));
+        }
+        if !left.is_empty() {
+            phrases.push(format!("{} left over and killed", text::pids(&left)));
+        }
+        Ok(Receipt::confirmed(phrases.join(", "))
+            .with("pids", asked)
+            .with("took_ms", took_ms)
+            .with("killed", killed))
+    }
+
+    /// Sends SIGKILL to every process of the target and returns their pids. Also stops the service in its service
+    /// manager, which might otherwise restart the processes.
+    fn kill_all(&mut self) -> Result<Vec<i32>> {
+        adopted::goes_down()?;
+        if let Some(container) = &self.managed {
+            let pids = process_table::target_pids();
+            match container.kill() {
+                Ok(()) => return self.kill_live().map(|_| pids),
+                Err(error) => eprintln!("killing the container: {error:#}"),
+            }
+        }
+        let mut killed = self.kill_live()?;
+        if adopted::stop(KILL_TIMEOUT)? {
+            killed.extend(self.kill_live()?);
+        }
+        Ok(killed)
+    }
+
+    /// Sends SIGKILL until no process of the target is left, and returns the pids that were killed.
+    fn kill_live(&mut self) -> Result<Vec<i32>> {
+        let mut killed: Vec<i32> = Vec::new();
+        let deadline = Instant::now() + KILL_TIMEOUT;
+        loop {
+            let remaining = process_table::target();
+            for pid in remaining.iter().filter(|entry| !entry.is_zombie()).map(|entry| entry.pid) {
+                if signal(pid, Signal::SIGKILL)? && !killed.contains(&pid) {
+                    killed.push(pid);
+                }
+            }
+            if remaining.is_empty() {
+                return Ok(killed);
+            }
+            if Instant::now() > deadline {
+                let pids: Vec<i32> = remaining.iter().map(|entry: &Stat| entry.pid).collect();
+                bail!("{} still running {} s after SIGKILL", text::pids(&pids), KILL_TIMEOUT.as_secs());
+            }
+            sleep(POLL);
+            self.reap(Cause::Killed);
+        }
+    }
+}
+
+/// Sends a signal. Returns `false` if the process no longer exists.
+fn signal(pid: i32, signal: Signal) -> Result<bool> {
+    match kill(Pid::from_raw(pid), signal) {
+        Ok(()) => Ok(true),
+        Err(Errno::ESRCH) => Ok(false),
+        Err(errno) => bail!("sending {signal} to pid {pid}: {}", errno.desc()),
+    }
+}

@@ -1,0 +1,354 @@
+//! The agent's state for its node: the processes, the data directory and the faults.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::os::unix::process::CommandExt;
+use std::path::PathBuf;
+use std::process::{ExitStatus, Stdio};
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context, Result, bail};
+use nix::sys::prctl;
+use nix::unistd::{dup2_stderr, dup2_stdout, getpid, setsid};
+use squall_history::Unknown;
+
+use super::adopted::{self, Adopted};
+use super::calls::{Calls, Observer};
+use super::crashes::{Cause, Crashes};
+use super::logs::stamps::{LogStamps, unix_ns};
+use super::logs::{self, cores, data, log, reopen};
+use super::points::{POINTS, Points};
+use super::prepare::{SpawnSettings, check, output, prepare};
+use super::process_table;
+use super::protocol::DATA_DIR;
+use super::start::{BeforeFirst, Start};
+use super::{Message, NodeFault, Reply, Request, Service, Setup, Spawn};
+use crate::containers::{ManagedContainer, Root, remove};
+
+pub(super) struct Node {
+    name: String,
+    data: PathBuf,
+    /// The log folder. It is held open, because the node's own mounts may hide its path.
+    logs: File,
+    /// Records the times of log lines. `None` for a local node, where the controller does that.
+    stamps: Option<LogStamps>,
+    /// Names of the processes that were spawned and have not been reaped.
+    pub(super) spawned: BTreeMap<i32, String>,
+    /// The exit statuses of the processes reaped since the last `kill` or `terminate` began.
+    pub(super) ended: BTreeMap<i32, ExitStatus>,
+    pub(super) crashes: Crashes,
+    /// The start settings of each prepared process, by process name.
+    manners: BTreeMap<String, SpawnSettings>,
+    faults: Vec<Box<dyn NodeFault>>,
+    /// System calls of the target that faults answer.
+    calls: Calls,
+    /// The calls in `calls` plus those that are crash points. Used for every process that is not exempt from faults.
+    observed_calls: Calls,
+    /// `None` unless the run records crash points.
+    points: Option<Arc<Points>>,
+    /// `None` unless the adopted system is a container.
+    pub(super) managed: Option<ManagedContainer>,
+}
+
+impl Node {
+    pub(super) fn set_up(
+        setup: Setup,
+        service: Option<Service>,
+        mut faults: Vec<Box<dyn NodeFault>>,
+    ) -> Result<Node> {
+        let service = service.map(|service| Adopted::new(service, &setup.data));
+        if let Some(guard) = &setup.guard {
+            guard.enter(&mut faults, service.as_ref())?;
+        }
+        fs::create_dir_all(&setup.logs).with_context(|| format!("making {}", setup.logs.display()))?;
+        let logs = File::open(&setup.logs).with_context(|| format!("opening {}", setup.logs.display()))?;
+        let own_log = log(&logs, "agent")?;
+        dup2_stdout(&own_log)?;
+        dup2_stderr(&own_log)?;
+        match &setup.enter {
+            Some(local) => local.enter(&setup.data)?,
+            None => {
+                fs::create_dir_all(&setup.data).with_context(|| format!("making {}", setup.data.display()))?
+            }
+        }
+        match &service {
+            // Processes that the agent starts for an adopted system outlive the agent, so it is not their subreaper.
+            Some(service) => service.adopt(),
+            // An init process inherits orphans anyway. `setsid` below fails if the agent already leads its session.
+            None => prctl::set_child_subreaper(true)?,
+        }
+        let _ = setsid();
+        eprintln!("agent of {} up as pid {}", setup.node, getpid());
+        settle(&setup, &mut faults)?;
+        let calls = Calls::new(faults.iter().filter_map(|fault| fault.calls()))?;
+        let points =
+            setup.prepare.iter().any(|kind| kind == POINTS).then(|| Arc::new(Points::new(&setup.data)));
+        if points.is_some() && !crate::supervision::is_active() {
+            Calls::probe().context("crash points cannot be recorded")?;
+        }
+        let observer = points.clone().map(|points| points as Arc<dyn Observer>);
+        let observed_calls = Calls::observed(faults.iter().filter_map(|fault| fault.calls()), observer)?;
+        if service.is_none() {
+            cores::allow();
+        }
+        let (stamps, spawned, ended, crashes, manners) = Default::default();
+        let Setup { node: name, data, .. } = setup;
+        Ok(Node {
+            name,
+            data,
+            logs,
+            stamps,
+            spawned,
+            ended,
+            crashes,
+            manners,
+            faults,
+            calls,
+            observed_calls,
+            points,
+            managed: None,
+        })
+    }
+
+    pub(super) fn perform(&mut self, message: Message) -> Result<Reply> {
+        // Skip reaping for the frequent polls for crashes and crash points: the main loop has just reaped.
+        if !matches!(message, Message::Crashes { .. } | Message::Points(_)) {
+            self.reap(Cause::Itself);
+        }
+        let request = match message {
+            Message::Prepare(_) | Message::KeepData { .. } | Message::Request(Request::Wipe)
+                if adopted::is_there() =>
+            {
+                bail!("squall did not start this system: its data stays as it is")
+            }
+            Message::Prepare(wanted) => {
+                let manner = prepare(&wanted, &self.data, &self.logs)?;
+                self.manners.insert(wanted.name, manner);
+                return Ok(Reply::Done);
+            }
+            Message::Manage { container } => {
+                match &mut self.managed {
+                    Some(managed) => managed.follow_restart()?,
+                    None => {
+                        self.managed = Some(ManagedContainer::new(container, log(&self.logs, "container")?)?)
+                    }
+                }
+                return Ok(Reply::Done);
+            }
+            Message::Container(mut container) => {
+                let (name, data) = (container.name.clone(), self.data.to_string_lossy());
+                container.env.values_mut().for_each(|value| *value = value.replace(DATA_DIR, &data));
+                let root = Root::prepare(container, &self.data)?;
+                self.points.iter().for_each(|points| points.add_volumes(&root.data_volumes));
+                let what = root.unprotected_file().map(|file| file.display().to_string()).into();
+                self.manners.entry(name).or_default().root = Some(root);
+                return Ok(Reply::Observed { what });
+            }
+            Message::Check { command, limit_ms } => {
+                let manner = self.manners.get(&command.name).context("the process was not prepared")?;
+                let failure = check(manner, &command.argv, Duration::from_millis(limit_ms))?;
+                return Ok(Reply::Observed { what: failure.into() });
+            }
+            Message::Output { command, limit_ms } => {
+                let (plain, limit) = (SpawnSettings::default(), Duration::from_millis(limit_ms));
+                let manner = self.manners.get(&command.name).unwrap_or(&plain);
+                return Ok(Reply::Observed { what: output(manner, &command, &self.data, limit)?.into() });
+            }
+            Message::WatchLogs { patterns, ignore, exit_messages } => {
+                self.crashes.exit_messages = exit_messages;
+                (self.crashes.patterns, self.crashes.ignore) = (patterns, ignore);
+                return Ok(Reply::Done);
+            }
+            Message::Crashes { last } => {
+                return Ok(Reply::Observed { what: serde_json::to_value(self.crashes.take(last))? });
+            }
+            Message::Time => return Ok(Reply::Observed { what: unix_ns().into() }),
+            Message::StampLogs { offset_ns } => {
+                self.stamps = Some(LogStamps::start(vec![logs::path_of(&self.logs)], offset_ns)?);
+                return Ok(Reply::Done);
+            }
+            Message::KeepData { bytes_max } => {
+                let copied = data::copy(&self.data, &logs::path_of(&self.logs).join("data"), bytes_max);
+                return Ok(Reply::Observed { what: serde_json::to_value(copied)? });
+            }
+            Message::Points(request) => {
+                let points = self.points.as_ref().context("this run does not record crash points")?;
+                return Ok(Reply::Observed { what: points.perform(request)? });
+            }
+            Message::Adopt { setup, .. } => Request::Setup(setup),
+            Message::Request(request) => request,
+        };
+        if adopted::is_there() {
+            match &request {
+                Request::Spawn(_) => return Ok(Reply::Pid { pid: self.start_adopted()? }),
+                Request::Pids => return Ok(Reply::Pids { pids: adopted::pids() }),
+                Request::Probe { fault, .. } => adopted::probe(fault)?,
+                _ => {}
+            }
+        }
+        match request {
+            Request::Setup(_) => bail!("the agent is already set up"),
+            Request::Ping => Ok(Reply::Done),
+            Request::Spawn(spawn) => Ok(Reply::Pid { pid: self.spawn(&spawn)? }),
+            Request::Kill => Ok(Reply::Receipt(self.kill()?)),
+            Request::Terminate { grace_ms } => {
+                // Release the calls that wait at crash points, because a thread cannot handle SIGTERM while it waits.
+                self.points.iter().for_each(|points| points.release_all());
+                Ok(Reply::Receipt(self.terminate(Duration::from_millis(grace_ms))?))
+            }
+            Request::Pids => Ok(Reply::Pids { pids: process_table::target_pids() }),
+            Request::Commands => Ok(Reply::Commands { commands: process_table::target_commands() }),
+            Request::Wipe => self.wipe().map(|()| Reply::Done),
+            // `kill` is not a `NodeFault`, but callers probe it like one to learn whether it is possible.
+            Request::Probe { fault, .. } if fault == "kill" => Ok(Reply::Done),
+            Request::Probe { fault, args } => self.fault(&fault)?.probe(&args).map(|()| Reply::Done),
+            Request::Inject { fault, args } => {
+                let pids = process_table::target_pids();
+                Ok(Reply::Receipt(self.fault(&fault)?.inject(&args, &pids)?))
+            }
+            Request::Observe { fault } => {
+                let pids = process_table::target_pids();
+                Ok(Reply::Observed { what: self.fault(&fault)?.observe(&pids)? })
+            }
+            Request::Heal { fault } => {
+                Ok(Reply::Receipt(self.fault(&fault)?.heal(&process_table::target_pids())?))
+            }
+            Request::End => {
+                self.end();
+                Ok(Reply::Done)
+            }
+        }
+    }
+
+    /// Heals every fault, kills every process, and then releases the faults' resources.
+    pub(super) fn end(&mut self) {
+        for fault in &mut self.faults {
+            if let Err(error) = fault.heal(&process_table::target_pids()) {
+                eprintln!("healing {}: {error:#}", fault.kind());
+            }
+        }
+        if let Err(error) = self.end_spared() {
+            eprintln!("ending the target: {error:#}");
+        }
+        self.faults.clear();
+        self.managed = None;
+        self.stamps = None;
+    }
+
+    /// Moves a core dump from the data directory to the log folder.
+    pub(super) fn collect_core(&self) {
+        cores::collect(&self.data, &logs::path_of(&self.logs));
+    }
+
+    /// Kills all processes, including those exempt from faults. An adopted system is restored to its
+    /// original state instead.
+    fn end_spared(&mut self) -> Result<()> {
+        if adopted::is_there() {
+            adopted::restore();
+            return Ok(());
+        }
+        process_table::spare_none();
+        self.kill().map(drop)
+    }
+
+    fn start_adopted(&mut self) -> Result<i32> {
+        // Starting a container prints only its name, which belongs in the agent's log and not in the system's.
+        let output = log(&self.logs, if self.managed.is_some() { "agent" } else { "service" })?;
+        let started = adopted::start(output);
+        self.managed.as_mut().map(ManagedContainer::follow_restart).transpose()?;
+        started
+    }
+
+    fn spawn(&mut self, spawn: &Spawn) -> Result<i32> {
+        let usual = SpawnSettings::default();
+        let manner = self.manners.get(&spawn.name).unwrap_or(&usual);
+        if let Some((&pid, _)) = self.spawned.iter().find(|(_, name)| **name == spawn.name) {
+            if manner.spared {
+                return Ok(pid);
+            }
+            bail!("{} is already running as pid {pid}", spawn.name);
+        }
+        let data = self.data.to_string_lossy();
+        let argv: Vec<String> = spawn.argv.iter().map(|arg| arg.replace(DATA_DIR, &data)).collect();
+        let [program, arguments @ ..] = argv.as_slice() else { bail!("{}: no program", spawn.name) };
+        let output = log(&self.logs, &spawn.name)?;
+        self.crashes.starts(&spawn.name, reopen(&output)?);
+        let mut command = manner.command(program);
+        command
+            .arg0(program)
+            .args(arguments)
+            .envs(spawn.env.iter().map(|(name, value)| (name, value.replace(DATA_DIR, &data))))
+            .env("SQUALL_NODE", &self.name)
+            .env("SQUALL_DATA", &self.data)
+            .current_dir(&self.data)
+            .stdin(Stdio::null())
+            .stdout(output.try_clone()?)
+            .stderr(output);
+        if program == "squall" {
+            command.env(logs::FOLDER_VARIABLE, logs::path_of(&self.logs));
+        }
+        let mut start = Start::new(command)?;
+        let calls = if manner.spared { &self.calls } else { &self.observed_calls };
+        if !calls.is_empty() {
+            calls.watch(start.command())?;
+        }
+        self.points.iter().for_each(|points| points.starting());
+        manner.apply(start.command());
+        let watched = self.faults.iter().any(|fault| fault.watches_starts());
+        let faults = &mut self.faults;
+        let started = start.run(watched.then(|| Box::new(|pid| show(pid, faults)) as BeforeFirst<'_>));
+        let pid = started.map_err(|error| manner.not_started(program, error))?;
+        // The arguments are not logged, because they may contain a secret.
+        eprintln!("{} started as pid {pid}: {program}", spawn.name);
+        self.crashes.leads(pid, &spawn.name);
+        self.spawned.insert(pid, spawn.name.clone());
+        if manner.spared {
+            process_table::spare(pid);
+        }
+        Ok(pid)
+    }
+
+    /// Empties the data directory, which may be a mount point.
+    fn wipe(&mut self) -> Result<()> {
+        self.end_spared()?;
+        for entry in fs::read_dir(&self.data).with_context(|| format!("reading {}", self.data.display()))? {
+            let path = entry?.path();
+            remove(&path).with_context(|| format!("deleting {}", path.display()))?;
+        }
+        // Sync the directory, so that a power failure cannot bring the data back.
+        File::open(&self.data).and_then(|data| data.sync_all()).context("syncing the empty directory")
+    }
+
+    fn fault(&mut self, kind: &str) -> Result<&mut Box<dyn NodeFault>> {
+        let known: Vec<&str> = self.faults.iter().map(|fault| fault.kind()).collect();
+        match known.iter().position(|&name| name == kind) {
+            Some(index) => Ok(&mut self.faults[index]),
+            None => bail!(Unknown::new("fault", kind, known)),
+        }
+    }
+}
+
+/// Lets the faults act on a process before its first instruction.
+fn show(pid: i32, faults: &mut [Box<dyn NodeFault>]) {
+    for fault in faults.iter_mut().filter(|fault| fault.watches_starts()) {
+        if let Err(error) = fault.starting(pid) {
+            eprintln!("{} on the new pid {pid}: {error:#}", fault.kind());
+        }
+    }
+}
+
+/// Calls `settle` on each fault, after checking that all the requested faults exist.
+fn settle(setup: &Setup, faults: &mut [Box<dyn NodeFault>]) -> Result<()> {
+    let known: Vec<&str> = faults.iter().map(|fault| fault.kind()).collect();
+    if let Some(unknown) =
+        setup.prepare.iter().find(|kind| *kind != POINTS && !known.contains(&kind.as_str()))
+    {
+        bail!(Unknown::new("fault", unknown, known));
+    }
+    for fault in faults {
+        let needed = setup.prepare.iter().any(|kind| kind == fault.kind());
+        fault.settle(&setup.data, needed).with_context(|| format!("preparing the fault {}", fault.kind()))?;
+    }
+    Ok(())
+}

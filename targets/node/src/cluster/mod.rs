@@ -1,0 +1,361 @@
+//! A cluster is a set of nodes, each with an agent that acts on it. The nodes are local namespaces or remote machines.
+
+mod crashes;
+mod evidence;
+pub mod local;
+mod pipe;
+pub mod ssh;
+mod unwatched;
+mod wanted;
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use anyhow::{Result, bail};
+use async_trait::async_trait;
+use serde_json::Value;
+use squall_history::Receipt;
+use squall_workloads::Node;
+use tokio::task::JoinSet;
+
+pub use crate::unavailable::Unavailable;
+pub use crashes::CrashRules;
+pub use pipe::PipeLink;
+use wanted::Wanted;
+
+use crate::agent::points::PointsRequest;
+pub use crate::agent::protocol::DATA_DIR;
+use crate::agent::{Message, Prepare, Reply, Request, Spawn};
+use crate::containers::Container;
+
+/// The connection to an agent.
+#[async_trait]
+pub trait AgentLink: Send + Sync {
+    /// Sends a request and waits for its reply, with a timeout. Returns an error if the agent is gone.
+    async fn call(&self, request: Request) -> Result<Reply>;
+
+    /// Like `call`, for any message. The default implementation supports only [`Request`]s.
+    async fn send_message(&self, message: Message) -> Result<Reply> {
+        match message {
+            Message::Request(request) => self.call(request).await,
+            other => bail!("the connection to this agent does not support {other:?}"),
+        }
+    }
+
+    /// Copies the node's logs to the controller's log folder, unless they are already there.
+    async fn fetch_logs(&self) -> Result<()> {
+        Ok(())
+    }
+
+    /// Shuts the agent down and waits until it is gone. The agent first heals its faults and kills its processes.
+    /// Errors are printed.
+    async fn close(&self) {}
+}
+
+/// A node and the connection to its agent. Cheap to clone.
+#[derive(Clone)]
+pub struct NodeHandle {
+    /// Name and address.
+    pub node: Node,
+    agent: Arc<dyn AgentLink>,
+    wanted: Arc<Mutex<Wanted>>,
+}
+
+/// The nodes of a run and the switch between them.
+#[derive(Clone)]
+pub struct Cluster {
+    /// The nodes, in order.
+    pub nodes: Vec<NodeHandle>,
+    /// The switch that all traffic between nodes crosses, if the environment has one: an agent that can cut links.
+    pub switch: Option<NodeHandle>,
+}
+
+impl Cluster {
+    /// The node of that name.
+    pub fn node(&self, name: &str) -> Option<&NodeHandle> {
+        self.nodes.iter().find(|handle| handle.node.name == name)
+    }
+
+    /// The cluster as faults see it: without the last `spared` nodes.
+    #[doc(hidden)]
+    pub fn without_last(&self, spared: usize) -> Cluster {
+        let nodes = self.nodes[..self.nodes.len().saturating_sub(spared)].to_vec();
+        Cluster { nodes, switch: self.switch.clone() }
+    }
+
+    /// Ends all agents, and so everything on the nodes.
+    pub async fn close(&self) {
+        let mut closing = JoinSet::new();
+        for handle in self.nodes.iter().chain(&self.switch) {
+            let agent = handle.agent.clone();
+            closing.spawn(async move { agent.close().await });
+        }
+        closing.join_all().await;
+    }
+
+    /// The names of all nodes, in order.
+    pub fn names(&self) -> Vec<String> {
+        self.nodes.iter().map(|handle| handle.node.name.clone()).collect()
+    }
+}
+
+impl NodeHandle {
+    /// Creates a handle from a node and the connection to its agent.
+    pub fn new(node: Node, agent: Arc<dyn AgentLink>) -> NodeHandle {
+        NodeHandle { node, agent, wanted: Arc::default() }
+    }
+
+    /// A handle for the same node whose agent connection is wrapped by `line`.
+    pub fn behind(&self, line: impl FnOnce(Arc<dyn AgentLink>) -> Arc<dyn AgentLink>) -> NodeHandle {
+        NodeHandle { agent: line(self.agent.clone()), ..self.clone() }
+    }
+
+    /// The node's name.
+    pub fn name(&self) -> &str {
+        &self.node.name
+    }
+
+    /// Creates the files and data that a process needs before it starts.
+    pub async fn prepare(&self, wanted: Prepare) -> Result<()> {
+        match self.accepted(self.agent.send_message(Message::Prepare(wanted)).await?)? {
+            Reply::Done => Ok(()),
+            other => self.unexpected("prepare", &other),
+        }
+    }
+
+    /// Makes a process run in a container image from now on. Returns a file that the process has written outside its
+    /// volumes, if there is one.
+    #[doc(hidden)]
+    pub async fn prepare_container(&self, container: Container) -> Result<Option<String>> {
+        self.observed("container", Message::Container(container)).await
+    }
+
+    /// Tells the agent that the already running system that it has adopted is this container.
+    #[doc(hidden)]
+    pub async fn manage(&self, container: String) -> Result<()> {
+        self.accepted(self.agent.send_message(Message::Manage { container }).await?).map(drop)
+    }
+
+    /// Runs a health check in the image of a process. Returns why it failed, if it did.
+    #[doc(hidden)]
+    pub async fn check(&self, command: Spawn, limit: Duration) -> Result<Option<String>> {
+        self.observed("check", Message::Check { command, limit_ms: limit.as_millis() as u64 }).await
+    }
+
+    /// Runs a short command with the settings of the process that has the command's name. Returns
+    /// its output on success.
+    #[doc(hidden)]
+    pub async fn output(&self, command: Spawn, limit: Duration) -> Result<String> {
+        self.observed("output", Message::Output { command, limit_ms: limit.as_millis() as u64 }).await
+    }
+
+    /// Starts a process on the node; its output goes to the node's `<name>.log`. Returns its pid there.
+    ///
+    /// # Errors
+    /// [`Unavailable`] if the node's machine lacks the program.
+    pub async fn spawn(&self, spawn: Spawn) -> Result<i32> {
+        let name = spawn.name.clone();
+        match self.call(Request::Spawn(spawn)).await? {
+            Reply::Pid { pid } => {
+                self.wanted().spawned(name, pid);
+                Ok(pid)
+            }
+            other => self.unexpected("spawn", &other),
+        }
+    }
+
+    /// Records that the fault named `by` holds the target down on this node, that is, requires it to stay stopped.
+    /// `bring_up` does not start the target until every such fault has called
+    /// [`let_run`](NodeHandle::let_run). Does not stop any process.
+    pub fn hold_down(&self, by: &str) {
+        self.wanted().hold(Some(by));
+    }
+
+    /// Undoes [`hold_down`](NodeHandle::hold_down) for the fault named `by`. Does not start any process.
+    pub fn let_run(&self, by: &str) {
+        self.wanted().release(by);
+    }
+
+    /// Undoes every [`hold_down`](NodeHandle::hold_down), because all faults are healed or the machine was replaced.
+    pub fn let_run_for_all(&self) {
+        self.wanted().release_all();
+    }
+
+    /// The names of the faults that require the target to stay down on this node.
+    pub fn held_down_by(&self) -> Vec<String> {
+        self.wanted().holders()
+    }
+
+    /// Sets extra flags for the target, which apply from its next start.
+    pub fn set_flags(&self, flags: &[String]) {
+        self.wanted().set_flags(flags.to_vec());
+    }
+
+    /// The extra flags with which the target should run on this node.
+    pub fn flags(&self) -> Vec<String> {
+        self.wanted().flags()
+    }
+
+    /// Records the running processes of a healthy node, so that the later exit of any of them is noticed.
+    pub async fn is_well(&self) -> Result<()> {
+        let pids = self.pids().await?;
+        self.wanted().is_well(&pids);
+        Ok(())
+    }
+
+    /// Whether `pids` contains all the processes that should be running.
+    #[doc(hidden)]
+    pub fn is_whole(&self, pids: &[i32]) -> bool {
+        self.wanted().is_whole(pids)
+    }
+
+    /// No code panics while holding the lock, so poisoning is ignored.
+    fn wanted(&self) -> MutexGuard<'_, Wanted> {
+        self.wanted.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Kills every process of the node. Does not change whether the target is held down.
+    pub async fn kill_processes(&self) -> Result<Receipt> {
+        self.receipt("kill", Request::Kill).await
+    }
+
+    /// Sends SIGTERM to the node's processes, and kills any that remain after the grace period. Does not change whether
+    /// the target is held down.
+    pub async fn end_processes(&self, grace: Duration) -> Result<Receipt> {
+        let grace_ms = grace.as_millis() as u64;
+        self.receipt("terminate", Request::Terminate { grace_ms }).await
+    }
+
+    /// Kills every process of the node, and holds the target down until a process is spawned there explicitly.
+    pub async fn kill(&self) -> Result<Receipt> {
+        self.wanted().hold(None);
+        self.kill_processes().await
+    }
+
+    /// [`kill_processes`](NodeHandle::kill_processes) under its old name.
+    pub async fn kill_to_restart(&self) -> Result<Receipt> {
+        self.kill_processes().await
+    }
+
+    /// Whether the target is [held down](NodeHandle::held_down_by), which means that missing processes are expected.
+    pub fn was_killed(&self) -> bool {
+        !self.held_down_by().is_empty()
+    }
+
+    /// Stops the node's processes like [`end_processes`](NodeHandle::end_processes), and holds the target down until a
+    /// process is spawned there explicitly.
+    pub async fn terminate(&self, grace: Duration) -> Result<Receipt> {
+        self.wanted().hold(None);
+        self.end_processes(grace).await
+    }
+
+    /// The pids and command lines of the node's live processes.
+    pub async fn commands(&self) -> Result<Vec<(i32, Vec<String>)>> {
+        match self.call(Request::Commands).await? {
+            Reply::Commands { commands } => Ok(commands),
+            other => self.unexpected("commands", &other),
+        }
+    }
+
+    /// Whether a process was ever started on the node.
+    #[doc(hidden)]
+    pub fn was_started(&self) -> bool {
+        self.wanted().was_started()
+    }
+
+    /// Whether processes were started on the node and all have exited.
+    pub async fn has_ended(&self) -> Result<bool> {
+        Ok(self.wanted().was_started() && self.pids().await?.is_empty())
+    }
+
+    /// The pids of the node's live processes, as the node sees them.
+    pub async fn pids(&self) -> Result<Vec<i32>> {
+        match self.call(Request::Pids).await? {
+            Reply::Pids { pids } => Ok(pids),
+            other => self.unexpected("pids", &other),
+        }
+    }
+
+    /// Deletes the node's data.
+    pub async fn wipe(&self) -> Result<()> {
+        match self.call(Request::Wipe).await? {
+            Reply::Done => Ok(()),
+            other => self.unexpected("wipe", &other),
+        }
+    }
+
+    /// Copies the node's logs to the controller's log folder.
+    pub async fn fetch_logs(&self) -> Result<()> {
+        self.agent.fetch_logs().await
+    }
+
+    /// Whether a fault of this kind can be applied on the node.
+    ///
+    /// # Errors
+    /// [`Unavailable`] if the node's machine does not support the fault.
+    pub async fn probe(&self, fault: &str, args: Value) -> Result<()> {
+        match self.call(Request::Probe { fault: fault.to_owned(), args }).await? {
+            Reply::Done => Ok(()),
+            other => self.unexpected("probe", &other),
+        }
+    }
+
+    /// Applies a fault of this kind on the node.
+    pub async fn inject(&self, fault: &str, args: Value) -> Result<Receipt> {
+        self.receipt("inject", Request::Inject { fault: fault.to_owned(), args }).await
+    }
+
+    /// Reports the state that a fault of this kind acts on; `null` if there is nothing to report.
+    pub async fn observe(&self, fault: &str) -> Result<Value> {
+        match self.call(Request::Observe { fault: fault.to_owned() }).await? {
+            Reply::Observed { what } => Ok(what),
+            other => self.unexpected("observe", &other),
+        }
+    }
+
+    /// Sends a request about crash points, and parses the reply.
+    #[doc(hidden)]
+    pub async fn points<T: serde::de::DeserializeOwned>(&self, request: PointsRequest) -> Result<T> {
+        self.observed("points", Message::Points(request)).await
+    }
+
+    /// Sends a message whose reply is `Observed`, and parses the reply.
+    async fn observed<T: serde::de::DeserializeOwned>(&self, asked: &str, message: Message) -> Result<T> {
+        match self.accepted(self.agent.send_message(message).await?)? {
+            Reply::Observed { what } => Ok(serde_json::from_value(what)?),
+            other => self.unexpected(asked, &other),
+        }
+    }
+
+    /// Undoes the fault of this kind on the node.
+    pub async fn heal(&self, fault: &str) -> Result<Receipt> {
+        self.receipt("heal", Request::Heal { fault: fault.to_owned() }).await
+    }
+
+    async fn receipt(&self, asked: &str, request: Request) -> Result<Receipt> {
+        match self.call(request).await? {
+            Reply::Receipt(receipt) => Ok(receipt),
+            other => self.unexpected(asked, &other),
+        }
+    }
+
+    async fn call(&self, request: Request) -> Result<Reply> {
+        self.accepted(self.agent.call(request).await?)
+    }
+
+    /// Converts an `Error` or `Unavailable` reply into an error.
+    fn accepted(&self, reply: Reply) -> Result<Reply> {
+        match reply {
+            Reply::Error { message } => bail!("{}: {message}", self.node.name),
+            Reply::Unavailable(what) => {
+                Err(anyhow::Error::from(what)
+                    .context(format!("{} cannot carry out the request", self.node.name)))
+            }
+            reply => Ok(reply),
+        }
+    }
+
+    fn unexpected<T>(&self, asked: &str, reply: &Reply) -> Result<T> {
+        bail!("{}: the agent answered {asked} with {reply:?}", self.node.name)
+    }
+}

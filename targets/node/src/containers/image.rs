@@ -1,0 +1,190 @@
+//! Container images: finding one, unpacking it into a cache, and reading its configuration.
+
+use std::collections::BTreeMap;
+use std::fs::{self, DirBuilder, File};
+use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _};
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context as _, Result, ensure};
+use nix::unistd::geteuid;
+use ring::digest::{SHA256, digest};
+use serde::Deserialize;
+
+use super::archive::{Archive, Download};
+use super::engine::Engine;
+use super::{ARCHITECTURE, hex, layers, paths};
+use crate::procfs::Process;
+use crate::unavailable::Unavailable;
+
+/// An unpacked image.
+#[derive(Debug)]
+pub struct Image {
+    /// Its file system, which is never changed.
+    pub root: PathBuf,
+    pub config: Config,
+}
+
+/// The runtime configuration of an image. Docker writes `null` for unset fields.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
+pub struct Config {
+    pub entrypoint: Option<Vec<String>>,
+    pub cmd: Option<Vec<String>>,
+    pub env: Option<Vec<String>>,
+    pub user: Option<String>,
+    pub working_dir: Option<String>,
+    pub volumes: Option<BTreeMap<String, serde_json::Value>>,
+    pub healthcheck: Option<Healthcheck>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
+pub struct Healthcheck {
+    pub test: Vec<String>,
+}
+
+#[derive(Deserialize)]
+struct ConfigFile {
+    #[serde(default)]
+    architecture: String,
+    #[serde(default)]
+    config: Option<Config>,
+}
+
+impl Image {
+    /// The image with this reference: an archive or an OCI layout (relative to `folder`), a name in the store of
+    /// Docker or Podman, or else a name in `registry`. It is unpacked once per digest.
+    pub fn load(reference: &str, folder: &Path, registry: Option<Download>) -> Result<Image> {
+        let is_path = reference.starts_with(['.', '/'])
+            || [".tar", ".tar.gz", ".tgz", ".tar.zst"].iter().any(|ending| reference.ends_with(ending));
+        let cache = Cache::open()?;
+        let loaded = if is_path {
+            cache.unpack_file(&folder.join(reference))
+        } else {
+            cache.find(reference, registry)
+        };
+        loaded.and_then(|place| Image::open(&place)).with_context(|| format!("image {reference}"))
+    }
+
+    fn open(place: &Path) -> Result<Image> {
+        let file: ConfigFile = serde_json::from_slice(&fs::read(place.join("config.json"))?)
+            .context("reading the image's configuration")?;
+        ensure!(
+            ["", ARCHITECTURE].contains(&file.architecture.as_str()),
+            "it is built for {}, and this machine is {ARCHITECTURE}",
+            file.architecture
+        );
+        Ok(Image { root: place.join("root"), config: file.config.unwrap_or_default() })
+    }
+}
+
+/// The folder of unpacked images, locked against other squall processes.
+struct Cache {
+    folder: PathBuf,
+    _lock: File,
+}
+
+impl Cache {
+    fn open() -> Result<Cache> {
+        let own = std::env::var_os("XDG_CACHE_HOME").map(PathBuf::from);
+        let own = own.or_else(|| std::env::home_dir().map(|home| home.join(".cache")));
+        // Nodes have a private /tmp and /run, and would not see images stored there.
+        let own = own.filter(|own| own.is_absolute() && !own.starts_with("/tmp") && !own.starts_with("/run"));
+        let is_usable = |folder: &PathBuf| {
+            DirBuilder::new().recursive(true).mode(0o700).create(folder).is_ok()
+                && fs::symlink_metadata(folder).is_ok_and(|it| it.is_dir() && it.uid() == geteuid().as_raw())
+        };
+        let shared = PathBuf::from(format!("/var/tmp/squall-images-{}", outer_uid()));
+        let mut folders = own.map(|own| own.join("squall/images")).into_iter().chain([shared]);
+        let folder = folders.find(is_usable).ok_or_else(|| {
+            Unavailable::new(
+                "there is no folder for images",
+                "set XDG_CACHE_HOME to a folder outside of /tmp",
+            )
+        })?;
+        let lock = File::open(&folder)?;
+        lock.lock()?;
+        Ok(Cache { folder, _lock: lock })
+    }
+
+    /// Creates an empty folder for work in progress, removing any leftovers of a killed process.
+    fn scratch(&self, name: &str) -> Result<PathBuf> {
+        let path = self.folder.join(name);
+        paths::remove(&path)?;
+        fs::create_dir(&path).with_context(|| format!("making {}", path.display()))?;
+        Ok(path)
+    }
+
+    fn unpack_file(&self, path: &Path) -> Result<PathBuf> {
+        let scratch = self.scratch("unpacking")?;
+        self.unpack(&Archive::open(path, &scratch)?, &scratch)
+    }
+
+    /// Returns the folder of the unpacked image.
+    fn unpack(&self, archive: &Archive, scratch: &Path) -> Result<PathBuf> {
+        let manifest = archive.manifest()?;
+        let config = archive.read(&manifest.config)?;
+        let place = self.folder.join(hex(digest(&SHA256, &config)));
+        if !place.exists() {
+            let root = scratch.join("image/root");
+            fs::create_dir_all(&root)?;
+            for layer in &manifest.layers {
+                layers::apply(archive.reader(layer)?, &root).with_context(|| format!("unpacking {layer}"))?;
+            }
+            fs::write(scratch.join("image/config.json"), config)?;
+            fs::rename(scratch.join("image"), &place)?;
+        }
+        paths::remove(scratch)?;
+        Ok(place)
+    }
+
+    /// Unpacks the image with this name. A registry is asked only for a name that was not pulled before.
+    fn find(&self, name: &str, registry: Option<Download>) -> Result<PathBuf> {
+        let missing = match Engine::answering(&["image", "inspect", "--format", "{{.Id}}", "--", name]) {
+            Ok((engine, id)) => return self.save(engine, id.trim().trim_start_matches("sha256:")),
+            Err(error) => error,
+        };
+        let remedy =
+            format!("run `docker pull {name}`, or name an archive of `docker save` or `podman save`");
+        let unavailable = |error: anyhow::Error| Unavailable::new(format!("{error:#}"), &remedy);
+        let registry = registry.ok_or_else(|| unavailable(missing))?;
+        let link = self.folder.join(format!("pulled-{}", hex(digest(&SHA256, name.as_bytes()))));
+        if !link.exists() {
+            eprintln!("pulling  {name}");
+            let scratch = self.scratch("pulling")?;
+            let place =
+                self.unpack(&Archive::Registry(registry, scratch.clone()), &scratch).map_err(unavailable)?;
+            paths::remove(&link)?;
+            std::os::unix::fs::symlink(place, &link)?;
+        }
+        Ok(link.canonicalize()?)
+    }
+
+    /// Exports an image from the store of Docker or Podman, and unpacks it unless it is already cached.
+    fn save(&self, engine: Engine, id: &str) -> Result<PathBuf> {
+        let place = self.folder.join(id);
+        if place.exists() {
+            return Ok(place);
+        }
+        let scratch = self.scratch("saving")?;
+        let archive = scratch.join("image.tar");
+        engine.run(&["save", "--output", &archive.to_string_lossy(), id])?;
+        let unpacked = self.unpack_file(&archive)?;
+        // With containerd's store, an image's id differs from the digest that names its folder, so link the two.
+        if unpacked != place {
+            paths::remove(&place)?;
+            std::os::unix::fs::symlink(&unpacked, &place)?;
+        }
+        paths::remove(&scratch)?;
+        Ok(unpacked)
+    }
+}
+
+/// The uid of the user who started squall. Without root, squall's own uid is 0 inside a user namespace.
+fn outer_uid() -> String {
+    let map = Process::own().read("uid_map").unwrap_or_default();
+    match Vec::from_iter(map.split_whitespace()).as_slice() {
+        [_, outer, "1"] => (*outer).to_owned(),
+        _ => geteuid().to_string(),
+    }
+}

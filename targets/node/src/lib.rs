@@ -1,0 +1,20 @@
+//! The runtime of a node: clusters of nodes, the agent on each, and the namespaces and containers that they run in.
+//!
+//! Use it as `squall_targets::agent` and `squall_targets::cluster`. The hidden modules are shared with the other crates
+//! of squall, and are not a stable interface.
+
+pub mod agent;
+pub mod cluster;
+#[doc(hidden)]
+pub mod containers;
+mod isolation;
+#[doc(hidden)]
+pub mod procfs;
+#[doc(hidden)]
+pub mod programs;
+#[doc(hidden)]
+pub mod supervision;
+mod sys;
+mod unavailable;
+
+pub use unavailable::Unavailable;

@@ -1,0 +1,375 @@
+//! Reads a compose file as a target: each replica of each service is a node.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context as _, Result, bail, ensure};
+use serde_json::{Map, Value, json};
+use squall_history::{Unknown, text};
+
+use super::service::{self, entries, items, translate};
+use super::yaml::{self, Variables};
+use crate::cluster::local::NODES_MAX;
+use crate::systems::drivers;
+use crate::systems::file::spec::{Process, Spec};
+use crate::systems::file::{shipped, text_and_folder};
+
+/// The tables of a target file that `x-squall` may have.
+const TABLES: [&str; 9] =
+    ["client", "crashes", "hunt", "maintenance", "options", "primaries", "ready", "settled", "setup"];
+
+/// The keys of `x-squall` that a target file does not have.
+const LISTS: [&str; 5] = ["clients", "spared", "once", "ignore", "driver"];
+
+/// Variables that every shell has.
+const USUAL: [&str; 3] = ["HOME", "PWD", "USER"];
+
+/// The option that marks a compose stack as already running. Only `x-squall` is read in that case.
+pub const IN_PLACE: &str = "in-place";
+
+/// A compose file whose services are not translated yet.
+pub(in crate::systems::file) struct ComposeFile {
+    pub(in crate::systems::file) folder: PathBuf,
+    /// The service names in node order: as in the file, but with the spared services last.
+    pub(super) services: Vec<String>,
+    /// The lists of `x-squall`.
+    pub(super) clients: Vec<String>,
+    pub(super) spared: Vec<String>,
+    once: Vec<String>,
+    ignored: Vec<String>,
+    /// The rest of `x-squall`.
+    own: Map<String, Value>,
+    driver: Option<String>,
+    file: Map<String, Value>,
+    variables: Variables,
+    warnings: Vec<String>,
+}
+
+impl ComposeFile {
+    /// `driver` overrides the driver that the file names.
+    pub(in crate::systems::file) fn read(path: &Path, driver: Option<&str>) -> Result<ComposeFile> {
+        let (text, folder) = text_and_folder(path)?;
+        let file = ComposeFile::parse(&text, folder, driver);
+        let mut file = file.with_context(|| format!("compose file {}", path.display()))?;
+        file.warnings.extend(override_warning(path));
+        Ok(file)
+    }
+
+    fn parse(text: &str, folder: PathBuf, driver: Option<&str>) -> Result<ComposeFile> {
+        let mut variables = Variables::of(&folder)?;
+        let (mut file, mut services) = yaml::parse(text, &mut variables)?;
+        let mut own = Map::from_iter(entries(file.remove("x-squall").unwrap_or_default()));
+        let [clients, spared, mut once, ignored, of_file] = LISTS.map(|key| {
+            Vec::from_iter(items(own.remove(key).unwrap_or_default()).iter().filter_map(service::text))
+        });
+        if let Some(name) = [&clients, &spared, &once].into_iter().flatten().find(|it| !services.contains(it))
+        {
+            let unknown = Unknown::new("service", name, services.iter().map(String::as_str));
+            return Err(anyhow::Error::from(unknown).context("x-squall"));
+        }
+        for (name, how) in services.iter().flat_map(|it| entries(file["services"][it]["depends_on"].clone()))
+        {
+            once.extend((how["condition"] == service::COMPLETED).then_some(name));
+        }
+        services.sort_by_key(|name| spared.contains(name));
+        let unset = variables
+            .unset
+            .iter()
+            .map(|name| format!("the variable {name} is not set, and was read as empty"));
+        let of_shell = variables
+            .used
+            .iter()
+            .filter(|name| std::env::var_os(name).is_some() && !USUAL.contains(&name.as_str()));
+        let of_shell = of_shell.map(|name| {
+            format!("the run does not store the variable {name}: set it again to repeat the run")
+        });
+        let warnings = unset.chain(of_shell).collect();
+        let driver = driver.map(str::to_owned).or(of_file.into_iter().next());
+        Ok(ComposeFile {
+            folder,
+            services,
+            clients,
+            spared,
+            once,
+            ignored,
+            own,
+            driver,
+            file,
+            variables,
+            warnings,
+        })
+    }
+
+    /// The name that `docker compose up` gives the project.
+    pub(super) fn project(&self) -> String {
+        let named =
+            self.variables.values.get("COMPOSE_PROJECT_NAME").filter(|name| !name.is_empty()).cloned();
+        let of_folder = || self.folder.file_name().unwrap_or_default().to_string_lossy().into_owned();
+        let name = named.or_else(|| service::text(self.file.get("name")?)).unwrap_or_else(of_folder);
+        let name = name.to_lowercase().replace(|c: char| !c.is_ascii_alphanumeric() && !"-_".contains(c), "");
+        name.trim_start_matches(['-', '_']).to_owned()
+    }
+
+    /// The services that must have a container when the stack is tested in place.
+    pub(super) fn needed(&self) -> impl Iterator<Item = &String> {
+        let is_optional = |name: &&String| {
+            self.spared.contains(name)
+                || self.once.contains(name)
+                || self.file["services"][name].get("profiles").is_some()
+        };
+        self.services.iter().filter(move |name| self.clients.contains(name) || !is_optional(name))
+    }
+
+    /// The target for a stack that is already running. Warnings about services do not apply to it.
+    pub(in crate::systems::file) fn client_only(self) -> Result<(Spec, Vec<String>)> {
+        let spec = client_spec(self.own, self.driver.as_deref())?;
+        spec.check_tables()?;
+        Ok((spec, Vec::new()))
+    }
+
+    /// The target that starts the services, and warnings about the file.
+    pub(in crate::systems::file) fn target(mut self) -> Result<(Spec, Vec<String>)> {
+        let (mut processes, nodes) = self.processes()?;
+        let names = Vec::from_iter(processes.iter().map(|process| process.name.clone()));
+        for service in processes.iter_mut().filter_map(|process| process.service.as_mut()) {
+            service.depends_on.retain(|(name, _)| names.contains(name) || !service.optional.contains(name));
+        }
+        check_dependencies(&processes)?;
+        let mut spec = client_spec(self.own, self.driver.as_deref())?;
+        (spec.one_shots, spec.process) = processes.into_iter().partition(|it| self.once.contains(&it.name));
+        for name in &self.clients {
+            let on = &find(&spec.process, name).context("x-squall.clients")?.on;
+            spec.client.iter_mut().for_each(|client| client.on.extend(on));
+        }
+        let spared = spec.process.iter().filter(|process| self.spared.contains(&process.name));
+        spec.spared_nodes = spared.flat_map(|process| process.on.clone()).collect();
+        spec.nodes = Some(nodes);
+        spec.check()?;
+        Ok((spec, self.warnings))
+    }
+
+    /// A process for each service that is started, and the number of nodes.
+    fn processes(&mut self) -> Result<(Vec<Process>, usize)> {
+        let known = ["services", "volumes", "networks", "version", "name"];
+        let unknown = self.file.keys().filter(|key| !key.starts_with("x-") && !known.contains(&key.as_str()));
+        let mut unsupported = Vec::from_iter(unknown.cloned());
+        for (_, volume) in entries(self.file.remove("volumes").unwrap_or_default()) {
+            let keys = entries(volume).into_iter().map(|(key, _)| key);
+            unsupported.extend(
+                keys.filter(|key| key == "external" || key == "driver_opts")
+                    .map(|key| format!("volumes.{key}")),
+            );
+        }
+        let (mut processes, mut nodes, mut volume_users) = (Vec::new(), 0, BTreeMap::new());
+        for name in &self.services {
+            let mut keys = Map::from_iter(entries(self.file["services"][name].take()));
+            // As with `docker compose up`, a service that needs a profile is not started.
+            if !items(keys.remove("profiles").unwrap_or_default()).is_empty() {
+                continue;
+            }
+            let service = translate(name, keys, &self.folder, &self.variables)
+                .with_context(|| format!("service {name}"))?;
+            ensure!(service.replicas <= NODES_MAX - nodes, "a local cluster has at most {NODES_MAX} nodes");
+            for volume in service.volumes {
+                let is_shared = volume_users.insert(volume.clone(), name).is_some_and(|other| other != name);
+                ensure!(
+                    !is_shared && service.replicas < 2,
+                    "volume {volume} is shared, but each node has its own disk"
+                );
+            }
+            unsupported.extend(service.unsupported);
+            let own_nodes = if self.once.contains(name) { 0 } else { service.replicas };
+            let on = Vec::from_iter(nodes + 1..=nodes + own_nodes);
+            nodes += own_nodes;
+            processes.extend((service.replicas > 0).then_some(Process { on, ..service.process }));
+        }
+        ensure!(nodes > 0, "it has no `services`");
+        unsupported.retain(|key| !self.ignored.contains(key));
+        unsupported.sort();
+        unsupported.dedup();
+        ensure!(
+            unsupported.is_empty(),
+            "squall cannot honour {}: if the test does not depend on that, add `x-squall: {{ignore: [{}]}}`",
+            text::list(unsupported.iter().cloned()),
+            unsupported.join(", ")
+        );
+        Ok((processes, nodes))
+    }
+}
+
+/// A warning if `docker compose up` would merge another file into this one.
+fn override_warning(path: &Path) -> Option<String> {
+    let other = ["override.yaml", "override.yml"].map(|ending| path.with_extension(ending));
+    let other = other.into_iter().find(|other| other.is_file())?;
+    Some(format!(
+        "{} was not read: test the output of `docker compose config` to include it",
+        other.display()
+    ))
+}
+
+fn find<'a>(processes: &'a [Process], name: &str) -> Result<&'a Process> {
+    let found = processes.iter().find(|process| process.name == name);
+    Ok(found.ok_or_else(|| Unknown::new("service", name, processes.iter().map(|it| it.name.as_str())))?)
+}
+
+/// Refuses dependencies on unknown services, and cycles.
+fn check_dependencies(processes: &[Process]) -> Result<()> {
+    let needs = |process: &Process| {
+        Vec::from_iter(process.service.iter().flat_map(|it| &it.depends_on).map(|(name, _)| name.clone()))
+    };
+    for process in processes {
+        for name in needs(process) {
+            find(processes, &name).with_context(|| format!("depends_on of {}", process.name))?;
+        }
+    }
+    let mut waiting = Vec::from_iter(processes);
+    while let Some(free) =
+        waiting.iter().position(|it| waiting.iter().all(|other| !needs(it).contains(&other.name)))
+    {
+        waiting.remove(free);
+    }
+    ensure!(
+        waiting.is_empty(),
+        "depends_on has a cycle among {}",
+        text::list(waiting.iter().map(|it| &it.name))
+    );
+    Ok(())
+}
+
+/// Builds a spec from the tables of `x-squall`, with defaults for clients and leaders from the driver's built-in
+/// target.
+fn client_spec(mut own: Map<String, Value>, driver: Option<&str>) -> Result<Spec> {
+    if let Some(key) = own.keys().find(|key| !TABLES.contains(&key.as_str())) {
+        bail!(Unknown::new("key of x-squall", key, TABLES.into_iter().chain(LISTS)));
+    }
+    let driver = driver.or_else(|| own.get("client")?["driver"].as_str()).map(str::to_owned);
+    if let Some(driver) = driver {
+        drivers::find(&driver)?;
+        for (table, usual) in shipped::defaults_of_driver(&driver) {
+            match (own.entry(&table).or_insert(usual.clone()), usual) {
+                (Value::Object(given), Value::Object(usual)) if table != "primaries" => {
+                    for (key, value) in usual {
+                        given.entry(key).or_insert(value);
+                    }
+                }
+                _ => {}
+            }
+        }
+        if let Value::Object(client) = own.entry("client").or_insert(json!({})) {
+            client.insert("driver".to_owned(), driver.into());
+        }
+    }
+    let mut spec: Spec = serde_json::from_value(own.into()).context("x-squall")?;
+    ensure!(
+        spec.client.is_some(),
+        "squall needs a client for this system: name a built-in one, such as --driver etcd, or describe one \
+         in x-squall",
+    );
+    spec.take_bare_time_limit();
+    Ok(spec)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parse(text: &str, folder: &Path, driver: Option<&str>) -> Result<(Spec, Vec<String>)> {
+        ComposeFile::parse(text, folder.to_owned(), driver)?.target()
+    }
+
+    #[test]
+    fn spared_services_are_the_last_nodes_and_one_shot_services_are_none() {
+        let text = "
+            services:
+              proxy: {image: p, depends_on: {init: {condition: service_completed_successfully}, x: {required: false}}}
+              init: {image: i}
+              seed: {image: s}
+              store: {image: s, scale: 2}
+            x-squall: {spared: proxy, once: seed}";
+        let spec = read(text).unwrap();
+        let nodes = |all: &[Process]| Vec::from_iter(all.iter().map(|it| format!("{} {:?}", it.name, it.on)));
+        assert_eq!(nodes(&spec.process), ["store [1, 2]", "proxy [3]"]);
+        assert_eq!(nodes(&spec.one_shots), ["init []", "seed []"]);
+        assert_eq!(spec.spared_nodes, [3]);
+        let error = |text: String| format!("{:#}", read(&text).unwrap_err());
+        assert!(error(text.replace("spared: proxy", "spared: proxi")).contains("did you mean `proxy`?"));
+        assert!(
+            error(text.replace("spared: proxy", "spared: [proxy, store]")).contains("all nodes are spared")
+        );
+    }
+
+    #[test]
+    fn a_project_is_named_by_the_file_or_its_folder() {
+        let project = |text| ComposeFile::parse(text, "/no/_My Shop.2".into(), None).unwrap().project();
+        assert_eq!(["services: {}", "name: own"].map(project), ["myshop2", "own"]);
+    }
+
+    fn read(text: &str) -> Result<Spec> {
+        parse(text, Path::new("/no/such/folder"), Some("etcd")).map(|(spec, _)| spec)
+    }
+
+    #[test]
+    fn replicas_are_nodes_in_the_order_of_the_file() {
+        let text = "
+            services:
+              store: {image: s, deploy: {replicas: 3}, command: run 'a b', environment: [A=1=2], ports: [80]}
+              debug: {image: d, profiles: [debug], privileged: true}
+              proxy: {image: p, depends_on: {store: {condition: service_healthy}}, networks: {n: {aliases: [lb]}}}
+            x-squall: {clients: proxy}";
+        let spec = read(text).unwrap();
+        let [store, proxy] = spec.process.as_slice() else { panic!("{spec:?}") };
+        assert_eq!(
+            (spec.nodes, &store.on, &spec.client.as_ref().unwrap().on),
+            (Some(4), &vec![1, 2, 3], &vec![4])
+        );
+        assert_eq!(store.service.clone().unwrap().command.unwrap(), ["run", "a b"]);
+        assert_eq!(store.env["A"], "1=2");
+        assert_eq!(proxy.service.clone().unwrap().names, ["proxy", "lb"]);
+        assert_eq!(proxy.service.clone().unwrap().depends_on, [("store".to_owned(), true)]);
+        // Options that only change the arguments of the built-in target would have no effect.
+        assert_eq!(Vec::from_iter(spec.options.keys()), ["reads"]);
+        assert!(spec.primaries.is_some());
+    }
+
+    #[test]
+    fn variables_of_the_shell_are_named_and_ready_may_have_only_a_time_limit() {
+        let text = "\u{feff}services: {a: {image: a, profiles: [], user: $PATH$NO_SUCH}}\n\
+                    x-squall: {ready: {within: 3s}}";
+        let (spec, warnings) = parse(text, Path::new("/no/such/folder"), Some("etcd")).unwrap();
+        assert!(
+            warnings[0].contains("NO_SUCH is not set") && warnings[1].contains("variable PATH: set it again")
+        );
+        assert!(spec.ready.is_none() && spec.ready_within.unwrap().as_secs() == 3);
+    }
+
+    #[test]
+    fn every_driver_with_a_built_in_target_makes_a_target() {
+        for driver in ["etcd", "redis", "redis-sentinel", "postgres", "patroni", "mysql", "zookeeper", "nats"]
+        {
+            parse("services: {a: {image: a}}", Path::new("/"), Some(driver)).expect(driver);
+        }
+    }
+
+    #[test]
+    fn what_cannot_be_honoured_is_named() {
+        for (services, named) in [
+            (
+                "a: {image: a, privileged: true, deploy: {resources: {}}}",
+                "ignore: [deploy.resources, privileged]",
+            ),
+            ("a: {image: a, networks: {n: {ipv4_address: x}}}", "networks.ipv4_address"),
+            ("a: {build: .}", "service a: it has no `image`"),
+            ("a: {image: a, depends_on: [aa]}", "no service `aa`"),
+            ("a: {image: a, depends_on: [b]}, b: {image: b, depends_on: [a]}", "cycle among a and b"),
+            ("a: {image: a, volumes: [v:/a]}, b: {image: b, volumes: [v:/b]}", "volume v is shared"),
+            ("a: {image: a, scale: 101}", "at most 100 nodes"),
+            ("a: {image: a, command: \"'\"}", "command: a quote is not closed"),
+            ("../a: {image: a}", "only letters"),
+            ("", "no `services`"),
+        ] {
+            let error = format!("{:#}", read(&format!("services: {{{services}}}")).unwrap_err());
+            assert!(error.contains(named), "{services}: {error}");
+        }
+        read("services: {a: {image: a, privileged: true}}\nx-squall: {ignore: [privileged]}").unwrap();
+    }
+}
