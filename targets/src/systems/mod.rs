@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 
+mod attempts;
 mod drivers;
 mod endpoints;
 pub mod file;

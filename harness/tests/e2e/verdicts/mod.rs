@@ -5,6 +5,7 @@ mod limits;
 mod long_runs;
 mod outcomes;
 mod proxy;
+mod set_up;
 
 use crate::squall::Folder;
 

@@ -78,40 +78,47 @@ fn etcd() {
     }
 }
 
+/// Starts NATS, and writes its target file `plain.toml`. The built-in file would probe the monitoring port.
+pub(super) fn start_nats(folder: &Folder) -> Server {
+    folder
+        .write("plain.toml", "process = [{ name = 'nats', argv = ['nats-server'] }]\nclient.driver = 'nats'");
+    Server::start(folder, "nats-server -js -sd . -a 127.0.0.1 -p PORT")
+}
+
 #[test]
 fn nats() {
     if has(&["nats-server"]) {
         let folder = Folder::new();
-        let server = Server::start(&folder, "nats-server -js -sd . -a 127.0.0.1 -p PORT");
-        // The built-in file would probe the monitoring port.
-        folder.write(
-            "plain.toml",
-            "process = [{ name = 'nats', argv = ['nats-server'] }]\nclient.driver = 'nats'",
-        );
+        let server = start_nats(&folder);
         is_never_wrong(&folder, &server, "-t plain.toml -w set", b"PUB squall", b"-ERR 'odd'\r\n");
     }
 }
 
-#[test]
-fn postgres() {
+/// Starts PostgreSQL, or skips the test.
+pub(super) fn start_postgres_or_skip(folder: &Folder) -> Option<Server> {
     let versions = std::fs::read_dir("/usr/lib/postgresql").into_iter().flatten().flatten();
     let Some(bin) =
         versions.map(|version| version.path().join("bin")).find(|bin| bin.join("initdb").exists())
     else {
-        return skip("not installed: postgresql");
+        skip("not installed: postgresql");
+        return None;
     };
-    let folder = Folder::new();
     ended(folder.unprivileged(bin.join("initdb")).args(["-N", "-A", "trust", "-U", "postgres", "db"]))
         .code(0);
-    let server =
-        Server::start_as(folder.unprivileged(bin.join("postgres")), "-D db -h 127.0.0.1 -p PORT -k /tmp");
+    Some(Server::start_as(folder.unprivileged(bin.join("postgres")), "-D db -h 127.0.0.1 -p PORT -k /tmp"))
+}
+
+#[test]
+fn postgres() {
+    let folder = Folder::new();
+    let Some(server) = start_postgres_or_skip(&folder) else { return };
     // 40003 is statement_completion_unknown.
     let error = b"E\0\0\0\x11C40003\0Modd\0\0Z\0\0\0\x05I";
     is_never_wrong(&folder, &server, "-t postgres -w set", b"INSERT", error);
 }
 
 /// Starts MariaDB with the database `squall`.
-fn start_mariadb(folder: &Folder, options: &str) -> Server {
+pub(super) fn start_mariadb(folder: &Folder, options: &str) -> Server {
     // Use a private tmpdir: a starting server deletes all temporary tables there, including those of other tests.
     let data = format!("--no-defaults --datadir={0}/db --tmpdir={0}", folder.path().display());
     ended(folder.unprivileged("mariadb-install-db").args(data.split(' '))).code(0);
@@ -250,15 +257,14 @@ fn zookeeper_keeps_the_versions_of_a_register_across_deletes() {
     assert_eq!(late_sets.load(SeqCst), 0, "znodes are deleted only after the run");
 }
 
-#[test]
-fn rabbitmq() {
+/// Starts RabbitMQ and Erlang's port mapper.
+pub(super) fn start_rabbitmq_or_skip(folder: &Folder) -> Option<[Server; 2]> {
     const SERVER: &str = "/usr/lib/rabbitmq/bin/rabbitmq-server";
     if !has(&["epmd"]) || !has_file(SERVER, "rabbitmq-server") {
-        return;
+        return None;
     }
-    let folder = Folder::new();
     // Erlang would start this daemon itself, and leave it running.
-    let epmd = Server::start(&folder, "epmd -address 127.0.0.1 -port PORT");
+    let epmd = Server::start(folder, "epmd -address 127.0.0.1 -port PORT");
     let (port, home) = (ports::reserve(), folder.path());
     let mut command = folder.command(SERVER);
     command.env("HOME", home).env("ERL_EPMD_PORT", epmd.port.to_string()).env("LANG", "C.UTF-8");
@@ -276,7 +282,13 @@ fn rabbitmq() {
     ] {
         command.env(format!("RABBITMQ_{name}"), value);
     }
-    let server = Server::start_on(&mut command, port);
+    Some([Server::start_on(&mut command, port), epmd])
+}
+
+#[test]
+fn rabbitmq() {
+    let folder = Folder::new();
+    let Some([server, _epmd]) = start_rabbitmq_or_skip(&folder) else { return };
     // basic.publish, and basic.nack.
     let nack = b"\x01\0\x01\0\0\0\x0d\0\x3c\0\x78\0\0\0\0\0\0\0\x01\0\xce";
     is_never_wrong(&folder, &server, "-t rabbitmq -w queue", b"\0\x3c\0\x28", nack);

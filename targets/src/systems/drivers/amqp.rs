@@ -1,6 +1,9 @@
 //! The RabbitMQ client (AMQP 0-9-1). Messages are published with confirms, and acknowledged after they are received. A
 //! lock is a queue with one message, which the lock's holder has received but not acknowledged.
 
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicU64, Ordering};
+
 use anyhow::{Context as _, Result, bail, ensure};
 use async_trait::async_trait;
 use serde_json::Value;
@@ -9,6 +12,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 
 use super::Purpose;
 use super::connecting::{Connecting, Protocol};
+use crate::systems::attempts;
 use crate::systems::login::Login;
 use crate::systems::stream::Stream;
 
@@ -51,10 +55,16 @@ const CONFIRM: Method = (85, 10);
 const CONFIRM_OK: Method = (85, 11);
 
 pub(super) fn client(purpose: Purpose) -> Result<Box<dyn Client>> {
-    Ok(Box::new(Connecting::new(RabbitMq(purpose))))
+    Ok(Box::new(Connecting::new(RabbitMq { purpose, attempts: 0.into(), lock: OnceLock::new() })))
 }
 
-struct RabbitMq(Purpose);
+struct RabbitMq {
+    purpose: Purpose,
+    /// Each attempt of the set-up publishes its number as the lock's message.
+    attempts: AtomicU64,
+    /// The first such message that was confirmed. The others are discarded, or there would be several locks.
+    lock: OnceLock<Value>,
+}
 
 /// A connection with one channel, number 1.
 struct Connection {
@@ -179,10 +189,15 @@ impl Connection {
         Ok(value)
     }
 
-    async fn acquire(&mut self, queue: &str) -> Result<Completion> {
-        let Some((tag, _)) = self.get(queue).await? else { return Ok(Completion::fail("held")) };
-        self.held = Some(tag);
-        Ok(Completion::ok())
+    async fn acquire(&mut self, queue: &str, lock: Option<&Value>) -> Result<Completion> {
+        while let Some((tag, message)) = self.get(queue).await? {
+            if lock.is_none_or(|lock| *lock == message) {
+                self.held = Some(tag);
+                return Ok(Completion::ok());
+            }
+            self.send(1, ACK, &[&tag[..], &[0]].concat()).await?;
+        }
+        Ok(Completion::fail("held"))
     }
 
     /// Requeues the lock's message. A reject has no reply, so a following `basic.qos` serves as a barrier.
@@ -197,7 +212,7 @@ impl Connection {
 
 impl RabbitMq {
     fn queue(&self) -> String {
-        self.0.key(&self.0.op_set)
+        self.purpose.key(&self.purpose.op_set)
     }
 }
 
@@ -206,11 +221,11 @@ impl Protocol for RabbitMq {
     type Connection = Connection;
 
     async fn connect(&self, node: &Node) -> Result<Connection> {
-        Connection::open(self.0.connect(node, PORT).await?, &self.0.login).await
+        Connection::open(self.purpose.connect(node, PORT).await?, &self.purpose.login).await
     }
 
-    async fn set_up(&self, connection: &mut Connection) -> Result<()> {
-        let kind = if self.0.option("queue") == "mirrored" { "classic" } else { "quorum" };
+    async fn set_up(&self, connection: &mut Connection) -> Result<(), attempts::Failure> {
+        let kind = if self.purpose.option("queue") == "mirrored" { "classic" } else { "quorum" };
         let mut arguments = [short("x-queue-type"), vec![b'S'], long(kind.as_bytes())].concat();
         if kind == "quorum" {
             // RabbitMQ 4 drops a message after 20 deliveries by default. Version 3 has no value for "no limit".
@@ -219,9 +234,13 @@ impl Protocol for RabbitMq {
         const DURABLE: u8 = 2;
         let declare = [&[0, 0][..], &short(&self.queue()), &[DURABLE], &long(&arguments)].concat();
         connection.call(1, DECLARE, &declare, DECLARE_OK).await?;
-        if self.0.op_set == "mutex" {
-            let published = connection.publish(&self.queue(), b"null").await?;
-            ensure!(published.kind == Type::Ok, "the lock cannot be created: {published:?}");
+        if self.purpose.op_set == "mutex" {
+            let number = self.attempts.fetch_add(1, Ordering::Relaxed);
+            let published = connection.publish(&self.queue(), number.to_string().as_bytes()).await?;
+            if published.kind != Type::Ok {
+                return Err(anyhow::anyhow!("the lock cannot be created: {published:?}").into());
+            }
+            self.lock.get_or_init(|| number.into());
         }
         Ok(())
     }
@@ -236,7 +255,7 @@ impl Protocol for RabbitMq {
         match &*op.f {
             "enqueue" => connection.publish(&queue, op.value.to_string().as_bytes()).await,
             "dequeue" => Ok(Completion::value(connection.take(&queue).await?)),
-            "acquire" => connection.acquire(&queue).await,
+            "acquire" => connection.acquire(&queue, self.lock.get()).await,
             "release" => connection.release().await,
             _ => bail!("rabbitmq's client does not support {op}"),
         }

@@ -7,9 +7,10 @@ use anyhow::{Context as _, Result, anyhow};
 use async_trait::async_trait;
 use serde_json::Value;
 use squall_workloads::{Client, Completion, Node, Op};
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::TIMEOUT;
+use crate::systems::attempts::{Failure, SET_UP_MAX, repeat};
 
 /// The delay between connection attempts.
 const RETRY: Duration = Duration::from_millis(100);
@@ -25,9 +26,15 @@ pub(in crate::systems) trait Protocol: Send + Sync + 'static {
     /// Opens a fresh connection.
     async fn connect(&self, node: &Node) -> Result<Self::Connection>;
 
-    /// Creates the tables, queues or keys that the workload needs. Called once per run.
-    async fn set_up(&self, _connection: &mut Self::Connection) -> Result<()> {
+    /// Creates the tables, queues or keys that the workload needs. If it gets no answer, it is called again on another
+    /// connection while the first call still waits, and either call's requests may take effect late.
+    async fn set_up(&self, _connection: &mut Self::Connection) -> Result<(), Failure> {
         Ok(())
+    }
+
+    /// Whether [`set_up`](Protocol::set_up) is safe to repeat in that way.
+    fn has_idempotent_set_up(&self) -> bool {
+        true
     }
 
     /// Performs an operation. After an error its effect is unknown, and the connection is discarded.
@@ -88,9 +95,16 @@ impl<P: Protocol> Client for Connecting<P> {
     }
 
     async fn setup(&mut self) -> Result<()> {
-        self.ready().await?;
-        let protocol = self.protocol.clone();
-        protocol.set_up(self.connection().await?).await
+        let (protocol, node) = (&*self.protocol, self.node.as_ref().context("the client is not open")?);
+        let attempt = || async {
+            let connected = timeout(TIMEOUT, protocol.connect(node)).await;
+            let connected =
+                connected.map_err(|_| Failure::NotYet(anyhow!("connect timeout"), 3 * TIMEOUT))?;
+            let mut connection = connected.map_err(|error| Failure::NotYet(error, TIMEOUT))?;
+            protocol.set_up(&mut connection).await.map(|()| connection)
+        };
+        self.connection = Some(repeat(SET_UP_MAX, protocol.has_idempotent_set_up(), attempt).await?);
+        Ok(())
     }
 
     /// Retries connecting until `TIMEOUT`, because a system may accept connections a moment before it serves them.

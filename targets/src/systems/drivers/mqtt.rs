@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use anyhow::{Result, bail, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use async_trait::async_trait;
 use serde_json::{Value, json};
 use squall_workloads::{Client, Completion, Node, Op};
@@ -11,6 +11,7 @@ use tokio::time::timeout;
 
 use super::connecting::{Connecting, Protocol};
 use super::{Purpose, TIMEOUT};
+use crate::systems::attempts;
 use crate::systems::stream::Stream;
 
 pub(super) const PORT: u16 = 1883;
@@ -167,16 +168,15 @@ impl Protocol for Mqtt {
 
     /// Checks that a retained message can be published and read back. A broker may acknowledge a message that the user
     /// is not allowed to publish, and then drop it (MQTT-3.3.5-2).
-    async fn set_up(&self, connection: &mut Connection) -> Result<()> {
+    async fn set_up(&self, connection: &mut Connection) -> Result<(), attempts::Failure> {
         let topic = self.0.key("probe");
         connection.retain(&topic, b"1").await?;
         let found = timeout(TIMEOUT, connection.retained(&topic, &topic)).await.unwrap_or(Ok(Vec::new()))?;
-        ensure!(
-            !found.is_empty(),
+        found.first().context(
             "the broker did not return a retained message: it must retain messages, and let this user publish and \
-             subscribe below squall/"
-        );
-        connection.retain(&topic, b"").await
+             subscribe below squall/",
+        )?;
+        Ok(connection.retain(&topic, b"").await?)
     }
 
     async fn clean_up(&self, connection: &mut Connection) -> Result<bool> {

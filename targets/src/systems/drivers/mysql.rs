@@ -2,18 +2,17 @@
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
-use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
 use async_trait::async_trait;
 use squall_workloads::{Client, Completion, Node, Op};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
-use tokio::time::sleep;
 
 use super::Purpose;
 use super::connecting::{Connecting, Protocol};
 use super::scram;
 use super::sql::{self, Answer, Failure, Session};
+use crate::systems::attempts;
 use crate::systems::login::Login;
 use crate::systems::stream::{self, Stream};
 use crate::systems::tls::rsa;
@@ -44,9 +43,8 @@ const DEFINITE: [u16; 13] = [
     1064, 1146, // bad syntax; no such table
 ];
 
-/// The number of set-up attempts while a Galera node is not ready, and the delay between them.
-const SET_UP_TRIES: usize = 100;
-const SET_UP_PAUSE: Duration = Duration::from_millis(200);
+/// A ready Galera node may briefly return this error while another node joins.
+const NOT_READY: u16 = 1047;
 
 pub(super) fn client(purpose: Purpose) -> Result<Box<dyn Client>> {
     Ok(Box::new(Connecting::new(MySql(purpose))))
@@ -58,6 +56,8 @@ struct MySql(Purpose);
 struct Connection {
     stream: BufReader<Stream>,
     is_discarded: bool,
+    /// The code of the error with which the server refused the last statement.
+    refusal: Option<u16>,
 }
 
 /// A packet that is consumed from the front.
@@ -112,13 +112,6 @@ impl Packet {
         (number, format!("{number} {}", String::from_utf8_lossy(self.0.make_contiguous())))
     }
 
-    fn failure(&mut self) -> Failure {
-        match self.error() {
-            (number, why) if DEFINITE.contains(&number) => Failure::Refused(why),
-            (_, why) => anyhow::anyhow!(why).into(),
-        }
-    }
-
     /// Whether this is an EOF packet, which ends a list of columns or rows.
     fn is_end(&self) -> bool {
         self.first() == 0xfe && self.0.len() < 9
@@ -132,6 +125,12 @@ impl Connection {
 
     async fn send(&mut self, number: u8, body: &[u8]) -> std::io::Result<()> {
         self.stream.write_all(&framed(number, body)).await
+    }
+
+    fn failure(&mut self, mut packet: Packet) -> Failure {
+        let (number, why) = packet.error();
+        self.refusal = Some(number);
+        if DEFINITE.contains(&number) { Failure::Refused(why) } else { anyhow::anyhow!(why).into() }
     }
 
     /// Connects to a server and authenticates. With TLS, the server's certificate must be valid for `host`.
@@ -154,8 +153,11 @@ impl Connection {
             stream.write_all(&framed(number, &answer)).await?;
             number += 1;
         }
-        let mut connection =
-            Connection { stream: BufReader::new(login.secure(stream, host).await?), is_discarded: false };
+        let mut connection = Connection {
+            stream: BufReader::new(login.secure(stream, host).await?),
+            is_discarded: false,
+            refusal: None,
+        };
         let (user, password) = (login.user_or(USER), login.password());
         answer.extend(user.bytes().chain([0]));
         let proven = auth_response(NATIVE, password, &salt)?;
@@ -232,12 +234,13 @@ impl Session for Connection {
     }
 
     async fn query(&mut self, statement: &str) -> Result<Answer, Failure> {
+        self.refusal = None;
         let mut query = vec![3];
         query.extend(statement.bytes());
         self.send(0, &query).await?;
         let mut head = self.packet().await?;
         match head.first() {
-            0xff => return Err(head.failure()),
+            0xff => return Err(self.failure(head)),
             0 => {
                 head.bytes(1);
                 return Ok(Answer { changed: head.length().unwrap_or(0), ..Answer::default() });
@@ -253,7 +256,7 @@ impl Session for Connection {
                 return Ok(answer);
             }
             if row.first() == 0xff {
-                return Err(row.failure());
+                return Err(self.failure(row));
             }
             let mut value = || {
                 let length = row.length()?;
@@ -287,8 +290,15 @@ impl Protocol for MySql {
         Ok(connection)
     }
 
-    async fn set_up(&self, connection: &mut Connection) -> Result<()> {
-        set_up(connection, &self.0).await
+    async fn set_up(&self, connection: &mut Connection) -> Result<(), attempts::Failure> {
+        match sql::set_up(connection, &self.0).await {
+            Err(error) if connection.refusal == Some(NOT_READY) => Err(attempts::not_yet(error)),
+            result => Ok(result?),
+        }
+    }
+
+    fn has_idempotent_set_up(&self) -> bool {
+        sql::has_idempotent_set_up(&self.0)
     }
 
     async fn clean_up(&self, connection: &mut Connection) -> Result<bool> {
@@ -301,45 +311,5 @@ impl Protocol for MySql {
 
     fn is_usable(&self, connection: &Connection) -> bool {
         !connection.is_discarded
-    }
-}
-
-/// Runs the SQL set-up with retries: a ready Galera node may briefly return error 1047 while another node joins.
-async fn set_up(session: &mut impl Session, purpose: &Purpose) -> Result<()> {
-    for _ in 1..SET_UP_TRIES {
-        match sql::set_up(session, purpose).await {
-            Err(error) if error.to_string().contains(": 1047 ") => sleep(SET_UP_PAUSE).await,
-            result => return result,
-        }
-    }
-    sql::set_up(session, purpose).await
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// A server that answers its first statements with these errors.
-    struct Refusing(Vec<u16>);
-
-    #[async_trait]
-    impl Session for Refusing {
-        const IS_MYSQL: bool = true;
-
-        async fn query(&mut self, _: &str) -> Result<Answer, Failure> {
-            let Some(number) = self.0.pop() else { return Ok(Answer::default()) };
-            let packet = [&[0xff], &number.to_le_bytes()[..], b"#08S01refused"].concat();
-            Err(Packet(packet.into()).failure())
-        }
-
-        fn discard(&mut self) {}
-    }
-
-    #[tokio::test]
-    async fn the_set_up_is_tried_again_only_while_galera_is_not_ready() {
-        let purpose = Purpose::default();
-        set_up(&mut Refusing(vec![1047, 1047]), &purpose).await.unwrap();
-        let denied = set_up(&mut Refusing(vec![1142]), &purpose).await.unwrap_err();
-        assert!(denied.to_string().ends_with("1142 refused"), "{denied}");
     }
 }

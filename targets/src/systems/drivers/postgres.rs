@@ -14,6 +14,7 @@ use super::connecting::{Connecting, Protocol};
 use super::scram::{self, Scram};
 use super::sql::{self, Answer, Failure, Session};
 use super::{Purpose, TIMEOUT};
+use crate::systems::attempts;
 use crate::systems::http::Http;
 use crate::systems::login::Login;
 use crate::systems::stream::{self, Stream};
@@ -237,8 +238,12 @@ impl Protocol for Postgres {
         Ok(connection)
     }
 
-    async fn set_up(&self, connection: &mut Connection) -> Result<()> {
-        sql::set_up(connection, &self.purpose).await
+    async fn set_up(&self, connection: &mut Connection) -> Result<(), attempts::Failure> {
+        Ok(sql::set_up(connection, &self.purpose).await?)
+    }
+
+    fn has_idempotent_set_up(&self) -> bool {
+        sql::has_idempotent_set_up(&self.purpose)
     }
 
     async fn clean_up(&self, connection: &mut Connection) -> Result<bool> {

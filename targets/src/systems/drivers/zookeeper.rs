@@ -11,6 +11,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 
 use super::Purpose;
 use super::connecting::{CHANGED, Connecting, Protocol};
+use crate::systems::attempts;
 use crate::systems::login::Login;
 use crate::systems::stream::Stream;
 
@@ -182,13 +183,13 @@ impl Protocol for ZooKeeper {
         Session::open(self.0.connect(node, PORT).await?, &self.0.login).await
     }
 
-    async fn set_up(&self, session: &mut Session) -> Result<()> {
+    async fn set_up(&self, session: &mut Session) -> Result<(), attempts::Failure> {
         let whole = self.path("set");
         let ends = whole.match_indices('/').skip(1).map(|(at, _)| at).chain([whole.len()]);
         for end in ends {
             match session.create(&whole[..end], "").await? {
                 Ok(_) | Err(NODE_EXISTS) => {}
-                Err(refusal) => bail!("{} cannot be created ({refusal})", &whole[..end]),
+                Err(refusal) => Err(anyhow::anyhow!("{} cannot be created ({refusal})", &whole[..end]))?,
             }
         }
         Ok(())

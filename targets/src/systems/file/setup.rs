@@ -2,29 +2,55 @@
 
 use anyhow::{Result, anyhow};
 use squall_workloads::Node;
-use tokio::time::{Instant, sleep};
 
 use super::probe::{Probe, quote, without_secrets};
-use super::{FileTarget, StartTimeout, TRY_EVERY};
+use super::{FileTarget, StartTimeout};
 use crate::interface::Target as _;
+use crate::systems::attempts::{Failure, repeat};
 
 impl FileTarget {
     /// Repeats a step on a node until it succeeds or its time limit passes.
     pub(super) async fn run_setup_step(&self, step: &Probe, node: &Node) -> Result<()> {
         let limit = step.within().unwrap_or_else(|| self.ready_within());
-        let deadline = Instant::now() + limit;
-        loop {
+        let attempt = || async {
             let error = match self.prober.request(step, node.ip, &self.places(node), Some(limit)).await {
                 Ok(answer) if answer.is_yes => return Ok(()),
                 Ok(answer) => anyhow!("unexpected answer: {}", quote(answer.text, &self.secrets)),
                 Err(error) => error,
             };
-            if Instant::now() > deadline {
-                let text = format!("the set-up step `{}` failed: {error:#}", self.told(step, node));
-                return Err(anyhow!(without_secrets(text, &self.secrets))
-                    .context(StartTimeout("the cluster could not be set up".to_owned())));
-            }
-            sleep(TRY_EVERY).await;
-        }
+            Err(Failure::NotYet(error, limit))
+        };
+        // A command that takes long is usually still loading, and a second copy would only slow it down.
+        repeat(limit, !step.is_command(), attempt).await.map_err(|error| {
+            let text = format!("the set-up step `{}` failed: {error:#}", self.told(step, node));
+            anyhow!(without_secrets(text, &self.secrets))
+                .context(StartTimeout("the cluster could not be set up".to_owned()))
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    /// Regression: one unanswered request used up the whole time limit of its step.
+    #[tokio::test]
+    async fn an_unanswered_step_is_repeated() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let step = format!("[[setup]]\nurl = 'http://{}/'", listener.local_addr().unwrap());
+        let text = format!("process = [{{ name = 'db', argv = ['db'] }}]\nclient.driver = 'redis'\n{step}");
+        let target = FileTarget::parse(&text, ".".into()).unwrap();
+        tokio::spawn(async move {
+            let (_unanswered, (mut second, _)) = (listener.accept().await, listener.accept().await.unwrap());
+            second.read_u8().await.unwrap();
+            second.write_all(b"HTTP/1.1 204 No Content\r\n\r\n").await.unwrap();
+            // Keep both connections open, and refuse further ones.
+            drop(listener);
+            std::future::pending::<()>().await;
+        });
+        target.run_setup_step(&target.spec.setup[0], &Node::new("n1", [127, 0, 0, 1])).await.unwrap();
     }
 }

@@ -12,6 +12,7 @@ use squall_workloads::{Client, Completion, Node, Op};
 
 use super::attendant::{Line, Network, request_of};
 use super::message::{Message, client_name, node_id};
+use crate::systems::attempts;
 use crate::systems::drivers::connecting::{Connecting, Protocol};
 
 /// The op sets of all workloads that Maelstrom has.
@@ -207,7 +208,7 @@ impl Protocol for Clients {
     }
 
     /// For broadcast, sends the topology to all nodes, including those that restart later.
-    async fn set_up(&self, _connection: &mut Connection) -> Result<()> {
+    async fn set_up(&self, _connection: &mut Connection) -> Result<(), attempts::Failure> {
         if self.op_set != "broadcast" {
             return Ok(());
         }
@@ -215,7 +216,7 @@ impl Protocol for Clients {
         for node in self.network.nodes() {
             let answer = self.connect(&node).await?.ask(request_of(&self.topology)).await?;
             if let Answer::Error(_, error) = answer {
-                bail!("{} answered topology with {error}", node.name);
+                return Err(anyhow::anyhow!("{} answered topology with {error}", node.name).into());
             }
         }
         Ok(())

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use async_trait::async_trait;
@@ -18,6 +19,7 @@ use squall_workloads::{Client, Completion, Node, Op, OpSet};
 use super::super::{Purpose, TIMEOUT};
 use super::answers::{Answer, Patterns, is_pointer, select, shortened};
 use super::{CLEAN, Call, Returns, SETUP, Table, Template, undeclared};
+use crate::systems::attempts::{SET_UP_MAX, repeat};
 use crate::systems::http::{Failure, Http};
 
 pub(in crate::systems::drivers) const NAME: &str = "http";
@@ -156,9 +158,13 @@ fn header(name: &str, value: &str) -> Result<(HeaderName, HeaderValue)> {
 }
 
 pub(in crate::systems::drivers) fn client(purpose: Purpose) -> Result<Box<dyn Client>> {
-    let http = Http::without_redirects(purpose.declared.port.unwrap_or(PORT), TIMEOUT)?;
-    let http = http.at(purpose.endpoints.clone()).over(purpose.login.tls.clone());
+    let http = http(&purpose, TIMEOUT)?;
     Ok(Box::new(HttpClient { purpose: Arc::new(purpose), http, node: None, lost_node: false }))
+}
+
+fn http(purpose: &Purpose, timeout: Duration) -> Result<Http> {
+    let http = Http::without_redirects(purpose.declared.port.unwrap_or(PORT), timeout)?;
+    Ok(http.at(purpose.endpoints.clone()).over(purpose.login.tls.clone()))
 }
 
 #[derive(Clone)]
@@ -240,7 +246,12 @@ impl Client for HttpClient {
         if self.purpose.endpoints.are_given() {
             self.table()?.check_isolation()?;
         }
-        self.run_hook(SETUP).await.map(drop)
+        let Some(call) = self.table()?.call(SETUP, &[])? else { return Ok(()) };
+        let is_idempotent = call.template.targets().all(|(method, _)| method.is_idempotent());
+        let attempt = || async {
+            Ok(HttpClient { http: http(&self.purpose, SET_UP_MAX)?, ..self.clone() }.run_hook(SETUP).await?)
+        };
+        repeat(SET_UP_MAX, is_idempotent, attempt).await.map(drop)
     }
 
     /// Checks that the node answers a read and accepts the login. Any other answer will do, because `setup` may not

@@ -6,18 +6,17 @@ mod bson;
 mod wire;
 
 use std::net::SocketAddr;
-use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use async_trait::async_trait;
 use serde_json::{Value, json};
 use squall_history::CAS_MISMATCH;
 use squall_workloads::{Client, Completion, Node, Op};
-use tokio::time::{Instant, sleep};
 
 use self::wire::{Reply, Wire};
 use super::connecting::{Connecting, Protocol};
 use super::{Purpose, TIMEOUT};
+use crate::systems::attempts;
 use crate::systems::login::Login;
 
 pub(super) const PORT: u16 = 27017;
@@ -28,9 +27,6 @@ const COLLECTION: &str = "squall";
 
 /// The server-side timeout. It is slightly below the client's, so that the history records the server's error.
 const WAIT_MS: u64 = TIMEOUT.as_millis() as u64 - 500;
-
-/// The delay between set-up attempts.
-const SET_UP_PAUSE: Duration = Duration::from_millis(100);
 
 const NO_PRIMARY: &str = "the node knows no primary";
 
@@ -327,16 +323,13 @@ impl Protocol for MongoDb {
         Ok(Connection { own, primary, session, transactions: 0, is_outdated })
     }
 
-    /// Creates the collection, with retries, because a new primary refuses writes for a moment after its election.
-    async fn set_up(&self, connection: &mut Connection) -> Result<()> {
-        let deadline = Instant::now() + TIMEOUT;
-        loop {
-            let reply = self.administer(connection, "create", json!({})).await?;
-            match reply.code() {
-                Some(NAMESPACE_EXISTS) => return Ok(()),
-                Some(NOT_WRITABLE_PRIMARY) if Instant::now() < deadline => sleep(SET_UP_PAUSE).await,
-                _ => return reply.success().map(drop),
-            }
+    /// Creates the collection. A new primary refuses writes for a moment after its election.
+    async fn set_up(&self, connection: &mut Connection) -> Result<(), attempts::Failure> {
+        let reply = self.administer(connection, "create", json!({})).await?;
+        match reply.code() {
+            Some(NAMESPACE_EXISTS) => Ok(()),
+            Some(NOT_WRITABLE_PRIMARY) => reply.success().map(drop).map_err(attempts::not_yet),
+            _ => Ok(reply.success().map(drop)?),
         }
     }
 

@@ -7,7 +7,7 @@ pub(super) mod maintenance;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Context as _, Result, anyhow, bail};
 use async_trait::async_trait;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
@@ -21,6 +21,7 @@ use tokio::time::{Instant, sleep};
 use self::log::Reader;
 use super::Purpose;
 use super::connecting::{CHANGED, Connecting, Protocol};
+use crate::systems::attempts;
 use crate::systems::login::Login;
 use crate::systems::stream::{self, Stream};
 
@@ -29,8 +30,6 @@ pub(super) const OP_SETS: &[&str] = &["register", "register-delete", "set", "log
 
 /// The number of set elements that are requested in one batch.
 const AT_ONCE: usize = 500;
-/// How long a new cluster may take to create a stream.
-const CREATE_MAX: Duration = Duration::from_secs(4);
 
 /// How long the server must keep answering "stream not found" until the stream counts as lost. A cluster may give that
 /// answer for a moment while it elects a leader.
@@ -268,11 +267,10 @@ impl Protocol for Nats {
         Connection::open(stream, &self.0.endpoints.host(node), &self.0.run, &self.0.login).await
     }
 
-    async fn set_up(&self, connection: &mut Connection) -> Result<()> {
+    async fn set_up(&self, connection: &mut Connection) -> Result<(), attempts::Failure> {
         let stream = self.stream();
         let mut replicas = replicas(self.0.option("replicas"))?;
         let kept = if ["set", "log"].contains(&self.0.op_set.as_str()) { -1 } else { 1 };
-        let deadline = Instant::now() + CREATE_MAX;
         loop {
             let config = json!({
                 "name": stream, "subjects": [self.subject(">")], "num_replicas": replicas, "storage": "file",
@@ -283,12 +281,10 @@ impl Protocol for Nats {
             if answer["config"].is_object() {
                 return Ok(());
             }
-            if error(&answer) == ONE_SERVER {
-                replicas = 1;
-                continue;
+            if error(&answer) != ONE_SERVER || replicas == 1 {
+                return Err(attempts::not_yet(anyhow!("the stream cannot be created: {answer}")));
             }
-            anyhow::ensure!(Instant::now() < deadline, "the stream cannot be created: {answer}");
-            sleep(Duration::from_millis(200)).await;
+            replicas = 1;
         }
     }
 

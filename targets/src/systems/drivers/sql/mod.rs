@@ -82,7 +82,19 @@ pub(super) async fn must<S: Session>(session: &mut S, statement: &str) -> Result
     }
 }
 
-/// Creates the table, and the accounts for the bank workload.
+/// Whether the set-up changes nothing when it takes effect again. Each statement of a target file must say so itself.
+pub(super) fn has_idempotent_set_up(purpose: &Purpose) -> bool {
+    let declared = from_file::table(purpose).and_then(|table| from_file::hook(&table, SETUP).ok());
+    let text = declared.unwrap_or_default().join(";").to_uppercase();
+    text.split(';').map(str::trim).all(|statement| {
+        statement.is_empty()
+            || statement.starts_with("CREATE") && statement.contains("IF NOT EXISTS")
+            || statement.starts_with("INSERT") && statement.ends_with("DO NOTHING")
+            || statement.starts_with("INSERT IGNORE")
+    })
+}
+
+/// Creates the table, and the accounts for the bank workload. A late repetition leaves the balances alone.
 pub(super) async fn set_up<S: Session>(session: &mut S, purpose: &Purpose) -> Result<()> {
     if let Some(table) = from_file::table(purpose) {
         if purpose.endpoints.are_given() {
@@ -99,7 +111,7 @@ pub(super) async fn set_up<S: Session>(session: &mut S, purpose: &Purpose) -> Re
         vec![format!("CREATE TABLE IF NOT EXISTS squall (k {key} PRIMARY KEY, v TEXT NOT NULL)")];
     if purpose.op_set == "bank" {
         let accounts = (0..ACCOUNTS)
-            .map(|account| upsert::<S>(&account_key(purpose, account), &BALANCE.to_string(), Change::Set));
+            .map(|account| upsert::<S>(&account_key(purpose, account), &BALANCE.to_string(), Change::Keep));
         statements.extend(accounts);
     }
     for statement in statements {
@@ -316,6 +328,8 @@ fn account_key(purpose: &Purpose, account: i64) -> String {
 /// The update that an upsert applies if the key already exists.
 #[derive(Clone, Copy)]
 enum Change {
+    /// An existing value stays.
+    Keep,
     Set,
     Append,
     Add,
@@ -324,11 +338,13 @@ enum Change {
 fn upsert<S: Session>(key: &str, value: &str, change: Change) -> String {
     let insert = format!("INSERT INTO squall (k, v) VALUES ({}, {})", quoted::<S>(key), quoted::<S>(value));
     let (conflict, new) = match (S::IS_MYSQL, change) {
+        (false, Change::Keep) => return insert + " ON CONFLICT (k) DO NOTHING",
         (false, Change::Set) => ("ON CONFLICT (k) DO UPDATE SET", "EXCLUDED.v"),
         (false, Change::Append) => ("ON CONFLICT (k) DO UPDATE SET", "squall.v || ',' || EXCLUDED.v"),
         (false, Change::Add) => {
             ("ON CONFLICT (k) DO UPDATE SET", "(squall.v::bigint + EXCLUDED.v::bigint)::text")
         }
+        (true, Change::Keep) => ("ON DUPLICATE KEY UPDATE", "v"),
         (true, Change::Set) => ("ON DUPLICATE KEY UPDATE", "VALUES(v)"),
         (true, Change::Append) => ("ON DUPLICATE KEY UPDATE", "CONCAT(v, ',', VALUES(v))"),
         (true, Change::Add) => ("ON DUPLICATE KEY UPDATE", "CAST(v AS SIGNED) + CAST(VALUES(v) AS SIGNED)"),
