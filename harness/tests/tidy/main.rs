@@ -5,6 +5,7 @@ mod files;
 mod harness;
 mod packages;
 mod ports;
+mod procfs;
 mod product;
 mod skips;
 mod sources;
