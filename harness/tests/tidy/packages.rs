@@ -1,9 +1,11 @@
 //! The dependencies between our packages, and the licences of all others.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::process::Command;
 
 use serde_json::Value;
+
+use crate::sources::assert_none;
 
 /// Each package, and the workspace packages that it may depend on. `squall-refkv` is a black box: only the binary
 /// includes it, and it depends on no other workspace package.
@@ -110,4 +112,24 @@ fn the_release_build_is_optimized_throughout() {
     let manifest: toml::Table = text.parse().expect("TOML");
     let release = manifest["profile"]["release"].to_string();
     assert!(!release.contains("opt-level"), "`release` keeps cargo's level for every package: {release}");
+}
+
+/// README's two commands share one build only if the tests turn on no further feature of the product's dependencies.
+#[test]
+fn the_tests_use_the_build_of_the_product() {
+    let packages = |selection: &[&str]| {
+        let mut tree = Command::new(env!("CARGO"));
+        tree.current_dir(env!("CARGO_MANIFEST_DIR")).args(selection);
+        let output =
+            tree.args(["--locked", "--prefix=none", "--format={p} {f}"]).output().expect("cargo runs");
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        let lines = String::from_utf8(output.stdout).expect("text");
+        BTreeSet::from_iter(lines.lines().map(|line| line.trim_end_matches(" (*)").to_owned()))
+    };
+    let (product, tests) = (packages(&["tree", "--edges=no-dev"]), packages(&["tree", "--workspace"]));
+    assert!(product.len() > 100, "the dependencies were not found");
+    assert_none(
+        "Enable the tests' features in the workspace's manifest",
+        product.difference(&tests).cloned(),
+    );
 }
