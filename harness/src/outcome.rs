@@ -4,6 +4,7 @@ use anyhow::{Context as _, Result};
 use serde::{Deserialize, Serialize};
 use squall_checkers::history::FinalRecovery;
 use squall_checkers::{Anomaly, History, Type, Verdict};
+use squall_nemeses::CannotRun;
 use squall_results::{Determinism, PointHit, Report, RunData, seed_hex};
 
 /// The result of a test. Its JSON form is the document that `squall test`, `demo` and `check` print with `--json`.
@@ -124,10 +125,18 @@ pub(crate) enum Document {
     /// The run ended with an error. Only a child of the runner prints this.
     Failed {
         error: String,
+        /// The kind of fault that the run refused to start with, if that is the error.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        refused_fault: Option<String>,
     },
 }
 
 impl Document {
+    pub(crate) fn failed(error: &anyhow::Error) -> Document {
+        let refused_fault = error.downcast_ref::<CannotRun>().map(|refused| refused.kind.clone());
+        Document::Failed { error: format!("{error:#}"), refused_fault }
+    }
+
     /// Prints the document. Keys are sorted, as in all other documents.
     pub(crate) fn print(&self) -> Result<()> {
         println!("{:#}", serde_json::to_value(self)?);

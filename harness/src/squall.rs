@@ -1,6 +1,7 @@
 //! The registry of targets, workloads, nemeses and checkers, by name.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use squall_checkers::Unknown;
 use squall_checkers::registry as checkers;
@@ -8,6 +9,7 @@ pub use squall_checkers::registry::CheckerEntry;
 use squall_nemeses::registry as nemeses;
 pub use squall_nemeses::registry::Entry as NemesisEntry;
 use squall_nemeses::{Schedule, Setting};
+use squall_results::RunConfig;
 use squall_targets::Target;
 use squall_targets::systems::file::{FileTarget, file_of};
 use squall_targets::target;
@@ -136,6 +138,12 @@ impl Squall {
         setting: &Setting,
     ) -> anyhow::Result<Schedule> {
         Schedule::of_file(name, text, setting, &self.nemeses)
+    }
+
+    /// Whether the schedule of a stored run aims faults at whichever node leads.
+    pub(crate) fn follows_leader(&self, run: &RunConfig) -> bool {
+        let setting = Setting::of(None, run.nodes.len(), Duration::from_secs(1));
+        self.schedule_of_file("", &run.schedule, &setting).is_ok_and(|schedule| schedule.follows_leader())
     }
 
     pub(crate) fn find_checker(&self, name: &str) -> Result<&CheckerEntry, Unknown> {

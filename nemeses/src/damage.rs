@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Deserialize as _;
-use squall_history::{Crash, FaultEvent, Phase, Receipt, node_names};
+use squall_history::{Crash, Effects, FaultEvent, Phase, node_names};
 
 use crate::faults::{Act, DiskProfile, FilesArgs};
 
@@ -16,24 +16,25 @@ use crate::faults::{Act, DiskProfile, FilesArgs};
 pub fn damaged(journal: &[FaultEvent]) -> BTreeMap<String, String> {
     let (mut damaged, mut unsaved) = (BTreeMap::new(), BTreeSet::new());
     for event in journal.iter().filter(|event| event.phase == Phase::Injected) {
-        match event.fault.as_str() {
-            "files" => {
-                let affected = event.nodes.iter().filter(|node| has(event, node, "file"));
-                damaged.extend(affected.map(|node| (node.clone(), "its files were damaged".to_owned())));
+        let effects = event.effects();
+        if effects.contains(Effects::WIPES) {
+            for node in affected(event, "new_pids") {
+                damaged.remove(node);
+                unsaved.remove(node);
             }
-            "disk" if fails_fsyncs(journal, event) => unsaved.extend(event.nodes.iter().cloned()),
-            "power" => {
-                let affected = event.nodes.iter().filter(|node| unsaved.contains(*node));
-                let how = "its power failed after fsyncs had failed";
-                damaged.extend(affected.map(|node| (node.clone(), how.to_owned())));
-            }
-            "replace" => {
-                for node in event.nodes.iter().filter(|node| has(event, node, "new_pids")) {
-                    damaged.remove(node);
-                    unsaved.remove(node);
-                }
-            }
-            _ => {}
+        }
+        if effects.contains(Effects::DAMAGES_FILES) {
+            damaged.extend(
+                affected(event, "file").map(|node| (node.clone(), "its files were damaged".to_owned())),
+            );
+        }
+        if effects.contains(Effects::FAILS_DISK) && fails_fsyncs(journal, event) {
+            unsaved.extend(event.nodes.iter().cloned());
+        }
+        if effects.contains(Effects::LOSES_UNSYNCED) {
+            let affected = event.nodes.iter().filter(|node| unsaved.contains(*node));
+            let how = "its power failed after fsyncs had failed";
+            damaged.extend(affected.map(|node| (node.clone(), how.to_owned())));
         }
     }
     damaged
@@ -44,11 +45,17 @@ pub fn damaged(journal: &[FaultEvent]) -> BTreeMap<String, String> {
 #[doc(hidden)]
 pub fn awaiting_restart(journal: &[FaultEvent]) -> BTreeMap<String, String> {
     let mut awaiting = BTreeMap::new();
-    for event in journal.iter().filter(|event| event.phase == Phase::Healed) {
-        if event.fault == "disk" && disk_profile(journal, event).is_some_and(|profile| fails(&profile)) {
+    for event in journal {
+        let effects = event.effects();
+        let has_started = match event.phase {
+            Phase::Healed => effects.contains(Effects::KILL),
+            _ => effects.contains(Effects::RESTARTS) && event.receipt.as_ref().is_some_and(|it| it.confirmed),
+        };
+        let has_failed = event.phase == Phase::Healed && effects.contains(Effects::FAILS_DISK);
+        if has_failed && disk_profile(journal, event).is_none_or(|profile| fails(&profile)) {
             let why = "its disk had failed, and it was not restarted since";
             awaiting.extend(event.nodes.iter().map(|node| (node.clone(), why.to_owned())));
-        } else if ["kill", "term", "power"].contains(&event.fault.as_str()) {
+        } else if has_started {
             awaiting.retain(|node, _| !event.nodes.contains(node));
         }
     }
@@ -74,9 +81,8 @@ pub fn forgotten(journal: &[FaultEvent], nodes: usize) -> Option<String> {
             Act::Truncate(_) => (Phase::Injected, "file", "files:truncate"),
             Act::Flip(_) | Act::Copy(_) => continue,
         };
-        if event.fault == "files" && event.phase == phase {
-            let affected = event.nodes.iter().filter(|node| has(event, node, measured));
-            forgetful.entry(what).or_default().extend(affected.map(String::as_str));
+        if event.phase == phase && event.effects().contains(Effects::DAMAGES_FILES) {
+            forgetful.entry(what).or_default().extend(affected(event, measured).map(String::as_str));
         }
     }
     forgetful.retain(|_, nodes| !nodes.is_empty());
@@ -94,32 +100,13 @@ pub fn forgotten(journal: &[FaultEvent], nodes: usize) -> Option<String> {
     })
 }
 
-/// The faults that never justify a process exiting. All others may: `disk`, `memory`, `membership`, `replace`, `flags`,
-/// and faults defined in other crates.
-const NO_REASON_TO_STOP: [&str; 15] = [
-    "partition",
-    "packets",
-    "regions",
-    "clock",
-    "pause",
-    "slow",
-    "cpu",
-    "kill",
-    "term",
-    "power",
-    "restart",
-    "rolling",
-    "crash-loop",
-    "leader",
-    "maintenance",
-];
-
 /// How long after the healing of a fault a process may still stop because of it.
 const CRASH_WINDOW_NS: u64 = 5_000_000_000;
 
 /// The fault that justifies this crash, in words. `None` if no fault in the journal explains the crash.
+/// `declared` has the effects of each kind of fault: the journal lacks them while an injection is under way.
 #[doc(hidden)]
-pub fn excuse(journal: &[FaultEvent], crash: &Crash) -> Option<String> {
+pub fn excuse(journal: &[FaultEvent], declared: &[(String, Effects)], crash: &Crash) -> Option<String> {
     let before: Vec<FaultEvent> =
         journal.iter().filter(|event| event.time_ns <= crash.time_ns).cloned().collect();
     if let Some(how) = damaged(&before).remove(&crash.node) {
@@ -130,13 +117,15 @@ pub fn excuse(journal: &[FaultEvent], crash: &Crash) -> Option<String> {
             event.id == intent.id && matches!(event.phase, Phase::Healed | Phase::Failed)
         };
         let ended_ns = before.iter().find(end).map(|event| event.time_ns);
-        let is_reason = match intent.fault.as_str() {
-            // An I/O error justifies an exit, but not a segmentation fault.
-            "disk" => crash.signal.as_deref() != Some("SIGSEGV"),
-            // The target may hit the damage before the injection is recorded in the journal.
-            "files" => ended_ns.is_none(),
-            fault => !NO_REASON_TO_STOP.contains(&fault),
+        let Some((_, effects)) = declared.iter().find(|(kind, _)| *kind == intent.fault) else {
+            return false;
         };
+        // The target may hit damage before the injection is recorded in the journal.
+        let is_damaging = effects.contains(Effects::DAMAGES_FILES) && ended_ns.is_none();
+        // An I/O error justifies an exit, but not a segmentation fault.
+        let is_bug = effects.contains(Effects::FAILS_DISK) && crash.signal.as_deref() == Some("SIGSEGV");
+        let is_reason =
+            is_damaging || (effects.intersects(Effects::MAY_EXIT | Effects::UNDECLARED) && !is_bug);
         is_reason && ended_ns.is_none_or(|ended_ns| crash.time_ns <= ended_ns + CRASH_WINDOW_NS)
     };
     let mut intents =
@@ -158,15 +147,22 @@ fn arguments<'a>(journal: &'a [FaultEvent], event: &FaultEvent) -> Option<&'a se
     journal.iter().find(intent).map(|intent| &intent.args)
 }
 
-/// Whether the event's receipt has a non-zero measurement named `what` for the node.
-fn has(event: &FaultEvent, node: &str, what: &str) -> bool {
-    let measured = |receipt: &Receipt| receipt.measured.get(node)?.get(what).cloned();
-    event.receipt.as_ref().and_then(measured).is_some_and(|measured| measured != 0)
+/// The nodes for which the event's receipt has a non-zero measurement named `what`. A confirmed receipt that measures
+/// no node in particular counts for all its nodes.
+fn affected<'a>(event: &'a FaultEvent, what: &'a str) -> impl Iterator<Item = &'a String> {
+    let of = |node: &String| event.receipt.as_ref()?.measured.get(node);
+    let is_confirmed = event.receipt.as_ref().is_some_and(|receipt| receipt.confirmed);
+    let is_general = is_confirmed && event.nodes.iter().all(|node| of(node).is_none());
+    event
+        .nodes
+        .iter()
+        .filter(move |node| is_general || of(node).and_then(|it| it.get(what)).is_some_and(|it| it != 0))
 }
 
 #[cfg(test)]
 mod tests {
     use serde_json::{Value, json};
+    use squall_history::Receipt;
 
     use super::*;
 
@@ -203,6 +199,22 @@ mod tests {
         assert_eq!(awaiting(&[fault("kill", Value::Null), disk("room=0MiB")]), 2);
         assert_eq!(awaiting(&[disk("eio-write=5%"), fault("kill", Value::Null)]), 0);
         assert_eq!(awaiting(&[disk("slow-fsync=5ms")]), 0);
+        for restart in ["restart", "rolling", "crash-loop", "flags", "replace"] {
+            assert_eq!(awaiting(&[disk("eio-write=5%"), fault(restart, Value::Null)]), 0, "{restart}");
+        }
+    }
+
+    #[test]
+    fn a_users_fault_damages_and_wipes_nodes_as_it_declares() {
+        let injected = |effects: Effects| FaultEvent {
+            phase: Phase::Injected,
+            fault: "own".into(),
+            nodes: vec!["n1".into()],
+            receipt: Some(Receipt::confirmed("done").with(Effects::KEY, effects)),
+            ..FaultEvent::default()
+        };
+        assert_eq!(damaged(&[Effects::DAMAGES_FILES, Effects::KILL].map(injected)).len(), 1);
+        assert_eq!(damaged(&[Effects::DAMAGES_FILES, Effects::WIPES].map(injected)).len(), 0);
     }
 
     #[test]
@@ -235,6 +247,8 @@ mod tests {
             ("memory", "n1", 1, "SIGSEGV", true),
             ("kill", "n1", 1, "SIGABRT", false),
             ("partition", "n1", 1, "SIGABRT", false),
+            ("hold", "n1", 1, "SIGABRT", false),
+            ("own", "n1", 1, "SIGABRT", true),
             ("files", "n1", 60, "SIGABRT", true),
             ("files", "n2", 1, "SIGABRT", false),
         ] {
@@ -242,7 +256,11 @@ mod tests {
             (crash.node, crash.time_ns, crash.signal) =
                 (node.into(), time_s * 1_000_000_000, Some(signal.into()));
             let journal = journal(&[(fault, Value::Null, [json!({"file": "wal"}), Value::Null])]);
-            assert_eq!(excuse(&journal, &crash).is_some(), is_excused, "{fault}: {crash:?}");
+            assert_eq!(
+                excuse(&journal, &[(fault.into(), Effects::of_name(fault))], &crash).is_some(),
+                is_excused,
+                "{fault}: {crash:?}"
+            );
         }
     }
 

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use rand_chacha::ChaCha8Rng;
 use serde_json::Value;
-use squall_history::Unknown;
+use squall_history::Effects;
 use squall_targets::Target;
 
 pub use crate::faults::settings::Named;
@@ -57,6 +57,17 @@ impl Entry {
         let package = (self.build)(None, setting)?;
         let draw = self::nodes(Some(nodes), &[], setting)?;
         Ok(package.map(|package| Package { draw, ..package }))
+    }
+
+    /// The nemesis without settings, as built for a target that has every capability. `None` if it injects no fault.
+    #[doc(hidden)]
+    pub fn nemesis(&self) -> Option<Box<dyn Nemesis>> {
+        Some((self.build)(None, &Setting::of(None, 5, Duration::from_secs(1))).ok()??.nemesis)
+    }
+
+    /// The effects that the nemesis declares.
+    pub fn effects(&self) -> Effects {
+        self.nemesis().map_or(Effects::UNDECLARED, |nemesis| nemesis.effects())
     }
 
     /// The entry's row in a Markdown table of faults, without a trailing newline: name, mechanism, receipt, healing.
@@ -115,13 +126,6 @@ impl Setting {
 }
 
 impl Package {
-    /// The package for one item of a list, such as `partition:n1`. `None` if the item injects no fault.
-    #[doc(hidden)]
-    pub fn of_item(item: &str, setting: &Setting, known: &[Entry]) -> Result<Option<Package>> {
-        let (entry, parameter) = parse(item, known)?;
-        entry.package(parameter, setting)
-    }
-
     /// A package that alternates between injecting a value from `draw` and healing.
     pub fn new(nemesis: impl Nemesis + 'static, interval: Duration, draw: Draw) -> Package {
         let name = nemesis.fault().to_owned();
@@ -162,25 +166,4 @@ pub fn items(list: &str) -> impl Iterator<Item = &str> {
         c == ',' && depth == 0
     };
     list.split(outside).map(str::trim)
-}
-
-/// Splits `NAME[:SETTINGS][@NODES]` into an entry of `known` and its parameter: `halves`, `loss=5%@one`, `@one`.
-pub(crate) fn parse<'a, 'b>(item: &'b str, known: &'a [Entry]) -> Result<(&'a Entry, Option<&'b str>)> {
-    ensure!(
-        !item.is_empty(),
-        "a nemesis is missing: write a list such as partition,kill, or none for no faults"
-    );
-    let (name, rest) = item.split_at(item.find([':', '@']).unwrap_or(item.len()));
-    let Some(entry) = known.iter().find(|entry| entry.name == name) else {
-        return Err(Unknown::new("nemesis", name, known.iter().map(|entry| entry.name)).into());
-    };
-    let parameter = if rest.is_empty() { None } else { Some(rest.strip_prefix(':').unwrap_or(rest)) };
-    ensure!(!rest.starts_with(':') || !entry.parameters.is_empty(), "{name} takes no parameter");
-    Ok((entry, parameter))
-}
-
-/// Whether this text names a fault that can be injected in this setting.
-pub(crate) fn suits(text: &str, setting: &Setting, known: &[Entry]) -> bool {
-    parse(text, known)
-        .is_ok_and(|(entry, parameter)| matches!((entry.build)(parameter, setting), Ok(Some(_))))
 }

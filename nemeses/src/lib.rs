@@ -21,10 +21,12 @@ mod recovery;
 pub mod registry;
 mod runner;
 mod schedule;
+mod spec;
 mod start;
 mod streams;
 #[cfg(test)]
 mod testing;
+mod variants;
 mod words;
 
 #[doc(hidden)]
@@ -61,4 +63,11 @@ pub use schedule::{
 };
 #[doc(inline)]
 pub use squall_faults as faults;
-pub use squall_history::{FaultEvent, Phase, Receipt};
+pub use squall_history::{Effects, FaultEvent, Phase, Receipt};
+#[doc(hidden)]
+pub use {
+    kinds::maintenance::maintenance_errors,
+    schedule::CannotRun,
+    spec::FaultSpec,
+    variants::{Aim, Variants},
+};

@@ -9,14 +9,15 @@ use futures_util::future::join_all;
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
-use squall_history::Receipt;
 use squall_history::node_names::{FEW, order};
 use squall_history::text::count;
+use squall_history::{Effects, Receipt};
 use squall_targets::{BroughtUp, Cluster, NodeHandle, Target};
 use tokio::time::timeout;
 
 use crate::injection::{Injection, nothing};
 use crate::nodes::{CHOICES, NodeChoice, with_remark};
+use crate::variants::{Aim, Variants};
 use crate::words;
 
 /// The time-out of a node's health check, which runs before an injection and after healing.
@@ -41,7 +42,7 @@ tokio::task_local! {
 ///
 /// ```
 /// use async_trait::async_trait;
-/// use squall_nemeses::{Nemesis, Plan, Receipt, Scene};
+/// use squall_nemeses::{Effects, Nemesis, Plan, Receipt, Scene};
 ///
 /// struct Hiccup;
 ///
@@ -49,6 +50,10 @@ tokio::task_local! {
 /// impl Nemesis for Hiccup {
 ///     fn fault(&self) -> &str {
 ///         "hiccup"
+///     }
+///
+///     fn effects(&self) -> Effects {
+///         Effects::PAUSES
 ///     }
 ///
 ///     async fn inject(&mut self, plan: &Plan, on: &Scene<'_>) -> anyhow::Result<Receipt> {
@@ -78,6 +83,20 @@ pub trait Nemesis: Send {
     /// Whether the fault pauses its nodes, so that other faults would have no effect on them.
     fn pauses(&self) -> bool {
         false
+    }
+
+    /// The effects of its faults. They are recorded with each fault, and decide, for example, whether a value that
+    /// vanishes is a lost write and whether a crash is excused.
+    ///
+    /// The default is [`Effects::UNDECLARED`], with [`Effects::PAUSES`] if [`pauses`](Nemesis::pauses) says so.
+    fn effects(&self) -> Effects {
+        Effects::UNDECLARED | if self.pauses() { Effects::PAUSES } else { Effects::empty() }
+    }
+
+    /// The settings and targets with which a hunt tries the fault.
+    #[doc(hidden)]
+    fn variants(&self) -> Variants {
+        Variants::on(&[Aim::Default])
     }
 
     /// Checks, before the run begins, that the fault can be injected here. Changes nothing.
@@ -110,30 +129,33 @@ pub trait Nemesis: Send {
     async fn heal(&mut self, on: &Scene<'_>) -> Result<Receipt>;
 }
 
+/// Implements the methods that describe a nemesis, for a wrapper around the nemesis `$inner`.
+macro_rules! describe_as_inner {
+    ($this:ident => $inner:expr) => {
+        describe_as_inner! { $this => $inner;
+            fault() -> &str,
+            ops() -> $crate::Ops,
+            stacks() -> bool,
+            pauses() -> bool,
+            effects() -> $crate::Effects,
+            variants() -> $crate::Variants,
+            parameter(plan: &Plan) -> Option<String>
+        }
+    };
+    ($this:ident => $inner:expr; $($method:ident($($name:ident: $type:ty)?) -> $result:ty),*) => {
+        $(fn $method(&$this $(, $name: $type)?) -> $result {
+            $inner.$method($($name)?)
+        })*
+    };
+}
+pub(crate) use describe_as_inner;
+
 #[async_trait]
 impl Nemesis for Box<dyn Nemesis> {
-    fn fault(&self) -> &str {
-        (**self).fault()
-    }
-
-    fn ops(&self) -> Ops {
-        (**self).ops()
-    }
-
-    fn stacks(&self) -> bool {
-        (**self).stacks()
-    }
-
-    fn pauses(&self) -> bool {
-        (**self).pauses()
-    }
+    describe_as_inner!(self => **self);
 
     async fn probe(&mut self, on: &Scene<'_>) -> Result<()> {
         (**self).probe(on).await
-    }
-
-    fn parameter(&self, plan: &Plan) -> Option<String> {
-        (**self).parameter(plan)
     }
 
     async fn plan(&mut self, value: &Value, on: &Scene<'_>, rng: &mut ChaCha8Rng) -> Result<Plan> {

@@ -34,10 +34,14 @@ impl Presets {
                 .with_context(|| format!("{text} ({name} is {settings})"));
         }
         if !text.contains('=') {
-            let unknown = Unknown::new(self.noun, text, self.known.iter().map(|(name, _)| *name));
+            let unknown = Unknown::new(self.noun, text, self.names());
             bail!("{unknown}, or settings such as {}", self.such_as);
         }
         text.parse()
+    }
+
+    pub(crate) fn names(&self) -> impl Iterator<Item = &'static str> + use<> {
+        self.known.iter().map(|(name, _)| *name)
     }
 
     /// One of the names at random.

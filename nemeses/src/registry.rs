@@ -40,19 +40,21 @@ pub static ALL: [Entry; 21] = [
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::entry::{items, parse};
+    use crate::FaultSpec;
+    use crate::entry::items;
 
     #[test]
     fn a_name_is_split_from_its_parameter() {
-        let parsed = |text| parse(text, &ALL).map(|(entry, parameter)| (entry.name, parameter)).unwrap();
-        assert_eq!(parsed("partition:halves"), ("partition", Some("halves")));
+        let parsed =
+            |text| FaultSpec::parse(text, &ALL).map(|fault| (fault.entry.name, fault.parameter)).unwrap();
+        assert_eq!(parsed("partition:halves"), ("partition", Some("halves".into())));
         assert_eq!(parsed("kill"), ("kill", None));
         assert!(items("partition:{n1,n2|n3}+reset, kill").eq(["partition:{n1,n2|n3}+reset", "kill"]));
     }
 
     #[test]
     fn mistakes_are_explained() {
-        let error = |text| parse(text, &ALL).unwrap_err().to_string();
+        let error = |text| FaultSpec::parse(text, &ALL).unwrap_err().to_string();
         let typo = error("partiton");
         assert!(
             typo.starts_with(

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use squall_history::sentence::{Mark, Meaning, Part, Sentence};
 use squall_history::{Valid, Value};
 
-use crate::{ListedRun, Run, RunStatus, Store, Totals};
+use crate::{ListedRun, Run, RunConfig, RunStatus, Store, Totals};
 
 #[deprecated(note = "use `RunStatus`")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -18,6 +18,14 @@ pub enum Status {
     Invalid,
     Unknown,
     Incomplete,
+}
+
+impl RunConfig {
+    /// Earlier versions recorded a cut-off only as one of these notes. The texts are part of their file format.
+    pub(crate) fn has_cut_off_note(&self) -> bool {
+        const STARTS: [&str; 2] = ["The run was interrupted", "The run was cut short"];
+        self.notes.iter().any(|note| STARTS.iter().any(|start| note.starts_with(start)))
+    }
 }
 
 fn status(status: RunStatus) -> Status {

@@ -63,11 +63,14 @@ pub use excerpt::{EventCount, Omitted};
 pub use format::FileFormat;
 #[doc(hidden)]
 pub use journal::crash::Crash;
+pub use journal::effects::Effects;
 pub use journal::event::{FaultEvent, Phase, Receipt};
 pub use journal::faults::{Fault, FaultCount, FaultSummary, faults};
 #[doc(hidden)]
 pub use journal::recovery::Silence;
 pub use journal::recovery::{Expected, FinalRecovery, Recovery};
+#[doc(hidden)]
+pub use journal::{effects::JournalEffects, fault_names};
 #[doc(hidden)]
 pub use meaning::keying::{Keying, Kind, PEEKS, adds};
 pub use meaning::keys::oks_by_key;

@@ -71,7 +71,7 @@ pub(super) fn child(squall: &Squall, flags: &[String], store: &Store, shortcuts:
         Mode { json: shortcuts.hold_at.is_none(), quiet: true, hold: false, is_child: true, shortcuts };
     let spec = TestSpec::from_flags(flags).map_err(|error| BadArgument(error.to_string()).into());
     spec.and_then(|spec| test(squall, &spec, store, mode)).or_else(|error| {
-        Document::Failed { error: format!("{error:#}") }.print()?;
+        Document::failed(&error).print()?;
         Err(error)
     })
 }
@@ -125,16 +125,14 @@ pub(super) fn test(squall: &Squall, spec: &TestSpec, store: &Store, mode: Mode) 
         OwnKeys::warn_of_those_left_on(store, running.addresses());
     }
     if let Faults::Replay(run) = &spec.faults
-        && store.find(run)?.config()?.schedule.contains("leader")
+        && squall.follows_leader(&store.find(run)?.config()?)
     {
         eprintln!(
             "warning  a replay hits the same nodes, and another one may lead now: squall rerun {run} \
              follows the leader"
         );
     }
-    let wants_primaries =
-        spec.faults.list().into_iter().chain([&*plan.config.schedule]).any(|text| text.contains("primaries"));
-    if wants_primaries && plan.config.nodes.len() > 1 && plan.target.primaries().is_none() {
+    if plan.schedule.aims_at_primaries() && plan.config.nodes.len() > 1 && plan.target.primaries().is_none() {
         eprintln!("warning  random nodes are used as primaries: {PRIMARIES}");
     }
     let forecast = plan.forecast(spec.time_limit);

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use futures_util::future::join_all;
 use squall_checkers::Op;
 use squall_checkers::history::{Crash, node_names};
-use squall_nemeses::{excuse, journal};
+use squall_nemeses::{Effects, excuse, journal};
 use squall_targets::Cluster;
 use squall_targets::cluster::CrashRules;
 use tokio::sync::{mpsc, oneshot, watch};
@@ -26,6 +26,8 @@ pub(super) struct CrashWatch {
     pub(super) cluster: Cluster,
     pub(super) rules: CrashRules,
     pub(super) journal: PathBuf,
+    /// The kinds of fault in the run, with their effects.
+    pub(super) effects: Vec<(String, Effects)>,
     /// When the run began.
     pub(super) start: Instant,
     /// Whether a node is allowed to fail to restart after a fault.
@@ -85,7 +87,8 @@ impl CrashWatch {
         let faults = journal::read(&self.journal).unwrap_or_default();
         let is_after_fault = faults.iter().any(|fault| fault.nodes.contains(&crash.node));
         let is_allowed = self.allow_unrecovered && is_after_fault && crash.exit_code.is_some();
-        let excused = crash.excused.take().map(secrets::hidden).or_else(|| excuse(&faults, &crash));
+        let excused =
+            crash.excused.take().map(secrets::hidden).or_else(|| excuse(&faults, &self.effects, &crash));
         crash.excused = excused.or_else(|| is_allowed.then(|| "with --allow-unrecovered".to_owned()));
         crash
     }

@@ -98,9 +98,7 @@ fn schedule(
         }
         Faults::List(list) if list == SWARM => {
             let mut nemeses = squall.nemeses.clone();
-            nemeses.retain(|entry| {
-                !(spec.deterministic && supervised::UNSUPPORTED_FAULTS.contains(&entry.name))
-            });
+            nemeses.retain(|entry| !(spec.deterministic && entry.effects().needs_real_resources()));
             of_file(SWARM, Schedule::drawn(seed, setting, &nemeses, target.log_events()))
         }
         Faults::List(list) if list == RECIPE => {
@@ -281,7 +279,7 @@ pub(crate) fn plan(squall: &Squall, spec: &TestSpec, store: &Store, seed: u64, q
         schedule.record_points();
     }
     if spec.deterministic {
-        supervised::check(spec, &environment, &schedule.kinds(seed))?;
+        supervised::check(spec, &environment, &schedule.effects(seed))?;
     }
     let environment = match environment {
         Environment::Running(_) if schedule.records_points() => {

@@ -6,14 +6,12 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
 use serde_json::Value;
+use squall_nemeses::Effects;
 use squall_targets::{Cluster, NodeHandle, Target};
 use tokio::time::sleep;
 
 use super::environment::Environment;
 use crate::exit::NothingRan;
-
-/// Nemeses that affect a whole node, regardless of who started the processes on it.
-const ON_NODES: [&str; 4] = ["none", "partition", "regions", "packets"];
 
 /// How long the target may take to start listening once its clients are ready.
 const LISTENS_WITHIN: Duration = Duration::from_secs(5);
@@ -26,11 +24,14 @@ const LISTENS_WITHIN: Duration = Duration::from_secs(5);
 /// [`NothingRan`], with a message that says how to fix the setup.
 pub(crate) async fn refuse(
     cluster: &Cluster,
-    nemeses: &[String],
+    faults: &[(String, Effects)],
     environment: &Environment,
     target: &dyn Target,
 ) -> Result<()> {
-    let Some(nemesis) = nemeses.iter().find(|name| !ON_NODES.contains(&name.as_str())) else { return Ok(()) };
+    // A fault on the network affects a node regardless of who started the processes on it.
+    let Some((nemesis, _)) = faults.iter().find(|(_, effects)| !effects.is_on_network()) else {
+        return Ok(());
+    };
     let began = Instant::now();
     let serving = || cluster.nodes.iter().enumerate().filter(|(at, _)| target.serves_clients(*at));
     for (_, node) in serving() {

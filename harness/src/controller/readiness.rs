@@ -13,7 +13,7 @@ use futures_util::future::join_all;
 use squall_checkers::history::Silence;
 use squall_checkers::history::{Expected, FinalRecovery, node_names};
 use squall_checkers::{FaultEvent, Op, Phase, Recovery, Type};
-use squall_nemeses::{Chaos, RECOVER, await_ready, awaiting_restart, damaged, ended, recovery};
+use squall_nemeses::{Chaos, Effects, RECOVER, await_ready, awaiting_restart, damaged, ended, recovery};
 use squall_results::{RunConfig, target_logs};
 use squall_targets::{BroughtUp, Cluster, NodeHandle, Target, bring_up};
 use squall_workloads::{Client, Completion, Node};
@@ -252,8 +252,10 @@ impl RecoveryWait {
         }
         // A member that does not rejoin is the system's failure. Any other unhealed fault is squall's, and excuses
         // every node.
-        if let Some((fault, _)) = unhealed.iter().find(|(fault, _)| !OF_THE_SYSTEM.contains(&fault.as_str()))
-        {
+        let is_of_system = |kind: &str| {
+            faults.iter().any(|event| event.fault == kind && event.effects().intersects(OF_THE_SYSTEM))
+        };
+        if let Some((fault, _)) = unhealed.iter().find(|(fault, _)| !is_of_system(fault)) {
             let why = format!("the {fault} fault could not be healed");
             expected.excused.extend(self.cluster.names().into_iter().map(|name| (name, why.clone())));
         }
@@ -358,8 +360,8 @@ impl RecoveryWait {
     }
 }
 
-/// Faults whose healing depends on the cooperation of the system under test.
-const OF_THE_SYSTEM: [&str; 3] = ["replace", "membership", "leader"];
+/// The effects whose healing depends on the cooperation of the system under test.
+const OF_THE_SYSTEM: Effects = Effects::CHANGES_MEMBERS.union(Effects::MOVES_LEADER);
 
 /// The description of the last event on a node that was restarted.
 const STARTED: &str = "it was started again";
@@ -368,13 +370,12 @@ const STARTED: &str = "it was started again";
 fn since(faults: &[FaultEvent]) -> BTreeMap<String, String> {
     let mut since = BTreeMap::new();
     for event in faults.iter().filter(|event| event.phase == Phase::Healed) {
-        let what = match event.fault.as_str() {
-            "kill" | "term" | "power" | "restart" | "rolling" | "crash-loop" | "flags" => STARTED.to_owned(),
-            "replace" | "membership" => "it rejoined".to_owned(),
-            "pause" => "it was resumed".to_owned(),
-            // Neither of these faults keeps a node from answering.
-            "maintenance" | "hold" => continue,
-            fault => format!("the {fault} fault was healed"),
+        let what = match event.effects() {
+            effects if !effects.may_disrupt() => continue,
+            effects if effects.contains(Effects::CHANGES_MEMBERS) => "it rejoined".to_owned(),
+            effects if effects.contains(Effects::RESTARTS) => STARTED.to_owned(),
+            effects if effects.contains(Effects::PAUSES) => "it was resumed".to_owned(),
+            _ => format!("the {} fault was healed", event.fault),
         };
         since.extend(event.nodes.iter().map(|node| (node.clone(), what.clone())));
     }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::{Context as _, Result, bail};
 use squall_checkers::{FaultEvent, History, Judge, Op, Type};
-use squall_nemeses::{Chaos, Composition, Journal, RECOVER, Scene, Schedule, forgotten, network};
+use squall_nemeses::{Chaos, Composition, Effects, Journal, RECOVER, Scene, Schedule, forgotten, network};
 use squall_results::{Run, RunConfig};
 use squall_targets::systems::file::StartTimeout;
 use squall_targets::systems::running::somebody_accepts;
@@ -293,7 +293,13 @@ async fn begin(
         _ = stop.wait_for(|&stop| stop) => bail!("interrupted while the clients were starting"),
     };
     still_runs(cluster, logs).await?;
-    port_owner::refuse(cluster, &plan.config.nemeses, &plan.environment, plan.target.as_ref()).await?;
+    port_owner::refuse(
+        cluster,
+        &plan.schedule.effects(plan.config.seed),
+        &plan.environment,
+        plan.target.as_ref(),
+    )
+    .await?;
     Ok(Arc::new(early))
 }
 
@@ -358,7 +364,7 @@ impl Stage {
             ..
         } = plan;
         let nodes = client_nodes(&config, cluster);
-        let triggers = schedule.triggers();
+        let (triggers, effects) = (schedule.triggers(), schedule.effects(config.seed));
         let points = schedule.records_points().then(|| Points {
             triggers: triggers.clone(),
             target: target.clone(),
@@ -374,7 +380,7 @@ impl Stage {
         let (folder, stored) = (run.clone(), config.clone());
         let storing_zero = tokio::task::spawn_blocking(move || folder.write_config(&stored));
         let has_nemesis = !nemeses.is_empty();
-        let skews = nemeses.iter().any(|nemesis| nemesis.fault() == "clock");
+        let skews = nemeses.iter().any(|nemesis| nemesis.effects().contains(Effects::SKEWS_CLOCKS));
         let journal = Journal::create(&run.faults_path(), start)?;
         let chaos = Chaos::new(nemeses, journal, cluster.clone(), target.clone(), config.seed)?;
         chaos.hide_secrets_with(secrets::hidden).await;
@@ -439,6 +445,7 @@ impl Stage {
             cluster: cluster.clone(),
             rules,
             journal,
+            effects,
             start,
             allow_unrecovered,
             events: events.clone(),

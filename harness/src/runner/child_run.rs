@@ -55,6 +55,8 @@ pub(crate) struct ChildRun {
     pub(crate) outcome: Result<TestOutcome, RunError>,
     /// The step that the run was waiting for, if it was stopped before its clients began.
     pub(crate) not_begun: Option<String>,
+    /// The kind of fault that could not be injected here, if the run failed for that reason.
+    pub(crate) refused_fault: Option<String>,
 }
 
 impl ChildRun {
@@ -70,14 +72,15 @@ impl ChildRun {
             serde_json::Deserializer::from_slice(&output.stdout).into_iter().next().and_then(Result::ok);
         let mut exit = output.status.code().and_then(Exit::from_code);
         let failed = |message| RunError::Failed(exit.unwrap_or(Exit::Internal), message);
-        let not_begun = match &document {
-            Some(Document::Stopped { stopped, .. }) => Some(stopped.clone()),
-            _ => None,
+        let (not_begun, refused_fault) = match &document {
+            Some(Document::Stopped { stopped, .. }) => (Some(stopped.clone()), None),
+            Some(Document::Failed { refused_fault, .. }) => (None, refused_fault.clone()),
+            _ => (None, None),
         };
         let (id, mut outcome) = match document {
             Some(Document::Judged(outcome)) => (Some(outcome.id.clone()), Ok(*outcome)),
             Some(Document::Stopped { id, stopped }) => (Some(id), Err(failed(stopped))),
-            Some(Document::Failed { error }) => (None, Err(failed(error))),
+            Some(Document::Failed { error, .. }) => (None, Err(failed(error))),
             None => (
                 None,
                 Err(signal(&output).map_or_else(|| failed(last_line(&output.stderr)), RunError::Killed)),
@@ -99,6 +102,7 @@ impl ChildRun {
             run,
             outcome,
             not_begun,
+            refused_fault,
         }
     }
 

@@ -99,37 +99,12 @@ impl Shrink<'_> {
         }
         self.deadline = end - counting;
         let allowed = runs_allowed(first.hits.len(), first.runs).max(if is_exact { SEEDS_MIN } else { 0 });
-        let mut signalled = first.signalled;
         let mut best = before.for_time(self.time_for(&first, &before));
         best.spec.seed = first.hits[0].spec.seed;
-        // The runs that showed the violation with the best candidate, once there is a smaller one.
-        let mut proof: Option<Trials> = None;
-        for part in Part::ALL {
-            let mut at = 0;
-            while let Some(smaller) =
-                best.smaller(part, at).filter(|_| signalled.is_none() && !self.is_late())
-            {
-                at += 1;
-                if !(self.is_possible)(&smaller) {
-                    continue;
-                }
-                let detail = match part {
-                    Part::Keys => format!("; keys: {}", smaller.keys()),
-                    Part::Options => format!("; options: [{}]", smaller.spec.options.join(" ")),
-                    _ => String::new(),
-                };
-                (self.progress)(&format!("trying {}{detail}", smaller.described()));
-                let tried = self.trials(&smaller, judge, (hits_to_keep, allowed), &scratch).await?;
-                signalled = tried.signalled;
-                if tried.hits.len() == hits_to_keep {
-                    (best, at) = (smaller, 0);
-                    best.spec.seed = tried.hits[0].spec.seed;
-                    proof.replace(tried).iter().flat_map(|older| &older.hits).for_each(ChildRun::forget);
-                } else {
-                    tried.hits.iter().for_each(ChildRun::forget);
-                }
-            }
-        }
+        let proof = match first.signalled {
+            None => self.reduce(&mut best, judge, (hits_to_keep, allowed)).await?,
+            Some(_) => None,
+        };
         let Some(proof) = proof else {
             (self.progress)(if self.is_late() {
                 "the time is up, and nothing could be left out"
@@ -160,6 +135,45 @@ impl Shrink<'_> {
         let _ = std::fs::remove_file(&scratch);
         let schedule = matches!(best.spec.faults, Faults::File(_)).then_some(schedule);
         Ok(Shrunk { before, after: best, trials: last, schedule })
+    }
+
+    /// Makes `best` smaller for as long as it shows the violation `hits` times in `runs` runs. Returns the runs that
+    /// showed it with the last accepted candidate; `None` if nothing could be left out.
+    async fn reduce(
+        &mut self,
+        best: &mut Candidate,
+        judge: &str,
+        (hits, runs): (usize, usize),
+    ) -> Result<Option<Trials>> {
+        let (scratch, mut signalled) = (self.scratch.clone(), None);
+        let mut proof: Option<Trials> = None;
+        for part in Part::ALL {
+            let mut at = 0;
+            while let Some(smaller) =
+                best.smaller(part, at).filter(|_| signalled.is_none() && !self.is_late())
+            {
+                at += 1;
+                if !(self.is_possible)(&smaller) {
+                    continue;
+                }
+                let detail = match part {
+                    Part::Keys => format!("; keys: {}", smaller.keys()),
+                    Part::Options => format!("; options: [{}]", smaller.spec.options.join(" ")),
+                    _ => String::new(),
+                };
+                (self.progress)(&format!("trying {}{detail}", smaller.described()));
+                let tried = self.trials(&smaller, judge, (hits, runs), &scratch).await?;
+                signalled = tried.signalled;
+                if tried.hits.len() == hits {
+                    (*best, at) = (smaller, 0);
+                    best.spec.seed = tried.hits[0].spec.seed;
+                    proof.replace(tried).iter().flat_map(|older| &older.hits).for_each(ChildRun::forget);
+                } else {
+                    tried.hits.iter().for_each(ChildRun::forget);
+                }
+            }
+        }
+        Ok(proof)
     }
 
     fn is_late(&self) -> bool {

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::Result;
-use squall_checkers::{FaultEvent, Phase, Valid};
+use squall_checkers::Valid;
+use squall_nemeses::maintenance_errors;
 use squall_results::hunt::{Cause, Finding, Header, HuntRun, HuntWriter, Outcome, State, Status};
 use squall_results::{Run, RunData, Store, shell_quoted};
 
@@ -113,7 +114,7 @@ fn record(child: &ChildRun, after: Duration) -> HuntRun {
         ops: child.totals.ops,
         faults: child.totals.faults_confirmed,
         maintenance: match (child.run.as_ref().map(Run::load_without_history), &child.outcome) {
-            (Some(Ok(data)), Ok(outcome)) => maintenance(&data.faults, &outcome.warnings),
+            (Some(Ok(data)), Ok(_)) => maintenance_errors(&data.faults),
             _ => BTreeMap::new(),
         },
         ..HuntRun::default()
@@ -132,18 +133,6 @@ fn record(child: &ChildRun, after: Duration) -> HuntRun {
             HuntRun { outcome: Outcome::Invalid, again: child.again().to_owned(), causes, ..run }
         }
     }
-}
-
-/// The maintenance operations that a run started, each with the error from its warning if it never succeeded.
-fn maintenance(faults: &[FaultEvent], warnings: &[String]) -> BTreeMap<String, String> {
-    let was_injected = |id| faults.iter().any(|event| event.id == id && event.phase == Phase::Injected);
-    let intents = faults.iter().filter(|event| event.fault == "maintenance" && was_injected(event.id));
-    let with_error = |name: &str| {
-        let start = format!("The maintenance operation {name} never succeeded");
-        let error = warnings.iter().find_map(|warning| warning.strip_prefix(&start)?.split_once(": "));
-        (name.to_owned(), error.map_or("", |(_, error)| error.trim_end_matches('.')).to_owned())
-    };
-    intents.filter_map(|event| event.args["operation"].as_str()).map(with_error).collect()
 }
 
 /// The shell command that runs a test, without its secrets.

@@ -146,7 +146,15 @@ mod tests {
         let outcome =
             Ok(TestOutcome { seconds, warnings: Vec::new(), ..TestOutcome::of(&data, None).unwrap() });
         let (spec, totals) = Default::default();
-        ChildRun { spec, exit: Exit::from_code(code), run: None, totals, outcome, not_begun: None }
+        ChildRun {
+            spec,
+            exit: Exit::from_code(code),
+            run: None,
+            totals,
+            outcome,
+            not_begun: None,
+            refused_fault: None,
+        }
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! The rules of the source tree that the compiler does not check. .github/CONTRIBUTING.md gives the reasons.
 
 mod circles;
+mod faults;
 mod files;
 mod packages;
 mod ports;

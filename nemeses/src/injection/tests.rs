@@ -7,7 +7,7 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng as _;
 use squall_history::Receipt;
 
-use crate::entry::{self, Entry, Package, Setting};
+use crate::entry::{Entry, Package, Setting};
 use crate::nemesis::{Nemesis, Plan, Scene};
 use crate::registry;
 use crate::testing::cluster;
@@ -26,7 +26,8 @@ async fn plan(text: &str, known: &[Entry]) -> anyhow::Result<Plan> {
     let (cluster, target, _) = cluster(5, true);
     *target.leaders.lock().unwrap() = vec!["n4".to_owned()];
     let on = Scene { cluster: &cluster, target: target.as_ref() };
-    let (entry, parameter) = entry::parse(text, known)?;
+    let crate::FaultSpec { entry, parameter, .. } = crate::FaultSpec::parse(text, known)?;
+    let parameter = parameter.as_deref();
     let Package { mut nemesis, draw, .. } = entry.package(parameter, &SETTING)?.expect("a fault");
     let rng = &mut ChaCha8Rng::seed_from_u64(1);
     nemesis.plan(&draw(rng), &on, rng).await

@@ -5,7 +5,7 @@ use async_trait::async_trait;
 use rand_chacha::ChaCha8Rng;
 use serde::Deserialize as _;
 use serde_json::Value;
-use squall_history::Receipt;
+use squall_history::{Effects, Receipt};
 
 use crate::entry::{Entry, Package, Setting, given_or};
 use crate::faults::{CLOCK, MACHINE_CLOCK, MachineClockArgs, Skew};
@@ -13,6 +13,7 @@ use crate::injection::Injection;
 use crate::nemesis::{Nemesis, Plan, Scene};
 use crate::nodes::CHOICES;
 use crate::presets::Presets;
+use crate::variants::{Aim, Variants};
 
 /// The entry in the registry.
 pub(crate) const ENTRY: Entry = Entry {
@@ -81,6 +82,14 @@ impl Clock {
 impl Nemesis for Clock {
     fn fault(&self) -> &str {
         CLOCK
+    }
+
+    fn effects(&self) -> Effects {
+        Effects::SKEWS_CLOCKS
+    }
+
+    fn variants(&self) -> Variants {
+        Variants::new(PRESETS.names(), &[Aim::Leader, Aim::Follower, Aim::Majority])
     }
 
     async fn probe(&mut self, on: &Scene<'_>) -> Result<()> {

@@ -7,7 +7,7 @@ use rand::seq::IndexedRandom as _;
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use squall_history::Receipt;
+use squall_history::{Effects, Receipt};
 
 use crate::entry::{Entry, Package, Setting, given_or};
 use crate::faults::{self, DiskArgs, DiskProfile};
@@ -17,6 +17,7 @@ use crate::nodes::CHOICES;
 use crate::presets::Presets;
 use crate::start::{start_ended, with_started};
 use crate::streams::seed_of;
+use crate::variants::{Aim, Variants};
 
 /// The entry in the registry.
 pub(crate) const ENTRY: Entry = Entry {
@@ -95,6 +96,14 @@ struct Planned {
 impl Nemesis for Disk {
     fn fault(&self) -> &str {
         "disk"
+    }
+
+    fn effects(&self) -> Effects {
+        Effects::FAILS_DISK | Effects::MAY_EXIT
+    }
+
+    fn variants(&self) -> Variants {
+        Variants::new(PRESETS.names(), Aim::ANY)
     }
 
     async fn probe(&mut self, on: &Scene<'_>) -> Result<()> {

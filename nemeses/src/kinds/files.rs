@@ -9,7 +9,7 @@ use rand::seq::IndexedRandom as _;
 use rand_chacha::ChaCha8Rng;
 use serde::Deserialize as _;
 use serde_json::{Value, json};
-use squall_history::Receipt;
+use squall_history::{Effects, Receipt};
 
 use crate::entry::{Entry, Package, Setting, given_or};
 use crate::faults::{Damage, FILES, FilesArgs};
@@ -18,6 +18,7 @@ use crate::nemesis::{Nemesis, Plan, Scene};
 use crate::nodes::{NodeChoice, known, minority, random_minority, sample};
 use crate::presets::Presets;
 use crate::streams::seed_of;
+use crate::variants::{Aim, Variants};
 
 /// The entry in the registry.
 pub(crate) const ENTRY: Entry = Entry {
@@ -56,8 +57,11 @@ pub(crate) const PRESETS: Presets = Presets {
 /// A random preset whose damage is detectable. A node that silently loses saved data breaks any majority-based system,
 /// so the resulting anomalies would not be the target's fault.
 fn random(rng: &mut ChaCha8Rng) -> &'static str {
-    let honest: Vec<_> = PRESETS.known.iter().filter(|(name, _)| !FORGETTING.contains(name)).collect();
-    honest.choose(rng).map_or("bitflip", |(name, _)| name)
+    Vec::from_iter(detectable()).choose(rng).unwrap_or(&"bitflip")
+}
+
+fn detectable() -> impl Iterator<Item = &'static str> {
+    PRESETS.names().filter(|name| !FORGETTING.contains(name))
 }
 
 /// The presets whose damage looks as if the latest writes had never happened.
@@ -111,6 +115,14 @@ impl Files {
 impl Nemesis for Files {
     fn fault(&self) -> &str {
         "files"
+    }
+
+    fn effects(&self) -> Effects {
+        Effects::DAMAGES_FILES
+    }
+
+    fn variants(&self) -> Variants {
+        Variants { nodes_min: 3, ..Variants::new(detectable(), &[Aim::One]) }
     }
 
     async fn plan(&mut self, value: &Value, on: &Scene<'_>, rng: &mut ChaCha8Rng) -> Result<Plan> {

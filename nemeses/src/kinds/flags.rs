@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use rand::seq::IndexedRandom as _;
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
-use squall_history::Receipt;
+use squall_history::{Effects, Receipt};
 use squall_targets::NodeHandle;
 
 use crate::entry::{Entry, Package, Setting, constant};
@@ -61,6 +61,10 @@ fn capability<'a>(on: &Scene<'a>) -> Result<&'a dyn squall_targets::Flags> {
 impl Nemesis for Flags {
     fn fault(&self) -> &str {
         "flags"
+    }
+
+    fn effects(&self) -> Effects {
+        Effects::RESTARTS | Effects::MAY_EXIT
     }
 
     async fn plan(&mut self, value: &Value, on: &Scene<'_>, rng: &mut ChaCha8Rng) -> Result<Plan> {

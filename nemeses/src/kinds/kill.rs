@@ -4,12 +4,13 @@ use std::collections::BTreeSet;
 
 use anyhow::Result;
 use async_trait::async_trait;
-use squall_history::Receipt;
+use squall_history::{Effects, Receipt};
 
 use crate::entry::{self, Entry, Package, Setting};
 use crate::nemesis::{Nemesis, Ops, Plan, Scene};
 use crate::nodes::{self, CHOICES};
 use crate::start::{hold_down, start_again};
+use crate::variants::{Aim, Variants};
 
 /// The entry in the registry.
 pub(crate) const ENTRY: Entry = Entry {
@@ -39,6 +40,14 @@ pub struct Kill {
 impl Nemesis for Kill {
     fn fault(&self) -> &str {
         "kill"
+    }
+
+    fn effects(&self) -> Effects {
+        Effects::KILL
+    }
+
+    fn variants(&self) -> Variants {
+        Variants::on(Aim::ANY)
     }
 
     fn ops(&self) -> Ops {

@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use rand::seq::IndexedRandom as _;
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
-use squall_history::Receipt;
+use squall_history::{Effects, Receipt};
 use squall_targets::Cluster;
 use tokio::time::{Instant, sleep};
 
@@ -15,6 +15,7 @@ use crate::entry::{Entry, Named, Package, Setting, constant};
 use crate::injection::Injection;
 use crate::nemesis::{Nemesis, Ops, Plan, Scene};
 use crate::nodes::{NodeChoice, live_or_any, others, with_remark};
+use crate::variants::{Aim, Variants};
 
 /// The entry in the registry.
 pub(crate) const ENTRY: Entry = Entry {
@@ -68,6 +69,14 @@ fn transfer(text: &str) -> Result<bool> {
 impl Nemesis for Leader {
     fn fault(&self) -> &str {
         "leader"
+    }
+
+    fn effects(&self) -> Effects {
+        Effects::MOVES_LEADER
+    }
+
+    fn variants(&self) -> Variants {
+        Variants::new(ACTS.map(|(name, _)| name), &[Aim::Default])
     }
 
     fn ops(&self) -> Ops {

@@ -1,5 +1,6 @@
 //! Maintenance operations: commands that an operator runs on a live system, such as a compaction.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
@@ -7,7 +8,7 @@ use async_trait::async_trait;
 use rand::seq::IndexedRandom as _;
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
-use squall_history::{Receipt, Unknown};
+use squall_history::{Effects, FaultEvent, Receipt, Unknown};
 use squall_targets::Target;
 use squall_targets::target::Maintenance;
 use tokio::task::JoinHandle;
@@ -17,6 +18,7 @@ use crate::entry::{Entry, Package, Setting, constant};
 use crate::injection::Injection;
 use crate::nemesis::{Nemesis, Plan, Scene};
 use crate::nodes::NodeChoice;
+use crate::variants::Variants;
 
 pub(crate) const NAME: &str = "maintenance";
 
@@ -41,6 +43,15 @@ const COLLECT_MAX: Duration = Duration::from_secs(1);
 
 /// The maximum number of results listed in the evidence of a receipt.
 const LISTED_MAX: usize = 5;
+
+/// The key in `measured` for [`Operator::errors`].
+const ERRORS: &str = "last_errors";
+
+/// The maintenance operations that a run started, each with its last error, or an empty text if it ever succeeded.
+pub fn maintenance_errors(journal: &[FaultEvent]) -> BTreeMap<String, String> {
+    let last = journal.iter().rev().find_map(|event| event.receipt.as_ref()?.measured.get(ERRORS));
+    last.and_then(|errors| serde_json::from_value(errors.clone()).ok()).unwrap_or_default()
+}
 
 /// Builds the package. The target is not known yet, so [`check`] validates the name of the operation later.
 fn build(text: Option<&str>, setting: &Setting) -> Result<Option<Package>> {
@@ -87,6 +98,7 @@ pub(crate) fn check(text: &str, target: &dyn Target, nodes: usize) -> Result<()>
 
 /// An operation that runs on one node in the background. Dropping it cancels the operation.
 struct Job {
+    operation: String,
     /// For example `compact on n2`.
     label: String,
     /// Yields how long the operation took.
@@ -109,12 +121,38 @@ struct Operator {
     started: Vec<Job>,
     /// The operations that were still running when healing stopped waiting for them.
     late: Vec<Job>,
+    /// The operations started so far, each with its last error, or an empty text once it has succeeded.
+    errors: BTreeMap<String, String>,
+}
+
+impl Operator {
+    /// Waits for a job until the deadline, and notes its outcome. A job that is still running becomes a late one.
+    async fn collect(&mut self, mut job: Job, deadline: Instant) -> Option<Result<Duration>> {
+        let Ok(ended) = timeout_at(deadline, &mut job.task).await else {
+            self.late.push(job);
+            return None;
+        };
+        let ended = ended.unwrap_or_else(|panic| Err(panic.into()));
+        if let Some(last) = self.errors.get_mut(&job.operation).filter(|last| !last.is_empty()) {
+            *last = ended.as_ref().map_or_else(|error| format!("{error:#}"), |_| String::new());
+        }
+        Some(ended)
+    }
 }
 
 #[async_trait]
 impl Nemesis for Operator {
     fn fault(&self) -> &str {
         NAME
+    }
+
+    fn effects(&self) -> Effects {
+        Effects::MAINTAINS
+    }
+
+    fn variants(&self) -> Variants {
+        // A hunt mixes these operations into runs of every kind.
+        Variants::on(&[])
     }
 
     fn stacks(&self) -> bool {
@@ -150,28 +188,28 @@ impl Nemesis for Operator {
             let handle = on.cluster.node(node).with_context(|| format!("there is no node {node}"))?;
             let (job, began) = (maintenance.run(name, &handle.node), Instant::now());
             let task = tokio::spawn(async move { job.await.map(|()| began.elapsed()) });
-            self.started.push(Job { label: format!("{name} on {node}"), task });
+            self.started.push(Job { operation: name.to_owned(), label: format!("{name} on {node}"), task });
         }
+        self.errors.entry(name.to_owned()).or_insert_with(|| "it was still running at the end".to_owned());
         Ok(Receipt::pending("started"))
     }
 
     /// The receipt is confirmed if any operation succeeded: failures are normal while other faults are in force.
     async fn heal(&mut self, _on: &Scene<'_>) -> Result<Receipt> {
-        self.late.retain(|job| !job.task.is_finished());
+        for job in Vec::from_iter(self.late.extract_if(.., |job| job.task.is_finished())) {
+            self.collect(job, Instant::now()).await;
+        }
         let deadline = Instant::now() + COLLECT_MAX;
         let (mut results, mut succeeded) = (Vec::new(), 0_u64);
-        for mut job in std::mem::take(&mut self.started) {
-            let Ok(ended) = timeout_at(deadline, &mut job.task).await else {
-                results.push(format!("{} is still running", job.label));
-                self.late.push(job);
-                continue;
-            };
-            results.push(match ended.unwrap_or_else(|panic| Err(panic.into())) {
-                Ok(took) => {
+        for job in std::mem::take(&mut self.started) {
+            let label = job.label.clone();
+            results.push(match self.collect(job, deadline).await {
+                None => format!("{label} is still running"),
+                Some(Ok(took)) => {
                     succeeded += 1;
-                    format!("{} succeeded in {} ms", job.label, took.as_millis())
+                    format!("{label} succeeded in {} ms", took.as_millis())
                 }
-                Err(error) => format!("{} failed: {error:#}", job.label),
+                Some(Err(error)) => format!("{label} failed: {error:#}"),
             });
         }
         let total = results.len();
@@ -185,6 +223,6 @@ impl Nemesis for Operator {
         };
         let receipt =
             if succeeded > 0 { Receipt::confirmed(evidence) } else { Receipt::unconfirmed(evidence) };
-        Ok(receipt.with("started", total).with("succeeded", succeeded))
+        Ok(receipt.with("started", total).with("succeeded", succeeded).with(ERRORS, json!(self.errors)))
     }
 }

@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use futures_util::future::join_all;
 use rand_chacha::ChaCha8Rng;
 use serde_json::Value;
-use squall_history::{Receipt, node_names};
+use squall_history::{Effects, Receipt, node_names};
 use squall_targets::{self as targets, NodeHandle};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -17,6 +17,7 @@ use crate::injection::{Injection, nothing};
 use crate::nemesis::{Nemesis, Ops, Plan, Scene, joined, nodes_of};
 use crate::nodes::{self, NodeChoice};
 use crate::start::start_ended;
+use crate::variants::{Aim, Variants};
 use crate::words;
 
 /// The entry in the registry.
@@ -76,6 +77,14 @@ pub(crate) const CHOICES: [NodeChoice; 2] = [NodeChoice::One, NodeChoice::Minori
 impl Nemesis for Membership {
     fn fault(&self) -> &str {
         "membership"
+    }
+
+    fn effects(&self) -> Effects {
+        Effects::CHANGES_MEMBERS | Effects::MAY_EXIT
+    }
+
+    fn variants(&self) -> Variants {
+        Variants::on(Aim::SINGLE)
     }
 
     fn ops(&self) -> Ops {

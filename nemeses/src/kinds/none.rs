@@ -4,7 +4,7 @@ use anyhow::Result;
 use async_trait::async_trait;
 use rand_chacha::ChaCha8Rng;
 use serde_json::Value;
-use squall_history::Receipt;
+use squall_history::{Effects, Receipt};
 
 use crate::entry::Entry;
 use crate::nemesis::{Nemesis, Plan, Scene};
@@ -29,6 +29,10 @@ pub struct Noop;
 impl Nemesis for Noop {
     fn fault(&self) -> &str {
         "noop"
+    }
+
+    fn effects(&self) -> Effects {
+        Effects::empty()
     }
 
     async fn plan(&mut self, _: &Value, _: &Scene<'_>, _: &mut ChaCha8Rng) -> Result<Plan> {

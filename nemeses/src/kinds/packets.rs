@@ -10,7 +10,7 @@ use rand::Rng as _;
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use squall_history::Receipt;
+use squall_history::{Effects, Receipt};
 
 use crate::entry::{Entry, Package, Setting, given_or};
 use crate::faults::{CORRUPT, Flow, PacketArgs, Profile, SwitchPackets};
@@ -18,6 +18,7 @@ use crate::injection::Injection;
 use crate::nemesis::{Nemesis, Plan, Scene, joined, joined_with};
 use crate::nodes::{CHOICES, NodeChoice};
 use crate::presets::Presets;
+use crate::variants::{Aim, Variants};
 use crate::{network, words};
 
 /// The entry in the registry.
@@ -187,6 +188,15 @@ fn around(nodes: &[String], names: &[String], profile: Profile) -> Flows {
 impl Nemesis for Packets {
     fn fault(&self) -> &str {
         "packets"
+    }
+
+    fn effects(&self) -> Effects {
+        Effects::DEGRADES_NETWORK
+    }
+
+    fn variants(&self) -> Variants {
+        // `gilbert` loses packets in bursts, as `burst` does.
+        Variants::new(PRESETS.names().filter(|name| *name != "gilbert"), Aim::ANY)
     }
 
     async fn probe(&mut self, on: &Scene<'_>) -> Result<()> {

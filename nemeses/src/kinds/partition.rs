@@ -8,8 +8,8 @@ use futures_util::future::join_all;
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
-use squall_history::Receipt;
 use squall_history::text::count;
+use squall_history::{Effects, Receipt};
 use squall_targets::{Cluster, NodeHandle};
 
 use crate::entry::{Entry, Package, Setting, given_or};
@@ -19,6 +19,7 @@ use crate::injection::Injection;
 use crate::nemesis::{Nemesis, Plan, Scene, joined};
 use crate::network;
 use crate::nodes::with_remark;
+use crate::variants::{Aim, Variants};
 
 /// The entry in the registry.
 pub(crate) const ENTRY: Entry = Entry {
@@ -84,6 +85,17 @@ struct Planned {
 impl Nemesis for Partition {
     fn fault(&self) -> &str {
         "partition"
+    }
+
+    fn effects(&self) -> Effects {
+        Effects::CUTS_NETWORK
+    }
+
+    fn variants(&self) -> Variants {
+        Variants::new(
+            ["", "reset", "one-way", "flap=300ms/300ms"],
+            &[Aim::Leader, Aim::Leader, Aim::Follower, Aim::Minority],
+        )
     }
 
     async fn probe(&mut self, on: &Scene<'_>) -> Result<()> {

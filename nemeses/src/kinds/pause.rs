@@ -5,11 +5,12 @@ use std::collections::BTreeSet;
 use anyhow::Result;
 use async_trait::async_trait;
 use serde_json::Value;
-use squall_history::Receipt;
+use squall_history::{Effects, Receipt};
 
 use crate::entry::{self, Entry, Package, Setting};
 use crate::nemesis::{Nemesis, Ops, Plan, Scene};
 use crate::nodes::{self, CHOICES};
+use crate::variants::{Aim, Variants};
 
 /// The entry in the registry.
 pub(crate) const ENTRY: Entry = Entry {
@@ -39,6 +40,14 @@ pub struct Pause {
 impl Nemesis for Pause {
     fn fault(&self) -> &str {
         "pause"
+    }
+
+    fn effects(&self) -> Effects {
+        Effects::PAUSES
+    }
+
+    fn variants(&self) -> Variants {
+        Variants::on(Aim::ANY)
     }
 
     fn ops(&self) -> Ops {

@@ -8,7 +8,7 @@ use rand::Rng as _;
 use rand_chacha::ChaCha8Rng;
 use serde::Deserialize as _;
 use serde_json::{Value, json};
-use squall_history::Receipt;
+use squall_history::{Effects, Receipt};
 
 use crate::entry::{Entry, Named, Package, Setting, given_or};
 use crate::faults::{ANNOUNCE_POWER_FAILURE, DISK, DiskArgs, FUSE};
@@ -16,6 +16,7 @@ use crate::injection::{self, Injection};
 use crate::nemesis::{Nemesis, Ops, Plan, Scene, joined};
 use crate::nodes::{self, CHOICES, NodeChoice, unknown};
 use crate::start::{hold_down, start_again};
+use crate::variants::{Aim, Variants};
 
 /// The entry in the registry.
 pub(crate) const ENTRY: Entry = Entry {
@@ -77,6 +78,14 @@ fn is_torn(text: &str) -> Result<bool> {
 impl Nemesis for Power {
     fn fault(&self) -> &str {
         "power"
+    }
+
+    fn effects(&self) -> Effects {
+        Effects::KILL | Effects::LOSES_UNSYNCED
+    }
+
+    fn variants(&self) -> Variants {
+        Variants::new(["", "torn"], Aim::ANY)
     }
 
     fn ops(&self) -> Ops {

@@ -8,7 +8,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 use async_trait::async_trait;
 use rand_chacha::ChaCha8Rng;
 use serde_json::Value;
-use squall_history::{Receipt, Unknown};
+use squall_history::{Effects, Receipt, Unknown};
 
 use super::packets;
 use super::packets::Flows;
@@ -16,6 +16,7 @@ use crate::entry::{Entry, Named, Package, Setting, constant};
 use crate::faults::{Profile, settings};
 use crate::nemesis::{Nemesis, Plan, Scene};
 use crate::nodes::{expanded, known, names};
+use crate::variants::Variants;
 use crate::{network, words};
 
 /// The entry in the registry.
@@ -235,6 +236,15 @@ impl fmt::Display for Map {
 impl Nemesis for Regions {
     fn fault(&self) -> &str {
         "regions"
+    }
+
+    fn effects(&self) -> Effects {
+        Effects::DEGRADES_NETWORK | Effects::BACKGROUND
+    }
+
+    fn variants(&self) -> Variants {
+        // A region map is only a permanent `packets:delay`.
+        Variants::on(&[])
     }
 
     async fn probe(&mut self, on: &Scene<'_>) -> Result<()> {

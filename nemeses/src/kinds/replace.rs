@@ -7,7 +7,7 @@ use anyhow::{Context as _, Result, ensure};
 use async_trait::async_trait;
 use rand_chacha::ChaCha8Rng;
 use serde_json::Value;
-use squall_history::Receipt;
+use squall_history::{Effects, Receipt};
 use squall_targets::{BroughtUp, NodeHandle};
 use tokio::time::{Instant, sleep};
 
@@ -16,6 +16,7 @@ use crate::entry::{Entry, Package, Setting};
 use crate::nemesis::{Nemesis, Ops, Plan, Scene, joined};
 use crate::nodes::NodeChoice;
 use crate::start::held_down_by;
+use crate::variants::{Aim, Variants};
 
 /// The entry in the registry.
 pub(crate) const ENTRY: Entry = Entry {
@@ -58,6 +59,14 @@ pub(crate) const CHOICES: [NodeChoice; 1] = [NodeChoice::One];
 impl Nemesis for Replace {
     fn fault(&self) -> &str {
         "replace"
+    }
+
+    fn effects(&self) -> Effects {
+        Effects::CHANGES_MEMBERS | Effects::MAY_EXIT | Effects::RESTARTS | Effects::WIPES
+    }
+
+    fn variants(&self) -> Variants {
+        Variants::on(Aim::SINGLE)
     }
 
     fn ops(&self) -> Ops {

@@ -7,7 +7,7 @@ use anyhow::{Context as _, Result};
 use async_trait::async_trait;
 use rand_chacha::ChaCha8Rng;
 use serde_json::Value;
-use squall_history::Receipt;
+use squall_history::{Effects, Receipt};
 use squall_targets::NodeHandle;
 use tokio::time::sleep;
 
@@ -15,6 +15,7 @@ use crate::entry::{self, Entry, Package, Setting};
 use crate::nemesis::{NO_PROCESS, Nemesis, Ops, Plan, Scene, joined, nodes_of};
 use crate::nodes::{self, CHOICES, NodeChoice};
 use crate::start::{answers, start_again};
+use crate::variants::{Aim, Variants};
 
 /// The registry entry of `restart`.
 pub(crate) const RESTART: Entry = Entry {
@@ -152,6 +153,17 @@ impl Restart {
 impl Nemesis for Restart {
     fn fault(&self) -> &str {
         self.manner.fault()
+    }
+
+    fn effects(&self) -> Effects {
+        Effects::RESTARTS
+    }
+
+    fn variants(&self) -> Variants {
+        match self.manner {
+            RestartMode::Rolling => Variants { nodes_min: 2, ..Variants::on(&[Aim::All]) },
+            RestartMode::AtOnce | RestartMode::CrashLoop => Variants::on(Aim::ANY),
+        }
     }
 
     fn ops(&self) -> Ops {

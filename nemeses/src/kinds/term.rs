@@ -7,7 +7,7 @@ use anyhow::{Context as _, Result, ensure};
 use async_trait::async_trait;
 use rand_chacha::ChaCha8Rng;
 use serde_json::Value;
-use squall_history::Receipt;
+use squall_history::{Effects, Receipt};
 
 use crate::entry::{Entry, Package, Setting, constant};
 use crate::faults::settings;
@@ -15,6 +15,7 @@ use crate::injection::Injection;
 use crate::nemesis::{Nemesis, Ops, Plan, Scene};
 use crate::nodes::{self, CHOICES};
 use crate::start::{hold_down, start_again};
+use crate::variants::{Aim, Variants};
 
 /// The entry in the registry.
 pub(crate) const ENTRY: Entry = Entry {
@@ -60,6 +61,14 @@ fn grace(text: &str) -> Result<Duration> {
 impl Nemesis for Term {
     fn fault(&self) -> &str {
         "term"
+    }
+
+    fn effects(&self) -> Effects {
+        Effects::KILL | Effects::GRACEFUL
+    }
+
+    fn variants(&self) -> Variants {
+        Variants::on(Aim::ANY)
     }
 
     fn ops(&self) -> Ops {

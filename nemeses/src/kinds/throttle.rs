@@ -8,7 +8,7 @@ use rand::seq::IndexedRandom as _;
 use rand_chacha::ChaCha8Rng;
 use serde_json::Value;
 use squall_history::node_names::FEW;
-use squall_history::{Receipt, Unknown};
+use squall_history::{Effects, Receipt, Unknown};
 
 use crate::entry::{Entry, Named, Package, Setting, given_or};
 use crate::faults::{Headroom, Share};
@@ -16,6 +16,7 @@ use crate::injection::Injection;
 use crate::nemesis::{Nemesis, Plan, Scene};
 use crate::nodes::CHOICES;
 use crate::start::{start_ended, with_started};
+use crate::variants::{Aim, Variants};
 
 /// The registry entry of `slow`.
 pub(crate) const SLOW: Entry = Entry {
@@ -173,6 +174,22 @@ impl Throttle {
 impl Nemesis for Throttle {
     fn fault(&self) -> &str {
         self.lack.fault()
+    }
+
+    fn effects(&self) -> Effects {
+        match self.lack {
+            Lack::Time => Effects::SLOWS,
+            Lack::Processor => Effects::SLOWS | Effects::LIMITS_CPU,
+            Lack::Memory => Effects::LIMITS_MEMORY | Effects::MAY_EXIT,
+        }
+    }
+
+    fn variants(&self) -> Variants {
+        // Two quotas are enough: the third lies between them.
+        Variants::new(
+            self.lack.presets().iter().map(|(name, _)| *name).filter(|name| *name != "less"),
+            Aim::ANY,
+        )
     }
 
     async fn probe(&mut self, on: &Scene<'_>) -> Result<()> {

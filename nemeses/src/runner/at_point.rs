@@ -5,7 +5,7 @@ use async_trait::async_trait;
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use squall_history::{FaultEvent, Receipt};
+use squall_history::{Effects, FaultEvent, Receipt};
 use squall_targets::agent::points::Point;
 
 use crate::nemesis::{Nemesis, Plan, Scene};
@@ -69,6 +69,10 @@ impl Hold {
 impl Nemesis for Hold {
     fn fault(&self) -> &str {
         Hold::KIND
+    }
+
+    fn effects(&self) -> Effects {
+        Effects::DELAYS_CALL
     }
 
     fn stacks(&self) -> bool {

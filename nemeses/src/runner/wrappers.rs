@@ -8,7 +8,7 @@ use rand_chacha::ChaCha8Rng;
 use serde_json::Value;
 use squall_history::Receipt;
 
-use crate::nemesis::{Nemesis, Ops, Plan, Scene};
+use crate::nemesis::{Nemesis, Plan, Scene, describe_as_inner};
 
 /// Times out a step that takes too long, so that a hanging nemesis produces an error.
 pub struct Timeout<N> {
@@ -30,25 +30,7 @@ async fn within<T>(limit: Duration, step: &str, future: impl Future<Output = Res
 
 #[async_trait]
 impl<N: Nemesis> Nemesis for Timeout<N> {
-    fn fault(&self) -> &str {
-        self.inner.fault()
-    }
-
-    fn ops(&self) -> Ops {
-        self.inner.ops()
-    }
-
-    fn stacks(&self) -> bool {
-        self.inner.stacks()
-    }
-
-    fn pauses(&self) -> bool {
-        self.inner.pauses()
-    }
-
-    fn parameter(&self, plan: &Plan) -> Option<String> {
-        self.inner.parameter(plan)
-    }
+    describe_as_inner!(self => self.inner);
 
     async fn probe(&mut self, on: &Scene<'_>) -> Result<()> {
         within(self.limit, "probing", self.inner.probe(on)).await
@@ -72,25 +54,7 @@ pub struct Validate<N>(pub N);
 
 #[async_trait]
 impl<N: Nemesis> Nemesis for Validate<N> {
-    fn fault(&self) -> &str {
-        self.0.fault()
-    }
-
-    fn ops(&self) -> Ops {
-        self.0.ops()
-    }
-
-    fn stacks(&self) -> bool {
-        self.0.stacks()
-    }
-
-    fn pauses(&self) -> bool {
-        self.0.pauses()
-    }
-
-    fn parameter(&self, plan: &Plan) -> Option<String> {
-        self.0.parameter(plan)
-    }
+    describe_as_inner!(self => self.0);
 
     async fn probe(&mut self, on: &Scene<'_>) -> Result<()> {
         self.0.probe(on).await

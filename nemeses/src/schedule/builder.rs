@@ -7,18 +7,19 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
+use squall_history::Effects;
 
 use super::trigger::{EVENT, Seen, Trigger, Triggers};
 use super::{Kind, Phase, Schedule, ScheduleData};
-use crate::entry::{self, Draw, Entry, Package, Setting, constant};
+use crate::entry::{Draw, Entry, Package, Setting, constant};
 use crate::injection;
-use crate::kinds::maintenance;
 use crate::nemesis::{Nemesis, Plan};
 use crate::nodes::names;
 use crate::runner::after::After;
 use crate::runner::at_point::Hold;
 use crate::runner::chaos::do_again;
 use crate::runner::roles::Exchange;
+use crate::spec::FaultSpec;
 
 /// A fault as a schedule names it.
 pub(super) struct Fault {
@@ -94,7 +95,7 @@ impl<'a> Builder<'a> {
         interval: Duration,
     ) -> Result<Option<usize>> {
         let (settings, package) = self.package(text, nodes, interval)?;
-        package.map(|package| self.add(text, settings, package)).transpose()
+        package.map(|package| self.add(text, &settings, package)).transpose()
     }
 
     /// Like `fault`, for a step that waits for an event. The fault may target the node that the event came from.
@@ -118,8 +119,8 @@ impl<'a> Builder<'a> {
             let (text, nodes) = at(&node);
             draws.extend(self.package(&text, nodes.as_deref(), interval)?.1.map(|it| (node, it.draw)));
         }
-        let (_, parameter) = entry::parse(text, self.known)?;
-        let written = parameter.unwrap_or_default().trim_start_matches('@');
+        let parameter = FaultSpec::parse(text, self.known)?.parameter.unwrap_or_default();
+        let written = parameter.trim_start_matches('@');
         let written = if shared { injection::text(written, EVENT) } else { written.to_owned() };
         draws.insert(EVENT.to_owned(), constant(written));
         let (first, nodes) = at("n1");
@@ -153,22 +154,22 @@ impl<'a> Builder<'a> {
     }
 
     /// Parses a fault into its settings and its package. The package is `None` if the text injects no fault.
-    fn package<'b>(
+    fn package(
         &self,
-        text: &'b str,
+        text: &str,
         nodes: Option<&str>,
         interval: Duration,
-    ) -> Result<(&'b str, Option<Package>)> {
-        let (entry, parameter) = entry::parse(text, self.known)?;
+    ) -> Result<(String, Option<Package>)> {
+        let FaultSpec { entry, parameter, .. } = FaultSpec::parse(text, self.known)?;
         let setting = Setting { interval, ..*self.setting };
         let build = |parameter: Option<&str>| {
             entry.package(parameter, &setting).with_context(|| format!("nemesis {}", entry.name))
         };
-        let mut package = build(parameter)?;
+        let mut package = build(parameter.as_deref())?;
         let settings = parameter.unwrap_or_default();
         if let Some(nodes) = nodes {
             let on_nodes =
-                (!settings.contains('@')).then(|| build(Some(&injection::text(settings, nodes))).ok());
+                (!settings.contains('@')).then(|| build(Some(&injection::text(&settings, nodes))).ok());
             package =
                 on_nodes.flatten().with_context(|| format!("{text} does not accept a choice of nodes"))?;
         }
@@ -190,7 +191,7 @@ impl<'a> Builder<'a> {
                 kind
             }
             None => {
-                self.kinds.push(Kind { name, ops: nemesis.ops(), prepare });
+                self.kinds.push(Kind { name, ops: nemesis.ops(), effects: nemesis.effects(), prepare });
                 self.kinds.len() - 1
             }
         };
@@ -244,7 +245,7 @@ impl<'a> Builder<'a> {
             .known
             .iter()
             .filter(comes_and_goes)
-            .filter(|entry| entry.name != maintenance::NAME)
+            .filter(|entry| !entry.effects().contains(Effects::MAINTAINS))
             .collect();
         known.into_iter().filter_map(|entry| self.fault(entry.name, None, interval).ok().flatten()).collect()
     }
@@ -262,11 +263,11 @@ impl<'a> Builder<'a> {
     pub(super) fn finish(mut self, phases: Vec<Phase>, rounds: Option<u32>) -> Schedule {
         // Heal membership faults last: nodes can rejoin only when nothing else is broken.
         let mut order: Vec<usize> = (0..self.kinds.len()).collect();
-        order.sort_by_key(|&at| changes_members(&self.kinds[at].name));
+        order.sort_by_key(|&at| changes_members(&self.kinds[at]));
         for fault in &mut self.faults {
             fault.kind = order.iter().position(|&at| at == fault.kind).expect("every kind has a place");
         }
-        self.kinds.sort_by_key(|kind| changes_members(&kind.name));
+        self.kinds.sort_by_key(changes_members);
         let Builder { kinds, faults, nemeses, skips, points, triggers, .. } = self;
         let triggers = Triggers::new(triggers);
         Schedule {
@@ -282,6 +283,6 @@ pub(super) fn names_event(text: &str) -> bool {
     text.strip_suffix(EVENT).is_some_and(|before| before.ends_with(['@', ':']))
 }
 
-fn changes_members(kind: &str) -> bool {
-    matches!(kind, "membership" | "replace")
+fn changes_members(kind: &Kind) -> bool {
+    kind.effects.contains(Effects::CHANGES_MEMBERS)
 }

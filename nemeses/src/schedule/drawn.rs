@@ -17,7 +17,8 @@ use rand_chacha::ChaCha8Rng;
 
 use super::pattern::millis;
 use super::theme::{Style, Theme};
-use crate::entry::{self, Entry, Setting};
+use crate::entry::{Entry, Setting};
+use crate::spec::{self, FaultSpec};
 use crate::streams::stream;
 
 /// The main faults, with their weights. Every schedule has one of them.
@@ -78,7 +79,7 @@ const AT_EVENT: [&str; 4] = ["kill@event", "partition@event", "pause@event", "po
 /// The text of the schedule that this seed chooses.
 pub(super) fn drawn(seed: u64, setting: &Setting, known: &[Entry], log_events: &[&str]) -> String {
     let rng = &mut stream(seed, "swarm");
-    let suits = |text: &str| entry::suits(text, setting, known);
+    let suits = |text: &str| spec::suits(text, setting, known);
     let draw = |among: &[(&'static str, u32)], rng: &mut ChaCha8Rng| {
         let able: Vec<_> = among.iter().filter(|(text, _)| suits(text)).collect();
         able.choose_weighted(rng, |(_, weight)| *weight).map(|(text, _)| (*text).to_owned()).ok()
@@ -86,11 +87,15 @@ pub(super) fn drawn(seed: u64, setting: &Setting, known: &[Entry], log_events: &
     let mut mix: Vec<String> = draw(&MAIN, rng).into_iter().collect();
     for _ in 0..rng.random_range(0..=2) {
         let others = own(known).chain(BESIDE);
-        let others: Vec<_> =
-            others.filter(|(text, _)| mix.iter().all(|fault| kind(fault) != kind(text))).collect();
+        let others: Vec<_> = others
+            .filter(|(text, _)| mix.iter().all(|fault| FaultSpec::kind_of(fault) != FaultSpec::kind_of(text)))
+            .collect();
         mix.extend(draw(&others, rng));
     }
-    if rng.random_bool(0.6) && mix.iter().all(|fault| kind(fault) != "partition") && suits("partition") {
+    if rng.random_bool(0.6)
+        && mix.iter().all(|fault| FaultSpec::kind_of(fault) != "partition")
+        && suits("partition")
+    {
         mix.push("partition".to_owned());
     }
     let mut text = format!("interval = \"{}ms\"\nunavailable = \"skip\"\n", millis(setting.interval, 1.0));
@@ -123,10 +128,6 @@ fn own(known: &[Entry]) -> impl Iterator<Item = (&'static str, u32)> {
     let own =
         known.iter().filter(|entry| crate::registry::built_in().all(|built_in| built_in.name != entry.name));
     own.map(|entry| (entry.name, 4))
-}
-
-fn kind(text: &str) -> &str {
-    text.split(':').next().unwrap_or(text)
 }
 
 /// An event for which the last fault of a sequence waits.

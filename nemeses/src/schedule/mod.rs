@@ -21,11 +21,12 @@ mod theme;
 mod trigger;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Result, bail};
-use squall_history::Op;
+use squall_history::{Effects, Op};
 use squall_targets::agent::points::POINTS;
 use squall_targets::{Target, Unavailable};
 use squall_workloads::Generator;
@@ -42,6 +43,7 @@ pub use self::trigger::Triggers;
 use crate::entry::{self, Entry, Setting};
 use crate::kinds::maintenance;
 use crate::nemesis::{Nemesis, Ops, Scene};
+use crate::nodes::NodeChoice;
 
 /// The timing of faults, and the nemeses that inject them.
 pub struct Schedule {
@@ -71,6 +73,7 @@ struct ScheduleData {
 struct Kind {
     name: String,
     ops: Ops,
+    effects: Effects,
     /// The node faults that must be prepared before the target starts.
     prepare: BTreeSet<&'static str>,
 }
@@ -146,6 +149,20 @@ pub struct Composition {
     pub final_generator: Box<dyn Generator>,
 }
 
+/// The context of the error with which [`Schedule::probe`] rejects a fault.
+#[derive(Debug)]
+pub struct CannotRun {
+    /// The kind of the fault.
+    pub kind: String,
+    text: String,
+}
+
+impl fmt::Display for CannotRun {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "the nemesis {} cannot run here", self.text)
+    }
+}
+
 impl Schedule {
     /// Parses a list such as `partition:halves,kill,pause:one`. `known` holds the nemeses of
     /// [`registry::ALL`](crate::registry::ALL) and any custom ones. Each fault is injected and healed indefinitely, at
@@ -200,7 +217,29 @@ impl Schedule {
 
     /// The kinds of fault in a run with this seed. The seed may leave out some faults of a `swarm` list.
     pub fn kinds(&self, seed: u64) -> Vec<String> {
-        self.plot.used(seed).into_iter().map(|kind| self.plot.kinds[kind].name.clone()).collect()
+        self.effects(seed).into_iter().map(|(kind, _)| kind).collect()
+    }
+
+    /// The [kinds](Schedule::kinds) of fault in a run with this seed, each with its effects.
+    #[doc(hidden)]
+    pub fn effects(&self, seed: u64) -> Vec<(String, Effects)> {
+        let used = self.plot.used(seed).into_iter().map(|kind| &self.plot.kinds[kind]);
+        used.map(|kind| (kind.name.clone(), kind.effects)).collect()
+    }
+
+    /// Whether a fault is aimed at the `primaries`, so that the target should report its leaders.
+    #[doc(hidden)]
+    pub fn aims_at_primaries(&self) -> bool {
+        let shared = self.plot.phases.iter().flat_map(|phase| &phase.steps).flat_map(|step| &step.nodes);
+        let parameters = self.plot.faults.iter().map(|fault| &fault.settings).chain(shared);
+        let mut words = parameters.flat_map(|parameter| parameter.split(['@', '+', '<', '>']));
+        words.any(|word| matches!(word.parse(), Ok(NodeChoice::Primaries)))
+    }
+
+    /// Whether a phase has an alias for the leader, or a step waits for a new leader.
+    #[doc(hidden)]
+    pub fn follows_leader(&self) -> bool {
+        self.plot.phases.iter().any(|phase| phase.leader.is_some()) || self.plot.triggers.needs_leaders()
     }
 
     /// The kinds of node faults that must be prepared on the nodes before the target starts.
@@ -241,7 +280,8 @@ impl Schedule {
                 can.insert(text);
                 continue;
             };
-            let error = error.context(format!("the nemesis {text} cannot run here"));
+            let kind = self.plot.kinds[self.plot.faults[fault].kind].name.clone();
+            let error = error.context(CannotRun { kind, text });
             // `get_mut` fails while a `Player` shares the plot, and then no fault can be left out.
             let plot = Arc::get_mut(&mut self.plot).filter(|plot| !plot.is_named(fault));
             match plot {

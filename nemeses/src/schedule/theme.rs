@@ -4,7 +4,8 @@
 use super::load::{Load, Symptom};
 use super::pattern::Pattern;
 use super::patterns::{FOR_HUNTS, PATTERNS};
-use crate::entry::{Entry, Setting, suits};
+use crate::entry::{Entry, Setting};
+use crate::spec::suits;
 use crate::streams::stream;
 
 /// The packet delays of scenarios assume an interval of one second. They scale with the interval up to this factor.

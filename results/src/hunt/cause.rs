@@ -4,23 +4,20 @@
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
-use squall_history::{Anomaly, Crash, Fault, History, Type, faults};
+use squall_history::{Anomaly, Crash, Effects, Fault, History, JournalEffects, Type, fault_names, faults};
 
-use super::signature::{LOST_WRITE, Signature, family, fault_class, without_numbers};
+use super::signature::{LOST_WRITE, Signature, family, without_numbers};
 use crate::report::{Witnesses, with_parts};
 use crate::{PointHit, RunData};
 
 /// A fault that ended up to this long before an anomaly's first operation may still have contributed to it.
 const FAULT_WINDOW_NS: u64 = 2_000_000_000;
 
-/// The faults that destroy data on disk.
-const DESTRUCTIVE: [&str; 3] = ["power", "files", "disk"];
+/// The effects that destroy data on a node at one moment.
+const DESTROYS: Effects = Effects::LOSES_UNSYNCED.union(Effects::DAMAGES_FILES);
 
-/// The classes of fault after which a node may have less data than before.
-const LOSE_DATA: [&str; 3] = ["power", "files", "kill"];
-
-/// The faults that rarely cause an anomaly alone, and so are blamed only if no other fault was active.
-const RARELY_ALONE: [&str; 3] = ["memory", "disk", "maintenance"];
+/// The effects that rarely cause an anomaly alone. Their faults are blamed only if no other fault was active.
+const RARELY_ALONE: Effects = Effects::LIMITS_MEMORY.union(Effects::FAILS_DISK).union(Effects::MAINTAINS);
 
 /// Anomaly families that data loss does not explain.
 const NOT_A_LOSS: [&str; 12] = [
@@ -69,7 +66,8 @@ impl Cause {
     /// hide the others.
     pub fn of_run(data: &RunData) -> Vec<Cause> {
         let Some(verdict) = &data.verdict else { return Vec::new() };
-        let (witnesses, crashes) = (Witnesses::of(&data.history), Crash::all(&data.history));
+        let (witnesses, crashes) = (Witnesses::of(data), Crash::all(&data.history));
+        let effects = &witnesses.effects;
         let mut injected = faults(&data.faults, data.history.end_ns());
         injected.retain(|fault| !fault.failed);
         // A fault may act as soon as its intent is journaled. A restart counts as injected only once the node answers.
@@ -86,7 +84,7 @@ impl Cause {
         for (at, (checker, anomaly)) in anomalies.enumerate() {
             let crash = crashes.iter().find(|(event, _)| anomaly.witness == [*event]).map(|(_, crash)| crash);
             let blame = match crash {
-                Some(crash) => Blame::of_crash(crash, &injected),
+                Some(crash) => Blame::of_crash(crash, &injected, effects),
                 None if anomaly.kind != "not-recovered" => {
                     let family = family(&anomaly.kind);
                     let has_loss = causes.iter().any(|earlier| earlier.signature.anomaly == LOST_WRITE);
@@ -99,7 +97,7 @@ impl Cause {
                     Blame::of_witness(anomaly, &witnesses, &injected)
                 }
                 None if has_died && reports_crash => continue,
-                None => Blame::of_outage(&data.history, &injected),
+                None => Blame::of_outage(&data.history, &injected, effects),
             };
             let cause = Cause { checker: checker.clone(), nth: at + 1, ..blame.into_cause(anomaly, data) };
             if !causes.iter().any(|earlier| earlier.signature == cause.signature) {
@@ -112,7 +110,8 @@ impl Cause {
     /// Whether to group this violation under the new finding with this signature. Writes lost after disk damage point
     /// to a durability defect, so they are never grouped with writes lost without such damage.
     pub(super) fn joins(&self, finding: &Signature) -> bool {
-        let has_damage = |it: &Signature| it.faults.iter().any(|class| class == "power" || class == "files");
+        let has_damage =
+            |it: &Signature| it.faults.iter().any(|class| Effects::of_name(class).intersects(DESTROYS));
         finding.matches(self)
             && (finding.anomaly != LOST_WRITE || has_damage(finding) || !has_damage(&self.signature))
     }
@@ -153,28 +152,27 @@ impl<'a> Blame<'a> {
     /// witness; else to the fault that the report names first; else to the last fault. Faults that a lost write
     /// survived are not blamed.
     fn of_witness(anomaly: &Anomaly, witnesses: &Witnesses<'_>, faults: &'a [Fault]) -> Blame<'a> {
+        let effects = &witnesses.effects;
         let Some((from_ns, to_ns, operations)) = witnesses.extent(anomaly) else {
-            return Blame::of_state(u64::MAX, faults);
+            return Blame::of_state(u64::MAX, faults, effects);
         };
         // If the witness is a single operation, the damage that it shows may have been done at any earlier time.
         let from_ns = if operations == 1 { 0 } else { from_ns };
-        let destroys = |fault: &&Fault| is_destructive(fault) && fault.overlaps(from_ns, to_ns);
+        let destroys = |fault: &&Fault| is_destructive(effects.of(fault)) && fault.overlaps(from_ns, to_ns);
         // A node loses its data at the moment it goes down, whereas a disk fails for the whole duration of its fault.
         let survived = witnesses.survived(anomaly, faults);
         let is_between = |fault: &&Fault| {
-            (fault.start_ns >= from_ns || fault.fault == "disk") && !survived.contains(fault)
+            (fault.start_ns >= from_ns || effects.of(fault).contains(Effects::FAILS_DISK))
+                && !survived.contains(fault)
         };
         let mut blamed: Vec<&Fault> = faults.iter().filter(destroys).filter(is_between).collect();
-        let is_loss = blamed.iter().any(|fault| fault.fault != "disk");
+        let is_loss = blamed.iter().any(|fault| effects.of(fault).intersects(DESTROYS));
         if !is_loss {
             let last = || faults.iter().rfind(|fault| fault.start_ns <= to_ns);
             let named = witnesses.blamed(anomaly, faults).into_iter();
             let likeliest = named.min_by_key(|fault| {
-                let loses = LOSE_DATA.contains(&fault_class(&fault.fault)) && is_between(fault);
-                (
-                    !(loses && family(&anomaly.kind) == LOST_WRITE),
-                    RARELY_ALONE.contains(&fault.fault.as_str()),
-                )
+                let loses = effects.of(fault).may_lose_data() && is_between(fault);
+                (!(loses && family(&anomaly.kind) == LOST_WRITE), effects.of(fault).intersects(RARELY_ALONE))
             });
             blamed = likeliest.or_else(last).into_iter().collect();
         }
@@ -186,16 +184,17 @@ impl<'a> Blame<'a> {
         }
         // The witness of a stale read has the write that was missed, so a loss must have come after that write.
         let may_explain = |fault: &&Fault| {
-            LOSE_DATA.contains(&fault_class(&fault.fault)) && (family != "stale-read" || is_between(fault))
+            effects.of(fault).may_lose_data() && (family != "stale-read" || is_between(fault))
         };
         let losses = others.iter().copied().filter(may_explain).collect();
         Blame { blamed, others, survived, losses, is_loss, log: String::new() }
     }
 
     /// Assigns blame for a bad state seen at `time_ns`: to the earlier destructive faults, or else to the last fault.
-    fn of_state(time_ns: u64, faults: &'a [Fault]) -> Blame<'a> {
+    fn of_state(time_ns: u64, faults: &'a [Fault], effects: &JournalEffects) -> Blame<'a> {
         let others: Vec<&Fault> = faults.iter().filter(|fault| fault.start_ns <= time_ns).collect();
-        let mut blamed: Vec<&Fault> = others.iter().copied().filter(|fault| is_destructive(fault)).collect();
+        let mut blamed: Vec<&Fault> =
+            others.iter().copied().filter(|fault| is_destructive(effects.of(fault))).collect();
         if blamed.is_empty() {
             blamed.extend(others.last());
         }
@@ -204,16 +203,16 @@ impl<'a> Blame<'a> {
 
     /// Assigns blame for a cluster that did not recover: to the fault during which writes stopped, if they did. Later
     /// faults hit a cluster that was already down.
-    fn of_outage(history: &History, faults: &'a [Fault]) -> Blame<'a> {
+    fn of_outage(history: &History, faults: &'a [Fault], effects: &JournalEffects) -> Blame<'a> {
         let writes = history.iter().filter(|op| op.is_client() && op.kind() == Type::Ok && op.f() != "read");
         let last_write_ns = writes.map(|op| op.time_ns()).max().unwrap_or(0);
-        let can_stop = |fault: &&Fault| !["maintenance", "hold"].contains(&fault.fault.as_str());
+        let can_stop = |fault: &&Fault| effects.of(fault).may_disrupt();
         let first = faults.iter().filter(can_stop).find(|fault| fault.end_ns >= last_write_ns);
         let culprit = first.or_else(|| faults.iter().rfind(can_stop));
-        Blame::of_state(culprit.map_or(u64::MAX, |fault| fault.start_ns), faults)
+        Blame::of_state(culprit.map_or(u64::MAX, |fault| fault.start_ns), faults, effects)
     }
 
-    fn of_crash(crash: &Crash, faults: &'a [Fault]) -> Blame<'a> {
+    fn of_crash(crash: &Crash, faults: &'a [Fault], effects: &JournalEffects) -> Blame<'a> {
         // A Rust panic has its source location on the first line and its message on the second.
         let lines = if crash.log.first().is_some_and(|line| line.ends_with(':')) { 2 } else { 1 };
         let line = Vec::from_iter(crash.log.iter().take(lines).map(|line| line.trim())).join(" ");
@@ -222,12 +221,12 @@ impl<'a> Blame<'a> {
             None if line.is_empty() => "no message".to_owned(),
             _ => without_numbers(&line),
         };
-        Blame { log, ..Blame::of_state(crash.time_ns, faults) }
+        Blame { log, ..Blame::of_state(crash.time_ns, faults, effects) }
     }
 
     fn into_cause(self, anomaly: &Anomaly, data: &RunData) -> Cause {
         let classes = |faults: &[&Fault]| {
-            let classes = faults.iter().map(|fault| fault_class(&fault.fault).to_owned());
+            let classes = faults.iter().map(|fault| fault_names::class(&fault.fault).to_owned());
             Vec::from_iter(classes.collect::<BTreeSet<_>>())
         };
         let point_of =
@@ -259,6 +258,7 @@ impl<'a> Blame<'a> {
     }
 }
 
-fn is_destructive(fault: &Fault) -> bool {
-    DESTRUCTIVE.contains(&fault.fault.as_str())
+/// Whether a fault may destroy data on disk.
+fn is_destructive(effects: Effects) -> bool {
+    effects.intersects(DESTROYS | Effects::FAILS_DISK)
 }

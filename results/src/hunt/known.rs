@@ -7,8 +7,9 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, ensure};
 use serde::{Deserialize, Serialize};
+use squall_history::fault_names;
 
-use super::signature::{Signature, fault_class, without_numbers};
+use super::signature::{Signature, without_numbers};
 use crate::store::files;
 
 /// The first lines of a new file.
@@ -49,7 +50,7 @@ impl Known {
 
     /// The signature that the entry describes.
     pub fn signature(&self) -> Signature {
-        let classes: BTreeSet<&str> = self.faults.iter().map(|kind| fault_class(kind)).collect();
+        let classes: BTreeSet<&str> = self.faults.iter().map(|kind| fault_names::class(kind)).collect();
         Signature {
             anomaly: self.anomaly.clone(),
             faults: classes.into_iter().map(str::to_owned).collect(),

@@ -1,6 +1,7 @@
 //! The signature of a finding: the facts that all its runs have in common, and by which known findings are matched.
 
 use serde::{Deserialize, Serialize};
+use squall_history::fault_names::classes;
 use squall_history::text::list;
 
 use crate::report::shortened;
@@ -36,22 +37,6 @@ const FAMILIES: [&[&str]; 7] = [
     &["phantom-read", "thin-air-read", "unwritten-read"],
     &["write-skew", "G2-item"],
     &["divergence", "diverged"],
-];
-
-/// Classes of faults that have the same effect on a node: the class name, its wording in a title, and its fault kinds.
-const CLASSES: [(&str, &str, &[&str]); 12] = [
-    ("network", "a network fault", &["partition", "packets", "regions"]),
-    ("kill", "a kill or restart", &["restart", "term", "rolling", "crash-loop", "flags"]),
-    ("pause", "a pause or slowdown", &["slow", "cpu"]),
-    ("membership", "a membership change", &["replace"]),
-    ("power", "a power failure", &[]),
-    ("files", "file damage", &[]),
-    ("disk", "a disk fault", &[]),
-    ("clock", "a clock skew", &[]),
-    ("memory", "a memory limit", &[]),
-    ("maintenance", "a maintenance operation", &[]),
-    ("hold", "a delayed call", &[]),
-    ("leader", "a leadership transfer", &[]),
 ];
 
 /// The month and weekday names that appear in log timestamps.
@@ -98,8 +83,8 @@ impl Signature {
 
     /// For example `lost-write after a power failure at fsync:wal/N.log`.
     pub fn title(&self) -> String {
-        let words = |class: &String| match CLASSES.iter().find(|(name, ..)| name == class) {
-            Some((_, words, _)) => (*words).to_owned(),
+        let words = |class: &String| match classes().find(|(name, _)| name == class) {
+            Some((_, words)) => words.to_owned(),
             None => format!("the fault {class}"),
         };
         let mut title = self.anomaly.clone();
@@ -123,14 +108,9 @@ pub(super) fn family(kind: &str) -> &str {
     FAMILIES.iter().find(|family| family.contains(&kind)).map_or(kind, |family| family[0])
 }
 
-/// The class of a fault kind: `network` for `partition`. A class name maps to itself.
-pub(super) fn fault_class(kind: &str) -> &str {
-    CLASSES.iter().find(|(_, _, kinds)| kinds.contains(&kind)).map_or(kind, |(class, ..)| class)
-}
-
 /// The names of the classes of fault.
 pub fn fault_classes() -> impl Iterator<Item = &'static str> {
-    CLASSES.into_iter().map(|(class, ..)| class)
+    classes().map(|(class, _)| class)
 }
 
 /// Normalizes a log line across runs: each word with a digit, and each timestamp or address, becomes `N`.

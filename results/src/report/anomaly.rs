@@ -2,11 +2,12 @@
 
 use serde_json::Value;
 use squall_history::sentence::{Mark, Meaning, Sentences};
-use squall_history::{Anomaly, Crash, Fault, History, Verdict};
+use squall_history::{Anomaly, Crash, Fault, JournalEffects, Verdict};
 
 use super::blame::{self, Near};
 use super::html::capitalized;
 use super::ops::{OpRow, Ops};
+use crate::RunData;
 
 /// The maximum number of anomaly cards; more would slow the page down. The rest are still marked on the timeline and
 /// listed in the verdict.
@@ -74,15 +75,16 @@ impl Found<'_> {
 pub(crate) fn find<'a>(
     verdict: &'a Verdict,
     sentences: &'a Sentences,
-    history: &History,
+    data: &RunData,
     ops: &Ops,
     bands: &'a [Fault],
 ) -> Vec<Found<'a>> {
+    let (history, effects) = (&data.history, JournalEffects::new(&data.faults));
     let (mut found, crashes) = (Vec::new(), Crash::all(history));
     for verdict in with_parts(verdict) {
         for anomaly in &verdict.anomalies {
             let rows = ops.witness(anomaly);
-            let faults = blame::faults(history, anomaly, &rows, bands);
+            let faults = blame::faults(history, &effects, anomaly, &rows, bands);
             let first = |event| ops.of_event(event).map(|row| row.first);
             let edges =
                 anomaly.edges.iter().filter_map(|edge| first(edge.from).zip(first(edge.to))).collect();

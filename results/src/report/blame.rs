@@ -1,16 +1,17 @@
 //! Chooses the faults to show with an anomaly: the ones that overlap its operations, or else the nearest one.
 
-use squall_history::{Anomaly, Fault, History, OpRef, Process, Type, Value};
+use squall_history::{Anomaly, Effects, Fault, History, JournalEffects, OpRef, Process, Type, Value};
 
 use super::ops::{OpRow, Ops, Outcome, split};
 use super::units;
+use crate::RunData;
 
 /// A fault that ended more than this long before an operation is considered unrelated to it.
 const RECENT_FAULT_NS: u64 = 2_000_000_000;
 
-/// The faults that can make a node lose acknowledged data, the likeliest first.
-const LOSE_DATA: [&str; 8] =
-    ["power", "files", "replace", "kill", "crash-loop", "restart", "term", "rolling"];
+/// The effects that can make a node lose acknowledged data, the likeliest first. A graceful restart comes last.
+const LOSE_DATA: [Effects; 5] =
+    [Effects::LOSES_UNSYNCED, Effects::DAMAGES_FILES, Effects::WIPES, Effects::KILL, Effects::RESTARTS];
 
 /// A fault and its timing relative to the operations of a witness.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -51,11 +52,13 @@ impl Near<'_> {
 pub(crate) struct Witnesses<'a> {
     history: &'a History,
     ops: Ops,
+    pub(crate) effects: JournalEffects,
 }
 
 impl<'a> Witnesses<'a> {
-    pub(crate) fn of(history: &'a History) -> Witnesses<'a> {
-        Witnesses { history, ops: Ops::of(history) }
+    pub(crate) fn of(data: &'a RunData) -> Witnesses<'a> {
+        let history = &data.history;
+        Witnesses { history, ops: Ops::of(history), effects: JournalEffects::new(&data.faults) }
     }
 
     /// The start of the witness' first operation, the end of its last one, and the number of its operations.
@@ -66,13 +69,13 @@ impl<'a> Witnesses<'a> {
 
     /// The faults that came after a lost write, but that the write is known to have survived.
     pub(crate) fn survived<'b>(&self, anomaly: &Anomaly, bands: &'b [Fault]) -> Vec<&'b Fault> {
-        Loss::of(self.history, anomaly, &self.ops.witness(anomaly), bands)
+        Loss::of(self.history, &self.effects, anomaly, &self.ops.witness(anomaly), bands)
             .map_or_else(Vec::new, |it| it.survived)
     }
 
     /// The faults that the report names with the anomaly, in its order.
     pub(crate) fn blamed<'b>(&self, anomaly: &Anomaly, bands: &'b [Fault]) -> Vec<&'b Fault> {
-        faults(self.history, anomaly, &self.ops.witness(anomaly), bands)
+        faults(self.history, &self.effects, anomaly, &self.ops.witness(anomaly), bands)
             .iter()
             .map(|near| near.fault)
             .collect()
@@ -83,12 +86,13 @@ impl<'a> Witnesses<'a> {
 /// between those operations that most likely caused the loss.
 pub(crate) fn faults<'a>(
     history: &History,
+    effects: &JournalEffects,
     anomaly: &Anomaly,
     rows: &[OpRow],
     bands: &'a [Fault],
 ) -> Vec<Near<'a>> {
     let mut faults = met_or_nearest(history, rows, bands);
-    let cause = Loss::of(history, anomaly, rows, bands).map(|loss| loss.cause);
+    let cause = Loss::of(history, effects, anomaly, rows, bands).map(|loss| loss.cause);
     if let Some(cause) =
         cause.filter(|cause| !faults.iter().any(|it| it.fault == cause.fault && it.when == When::During))
     {
@@ -107,22 +111,30 @@ struct Loss<'a> {
 }
 
 impl<'a> Loss<'a> {
-    fn of(history: &History, anomaly: &Anomaly, rows: &[OpRow], bands: &'a [Fault]) -> Option<Loss<'a>> {
+    fn of(
+        history: &History,
+        effects: &JournalEffects,
+        anomaly: &Anomaly,
+        rows: &[OpRow],
+        bands: &'a [Fault],
+    ) -> Option<Loss<'a>> {
         if !anomaly.kind.starts_with("lost") {
             return None;
         }
         let (from, missed) = (rows.iter().map(end).min()?, rows.last()?);
         let (seen, to) =
             last_seen(history, rows).map_or((from, missed.start_ns), |ns| (ns.max(from), end(missed)));
-        let rank = |fault: &Fault| LOSE_DATA.iter().position(|kind| *kind == fault.fault);
-        let order = |fault: &&Fault| (rank(fault), fault.start_ns.abs_diff(seen));
+        let rank = |fault: &Fault| LOSE_DATA.iter().position(|&losing| effects.of(fault).contains(losing));
+        let order = |fault: &&Fault| {
+            (effects.of(fault).contains(Effects::GRACEFUL), rank(fault), fault.start_ns.abs_diff(seen))
+        };
         let is_between = |it: &&Fault| !it.failed && rank(it).is_some() && (from..to).contains(&it.start_ns);
         let next = bands.iter().filter(is_between).filter(|fault| fault.start_ns >= seen).min_by_key(order);
         // Damage to files may show only at the next restart, and a power failure only when another replica fails.
-        let is_harmless = |fault: &Fault, next: &Fault| match fault.fault.as_str() {
-            "files" => false,
-            "power" => next.nodes.iter().all(|node| fault.nodes.contains(node)),
-            _ => true,
+        let is_harmless = |fault: &Fault, next: &Fault| {
+            let is_everywhere = next.nodes.iter().all(|node| fault.nodes.contains(node));
+            !effects.of(fault).contains(Effects::DAMAGES_FILES)
+                && (is_everywhere || !effects.of(fault).contains(Effects::LOSES_UNSYNCED))
         };
         let (survived, suspects): (Vec<_>, Vec<_>) = bands
             .iter()
@@ -258,7 +270,10 @@ mod tests {
     fn told_with(kind: &str, bands: &[Fault], recovered: bool) -> Vec<String> {
         let history = history(recovered);
         let rows: Vec<OpRow> = Ops::of(&history).clients().copied().collect();
-        faults(&history, &Anomaly::new(kind, "", []), &rows, bands).iter().map(Near::name).collect()
+        faults(&history, &JournalEffects::default(), &Anomaly::new(kind, "", []), &rows, bands)
+            .iter()
+            .map(Near::name)
+            .collect()
     }
 
     #[test]

@@ -77,9 +77,7 @@ pub(crate) fn render(
     let sentence = worst.map_or("", |worst| worst.anomaly.sentence.as_str());
     let found = summary.strip_suffix(sentence).map_or(summary.as_str(), |found| found.trim_end_matches(": "));
     let (first, then) = worst.map_or_else(|| (capitalized(&summary), String::new()), Found::headline);
-    let told = |line: &&String| {
-        capitalized(line) != first && worst.is_none_or(|w| !w.anomaly.sentence.contains(*line))
-    };
+    let told = |line: &&String| !line.is_empty() && capitalized(line) != first && *line != sentence;
     let coverage = coverage(data, bands, keyed);
     let faults = worst.map_or(&[][..], |worst| &worst.faults);
     html! {

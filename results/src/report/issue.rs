@@ -30,9 +30,7 @@ impl Run {
     pub fn issue(&self, data: &RunData) -> Result<String> {
         let (ops, judged) = (Ops::of(&data.history), data.verdict_and_sentences());
         let bands = faults(&data.faults, ops.end_ns);
-        let found = judged
-            .as_ref()
-            .map(|(verdict, texts)| anomaly::find(verdict, texts, &data.history, &ops, &bands));
+        let found = judged.as_ref().map(|(verdict, texts)| anomaly::find(verdict, texts, data, &ops, &bands));
         let found = found.unwrap_or_default();
         let worst = found.first().with_context(|| format!("{} has no anomaly to report", data.id))?;
         let context = Context::of(Some(self), data, Some(worst));

@@ -30,7 +30,7 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use serde::Serialize;
-use squall_history::{Fault, FinalRecovery, faults};
+use squall_history::{Fault, FinalRecovery, JournalEffects, faults};
 
 pub use crate::compat::halves;
 use crate::store::files;
@@ -156,7 +156,8 @@ impl<'a> Report<'a> {
         let Some(verdict) = &self.data.verdict else { return Vec::new() };
         let anomalies = verdict.all_anomalies();
         let Some(worst) = anomalies.first() else { return Vec::new() };
-        blame::faults(&self.data.history, worst, &Ops::of(&self.data.history).witness(worst), bands)
+        let effects = JournalEffects::new(&self.data.faults);
+        blame::faults(&self.data.history, &effects, worst, &Ops::of(&self.data.history).witness(worst), bands)
     }
 
     /// The stale reads and lost writes of the whole run.
@@ -222,9 +223,8 @@ impl<'a> Report<'a> {
         let bands = faults(&data.faults, ops.end_ns);
         let judged = data.verdict_and_sentences();
         let verdict = judged.as_ref().map(|(verdict, _)| verdict);
-        let found = judged
-            .as_ref()
-            .map(|(verdict, sentences)| anomaly::find(verdict, sentences, &data.history, &ops, &bands));
+        let found =
+            judged.as_ref().map(|(verdict, sentences)| anomaly::find(verdict, sentences, data, &ops, &bands));
         let found = found.unwrap_or_default();
         let columns = columns::encode(&data.history, &ops);
         let keyed = columns.layout.keyed;

@@ -143,10 +143,7 @@ impl RunConfig {
 
     /// Whether the run was interrupted or killed.
     pub fn is_cut_off(&self) -> bool {
-        // Earlier versions recorded this only as one of these notes. The texts are part of their file format.
-        const STARTS: [&str; 2] = ["The run was interrupted", "The run was cut short"];
-        let is_noted = || self.notes.iter().any(|note| STARTS.iter().any(|start| note.starts_with(start)));
-        self.extra.get(CUT_OFF).and_then(toml::Value::as_bool).unwrap_or_else(is_noted)
+        self.extra.get(CUT_OFF).and_then(toml::Value::as_bool).unwrap_or_else(|| self.has_cut_off_note())
     }
 
     /// Records whether the run was interrupted or killed.

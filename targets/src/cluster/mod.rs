@@ -208,13 +208,21 @@ impl NodeHandle {
 
     /// Kills every process of the node. Does not change whether the target is held down.
     pub async fn kill_processes(&self) -> Result<Receipt> {
+        self.wanted().kills += 1;
         self.receipt("kill", Request::Kill).await
+    }
+
+    /// How often the node's processes were killed or terminated through any handle of the node.
+    #[doc(hidden)]
+    pub fn kills(&self) -> u64 {
+        self.wanted().kills
     }
 
     /// Sends SIGTERM to the node's processes, and kills any that remain after the grace period. Does not change whether
     /// the target is held down.
     pub async fn end_processes(&self, grace: Duration) -> Result<Receipt> {
         let grace_ms = grace.as_millis() as u64;
+        self.wanted().kills += 1;
         self.receipt("terminate", Request::Terminate { grace_ms }).await
     }
 

@@ -15,6 +15,8 @@ pub(super) struct Wanted {
     spawned: BTreeMap<String, i32>,
     /// The names of the processes that were running when the node was last known to be healthy.
     expected_running: BTreeSet<String>,
+    /// How often the node's processes were killed or terminated.
+    pub(super) kills: u64,
 }
 
 impl Wanted {

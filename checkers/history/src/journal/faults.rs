@@ -163,27 +163,7 @@ impl FaultSummary {
 
     /// Formats a number of faults of one kind: `2 power failures`.
     pub fn counted(fault: &str, count: u64) -> String {
-        let noun = match fault {
-            "membership" => "membership change",
-            "packets" => "packet fault",
-            "clock" => "clock skew",
-            "disk" => "disk fault",
-            "files" => "damaged file",
-            "power" => "power failure",
-            "term" => "termination",
-            "rolling" => "rolling restart",
-            "slow" => "slow node",
-            "cpu" => "processor quota",
-            "memory" => "memory limit",
-            "flags" => return crate::text::count(count, "restart") + " with other flags",
-            "leader" => "leadership transfer",
-            "replace" => "replacement",
-            "maintenance" => "maintenance operation",
-            "hold" => "delayed call",
-            "regions" => "region map",
-            fault => fault,
-        };
-        crate::text::count(count, noun)
+        super::fault_names::counted(fault, count)
     }
 
     /// The number of faults that were confirmed to take effect.

@@ -1,7 +1,9 @@
 //! The record of a run's faults and of the cluster's recovery.
 
 pub(crate) mod crash;
+pub(crate) mod effects;
 pub(crate) mod event;
+pub mod fault_names;
 pub(crate) mod faults;
 pub(crate) mod recovery;
 mod run;

@@ -59,6 +59,8 @@ pub(crate) struct Explainer<'a> {
     pub(crate) pairs: Pairs,
     pub(crate) values: &'a Values,
     pub(crate) budget: &'a Budget,
+    /// The ranges of events during which a node may have lost data.
+    pub(crate) losses: Vec<std::ops::RangeInclusive<usize>>,
 }
 
 impl Explainer<'_> {
@@ -83,7 +85,7 @@ impl Explainer<'_> {
             Some(misread) => {
                 let fate = match *misread {
                     misread::BadRead::Stale { reader, later } => {
-                        fate::of(problem, self.history, later, reader)
+                        fate::of(problem, self.history, &self.losses, later, reader)
                     }
                     _ => WriteOutcome::Missed,
                 };

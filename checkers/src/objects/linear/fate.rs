@@ -1,12 +1,10 @@
 //! The fate of a write that a reader missed: whether it is lost, or the read was only stale.
 
+use std::ops::RangeInclusive;
+
 use super::problem::{Entry, NEVER, Problem};
 use crate::History;
 use crate::model::RegisterOp;
-
-/// The nemesis functions after which a node may have lost data.
-const WIPES: [&str; 9] =
-    ["kill", "power-off", "term", "restart", "roll", "start-crash-loop", "replace", "at-point", "crash"];
 
 /// The fate of the missed write, as far as the history shows it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,8 +23,15 @@ pub(super) enum WriteOutcome {
     },
 }
 
-/// Decides whether the entry `write`, which the entry `reader` missed, was lost.
-pub(super) fn of(problem: &Problem<'_>, history: &History, write: usize, reader: usize) -> WriteOutcome {
+/// Decides whether the entry `write`, which the entry `reader` missed, was lost. `losses` are those of
+/// [`History::data_losses`].
+pub(super) fn of(
+    problem: &Problem<'_>,
+    history: &History,
+    losses: &[RangeInclusive<usize>],
+    write: usize,
+    reader: usize,
+) -> WriteOutcome {
     let ops: Vec<(&Entry, RegisterOp)> =
         problem.entries.iter().filter_map(|entry| Some((entry, problem.register(entry)?))).collect();
     let (write, reader) = (&problem.entries[write], &problem.entries[reader]);
@@ -39,8 +44,8 @@ pub(super) fn of(problem: &Problem<'_>, history: &History, write: usize, reader:
     if known > reader.invoke {
         return WriteOutcome::Missed;
     }
-    let mut between = (known..reader.complete).map(|index| history.get(index as usize));
-    let is_wiped = between.any(|event| !event.is_client() && WIPES.contains(&event.f()));
+    let is_wiped =
+        losses.iter().any(|loss| *loss.start() < reader.complete as usize && known as usize <= *loss.end());
     // Only reads before the next write count. A kill leaves many writes unanswered; those whose values were never read
     // are ignored.
     let mut setters: Vec<_> = ops.iter().filter_map(|&(entry, op)| Some((entry, op.sets()?))).collect();

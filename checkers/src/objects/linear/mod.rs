@@ -254,9 +254,16 @@ impl<M: Model> Linearizable<M> {
         let Ok(_pairs) = budget.lease(history.len() * size_of::<u32>()) else {
             return nothing(&"no memory is left to explain the result");
         };
-        let pairs = history.pairs();
-        let explainer =
-            Explainer { model: &model, keys: self.keys, history, pairs, values: &split.values, budget };
+        let (pairs, losses) = (history.pairs(), history.data_losses());
+        let explainer = Explainer {
+            model: &model,
+            keys: self.keys,
+            history,
+            pairs,
+            values: &split.values,
+            budget,
+            losses,
+        };
         excuse_phantoms(explain(&self.name, &explainer, &split.parts, &reports, keys, ops), history)
     }
 }

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
 use squall_checkers::History;
+use squall_nemeses::Effects;
 use squall_results::{Determinism, Run, RunConfig, Timestamp, seed_hex};
 use squall_targets::supervision::{self, Recorded, Request};
 use tokio::sync::oneshot;
@@ -16,9 +17,6 @@ use super::Environment;
 use crate::exit::BadArgument;
 use crate::spec::TestSpec;
 
-/// The nemeses that depend on the real use of processors and memory.
-pub(crate) const UNSUPPORTED_FAULTS: [&str; 2] = ["cpu", "memory"];
-
 /// The variable that gives the supervised controller the real time of its start, in milliseconds since 1970.
 const STARTED: &str = "SQUALL_STARTED_MS";
 
@@ -26,15 +24,15 @@ const STARTED: &str = "SQUALL_STARTED_MS";
 ///
 /// # Errors
 /// [`BadArgument`], naming the part of the test that cannot run deterministically.
-pub(crate) fn check(spec: &TestSpec, environment: &Environment, kinds: &[String]) -> Result<()> {
-    let fault = kinds.iter().find(|kind| UNSUPPORTED_FAULTS.contains(&kind.as_str()));
+pub(crate) fn check(spec: &TestSpec, environment: &Environment, faults: &[(String, Effects)]) -> Result<()> {
+    let fault = faults.iter().find(|(_, effects)| effects.needs_real_resources());
     let problem = match fault {
         _ if !matches!(environment, Environment::Local(_)) => {
             "needs local nodes that squall starts".to_owned()
         }
         _ if spec.environment.network.is_some() => "has its own network: leave out --network".to_owned(),
         _ if spec.pcap => "sends no real packets: leave out --pcap".to_owned(),
-        Some(fault) => format!("does not support the nemesis {fault}, which acts on real resources"),
+        Some((fault, _)) => format!("does not support the nemesis {fault}, which acts on real resources"),
         None => return Ok(()),
     };
     bail!(BadArgument(format!("--deterministic {problem}")))

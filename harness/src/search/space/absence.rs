@@ -3,9 +3,9 @@
 
 use rand::Rng as _;
 use rand_chacha::ChaCha8Rng;
+use squall_nemeses::FaultSpec;
 
 use super::dealer::Dealer;
-use super::exclusions::kind;
 use super::script::{Script, Step};
 
 /// The faults that keep the node away, with their weights.
@@ -34,7 +34,8 @@ pub(super) fn script(
     let away = deal("absences", &AWAY, &format!("n{nodes}"), rng)?;
     let meanwhile = deal("during an absence", &MEANWHILE, &format!("n1..n{}", nodes - 1), rng)?;
     // Two faults of one kind that overlap would be healed together.
-    let others: Vec<_> = ELECTION.into_iter().filter(|(other, _)| *other != kind(&away)).collect();
+    let others: Vec<_> =
+        ELECTION.into_iter().filter(|(other, _)| *other != FaultSpec::kind_of(&away)).collect();
     let election = deal("after an absence", &others, "primaries", rng)?;
     let pace = interval.min(1.0);
     let (leaves, lasts) = (pace * rng.random_range(0.3..0.8), interval * rng.random_range(1.2..1.7));

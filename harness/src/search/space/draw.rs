@@ -209,7 +209,7 @@ impl Space<'_> {
         let deck = self.cards.get(&nodes)?;
         outline.cards = match kind {
             // Damage needs many restarts, and those are quicker without a second fault.
-            Kind::Damage => vec![deck.card("files", &mut self.dealer, rng)?],
+            Kind::Damage => vec![deck.card(deck.damage()?, &mut self.dealer, rng)?],
             _ => deck.deal(&mut self.dealer, rng)?,
         };
         let allowed = |fault: &str| self.allows(nodes, fault);
@@ -240,7 +240,8 @@ impl Space<'_> {
     }
 
     fn damaged_leader(&mut self, nodes: usize, rng: &mut ChaCha8Rng) -> Option<Outline> {
-        let card = self.cards.get(&nodes)?.card("files", &mut self.dealer, rng)?;
+        let deck = self.cards.get(&nodes)?;
+        let card = deck.card(deck.damage()?, &mut self.dealer, rng)?;
         let script = damage::of_the_leader(&card.setting()?, &|fault| self.allows(nodes, fault), rng)?;
         Some(Outline {
             time_limit: Duration::from_secs_f64(script.steps.last()?.end() + 1.0),

@@ -1,118 +1,55 @@
 //! The faults and workloads that a hunt leaves out: those in `--without`, and those the target does not claim to
 //! tolerate.
 
+use std::time::Duration;
+
 use anyhow::Result;
 use squall_checkers::Unknown;
-use squall_nemeses::NodeChoice;
+use squall_nemeses::registry::Entry;
+use squall_nemeses::{Effects, FaultSpec, Setting};
 use squall_targets::target::HuntHints;
 
 use crate::Squall;
 use crate::exit::BadArgument;
 
-/// Faults that only kill and restart processes.
-const KILLS: [&str; 3] = ["restart", "rolling", "crash-loop"];
-
-/// Faults that can end a process abruptly, and do more besides.
-const KILLS_AND_MORE: [&str; 3] = ["memory", "power", "flags"];
-
-/// A parsed fault: `disk:eio-fsync=5%@all` has the kind `disk`, the setting `eio-fsync` and the nodes `all`.
-struct Parts<'a> {
-    kind: &'a str,
-    settings: Vec<&'a str>,
-    nodes: Option<NodeChoice>,
-}
-
-impl Parts<'_> {
-    fn of(fault: &str) -> Parts<'_> {
-        let (kind, rest) = fault.split_at(fault.find([':', '@']).unwrap_or(fault.len()));
-        let rest = rest.strip_prefix(':').unwrap_or(rest);
-        let (settings, nodes) = match rest.split_once('@') {
-            Some((settings, nodes)) => (settings, nodes.parse().ok()),
-            None => rest.parse().map_or((rest, None), |nodes| ("", Some(nodes))),
-        };
-        let names = settings.split('+').filter_map(|setting| setting.split('=').next());
-        Parts { kind, settings: names.filter(|name| !name.is_empty()).collect(), nodes }
-    }
-
-    /// The most nodes of a cluster of this size that the fault can hit.
-    fn reach(&self, size: usize) -> usize {
-        let reach = match &self.nodes {
-            Some(NodeChoice::One | NodeChoice::Primaries) => 1,
-            Some(NodeChoice::Minority | NodeChoice::MinorityThird) => size.saturating_sub(1) / 2,
-            Some(NodeChoice::Majority) => size / 2 + 1,
-            Some(NodeChoice::Followers) => size.saturating_sub(1),
-            Some(NodeChoice::Nodes(names)) => names.len(),
-            _ => size,
-        };
-        reach.clamp(1, size.max(1))
-    }
-
-    fn has_settings_of(&self, other: &Parts<'_>) -> bool {
-        other.settings.iter().all(|setting| self.settings.contains(setting))
-    }
-
-    /// Whether this fault could do what `excluded` does, or worse.
-    fn could_be(&self, excluded: &Parts<'_>, size: usize) -> bool {
-        let kills = KILLS.contains(&self.kind) || KILLS_AND_MORE.contains(&self.kind);
-        let is_open = self.settings.is_empty() && self.nodes.is_none();
-        let has_nodes = match excluded.nodes {
-            None => true,
-            // A node chosen by name or at random may be the leader when the fault is injected.
-            Some(NodeChoice::Primaries) => self.nodes != Some(NodeChoice::Followers),
-            Some(_) => self.reach(size) >= excluded.reach(size),
-        };
-        (self.kind == excluded.kind || (excluded.kind == "kill" && kills))
-            && (is_open || self.has_settings_of(excluded))
-            && has_nodes
-    }
-
-    /// Whether this fault is no more severe than `survived`, a fault that the target claims to survive.
-    fn is_within(&self, survived: &Parts<'_>, size: usize) -> bool {
-        (self.kind == survived.kind || (survived.kind == "kill" && KILLS.contains(&self.kind)))
-            && self.has_settings_of(survived)
-            && self.reach(size) <= survived.reach(size)
-    }
-}
-
-/// The kind of a fault: `kill` of `kill:all`.
-pub(super) fn kind(fault: &str) -> &str {
-    Parts::of(fault).kind
-}
-
 /// The faults and workloads that a hunt leaves out.
-#[derive(Default)]
-pub(super) struct Exclusions {
+pub(super) struct Exclusions<'a> {
+    nemeses: &'a [Entry],
     /// Faults and workloads, each with the reason.
     without: Vec<(String, &'static str)>,
     /// The only faults that are allowed, if the target lists them.
     survives: Option<Vec<String>>,
 }
 
-impl Exclusions {
+impl<'a> Exclusions<'a> {
     /// # Errors
-    /// [`BadArgument`], if an entry names no nemesis or workload. `is_valid` judges the settings and nodes of an entry.
+    /// [`BadArgument`], if an entry names no nemesis or workload, or is no valid fault on this many nodes.
     pub(super) fn new(
         without: &[String],
         hints: &HuntHints,
-        squall: &Squall,
-        is_valid: impl Fn(&str) -> Result<()>,
-    ) -> Result<Exclusions> {
+        squall: &'a Squall,
+        nodes: usize,
+    ) -> Result<Exclusions<'a>> {
+        let anything = Setting::of(None, nodes.max(5), Duration::from_secs(1));
         let nemeses = || squall.nemeses.iter().map(|entry| entry.name).filter(|name| *name != "none");
         let check = |place: &str, fault: &str| {
-            let kind = kind(fault);
+            let kind = FaultSpec::kind_of(fault);
             let why = if squall.find_workload(fault).is_ok() {
                 return Ok(());
             } else if nemeses().all(|name| name != kind) {
                 let names = nemeses().chain(squall.workloads.iter().map(|entry| entry.name));
                 Unknown::new("nemesis or workload", kind, names).to_string()
-            } else if let Some(error) = is_valid(fault).err().filter(|_| kind != fault) {
+            } else if let Some(error) =
+                squall.schedule_of_list(fault, &anything).err().filter(|_| kind != fault)
+            {
                 format!("{error:#}")
             } else {
                 return Ok(());
             };
             Err(BadArgument(format!("{place} {fault}: {why}")))
         };
-        let mut exclusions = Exclusions { without: Vec::new(), survives: hints.survives.clone() };
+        let mut exclusions =
+            Exclusions { nemeses: &squall.nemeses, without: Vec::new(), survives: hints.survives.clone() };
         for fault in without {
             check("--without", fault)?;
             exclusions.add(fault, "--without");
@@ -146,13 +83,15 @@ impl Exclusions {
     }
 
     /// Whether a fault may be injected into a cluster of this size.
-    pub(super) fn allow(&self, fault: &str, size: usize) -> bool {
-        let fault = Parts::of(fault);
+    pub(super) fn allow(&self, fault: &FaultSpec, size: usize) -> bool {
+        // The entries that are no faults are workloads.
+        let parse = |text: &String| FaultSpec::parse(text, self.nemeses).ok();
         let is_survived = |survived: &Vec<String>| {
-            fault.kind == "maintenance" || survived.iter().any(|it| fault.is_within(&Parts::of(it), size))
+            fault.effects() == Effects::MAINTAINS
+                || survived.iter().filter_map(parse).any(|it| fault.is_within(&it, size))
         };
-        self.survives.as_ref().is_none_or(is_survived)
-            && !self.without.iter().any(|(excluded, _)| fault.could_be(&Parts::of(excluded), size))
+        let mut excluded = self.without.iter().filter_map(|(text, _)| parse(text));
+        self.survives.as_ref().is_none_or(is_survived) && !excluded.any(|it| fault.could_be(&it, size))
     }
 }
 
@@ -165,9 +104,11 @@ mod tests {
         let owned = |names: &[&str]| names.iter().map(ToString::to_string).collect::<Vec<_>>();
         let mut hints = HuntHints::default();
         hints.survives = survives.map(owned);
-        let exclusions = Exclusions::new(&owned(without), &hints, &Squall::new(), |_| Ok(())).unwrap();
+        let squall = Squall::new();
+        let exclusions = Exclusions::new(&owned(without), &hints, &squall, size).unwrap();
+        let parse = |fault| FaultSpec::parse(fault, &squall.nemeses).unwrap();
         let faults = "kill kill@n1 restart:n1..n2 power:torn@one disk:eio-fsync=5%@all disk:full";
-        Vec::from_iter(faults.split(' ').filter(|fault| exclusions.allow(fault, size))).join(" ")
+        Vec::from_iter(faults.split(' ').filter(|fault| exclusions.allow(&parse(*fault), size))).join(" ")
     }
 
     #[test]

@@ -3,13 +3,16 @@
 use std::time::Duration;
 
 use serde::Deserialize as _;
-use squall_checkers::history::{Fault, faults};
+use squall_checkers::history::{Fault, JournalEffects, faults};
 use squall_checkers::{History, Phase, Type};
-use squall_nemeses::Grudge;
+use squall_nemeses::{Effects, Grudge};
 use squall_results::{Leadership, RunData};
 
 /// If writes resume within this time before a fault is healed, the healing may be the cause rather than a failover.
 const MARGIN_NS: u64 = 200_000_000;
+
+/// The effects of the faults that do nothing but take a node away until they are healed, the gentlest first.
+pub(super) const STOPS: [Effects; 2] = [Effects::PAUSES, Effects::KILL];
 
 /// The outcome of the loss of a leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,11 +39,11 @@ pub(super) fn lost_leaders(
     leaders: &[Leadership],
     end_ns: u64,
 ) -> Vec<LostLeader> {
-    let all = faults(&run.faults, end_ns);
+    let (all, effects) = (faults(&run.faults, end_ns), JournalEffects::new(&run.faults));
     let isolates = |fault: &Fault, leader: &str| {
         let intent = run.faults.iter().find(|event| event.id == fault.id && event.phase == Phase::Intent);
         // A flapping partition does not count, because the leader is periodically reachable during it.
-        let intent = intent.filter(|intent| !intent.what.contains("flap="));
+        let intent = intent.filter(|intent| intent.args["how"]["flap"].is_null());
         let grudge = intent.and_then(|intent| Grudge::deserialize(&intent.args["grudge"]).ok());
         grudge.is_some_and(|grudge| {
             grudge.pairs().all(|(from, to)| from == leader || to == leader)
@@ -49,8 +52,8 @@ pub(super) fn lost_leaders(
     };
     let lost = |fault: &Fault| {
         let leader = &leaders.iter().rfind(|leader| leader.time_ns <= fault.start_ns)?.node;
-        let is_isolated = fault.fault == "partition" && isolates(fault, leader);
-        let is_stopped = ["kill", "pause"].contains(&fault.fault.as_str()) && fault.nodes == [leader.clone()];
+        let is_isolated = effects.of(fault).contains(Effects::CUTS_NETWORK) && isolates(fault, leader);
+        let is_stopped = STOPS.contains(&effects.of(fault)) && fault.nodes == [leader.clone()];
         let is_alone =
             all.iter().all(|other| other.id == fault.id || !other.overlaps(fault.start_ns, fault.end_ns));
         let since = |time_ns: u64| Duration::from_nanos(time_ns - fault.start_ns);

@@ -49,20 +49,23 @@ impl Space<'_> {
             }
             return !works;
         }
-        let Err(RunError::Failed(Exit::Environment, why)) = &child.outcome else { return false };
-        if drawn.kind == Kind::Points && why.contains("point") {
-            self.has_points = false;
-            self.coverage.expect(Coverage::LEFT_OUT, "crash points (not available here)");
-            return true;
+        if !matches!(child.outcome, Err(RunError::Failed(Exit::Environment, _))) {
+            return false;
         }
-        // A schedule skips the faults that this machine cannot inject, and fails only if none remain.
-        let lacking: Vec<_> =
-            drawn.cards.iter().filter(|card| why.contains(&format!("nemesis {}", card.kind))).collect();
-        lacking.iter().for_each(|card| self.exclusions.add(card.kind, "not available here"));
-        if !lacking.is_empty() {
-            self.shuffle_cards();
+        match &child.refused_fault {
+            // A schedule skips the faults that this machine cannot inject, and fails only if none remain.
+            Some(kind) if drawn.cards.iter().any(|card| card.kind == kind) => {
+                self.exclusions.add(kind, "not available here");
+                self.shuffle_cards();
+            }
+            // Until a point is known, such a run needs only one thing that other runs do not: to record points.
+            None if drawn.kind == Kind::Points && self.points.is_empty(drawn.nodes) => {
+                self.has_points = false;
+                self.coverage.expect(Coverage::LEFT_OUT, "crash points (not available here)");
+            }
+            _ => return false,
         }
-        !lacking.is_empty()
+        true
     }
 
     fn measure(&mut self, child: &ChildRun, drawn: &Pending) {

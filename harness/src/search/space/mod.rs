@@ -18,6 +18,7 @@ mod learn;
 mod options;
 mod pairs;
 mod points;
+mod rounds;
 mod scenarios;
 mod script;
 #[cfg(test)]
@@ -30,8 +31,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use squall_checkers::history::node_names::FEW;
-use squall_nemeses::Setting;
 use squall_nemeses::registry::items;
+use squall_nemeses::{Effects, FaultSpec, Setting};
 use squall_results::{Coverage, Store};
 use squall_targets::Target;
 use squall_targets::target::HuntHints;
@@ -39,13 +40,12 @@ use squall_targets::target::HuntHints;
 use self::calibration::Calibration;
 use self::clients::Workloads;
 use self::dealer::Dealer;
-use self::exclusions::{Exclusions, kind};
+use self::exclusions::Exclusions;
 use self::options::Variations;
 use self::pairs::{Card, Cards};
 use self::points::Points;
 use crate::Squall;
 use crate::controller::environment::Environment;
-use crate::controller::environment::supervised::UNSUPPORTED_FAULTS;
 use crate::controller::plan::plan;
 use crate::exit::BadArgument;
 use crate::spec::{SWARM, TestSpec};
@@ -138,7 +138,7 @@ pub(crate) struct Space<'a> {
     has_points: bool,
     /// Whether the target has maintenance operations that the hunt may use.
     has_maintenance: bool,
-    exclusions: Exclusions,
+    exclusions: Exclusions<'a>,
     workloads: Workloads,
     variations: Variations,
     /// The available faults, by cluster size.
@@ -205,34 +205,21 @@ impl<'a> Space<'a> {
             || is_given("nodes")
             || is_given("env")
             || tried(&base.clone().nodes(3)).is_err();
-        let (sizes, single_node) = match (has_fixed_size, nodes) {
-            (true, 1) => (Vec::new(), SingleNode::Works),
-            (true, nodes) => (vec![nodes], SingleNode::Never),
-            (false, _) => (SIZES.to_vec(), SingleNode::Untried),
-        };
+        let (sizes, single_node) = cluster_sizes(has_fixed_size.then_some(nodes));
         given.extend(has_fixed_size.then(|| "nodes".to_owned()));
         given.extend(target.serves_one_workload().then(|| "workload".to_owned()));
         if !hints.maintenance.is_empty() {
             // Report a mistake in a maintenance operation now. Otherwise it would silently disable all of them.
             plan(squall, &base.clone().nemesis("maintenance"), store, 0, true)?;
         }
-        let anything = Setting::of(None, nodes.max(5), Duration::from_secs(1));
-        let is_valid = |fault: &str| squall.schedule_of_list(fault, &anything).map(drop);
-        let mut exclusions = Exclusions::new(without, &hints, squall, is_valid)?;
-        if base.deterministic {
-            UNSUPPORTED_FAULTS.iter().for_each(|fault| exclusions.add(fault, "--deterministic"));
+        let mut exclusions = Exclusions::new(without, &hints, squall, nodes)?;
+        for entry in
+            squall.nemeses.iter().filter(|it| base.deterministic && it.effects().needs_real_resources())
+        {
+            exclusions.add(entry.name, "--deterministic");
         }
-        let serves = |workload: &&crate::WorkloadEntry| {
-            // Skip `staleness` if the target promises only a weaker model, since those put no bound on the age of
-            // reads.
-            let promise = base.model.as_deref().or(target.promises(workload.op_set));
-            target.op_sets().contains(&workload.op_set)
-                && !exclusions.names(workload.name)
-                && !(workload.name == "staleness" && promise.is_some_and(squall_checkers::Judge::is_weaker))
-        };
-        let served = squall.workloads.iter().filter(serves).map(|workload| (workload.name, workload.op_set));
         let mut space = Space {
-            workloads: Workloads::new(served.collect()),
+            workloads: served_workloads(squall, target.as_ref(), &base, &exclusions),
             variations,
             calibration: Calibration::new(&hints),
             awaits_speed: false,
@@ -259,18 +246,24 @@ impl<'a> Space<'a> {
             single_node,
             exclusions,
         };
-        if space.has_given_faults() && without.iter().any(|name| squall.find_workload(name).is_err()) {
-            let what =
-                "--without only limits the faults that a hunt chooses; with -n or --schedule it chooses none";
-            return Err(BadArgument(what.to_owned()).into());
-        }
-        if space.workloads.names().next().is_none() && !space.is_given("workload") && !without.is_empty() {
-            return Err(
-                BadArgument("--without leaves out every workload that the target serves".to_owned()).into()
-            );
-        }
+        space.check_without(without)?;
         space.prepare();
         Ok(space)
+    }
+
+    /// Rejects a `--without` that has no effect on the faults, or that leaves no workload.
+    fn check_without(&self, without: &[String]) -> Result<(), BadArgument> {
+        let what = if self.has_given_faults()
+            && without.iter().any(|name| self.squall.find_workload(name).is_err())
+        {
+            "--without only limits the faults that a hunt chooses; with -n or --schedule it chooses none"
+        } else if self.workloads.names().next().is_none() && !self.is_given("workload") && !without.is_empty()
+        {
+            "--without leaves out every workload that the target serves"
+        } else {
+            return Ok(());
+        };
+        Err(BadArgument(what.to_owned()))
     }
 
     /// Decides what to measure, and registers the items that the coverage should include.
@@ -357,9 +350,10 @@ impl<'a> Space<'a> {
 
     /// Whether a fault may be injected into a cluster of this size.
     fn allows(&self, nodes: usize, fault: &str) -> bool {
-        if !self.exclusions.allow(fault, nodes) {
+        let Ok(parsed) = FaultSpec::parse(fault, &self.squall.nemeses) else { return false };
+        if !self.exclusions.allow(&parsed, nodes) {
             false
-        } else if self.is_running || fault == "maintenance" {
+        } else if self.is_running || parsed.effects().contains(Effects::MAINTAINS) {
             let mut spec = self.base.clone().nemesis(fault);
             if !self.is_given("nodes") {
                 spec = spec.nodes(nodes);
@@ -374,11 +368,15 @@ impl<'a> Space<'a> {
     fn fault_for_failover(&self) -> Option<&'static str> {
         let nodes = *self.sizes.first().filter(|&&nodes| nodes > 1)?;
         // An isolated leader may keep accepting writes, so a partition works only if the target reports its leader.
-        let kinds = &["partition", "pause", "kill"][usize::from(self.target.primaries().is_none())..];
-        kinds.iter().copied().find(|&wanted| match self.has_given_faults() {
-            true => {
-                self.base.faults.list().is_some_and(|list| items(list).any(|fault| kind(fault) == wanted))
-            }
+        let suitable =
+            self.target.primaries().map(|_| Effects::CUTS_NETWORK).into_iter().chain(failovers::STOPS);
+        let with = |effects| self.squall.nemeses.iter().filter(move |entry| entry.effects() == effects);
+        suitable.flat_map(with).map(|entry| entry.name).find(|&wanted| match self.has_given_faults() {
+            true => self
+                .base
+                .faults
+                .list()
+                .is_some_and(|list| items(list).any(|fault| FaultSpec::kind_of(fault) == wanted)),
             false => self.allows(nodes, &format!("{wanted}@n1")),
         })
     }
@@ -390,14 +388,15 @@ impl<'a> Space<'a> {
         } else if self.is_given("nemesis") {
             return vec![(Kind::Scenario, 1.0)];
         }
-        let has_cards = |nodes: &usize| self.cards.get(nodes).is_some_and(|cards| !cards.kinds().is_empty());
+        let has_cards =
+            |nodes: &usize| self.cards.get(nodes).is_some_and(|cards| cards.kinds().next().is_some());
         let is_replicated = self.sizes.iter().any(has_cards);
         // A scenario lasts for several failovers, so a system that is slow to fail over gets fewer of them.
         let interval = self.calibration.interval().as_secs_f64();
         let slowness = interval.min(interval.sqrt());
         let has_transactions = self.workloads.names().any(|name| name == "append");
         let nodes = self.sizes.first().copied().unwrap_or(1);
-        let can_damage = self.cards.get(&nodes).is_some_and(|cards| cards.kinds().contains(&"files"));
+        let can_damage = self.cards.get(&nodes).and_then(Cards::damage).is_some();
         let shares = [
             (Kind::Scenario, is_replicated, 10.0 / slowness),
             (Kind::Pair, is_replicated, 6.0),
@@ -410,4 +409,32 @@ impl<'a> Space<'a> {
         ];
         shares.into_iter().filter(|(_, is_made, _)| *is_made).map(|(kind, _, share)| (kind, share)).collect()
     }
+}
+
+/// The sizes of the replicated clusters, and whether single nodes are tried, if the size is `fixed` or not.
+fn cluster_sizes(fixed: Option<usize>) -> (Vec<usize>, SingleNode) {
+    match fixed {
+        Some(1) => (Vec::new(), SingleNode::Works),
+        Some(nodes) => (vec![nodes], SingleNode::Never),
+        None => (SIZES.to_vec(), SingleNode::Untried),
+    }
+}
+
+/// The workloads that the target serves and that are not left out.
+fn served_workloads(
+    squall: &Squall,
+    target: &dyn Target,
+    base: &TestSpec,
+    exclusions: &Exclusions<'_>,
+) -> Workloads {
+    let serves = |workload: &&crate::WorkloadEntry| {
+        // Skip `staleness` if the target promises only a weaker model, since those put no bound on the age of reads.
+        let promise = base.model.as_deref().or(target.promises(workload.op_set));
+        target.op_sets().contains(&workload.op_set)
+            && !exclusions.names(workload.name)
+            && !(workload.name == "staleness" && promise.is_some_and(squall_checkers::Judge::is_weaker))
+    };
+    Workloads::new(
+        squall.workloads.iter().filter(serves).map(|workload| (workload.name, workload.op_set)).collect(),
+    )
 }

@@ -6,6 +6,8 @@ use rand::SeedableRng as _;
 use rand_chacha::ChaCha8Rng;
 
 use super::*;
+use crate::exit::Exit;
+use crate::runner::{ChildRun, RunError};
 use crate::search::candidate::named_faults;
 use crate::spec::Faults;
 
@@ -55,7 +57,7 @@ fn runs_after(
 }
 
 fn kinds(runs: &[Drawn]) -> BTreeSet<&str> {
-    runs.iter().flat_map(|run| &run.faults).map(|fault| kind(fault)).collect()
+    runs.iter().flat_map(|run| &run.faults).map(|fault| FaultSpec::kind_of(fault)).collect()
 }
 
 /// Regression: `replace`, `memory` and `cpu` were never chosen, and only 3 runs in 1,000 set a clock back.
@@ -85,7 +87,9 @@ fn damage_is_followed_by_a_crash_of_the_same_nodes() {
     let planted = runs.iter().filter(|run| matches!(run.spec.faults, Faults::File(_)));
     let mut seen = 0;
     for run in planted {
-        let damages = |fault: &&String| ["files", "disk"].contains(&kind(fault)) && !fault.contains("slow");
+        let damages = |fault: &&String| {
+            ["files", "disk"].contains(&FaultSpec::kind_of(fault)) && !fault.contains("slow")
+        };
         for fault in run.faults.iter().filter(damages) {
             let nodes = fault.split_once('@').unwrap().1;
             assert!(
@@ -187,7 +191,7 @@ fn a_deterministic_hunt_draws_only_faults_that_it_can_simulate() {
     let runs = runs("--deterministic", &["deterministic"], &[], 0, 120);
     assert!(runs.iter().all(|run| run.spec.deterministic));
     assert!(
-        kinds(&runs).contains("power") && UNSUPPORTED_FAULTS.iter().all(|kind| !kinds(&runs).contains(kind))
+        kinds(&runs).contains("power") && ["cpu", "memory"].iter().all(|kind| !kinds(&runs).contains(kind))
     );
 }
 
@@ -199,4 +203,33 @@ fn a_target_with_maintenance_operations_gets_runs_with_nothing_else() {
     };
     let runs = runs_after(calibrate, "-t etcd", &["target"], &[], 0, 120);
     assert!(runs.iter().any(|run| kinds(std::slice::from_ref(run)) == ["maintenance"].into()));
+}
+
+#[test]
+fn a_hunt_stops_drawing_only_what_a_run_was_refused() {
+    let (squall, folder) = (Squall::new(), tempfile::tempdir().unwrap());
+    let store = Store::open(folder.path());
+    let mut space = Space::new(&squall, &store, TestSpec::new("refkv"), Vec::new(), &[]).unwrap();
+    let power = space.cards[&3].kinds().find(|card| card.kind == "power").unwrap().clone();
+    let mut counts = |kind, refused: Option<&str>| {
+        let (cards, options, began) = (vec![power.clone()], Vec::new(), Instant::now());
+        space.pending.insert(
+            1,
+            Pending { kind, nodes: 3, is_full_load: false, cards, options, schedule: None, began },
+        );
+        let counts = space.learn(&ChildRun {
+            spec: TestSpec::new("refkv").seed(1),
+            exit: Some(Exit::Environment),
+            run: None,
+            totals: Default::default(),
+            outcome: Err(RunError::Failed(Exit::Environment, "the nemesis power at a point".to_owned())),
+            not_begun: None,
+            refused_fault: refused.map(str::to_owned),
+        });
+        (counts, space.allows(3, "power"), space.has_points)
+    };
+    assert_eq!(counts(Kind::Pair, None), (true, true, true), "the message decides nothing");
+    assert_eq!(counts(Kind::Points, Some("clock")), (true, true, true));
+    assert_eq!(counts(Kind::Pair, Some("power")), (false, false, true));
+    assert_eq!(counts(Kind::Points, None), (false, false, false));
 }

@@ -11,7 +11,7 @@ use futures_util::stream::FuturesUnordered;
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize as _, Serialize};
 use serde_json::{Map, Value, json};
-use squall_history::{FaultEvent, FaultSummary, Op, Phase, Receipt, Type};
+use squall_history::{Effects, FaultEvent, FaultSummary, Op, Phase, Receipt, Type};
 use squall_history::{faults, node_names};
 use squall_targets::agent::points::{Point, PointsRequest};
 use squall_targets::{Cluster, NodeHandle, Target, Unavailable};
@@ -48,6 +48,8 @@ struct State {
     target: Arc<dyn Target>,
     /// The crash point at which the current operation injects its faults.
     hit: Option<Hit>,
+    /// The effects of the faults that the current operation has begun to inject.
+    injected: Effects,
     /// The node and the crash point's arm id for each system call that a [`Hold`] delays.
     delayed: Vec<(NodeHandle, u64)>,
     /// Hides the secrets in the name of a crash point's file.
@@ -58,6 +60,8 @@ struct State {
 struct Driver {
     nemesis: Box<dyn Nemesis>,
     ops: Ops,
+    /// The effects that the nemesis declares. If it declares none, a restart is added once it has killed a process.
+    effects: Effects,
     rng: ChaCha8Rng,
     open: Vec<Open>,
     /// The missing machine feature, if an injection failed for that reason.
@@ -81,6 +85,15 @@ struct Open {
     failed: Option<String>,
     /// The nodes that did not answer clients before the injection.
     down: Map<String, Value>,
+}
+
+impl Driver {
+    /// Notes that processes were killed during a step of this nemesis.
+    fn note_restart(&mut self) {
+        if self.effects.contains(Effects::UNDECLARED) {
+            self.effects |= Effects::RESTARTS;
+        }
+    }
 }
 
 impl Chaos {
@@ -109,9 +122,17 @@ impl Chaos {
                     .find(|op| **op == ops.inject || **op == ops.heal);
                 ensure!(taken.is_none(), "{name} and {fault} both handle {}", taken.expect("some"));
             }
-            let rng = stream(seed, &fault);
+            let (rng, effects) = (stream(seed, &fault), nemesis.effects());
             let nemesis = Box::new(Validate(Timeout::new(nemesis, step_max)));
-            drivers.push(Driver { nemesis, ops, rng, open: Vec::new(), lacks: None, injected: false });
+            drivers.push(Driver {
+                nemesis,
+                ops,
+                effects,
+                rng,
+                open: Vec::new(),
+                lacks: None,
+                injected: false,
+            });
         }
         Ok(Chaos(Arc::new(Mutex::new(State {
             drivers,
@@ -120,6 +141,7 @@ impl Chaos {
             cluster: cluster.without_last(target.spared_nodes()),
             target,
             hit: None,
+            injected: Effects::empty(),
             delayed: Vec::new(),
             hide: std::convert::identity,
         }))))
@@ -197,8 +219,17 @@ impl Client for Chaos {
 
 impl State {
     async fn perform(&mut self, op: &Op) -> Result<Value> {
-        self.hit = None;
-        if op.f == AT_POINT { self.at_point(&op.value).await } else { self.dispatch(op).await }
+        (self.hit, self.injected) = (None, Effects::empty());
+        let kills_before = kills(&self.cluster);
+        let mut done =
+            if op.f == AT_POINT { self.at_point(&op.value).await } else { self.dispatch(op).await };
+        // A healing, too, may restart a node.
+        let restarted =
+            if kills(&self.cluster) > kills_before { Effects::RESTARTS } else { Effects::empty() };
+        if let Ok(Value::Object(value)) = &mut done {
+            value.insert(Effects::KEY.to_owned(), (self.injected | restarted).into());
+        }
+        done
     }
 
     /// Injects faults if the call of a crash point is still held, and then releases the call.
@@ -258,7 +289,9 @@ impl State {
     /// The nodes that are paused by a fault, ignoring the faults of the driver with the index `healed`.
     fn paused(&self, healed: Option<usize>) -> BTreeSet<String> {
         let drivers = self.drivers.iter().enumerate();
-        let pausing = drivers.filter(|(at, driver)| driver.nemesis.pauses() && Some(*at) != healed);
+        let pausing = drivers.filter(|(at, driver)| {
+            (driver.nemesis.pauses() || driver.effects.contains(Effects::PAUSES)) && Some(*at) != healed
+        });
         let open = pausing.flat_map(|(_, driver)| &driver.open);
         open.flat_map(|open| open.intent.nodes.iter().cloned()).collect()
     }
@@ -297,13 +330,20 @@ impl State {
     /// between. Each must be of a different kind. Returns the outcomes in the order of `prepared`.
     async fn inject_prepared(&mut self, prepared: &[PreparedFault]) -> Vec<Result<Value>> {
         let on = Scene { cluster: &self.cluster, target: self.target.as_ref() };
-        let mut under_way: FuturesUnordered<_> =
-            (self.drivers.iter_mut().enumerate())
-                .filter_map(|(at, driver)| Some((prepared.iter().position(|fault| fault.at == at)?, driver)))
-                .map(|(place, driver)| async move {
-                    (place, driver.nemesis.inject(&prepared[place].plan, &on).await)
-                })
-                .collect();
+        self.injected.extend(prepared.iter().map(|fault| self.drivers[fault.at].effects));
+        // Kills say nothing about a nemesis that is injected together with a declared restart.
+        let restarts = |fault: &PreparedFault| self.drivers[fault.at].effects.contains(Effects::RESTARTS);
+        let kills_before = (!prepared.iter().any(restarts)).then(|| kills(on.cluster));
+        let mut under_way: FuturesUnordered<_> = (self.drivers.iter_mut().enumerate())
+            .filter_map(|(at, driver)| Some((prepared.iter().position(|fault| fault.at == at)?, driver)))
+            .map(|(place, driver)| async move {
+                let outcome = driver.nemesis.inject(&prepared[place].plan, &on).await;
+                if kills_before.is_some_and(|before| kills(on.cluster) > before) {
+                    driver.note_restart();
+                }
+                (place, outcome.map(|receipt| receipt.with(Effects::KEY, driver.effects)))
+            })
+            .collect();
         let mut outcomes = BTreeMap::new();
         while let Some((place, outcome)) = under_way.next().await {
             let PreparedFault { plan, intent, down, .. } = &prepared[place];
@@ -404,7 +444,7 @@ impl State {
         let on = Scene { cluster: &self.cluster, target: self.target.as_ref() };
         let paused = self.paused(Some(at));
         let driver = &mut self.drivers[at];
-        let began_ns = self.journal.now_ns();
+        let (began_ns, kills_before) = (self.journal.now_ns(), kills(on.cluster));
         if driver.nemesis.fault() == Hold::KIND {
             // Release the held system calls now, because a phase may end before their delay does.
             for (node, arm) in std::mem::take(&mut self.delayed) {
@@ -413,18 +453,26 @@ impl State {
         }
         let receipt =
             driver.nemesis.heal(&on).await.with_context(|| format!("healing {}", driver.nemesis.fault()))?;
+        if kills(on.cluster) > kills_before {
+            driver.note_restart();
+        }
         let receipt = noting(receipt, Receipt::DOWN_AFTER, on.down(&paused).await);
         for Open { intent, failed, down } in driver.open.drain(..) {
-            match failed {
-                None => self.journal.over(&intent, Phase::Healed, began_ns, receipt.clone())?,
+            let (phase, receipt) = match failed {
+                None => (Phase::Healed, receipt.clone()),
                 Some(error) => {
-                    let failed = noting(Receipt::unconfirmed(error), Receipt::DOWN_BEFORE, down);
-                    self.journal.over(&intent, Phase::Failed, began_ns, failed)?;
+                    (Phase::Failed, noting(Receipt::unconfirmed(error), Receipt::DOWN_BEFORE, down))
                 }
-            }
+            };
+            self.journal.over(&intent, phase, began_ns, receipt.with(Effects::KEY, driver.effects))?;
         }
         Ok(receipt)
     }
+}
+
+/// How often processes were killed or terminated in the cluster so far.
+fn kills(cluster: &Cluster) -> u64 {
+    cluster.nodes.iter().map(NodeHandle::kills).sum()
 }
 
 /// The value of an injection that repeats an earlier plan exactly.

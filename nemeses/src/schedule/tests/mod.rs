@@ -458,3 +458,18 @@ fn mistakes_in_a_file_are_told_with_their_place() {
         assert!(error.starts_with(&format!("s.toml:{expected}")), "{text}\n{error}");
     }
 }
+
+#[test]
+fn a_schedule_says_whether_it_needs_the_leader() {
+    let needs = |text: &str| {
+        let schedule = Schedule::of_file("test", text, &SETTING, &registry::ALL).unwrap();
+        (schedule.aims_at_primaries(), schedule.follows_leader())
+    };
+    assert_eq!(needs("# primaries\nmix = ['leader', 'kill:one']"), (false, false));
+    for fault in ["kill:primaries", "partition:primaries+reset", "packets:loss@n1<>primaries"] {
+        assert_eq!(needs(&format!("mix = ['{fault}']")), (true, false), "{fault}");
+    }
+    assert_eq!(needs("[[step]]\nat = '1s'\nfaults = ['kill', 'clock']\nnodes = 'primaries'"), (true, false));
+    assert_eq!(needs("[[step]]\nwhen = 'leader'\nfault = 'kill@event'"), (false, true));
+    assert_eq!(needs("[[phase]]\nleader = 'n1'\nmix = ['kill:n1']"), (false, true));
+}

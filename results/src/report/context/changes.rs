@@ -2,8 +2,8 @@
 
 use maud::{Markup, html};
 use serde::Deserialize;
-use squall_history::FaultEvent;
 use squall_history::text::thousands;
+use squall_history::{Effects, FaultEvent};
 
 use super::moment;
 
@@ -33,11 +33,8 @@ pub(in crate::report) fn before(journal: &[FaultEvent], until_ns: i64) -> Vec<Ch
     for event in journal.iter().rev().filter(|event| event.time_ns as i64 <= until_ns) {
         for (node, measured) in event.receipt.iter().flat_map(|receipt| &receipt.measured) {
             for changed in Vec::<ChangedFile>::deserialize(&measured["changed_files"]).unwrap_or_default() {
-                let what = format!(
-                    "{}: {}",
-                    event.fault,
-                    changed.describe(if event.fault == "power" { "lost" } else { "changed" })
-                );
+                let how = if event.effects().contains(Effects::LOSES_UNSYNCED) { "lost" } else { "changed" };
+                let what = format!("{}: {}", event.fault, changed.describe(how));
                 changes.push(Change { time_ns: event.time_ns as i64, node, file: changed.file, what });
             }
         }

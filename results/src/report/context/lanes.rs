@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use serde::Serialize;
 use serde_json::{Value, json};
-use squall_history::{Crash, Fault, Phase};
+use squall_history::{Crash, Effects, Fault, JournalEffects, Phase};
 
 use crate::store::evidence::logs::Logs;
 use crate::{RoleChange, RunData};
@@ -24,14 +24,14 @@ pub(in crate::report) enum State {
 /// A state with its start and its end.
 pub(in crate::report) type Span = (State, u64, u64);
 
-fn state_under(fault: &Fault) -> Option<State> {
-    match fault.fault.as_str() {
-        _ if fault.failed => None,
-        "kill" | "term" | "power" => Some(State::Down),
-        "restart" | "rolling" | "crash-loop" | "flags" | "replace" | "files" => Some(State::Restarting),
-        "pause" => Some(State::Paused),
-        _ => None,
-    }
+/// The state of a node under a fault with these effects.
+fn state_under(effects: Effects) -> Option<State> {
+    let states = [
+        (Effects::KILL, State::Down),
+        (Effects::RESTARTS, State::Restarting),
+        (Effects::PAUSES, State::Paused),
+    ];
+    states.into_iter().find(|(cause, _)| effects.contains(*cause)).map(|(_, state)| state)
 }
 
 /// The periods in which a node reported itself as leader.
@@ -51,15 +51,15 @@ pub(in crate::report) fn lanes(
     roles: &[RoleChange],
     end_ns: u64,
 ) -> Vec<Vec<Span>> {
-    let crashes = Crash::all(&data.history);
+    let (crashes, effects) = (Crash::all(&data.history), JournalEffects::new(&data.faults));
     // Start at the intent, since the receipt may come long after the kill: a power failure first waits for the disk.
     let intents = data.faults.iter().filter(|event| event.phase == Phase::Intent);
     let intents: HashMap<u64, u64> = intents.map(|event| (event.id, event.time_ns)).collect();
     let start_ns = |fault: &Fault| intents.get(&fault.id).copied().unwrap_or(fault.start_ns);
     let lane = |node: &String| {
-        let own = faults.iter().filter(|fault| fault.nodes.contains(node));
+        let own = faults.iter().filter(|fault| !fault.failed && fault.nodes.contains(node));
         let mut spans: Vec<Span> =
-            own.filter_map(|it| Some((state_under(it)?, start_ns(it), it.end_ns))).collect();
+            own.filter_map(|it| Some((state_under(effects.of(it))?, start_ns(it), it.end_ns))).collect();
         let stops: Vec<Span> = spans.iter().filter(|span| span.0 != State::Paused).copied().collect();
         for (_, crash) in crashes.iter().filter(|(_, crash)| crash.node == *node && crash.is_exit()) {
             // A crashed node stays down until a fault that stops it is healed, or until the run ends.

@@ -93,9 +93,7 @@ impl<'a> Listing<'a> {
         };
         let mut nodes = selection.nodes.iter().map(index).collect::<Result<Vec<_>, _>>()?;
         let (bands, judged) = (faults(&data.faults, ops.end_ns), data.verdict_and_sentences());
-        let found = judged
-            .as_ref()
-            .map(|(verdict, texts)| anomaly::find(verdict, texts, &data.history, &ops, &bands));
+        let found = judged.as_ref().map(|(verdict, texts)| anomaly::find(verdict, texts, data, &ops, &bands));
         let (mut found, mut key) = (found.unwrap_or_default(), selection.key);
         let times = match selection.around {
             None => [i64::MIN, i64::MAX],

@@ -11,7 +11,7 @@ mod served;
 mod sides;
 mod spans;
 
-use squall_history::Fault;
+use squall_history::{Effects, Fault, JournalEffects};
 
 use super::ops::{OpRow, Ops, Outcome};
 use crate::RunData;
@@ -96,14 +96,14 @@ impl Scorecard {
 /// cannot be attributed to one fault.
 pub(crate) fn recoveries<'a>(data: &RunData, ops: &Ops, bands: &'a [Fault]) -> Vec<(&'a Fault, Recovery)> {
     let answers = Answers::of(&data.config, &data.history, ops);
+    let effects = JournalEffects::new(&data.faults);
+    let disturbs = |fault: &Fault| !effects.of(fault).contains(Effects::BACKGROUND);
     let healed = bands.iter().filter(|band| band.healed && !band.failed);
     let recoveries =
         healed.map(|band| (band, Recovery { healed_ns: band.end_ns, took_ns: answers.recovery(band) }));
     let is_undisturbed = |(_, recovery): &(&Fault, Recovery)| {
         let end_ns = recovery.took_ns.map_or(u64::MAX, |took_ns| recovery.healed_ns + took_ns);
-        // The `regions` fault is the normal state of its run, not a disturbance.
-        let mut others =
-            bands.iter().filter(|other| other.fault != "regions" && other.end_ns > recovery.healed_ns);
+        let mut others = bands.iter().filter(|other| disturbs(other) && other.end_ns > recovery.healed_ns);
         !others.any(|other| other.overlaps(recovery.healed_ns, end_ns))
     };
     recoveries.filter(is_undisturbed).collect()
@@ -164,12 +164,9 @@ fn scores(data: &RunData, ops: &Ops, bands: &[Fault], fates: &losses::Measuremen
         let spans = Spans::of(bands, |band| band.fault == kind);
         let lasted_ns = spans.length_ns();
         faults.push(State::new(kind, None, lasted_ns, vec![spans]));
-        if kind == "partition" {
-            let sides = sides::of(data, bands).into_iter();
-            faults.extend(sides.map(|(side, spans)| {
-                let lasted_ns = spans.iter().map(Spans::length_ns).max().unwrap_or(0);
-                State::new(kind, Some(side), lasted_ns, spans)
-            }));
+        for (side, spans) in sides::of(data, kind, bands) {
+            let lasted_ns = spans.iter().map(Spans::length_ns).max().unwrap_or(0);
+            faults.push(State::new(kind, Some(side), lasted_ns, spans));
         }
     }
     let healings = data.faults.iter().filter_map(|event| Some((event.time_ns, event.began_ns?))).collect();

@@ -15,10 +15,10 @@ pub(crate) enum Side {
     Minority,
 }
 
-/// For each side, the periods that each node spent on it. Empty unless both sides occurred.
-pub(super) fn of(data: &RunData, bands: &[Fault]) -> Vec<(Side, Vec<Spans>)> {
+/// For each side, the periods that each node spent on it under this kind of fault. Empty unless both sides occurred.
+pub(super) fn of(data: &RunData, kind: &str, bands: &[Fault]) -> Vec<(Side, Vec<Spans>)> {
     let nodes = &data.config.nodes;
-    let intents = data.faults.iter().filter(|event| event.phase == Phase::Intent);
+    let intents = data.faults.iter().filter(|event| event.phase == Phase::Intent && event.fault == kind);
     let sides: HashMap<u64, Vec<Side>> =
         intents.filter_map(|event| Some((event.id, cut(nodes, &event.args["grudge"])?))).collect();
     let both = [Side::Majority, Side::Minority];

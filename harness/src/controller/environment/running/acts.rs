@@ -1,8 +1,11 @@
 //! Describes, in words and as commands, what each fault does to the nodes of an already running cluster.
 
 use std::fmt;
+use std::sync::LazyLock;
 
 use serde::Serialize;
+use squall_nemeses::Effects;
+use squall_nemeses::registry::built_in;
 use squall_targets::agent::Service;
 use squall_targets::cluster::ssh::Access;
 
@@ -26,66 +29,55 @@ pub(super) struct FaultMethod {
     undone: &'static str,
 }
 
-const fn on_network(
-    kind: &'static str,
-    brief: &'static str,
-    done: &'static str,
-    undone: &'static str,
-) -> FaultMethod {
-    FaultMethod { kind, brief, on_processes: false, ends: false, by_mesh: false, done, undone }
-}
+/// The effects of a fault, a summary of it, how it is injected, and how it is healed.
+type Method = (&'static [Effects], &'static str, &'static str, &'static str);
 
-const fn on_processes(
-    kind: &'static str,
-    brief: &'static str,
-    done: &'static str,
-    undone: &'static str,
-) -> FaultMethod {
-    FaultMethod { on_processes: true, ..on_network(kind, brief, done, undone) }
-}
-
-const fn by_mesh_too(act: FaultMethod) -> FaultMethod {
-    FaultMethod { by_mesh: true, ..act }
-}
-
-const fn ending(kind: &'static str, brief: &'static str) -> FaultMethod {
-    FaultMethod {
-        ends: true,
-        ..on_processes(kind, brief, "kill -KILL $({pids}) and their children; {stop}", "{start}")
-    }
-}
-
-const QUEUED: &str =
-    "tc qdisc add … netem for what comes from other nodes (iptables -j NFQUEUE where there is no netem)";
-const PASSED: &str = "the qdisc or the rule is deleted";
-
-const ACTS: [FaultMethod; 12] = [
-    by_mesh_too(on_network(
-        "partition",
+/// The faults that a running cluster supports: the built-in ones that have exactly one of these lists of effects.
+const METHODS: [Method; 10] = [
+    (
+        &[Effects::CUTS_NETWORK],
         "cut nodes off from each other",
         "nft: table inet squall drops what comes from other nodes (iptables: chain squall-…)",
         "nft delete table inet squall",
-    )),
-    by_mesh_too(on_network("packets", "delay, lose or damage packets between nodes", QUEUED, PASSED)),
-    on_network("regions", "delay packets between nodes", QUEUED, PASSED),
-    on_processes(
-        "clock",
+    ),
+    (&[Effects::DEGRADES_NETWORK], "delay, lose or damage packets between nodes", QUEUED, PASSED),
+    (&[Effects::DEGRADES_NETWORK, Effects::BACKGROUND], "delay packets between nodes", QUEUED, PASSED),
+    (
+        &[Effects::SKEWS_CLOCKS],
         "skew the clocks that the system sees",
         "the functions that read the clock are replaced in the memory of $({pids}) (ptrace)",
         "the functions are restored; if the agent dies, the clocks are correct after 10 s",
     ),
-    on_processes("pause", "pause the system", STOPPED, CONTINUED),
-    on_processes("slow", "slow the system down", STOPPED, CONTINUED),
-    on_processes("cpu", "slow the system down", STOPPED, CONTINUED),
-    ending("kill", "kill the system and start it again"),
-    ending("restart", "kill the system and start it again"),
-    ending("rolling", "restart one node after the other"),
-    ending("crash-loop", "kill the system several times in a row"),
-    FaultMethod { done: "{stop}", ..ending("term", "stop the system and start it again") },
+    (&[Effects::PAUSES], "pause the system", STOPPED, CONTINUED),
+    (&[Effects::SLOWS], "slow the system down", STOPPED, CONTINUED),
+    (&[Effects::SLOWS, Effects::LIMITS_CPU], "slow the system down", STOPPED, CONTINUED),
+    (&[Effects::KILL], "kill the system and start it again", KILLED, "{start}"),
+    (&[Effects::RESTARTS], "kill the system and start it again", KILLED, "{start}"),
+    (&[Effects::KILL, Effects::GRACEFUL], "stop the system and start it again", "{stop}", "{start}"),
 ];
 
+const QUEUED: &str =
+    "tc qdisc add … netem for what comes from other nodes (iptables -j NFQUEUE where there is no netem)";
+const PASSED: &str = "the qdisc or the rule is deleted";
 const STOPPED: &str = "kill -STOP $({pids}) and their children";
 const CONTINUED: &str = "kill -CONT $({pids}) and their children";
+const KILLED: &str = "kill -KILL $({pids}) and their children; {stop}";
+
+static ACTS: LazyLock<Vec<FaultMethod>> = LazyLock::new(|| {
+    let faults = |(effects, brief, done, undone): Method| {
+        let effects: Effects = effects.iter().copied().collect();
+        built_in().filter(move |entry| entry.effects() == effects).map(move |entry| FaultMethod {
+            kind: entry.name,
+            brief,
+            on_processes: !effects.is_on_network(),
+            ends: effects.contains(Effects::RESTARTS),
+            by_mesh: effects.is_on_network() && !effects.contains(Effects::BACKGROUND),
+            done,
+            undone,
+        })
+    };
+    METHODS.into_iter().flat_map(faults).collect()
+});
 
 pub(super) fn find(kind: &str) -> Option<&'static FaultMethod> {
     ACTS.iter().find(|act| act.kind == kind)
@@ -162,7 +154,7 @@ impl PlannedActions<'_> {
             _ if self.running.is_by_mesh(act) => {
                 ["kubectl apply -f …", "kubectl delete -f …"].map(str::to_owned)
             }
-            _ if act.ends && act.done != "{stop}" && container.is_some() => [
+            _ if act.done == KILLED && container.is_some() => [
                 format!("docker kill {0} (or podman kill {0})", container.unwrap_or_default()),
                 filled(act.undone),
             ],

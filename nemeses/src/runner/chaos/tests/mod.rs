@@ -1,5 +1,6 @@
 //! Tests of journaling, injecting and healing, with scripted nemeses.
 
+mod effects;
 mod nodes;
 
 use std::panic::AssertUnwindSafe;

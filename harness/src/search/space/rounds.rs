@@ -1,0 +1,176 @@
+//! The scenario of a round with one or two faults. A fault that only causes latent damage is followed by one that
+//! reveals it.
+
+use rand::Rng as _;
+use rand::seq::IndexedRandom as _;
+use rand_chacha::ChaCha8Rng;
+use squall_nemeses::{Aim, Effects};
+
+use super::pairs::{Card, Cards};
+use super::script::{Script, Step};
+
+/// The effects under which a node may be unable to vote.
+const STOPPING: Effects = Effects::RESTARTS.union(Effects::PAUSES).union(Effects::LIMITS_MEMORY);
+
+/// The effects under which a cluster keeps serving even if they hit every node.
+const MILD: Effects = Effects::DEGRADES_NETWORK.union(Effects::SKEWS_CLOCKS);
+
+impl Cards {
+    /// A round with these faults. `interval` is the length in seconds of a fault that leaves time for a failover.
+    pub(super) fn script(
+        &self,
+        cards: &[Card],
+        interval: f64,
+        allowed: &dyn Fn(&str) -> bool,
+        rng: &mut ChaCha8Rng,
+    ) -> Script {
+        let mut steps: Vec<Step> = Vec::new();
+        for card in cards {
+            let lasts = self.length(card, interval, rng);
+            // The second fault starts during the first, or just after it ends.
+            let at = match steps.first_mut() {
+                None => interval.min(1.0) * rng.random_range(0.3..0.8),
+                Some(first) if rng.random_bool(0.6) => {
+                    let at = first.at + first.lasts.unwrap_or(0.0) * rng.random_range(0.05..0.6);
+                    // A fault that only slows a node down matters only in combination, so extend it until the second
+                    // fault ends.
+                    if cards[0].effects.intersects(MILD | Effects::FAILS_DISK | Effects::SLOWS) {
+                        first.lasts = Some(first.end().max(at + lasts) - first.at);
+                    }
+                    at
+                }
+                Some(first) => first.end() + interval.min(1.0) * rng.random_range(0.0..0.3),
+            };
+            steps.push(Step::new(at, lasts, card.text(self.nodes)));
+        }
+        for (card, step) in cards.iter().zip(steps.clone()) {
+            steps.extend(self.reveal(card, &step, interval, allowed, rng));
+        }
+        self.leave_time_for_failover(cards, &mut steps, interval);
+        let end = steps.iter().map(Step::end).fold(0.0, f64::max);
+        steps.extend(self.widen_races(cards, allowed, rng).map(|fault| Step::new(0.0, end, fault)));
+        let names: Vec<String> = cards.iter().map(|card| card.text(self.nodes)).collect();
+        Script {
+            name: names.join(", "),
+            steps,
+            length: Some(end + 0.1),
+            recovery: 3.0 * interval,
+            // File damage is permanent, so it must hit the same node in every round instead of following the leader.
+            follows_leader: self.nodes > 1 && !cards.iter().any(Card::causes_latent_damage),
+            lists_points: false,
+        }
+    }
+
+    /// Keeps the leader isolated for one more interval after any overlapping faults that may prevent an election.
+    fn leave_time_for_failover(&self, cards: &[Card], steps: &mut [Step], interval: f64) {
+        let isolates = |card: &Card| card.effects.contains(Effects::CUTS_NETWORK) && card.aim == Aim::Leader;
+        let Some(at) = cards.iter().position(isolates) else { return };
+        let cut = steps[at].clone();
+        let others = steps.iter().enumerate().filter(|(other, step)| *other != at && step.at < cut.end());
+        let outages = others.filter(|(_, step)| self.effects_of(&step.faults[0]).intersects(STOPPING));
+        let end = outages.map(|(_, step)| step.end() + interval).fold(cut.end(), f64::max);
+        steps[at].lasts = Some(end - cut.at);
+    }
+
+    /// Sometimes chooses a fault that slows fsyncs or messages for the whole round. On one machine they take
+    /// microseconds, so a crash or a partition would seldom interrupt one.
+    fn widen_races(
+        &self,
+        cards: &[Card],
+        allowed: &dyn Fn(&str) -> bool,
+        rng: &mut ChaCha8Rng,
+    ) -> Option<String> {
+        let has = |effect| cards.iter().any(|card| card.effects.contains(effect));
+        let milliseconds = *[10, 20, 50].choose(rng)?;
+        let fault = if cards.iter().any(Card::is_crash)
+            && !has(Effects::FAILS_DISK)
+            && rng.random_bool(if self.nodes == 1 { 0.7 } else { 0.3 })
+        {
+            format!("disk:slow-fsync={milliseconds}ms@all")
+        } else if self.nodes > 1 && !has(Effects::DEGRADES_NETWORK) && rng.random_bool(0.2) {
+            format!("packets:delay={milliseconds}ms@all")
+        } else {
+            return None;
+        };
+        allowed(&fault).then_some(fault)
+    }
+
+    /// The duration of a fault. No failover is possible when a majority is affected, and a crash often ends before one
+    /// happens.
+    fn length(&self, card: &Card, interval: f64, rng: &mut ChaCha8Rng) -> f64 {
+        let is_outage = matches!(card.aim, Aim::Majority | Aim::All) || self.nodes == 1;
+        if card.effects.contains(Effects::DAMAGES_FILES)
+            || (card.is_crash() && (is_outage || rng.random_bool(0.3)))
+        {
+            rng.random_range(0.02..0.3)
+        } else if is_outage && card.causes_latent_damage() {
+            rng.random_range(0.3..1.0)
+        } else if is_outage && !card.effects.intersects(MILD) {
+            interval.min(3.0) * rng.random_range(1.0..1.6)
+        } else {
+            interval * rng.random_range(1.0..1.6)
+        }
+    }
+
+    /// The steps that reveal the latent damage of a fault.
+    fn reveal(
+        &self,
+        card: &Card,
+        planted: &Step,
+        interval: f64,
+        allowed: &dyn Fn(&str) -> bool,
+        rng: &mut ChaCha8Rng,
+    ) -> Vec<Step> {
+        let nodes = card.aim.text(self.nodes);
+        let first_allowed = |kinds: &[&str], nodes: &str| {
+            kinds.iter().map(|kind| format!("{kind}{nodes}")).find(|fault| allowed(fault))
+        };
+        let mut steps = Vec::new();
+        match card.effects {
+            // Restart the node so that it reads the damaged files. They do harm once it leads, so also force an
+            // election.
+            effects if effects.contains(Effects::DAMAGES_FILES) => {
+                let (at, lasts) = (planted.at - 0.05, planted.lasts.unwrap_or(0.0) + 0.1);
+                let at_once = if rng.random_bool(0.6) { first_allowed(&["kill"], "@all") } else { None };
+                let is_elected = at_once.is_some();
+                let restart = at_once.or_else(|| first_allowed(&["kill"], &nodes));
+                steps.extend(restart.map(|fault| Step::new(at, lasts, fault)));
+                // Repeat the damage, because each injection hits only one of several files.
+                steps.extend([0.01, 0.02].map(|later| Step { at: planted.at + later, ..planted.clone() }));
+                let at = planted.end() + interval.min(2.0) * rng.random_range(0.1..1.0);
+                let other = *["@n1", "@n2"].choose(rng).expect("not empty");
+                let election = first_allowed(&["kill", "partition"], other).filter(|_| !is_elected);
+                steps.extend(election.map(|fault| Step::new(at, interval, fault)));
+            }
+            // Cut the power, which loses data that was acknowledged but not synced. The node restarts after the disk is
+            // healed.
+            effects if effects.contains(Effects::FAILS_DISK) => {
+                let at = planted.at + planted.lasts.unwrap_or(0.0) * rng.random_range(0.7..1.0);
+                let lasts = planted.end() - at + 0.05;
+                steps.extend(
+                    first_allowed(&["power", "kill"], &nodes).map(|fault| Step::new(at, lasts, fault)),
+                );
+            }
+            _ => {}
+        }
+        steps
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_isolated_leader_stays_so_for_an_interval_after_other_nodes_are_back() {
+        let cut_lasts = |other: &'static str| {
+            let deck = Cards::new(3, &crate::Squall::new().nemeses, &|_| true);
+            let card = |kind| deck.kinds().find(|card| card.kind == kind).unwrap().clone();
+            let cards = [card("partition"), card(other)];
+            let mut steps = [Step::new(1.0, 4.0, "partition@n1"), Step::new(2.0, 2.5, format!("{other}@n2"))];
+            deck.leave_time_for_failover(&cards, &mut steps, 4.0);
+            steps[0].lasts
+        };
+        assert_eq!((cut_lasts("kill"), cut_lasts("clock")), (Some(7.5), Some(4.0)));
+    }
+}
