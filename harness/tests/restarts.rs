@@ -124,7 +124,7 @@ impl Client for Volatile {
 
 /// One write, and then reads. The checker is wrapped so that it does not end the run at the first read that misses.
 fn one_value(_options: &Options) -> Workload {
-    let main = seq([once(Op::new("write").value(1)).boxed(), forever(Op::new("read")).boxed()]);
+    let main = seq([once(Op::new("write").value(1)).boxed(), forever(Op::new("read")).limit(50).boxed()]);
     let checker = from_fn("register", |history| Linearizable::new("register", Register).check(history));
     Workload::new("one-value", main).finally(ops(vec![Op::new("read"); 3])).check(checker)
 }

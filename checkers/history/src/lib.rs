@@ -70,7 +70,7 @@ pub use journal::faults::{Fault, FaultCount, FaultSummary, faults};
 pub use journal::recovery::Silence;
 pub use journal::recovery::{Expected, FinalRecovery, Recovery};
 #[doc(hidden)]
-pub use journal::{effects::JournalEffects, fault_names};
+pub use journal::{fault_names, faults::JournalEffects};
 #[doc(hidden)]
 pub use meaning::keying::{Keying, Kind, PEEKS, adds};
 pub use meaning::keys::oks_by_key;

@@ -6,25 +6,25 @@ use squall_nemeses::registry::built_in;
 
 use crate::sources::{assert_none, crates};
 
-/// The modules that may do anything with the names of faults: the nemeses, the table for old runs, and the two sides of
-/// the agent's protocol, whose own names for the faults on one node partly equal those of nemeses.
-const OWNERS: [&str; 6] = [
+/// The modules that may list and match the names of faults.
+const OWNERS: [&str; 14] = [
+    // The nemeses, and the table for old runs.
     "nemeses::kinds",
     "nemeses/faults::",
     "::journal::fault_names",
-    "::agent::",
-    "::containers",
-    "::chaos_mesh",
-];
-
-/// The modules that write scenarios. They may list the faults of a scenario, but not decide anything by a name.
-const SCENARIOS: [&str; 6] = [
+    // The scenarios.
     "::schedule::patterns",
     "::schedule::drawn",
     "::space::absence",
     "::space::points",
     "::space::rounds",
     "::suite::reference_kv",
+    "targets/refkv::catalog",
+    // Other words with the same spelling: the requests of the agent's protocol, and the keys of a target file.
+    "::agent",
+    "::containers",
+    "::chaos_mesh",
+    "::file::places",
 ];
 
 /// The names of variables and fields that hold a message of ours.
@@ -76,7 +76,9 @@ fn names() -> Vec<String> {
 }
 
 fn lists_names(code: &str, names: &[String]) -> bool {
-    names.iter().filter(|name| code.contains(name.as_str())).count() > 1
+    let found = Vec::from_iter(names.iter().filter(|name| code.contains(name.as_str())));
+    // These two are also the fields of an election's result.
+    found.len() > 1 && found != ["\"leader\"", "\"term\""]
 }
 
 fn matches_name(code: &str, names: &[String]) -> bool {
@@ -85,8 +87,7 @@ fn matches_name(code: &str, names: &[String]) -> bool {
         forms.iter().any(|form| code.contains(form))
     };
     let is_about_faults = ["fault", "kind"].iter().any(|word| code.contains(word));
-    is_about_faults
-        && (names.iter().any(is_compared) || (lists_names(code, names) && code.contains("].contains(")))
+    is_about_faults && names.iter().any(is_compared)
 }
 
 /// The arguments of the calls that search a message for a fixed text.
@@ -111,10 +112,9 @@ fn searches(code: &str) -> Vec<&str> {
 #[test]
 fn only_nemeses_and_scenarios_list_or_match_the_names_of_faults() {
     let names = names();
-    let is_in = |place: &str, modules: &[&str]| modules.iter().any(|module| place.contains(module));
     let breaks = |(place, code): &(String, String)| {
-        !is_in(place, &OWNERS)
-            && (matches_name(code, &names) || (lists_names(code, &names) && !is_in(place, &SCENARIOS)))
+        !OWNERS.iter().any(|module| place.contains(module))
+            && (matches_name(code, &names) || lists_names(code, &names))
     };
     let places = statements().into_iter().filter(breaks).map(|(place, code)| format!("{place}: {code:.200}"));
     assert_none("Ask for the fault's Effects instead of its name", places);

@@ -1,17 +1,16 @@
 //! The effects of a fault on its nodes, and how journals and histories record them.
 
-use std::collections::HashMap;
 use std::ops::RangeInclusive;
 
 use serde_json::Value;
 
-use crate::{Fault, FaultEvent, History, Type};
+use crate::{FaultEvent, History, Type};
 
 bitflags::bitflags! {
     /// The effects of a kind of fault, as its nemesis declares them. Combine them with `|`.
     ///
-    /// Checkers, the recovery, hunts and reports decide by these effects, so they treat a nemesis from another crate like
-    /// a built-in one that does the same.
+    /// Checkers, the recovery, hunts and reports decide by these effects, so they treat a nemesis from another crate
+    /// like a built-in one that does the same.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
     pub struct Effects: u64 {
         /// The nemesis declares nothing. Its faults excuse a crash, and squall adds `RESTARTS` if it kills a process.
@@ -113,24 +112,8 @@ impl FaultEvent {
         self.recorded_effects().unwrap_or_else(|| Effects::of_name(&self.fault))
     }
 
-    fn recorded_effects(&self) -> Option<Effects> {
+    pub(super) fn recorded_effects(&self) -> Option<Effects> {
         Effects::of_list(self.receipt.as_ref()?.measured.get(Effects::KEY)?)
-    }
-}
-
-/// The effects of each fault in a journal.
-#[doc(hidden)]
-#[derive(Debug, Default)]
-pub struct JournalEffects(HashMap<u64, Effects>);
-
-impl JournalEffects {
-    pub fn new(journal: &[FaultEvent]) -> JournalEffects {
-        let recorded = journal.iter().filter_map(|event| Some((event.id, event.recorded_effects()?)));
-        JournalEffects(recorded.collect())
-    }
-
-    pub fn of(&self, fault: &Fault) -> Effects {
-        self.0.get(&fault.id).copied().unwrap_or_else(|| Effects::of_name(&fault.fault))
     }
 }
 

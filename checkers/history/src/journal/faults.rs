@@ -6,7 +6,7 @@ use std::fmt;
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::{FaultEvent, Phase, Receipt, node_names};
+use crate::{Effects, FaultEvent, Phase, Receipt, node_names};
 
 /// A fault from its injection to its healing.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -114,6 +114,22 @@ pub fn faults(events: &[FaultEvent], end_ns: u64) -> Vec<Fault> {
     }
     crate::sort::by_key(&mut faults, |fault| (fault.start_ns, fault.id));
     faults
+}
+
+/// The effects of each fault in a journal.
+#[doc(hidden)]
+#[derive(Debug, Default)]
+pub struct JournalEffects(HashMap<u64, Effects>);
+
+impl JournalEffects {
+    pub fn new(journal: &[FaultEvent]) -> JournalEffects {
+        let recorded = journal.iter().filter_map(|event| Some((event.id, event.recorded_effects()?)));
+        JournalEffects(recorded.collect())
+    }
+
+    pub fn of(&self, fault: &Fault) -> Effects {
+        self.0.get(&fault.id).copied().unwrap_or_else(|| Effects::of_name(&fault.fault))
+    }
 }
 
 /// How many faults took effect. As text: `6 partitions, 4 kills, all confirmed`.

@@ -208,16 +208,7 @@ impl<'a> Space<'a> {
         let (sizes, single_node) = cluster_sizes(has_fixed_size.then_some(nodes));
         given.extend(has_fixed_size.then(|| "nodes".to_owned()));
         given.extend(target.serves_one_workload().then(|| "workload".to_owned()));
-        if !hints.maintenance.is_empty() {
-            // Report a mistake in a maintenance operation now. Otherwise it would silently disable all of them.
-            plan(squall, &base.clone().nemesis("maintenance"), store, 0, true)?;
-        }
-        let mut exclusions = Exclusions::new(without, &hints, squall, nodes)?;
-        for entry in
-            squall.nemeses.iter().filter(|it| base.deterministic && it.effects().needs_real_resources())
-        {
-            exclusions.add(entry.name, "--deterministic");
-        }
+        let exclusions = Exclusions::new(without, &hints, squall, nodes)?;
         let mut space = Space {
             workloads: served_workloads(squall, target.as_ref(), &base, &exclusions),
             variations,
@@ -247,6 +238,7 @@ impl<'a> Space<'a> {
             exclusions,
         };
         space.check_without(without)?;
+        space.check_maintenance()?;
         space.prepare();
         Ok(space)
     }
@@ -266,8 +258,20 @@ impl<'a> Space<'a> {
         Err(BadArgument(what.to_owned()))
     }
 
+    /// Reports a mistake in a maintenance operation now. Otherwise it would silently disable all of them.
+    fn check_maintenance(&self) -> Result<()> {
+        if !self.hints.maintenance.is_empty() {
+            plan(self.squall, &self.base.clone().nemesis("maintenance"), self.store, 0, true)?;
+        }
+        Ok(())
+    }
+
     /// Decides what to measure, and registers the items that the coverage should include.
     fn prepare(&mut self) {
+        if self.base.deterministic {
+            let real = self.squall.nemeses.iter().filter(|entry| entry.effects().needs_real_resources());
+            real.for_each(|entry| self.exclusions.add(entry.name, "--deterministic"));
+        }
         if self.has_given_faults() || self.is_given("nemesis") {
             self.has_points = false;
             if self.single_node == SingleNode::Untried {

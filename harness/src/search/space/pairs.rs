@@ -43,7 +43,7 @@ impl Card {
         self.effects.intersects(LATENT)
     }
 
-    /// Whether the fault restarts a node unchanged on its saved data. Only such a fault can harm a single node by itself.
+    /// Whether the fault restarts a node unchanged on its saved data. Only such a fault can harm a single node.
     pub(super) fn is_crash(&self) -> bool {
         self.effects.contains(Effects::RESTARTS) && !self.effects.contains(Effects::MAY_EXIT)
     }
