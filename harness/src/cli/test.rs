@@ -64,7 +64,7 @@ pub(super) fn child(squall: &Squall, flags: &[String], store: &Store, shortcuts:
     let mode = Mode { json: shortcuts.hold_at.is_none(), is_child: true, run };
     let spec = TestSpec::from_flags(flags).map_err(|error| BadArgument(error.to_string()).into());
     spec.and_then(|spec| test(squall, &spec, store, mode)).or_else(|error| {
-        Document::Failed { error: format!("{error:#}") }.print()?;
+        Document::failed(&error).print()?;
         Err(error)
     })
 }
@@ -108,7 +108,7 @@ pub(super) fn test(squall: &Squall, spec: &TestSpec, store: &Store, mode: Mode) 
     if let Some(code) = plan.enter()? {
         return Ok(Ended::Code(code));
     }
-    introduce(&plan, spec, store, mode.run.quiet)?;
+    introduce(squall, &plan, spec, store, mode.run.quiet)?;
     let print = |data: &RunData, report, after_healing| tell(data, report, after_healing, mode.json);
     Ok(Ended::Exit(match runtime()?.block_on(run::run(squall, plan, mode.run, store, &print))? {
         run::Ended::Judged(exit) => exit,
@@ -124,23 +124,24 @@ pub(super) fn test(squall: &Squall, spec: &TestSpec, store: &Store, mode: Mode) 
 }
 
 /// Prints the seed, what the run will do, and warnings about it.
-fn introduce(plan: &Plan, spec: &TestSpec, store: &Store, quiet: bool) -> Result<()> {
+fn introduce(squall: &Squall, plan: &Plan, spec: &TestSpec, store: &Store, quiet: bool) -> Result<()> {
     eprintln!("seed     {}", seed_hex(plan.config.seed));
     if let Some(running) = plan.system.environment.running() {
         eprintln!("cluster  {}", running.acts());
         OwnKeys::warn_of_those_left_on(store, running.addresses());
     }
     if let Faults::Replay(run) = &spec.faults
-        && store.find(run)?.config()?.schedule.contains("leader")
+        && squall.follows_leader(&store.find(run)?.config()?)
     {
         eprintln!(
             "warning  a replay hits the same nodes, and another one may lead now: squall rerun {run} \
              follows the leader"
         );
     }
-    let wants_primaries =
-        spec.faults.list().into_iter().chain([&*plan.config.schedule]).any(|text| text.contains("primaries"));
-    if wants_primaries && plan.config.nodes.len() > 1 && plan.system.target.primaries().is_none() {
+    if plan.schedule.aims_at_primaries()
+        && plan.config.nodes.len() > 1
+        && plan.system.target.primaries().is_none()
+    {
         eprintln!("warning  random nodes are used as primaries: {PRIMARIES}");
     }
     let forecast = plan.forecast(spec.time_limit);

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use anyhow::{Result, bail};
 use futures_util::future::join_all;
-use squall_nemeses::network;
+use squall_nemeses::{Effects, network};
 use squall_results::{Run, RunConfig};
 use squall_targets::agent::LogStamps;
 use squall_targets::cluster::local::{self, LocalCluster, NODES_MAX, Place};
@@ -152,20 +152,14 @@ impl Environment {
     ///
     /// # Errors
     /// [`BadArgument`], if one of them cannot or may not be injected here.
-    pub(crate) fn admit_faults(&mut self, kinds: &[String]) -> Result<()> {
-        kinds.iter().try_for_each(|kind| self.require_resources(kind))?;
+    pub(crate) fn admit_faults(&mut self, faults: &[(String, Effects)]) -> Result<()> {
+        if let Some((kind, _)) = faults.iter().find(|(_, effects)| effects.needs_real_resources()) {
+            self.kind().require(Feature::ResourceFaults, &format!("the nemesis {kind}"))?;
+        }
         if let Environment::Running(running) = self {
-            **running = running.for_faults(kinds)?;
+            **running = running.for_faults(&Vec::from_iter(faults.iter().map(|(kind, _)| kind.clone())))?;
         }
         Ok(())
-    }
-
-    /// Refuses a kind of fault that acts on real processors or memory where there are none.
-    pub(crate) fn require_resources(&self, kind: &str) -> Result<(), BadArgument> {
-        match supervised::UNSUPPORTED_FAULTS.contains(&kind) {
-            true => self.kind().require(Feature::ResourceFaults, &format!("the nemesis {kind}")),
-            false => Ok(()),
-        }
     }
 
     fn kind(&self) -> Kind {

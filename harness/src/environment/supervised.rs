@@ -12,9 +12,6 @@ use squall_results::{Determinism, Run, RunConfig, Timestamp, seed_hex};
 use squall_targets::supervision::{self, Recorded, Request};
 use tokio::sync::oneshot;
 
-/// The nemeses that depend on the real use of processors and memory.
-pub(crate) const UNSUPPORTED_FAULTS: [&str; 2] = ["cpu", "memory"];
-
 /// The variable that gives the supervised controller the real time of its start, in milliseconds since 1970.
 const STARTED: &str = "SQUALL_STARTED_MS";
 

@@ -62,7 +62,6 @@ impl<'a> Driver<'a> {
         // On another thread, because the file is synced and the clients must not start late.
         let storing_config = Some(tokio::task::spawn_blocking(move || folder.write_config(&config)));
         let has_faults = !nemeses.is_empty();
-        let skews_clocks = nemeses.iter().any(|nemesis| nemesis.fault() == "clock");
         let journal = Journal::create(&run.folder.faults_path(), start)?;
         let nemesis = NemesisClient {
             chaos: Chaos::new(nemeses, journal, cluster.clone(), target.clone(), seed)?,
@@ -96,7 +95,7 @@ impl<'a> Driver<'a> {
         if spec.sticky || connected.are_pinned {
             interpreter = interpreter.sticky();
         }
-        monitors.start(run, &nemesis, ending, has_faults, skews_clocks);
+        monitors.start(run, &nemesis, ending, has_faults);
         let main = nemesis.operations.clone().rate(run.config.rate_hz.unwrap_or(0.0)).boxed();
         let [main, faults] = overtime::limited(main, faults, nemesis.time_limit, overtime && has_faults);
         let main = match has_faults {

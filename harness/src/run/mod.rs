@@ -15,10 +15,12 @@ mod system;
 pub(crate) mod up;
 
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
-use squall_checkers::{FaultEvent, History};
+use squall_checkers::{FaultEvent, History, Judge};
+use squall_nemeses::Effects;
 use squall_results::{Run, RunConfig, RunData, Store};
 use squall_targets::Unavailable;
 
@@ -107,8 +109,10 @@ struct Context {
     system: System,
     /// The configuration as it was planned.
     config: RunConfig,
-    judge: std::sync::Arc<squall_checkers::Judge>,
+    judge: Arc<Judge>,
     op_set: String,
+    /// The kinds of fault in the run, with their effects.
+    faults: Vec<(String, Effects)>,
     /// The kinds of fault for which the nodes are prepared.
     prepared: Vec<String>,
     options: Options,
@@ -153,6 +157,7 @@ impl Context {
             system: plan.system.clone(),
             judge: plan.judge.clone(),
             op_set: plan.workload.op_set.clone(),
+            faults: plan.schedule.effects(config.seed),
             prepared: plan.schedule.preparations(config.seed),
             config,
             options,

@@ -3,7 +3,7 @@
 
 use anyhow::Result;
 use squall_checkers::{FaultEvent, Op};
-use squall_nemeses::{Chaos, Schedule, Triggers};
+use squall_nemeses::{Chaos, Effects, Schedule, Triggers};
 use squall_results::Run;
 use squall_targets::Cluster;
 use tokio::sync::{mpsc, oneshot, watch};
@@ -69,13 +69,12 @@ impl Monitors {
         nemesis: &NemesisClient,
         ending: &Ending,
         has_faults: bool,
-        skews_clocks: bool,
     ) {
         let (cluster, target, start) = (&nemesis.recovery_wait.cluster, &run.system.target, nemesis.start);
         let (chaos, points, healed) = (nemesis.chaos.clone(), self.points.clone(), self.healed.clone());
         let held = run.options.hold.then(|| ending.stop.clone());
         self.of_whole_run.spawn(heal_at_the_end(chaos, points, ending.now.subscribe(), held, healed));
-        if skews_clocks {
+        if run.faults.iter().any(|(_, effects)| effects.contains(Effects::SKEWS_CLOCKS)) {
             self.of_whole_run.spawn(clocks::sample(cluster.clone(), run.folder.clocks_path(), start));
         }
         if has_faults {
@@ -88,6 +87,7 @@ impl Monitors {
             cluster: cluster.clone(),
             rules: target.crash_rules(),
             journal: run.folder.faults_path(),
+            effects: run.faults.clone(),
             start,
             allow_unrecovered: run.system.spec.allow_unrecovered,
             events: self.events.clone(),

@@ -126,7 +126,9 @@ fn schedule(
         Faults::List(list) if list == SWARM => {
             system.environment.require(Feature::Swarm)?;
             let mut nemeses = squall.nemeses.clone();
-            nemeses.retain(|entry| system.environment.require_resources(entry.name).is_ok());
+            if !system.environment.has(Feature::ResourceFaults) {
+                nemeses.retain(|entry| !entry.effects().needs_real_resources());
+            }
             of_file(SWARM, Schedule::drawn(seed, setting, &nemeses, system.target.log_events()))
         }
         Faults::List(list) if list == RECIPE => {
@@ -208,7 +210,7 @@ pub(crate) fn plan(squall: &Squall, spec: &TestSpec, store: &Store, seed: u64) -
     if schedule.records_points() {
         system.environment.require(Feature::CrashPoints)?;
     }
-    system.environment.admit_faults(&schedule.kinds(seed))?;
+    system.environment.admit_faults(&schedule.effects(seed))?;
     schedule.check_maintenance(target.as_ref(), nodes.len()).map_err(BadArgument::of)?;
     let mut extra = system.environment.table();
     extra.extend(promise.map(|promise| (RunConfig::MODEL.to_owned(), promise.into())));

@@ -147,8 +147,7 @@ async fn start_clients(run: &Context, open: &mut OpenCluster<'_>) -> Result<Conn
         () = run.stop.requested() => bail!("interrupted while the clients were starting"),
     };
     still_runs(&open.cluster, &run.logs()).await?;
-    port_owner::refuse(&open.cluster, &run.config.nemeses, &system.environment, system.target.as_ref())
-        .await?;
+    port_owner::refuse(&open.cluster, &run.faults, &system.environment, system.target.as_ref()).await?;
     Ok(Connected { pool, nodes, are_pinned: placement == Clients::Stay })
 }
 

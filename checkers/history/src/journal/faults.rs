@@ -6,7 +6,7 @@ use std::fmt;
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::{FaultEvent, Phase, Receipt, node_names};
+use crate::{Effects, FaultEvent, Phase, Receipt, node_names};
 
 /// A fault from its injection to its healing.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -116,6 +116,22 @@ pub fn faults(events: &[FaultEvent], end_ns: u64) -> Vec<Fault> {
     faults
 }
 
+/// The effects of each fault in a journal.
+#[doc(hidden)]
+#[derive(Debug, Default)]
+pub struct JournalEffects(HashMap<u64, Effects>);
+
+impl JournalEffects {
+    pub fn new(journal: &[FaultEvent]) -> JournalEffects {
+        let recorded = journal.iter().filter_map(|event| Some((event.id, event.recorded_effects()?)));
+        JournalEffects(recorded.collect())
+    }
+
+    pub fn of(&self, fault: &Fault) -> Effects {
+        self.0.get(&fault.id).copied().unwrap_or_else(|| Effects::of_name(&fault.fault))
+    }
+}
+
 /// How many faults took effect. As text: `6 partitions, 4 kills, all confirmed`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FaultSummary {
@@ -163,27 +179,7 @@ impl FaultSummary {
 
     /// Formats a number of faults of one kind: `2 power failures`.
     pub fn counted(fault: &str, count: u64) -> String {
-        let noun = match fault {
-            "membership" => "membership change",
-            "packets" => "packet fault",
-            "clock" => "clock skew",
-            "disk" => "disk fault",
-            "files" => "damaged file",
-            "power" => "power failure",
-            "term" => "termination",
-            "rolling" => "rolling restart",
-            "slow" => "slow node",
-            "cpu" => "processor quota",
-            "memory" => "memory limit",
-            "flags" => return crate::text::count(count, "restart") + " with other flags",
-            "leader" => "leadership transfer",
-            "replace" => "replacement",
-            "maintenance" => "maintenance operation",
-            "hold" => "delayed call",
-            "regions" => "region map",
-            fault => fault,
-        };
-        crate::text::count(count, noun)
+        super::fault_names::counted(fault, count)
     }
 
     /// The number of faults that were confirmed to take effect.
