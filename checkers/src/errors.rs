@@ -33,7 +33,7 @@ impl Checker for UnhandledErrors {
             *group = (group.0 + omitted.count, group.1.min(omitted.first));
         }
         let mut groups: Vec<_> = groups.into_iter().collect();
-        crate::sort::by_key(&mut groups, |&(_, (count, first))| (std::cmp::Reverse(count), first));
+        groups.sort_by_key(|&(_, (count, first))| (std::cmp::Reverse(count), first));
         let total: usize = groups.iter().map(|(_, (count, _))| count).sum();
         let summary = match groups.first() {
             None => "no errors".to_owned(),

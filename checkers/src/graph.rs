@@ -84,15 +84,14 @@ impl<'a> Graph<'a> {
     }
 
     /// The strongly connected components of two or more nodes, or of one with an edge to itself, over the edges in
-    /// `mask` between nodes that `keep` admits, if it is given. Tarjan 1972, with the stack of calls on the heap.
+    /// `mask` between nodes that `keep` admits. Tarjan 1972, with the stack of calls on the heap.
     /// O(nodes + edges).
     pub(crate) fn components(
         &self,
         mask: Mask,
-        keep: Option<&dyn Fn(u32) -> bool>,
+        keep: impl Fn(u32) -> bool,
         budget: &Budget,
     ) -> Result<Vec<Vec<u32>>, Spent> {
-        let keep = |node| keep.is_none_or(|keep| keep(node));
         const NEW: u32 = u32::MAX;
         let n = self.nodes();
         // The two stacks and the components found are charged to the budget as they grow.
@@ -259,7 +258,7 @@ mod tests {
         let enough = Budget::default().memory_bytes(rows + 4 * (n as usize + 1));
         let graph = Graph::new(n as usize, &arcs, &enough).unwrap();
         assert_eq!(enough.memory_left(), 4 * (n as usize + 1), "what was needed to build it came back");
-        assert!(matches!(graph.components(1, None, &enough), Err(Spent::Memory { .. })));
+        assert!(matches!(graph.components(1, |_| true, &enough), Err(Spent::Memory { .. })));
         let path = |budget: &Budget| {
             graph.path((0, n - 1), 1, 0, |_| true, &mut 0, budget).map(|path| path.unwrap().len())
         };
@@ -268,7 +267,7 @@ mod tests {
         assert_eq!(path(&cancelled), Ok(n as usize - 1));
         cancelled.cancel();
         assert_eq!(path(&cancelled), Err(Spent::Cancelled));
-        assert_eq!(graph.components(1, None, &cancelled), Err(Spent::Cancelled));
+        assert_eq!(graph.components(1, |_| true, &cancelled), Err(Spent::Cancelled));
         assert!(matches!(Graph::new(n as usize, &arcs, &cancelled), Err(Spent::Cancelled)));
     }
 
@@ -295,7 +294,7 @@ mod tests {
                     }
                 }
                 let mut component = vec![usize::MAX; n];
-                for (id, members) in g.components(mask, None, &budget).unwrap().iter().enumerate() {
+                for (id, members) in g.components(mask, |_| true, &budget).unwrap().iter().enumerate() {
                     members.iter().for_each(|&m| component[m as usize] = id);
                 }
                 for a in 0..n {
@@ -318,7 +317,7 @@ mod tests {
         let mut edges: Vec<(u32, u32, Mask)> = (1..n).map(|i| (i - 1, i, 1)).collect();
         edges.push((n - 1, 0, 1));
         let budget = Budget::default();
-        let found = graph(n as usize, &edges, &budget).components(1, None, &budget).unwrap();
+        let found = graph(n as usize, &edges, &budget).components(1, |_| true, &budget).unwrap();
         assert_eq!(found[0].len(), n as usize);
     }
 

@@ -95,7 +95,6 @@ use squall_history::intern;
 pub use squall_history::parallel;
 #[doc(inline)]
 pub use squall_history::read_file;
-use squall_history::sort;
 pub use squall_history::{
     Anomaly, Budget, Checker, Edge, Fault, FaultEvent, FaultSummary, History, Lease, Op, Phase, Process,
     Properties, Receipt, Recovery, Spent, Type, Unknown, Valid, Value, Verdict, checker, from_fn, oks_by_key,

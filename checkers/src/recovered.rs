@@ -37,7 +37,7 @@ impl Checker for Recovered {
             .filter(|(node, _)| !expected.excused.contains_key(*node))
             .map(|(node, said)| (node.as_str(), silence(node, said, &expected)))
             .collect();
-        crate::sort::by_key(&mut failures, |(node, _)| node_names::order(node));
+        failures.sort_by_cached_key(|(node, _)| node_names::order(node));
         let mut summary =
             node_names::first_texts(failures.clone(), |rest| format!("also not recovered: {rest}"));
         let mut failures: Vec<String> = failures.into_iter().map(|(_, failure)| failure).collect();

@@ -42,8 +42,6 @@ mod read;
 #[doc(hidden)]
 pub mod sentence;
 mod shell;
-#[doc(hidden)]
-pub mod sort;
 mod store;
 mod syntax;
 #[doc(hidden)]

@@ -50,7 +50,7 @@ pub fn expand(range: &str) -> Option<Vec<String>> {
 /// One text per node, in numeric order. With more than [`FEW`] nodes, returns the first three texts and the result of
 /// calling `rest` with the remaining names.
 pub fn first_texts(mut texts: Vec<(&str, String)>, rest: impl FnOnce(&str) -> String) -> Vec<String> {
-    crate::sort::by_key(&mut texts, |(name, _)| order(name));
+    texts.sort_by_cached_key(|(name, _)| order(name));
     let others = if texts.len() > FEW { texts.split_off(3) } else { Vec::new() };
     let others: Vec<&str> = others.into_iter().map(|(name, _)| name).collect();
     let rest = (!others.is_empty()).then(|| rest(&brief(&others, ", ")));
@@ -59,7 +59,7 @@ pub fn first_texts(mut texts: Vec<(&str, String)>, rest: impl FnOnce(&str) -> St
 
 fn sorted<S: AsRef<str>>(names: &[S]) -> Vec<&str> {
     let mut names: Vec<&str> = names.iter().map(AsRef::as_ref).collect();
-    crate::sort::by_key(&mut names, |name| order(name));
+    names.sort_by_cached_key(|name| order(name));
     names
 }
 

@@ -80,7 +80,7 @@ fn judge(calls: &Calls<'_>) -> Result<Verdict, Stop> {
     let is_marked = |at: u32| calls.history.get(at as usize).time_ns() >= marked_ns;
     let mut finals: Vec<u32> =
         updates.last.values().copied().filter(|&at| updates.quiet <= at && is_marked(at)).collect();
-    crate::sort::by_number(&mut finals, |&at| calls.call(at).acknowledged());
+    finals.sort_by_cached_key(|&at| calls.call(at).acknowledged());
     let mut states = Vec::new();
     let mut held = Vec::new();
     for &at in &finals {

@@ -236,7 +236,7 @@ fn adds(calls: &Calls<'_>, read: Call<'_>, key: Option<Raw<'_>>, value: i64, sig
         Some((i128::from(amount(call, add.input).ok()?) * sign, call))
     });
     let mut all: Vec<(i128, u32)> = all.filter(|&(n, _)| n > 0).map(|(n, call)| (n, call.at())).collect();
-    crate::sort::by_key(&mut all, |&(n, at)| (std::cmp::Reverse(n), at));
+    all.sort_by_key(|&(n, at)| (std::cmp::Reverse(n), at));
     let (mut sum, mut witness) = (0, vec![read.at()]);
     for (n, at) in all {
         if sum > i128::from(value) * sign {

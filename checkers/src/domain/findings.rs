@@ -37,14 +37,6 @@ pub(super) struct Findings<'a> {
     events: usize,
 }
 
-/// The part of an anomaly that a verdict keeps.
-enum Wanted {
-    /// Its sentence and witness. `rank` is the position of its kind.
-    Explanation { rank: usize },
-    /// Only the event at which it shows.
-    Place,
-}
-
 impl<'a> Findings<'a> {
     pub(super) fn new(
         checker: &'static str,
@@ -70,33 +62,16 @@ impl<'a> Findings<'a> {
         key: Option<&Value>,
         tell: impl FnOnce(&Calls<'a>) -> (String, Vec<u32>),
     ) {
-        if let Some(wanted) = self.note(kind) {
-            let told = tell(self.calls);
-            self.keep(wanted, key, told);
-        }
-    }
-
-    /// Counts an anomaly, and returns the part to keep. It is separate from `add` so that it is compiled once.
-    fn note(&mut self, kind: &'static str) -> Option<Wanted> {
         let rank = self.kinds.iter().position(|known| *known == kind).expect("a kind of this checker");
         self.counts[rank] += 1;
         if self.counts[rank] == 1 || (self.counts[rank] <= EXPLAINED_MAX && self.events < EVENTS_MAX) {
-            return Some(Wanted::Explanation { rank });
-        }
-        (self.also.len() < PLACED_MAX && self.events < EVENTS_MAX).then_some(Wanted::Place)
-    }
-
-    fn keep(&mut self, wanted: Wanted, key: Option<&Value>, (sentence, invocations): (String, Vec<u32>)) {
-        match wanted {
-            Wanted::Explanation { rank } => {
-                let anomaly = anomaly(self.calls, self.kinds[rank], key, sentence, &invocations);
-                self.events += anomaly.witness.len();
-                self.anomalies.push((rank, anomaly));
-            }
-            Wanted::Place => {
-                let calls = invocations.iter().map(|&at| self.calls.call(at));
-                self.also.extend(calls.map(|call| call.complete().unwrap_or(call.invoke()).index()).max());
-            }
+            let (sentence, invocations) = tell(self.calls);
+            let anomaly = anomaly(self.calls, kind, key, sentence, &invocations);
+            self.events += anomaly.witness.len();
+            self.anomalies.push((rank, anomaly));
+        } else if self.also.len() < PLACED_MAX && self.events < EVENTS_MAX {
+            let calls = tell(self.calls).1.into_iter().map(|at| self.calls.call(at));
+            self.also.extend(calls.map(|call| call.complete().unwrap_or(call.invoke()).index()).max());
         }
     }
 
@@ -111,7 +86,7 @@ impl<'a> Findings<'a> {
     /// The verdict: invalid if there are anomalies, else unknown if `undecided` is set, else valid. The counts become
     /// its stats.
     pub(super) fn verdict(mut self, summary: String, undecided: Option<String>) -> Verdict {
-        crate::sort::by_key(&mut self.anomalies, |(rank, _)| *rank);
+        self.anomalies.sort_by_key(|(rank, _)| *rank);
         let anomalies: Vec<Anomaly> = self.anomalies.into_iter().map(|(_, anomaly)| anomaly).collect();
         let mut verdict = match (anomalies.is_empty(), undecided) {
             (false, _) => Verdict::invalid(self.checker, summary, anomalies),

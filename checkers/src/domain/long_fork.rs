@@ -334,7 +334,7 @@ impl Txns {
         let keys = self.groups.text(group[0].group).as_chunks().0;
         // The bit set of the keys that a read saw as written.
         let has = |read: Read| &self.bits[read.bits..][..keys.len().div_ceil(64)];
-        crate::sort::by_number(group, |read| has(*read).iter().map(|word| word.count_ones()).sum::<u32>());
+        group.sort_by_cached_key(|read| has(*read).iter().map(|word| word.count_ones()).sum::<u32>());
         for pair in group.windows(2) {
             let (a, b) = (pair[0], pair[1]);
             let (Some(only_a), Some(only_b)) = (without(has(a), has(b)), without(has(b), has(a))) else {

@@ -233,7 +233,7 @@ impl Registers {
     /// For each version, the version that overwrote it first, or `NONE`.
     fn overwritten(&self) -> Vec<u32> {
         let mut by_key = self.written.clone();
-        crate::sort::by_number(&mut by_key, |&id| self.versions[id as usize].key);
+        by_key.sort_by_cached_key(|&id| self.versions[id as usize].key);
         let mut ranges = vec![0..0; self.keys.len().max(1)];
         let mut from = 0;
         for group in by_key.chunk_by(|&a, &b| self.versions[a as usize].key == self.versions[b as usize].key)
@@ -269,7 +269,7 @@ impl Registers {
             names.push((of_key[of_key.len() - 1].1, keys.len(), of_key[0].0));
             keys.push(of_key.iter().map(|(_, age)| *age).collect());
         }
-        crate::sort::by_key(&mut names, |&(max, at, _)| (std::cmp::Reverse(max), at));
+        names.sort_by_key(|&(max, at, _)| (std::cmp::Reverse(max), at));
         let named = |&(_, at, key): &(u64, usize, u32)| {
             (self.keys.value(key).to_string(), percentiles(&mut keys[at]))
         };

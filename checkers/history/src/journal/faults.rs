@@ -112,7 +112,7 @@ pub fn faults(events: &[FaultEvent], end_ns: u64) -> Vec<Fault> {
         });
         faults[at].extend(event);
     }
-    crate::sort::by_key(&mut faults, |fault| (fault.start_ns, fault.id));
+    faults.sort_by_key(|fault| (fault.start_ns, fault.id));
     faults
 }
 

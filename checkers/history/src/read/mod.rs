@@ -103,7 +103,7 @@ pub fn read_with(mut source: impl Read, name: &str, options: &ReadOptions) -> Re
     read_any(&mut source, name, options)
 }
 
-/// Not generic, so that the readers are compiled once, in this crate and with its optimizations.
+/// Not generic, so that the readers have this crate's optimizations even if the caller's crate is a debug build.
 fn read_any(source: &mut dyn Read, name: &str, options: &ReadOptions) -> Result<Parsed, ReadError> {
     let format = options.format;
     let mut magic = Vec::new();

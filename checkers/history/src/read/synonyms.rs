@@ -120,7 +120,7 @@ impl Synonyms {
             let returns = found.iter_mut().filter(|(_, name, _)| name.eq_ignore_ascii_case("return"));
             returns.for_each(|(role, ..)| *role = Role::End);
         }
-        crate::sort::by_key(&mut found, |(role, ..)| *role);
+        found.sort_by_key(|(role, ..)| *role);
         let values = found.split_off(found.partition_point(|(role, ..)| *role < Role::Key));
         let has_outcome = found.iter().any(|(role, _, value)| *role == Role::Type && !value.is_null());
         for one in found {

@@ -173,7 +173,7 @@ impl Log {
     /// Links the slots in offset order.
     pub(super) fn sort(&mut self) {
         let mut order: Vec<u32> = (0..self.slots.len() as u32).collect();
-        crate::sort::by_key(&mut order, |&slot| self.slots[slot as usize].offset);
+        order.sort_by_key(|&slot| self.slots[slot as usize].offset);
         self.next = vec![NONE; order.len()];
         order.windows(2).for_each(|pair| self.next[pair[0] as usize] = pair[1]);
     }

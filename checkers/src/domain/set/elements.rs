@@ -255,7 +255,7 @@ impl Set {
             known.push(Read { size: count(list(&read)?), ..read });
         }
         let mut by_size: Vec<u32> = (0..known.len() as u32).collect();
-        crate::sort::by_number(&mut by_size, |&at| known[at as usize].size);
+        by_size.sort_by_cached_key(|&at| known[at as usize].size);
         for (rank, &at) in by_size.iter().enumerate() {
             known[at as usize].rank = rank as u32;
         }

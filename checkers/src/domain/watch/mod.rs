@@ -110,7 +110,7 @@ fn judge(calls: &Calls<'_>) -> Result<Verdict, Stop> {
     let mut watches = Watches::default();
     let _held = calls.run(&mut watches)?;
     let mut ops = std::mem::take(&mut watches.ops);
-    crate::sort::by_number(&mut ops, |(watcher, _)| *watcher);
+    ops.sort_by_key(|(watcher, _)| *watcher);
     let _more = calls.budget.lease(ops.capacity() * size_of::<(u32, u32)>())?;
     let mut judge = Judge {
         watches,

@@ -32,7 +32,7 @@ impl Guess {
         let mut order: Vec<usize> = (0..object.ops.len()).collect();
         // Sort insertions by their start and other operations by their end, so that each operation comes after every
         // copy that it may have seen.
-        crate::sort::by_key(&mut order, |&at| {
+        order.sort_by_key(|&at| {
             Some(object.ops[at]).map(|op| if op.act == Effect::Insert { op.start } else { op.end })
         });
         let mut held: Vec<VecDeque<u32>> = vec![VecDeque::new(); object.values as usize];

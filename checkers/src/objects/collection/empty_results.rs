@@ -71,7 +71,7 @@ pub(crate) fn chain(
     wanted: impl Fn(u32, &Span) -> bool,
 ) -> Option<Vec<u32>> {
     let mut all = overlapping(facts, first, last, wanted);
-    crate::sort::by_number(&mut all, |&value| facts.spans[value as usize].inserted);
+    all.sort_by_cached_key(|&value| facts.spans[value as usize].inserted);
     let (mut chain, mut at, mut gap) = (Vec::new(), 0, first);
     while gap <= last {
         let mut best: Option<(u32, u32)> = None;

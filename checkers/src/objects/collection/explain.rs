@@ -201,7 +201,7 @@ impl Explainer<'_> {
     /// A short list of the first eight operations, in order of completion.
     fn order(&self, object: &Object) -> String {
         let mut ops: Vec<&Op> = object.ops.iter().collect();
-        crate::sort::by_number(&mut ops, |op| op.end);
+        ops.sort_by_key(|op| op.end);
         let short = ops.iter().take(8).map(|op| {
             let call = self.call(object, op);
             let until =

@@ -70,7 +70,7 @@ fn too_few_removals(facts: &Facts, object: &Object) -> Option<Vec<u32>> {
         return None;
     }
     let mut left: Vec<u32> = (0..).zip(&facts.spans).filter(|(_, s)| facts.left(s)).map(|(v, _)| v).collect();
-    crate::sort::by_number(&mut left, |&value| u32::MAX - facts.spans[value as usize].inserted);
+    left.sort_by_cached_key(|&value| u32::MAX - facts.spans[value as usize].inserted);
     let mut later = object.ops.iter().rev().filter(|op| op.act == Effect::Insert).peekable();
     // The value that was dequeued first among those enqueued after the current value.
     let mut first: Option<u32> = None;

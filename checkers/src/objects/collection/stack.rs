@@ -145,10 +145,10 @@ fn are_enough(facts: &Facts, object: &Object) -> bool {
 fn deadlines(facts: &Facts, object: &Object) -> Vec<(u32, u32, u32)> {
     const NONE: u32 = u32::MAX;
     let mut left: Vec<u32> = (0..).zip(&facts.spans).filter(|(_, s)| facts.left(s)).map(|(v, _)| v).collect();
-    crate::sort::by_number(&mut left, |&value| u32::MAX - facts.spans[value as usize].inserted);
+    left.sort_by_cached_key(|&value| u32::MAX - facts.spans[value as usize].inserted);
     let mut popped: Vec<u32> =
         (0..).zip(&facts.spans).filter(|(_, s)| s.critical() && !facts.left(s)).map(|(v, _)| v).collect();
-    crate::sort::by_number(&mut popped, |&value| u32::MAX - facts.spans[value as usize].removing);
+    popped.sort_by_cached_key(|&value| u32::MAX - facts.spans[value as usize].removing);
     let mut empties = facts.empties.iter().rev().map(|&at| object.ops[at as usize]).peekable();
     let (mut popped, mut first_empty) = (popped.into_iter().peekable(), NONE);
     // A Fenwick tree that gives, for each gap, the earliest end of a pop among the values pushed by then.

@@ -45,7 +45,7 @@ pub(super) fn of(problem: &Problem<'_>, history: &History, write: usize, reader:
     // are ignored.
     let mut setters: Vec<_> = ops.iter().filter_map(|&(entry, op)| Some((entry, op.sets()?))).collect();
     setters.retain(|(entry, _)| entry.complete > write.complete);
-    crate::sort::by_number(&mut setters, |(entry, _)| entry.invoke);
+    setters.sort_by_key(|(entry, _)| entry.invoke);
     let next = setters.iter().find(|&&(entry, set)| {
         !is_wiped || entry.complete != NEVER || finished().any(|(_, seen)| seen == set)
     });

@@ -80,7 +80,7 @@ pub(crate) fn first(problem: &Problem<'_>) -> Option<usize> {
             ended.push((entry.complete, entry.invoke, left));
         }
     }
-    crate::sort::by_number(&mut ended, |&(complete, ..)| complete);
+    ended.sort_by_key(|&(complete, ..)| complete);
     // For each prefix of `ended`: the two operations that began last and left different values.
     let mut latest: Vec<[Option<(u32, Symbol)>; 2]> = vec![[None; 2]];
     for &(_, invoke, left) in &ended {

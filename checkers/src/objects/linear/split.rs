@@ -224,7 +224,7 @@ impl<'m, M: Model> Splitter<'m, M> {
         lease: &mut Lease<'_>,
         budget: &Budget,
     ) -> Result<(), Stop> {
-        crate::sort::by_number(batch, |op| op.object as u32);
+        batch.sort_by_key(|op| op.object);
         for op in &*batch {
             self.take(op)
                 .map_err(|why| Stop::Unfit(format!("{}: {why}", history.event_name(op.invoke as usize))))?;

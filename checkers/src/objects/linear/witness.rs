@@ -62,7 +62,7 @@ impl<'a> Shrinker<'a> {
         let called = problem.entries.partition_point(|entry| entry.invoke < end);
         let mut by_return: Vec<usize> =
             (0..called).filter(|&at| problem.entries[at].complete <= end).collect();
-        crate::sort::by_number(&mut by_return, |&at| problem.entries[at].complete);
+        by_return.sort_by_cached_key(|&at| problem.entries[at].complete);
         let mut shrinker =
             Shrinker { problem, budget, called, by_return, setters: None, steps: 0, gave_up: false };
         shrinker.setters = (0..called)

@@ -100,7 +100,7 @@ impl UniqueWrites {
         }
         let mut shared: Vec<Shared> = shared.into_values().collect();
         for group in &mut shared {
-            crate::sort::by_number(&mut group.reads, |&at| problem.entries[at as usize].invoke);
+            group.reads.sort_by_cached_key(|&at| problem.entries[at as usize].invoke);
         }
         Some(shared)
     }

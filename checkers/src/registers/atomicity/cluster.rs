@@ -123,12 +123,12 @@ impl Key {
         }
         // Sort the writes by end, and update the reads' references to them.
         let mut order: Vec<u32> = (0..writes.len() as u32).collect();
-        crate::sort::by_number(&mut order, |&write| writes[write as usize].end);
+        order.sort_by_cached_key(|&write| writes[write as usize].end);
         let mut rank = vec![0; writes.len()];
         (0..).zip(&order).for_each(|(new, &old)| rank[old as usize] = new);
         let writes = order.iter().map(|&write| writes[write as usize]).collect();
         reads.iter_mut().for_each(|read| read.write = rank[read.write as usize]);
-        crate::sort::by_number(&mut reads, |read| read.start);
+        reads.sort_by_key(|read| read.start);
         Key { key, ops, writes, reads }
     }
 }

@@ -140,7 +140,7 @@ impl KAtomicity {
         };
         let verdict = if let Some(bound) = self.bound.filter(|_| !over.is_empty()) {
             let found = over.len();
-            crate::sort::by_key(&mut over, |(_, k)| std::cmp::Reverse(k.least));
+            over.sort_by_key(|(_, k)| std::cmp::Reverse(k.least));
             over.truncate(SHOWN);
             let explained = over.iter().map(|(key, k)| explain_k(kv, key, k, bound, budget));
             let anomalies = explained.collect::<Result<Vec<Anomaly>, Spent>>()?;
@@ -233,7 +233,7 @@ impl DeltaAtomicity {
                 over.push((key, least));
             }
         }
-        crate::sort::by_key(&mut over, |&(_, least)| std::cmp::Reverse(least));
+        over.sort_by_key(|&(_, least)| std::cmp::Reverse(least));
         let found = over.len();
         let explained = over.iter().take(SHOWN).filter_map(|&(key, least)| {
             let conflict = cluster::conflict(key, &times, bound.unwrap_or(0))?;

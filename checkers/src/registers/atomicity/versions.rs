@@ -96,7 +96,7 @@ fn proof(key: &Key, read: usize) -> Proof {
 fn by_hand(key: &Key) -> u64 {
     let ends: Vec<u32> = (0..key.writes.len() as u32).collect();
     let mut starts = ends.clone();
-    crate::sort::by_number(&mut starts, |&write| key.writes[write as usize].start);
+    starts.sort_by_cached_key(|&write| key.writes[write as usize].start);
     let mut place = vec![0; ends.len()];
     (0..).zip(&starts).for_each(|(at, &write)| place[write as usize] = at);
     worst(key, &ends).min(worst(key, &place))
@@ -105,7 +105,7 @@ fn by_hand(key: &Key) -> u64 {
 /// The k that an order of the writes achieves. `place` gives each write's position.
 fn worst(key: &Key, place: &[u32]) -> u64 {
     let mut by_end: Vec<usize> = (0..key.reads.len()).collect();
-    crate::sort::by_number(&mut by_end, |&read| key.reads[read].end);
+    by_end.sort_by_cached_key(|&read| key.reads[read].end);
     let mut at = vec![0u32; key.reads.len()];
     let (mut writes, mut reads, mut least, mut worst) = (0, 0, 0, 0);
     for (id, read) in key.reads.iter().enumerate() {

@@ -35,7 +35,7 @@ pub(crate) fn cycles(
     let mut work = (graph.nodes() + graph.edges()) as u64;
     // A cycle has at least two conflict edges: with only one, it would already be a bad pattern of CC.
     let mut found = Vec::new();
-    for component in graph.components(CAUSAL | CONFLICT, None, budget)? {
+    for component in graph.components(CAUSAL | CONFLICT, |_| true, budget)? {
         found.push(Pattern::CyclicCf(shortest(&graph, &component, 2, cap, &mut work, budget)?));
     }
     Ok((found, work))

@@ -92,7 +92,7 @@ fn memory_by(kv: &Sessions, past: Past, cap: u64, threads: usize, budget: &Budge
     if spent.is_none() {
         found.retain(|&(session, _)| session < decided);
     }
-    crate::sort::by_key(&mut found, |&(session, _)| session);
+    found.sort_by_key(|&(session, _)| session);
     Memory { patterns: found.into_iter().map(|(_, pattern)| pattern).collect(), decided, work, spent }
 }
 
@@ -392,7 +392,7 @@ impl<'a> Saturation<'a> {
         self.work += self.past.len() as u64;
         let budget = self.shared.budget;
         let graph = self.graph(&ops, &pairs)?;
-        let components = graph.components(CAUSAL | CONFLICT, None, budget)?;
+        let components = graph.components(CAUSAL | CONFLICT, |_| true, budget)?;
         let Some(component) = components.first() else { return Ok(None) };
         let steps = shortest(&graph, component, 1, self.shared.cap, &mut self.work, budget)?;
         let steps = steps.into_iter().map(|step| step.map(|node| ops[node as usize]));

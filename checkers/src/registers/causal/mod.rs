@@ -219,7 +219,7 @@ impl Causal {
     /// The first few patterns as anomalies, worst first.
     fn explain_worst(&self, kv: &Kv, patterns: &[Pattern], budget: &Budget) -> Vec<Anomaly> {
         let mut worst: Vec<&Pattern> = patterns.iter().collect();
-        crate::sort::by_key(&mut worst, |pattern| match pattern {
+        worst.sort_by_key(|pattern| match pattern {
             Pattern::ThinAirRead { .. } => 0,
             Pattern::AbortedRead { .. } => 1,
             Pattern::CyclicCo(circle) => 2 + circle.len(),

@@ -17,7 +17,7 @@ impl Writers {
         let key = |op: u32| kv.ops[op as usize].key;
         let session = |op: u32| kv.ops[op as usize].session;
         // Ids are ordered by session and then by position in the session. A stable sort by key preserves that order.
-        crate::sort::by_number(&mut writes, |&op| key(op));
+        writes.sort_by_cached_key(|&op| key(op));
         let (mut starts, mut groups) = (vec![0u32], Vec::new());
         for (at, &op) in writes.iter().enumerate() {
             let fresh = at == 0 || key(writes[at - 1]) != key(op);

@@ -60,7 +60,7 @@ impl<'a> Order<'a> {
 
     /// Computes the clocks from the pairs. False if there is a cycle.
     fn close(&mut self, kv: &Sessions, pairs: &mut [(u32, u32)]) -> bool {
-        crate::sort::by_number(pairs, |&(from, _)| from);
+        pairs.sort_by_key(|&(from, _)| from);
         let n = kv.ops.len();
         let mut waits = vec![0u32; n];
         let mut readers: Vec<(u32, u32)> =

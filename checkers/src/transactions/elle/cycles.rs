@@ -59,7 +59,7 @@ pub(super) fn search(
 ) -> Result<Found, Spent> {
     let graph = &deps.graph;
     let mut effort = Effort { work: (graph.nodes() + graph.edges()) as u64, cap, budget };
-    let components = graph.components(Mask::MAX, None, budget)?;
+    let components = graph.components(Mask::MAX, |_| true, budget)?;
     let mut found = Found { components: components.len(), ..Found::default() };
     if !components.is_empty() {
         let _lease = budget.lease(graph.nodes() * size_of::<u32>() + graph.edges() * 2 * size_of::<Arc>())?;

@@ -108,7 +108,7 @@ impl<'a> Orders<'a> {
             }
         }
         orders.check_external();
-        crate::sort::by_number(&mut orders.unread, |unread| unread.key);
+        orders.unread.sort_by_key(|unread| unread.key);
         orders.check_updaters();
         Ok(orders)
     }

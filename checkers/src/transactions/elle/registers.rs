@@ -104,7 +104,7 @@ impl<'a> Registers<'a> {
             }
         }
         registers.check_updates();
-        crate::sort::by_number(&mut registers.touches, |touch| touch.key);
+        registers.touches.sort_by_key(|touch| touch.key);
         if assumptions.sequential_keys {
             registers.follow_processes();
         }
@@ -240,7 +240,7 @@ impl<'a> Registers<'a> {
                 .filter(|touch| touch.last != NONE && txn(touch).outcome == Outcome::Ok)
                 .filter_map(|touch| Some((txn(touch).complete()?, touch)))
                 .collect();
-            crate::sort::by_number(&mut ends, |end| end.0);
+            ends.sort_by_key(|end| end.0);
             let mut ends = ends.into_iter().peekable();
             let mut latest: Vec<(u32, &KeyAccess)> = Vec::new();
             for touch in touches {
@@ -272,7 +272,7 @@ impl<'a> Registers<'a> {
         let arc = |(via, before): (u32, &Before)| Arc { from: before.from, to: before.to, label: 1, via };
         let arcs: Vec<Arc> = (0..).zip(&self.order).map(arc).collect();
         let graph = Graph::new(self.txns.elements.len(), &arcs, budget)?;
-        for mut component in graph.components(1, None, budget)? {
+        for mut component in graph.components(1, |_| true, budget)? {
             component.sort_unstable();
             let start = component[0];
             let keep = |node: u32| component.binary_search(&node).is_ok();

@@ -154,12 +154,12 @@ pub(super) fn cycles(
     let _lease = budget.lease(arcs.capacity() * size_of::<Arc>())?;
     let graph = Graph::new(plan.nodes(), &arcs, budget)?;
     let mut found = Vec::new();
-    let mut components = graph.components(SO | WR, None, budget)?;
+    let mut components = graph.components(SO | WR, |_| true, budget)?;
     if components.is_empty() {
-        components = graph.components(SO | WR | CO, None, budget)?;
+        components = graph.components(SO | WR | CO, |_| true, budget)?;
     }
     let total = components.len();
-    crate::sort::by_key(&mut components, Vec::len);
+    components.sort_by_key(Vec::len);
     for component in components.into_iter().take(count) {
         found.extend(shortest(&graph, component, budget)?);
     }

@@ -317,7 +317,7 @@ impl Polygraph {
     fn misread(&self, txns: &Txns, misreads: &[BadRead], budget: &Budget) -> Verdict {
         let describer = Describer { txns };
         let mut worst: Vec<&BadRead> = misreads.iter().collect();
-        crate::sort::by_number(&mut worst, |misread| match misread {
+        worst.sort_by_key(|misread| match misread {
             BadRead::ThinAir { .. } => 0_u32,
             BadRead::Aborted { .. } => 1,
             _ => 2,

@@ -105,8 +105,8 @@ impl Order {
             return Some(self.trace(to, from));
         }
         let mut before = self.search(from, |order| &order.into, |place| place >= low);
-        crate::sort::by_number(&mut before, |&node| self.place(node));
-        crate::sort::by_number(&mut after, |&node| self.place(node));
+        before.sort_by_cached_key(|&node| self.place(node));
+        after.sort_by_cached_key(|&node| self.place(node));
         let nodes = || before.iter().chain(&after);
         let mut places: Vec<u32> = nodes().map(|&node| self.place(node)).collect();
         places.sort_unstable();

@@ -37,7 +37,7 @@ impl Windows {
         }
         let mut positions = vec![0; problem.versions.len()];
         for writes in &mut writes {
-            crate::sort::by_number(writes, |write| write.invoke);
+            writes.sort_by_key(|write| write.invoke);
             let mut latest = 0;
             for (position, write) in (0u32..).zip(writes) {
                 latest = write.complete.max(latest);

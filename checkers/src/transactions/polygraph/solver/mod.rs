@@ -97,7 +97,7 @@ impl<'a> Solver<'a> {
             let versions = lanes.iter().filter(|_| lanes.len() > few).flat_map(|lane| lane.versions.clone());
             let mut versions: Vec<u32> = versions.map(|at| written.versions[at as usize]).collect();
             let commit = |version: u32| known.layout.commit(problem.versions[version as usize].txn);
-            crate::sort::by_number(&mut versions, |&version| order.place(commit(version)));
+            versions.sort_by_cached_key(|&version| order.place(commit(version)));
             versions
         });
         let contended: Vec<Vec<u32>> = contended.collect();

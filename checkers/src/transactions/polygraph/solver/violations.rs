@@ -55,7 +55,7 @@ impl Solver<'_> {
             steps += 1;
             if place(versions[at]) > place(versions[at + 1]) {
                 if steps > 4 * versions.len() as u64 {
-                    crate::sort::by_number(versions, |&version| place(version));
+                    versions.sort_by_cached_key(|&version| place(version));
                     at = 0;
                     continue;
                 }
@@ -122,7 +122,7 @@ impl Solver<'_> {
     fn pasts(&mut self) -> Vec<u32> {
         let sessions = self.problem.sessions.len();
         let mut nodes: Vec<u32> = (0..self.known.nodes() as u32).collect();
-        crate::sort::by_number(&mut nodes, |&node| self.order.place(node));
+        nodes.sort_by_cached_key(|&node| self.order.place(node));
         let mut pasts = vec![0u32; nodes.len() * sessions];
         for node in nodes {
             let row = node as usize * sessions;
