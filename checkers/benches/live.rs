@@ -32,7 +32,7 @@ fn main() {
 /// seconds from planting it to finding it.
 fn soak(workload: &'static str, operations: usize) -> f64 {
     let judge = Judge::new(registry::of_workload(workload).expect("a built-in workload"));
-    let (mut live, mut clients) = (LiveJudge::new(&judge, workload), Endless::new(workload, 1));
+    let (mut live, mut clients) = (LiveJudge::new(&judge), Endless::new(workload, 1));
     let (mut done, mut planted) = (0, None);
     loop {
         let plants = done >= operations && planted.is_none();

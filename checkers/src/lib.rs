@@ -96,9 +96,9 @@ pub use squall_history::parallel;
 #[doc(inline)]
 pub use squall_history::read_file;
 pub use squall_history::{
-    Anomaly, Budget, Checker, Edge, Fault, FaultEvent, FaultSummary, History, Lease, Op, Phase, Process,
-    Properties, Receipt, Recovery, Spent, Type, Unknown, Valid, Value, Verdict, checker, from_fn, oks_by_key,
-    unknown, verdict,
+    Anomaly, Budget, Checker, Division, Edge, Fault, FaultEvent, FaultSummary, History, Lease, Op, Phase,
+    Process, Properties, Receipt, Recovery, Spent, Type, Unknown, Valid, Value, Verdict, checker, from_fn,
+    oks_by_key, unknown, verdict,
 };
 pub use stats::Stats;
 pub use transactions::elle::{self, Append, Consistency, RwRegister};

@@ -34,7 +34,7 @@ pub(crate) fn operation_on_elements<'h>(
     parse(keyed, invocation, completion, inserts)
 }
 
-fn inserts(f: &str) -> bool {
+pub(crate) fn inserts(f: &str) -> bool {
     puts(f) || adds(f)
 }
 

@@ -36,8 +36,9 @@ pub trait Checker: Send + Sync {
         &[]
     }
 
-    /// The consistency model that this checker decides, and its requirements on a history. For built-in checkers these
-    /// facts are in the table of models; a custom checker declares them here.
+    /// The consistency model that this checker decides, its requirements on a history, and how that history divides.
+    /// The models and requirements of built-in checkers are in the table of models; a custom checker declares them
+    /// here.
     fn properties(&self) -> Properties {
         Properties::default()
     }
@@ -64,6 +65,58 @@ pub struct Properties {
     pub real_time: bool,
     /// Whether a violation counts only after the final reads. If the run was cut off, the verdict is at worst unknown.
     pub final_reads: bool,
+    /// How the history divides into parts that the checker can judge separately.
+    pub division: Division,
+    /// Whether a violation may involve several parts, so that the history can be invalid although every part is valid.
+    /// The live checker still forgets old parts, but the final check loads the whole history.
+    pub spans_parts: bool,
+    /// Whether the result is a duration, and so depends on the unit of the history's times.
+    #[doc(hidden)]
+    pub measures_time: bool,
+}
+
+/// How a history divides into parts that a [`Checker`] can judge separately. With a division, the live checker forgets
+/// old parts, and a long history is checked from disk one part at a time.
+///
+/// A checker that declares a division promises that:
+///
+/// - a valid history stays valid without any of its keys, and without the events of the nemesis;
+/// - a history is valid if all its parts are, unless the checker sets [`Properties::spans_parts`].
+///
+/// Keys are integers or strings. A history with an invocation of another form is judged as a whole. Memory is bounded
+/// only if the workload retires its keys. An unknown verdict on a part without an `ok` operation is ignored.
+///
+/// ```
+/// use squall_history::{Division, Properties};
+///
+/// // A checker that judges each key by itself.
+/// let properties = Properties::default().divided(Division::Keys);
+/// assert!(!properties.spans_parts);
+/// ```
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Division {
+    /// The checker needs the whole history.
+    #[default]
+    Whole,
+    /// The value of each invocation is `[key, value]`. A part has all operations on some keys.
+    Keys,
+    /// The value of each invocation is a list of steps `[f, key, value]`. A part has all transactions on some keys, and
+    /// no transaction has keys of two parts. The live checker forgets a key by removing its steps from transactions.
+    Transactions,
+    /// Like `Keys`, for logs. An operation without messages may move a consumer, so it belongs to every part that it
+    /// interrupts.
+    #[doc(hidden)]
+    Logs,
+    /// Each read of balances is judged by itself against the first read, which therefore belongs to every part.
+    #[doc(hidden)]
+    Balances,
+    /// One part, without the elements that were enqueued and then dequeued, about which nothing can be wrong.
+    #[doc(hidden)]
+    QueueElements,
+    /// One part, with only the elements of a linearizable set that a pass over the reads has found fault with.
+    #[doc(hidden)]
+    SetElements,
 }
 
 impl Properties {
@@ -80,6 +133,21 @@ impl Properties {
     /// Sets [`final_reads`](Properties::final_reads).
     pub fn needs_final_reads(self) -> Properties {
         Properties { final_reads: true, ..self }
+    }
+
+    /// Sets [`division`](Properties::division).
+    pub fn divided(self, division: Division) -> Properties {
+        Properties { division, ..self }
+    }
+
+    /// Sets [`spans_parts`](Properties::spans_parts).
+    pub fn spanning_parts(self, spans_parts: bool) -> Properties {
+        Properties { spans_parts, ..self }
+    }
+
+    #[doc(hidden)]
+    pub fn measuring_time(self) -> Properties {
+        Properties { measures_time: true, ..self }
     }
 }
 
@@ -113,15 +181,18 @@ fn judged(verdict: Verdict, history: &History) -> Verdict {
         history.labels().filter(|label| label.kind == Type::Ok).map(|label| label.f).collect();
     fs.sort_unstable();
     fs.dedup();
-    if fs.is_empty() {
-        return verdict;
-    }
+    if fs.is_empty() { verdict } else { unsupported(verdict.checker, &fs) }
+}
+
+/// The unknown verdict of a checker that supports none of these functions.
+#[doc(hidden)]
+pub fn unsupported(checker: String, fs: &[&str]) -> Verdict {
     let reason = format!(
         "the checker supports none of the operations in the history ({}): name another checker with -c, or \
          a model with --model",
         fs.join(", ")
     );
-    Verdict::unknown(verdict.checker, reason)
+    Verdict::unknown(checker, reason)
 }
 
 /// Turns a valid verdict into unknown if it is vacuous: no operation was acknowledged, and some are indeterminate.

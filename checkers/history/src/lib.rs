@@ -55,7 +55,7 @@ use std::fmt;
 use std::sync::OnceLock;
 
 pub use budget::{Budget, Lease, Spent};
-pub use checker::{Checker, Properties, from_fn};
+pub use checker::{Checker, Division, Properties, from_fn};
 #[doc(hidden)]
 pub use excerpt::{EventCount, Omitted};
 pub use format::FileFormat;

@@ -42,9 +42,7 @@ impl fmt::Display for Unknown {
         }
         // A long list would bury the suggestion.
         let mut known: Vec<&str> = self.known.iter().map(String::as_str).collect();
-        known.sort_by_cached_key(|known| {
-            (!known.starts_with(&self.name), distance(&self.name, known))
-        });
+        known.sort_by_cached_key(|known| (!known.starts_with(&self.name), distance(&self.name, known)));
         let shown = if known.len() > 2 * LISTED_MAX { NEAREST } else { LISTED_MAX };
         write!(f, " There are: {}, and {} more", known[..shown].join(", "), known.len() - shown)
     }

@@ -27,7 +27,7 @@ use crate::entry::Order;
 use crate::history::Raw;
 use crate::history::sentence::Mark::Detail;
 use crate::intern::{FastBuild, Interner};
-use crate::{Budget, Checker, History, Op, Verdict};
+use crate::{Budget, Checker, Division, History, Op, Properties, Verdict};
 
 const NAME: &str = "bank";
 const KINDS: [&str; 4] = ["wrong-total", "negative-balance", "nil-balance", "unexpected-account"];
@@ -162,6 +162,10 @@ impl Bank {
 impl Checker for Bank {
     fn name(&self) -> &str {
         self.label()
+    }
+
+    fn properties(&self) -> Properties {
+        Properties::default().divided(Division::Balances)
     }
 
     fn judges_prefixes(&self) -> bool {

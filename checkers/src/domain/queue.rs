@@ -29,7 +29,7 @@ use crate::history::sentence::Mark::Detail;
 use crate::history::{Raw, Refusal};
 use crate::intern::Interner;
 use crate::prefilled::prefilled;
-use crate::{Budget, Checker, History, Type, Verdict};
+use crate::{Budget, Checker, Division, History, Properties, Type, Verdict};
 
 const KINDS: [&str; 4] = ["lost-element", "phantom-dequeue", "aborted-dequeue", "duplicate-dequeue"];
 
@@ -110,6 +110,10 @@ impl Queue {
 impl Checker for Queue {
     fn name(&self) -> &str {
         self.label()
+    }
+
+    fn properties(&self) -> Properties {
+        Properties::default().divided(if self.total { Division::QueueElements } else { Division::Whole })
     }
 
     /// False for `total-queue`, because an element that seems lost in a prefix may still be dequeued later.

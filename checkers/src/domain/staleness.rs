@@ -25,7 +25,7 @@ use crate::checker::NO_TIMES;
 use crate::entry::Order;
 use crate::history::Raw;
 use crate::intern::{FastBuild, Interner};
-use crate::{Budget, Checker, History, Type, Verdict};
+use crate::{Budget, Checker, History, Properties, Type, Verdict};
 
 const NAME: &str = "staleness";
 const KINDS: [&str; 3] = ["phantom-read", "aborted-read", "stale-read"];
@@ -111,6 +111,10 @@ impl Staleness {
 impl Checker for Staleness {
     fn name(&self) -> &str {
         NAME
+    }
+
+    fn properties(&self) -> Properties {
+        Properties::default().measuring_time()
     }
 
     /// Stats: `reads`, `stale` (reads with an age above 0), `age_ms` as `{p50, p95, p99, max}`, and with independent

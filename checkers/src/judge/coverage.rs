@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use crate::history::text::{count, thousands};
-use crate::history::{CLIENT_MISTAKE, Omitted};
+use crate::history::{CLIENT_MISTAKE, Does, Omitted};
 use crate::{History, Type, Verdict};
 
 /// The minimum number of acknowledged operations for a run to be meaningful.
@@ -108,5 +108,6 @@ impl<'a> Tally<'a> {
 }
 
 pub(super) fn has_write(transaction: &Value) -> bool {
-    transaction.as_array().is_some_and(|steps| steps.iter().any(|step| step[0] == "w" || step[0] == "append"))
+    let names = transaction.as_array().into_iter().flatten().filter_map(|step| step[0].as_str());
+    names.filter_map(|name| Does::of(name.as_bytes())).any(|does| does != Does::Read)
 }

@@ -3,11 +3,13 @@
 mod availability;
 mod coverage;
 mod crashes;
+mod division;
 pub(crate) mod live;
 pub(crate) mod long_run;
 mod messages;
 pub mod profile;
 mod promise;
+mod ranges;
 mod recording;
 #[cfg(test)]
 mod tests;
@@ -54,12 +56,14 @@ const PROFILE_MAX: Duration = Duration::from_secs(1);
 #[non_exhaustive]
 pub struct Judge {
     checkers: Vec<Box<dyn Checker>>,
+    /// The promised model, if the first checker stands in for the one that the operations will choose for it.
+    promise: Option<ModelName>,
 }
 
 impl Judge {
     /// Creates a judge that uses these checkers.
     pub fn new(checkers: Vec<Box<dyn Checker>>) -> Judge {
-        Judge { checkers }
+        Judge { checkers, promise: None }
     }
 
     /// Creates the judge for the run described in the history's header. If there is no header, or the workload is not
@@ -171,8 +175,7 @@ impl Judge {
     /// The name of a checker whose result is a duration, and so depends on the unit of the history's times.
     #[doc(hidden)]
     pub fn measures_time(&self) -> Option<&str> {
-        let mut names = self.checkers.iter().map(|checker| checker.name());
-        names.find(|name| ["staleness", "delta-atomicity"].contains(name))
+        self.checkers.iter().find(|checker| checker.properties().measures_time).map(|checker| checker.name())
     }
 
     /// Whether any of the checkers can find a violation while the run is still in progress.

@@ -35,11 +35,12 @@ impl Judge {
                 None => checkers.push(checker),
             }
         }
-        if !checkers.iter().any(|checker| decides_promise(checker.as_ref())) {
+        let promise = (!checkers.iter().any(|checker| decides_promise(checker.as_ref()))).then_some(model);
+        if let Some(model) = promise.clone() {
             let alone = checkers.iter().all(|checker| models::only_counts(checker.as_ref()));
             checkers.insert(0, Box::new(Promised { model, alone }));
         }
-        Ok(Judge { checkers })
+        Ok(Judge { checkers, promise })
     }
 
     /// Whether the claimed consistency model is weaker than the models that workloads check by default.

@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 use super::collection::Collection;
 use super::linear::{Keys, Linearizable};
 use crate::models::{self, linearizability};
-use crate::{Budget, Checker, History, Model, Properties, Verdict};
+use crate::{Budget, Checker, Division, History, Model, Properties, Verdict};
 
 /// The name of the consistency model for a linearizable register.
 const REGISTER: &str = models::REGISTERS[0].model.name;
@@ -29,9 +29,12 @@ impl<M: Model> Checker for Linearizable<M> {
         if self.model.register_names().is_some() { &WEAKER } else { &[] }
     }
 
+    /// Linearizability is local: it holds if it holds for each object (Herlihy and Wing, TOPLAS 1990).
     fn properties(&self) -> Properties {
         let is_register = self.model.register_names().is_some_and(|names| names.cas.is_some());
-        if is_register { Properties::of_model(REGISTER) } else { linearizability(&self.name) }
+        let properties =
+            if is_register { Properties::of_model(REGISTER) } else { linearizability(&self.name) };
+        properties.divided(if self.keys == Keys::Independent { Division::Keys } else { Division::Whole })
     }
 
     fn check_within(&self, history: &History, budget: &Budget) -> Verdict {

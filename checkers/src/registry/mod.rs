@@ -19,7 +19,7 @@ pub use model_name::ModelName;
 #[doc(hidden)]
 pub use workloads::of_workload;
 
-use crate::checker::judged_nothing;
+use crate::checker::{judged_nothing, unsupported};
 use crate::objects::{collection, linear};
 use crate::registers::{atomicity, causal, eventual, regular, sequential, session};
 use crate::transactions::{elle, isolation, polygraph};
@@ -80,13 +80,7 @@ pub fn unless_empty(verdict: Verdict, facts: &Facts) -> Verdict {
     if facts.fs.is_empty() {
         return Verdict::unknown(verdict.checker, "the history holds no operation of a client");
     }
-    let fs: Vec<&str> = facts.fs.iter().map(String::as_str).collect();
-    let reason = format!(
-        "the checker supports none of the operations in the history ({}): name another checker with -c, or \
-         a model with --model",
-        fs.join(", ")
-    );
-    Verdict::unknown(verdict.checker, reason)
+    unsupported(verdict.checker, &Vec::from_iter(facts.fs.iter().map(String::as_str)))
 }
 
 #[cfg(test)]

@@ -22,7 +22,7 @@ fn memory_stays_bounded_and_a_late_violation_is_found() {
     const WINDOW_BYTES: usize = 20_000;
     for workload in ["register", "append", "set", "bank"] {
         let (judge, mut clients) = (judge_of(workload), Endless::new(workload, 1));
-        let mut live = LiveJudge::new(&judge, workload).window_bytes(WINDOW_BYTES);
+        let mut live = LiveJudge::new(&judge).window_bytes(WINDOW_BYTES);
         // If no events were dropped, these would take more than twenty times `WINDOW_BYTES`.
         for _ in 0..120 {
             let events = (0..10).flat_map(|_| clients.round()).collect();
@@ -49,7 +49,7 @@ fn a_violation_in_the_window_is_one_of_the_whole_history() {
         let (judge, mut rng, mut found) = (judge_of(workload), Random::of(menu as u64), 0);
         for _ in 0..squall_testkit::cases(20_000) {
             let whole: History = history(&mut rng, &menus[menu]);
-            let mut live = LiveJudge::new(&judge, workload).window_bytes(rng.below(200));
+            let mut live = LiveJudge::new(&judge).window_bytes(rng.below(200));
             let spent_from = rng.below(3 * whole.len());
             let is_found = whole.iter().any(|event| {
                 let is_spent = (spent_from..spent_from + 3).contains(&event.index());
@@ -73,7 +73,7 @@ fn a_violation_in_the_window_is_one_of_the_whole_history() {
 #[test]
 fn after_falling_behind_it_goes_on_with_new_keys() {
     let (judge, mut clients) = (judge_of("register"), Endless::new("register", 2));
-    let (mut live, spent) = (LiveJudge::new(&judge, "register"), Budget::default().time(Duration::ZERO));
+    let (mut live, spent) = (LiveJudge::new(&judge), Budget::default().time(Duration::ZERO));
     let verdicts = [(); 3].map(|()| check_after(&mut live, clients.round(), &spent));
     assert_eq!(verdicts, [LiveVerdict::NothingFound, LiveVerdict::NothingFound, LiveVerdict::FellBehind]);
     let later = (0..200).flat_map(|_| clients.round()).collect();

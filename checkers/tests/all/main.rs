@@ -5,6 +5,7 @@
 mod claims;
 mod conformance;
 mod deletes;
+mod division;
 mod formats;
 mod isolation;
 mod keys;

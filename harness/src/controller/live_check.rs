@@ -29,15 +29,15 @@ pub(crate) struct LiveCheck {
 impl LiveCheck {
     /// Starts the checkers that can judge a prefix, and sets `found` to true when one finds a violation. Returns `None`
     /// if no checker can judge a prefix.
-    pub(crate) fn new(judge: &Arc<Judge>, workload: &str, found: watch::Sender<bool>) -> Option<LiveCheck> {
+    pub(crate) fn new(judge: &Arc<Judge>, found: watch::Sender<bool>) -> Option<LiveCheck> {
         if !judge.judges_live_prefixes() {
             return None;
         }
         let ((ops, receiver), fell_behind) = (queue(), Arc::new(OnceLock::new()));
-        let (judge, workload, behind) = (judge.clone(), workload.to_owned(), fell_behind.clone());
+        let (judge, behind) = (judge.clone(), fell_behind.clone());
         // The thread exits by itself soon after the run ends.
         spawn(move || {
-            if watch_for_violation(&receiver, LiveJudge::new(&judge, &workload), CHECK_MAX, &behind) {
+            if watch_for_violation(&receiver, LiveJudge::new(&judge), CHECK_MAX, &behind) {
                 found.send_replace(true);
             }
         });
@@ -99,7 +99,7 @@ mod tests {
         let judge = Judge::new(registry::of_workload("counter").unwrap());
         let (ops, receiver) = queue();
         let live_check = LiveCheck { ops, fell_behind: Arc::default() };
-        let (behind, live) = (live_check.fell_behind.clone(), LiveJudge::new(&judge, "counter"));
+        let (behind, live) = (live_check.fell_behind.clone(), LiveJudge::new(&judge));
         std::thread::scope(|scope| {
             scope.spawn(move || watch_for_violation(&receiver, live, Duration::ZERO, &behind));
             let live_check = live_check;

@@ -187,7 +187,7 @@ pub(crate) async fn run(
     let mut ending = Ending::new(stop, network::switch_failure(cluster.clone()));
     let mut live_check = match plan.keep_going {
         true => None,
-        false => LiveCheck::new(&plan.judge, &plan.workload.name, ending.now.clone()),
+        false => LiveCheck::new(&plan.judge, ending.now.clone()),
     };
     let mut sinks = All(vec![&mut recorder, log, &mut open.display]);
     sinks.0.extend(live_check.as_mut().map(|live_check| live_check as &mut dyn Sink));

@@ -2,6 +2,7 @@
 
 mod circles;
 mod files;
+mod judge;
 mod packages;
 mod ports;
 mod product;

@@ -201,7 +201,11 @@ fn models_with_sessions_and_other_workloads_are_judged_as_a_whole() {
     let cases = [
         ("append", Some("serializable"), true),
         ("append", Some("strong-session-serializable"), false),
+        ("append", Some("causal"), false),
+        ("rw-register", Some("read-atomic"), false),
+        ("bank", Some("snapshot-isolation"), true),
         ("register", Some("causal"), false),
+        ("overload", None, false),
         ("counter", None, false),
     ];
     for (workload, model, is_in_parts) in cases {

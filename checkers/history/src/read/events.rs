@@ -23,20 +23,20 @@ type Visitor<'a> = &'a mut dyn FnMut(usize, OpRef<'_>) -> ControlFlow<()>;
 /// Visits the events of a file in the layout of [`JsonlWriter`](crate::JsonlWriter), until `visit` breaks. An
 /// incomplete last event is skipped. Events with equal labels have the same [`OpRef::label`], in every pass.
 ///
-/// Returns the nonstandard names among the fields of these events.
+/// Returns the nonstandard names among the fields of these events, and whether the last event is incomplete.
 ///
 /// # Errors
 /// If the file cannot be read, or a line is not such an event.
 #[doc(hidden)]
-pub fn visit_events(path: &Path, visit: Visitor<'_>) -> Result<Vec<String>, ReadError> {
+pub fn visit_events(path: &Path, visit: Visitor<'_>) -> Result<(Vec<String>, bool), ReadError> {
     let name = path.display().to_string();
-    let frames = File::open(path).and_then(Frames::new).map_err(|error| unreadable(&name, &error))?;
+    let mut frames = File::open(path).and_then(Frames::new).map_err(|error| unreadable(&name, &error))?;
     let loader = Loader::new(FileFormat::Jsonl, &Default::default());
     let shapes = Shapes::new(Language::Json);
     let mut events = Events { loader, shapes, visit, index: 0, has_key_fields: None, is_stopped: false };
-    match read_lines(std::io::BufReader::with_capacity(1 << 17, frames), &name, &mut events) {
+    match read_lines(std::io::BufReader::with_capacity(1 << 17, &mut frames), &name, &mut events) {
         Err(error) if !events.is_stopped => Err(error),
-        _ => Ok(events.loader.synonyms.names()),
+        _ => Ok((events.loader.synonyms.names(), events.loader.torn || frames.torn())),
     }
 }
 

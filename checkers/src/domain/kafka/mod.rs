@@ -57,7 +57,7 @@ use super::calls::{Calls, NONE, Stop};
 use super::findings::{Findings, judged_minimal};
 use crate::entry::Order;
 use crate::history::sentence::Mark::Detail;
-use crate::{Budget, Checker, History, Verdict};
+use crate::{Budget, Checker, Division, History, Properties, Verdict};
 use log::{LogView, Message};
 use ops::{Kind, Ops, Place, Step};
 
@@ -112,6 +112,10 @@ impl Kafka {
 impl Checker for Kafka {
     fn name(&self) -> &str {
         NAME
+    }
+
+    fn properties(&self) -> Properties {
+        Properties::default().divided(Division::Logs)
     }
 
     /// Stats: `keys`, `messages`, `polled` (of them), `unseen`, `int_send_skip`, `subscribed_polls`, and how many show

@@ -43,7 +43,7 @@ use super::findings::{Findings, percentiles};
 use crate::entry::Order;
 use crate::history::sentence::Mark::Detail;
 use crate::prefilled::prefilled;
-use crate::{Budget, Checker, History, Verdict};
+use crate::{Budget, Checker, Division, History, Properties, Verdict};
 use elements::{Element, ElementOutcome, Set, Sets};
 
 /// The kinds of anomaly that the set checker reports, worst first.
@@ -144,6 +144,11 @@ impl SetFull {
 impl Checker for SetFull {
     fn name(&self) -> &str {
         self.label()
+    }
+
+    fn properties(&self) -> Properties {
+        let divides = self.linearizable && !self.independent;
+        Properties::default().divided(if divides { Division::SetElements } else { Division::Whole })
     }
 
     /// True only for a linearizable set. Otherwise a later read may still return an element that seems lost.

@@ -1,13 +1,11 @@
-//! Judges a history while it is recorded, in bounded memory where the workload allows that.
+//! Judges a history while it is recorded, in bounded memory where its checkers allow that.
 
-pub(super) mod ranges;
-pub(super) mod window;
+mod window;
 
-use self::window::{Scope, Window};
+use self::window::Window;
 use super::Judge;
 use crate::history::OpRef;
-use crate::registry::Facts;
-use crate::{Budget, History, Op, Process, Type, Value};
+use crate::{Budget, History, Op};
 
 /// The default size at which the window of retained events is trimmed: about 30,000 register events.
 const WINDOW_BYTES: usize = 1 << 20;
@@ -41,33 +39,17 @@ pub enum LiveVerdict {
     NothingFound,
     /// A violation was found, so the complete history will be invalid too.
     Violation,
-    /// The checks took too long, and some events are left to the check after the run.
+    /// The checks took too long or an operation needs dropped events, so some events are left to the check after the
+    /// run.
     FellBehind,
 }
 
 impl<'a> LiveJudge<'a> {
-    /// Creates a live checker for a run of the workload with this name.
-    pub fn new(judge: &'a Judge, workload: &str) -> LiveJudge<'a> {
-        LiveJudge::with_scope(judge, Scope::of_workload(workload))
-    }
-
-    /// Creates a live checker for a history that begins with `first`. The caller must still push the events of `first`.
-    #[doc(hidden)]
-    pub fn of_history(judge: &'a Judge, first: &History) -> LiveJudge<'a> {
-        let facts = Facts::of(first);
-        let scope = match first.origin() {
-            Some(origin) => Scope::of_workload(&origin.workload),
-            None if facts.lists || facts.registers => Scope::StepsOnKeys,
-            None if facts.keyed => Scope::Keys,
-            None => Scope::Nothing,
-        };
-        LiveJudge::with_scope(judge, scope)
-    }
-
-    fn with_scope(judge: &'a Judge, scope: Scope) -> LiveJudge<'a> {
+    /// Creates a live checker, which drops old events as the [`Division`](crate::Division) of its checkers allows.
+    pub fn new(judge: &'a Judge) -> LiveJudge<'a> {
         LiveJudge {
             judge,
-            window: Some(Window::new(scope)),
+            window: Some(Window::default()),
             window_bytes: WINDOW_BYTES,
             kept_bytes: 0,
             has_new_events: false,
@@ -82,17 +64,14 @@ impl<'a> LiveJudge<'a> {
 
     /// Appends the next event of the run.
     pub fn push(&mut self, op: Op) {
-        if let Some(window) = &mut self.window {
-            window.push(op);
-            self.has_new_events = true;
-        }
+        self.push_event(History::from_iter([op]).get(0));
     }
 
     /// Like [`push`](LiveJudge::push), for an event of a history.
     #[doc(hidden)]
     pub fn push_event(&mut self, event: OpRef<'_>) {
         if let Some(window) = &mut self.window {
-            window.push_event(event);
+            window.push(event);
             self.has_new_events = true;
         }
     }
@@ -104,8 +83,7 @@ impl<'a> LiveJudge<'a> {
 
     /// Whether the retained events have reached the size at which the next check drops old ones.
     pub fn is_full(&self) -> bool {
-        self.window.as_ref().is_some_and(Window::can_shrink)
-            && self.memory_bytes() >= self.window_bytes.max(2 * self.kept_bytes)
+        self.memory_bytes() >= self.window_bytes.max(2 * self.kept_bytes)
     }
 
     /// Checks the retained events, and then drops the old ones.
@@ -115,31 +93,28 @@ impl<'a> LiveJudge<'a> {
             return LiveVerdict::NothingFound;
         };
         self.has_new_events = false;
-        if (window.has_lost_element && forbids_stale_sets(self.judge))
-            || self.judge.finds_violation(&window.history, budget)
-        {
+        if window.has_misfit {
+            self.window = None;
+            return LiveVerdict::FellBehind;
+        }
+        if window.has_lost_element || self.judge.finds_violation(&window.history, budget) {
             return LiveVerdict::Violation;
         }
         self.overruns = if budget.ask().is_err() { self.overruns + 1 } else { 0 };
         if self.overruns == OVERRUNS_MAX {
-            window.drop_everything();
-            self.window.take_if(|window| !window.can_shrink());
+            match window.divides_for(self.judge) {
+                true => window.keep_last(0),
+                false => self.window = None,
+            }
             (self.overruns, self.kept_bytes) = (0, 0);
             return LiveVerdict::FellBehind;
         }
         if is_full && self.overruns == 0 {
-            window.drop_old_events();
+            if window.divides_for(self.judge) {
+                window.keep_last(window.history.len().div_ceil(4));
+            }
             self.kept_bytes = self.memory_bytes();
         }
         LiveVerdict::NothingFound
     }
-}
-
-/// Whether the judge requires a set read to contain every element added before it. Weaker models allow stale reads.
-fn forbids_stale_sets(judge: &Judge) -> bool {
-    let add = Op::new("add").process(Process::Client(0)).value(Value::from(1));
-    let read = Op::new("read").process(Process::Client(1));
-    let empty = read.clone().kind(Type::Ok).value(Value::Array(Vec::new()));
-    let stale: History = [add.clone(), add.kind(Type::Ok), read, empty].into_iter().collect();
-    judge.finds_violation(&stale, &Budget::default())
 }

@@ -3,196 +3,108 @@
 use std::collections::HashSet;
 use std::mem;
 
-use super::ranges::Ranges;
 use crate::history::{OpRef, Raw};
 use crate::intern::FastBuild;
-use crate::{History, Op, Process, Type, Value};
+use crate::judge::Judge;
+use crate::judge::division::{fits, key_of_step, keys_in, keys_of, steps};
+use crate::judge::ranges::Ranges;
+use crate::{Division, History, Op, Process, Type, Value};
 
-/// The unit that can be dropped from a valid history without making the history invalid.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::judge) enum Scope {
-    /// All operations on a key. Values are `[key, value]`.
-    Keys,
-    /// All micro-operations of transactions on one key. Values are lists of `[f, key, value]`.
-    StepsOnKeys,
-    /// The add of an element to a set, and that element in every read.
-    Elements,
-    /// Any operation.
-    Operations,
-    Nothing,
-}
-
-impl Scope {
-    pub(in crate::judge) fn of_workload(workload: &str) -> Scope {
-        match workload {
-            "register" | "lin-kv" | "overload" => Scope::Keys,
-            "append" | "txn-list-append" | "rw-register" | "txn-rw-register" | "write-skew" => {
-                Scope::StepsOnKeys
-            }
-            "set" | "set-reads" => Scope::Elements,
-            "bank" => Scope::Operations,
-            _ => Scope::Nothing,
-        }
-    }
-
-    /// Calls `each` with every integer key of an event. Other keys are never dropped.
-    pub(in crate::judge) fn keys_of(self, event: OpRef<'_>, mut each: impl FnMut(i64)) {
-        let mut nth = |list: Raw<'_>, at| {
-            if let Some(Raw::Int(key)) = list.items().and_then(|mut items| items.nth(at)) {
-                each(key);
-            }
-        };
-        match self {
-            Scope::Keys => nth(event.raw(), 0),
-            _ => event.raw().items().into_iter().flatten().for_each(|step| nth(step, 1)),
-        }
-    }
-}
-
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Window {
-    scope: Scope,
+    /// `Whole` until events are dropped.
+    division: Division,
     pub(super) history: History,
     /// The keys or elements that have been dropped.
     dropped: Ranges,
     /// The dropped elements whose add was acknowledged. Every later read must have them.
     required: Ranges,
     pub(super) has_lost_element: bool,
+    /// Whether an invocation does not fit the division, and so cannot be judged without the dropped events.
+    pub(super) has_misfit: bool,
     /// The processes whose open invocation has been dropped.
     ignored: HashSet<Process, FastBuild>,
 }
 
 impl Window {
-    pub(super) fn new(scope: Scope) -> Window {
-        Window {
-            scope,
-            history: History::new(),
-            dropped: Ranges::default(),
-            required: Ranges::default(),
-            has_lost_element: false,
-            ignored: HashSet::default(),
+    /// Whether this judge allows events to be dropped. The first such answer fixes the division.
+    pub(super) fn divides_for(&mut self, judge: &Judge) -> bool {
+        let division = judge.division(&self.history, true);
+        if self.division == Division::Whole && invocations(&self.history).all(|it| fits(division, it)) {
+            self.division = division;
         }
-    }
-
-    pub(super) fn can_shrink(&self) -> bool {
-        self.scope != Scope::Nothing
+        self.division == division && division != Division::Whole
     }
 
     /// Appends an event without the keys or elements that have been dropped.
-    pub(super) fn push(&mut self, mut op: Op) {
-        if op.process == Process::Nemesis {
-            return self.history.push(&op);
+    pub(super) fn push(&mut self, event: OpRef<'_>) {
+        let (kind, value, is_of_set) = (event.kind(), event.raw(), self.division == Division::SetElements);
+        if !event.is_client() {
+            return self.history.push_event(event);
         }
-        if op.kind != Type::Invoke && self.ignored.remove(&op.process) {
+        if kind == Type::Invoke {
+            let is_added_again = is_of_set && matches!(value, Raw::Int(it) if self.dropped.contains(it));
+            self.has_misfit |= is_added_again || !fits(self.division, event);
+        } else if self.ignored.remove(&event.process()) {
             return;
         }
-        if self.scope == Scope::Elements && op.kind == Type::Ok && op.f == "read" {
-            op.value = match op.value {
-                Value::Array(elements) => self.note_read(elements.into_iter()).into(),
-                other => {
-                    self.note_read(std::iter::empty());
-                    other
-                }
-            };
-            return self.history.push(&op);
-        }
-        let is_dropped = |key: &Value| key.as_i64().is_some_and(|key| self.dropped.contains(key));
-        let is_void = match (self.scope, &mut op.value) {
-            (Scope::Keys, value) => is_dropped(&value[0]),
-            (Scope::StepsOnKeys, Value::Array(steps)) => {
-                steps.retain(|step| !is_dropped(&step[1]));
-                steps.is_empty()
-            }
-            _ => false,
-        };
-        if is_void && op.kind == Type::Invoke {
-            self.ignored.insert(op.process);
+        let (mut keys, mut dropped) = (0, 0);
+        keys_in(self.division, value, |key| {
+            (keys, dropped) = (keys + 1, dropped + usize::from(self.dropped.contains(key)));
+        });
+        let kept = if kind == Type::Invoke && dropped > 0 && dropped == keys {
+            self.ignored.insert(event.process());
+            return;
+        } else if self.division == Division::Transactions && dropped > 0 {
+            let is_kept = |step: &Raw<'_>| key_of_step(*step).is_none_or(|key| !self.dropped.contains(key));
+            steps(value).filter(is_kept).map(Raw::to_value).collect()
+        } else if is_of_set && kind == Type::Ok && event.f() == "read" {
+            self.note_read(value)
         } else {
-            self.history.push(&op);
-        }
-    }
-
-    /// Like `push`, but decodes the value only if the event may have something that has been dropped.
-    pub(super) fn push_event(&mut self, event: OpRef<'_>) {
-        let mut is_plain = !self.ignored.contains(&event.process());
-        match (self.scope, event.raw().items()) {
-            (Scope::Elements, Some(elements)) if event.kind() == Type::Ok && event.f() == "read" => {
-                let read = Op::new("read").kind(Type::Ok).process(event.process()).at(event.time_ns());
-                let elements = self.note_read(elements.map(Raw::to_value));
-                return self.history.push(&read.value(elements));
-            }
-            (Scope::Elements, _) => is_plain &= event.f() != "read",
-            (Scope::Keys, _) => self.scope.keys_of(event, |key| is_plain &= !self.dropped.contains(key)),
-            (Scope::StepsOnKeys, _) => is_plain = false,
-            (Scope::Operations | Scope::Nothing, _) => {}
-        }
-        if is_plain { self.history.push_event(event) } else { self.push(event.to_op()) }
+            return self.history.push_event(event);
+        };
+        let mut op = Op::new(event.f().to_owned()).kind(kind).process(event.process()).at(event.time_ns());
+        op.error = event.error().map(Into::into);
+        self.history.push(&op.value(kept));
     }
 
     /// Checks that the elements of a read include the required ones, and returns those that have not been dropped.
-    fn note_read(&mut self, elements: impl Iterator<Item = Value>) -> Vec<Value> {
+    fn note_read(&mut self, elements: Raw<'_>) -> Vec<Value> {
         let (mut required, mut kept) = (0, Vec::new());
-        for element in elements {
-            match element.as_i64() {
-                Some(number) if self.required.contains(number) => required += 1,
-                Some(number) if self.dropped.contains(number) => {}
-                _ => kept.push(element),
+        for element in elements.items().into_iter().flatten() {
+            match element {
+                Raw::Int(number) if self.required.contains(number) => required += 1,
+                Raw::Int(number) if self.dropped.contains(number) => {}
+                _ => kept.push(element.to_value()),
             }
         }
         self.has_lost_element |= required < self.required.len();
         kept
     }
 
-    /// Keeps only the open operations, and the keys, elements or operations used in the last quarter of the window.
-    pub(super) fn drop_old_events(&mut self) {
-        self.drop_before(self.history.len() - self.history.len() / 4);
-    }
-
-    /// Drops as much as possible. Checking continues with the keys and elements that appear later.
-    pub(super) fn drop_everything(&mut self) {
-        match self.scope {
-            Scope::Keys | Scope::StepsOnKeys => self.drop_keys(|_| false),
-            _ => self.drop_before(self.history.len()),
-        }
-    }
-
-    fn drop_before(&mut self, first_recent: usize) {
-        let pairs = self.history.pairs();
+    /// Keeps the keys, elements or operations that are used in the last `recent` events, or by open operations. Without
+    /// any recent events, it drops all keys. Checking continues with the keys and elements that appear later.
+    pub(super) fn keep_last(&mut self, recent: usize) {
+        let (pairs, first_recent) = (self.history.pairs(), self.history.len() - recent);
         let is_recent = |at: usize| pairs.of(at).is_none_or(|other| other.max(at) >= first_recent);
-        match self.scope {
-            Scope::Keys | Scope::StepsOnKeys => self.drop_keys(is_recent),
-            Scope::Operations => self.rebuild(|event| is_recent(event.index())),
-            Scope::Elements => self.drop_elements(first_recent),
-            Scope::Nothing => {}
+        match self.division {
+            Division::Keys | Division::Transactions => self.drop_keys(|at| recent > 0 && is_recent(at)),
+            Division::Balances => self.rebuild(|event| is_recent(event.index())),
+            Division::SetElements => self.drop_elements(first_recent),
+            // The checkers with other divisions need the final reads, so they do not run live.
+            _ => {}
         }
     }
 
     /// Drops the keys that no recent event has.
     fn drop_keys(&mut self, is_recent: impl Fn(usize) -> bool) {
-        let (scope, mut in_use) = (self.scope, HashSet::<i64, FastBuild>::default());
-        let invocations =
-            || self.history.iter().filter(|event| event.is_client() && event.kind() == Type::Invoke);
-        for event in invocations().filter(|event| is_recent(event.index())) {
-            scope.keys_of(event, |key| in_use.extend([key]));
+        let (mut in_use, mut old) = (HashSet::<i64, FastBuild>::default(), HashSet::default());
+        for event in invocations(&self.history) {
+            let keys = if is_recent(event.index()) { &mut in_use } else { &mut old };
+            keys_of(self.division, event, |key| keys.extend([key]));
         }
-        let mut unused = HashSet::<i64, FastBuild>::default();
-        for event in invocations() {
-            scope.keys_of(event, |key| unused.extend((!in_use.contains(&key)).then_some(key)));
-        }
-        unused.iter().for_each(|&key| self.dropped.insert(key));
-        let pairs = self.history.pairs();
-        // Drop operations that use only unused keys here, which avoids decoding their values. From the remaining
-        // transactions, `push` removes the micro-operations on those keys.
-        self.rebuild(|event| {
-            let other = pairs.of(event.index());
-            let invocation =
-                event.history().get(other.map_or(event.index(), |other| other.min(event.index())));
-            let (mut keys, mut dropped) = (0, 0);
-            scope.keys_of(invocation, |key| {
-                (keys, dropped) = (keys + 1, dropped + usize::from(unused.contains(&key)))
-            });
-            other.is_none() || keys == 0 || dropped < keys
-        });
+        old.difference(&in_use).for_each(|&key| self.dropped.insert(key));
+        self.rebuild(|_| true);
     }
 
     /// Drops the completed reads, and the adds that ended before every open read began.
@@ -225,9 +137,11 @@ impl Window {
         // keep.
         let ignored = mem::take(&mut self.ignored);
         let old = mem::take(&mut self.history);
-        old.iter()
-            .filter(|&event| event.is_client() && keeps(event))
-            .for_each(|event| self.push(event.to_op()));
+        old.iter().filter(|&event| event.is_client() && keeps(event)).for_each(|event| self.push(event));
         self.ignored.extend(ignored);
     }
+}
+
+fn invocations(history: &History) -> impl Iterator<Item = OpRef<'_>> {
+    history.iter().filter(|event| event.is_client() && event.kind() == Type::Invoke)
 }

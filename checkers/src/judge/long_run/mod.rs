@@ -4,7 +4,6 @@
 //! that the checkers judge one at a time: the history is valid if and only if every part is. The third pass collects an
 //! [`excerpt`], for the rules of the judge and for the report.
 
-mod division;
 mod excerpt;
 mod import;
 mod parts;
@@ -15,18 +14,20 @@ mod survey;
 use std::ops::ControlFlow;
 use std::path::Path;
 
-use self::division::Division;
 use self::survey::Survey;
 use super::{Judge, run};
-use crate::history::{Origin, ReadError};
-use crate::{Budget, History, Valid, Verdict, models, registry};
+use crate::history::{Origin, ReadError, visit_events};
+use crate::{Budget, Division, History, Valid, Verdict, models};
+
+/// The number of events at the start of a run whose operations choose the checker of a promised model.
+const SAMPLE_EVENTS: usize = 1000;
 
 /// The program that recorded a stored history.
 #[derive(Clone, Debug)]
 #[doc(hidden)]
 pub enum RecordedBy<'a> {
     Squall(Origin),
-    /// Another tool, with the beginning of its history as the general reader has read it.
+    /// Any tool, with the beginning of its file as the general reader has read it.
     Other(&'a History),
 }
 
@@ -51,6 +52,15 @@ impl StoredRun<'_> {
     fn excerpt_bytes(&self) -> usize {
         self.bytes_max / 4
     }
+
+    fn first_events(&self) -> Option<History> {
+        let mut first = History::new();
+        let visited = visit_events(self.path, &mut |index, event| {
+            first.push_event(event);
+            if index < SAMPLE_EVENTS { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        });
+        visited.ok().map(|_| first)
+    }
 }
 
 impl Judge {
@@ -58,7 +68,7 @@ impl Judge {
     /// positions the verdict refers. The check ends with the first part that has a violation.
     ///
     /// Returns `None` if the history is not long, if its checkers need all of it at once, if the budget is spent before
-    /// the first pass is over, or if another tool has recorded it in a form that only the general reader understands.
+    /// the first pass is over, or if it has a form that only the general reader and a whole check understand.
     ///
     /// # Errors
     /// If the file cannot be read again after the first pass.
@@ -68,11 +78,15 @@ impl Judge {
         stored: &StoredRun<'_>,
         budget: &Budget,
     ) -> Result<Option<(Verdict, History)>, ReadError> {
-        let division = match &stored.recorded_by {
-            RecordedBy::Squall(origin) => Division::of(origin).filter(|_| self.is_built_in(origin)),
-            RecordedBy::Other(beginning) => import::division(self, beginning),
+        let division = match stored.recorded_by {
+            RecordedBy::Squall(_) => stored.first_events().map(|first| self.division(&first, false)),
+            RecordedBy::Other(beginning) => {
+                Some(self.division(beginning, false)).filter(|&division| import::allows(division, beginning))
+            }
         };
-        let Some(division) = division else { return Ok(None) };
+        let Some(division) = division.filter(|&division| division != Division::Whole) else {
+            return Ok(None);
+        };
         let Some(survey) = Survey::of(stored, division, budget) else { return Ok(None) };
         if survey.bytes <= stored.bytes_max {
             return Ok(None);
@@ -80,13 +94,17 @@ impl Judge {
         let stored = &StoredRun { is_cut_off: stored.is_cut_off || survey.is_cut_off, ..stored.clone() };
         let (mut sum, mut is_plain) = (Sum::default(), true);
         parts::visit(stored, division, &survey, &mut |part| {
-            if let RecordedBy::Other(beginning) = stored.recorded_by
-                && !import::is_plain(division, beginning, part)
-            {
-                is_plain = false;
+            let can_show_violation = parts::can_show_violation(division, part);
+            // Conventions are inferred from the whole history, and other operations may choose another checker.
+            is_plain =
+                part.habits().is_empty() && (!can_show_violation || self.division(part, false) == division);
+            if let RecordedBy::Other(beginning) = stored.recorded_by {
+                is_plain &= import::is_plain(division, beginning, part);
+            }
+            if !is_plain {
                 return ControlFlow::Break(());
             }
-            sum.add(run(&self.checkers, part, budget), part, division.can_show_violation(part));
+            sum.add(run(&self.checkers, part, budget), part, can_show_violation);
             let is_over = !sum.witnesses.is_empty() || budget.ask().is_err();
             if is_over { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         })?;
@@ -105,15 +123,6 @@ impl Judge {
             }
         });
         Ok(Some((Judge::with_rules(verdicts.collect(), &excerpt), excerpt)))
-    }
-
-    /// Whether these are the checkers of a built-in workload. Nothing is known about how others judge parts.
-    fn is_built_in(&self, origin: &Origin) -> bool {
-        let names = |judge: &Judge| Vec::from_iter(judge.checkers.iter().map(|it| it.name().to_owned()));
-        let built_in = registry::of_workload(&origin.workload).map(Judge::new);
-        built_in
-            .and_then(|judge| judge.promised(origin.model.as_deref()).ok())
-            .is_some_and(|it| names(&it) == names(self))
     }
 }
 
@@ -134,7 +143,7 @@ impl Sum {
     fn add(&mut self, verdicts: Vec<Verdict>, part: &History, can_show_violation: bool) {
         self.parts += 1;
         let anomalies = || verdicts.iter().flat_map(Verdict::all_anomalies);
-        let is_meaningful = can_show_violation || anomalies().next().is_some();
+        let is_meaningful = can_show_violation || verdicts.iter().any(|it| it.valid == Valid::False);
         if anomalies().next().is_some() {
             let pairs = part.pairs();
             let ends = anomalies().flat_map(|it| &it.edges).flat_map(|edge| [edge.from, edge.to]);

@@ -3,14 +3,15 @@
 use std::collections::HashSet;
 use std::ops::ControlFlow;
 
-use super::division::Division;
 use super::survey::Survey;
 use super::{RecordedBy, StoredRun};
 use crate::history::{OpRef, ReadError, visit_events};
 use crate::intern::FastBuild;
-use crate::{History, Type};
+use crate::judge::division;
+use crate::{Division, History, Type};
 
-/// Calls `judge` with each part, until it breaks.
+/// Calls `judge` with each part, until it breaks. A part also has all events of the nemesis so far, with which checkers
+/// explain a violation.
 pub(super) fn visit(
     stored: &StoredRun<'_>,
     division: Division,
@@ -24,27 +25,27 @@ pub(super) fn visit(
         if index == survey.events {
             return ControlFlow::Break(());
         }
-        if division == Division::Set && event.kind() == Type::Ok && event.f() == "read" {
+        if division == Division::SetElements && event.kind() == Type::Ok && event.f() == "read" {
             window.history.push(&survey.set.reduced(event));
             window.indices.push(index);
-        } else if event.is_client() {
+        } else {
             window.push(index, event);
         }
         if window.history.memory_bytes() >= stored.part_bytes().max(2 * kept_bytes) {
             let part = window.split(division, survey, index + 1);
             kept_bytes = window.history.memory_bytes();
-            if !part.indices.is_empty() {
+            if part.history.iter().any(OpRef::is_client) {
                 flow = judge(&part.into_history(stored));
             }
         }
         flow
     })?;
     if flow.is_continue() {
-        if let Division::Queue | Division::Set = division {
+        if let Division::QueueElements | Division::SetElements = division {
             window.split(division, survey, survey.events);
         }
         let mut last = window.into_history(stored);
-        if division == Division::Set {
+        if division == Division::SetElements {
             // A reduced read of two elements looks like a key and a value.
             last.set_keyed(false);
         }
@@ -68,7 +69,7 @@ struct Operation<'a> {
 }
 
 /// The place of an operation after the window is split.
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Copy)]
 struct Fate {
     is_in_part: bool,
     stays: bool,
@@ -95,21 +96,22 @@ impl Events {
     /// Takes out the part that the events from `now` on cannot affect.
     fn split(&mut self, division: Division, survey: &Survey, now: usize) -> Events {
         let (history, pairs) = (&self.history, self.history.pairs());
-        let operations: Vec<Operation<'_>> = (history.iter().filter(|event| event.kind() == Type::Invoke))
+        let invocations = history.iter().filter(|event| event.is_client() && event.kind() == Type::Invoke);
+        let operations: Vec<Operation<'_>> = invocations
             .map(|invocation| Operation {
                 invocation,
                 completion: pairs.of(invocation.index()).map(|at| history.get(at)),
             })
             .collect();
         let fates = match division {
-            Division::Keys(_) | Division::Logs => self.fates_by_key(&operations, division, survey, now),
-            Division::Bank => fates_in_bank(&operations),
-            Division::Queue => only(&operations, |invocation, end| {
+            Division::Balances => fates_of_balances(&operations),
+            Division::QueueElements => only(&operations, |invocation, end| {
                 survey.queue.matters(self.indices[invocation.index()], invocation, end)
             }),
-            Division::Set => only(&operations, |invocation, end| survey.set.matters(invocation, end)),
+            Division::SetElements => only(&operations, |invocation, end| survey.set.matters(invocation, end)),
+            _ => self.fates_by_key(&operations, division, survey, now),
         };
-        let mut of_events = vec![Fate::default(); history.len()];
+        let mut of_events = vec![Fate { is_in_part: true, stays: true }; history.len()];
         for (operation, fate) in operations.iter().zip(fates) {
             operation.events().for_each(|event| of_events[event.index()] = fate);
         }
@@ -139,7 +141,7 @@ impl Events {
         let (mut keys, mut starts) = (Vec::new(), vec![0]);
         for operation in operations {
             for event in operation.events() {
-                division.keys_of(event, |key| {
+                division::keys_of(division, event, |key| {
                     keys.push(key);
                     let used = self.indices[event.index()];
                     if operation.completion.is_none() || survey.keys.may_be_used_again(key, used, now) {
@@ -183,7 +185,7 @@ impl<'a> Operation<'a> {
     }
 }
 
-fn fates_in_bank(operations: &[Operation<'_>]) -> Vec<Fate> {
+fn fates_of_balances(operations: &[Operation<'_>]) -> Vec<Fate> {
     let answers = operations.iter().filter_map(|operation| operation.completion);
     let first_read =
         answers.filter(|end| end.kind() == Type::Ok && end.f() == "read").map(OpRef::index).min();
@@ -199,4 +201,19 @@ fn only(operations: &[Operation<'_>], matter: impl Fn(OpRef<'_>, OpRef<'_>) -> b
     let stays =
         |operation: &Operation<'_>| operation.completion.is_none_or(|end| matter(operation.invocation, end));
     operations.iter().map(|operation| Fate { is_in_part: false, stays: stays(operation) }).collect()
+}
+
+/// Whether a part has an answer that a checker can judge.
+pub(super) fn can_show_violation(division: Division, part: &History) -> bool {
+    let has_messages = |answer| {
+        let mut has_keys = false;
+        division::keys_of(division, answer, |_| has_keys = true);
+        has_keys
+    };
+    let mut answers = part.iter().filter(|event| event.is_client() && event.kind() == Type::Ok);
+    answers.any(|answer| match division {
+        Division::Logs => has_messages(answer),
+        Division::Balances => answer.f() == "read",
+        _ => true,
+    })
 }

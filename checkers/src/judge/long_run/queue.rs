@@ -1,11 +1,11 @@
-//! Finds the operations of a long run of `queue` that can affect its verdict.
+//! Finds the operations of a long history of a queue that can affect its verdict.
 
 use std::collections::HashSet;
 
 use crate::Type;
 use crate::history::{OpRef, Raw, Refusal};
 use crate::intern::FastBuild;
-use crate::judge::live::ranges::Ranges;
+use crate::judge::ranges::Ranges;
 
 /// The fate of each element of a queue.
 #[derive(Debug, Default)]
@@ -21,7 +21,7 @@ pub(super) struct QueueSurvey {
 }
 
 impl QueueSurvey {
-    /// Returns `None` for an event that the workload does not produce.
+    /// Returns `None` for an event that this pass does not support.
     pub(super) fn note(&mut self, event: OpRef<'_>, invocation: usize, argument: Option<i64>) -> Option<()> {
         match (event.f(), event.kind(), event.raw()) {
             ("enqueue", Type::Invoke, _) => {

@@ -1,4 +1,4 @@
-//! Finds the elements that show a violation in a long run of `set`.
+//! Finds the elements that show a violation in a long history of a set.
 //!
 //! Each anomaly of a linearizable set involves one or two elements (see [`crate::domain::set`]), and remains if all
 //! other elements are left out. This pass only names those elements; the checker then explains what is wrong with them.
@@ -8,7 +8,7 @@ use std::rc::Rc;
 
 use crate::history::{OpRef, Raw};
 use crate::intern::FastBuild;
-use crate::judge::live::ranges::Ranges;
+use crate::judge::ranges::Ranges;
 use crate::{Op, Type};
 
 /// The search for further anomalies ends at about this many elements.
@@ -38,7 +38,7 @@ struct OpenRead {
 }
 
 impl SetSurvey {
-    /// Returns `None` for an event that the workload does not produce.
+    /// Returns `None` for an event that this pass does not support.
     pub(super) fn note(&mut self, event: OpRef<'_>, invocation: usize, argument: Option<i64>) -> Option<()> {
         match (event.f(), event.kind()) {
             ("add", Type::Invoke) => {

@@ -3,15 +3,15 @@
 use std::collections::HashMap;
 use std::ops::ControlFlow;
 
-use super::division::Division;
 use super::queue::QueueSurvey;
 use super::set::SetSurvey;
 use super::{RecordedBy, StoredRun, import};
 use crate::history::{OpRef, Raw, visit_events};
 use crate::intern::{FastBuild, Interner};
 use crate::judge::coverage::has_write;
-use crate::judge::live::ranges::Ranges;
-use crate::{Budget, Process, Type};
+use crate::judge::division;
+use crate::judge::ranges::Ranges;
+use crate::{Budget, Division, Process, Type};
 
 /// The number of events between two budget checks.
 const CHECK_INTERVAL: usize = 1 << 16;
@@ -36,13 +36,13 @@ pub(super) struct Survey {
 }
 
 impl Survey {
-    /// Surveys a history. Returns `None` if the budget is spent, or if the file is not as a run of its workload writes
-    /// it. The general reader then either reads the file or says what is wrong with it.
+    /// Surveys a history. Returns `None` if the budget is spent, or if the file does not fit the division or
+    /// these passes. The general reader then either reads the file or says what is wrong with it.
     pub(super) fn of(stored: &StoredRun<'_>, division: Division, budget: &Budget) -> Option<Survey> {
         // At this period, the keys in use fill about half of a part.
         let keys = KeyUses { period: (stored.part_bytes() / 256).max(1), ..KeyUses::default() };
         let (mut survey, mut goes_on) = (Survey { keys, ..Survey::default() }, true);
-        let other_fields = visit_events(stored.path, &mut |index, event| {
+        let (other_fields, is_torn) = visit_events(stored.path, &mut |index, event| {
             if let RecordedBy::Other(beginning) = stored.recorded_by {
                 goes_on = event.time_ns() >= survey.end_ns && import::is_read_alike(beginning, index, event);
             }
@@ -57,13 +57,15 @@ impl Survey {
         .ok()?;
         if let RecordedBy::Other(beginning) = stored.recorded_by {
             goes_on &= other_fields.iter().all(|name| beginning.skipped_fields().contains(name));
+            goes_on &= !is_torn || stored.is_cut_off;
         }
         goes_on.then_some(survey)
     }
 
     fn note(&mut self, index: usize, event: OpRef<'_>, division: Division) -> Option<()> {
-        division.keys_of(event, |key| self.keys.note(key, index));
+        division::keys_of(division, event, |key| self.keys.note(key, index));
         let (invocation, argument) = match event.kind() {
+            Type::Invoke if !division::fits(division, event) => return None,
             Type::Invoke => {
                 let call = (index, if let Raw::Int(argument) = event.raw() { Some(argument) } else { None });
                 self.open.insert(event.process(), call).is_none().then_some(call)?
@@ -83,9 +85,11 @@ impl Survey {
             }
         }
         match division {
-            Division::Queue => self.queue.note(event, invocation, argument),
-            Division::Set => self.set.note(event, invocation, argument),
-            Division::Bank if event.kind() == Type::Ok && event.f() == "read" => self.note_accounts(event),
+            Division::QueueElements => self.queue.note(event, invocation, argument),
+            Division::SetElements => self.set.note(event, invocation, argument),
+            Division::Balances if event.kind() == Type::Ok && event.f() == "read" => {
+                self.note_accounts(event)
+            }
             _ => Some(()),
         }
     }

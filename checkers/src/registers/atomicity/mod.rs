@@ -33,7 +33,7 @@ use crate::history::sentence::Mark::Detail;
 use crate::history::text::count;
 use crate::registers::{self, Describer, Kv, NONE, Source, Stop};
 use crate::shrink::minimal;
-use crate::{Anomaly, Budget, Checker, History, Spent, Verdict};
+use crate::{Anomaly, Budget, Checker, Division, History, Properties, Spent, Verdict};
 
 /// The maximum number of anomalies that a verdict describes. Its counts include all of them.
 const SHOWN: usize = 10;
@@ -106,6 +106,10 @@ impl DeltaAtomicity {
 impl Checker for KAtomicity {
     fn name(&self) -> &str {
         "k-atomicity"
+    }
+
+    fn properties(&self) -> Properties {
+        Properties::default().divided(Division::Keys).spanning_parts(true)
     }
 
     fn judges_prefixes(&self) -> bool {
@@ -206,6 +210,10 @@ fn explain_k(
 impl Checker for DeltaAtomicity {
     fn name(&self) -> &str {
         "delta-atomicity"
+    }
+
+    fn properties(&self) -> Properties {
+        Properties::default().divided(Division::Keys).spanning_parts(true).measuring_time()
     }
 
     fn judges_prefixes(&self) -> bool {

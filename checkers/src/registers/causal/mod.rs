@@ -43,7 +43,7 @@ use crate::entry::{CheckerEntry, Object, Order};
 use crate::history::text::count;
 use crate::registers::{self, Kv, Sessions, Stop};
 use crate::shrink::minimal;
-use crate::{Anomaly, Budget, Checker, History, Spent, Verdict};
+use crate::{Anomaly, Budget, Checker, Division, History, Properties, Spent, Verdict};
 
 /// The maximum number of anomalies that a verdict describes. Its counts include all of them.
 const SHOWN: usize = 10;
@@ -297,6 +297,10 @@ impl Checker for Causal {
             CausalModel::Cm => "causal-memory",
             CausalModel::Pram => "pram",
         }
+    }
+
+    fn properties(&self) -> Properties {
+        Properties::default().divided(Division::Keys).spanning_parts(true)
     }
 
     fn judges_live_prefixes(&self) -> bool {

@@ -24,7 +24,7 @@ use crate::entry::{CheckerEntry, Object, Order};
 use crate::history::Relation;
 use crate::intern::FastBuild;
 use crate::registers::{self, Describer, Kv, KvOp, NONE, Source};
-use crate::{Anomaly, Budget, Checker, History, Spent, Verdict};
+use crate::{Anomaly, Budget, Checker, Division, History, Properties, Spent, Verdict};
 
 /// The maximum number of anomalies that a verdict describes. Its counts include all of them.
 const SHOWN: usize = 10;
@@ -82,6 +82,10 @@ impl Checker for LamportRegister {
             LamportRegister::Regular => "regular-register",
             LamportRegister::Safe => "safe-register",
         }
+    }
+
+    fn properties(&self) -> Properties {
+        Properties::default().divided(Division::Keys).spanning_parts(true)
     }
 
     fn judges_prefixes(&self) -> bool {

@@ -26,7 +26,7 @@ use crate::objects::linear::clusters::{self, BYTES_PER_CLUSTER, Cluster, NONE};
 use crate::objects::linear::meter::Limit;
 use crate::registers::{self, Describer, Kv, KvOp, Sessions, Source};
 use crate::shrink::minimal;
-use crate::{Anomaly, Budget, Checker, History, Spent, Verdict};
+use crate::{Anomaly, Budget, Checker, Division, History, Properties, Spent, Verdict};
 
 /// The default limit on search steps.
 const STEPS_MAX: u64 = 50_000_000;
@@ -210,6 +210,10 @@ fn linearizable(kv: &Sessions, budget: &Budget) -> Result<bool, Spent> {
 impl Checker for Sequential {
     fn name(&self) -> &str {
         "sequential"
+    }
+
+    fn properties(&self) -> Properties {
+        Properties::default().divided(Division::Keys).spanning_parts(true)
     }
 
     fn judges_live_prefixes(&self) -> bool {

@@ -51,7 +51,7 @@ use crate::history::Relation;
 use crate::history::sentence::Mark::Detail;
 use crate::registers::{self, Describer, Kv};
 use crate::shrink::minimal;
-use crate::{Anomaly, Budget, Checker, History, Verdict};
+use crate::{Anomaly, Budget, Checker, Division, History, Properties, Verdict};
 
 /// The maximum number of anomalies that a verdict describes per guarantee.
 const SHOWN: usize = 5;
@@ -190,6 +190,10 @@ impl Checker for Session {
             [one] => one.name(),
             _ => "session",
         }
+    }
+
+    fn properties(&self) -> Properties {
+        Properties::default().divided(Division::Keys).spanning_parts(true)
     }
 
     fn judges_live_prefixes(&self) -> bool {

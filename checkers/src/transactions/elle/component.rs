@@ -176,8 +176,7 @@ impl<'a> Part<'a> {
     /// edges in `mask` between nodes that `keep` admits.
     fn colours(&self, mask: Mask, keep: impl Fn(u32) -> bool, effort: &Effort) -> Result<Vec<u32>, Spent> {
         let mut colours = vec![0; self.graph.nodes()];
-        let components =
-            self.graph.components(mask, |node| keep(node / self.states), effort.budget)?;
+        let components = self.graph.components(mask, |node| keep(node / self.states), effort.budget)?;
         for (colour, component) in (1..).zip(components) {
             component.iter().for_each(|&node| colours[node as usize] = colour);
         }

@@ -76,7 +76,7 @@ use crate::history::sentence::plain;
 use crate::prefilled::prefilled_lists;
 use crate::transactions::frame;
 use crate::transactions::txn::{Shape, Txns};
-use crate::{Anomaly, Budget, Checker, History, Spent, Valid, Verdict};
+use crate::{Anomaly, Budget, Checker, Division, History, Properties, Spent, Valid, Verdict};
 use judge::Judge;
 use lists::Orders;
 use registers::{Assumptions, Registers};
@@ -179,6 +179,14 @@ impl Append {
 impl Checker for Append {
     fn name(&self) -> &str {
         &self.name
+    }
+
+    /// A cycle through several groups of keys needs session order. With real-time order, it has a shortcut within one.
+    fn properties(&self) -> Properties {
+        let has_sessions = self.sessions || self.model.implies(Consistency::StrongSessionReadUncommitted);
+        Properties::default()
+            .divided(Division::Transactions)
+            .spanning_parts(has_sessions && !self.model.needs_real_time())
     }
 
     /// Without real-time order, a prefix of a valid history may be invalid: a read may return a value appended later.
@@ -304,6 +312,11 @@ impl RwRegister {
 impl Checker for RwRegister {
     fn name(&self) -> &str {
         &self.name
+    }
+
+    /// Only strict serializability is known to hold if it holds for each group of keys.
+    fn properties(&self) -> Properties {
+        Properties::default().divided(Division::Transactions).spanning_parts(!self.judges_prefixes())
     }
 
     /// Without real-time order, a prefix of a valid history may be invalid: a read may return a value written later.

@@ -61,7 +61,7 @@ use plan::{BuiltPlan, Plan, draw};
 use crate::entry::{CheckerEntry, Object, Order};
 use crate::transactions::frame;
 use crate::transactions::txn::{BadRead, Describer, NONE, Txns};
-use crate::{Anomaly, Budget, Checker, History, Spent, Valid, Verdict};
+use crate::{Anomaly, Budget, Checker, Division, History, Properties, Spent, Valid, Verdict};
 
 /// The maximum number of anomalies of one kind that a verdict describes. Its counts include all of them.
 const SHOWN: usize = 5;
@@ -254,6 +254,10 @@ impl Checker for Isolation {
             IsolationLevel::ReadAtomic => "txn-read-atomic",
             IsolationLevel::Causal => "txn-causal",
         }
+    }
+
+    fn properties(&self) -> Properties {
+        Properties::default().divided(Division::Transactions).spanning_parts(true)
     }
 
     fn judges_live_prefixes(&self) -> bool {

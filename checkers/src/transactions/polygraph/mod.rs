@@ -73,7 +73,7 @@ use crate::entry::{CheckerEntry, Object, Order};
 use crate::history::Relation;
 use crate::transactions::frame;
 use crate::transactions::txn::{BadRead, Describer, Txns};
-use crate::{Anomaly, Budget, Checker, History, Spent, Verdict};
+use crate::{Anomaly, Budget, Checker, Division, History, Properties, Spent, Verdict};
 
 /// The maximum number of anomalies that a verdict describes. Its statistics count all of them.
 const SHOWN: usize = 10;
@@ -357,6 +357,10 @@ impl Checker for Polygraph {
             PolygraphModel::ParallelSnapshotIsolation => "txn-parallel-snapshot-isolation",
             PolygraphModel::PrefixConsistency => "txn-prefix",
         }
+    }
+
+    fn properties(&self) -> Properties {
+        Properties::default().divided(Division::Transactions).spanning_parts(true)
     }
 
     /// Without real-time order, a prefix of a valid history may be invalid: a read may return a value written later.

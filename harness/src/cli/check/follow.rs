@@ -4,7 +4,7 @@
 //! check of everything up to there, which reads a long input in parts if it can.
 
 use std::fs::File;
-use std::io::{self, Cursor, Read, Write as _};
+use std::io::{self, Cursor, Read, Seek as _};
 use std::os::fd::AsRawFd as _;
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
@@ -34,16 +34,13 @@ const CHUNKS_IN_FLIGHT: usize = 64;
 /// The number of bytes by which a format is recognized.
 const HEAD_BYTES: u64 = 4096;
 
-/// Judges a long file in parts, given its beginning and whether it is cut off.
-type JudgeInParts<'a> = &'a dyn Fn(&Path, Parsed, bool) -> Option<Judged>;
-
 /// The parts of `squall check` that a watch needs.
 pub(super) struct Watch<'a> {
     pub(super) options: &'a ReadOptions,
     /// Returns the normalized history and its judge, or `None` if no judge fits the operations so far.
     pub(super) prepare: &'a dyn Fn(Parsed) -> Option<(History, Judge)>,
-    /// `None` if the whole history is needed.
-    pub(super) judge_in_parts: Option<JudgeInParts<'a>>,
+    /// Judges a long file in parts if it can, given whether the file is cut off.
+    pub(super) judge_in_parts: &'a dyn Fn(&Path, bool) -> Option<Judged>,
     pub(super) must_stop: &'a dyn Fn() -> bool,
 }
 
@@ -71,25 +68,25 @@ enum End {
 
 impl Watch<'_> {
     /// Waits until the source ends or shows a violation.
-    pub(super) fn follow(&self, source: impl Read + Send + 'static) -> Followed {
+    pub(super) fn follow(&self, source: impl Read + Send + 'static) -> io::Result<Followed> {
         let Ok(file) = tempfile::tempfile() else {
-            return Followed::Input { input: Box::new(source), is_cut_off: false };
+            return Ok(Followed::Input { input: Box::new(source), is_cut_off: false });
         };
         let rest = Chunks::of(source);
         let next_check = Instant::now() + FIRST_CHECK;
         let mut spool = Spool { file, len: 0, lines_end: 0, rest, has_ended: false, next_check };
         let Err(end) = self.watch(&mut spool);
         let is_cut_off = match end {
-            End::Judged(judged) => return Followed::Judged(judged),
+            End::Judged(judged) => return Ok(Followed::Judged(judged)),
             End::Violation | End::Malformed => true,
             End::ReadTheRest => false,
         };
-        let Spool { file, len, lines_end, rest, .. } = spool;
+        let lines = spool.reader()?;
         let input: Box<dyn Read + Send> = match is_cut_off {
-            true => Box::new(Part { file, at: 0, end: lines_end }),
-            false => Box::new(Part { file, at: 0, end: len }.chain(rest)),
+            true => Box::new(lines),
+            false => Box::new(lines.into_inner().take(spool.len).chain(spool.rest)),
         };
-        Followed::Input { input, is_cut_off }
+        Ok(Followed::Input { input, is_cut_off })
     }
 
     fn watch(&self, spool: &mut Spool) -> Result<std::convert::Infallible, End> {
@@ -103,9 +100,8 @@ impl Watch<'_> {
                 && spool.lines_end >= BATCH_BYTES
                 && std::mem::take(&mut may_go_on_in_batches)
             {
-                let live = LiveJudge::of_history(&judge, &history);
                 drop(history);
-                let suspicion = self.check_batches(spool, live);
+                let suspicion = self.check_batches(spool, LiveJudge::new(&judge));
                 let is_complete = spool.has_ended && spool.len == spool.lines_end;
                 // A batch lacks context, so confirm the violation on the whole history.
                 if suspicion.is_ok() || is_complete {
@@ -119,10 +115,8 @@ impl Watch<'_> {
 
     /// Judges all lines so far without loading them, if that is possible. Ends the watch if the verdict is final.
     fn check_in_parts(&self, spool: &Spool, is_complete: bool) -> Result<(), End> {
-        let Some(judge_in_parts) = self.judge_in_parts else { return Ok(()) };
-        let (text, path) = (spool.batch(0)?, format!("/proc/self/fd/{}", spool.file.as_raw_fd()));
-        let Ok(beginning) = self.parse(&*text, lines(&text).count()) else { return Ok(()) };
-        match judge_in_parts(Path::new(&path), beginning, !is_complete) {
+        let path = format!("/proc/self/fd/{}", spool.file.as_raw_fd());
+        match (self.judge_in_parts)(Path::new(&path), !is_complete) {
             Some(judged) if is_complete || judged.verdict().valid == Valid::False => {
                 Err(End::Judged(Box::new(judged)))
             }
@@ -135,8 +129,8 @@ impl Watch<'_> {
     fn check_all(&self, spool: &mut Spool) -> Result<Option<(History, Judge)>, End> {
         let mut suspected = None;
         loop {
-            let judged = spool.lines_end;
-            let parsed = match self.parse(spool.reader()?, spool.count_lines()?) {
+            let (judged, reader) = (spool.lines_end, spool.reader().map_err(|_| End::ReadTheRest)?);
+            let parsed = match self.parse(reader, spool.count_lines()?) {
                 Err(_) if !is_json_lines(&spool.batch(0)?) => Err(End::ReadTheRest),
                 parsed => parsed,
             }?;
@@ -271,7 +265,7 @@ impl Spool {
     }
 
     fn store(&mut self, chunk: Vec<u8>) -> Result<(), End> {
-        if self.file.write_all(&chunk).is_err() {
+        if self.file.write_all_at(&chunk, self.len).is_err() {
             self.rest.current = Cursor::new(chunk);
             return Err(End::ReadTheRest);
         }
@@ -292,8 +286,9 @@ impl Spool {
     }
 
     /// Reads the complete lines. Their text is not loaded at once, since it is several times as large as the history.
-    fn reader(&self) -> Result<Part, End> {
-        Ok(Part { file: self.file.try_clone().map_err(|_| End::ReadTheRest)?, at: 0, end: self.lines_end })
+    fn reader(&mut self) -> io::Result<io::Take<File>> {
+        self.file.rewind()?;
+        Ok(self.file.try_clone()?.take(self.lines_end))
     }
 
     /// The number of complete lines that are not blank.
@@ -318,20 +313,6 @@ impl Spool {
         let Some(at) = memchr::memrchr(b'\n', &text) else { return self.text(from, self.lines_end) };
         text.truncate(at + 1);
         Ok(text)
-    }
-}
-
-/// A range of a file.
-struct Part {
-    file: File,
-    at: u64,
-    end: u64,
-}
-
-impl Read for Part {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let wanted = (self.end - self.at).min(buffer.len() as u64) as usize;
-        self.file.read_at(&mut buffer[..wanted], self.at).inspect(|&read| self.at += read as u64)
     }
 }
 

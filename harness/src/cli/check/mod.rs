@@ -4,6 +4,7 @@ mod choice;
 mod follow;
 mod hints;
 mod interrupt;
+mod long_file;
 mod output;
 mod profile;
 mod sources;
@@ -12,7 +13,8 @@ mod table;
 pub(crate) mod witness;
 
 use std::fs::File;
-use std::io::{self, Read};
+use std::io::{self, Read, Seek as _};
+use std::os::fd::AsFd as _;
 use std::path::Path;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::sync::{Arc, Weak};
@@ -23,7 +25,7 @@ use squall_checkers::history::text::count;
 use squall_checkers::history::{self, FileFormat, Parsed, ReadOptions};
 use squall_checkers::parallel::{in_parallel, threads};
 use squall_checkers::registry::{self, Facts};
-use squall_checkers::{Budget, History, Judge, Profile, RecordedBy, Spent, StoredRun, Verdict};
+use squall_checkers::{Budget, History, Judge, Profile, Spent, Verdict};
 use squall_results::{Report, Run, RunConfig, RunData, Store, Totals};
 
 use self::choice::{Choice, Chosen};
@@ -161,11 +163,11 @@ impl Judged {
     /// An external history with its verdict, or with that of `--profile`.
     fn of_import(
         name: &str,
-        format: FileFormat,
-        Parsed { history, warnings, .. }: Parsed,
+        parsed: Parsed,
         (Chosen { judge, why }, facts): (Chosen, Facts),
         (mut verdict, profile): (Verdict, Option<Profile>),
     ) -> Judged {
+        let (format, Parsed { history, warnings, .. }) = (parsed.file_format(), parsed);
         let names: Vec<&str> = judge.checkers().iter().map(|checker| checker.name()).collect();
         let why = why.map(|why| format!("{}, {why}", names.join(", ")));
         let mut data = RunData { id: name.to_owned(), history, notes: warnings, ..RunData::default() };
@@ -202,24 +204,28 @@ impl Checking<'_> {
         // Use `!is_dir` rather than `is_file`, so that pipes are accepted too.
         if Path::new(name).exists() && !Path::new(name).is_dir() {
             let path = name.to_owned();
-            return self.read(name, &Named::default(), || File::open(path));
+            return self.read(name, Some(Path::new(name)), &Named::default(), || File::open(path));
         }
         let folder = Path::new(name);
         if let Some(path) = jepsen_history(folder) {
-            return self.read(&path.display().to_string(), &Named::of(folder), || File::open(path));
+            return self.read(&path.display().to_string(), Some(&path.clone()), &Named::of(folder), || {
+                File::open(path)
+            });
         }
         match etcd_report(folder) {
             files if files.is_empty() => self.run(name),
-            files => self.read(name, &Named::default(), move || one_after_the_other(&files)),
+            files => self.read(name, None, &Named::default(), move || one_after_the_other(&files)),
         }
     }
 
     /// Judges standard input when it ends, or as soon as it shows a violation.
     fn standard_input(&self) -> Result<Judged> {
         let (name, named, opened) = ("standard input", Named::default(), Instant::now());
-        let is_file = std::fs::metadata("/dev/stdin").is_ok_and(|input| input.is_file());
+        let mut input = File::from(io::stdin().as_fd().try_clone_to_owned()?);
+        let is_file = input.metadata().is_ok_and(|input| input.is_file());
         if is_file || self.args.profile || self.args.memory_cap.is_some() {
-            return self.read(name, &named, || Ok(io::stdin()));
+            let is_unread = input.stream_position().is_ok_and(|at| at == 0);
+            return self.read(name, is_unread.then_some(Path::new("/dev/stdin")), &named, || Ok(input));
         }
         let prepare = |mut parsed: Parsed| {
             let (chosen, facts) = self.prepare(&mut parsed, name, &named).ok()?;
@@ -234,52 +240,28 @@ impl Checking<'_> {
         let must_stop = || is_late() || self.interrupt.received().is_some();
         // The default time limit covers only the check, not the time that the other program takes to write the history.
         let begin = || if self.args.time_cap.is_some() { opened } else { Instant::now() };
-        let bytes_max = crate::long_run::bytes_max()?;
-        let judge_in_parts = |path: &Path, mut parsed: Parsed, is_cut_off: bool| {
-            let format = parsed.file_format();
-            let (chosen, facts) = self.prepare(&mut parsed, name, &named).ok()?;
-            self.begin_with_initial(&chosen.judge, &mut parsed.history).ok()?;
-            let stored =
-                StoredRun { path, recorded_by: RecordedBy::Other(&parsed.history), is_cut_off, bytes_max };
-            let (verdict, excerpt) = chosen.judge.judge_long_run(&stored, &self.budget(begin())).ok()??;
-            // The excerpt ends with the event that marks it as cut off.
-            parsed.warnings.extend(is_cut_off.then(|| still_open(excerpt.len_of_run() - 1)));
-            parsed.history = excerpt;
-            Some(Judged::of_import(name, format, parsed, (chosen, facts), (verdict, None)))
-        };
-        let options = &self.read_options;
-        // A report shows the whole history.
-        let judge_in_parts = self.args.report.is_none().then_some(&judge_in_parts as _);
-        let watch = Watch { options, prepare: &prepare, judge_in_parts, must_stop: &must_stop };
-        let (input, is_cut_off) = match watch.follow(io::stdin()) {
+        crate::long_run::bytes_max()?;
+        let judge_in_parts = &|path: &Path, is_open| self.in_parts(path, name, &named, is_open, begin());
+        let watch =
+            Watch { options: &self.read_options, prepare: &prepare, judge_in_parts, must_stop: &must_stop };
+        let (input, is_cut_off) = match watch.follow(io::stdin())? {
             Followed::Input { input, is_cut_off } => (input, is_cut_off),
             Followed::Judged(judged) => return Ok(*judged),
         };
-        let begun = begin();
-        match self.parse(name, self.read_options.clone(), begun, || Ok(input))? {
-            Ok(mut parsed) => {
-                if is_cut_off {
-                    parsed.warnings.push(still_open(parsed.history.len()));
-                    parsed.history.mark_cut_off();
-                }
-                self.foreign(parsed, name, &named, begun)
-            }
-            Err(spent) => Ok(Judged::unread(name, spent)),
-        }
+        self.whole(name, &named, is_cut_off, begin(), || Ok(input))
     }
 
-    /// Reads an external history, and judges it.
+    /// Reads an external history, and judges it. `path` is its file, if it has only one.
     fn read<R: Read>(
         &self,
         name: &str,
+        path: Option<&Path>,
         named: &Named,
         open: impl FnOnce() -> io::Result<R> + Send + 'static,
     ) -> Result<Judged> {
         let begun = Instant::now();
-        match self.parse(name, self.read_options.clone(), begun, open)? {
-            Ok(parsed) => self.foreign(parsed, name, named, begun),
-            Err(spent) => Ok(Judged::unread(name, spent)),
-        }
+        let in_parts = path.map_or(Ok(None), |path| self.long_file(path, name, named, begun))?;
+        in_parts.map_or_else(|| self.whole(name, named, false, begun, open), Ok)
     }
 
     /// Parses a history within the time and memory caps, on a separate thread so that Ctrl-C works while a pipe is
@@ -376,11 +358,26 @@ impl Checking<'_> {
         Ok((chosen, facts))
     }
 
-    fn foreign(&self, mut parsed: Parsed, name: &str, named: &Named, begun: Instant) -> Result<Judged> {
-        let format = parsed.file_format();
+    /// Loads an external history, and judges it. `is_open` says that the writer has not finished.
+    fn whole<R: Read>(
+        &self,
+        name: &str,
+        named: &Named,
+        is_open: bool,
+        begun: Instant,
+        open: impl FnOnce() -> io::Result<R> + Send + 'static,
+    ) -> Result<Judged> {
+        let mut parsed = match self.parse(name, self.read_options.clone(), begun, open)? {
+            Ok(parsed) => parsed,
+            Err(spent) => return Ok(Judged::unread(name, spent)),
+        };
+        if is_open {
+            parsed.warnings.push(still_open(parsed.history.len()));
+            parsed.history.mark_cut_off();
+        }
         let (chosen, facts) = self.prepare(&mut parsed, name, named)?;
         let judged = self.judge(&chosen.judge, &mut parsed.history, &self.budget(begun))?;
-        Ok(Judged::of_import(name, format, parsed, (chosen, facts), judged))
+        Ok(Judged::of_import(name, parsed, (chosen, facts), judged))
     }
 
     fn begin_with_initial(&self, judge: &Judge, history: &mut History) -> Result<(), BadArgument> {

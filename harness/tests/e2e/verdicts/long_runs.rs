@@ -18,6 +18,9 @@ fn a_long_run_has_the_totals_of_the_whole_and_a_report_of_a_part() {
     assert!(run.holds("report.html", "This run is long"));
     assert_eq!(as_long_run(&folder, "check latest --json").code(0).json()["verdict"], said.json()["verdict"]);
 
+    let file = format!("check {}", run.path("history.jsonl.zst").display());
+    assert!(as_long_run(&folder, &file).code(0).line("format").contains("checked in parts"));
+
     folder.squall("report latest").code(0);
     assert!(!run.holds("report.html", "This run is long"));
     folder.squall("check latest").code(0);

@@ -2,6 +2,7 @@
 
 mod crashes;
 mod limits;
+mod long_files;
 mod long_runs;
 mod outcomes;
 mod proxy;

@@ -10,7 +10,8 @@ use serde_json::Value;
 pub(crate) const DOC_TESTS: &str = "doc tests";
 
 /// Binaries whose tests start clusters, longest first. `--quick` leaves them out.
-const CLUSTERS: [&str; 5] = ["harness/e2e", "nemeses/cluster", "targets/cell", "harness/own", "refkv/server"];
+const CLUSTERS: [&str; 6] =
+    ["harness/e2e", "nemeses/cluster", "targets/cell", "harness/own", "harness/divided", "refkv/server"];
 
 /// Other binaries whose tests run real processes. They start first, because two tests of faults wait for a minute.
 const PROCESSES: [&str; 4] = ["faults/lib", "nemeses/lib", "targets/lib", "results/browser"];

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 #[derive(Clone, Debug, Default)]
-pub(in crate::judge) struct Ranges {
+pub(super) struct Ranges {
     /// The first and the last member of each range.
     ranges: BTreeMap<i64, i64>,
     len: usize,
@@ -11,14 +11,14 @@ pub(in crate::judge) struct Ranges {
 
 impl Ranges {
     /// The set of these ascending numbers, which may repeat.
-    pub(in crate::judge) fn of_sorted(numbers: &[i64]) -> Ranges {
+    pub(super) fn of_sorted(numbers: &[i64]) -> Ranges {
         let runs = numbers.chunk_by(|a, b| b.abs_diff(*a) <= 1);
         let ranges: BTreeMap<i64, i64> = runs.map(|run| (run[0], run[run.len() - 1])).collect();
         Ranges { len: ranges.iter().map(|(first, last)| last.abs_diff(*first) as usize + 1).sum(), ranges }
     }
 
     /// The members that `other` lacks, in ascending order. Common ranges are skipped as a whole.
-    pub(in crate::judge) fn without(&self, other: &Ranges) -> impl Iterator<Item = i64> {
+    pub(super) fn without(&self, other: &Ranges) -> impl Iterator<Item = i64> {
         let first_lacking = |number: i64| match other.ranges.range(..=number).next_back() {
             Some((_, &last)) if number <= last => last.checked_add(1),
             _ => Some(number),
@@ -29,15 +29,15 @@ impl Ranges {
         })
     }
 
-    pub(in crate::judge) fn len(&self) -> usize {
+    pub(super) fn len(&self) -> usize {
         self.len
     }
 
-    pub(in crate::judge) fn contains(&self, number: i64) -> bool {
+    pub(super) fn contains(&self, number: i64) -> bool {
         self.ranges.range(..=number).next_back().is_some_and(|(_, &last)| number <= last)
     }
 
-    pub(in crate::judge) fn insert(&mut self, number: i64) {
+    pub(super) fn insert(&mut self, number: i64) {
         let before = self.ranges.range(..=number).next_back();
         let first = match before {
             Some((_, &last)) if number <= last => return,
