@@ -42,8 +42,6 @@ mod read;
 #[doc(hidden)]
 pub mod sentence;
 mod shell;
-#[doc(hidden)]
-pub mod sort;
 mod store;
 mod syntax;
 #[doc(hidden)]
@@ -57,7 +55,7 @@ use std::fmt;
 use std::sync::OnceLock;
 
 pub use budget::{Budget, Lease, Spent};
-pub use checker::{Checker, Properties, from_fn};
+pub use checker::{Checker, Division, Properties, from_fn};
 #[doc(hidden)]
 pub use excerpt::{EventCount, Omitted};
 pub use format::FileFormat;

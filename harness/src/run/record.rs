@@ -34,7 +34,7 @@ pub(super) async fn record(
     let mut ending = Ending::new(run.stop.subscribe(), network::switch_failure(cluster.clone()));
     let mut live_check = match run.system.spec.keep_going {
         true => None,
-        false => LiveCheck::new(&run.judge, &ready.workload.name, ending.now.clone()),
+        false => LiveCheck::new(&run.judge, ending.now.clone()),
     };
     let mut sinks = All(vec![&mut recorder, log, &mut open.display]);
     sinks.0.extend(live_check.as_mut().map(|live_check| live_check as &mut dyn Sink));

@@ -4,6 +4,7 @@ mod circles;
 mod faults;
 mod files;
 mod harness;
+mod judge;
 mod packages;
 mod ports;
 mod procfs;

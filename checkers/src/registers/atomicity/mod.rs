@@ -33,7 +33,7 @@ use crate::history::sentence::Mark::Detail;
 use crate::history::text::count;
 use crate::registers::{self, Describer, Kv, NONE, Source, Stop};
 use crate::shrink::minimal;
-use crate::{Anomaly, Budget, Checker, History, Spent, Verdict};
+use crate::{Anomaly, Budget, Checker, Division, History, Properties, Spent, Verdict};
 
 /// The maximum number of anomalies that a verdict describes. Its counts include all of them.
 const SHOWN: usize = 10;
@@ -108,6 +108,10 @@ impl Checker for KAtomicity {
         "k-atomicity"
     }
 
+    fn properties(&self) -> Properties {
+        Properties::default().divided(Division::Keys).spanning_parts(true)
+    }
+
     fn judges_prefixes(&self) -> bool {
         true
     }
@@ -140,7 +144,7 @@ impl KAtomicity {
         };
         let verdict = if let Some(bound) = self.bound.filter(|_| !over.is_empty()) {
             let found = over.len();
-            crate::sort::by_key(&mut over, |(_, k)| std::cmp::Reverse(k.least));
+            over.sort_by_key(|(_, k)| std::cmp::Reverse(k.least));
             over.truncate(SHOWN);
             let explained = over.iter().map(|(key, k)| explain_k(kv, key, k, bound, budget));
             let anomalies = explained.collect::<Result<Vec<Anomaly>, Spent>>()?;
@@ -208,6 +212,10 @@ impl Checker for DeltaAtomicity {
         "delta-atomicity"
     }
 
+    fn properties(&self) -> Properties {
+        Properties::default().divided(Division::Keys).spanning_parts(true).measuring_time()
+    }
+
     fn judges_prefixes(&self) -> bool {
         true
     }
@@ -233,7 +241,7 @@ impl DeltaAtomicity {
                 over.push((key, least));
             }
         }
-        crate::sort::by_key(&mut over, |&(_, least)| std::cmp::Reverse(least));
+        over.sort_by_key(|&(_, least)| std::cmp::Reverse(least));
         let found = over.len();
         let explained = over.iter().take(SHOWN).filter_map(|&(key, least)| {
             let conflict = cluster::conflict(key, &times, bound.unwrap_or(0))?;

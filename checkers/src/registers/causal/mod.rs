@@ -43,7 +43,7 @@ use crate::entry::{CheckerEntry, Object, Order};
 use crate::history::text::count;
 use crate::registers::{self, Kv, Sessions, Stop};
 use crate::shrink::minimal;
-use crate::{Anomaly, Budget, Checker, History, Spent, Verdict};
+use crate::{Anomaly, Budget, Checker, Division, History, Properties, Spent, Verdict};
 
 /// The maximum number of anomalies that a verdict describes. Its counts include all of them.
 const SHOWN: usize = 10;
@@ -219,7 +219,7 @@ impl Causal {
     /// The first few patterns as anomalies, worst first.
     fn explain_worst(&self, kv: &Kv, patterns: &[Pattern], budget: &Budget) -> Vec<Anomaly> {
         let mut worst: Vec<&Pattern> = patterns.iter().collect();
-        crate::sort::by_key(&mut worst, |pattern| match pattern {
+        worst.sort_by_key(|pattern| match pattern {
             Pattern::ThinAirRead { .. } => 0,
             Pattern::AbortedRead { .. } => 1,
             Pattern::CyclicCo(circle) => 2 + circle.len(),
@@ -297,6 +297,10 @@ impl Checker for Causal {
             CausalModel::Cm => "causal-memory",
             CausalModel::Pram => "pram",
         }
+    }
+
+    fn properties(&self) -> Properties {
+        Properties::default().divided(Division::Keys).spanning_parts(true)
     }
 
     fn judges_live_prefixes(&self) -> bool {

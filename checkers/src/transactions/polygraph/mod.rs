@@ -73,7 +73,7 @@ use crate::entry::{CheckerEntry, Object, Order};
 use crate::history::Relation;
 use crate::transactions::frame;
 use crate::transactions::txn::{BadRead, Describer, Txns};
-use crate::{Anomaly, Budget, Checker, History, Spent, Verdict};
+use crate::{Anomaly, Budget, Checker, Division, History, Properties, Spent, Verdict};
 
 /// The maximum number of anomalies that a verdict describes. Its statistics count all of them.
 const SHOWN: usize = 10;
@@ -317,7 +317,7 @@ impl Polygraph {
     fn misread(&self, txns: &Txns, misreads: &[BadRead], budget: &Budget) -> Verdict {
         let describer = Describer { txns };
         let mut worst: Vec<&BadRead> = misreads.iter().collect();
-        crate::sort::by_number(&mut worst, |misread| match misread {
+        worst.sort_by_key(|misread| match misread {
             BadRead::ThinAir { .. } => 0_u32,
             BadRead::Aborted { .. } => 1,
             _ => 2,
@@ -357,6 +357,10 @@ impl Checker for Polygraph {
             PolygraphModel::ParallelSnapshotIsolation => "txn-parallel-snapshot-isolation",
             PolygraphModel::PrefixConsistency => "txn-prefix",
         }
+    }
+
+    fn properties(&self) -> Properties {
+        Properties::default().divided(Division::Transactions).spanning_parts(true)
     }
 
     /// Without real-time order, a prefix of a valid history may be invalid: a read may return a value written later.
