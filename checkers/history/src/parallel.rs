@@ -1,14 +1,26 @@
-//! Runs independent work on all cores.
+//! Runs independent work on all cores, and locks what threads share.
 
 use std::ops::Range;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{LazyLock, Mutex};
+use std::sync::{LazyLock, Mutex, MutexGuard, PoisonError};
 use std::{panic, thread};
 
 use crate::{History, OpRef};
 
 /// A shorter history is scanned in about a millisecond, and checked in a few.
 const EVENTS_MIN: usize = 1 << 17;
+
+/// Locks a mutex and ignores poisoning, so that cleanup and healing still work after a thread has panicked.
+pub trait Locked<T> {
+    /// Waits for the lock.
+    fn locked(&self) -> MutexGuard<'_, T>;
+}
+
+impl<T> Locked<T> for Mutex<T> {
+    fn locked(&self) -> MutexGuard<'_, T> {
+        self.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
 
 /// The number of threads for this many items.
 pub fn threads(items: usize) -> usize {

@@ -4,9 +4,10 @@
 //! and the events that arrive meanwhile wake no thread. A batch is a [`History`], which needs no allocation for an
 //! event, and much less memory than an [`Op`] for a long list.
 
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Condvar, Mutex, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
+use squall_checkers::parallel::Locked;
 use squall_checkers::{History, Op};
 
 /// The time for which events are collected.
@@ -34,17 +35,11 @@ pub(super) fn queue() -> (Sender, Receiver) {
     (Sender(Arc::downgrade(&queue)), Receiver(queue))
 }
 
-impl Queue {
-    fn lock(&self) -> MutexGuard<'_, Waiting> {
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
 impl Sender {
     /// Sends an event, unless the receiver is gone.
     pub(super) fn send(&self, op: &Op) {
         let Some(queue) = self.0.upgrade() else { return };
-        let mut waiting = queue.lock();
+        let mut waiting = queue.waiting.locked();
         waiting.events.push(op);
         if waiting.events.len() == 1 {
             queue.changed.notify_one();
@@ -55,7 +50,7 @@ impl Sender {
 impl Drop for Sender {
     fn drop(&mut self) {
         if let Some(queue) = self.0.upgrade() {
-            queue.lock().is_closed = true;
+            queue.waiting.locked().is_closed = true;
             queue.changed.notify_one();
         }
     }
@@ -67,7 +62,7 @@ impl Receiver {
         loop {
             let left = deadline.saturating_duration_since(Instant::now());
             let is_idle = |waiting: &mut Waiting| waiting.events.is_empty() && !waiting.is_closed;
-            let waited = self.0.changed.wait_timeout_while(self.0.lock(), left, is_idle);
+            let waited = self.0.changed.wait_timeout_while(self.0.waiting.locked(), left, is_idle);
             let (mut waiting, _) = waited.unwrap_or_else(PoisonError::into_inner);
             let (events, is_closed) = (std::mem::take(&mut waiting.events), waiting.is_closed);
             drop(waiting);

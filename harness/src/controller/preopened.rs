@@ -1,11 +1,12 @@
 //! Opens clients before the run's clock starts, because some take seconds to load.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
 use async_trait::async_trait;
 use squall_checkers::Op;
+use squall_checkers::parallel::Locked;
 use squall_results::client_node;
 use squall_workloads::{Client, Completion, Node};
 use tokio::task::JoinSet;
@@ -65,7 +66,7 @@ impl PreopenedClients {
         if let Some(error) = error.filter(|_| open.is_empty()) {
             return Err(NothingRan(super::secrets::hidden(format!("{error:#}"))).into());
         }
-        *self.open.lock().unwrap_or_else(PoisonError::into_inner) = open;
+        *self.open.locked() = open;
         Ok(())
     }
 }
@@ -74,7 +75,7 @@ impl PreopenedClients {
 impl Client for PreopenedClients {
     async fn open(&self, node: &Node) -> Result<Box<dyn Client>> {
         let waiting = {
-            let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut open = self.open.locked();
             let at = open.iter().position(|(name, _)| *name == node.name);
             at.map(|at| open.swap_remove(at).1)
         };

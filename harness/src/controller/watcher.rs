@@ -5,11 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{Read as _, Seek as _, SeekFrom, Write as _};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
 use squall_checkers::history::node_names;
+use squall_checkers::parallel::Locked;
 use squall_nemeses::Triggers;
 use squall_results::{Leadership, RoleChange, Run, target_logs};
 use squall_targets::{Cluster, NodeHandle, Target};
@@ -75,7 +76,7 @@ impl Watcher {
             let leading = timeout(ROLE_MAX, primaries.primaries(&alone)).await.unwrap_or_default();
             let leads = leading.iter().any(|name| name == node.name());
             let (is_first, is_new) = {
-                let mut leaders = leaders.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut leaders = leaders.locked();
                 (leads && leaders.last.is_none(), leaders.note(node.name(), leads))
             };
             if is_new {

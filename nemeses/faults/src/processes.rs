@@ -1,13 +1,14 @@
 //! The processes of a node: their states, and which faults keep them stopped.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
 use anyhow::{Context as _, Result};
 use nix::errno::Errno;
 use nix::sys::signal::{self, Signal as Sig};
 use nix::sys::wait::waitpid;
 use nix::unistd::Pid;
+use squall_history::parallel::Locked;
 use squall_node::procfs::Process;
 use squall_node::supervision;
 
@@ -16,14 +17,14 @@ static HOLDS: Mutex<BTreeMap<i32, BTreeSet<&'static str>>> = Mutex::new(BTreeMap
 
 /// Stops a process on behalf of a fault.
 pub(super) fn hold(pid: i32, fault: &'static str) -> Result<()> {
-    let mut holds = HOLDS.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut holds = HOLDS.locked();
     holds.entry(pid).or_default().insert(fault);
     send(pid, Sig::SIGSTOP)
 }
 
 /// Releases a fault's hold on a process. The process resumes unless another fault also holds it.
 pub(super) fn release(pid: i32, fault: &'static str) -> Result<()> {
-    let mut holds = HOLDS.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut holds = HOLDS.locked();
     if let Some(by) = holds.get_mut(&pid) {
         by.remove(fault);
         if !by.is_empty() {
@@ -36,7 +37,7 @@ pub(super) fn release(pid: i32, fault: &'static str) -> Result<()> {
 
 /// Whether any other fault keeps the process stopped.
 pub(super) fn is_held_by_another(pid: i32, fault: &str) -> bool {
-    let holds = HOLDS.lock().unwrap_or_else(PoisonError::into_inner);
+    let holds = HOLDS.locked();
     holds.get(&pid).is_some_and(|by| by.iter().any(|other| *other != fault))
 }
 

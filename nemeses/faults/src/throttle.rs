@@ -3,7 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
@@ -13,6 +13,7 @@ use nix::unistd::Pid;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use squall_history::Receipt;
+use squall_history::parallel::Locked;
 use squall_history::text;
 use squall_node::agent::{NodeFault, target_pids};
 
@@ -164,7 +165,7 @@ impl Shared {
         }
         used += usage.more();
         *owed = (*owed + used).saturating_sub(share).min(share * AT_MOST);
-        let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut seen = self.seen.locked();
         if by_others {
             seen.others += began.elapsed();
             return Ok(());
@@ -177,7 +178,7 @@ impl Shared {
     }
 
     fn receipt(&self, pids: &[i32]) -> Receipt {
-        let seen = *self.seen.lock().unwrap_or_else(PoisonError::into_inner);
+        let seen = *self.seen.locked();
         let percent = |time: Duration| 100.0 * time.as_secs_f64() / seen.lasted.as_secs_f64().max(1e-9);
         let (stood, used) = (percent(seen.stood), percent(seen.used));
         // Require only half of the requested effect, because measurements on a busy machine are imprecise.

@@ -4,8 +4,9 @@
 //! with a separate generator that is unaware of keys. The value `v` of that generator's operations becomes `[k, v]`,
 //! and events are unwrapped again before it sees them.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
+use squall_checkers::parallel::Locked;
 use squall_checkers::{Op, Value};
 
 use super::lanes::Lanes;
@@ -96,7 +97,7 @@ where
     fn next(&mut self, ctx: &mut Context<'_>) -> Next {
         for _ in 0..EMPTY_MAX {
             if self.current.is_none() {
-                let next = self.source.lock().unwrap_or_else(PoisonError::into_inner).next();
+                let next = self.source.locked().next();
                 self.current = next.map(|(key, generator)| Current { key, generator });
             }
             let Some(current) = &mut self.current else { return Next::Done };

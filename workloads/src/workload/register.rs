@@ -36,9 +36,10 @@
 //! written, and a `cas` may expect `null` too. The checkers work out which delete a `null` came from.
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use squall_checkers::parallel::Locked;
 use squall_checkers::{Op, Type, Value};
 
 use super::{Options, Workload};
@@ -119,7 +120,7 @@ fn one_key(threads: usize, apart: bool, deletes: bool) -> impl Generator {
     let register = Arc::new(Mutex::new(Register { deletes, ..Register::default() }));
     let change = |make: fn(&mut Register, &mut Context<'_>) -> Op| {
         let register = register.clone();
-        from_fn(move |ctx| make(&mut register.lock().unwrap_or_else(PoisonError::into_inner), ctx))
+        from_fn(move |ctx| make(&mut register.locked(), ctx))
     };
     let read = || forever(Op::new("read")).boxed();
     let write = change(|register, _| register.write()).boxed();
@@ -135,7 +136,7 @@ fn one_key(threads: usize, apart: bool, deletes: bool) -> impl Generator {
         }
         _ => reserve([(threads / 2, read())], mix_weighted(changes).boxed()).boxed(),
     };
-    all.on_update(move |event| register.lock().unwrap_or_else(PoisonError::into_inner).observe(event))
+    all.on_update(move |event| register.locked().observe(event))
 }
 
 /// Reads, writes and compare-and-set on independent keys; op set `register`.

@@ -20,13 +20,14 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, PoisonError};
 
 use super::cc::Pattern;
 use super::ccv::{CAUSAL, CONFLICT, shortest};
 use super::clocks::Clocks;
 use super::writers::Writers;
 use crate::graph::{Arc, Graph};
+use crate::parallel::Locked;
 use crate::registers::{NONE, Sessions, Source};
 use crate::{Budget, Spent};
 
@@ -81,7 +82,7 @@ fn memory_by(kv: &Sessions, past: Past, cap: u64, threads: usize, budget: &Budge
     let writers = Writers::new(kv);
     let work = || match budget.lease(bytes) {
         Ok(_lease) => Saturation::new(&shared, &writers).run(),
-        Err(spent) => shared.progress().spent = Some(spent),
+        Err(spent) => shared.progress.locked().spent = Some(spent),
     };
     crate::parallel::on_threads(threads, &work);
     drop(lease);
@@ -126,13 +127,9 @@ struct Progress {
 }
 
 impl Shared<'_> {
-    fn progress(&self) -> MutexGuard<'_, Progress> {
-        self.progress.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Records a session's result, and extends the decided prefix as far as the cap allows.
     fn finish(&self, session: usize, work: u64, pattern: Option<Pattern>) {
-        let mut progress = self.progress();
+        let mut progress = self.progress.locked();
         progress.found.extend(pattern.map(|pattern| (session, pattern)));
         progress.ahead.insert(session, work);
         while let Some(work) =
@@ -216,7 +213,7 @@ impl<'a> Saturation<'a> {
             match self.session(session) {
                 Ok(pattern) => self.shared.finish(session, self.work, pattern),
                 Err(Interrupted::Spent(spent)) => {
-                    self.shared.progress().spent = Some(spent);
+                    self.shared.progress.locked().spent = Some(spent);
                     break;
                 }
                 Err(Interrupted::Cap) => {

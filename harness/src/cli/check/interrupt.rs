@@ -1,9 +1,10 @@
 //! Ctrl-C while histories are judged.
 
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use anyhow::{Context as _, Result};
 use squall_checkers::Budget;
+use squall_checkers::parallel::Locked;
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::exit::Exit;
@@ -41,7 +42,7 @@ impl Interrupt {
     }
 
     fn on_signal(&self, exit: Exit) {
-        let budgets = self.budgets.lock().unwrap_or_else(PoisonError::into_inner);
+        let budgets = self.budgets.locked();
         if self.received.set(exit).is_err() || budgets.is_empty() {
             std::process::exit(exit as i32);
         }
@@ -52,7 +53,7 @@ impl Interrupt {
     /// Registers a budget to be cancelled on a signal. Cancels it at once if a signal has already arrived.
     pub(super) fn watch(&self, budget: Budget) -> Arc<Budget> {
         let budget = Arc::new(budget);
-        let mut budgets = self.budgets.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut budgets = self.budgets.locked();
         if self.received.get().is_some() {
             budget.cancel();
         }

@@ -7,6 +7,7 @@ use std::sync::{Mutex, PoisonError, RwLock};
 
 use nix::libc;
 use nix::time::{ClockId, clock_gettime};
+use squall_history::parallel::Locked;
 use squall_history::text::count;
 use squall_node::agent::calls::{Answer, Answers, Call, Test, Watched};
 use squall_node::procfs::Process;
@@ -119,7 +120,7 @@ impl RawCalls {
         let (_, ahead) = self.look(clock)?;
         let asked: [u8; 16] = call.read(at).ok()?;
         let place = (call.thread, at);
-        let mut moved = self.moved.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut moved = self.moved.locked();
         if moved.get(&place) == Some(&asked) {
             return None;
         }

@@ -1,11 +1,11 @@
 //! A thread that cuts and restores links in turn.
 
-use std::sync::PoisonError;
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, anyhow};
+use squall_history::parallel::Locked;
 
 use super::{Flap, Shared};
 
@@ -30,7 +30,7 @@ impl Flapper {
                     _ => return Ok(cuts),
                 }
                 on = !on;
-                filter.lock().unwrap_or_else(PoisonError::into_inner).engage(on)?;
+                filter.locked().engage(on)?;
                 cuts += u64::from(on);
             }
         };

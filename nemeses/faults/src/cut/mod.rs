@@ -11,12 +11,13 @@ mod tests;
 
 use std::collections::HashSet;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use anyhow::{Context as _, Result, bail, ensure};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use squall_history::Receipt;
+use squall_history::parallel::Locked;
 use squall_history::text::{count, thousands};
 use squall_node::Unavailable;
 use squall_node::agent::{Network, NodeFault};
@@ -155,11 +156,6 @@ fn directions<'a>(pairs: impl IntoIterator<Item = &'a Pair>) -> usize {
     super::addresses::count_nodes(pairs.into_iter().map(|(from, _)| from))
 }
 
-/// Ignores lock poisoning: the filter is still usable after a thread panicked.
-fn locked(filter: &Mutex<Box<dyn Filter>>) -> MutexGuard<'_, Box<dyn Filter>> {
-    filter.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl NodeFault for Cut {
     fn kind(&self) -> &'static str {
         "cut"
@@ -172,14 +168,14 @@ impl NodeFault for Cut {
             bail!("{from} and {to} are of different IP versions");
         }
         if how.reset && at == At::Switch {
-            let can_reset = locked(self.filter(at)?).can_reset_between_nodes();
+            let can_reset = self.filter(at)?.locked().can_reset_between_nodes();
             ensure!(can_reset, "with netfilter, connections are reset on the nodes and not on the bridge");
         }
         asked.sort_unstable();
         asked.dedup();
         self.flapper = None;
         self.asked.clone_from(&asked);
-        let set = locked(self.filter(at)?).set(&asked, &how);
+        let set = self.filter(at)?.locked().set(&asked, &how);
         if set.is_err() {
             // The filter's state is unknown, so start over with a new one.
             self.filter = None;
@@ -187,7 +183,7 @@ impl NodeFault for Cut {
         }
         let filter = self.filter(at)?.clone();
         let (by, there) = {
-            let mut filter = locked(&filter);
+            let mut filter = filter.locked();
             let mut there: Vec<Pair> = filter.read()?.into_iter().map(|(pair, _)| pair).collect();
             there.sort_unstable();
             (filter.program(), there)
@@ -201,7 +197,7 @@ impl NodeFault for Cut {
         .with("by", by);
         if how.reset {
             // Busy connections hit the rule; idle ones are reset here. If that fails, they stay open until they send.
-            match locked(&filter).reset_connections(&asked, &how.ports) {
+            match filter.locked().reset_connections(&asked, &how.ports) {
                 Ok(ended) => {
                     receipt.evidence += &format!(", {} reset", count(ended as u64, "connection"));
                     receipt = receipt.with("connections_reset", ended);
@@ -222,7 +218,7 @@ impl NodeFault for Cut {
         };
         // If the `nft` process died, its rules are gone: the cut is healed, but the counters are lost.
         let healed = {
-            let mut filter = locked(filter);
+            let mut filter = filter.locked();
             filter.read().and_then(|counts| filter.set(&[], &CutOptions::default()).map(|()| counts))
         };
         let asked = std::mem::take(&mut self.asked);

@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::Duration;
 
 use nix::errno::Errno;
@@ -10,6 +10,7 @@ use nix::libc;
 use rand::Rng as _;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng as _;
+use squall_history::parallel::Locked;
 use squall_node::agent::calls::{Answer, Answers, Call, Watched};
 use squall_node::procfs::Process;
 
@@ -53,7 +54,7 @@ impl Fsyncs {
 
     /// Switches to a new profile and releases delayed calls. Returns the counts under the previous profile.
     pub(super) fn set(&self, profile: Profile, seed: u64) -> Counts {
-        let mut state = self.shared.lock();
+        let mut state = self.shared.state.locked();
         (state.profile, state.rng) = (profile, ChaCha8Rng::seed_from_u64(seed));
         state.counts.held_us += state.waiting.end_all().as_micros() as u64;
         self.shared.changed.notify_all();
@@ -61,17 +62,11 @@ impl Fsyncs {
     }
 }
 
-impl Shared {
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
 impl Held {
     /// Waits for `time`, or until the call is released.
     fn wait(self, time: Duration) {
         let waits = |state: &mut State| state.waiting.has(self.number);
-        let waited = self.shared.changed.wait_timeout_while(self.shared.lock(), time, waits);
+        let waited = self.shared.changed.wait_timeout_while(self.shared.state.locked(), time, waits);
         let (mut state, _) = waited.unwrap_or_else(PoisonError::into_inner);
         if let Some(held) = state.waiting.end(self.number) {
             state.counts.held_us += held.as_micros() as u64;
@@ -81,7 +76,7 @@ impl Held {
 
 impl Drop for Held {
     fn drop(&mut self) {
-        let mut state = self.shared.lock();
+        let mut state = self.shared.state.locked();
         if state.waiting.end(self.number).is_some() {
             state.counts.held[CallKind::Fsync as usize] -= 1;
         }
@@ -94,7 +89,7 @@ impl Answers for Fsyncs {
     }
 
     fn answer(&self, call: &Call<'_>) -> Answer {
-        let mut state = self.shared.lock();
+        let mut state = self.shared.state.locked();
         if state.profile.is_idle() {
             return Answer::Pass;
         }
@@ -171,7 +166,7 @@ mod tests {
         command.args(["if=/dev/zero", "of=file", "bs=1k", "count=1", "conv=fsync", "status=none"]);
         calls.watch(command.current_dir(&data)).unwrap();
         let mut dd = command.spawn().unwrap();
-        while fsyncs.shared.lock().waiting.is_empty() {
+        while fsyncs.shared.state.locked().waiting.is_empty() {
             thread::sleep(Duration::from_millis(5));
         }
         thread::sleep(Duration::from_millis(50));

@@ -10,6 +10,7 @@ use rand::Rng as _;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng as _;
 use serde::{Deserialize, Serialize};
+use squall_history::parallel::Locked;
 use squall_node::supervision::{self, Request};
 
 use super::content::Lost;
@@ -153,7 +154,7 @@ impl Disk {
 
     /// Locks the state. Poisoning is ignored, because no code panics while holding the lock.
     pub(super) fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.locked()
     }
 
     /// Switches to a new profile and releases delayed calls. Returns the counts under the previous profile.

@@ -2,11 +2,12 @@
 
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
+use squall_history::parallel::Locked;
 
 use super::Flow;
 use super::backlog::{Backlog, Decision};
@@ -30,12 +31,6 @@ struct Shared {
     backlog: Mutex<Backlog<(QueuedPacket, bool)>>,
 }
 
-impl Shared {
-    fn backlog(&self) -> MutexGuard<'_, Backlog<(QueuedPacket, bool)>> {
-        self.backlog.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
 impl Engine {
     /// Serves the queue of this number in the network namespace of the caller. All packets pass until flows are set.
     pub(super) fn start(number: u16) -> Result<Engine> {
@@ -49,12 +44,12 @@ impl Engine {
 
     /// See [`Backlog::set`].
     pub(super) fn set(&self, flows: &[Flow], seed: u64) -> BySender {
-        self.shared.backlog().set(flows, seed)
+        self.shared.backlog.locked().set(flows, seed)
     }
 
     /// The packet counters of each sender.
     pub(super) fn counts(&self) -> BySender {
-        self.shared.backlog().counts()
+        self.shared.backlog.locked().counts()
     }
 
     /// Whether the thread is still running.
@@ -95,13 +90,13 @@ impl Server {
         let shared = self.shared.clone();
         while !shared.stop.load(Ordering::Acquire) {
             self.receive()?;
-            let next = shared.backlog().next_due();
+            let next = shared.backlog.locked().next_due();
             self.queue.wait(next.map_or(POLL_INTERVAL, |due| {
                 due.saturating_duration_since(Instant::now()).min(POLL_INTERVAL)
             }))?;
         }
         self.receive()?;
-        while let Some((caught, corrupted)) = shared.backlog().release() {
+        while let Some((caught, corrupted)) = shared.backlog.locked().release() {
             self.queue.accept(&caught, corrupted)?;
         }
         Ok(())
@@ -112,7 +107,7 @@ impl Server {
         let shared = self.shared.clone();
         loop {
             let caught = self.queue.next()?;
-            let mut backlog = shared.backlog();
+            let mut backlog = shared.backlog.locked();
             while let Some((due, corrupted)) = backlog.release_due(Instant::now()) {
                 self.queue.accept(&due, corrupted)?;
             }

@@ -19,7 +19,7 @@ mod wire;
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use anyhow::{Context as _, Result, ensure};
 pub(super) use backlog::{Backlog, Decision};
@@ -33,6 +33,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 pub(super) use shaper::{Fate, Shaper};
 use squall_history::Receipt;
+use squall_history::parallel::Locked;
 use squall_history::text::{count, thousands};
 use squall_node::agent::NodeFault;
 use wire::Wire;
@@ -84,10 +85,6 @@ impl Packets {
         let wire = Arc::new(Mutex::new(wire));
         ["packets", "regions"].map(|kind| Packets { kind, wire: wire.clone(), before: BTreeMap::new() })
     }
-
-    fn wire(&self) -> MutexGuard<'_, Wire> {
-        self.wire.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 impl NodeFault for Packets {
@@ -104,7 +101,7 @@ impl NodeFault for Packets {
     }
 
     fn probe(&mut self, args: &Value) -> Result<()> {
-        self.wire().at_target(|wire| wire.probe(args == CORRUPT))
+        self.wire.locked().at_target(|wire| wire.probe(args == CORRUPT))
     }
 
     fn inject(&mut self, args: &Value, _pids: &[i32]) -> Result<Receipt> {
@@ -113,8 +110,10 @@ impl NodeFault for Packets {
         ensure!(!flows.is_empty(), "no flow was given");
         let sources: Vec<IpAddr> = flows.iter().map(|flow| flow.from).collect();
         let kind = self.kind;
-        let (before, by, there) =
-            self.wire().at_target(|wire| Ok((wire.set(kind, flows, seed)?, wire.name(), wire.read()?)))?;
+        let (before, by, there) = self
+            .wire
+            .locked()
+            .at_target(|wire| Ok((wire.set(kind, flows, seed)?, wire.name(), wire.read()?)))?;
         self.before = before;
         let asked = sources.len();
         let there = there.keys().filter(|from| sources.contains(from)).count();
@@ -129,7 +128,7 @@ impl NodeFault for Packets {
 
     fn heal(&mut self, _pids: &[i32]) -> Result<Receipt> {
         let before = std::mem::take(&mut self.before);
-        let mut wire = self.wire();
+        let mut wire = self.wire.locked();
         let (by, kind) = (wire.name(), self.kind);
         let Some((flows, after)) = wire.at_target(|wire| wire.remove(kind))? else {
             return Ok(Receipt::unconfirmed("no packet was touched"));

@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeMap, HashSet};
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use anyhow::{Context as _, Result, ensure};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 use squall_history::Receipt;
+use squall_history::parallel::Locked;
 use squall_history::text::count;
 use squall_node::agent::NodeFault;
 
@@ -148,7 +149,7 @@ impl SwitchPackets {
         names: impl Iterator<Item = &'a String>,
         act: impl Fn(&str, &mut Packets) -> Result<Receipt>,
     ) -> Result<Receipt> {
-        let mut nodes = self.nodes.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut nodes = self.nodes.locked();
         let (mut measured, mut confirmed) = (Map::new(), 0_usize);
         for name in names {
             if !nodes.contains_key(name) {

@@ -17,11 +17,12 @@ mod thread;
 mod trace;
 mod traffic;
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use anyhow::{Context as _, Result, bail};
 use serde_json::{Value, json};
 use squall_history::Receipt;
+use squall_history::parallel::Locked;
 use squall_node::Unavailable;
 use squall_node::agent::NodeFault;
 use squall_node::cluster::local::Port;
@@ -60,7 +61,7 @@ enum State {
 impl Switch {
     /// The running switch, which is started if need be. A start that failed is not tried again.
     fn running(&self) -> Result<Arc<Running>> {
-        let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.0.locked();
         if let State::Idle = *state {
             let ports = Port::all().context("listing the ports");
             let started = ports.and_then(|ports| match ports.is_empty() {
@@ -83,7 +84,7 @@ impl Switch {
     }
 
     fn if_running(&self) -> Option<Arc<Running>> {
-        let state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let state = self.0.locked();
         if let State::Running(running) = &*state { Some(running.clone()) } else { None }
     }
 }
@@ -98,7 +99,7 @@ impl NodeFault for Switch {
     }
 
     fn inject(&mut self, args: &Value, _pids: &[i32]) -> Result<Receipt> {
-        let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.0.locked();
         match *state {
             _ if args != KERNEL => bail!("the switch takes \"{KERNEL}\", not {args}"),
             State::Running(_) => {

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::os::fd::AsFd as _;
 use std::path::PathBuf;
 use std::sync::mpsc::{self, RecvTimeoutError};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -16,6 +16,7 @@ use nix::poll::{PollFd, PollFlags, poll};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use squall_history::Receipt;
+use squall_history::parallel::Locked;
 use squall_node::agent::NodeFault;
 use squall_node::cluster::local::Port;
 
@@ -57,13 +58,9 @@ impl Traffic {
         Traffic(Arc::new(Mutex::new(counters)))
     }
 
-    fn lock(&self) -> MutexGuard<'_, Counters> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Counts a frame, which begins with its offload header.
     pub(super) fn record(&self, [from, to]: [usize; 2], frame: &[u8], fate: FrameOutcome) {
-        let (mut counters, frame) = (self.lock(), &frame[ETHERNET..]);
+        let (mut counters, frame) = (self.0.locked(), &frame[ETHERNET..]);
         let interval = (counters.start.0.elapsed().as_nanos() / counters.interval.as_nanos()) as u32;
         let [packets, bytes, dropped] = counters.links.entry((interval, from as u8, to as u8)).or_default();
         *packets += 1;
@@ -111,7 +108,7 @@ impl Drop for Tap {
 }
 
 fn tap(mut ring: PacketRing, ports: &[Port], traffic: &Traffic, stopped: &mpsc::Receiver<()>) {
-    let (captures, mut frame) = (traffic.lock().pcap.is_some(), Vec::new());
+    let (captures, mut frame) = (traffic.0.locked().pcap.is_some(), Vec::new());
     loop {
         // Wake for each frame when capturing, so that its timestamp is accurate.
         if captures {
@@ -125,7 +122,7 @@ fn tap(mut ring: PacketRing, ports: &[Port], traffic: &Traffic, stopped: &mpsc::
                 .for_each(|nodes| traffic.record(nodes, &frame, FrameOutcome::Forwarded));
         }
         if is_last {
-            traffic.lock().missed = ring.overflowed();
+            traffic.0.locked().missed = ring.overflowed();
             return;
         }
     }
@@ -172,7 +169,9 @@ impl NodeFault for Counting {
     }
 
     fn observe(&mut self, _pids: &[i32]) -> Result<Value> {
-        let Some(counters) = self.traffic.as_ref().map(Traffic::lock) else { return Ok(Value::Null) };
+        let Some(counters) = self.traffic.as_ref().map(|traffic| traffic.0.locked()) else {
+            return Ok(Value::Null);
+        };
         let row = |(&(interval, from, to), &[packets, bytes, dropped]): (&(u32, u8, u8), &[u64; 3])| {
             [interval.into(), from.into(), to.into(), packets, bytes, dropped]
         };
@@ -192,7 +191,7 @@ impl NodeFault for Counting {
         if let Some(switch) = self.switch.if_running() {
             switch.with(|state| state.traffic = None)?;
         }
-        traffic.lock().pcap.as_mut().map(Pcap::flush).transpose().context("writing the capture")?;
+        traffic.0.locked().pcap.as_mut().map(Pcap::flush).transpose().context("writing the capture")?;
         Ok(Receipt::confirmed("counting has ended"))
     }
 }
@@ -204,7 +203,7 @@ mod tests {
     #[test]
     fn longer_intervals_keep_the_sums_of_each_link() {
         let traffic = Traffic::new(None);
-        let mut counters = traffic.lock();
+        let mut counters = traffic.0.locked();
         counters.links = [((0, 0, 1), [1, 60, 0]), ((1, 0, 1), [2, 90, 1]), ((2, 0, 1), [4, 1, 0])].into();
         counters.double_interval();
         assert_eq!(counters.interval, 2 * INTERVAL);

@@ -5,10 +5,11 @@ mod points;
 use std::fmt;
 use std::str::FromStr;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use anyhow::{Error, Result, bail, ensure};
 use squall_history::Unknown;
+use squall_history::parallel::Locked;
 use squall_targets::agent::points::Pattern;
 
 pub(super) use self::points::Armed;
@@ -185,7 +186,7 @@ impl Triggers {
 
     /// One sentence for each step whose event never occurred.
     pub fn unmet(&self) -> Vec<String> {
-        let steps = self.steps();
+        let steps = self.0.steps.locked();
         let unmet = steps.iter().enumerate().filter(|(_, step)| step.begun && !step.met);
         let told = |(at, _)| {
             let (trigger, faults) = (&self.0.triggers[at], &self.0.faults[at]);
@@ -196,16 +197,12 @@ impl Triggers {
 
     fn report(&self, which: impl Fn(&Trigger) -> bool, seen: Seen) {
         let seen = Arc::new(seen);
-        for (trigger, step) in self.0.triggers.iter().zip(self.steps().iter_mut()) {
+        for (trigger, step) in self.0.triggers.iter().zip(self.0.steps.locked().iter_mut()) {
             if which(trigger) {
                 step.last = Some(seen.clone());
             }
         }
         self.0.events.fetch_add(1, Ordering::Release);
-    }
-
-    fn steps(&self) -> std::sync::MutexGuard<'_, Vec<Waiting>> {
-        self.0.steps.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// How many events were reported so far.
@@ -220,17 +217,17 @@ impl Triggers {
 
     /// Notes that the phase of a step has begun.
     pub(super) fn begin(&self, at: usize) {
-        self.steps()[at].begun = true;
+        self.0.steps.locked()[at].begun = true;
     }
 
     /// The most recent event that matched a step's trigger.
     pub(super) fn last(&self, at: usize) -> Option<Arc<Seen>> {
-        self.steps()[at].last.clone()
+        self.0.steps.locked()[at].last.clone()
     }
 
     /// Notes that an event has triggered a step.
     pub(super) fn meet(&self, at: usize) {
-        self.steps()[at].met = true;
+        self.0.steps.locked()[at].met = true;
     }
 }
 

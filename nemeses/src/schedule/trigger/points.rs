@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use squall_history::parallel::Locked;
 use squall_targets::agent::points::{Arm, Pattern};
 
 use super::{Seen, Trigger, Triggers};
@@ -19,7 +20,7 @@ impl Triggers {
     /// The points that should be armed on a node now. Once a node holds a call, only that node keeps the point.
     #[doc(hidden)]
     pub fn arms(&self, node: &str) -> Vec<Arm> {
-        let steps = self.steps();
+        let steps = self.0.steps.locked();
         let here = steps.iter().zip(&self.0.triggers);
         let here = here.filter(|(step, _)| step.last.as_ref().is_none_or(|seen| seen.node == node));
         here.filter_map(|(step, trigger)| match trigger {
@@ -32,7 +33,7 @@ impl Triggers {
     /// Reports that a node holds a system call at the crash point `key`, armed as `arm`. Only the first report counts.
     #[doc(hidden)]
     pub fn reached(&self, time_ns: u64, node: &str, arm: u64, key: &str) {
-        for step in self.steps().iter_mut().filter(|step| step.last.is_none()) {
+        for step in self.0.steps.locked().iter_mut().filter(|step| step.last.is_none()) {
             if step.armed.is_some_and(|armed| armed.id == arm) {
                 let what = format!("{node} reached {key}");
                 step.last = Some(Arc::new(Seen { time_ns, node: node.to_owned(), what, held: step.armed }));
@@ -56,7 +57,7 @@ impl Triggers {
 
     /// Arms the point of a step, if it has one that is not armed yet.
     pub(in crate::schedule) fn arm(&self, at: usize, since_ns: u64) {
-        let step = &mut self.steps()[at];
+        let step = &mut self.0.steps.locked()[at];
         if self.is_point(at) && step.armed.is_none() {
             let id = self.0.arms.fetch_add(1, Ordering::Relaxed) + 1;
             (step.armed, step.last) = (Some(Armed { id, since_ns }), None);
@@ -65,7 +66,7 @@ impl Triggers {
 
     /// Disarms the points that this function selects.
     pub(in crate::schedule) fn disarm(&self, selects: impl Fn(Armed) -> bool) {
-        for step in self.steps().iter_mut().filter(|step| step.armed.is_some_and(&selects)) {
+        for step in self.0.steps.locked().iter_mut().filter(|step| step.armed.is_some_and(&selects)) {
             (step.armed, step.last) = (None, None);
         }
     }

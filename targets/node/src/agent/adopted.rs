@@ -7,7 +7,7 @@ use std::fs::{self, File};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
@@ -15,6 +15,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 use nix::errno::Errno;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::{Pid, getpid};
+use squall_history::parallel::Locked;
 
 use super::network::Network;
 use super::process_table;
@@ -36,10 +37,6 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The adopted system, if the agent acts on one instead of on processes that it started.
 static ADOPTED: Mutex<Option<Adopted>> = Mutex::new(None);
 
-fn adopted() -> MutexGuard<'static, Option<Adopted>> {
-    ADOPTED.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 /// An adopted system and its cached pids.
 #[derive(Clone)]
 pub(super) struct Adopted {
@@ -58,8 +55,8 @@ impl Adopted {
 
     /// Adopts this system: from now on, faults act on its processes.
     pub(super) fn adopt(&self) {
-        *adopted() = Some(self.clone());
-        process_table::act_on(|| adopted().as_mut().map(Adopted::look).unwrap_or_default());
+        *ADOPTED.locked() = Some(self.clone());
+        process_table::act_on(|| ADOPTED.locked().as_mut().map(Adopted::look).unwrap_or_default());
     }
 
     /// A name that distinguishes this node from others on the same network. `None` if the network is not shared.
@@ -145,12 +142,12 @@ impl Adopted {
 
 /// Whether the agent acts on a system that it did not start.
 pub(super) fn is_there() -> bool {
-    adopted().is_some()
+    ADOPTED.locked().is_some()
 }
 
 /// The live processes of the adopted system, including those on which no fault can act.
 pub(super) fn pids() -> Vec<i32> {
-    let mut adopted = adopted();
+    let mut adopted = ADOPTED.locked();
     let Some(adopted) = adopted.as_mut() else { return Vec::new() };
     if adopted.service.pids.is_empty() {
         return vec![UNWATCHED];
@@ -164,7 +161,7 @@ pub(super) fn pids() -> Vec<i32> {
 
 /// Records that squall is about to stop the adopted system. Does nothing if no system is adopted.
 pub(super) fn goes_down() -> Result<()> {
-    if let Some(adopted) = adopted().as_mut() {
+    if let Some(adopted) = ADOPTED.locked().as_mut() {
         let start = &adopted.service.start;
         ensure!(!start.is_empty(), "the system is not stopped, because no start command is configured");
         fs::write(&adopted.down, adopted.service.start_script())
@@ -176,7 +173,7 @@ pub(super) fn goes_down() -> Result<()> {
 
 /// Runs the service's stop command and waits at most `within` for it. Returns `false` if there is no stop command.
 pub(super) fn stop(within: Duration) -> Result<bool> {
-    let service = adopted().as_ref().map(|adopted| adopted.service.clone()).unwrap_or_default();
+    let service = ADOPTED.locked().as_ref().map(|adopted| adopted.service.clone()).unwrap_or_default();
     let stop = &service.stop;
     if stop.is_empty() {
         return Ok(false);
@@ -190,28 +187,28 @@ pub(super) fn stop(within: Duration) -> Result<bool> {
         }
         sleep(POLL_INTERVAL);
     }
-    adopted().iter_mut().for_each(|adopted| adopted.looked = None);
+    ADOPTED.locked().iter_mut().for_each(|adopted| adopted.looked = None);
     Ok(true)
 }
 
 /// Starts the adopted system again.
 pub(super) fn start(log: File) -> Result<i32> {
     // The lock is not held during the start, so faults that watch the system's processes keep running.
-    let Some(mut service) = adopted().clone() else { bail!("no system was adopted") };
+    let Some(mut service) = ADOPTED.locked().clone() else { bail!("no system was adopted") };
     let started = service.start(Some(log));
-    adopted().iter_mut().for_each(|adopted| adopted.looked = None);
+    ADOPTED.locked().iter_mut().for_each(|adopted| adopted.looked = None);
     started
 }
 
 /// Leaves the adopted system as it was found.
 pub(super) fn restore() {
-    let service = adopted().clone();
+    let service = ADOPTED.locked().clone();
     service.into_iter().for_each(|mut service| service.restore());
 }
 
 /// Checks in advance that a fault of this kind can act on the adopted system. The error gives the reason if not.
 pub(super) fn probe(fault: &str) -> Result<()> {
-    let Some(mut adopted) = adopted().clone() else { return Ok(()) };
+    let Some(mut adopted) = ADOPTED.locked().clone() else { return Ok(()) };
     let unavailable = |what: String, remedy: &str| Err(Unavailable::new(what, remedy).into());
     let pids = adopted.ask();
     match fault {

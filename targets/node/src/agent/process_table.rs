@@ -2,28 +2,25 @@
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicI32, Ordering};
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Mutex, OnceLock};
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::{Pid, getpid, getsid};
+use squall_history::parallel::Locked;
 
 use crate::procfs::{self, Process, Stat};
 
 /// Sessions of processes that faults leave alone.
 static SPARED: Mutex<BTreeSet<i32>> = Mutex::new(BTreeSet::new());
 
-fn spared() -> MutexGuard<'static, BTreeSet<i32>> {
-    SPARED.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 /// Excludes the processes of this session from the [`target`] from now on.
 pub(super) fn spare(session: i32) {
-    spared().insert(session);
+    SPARED.locked().insert(session);
 }
 
 /// Includes all spared processes in the [`target`] again.
 pub(super) fn spare_none() {
-    spared().clear();
+    SPARED.locked().clear();
 }
 
 /// Returns the root processes of the adopted system, if there is one.
@@ -46,7 +43,7 @@ pub(super) fn target() -> Vec<Stat> {
     if let Some(roots) = ADOPTED.get() {
         return family(&roots());
     }
-    let spared = spared().clone();
+    let spared = SPARED.locked().clone();
     started().into_iter().filter(|entry| !spared.contains(&entry.session)).collect()
 }
 

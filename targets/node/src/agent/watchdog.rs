@@ -1,10 +1,11 @@
 //! A watchdog that limits how long any operation of the agent may take.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
+use squall_history::parallel::Locked;
 
 /// The time limit is measured in this many ticks instead of by the clock, so that time during which the agent itself
 /// was stopped does not count.
@@ -28,7 +29,7 @@ impl Watchdog {
             loop {
                 thread::sleep(limit / CHECKS);
                 let Some(act) = act.upgrade() else { return };
-                let mut act = locked(&act);
+                let mut act = act.locked();
                 let Some(Act { what, looks }) = act.as_mut() else { continue };
                 *looks += 1;
                 if *looks == CHECKS {
@@ -42,16 +43,11 @@ impl Watchdog {
 
     /// Runs `act` under the time limit.
     pub(super) fn over<T>(&self, what: &str, act: impl FnOnce() -> T) -> T {
-        *locked(&self.0) = Some(Act { what: what.to_owned(), looks: 0 });
+        *self.0.locked() = Some(Act { what: what.to_owned(), looks: 0 });
         let done = act();
-        *locked(&self.0) = None;
+        *self.0.locked() = None;
         done
     }
-}
-
-/// No code panics while holding the lock, so poisoning is ignored.
-fn locked(act: &Mutex<Option<Act>>) -> MutexGuard<'_, Option<Act>> {
-    act.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

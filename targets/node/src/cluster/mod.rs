@@ -8,13 +8,14 @@ pub mod ssh;
 mod unwatched;
 mod wanted;
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use anyhow::{Result, bail};
 use async_trait::async_trait;
 use serde_json::Value;
 use squall_history::Receipt;
+use squall_history::parallel::Locked;
 use squall_workloads::Node;
 use tokio::task::JoinSet;
 
@@ -157,7 +158,7 @@ impl NodeHandle {
         let name = spawn.name.clone();
         match self.call(Request::Spawn(spawn)).await? {
             Reply::Pid { pid } => {
-                self.wanted().spawned(name, pid);
+                self.wanted.locked().spawned(name, pid);
                 Ok(pid)
             }
             other => self.unexpected("spawn", &other),
@@ -168,75 +169,70 @@ impl NodeHandle {
     /// `bring_up` does not start the target until every such fault has called
     /// [`let_run`](NodeHandle::let_run). Does not stop any process.
     pub fn hold_down(&self, by: &str) {
-        self.wanted().hold(Some(by));
+        self.wanted.locked().hold(Some(by));
     }
 
     /// Undoes [`hold_down`](NodeHandle::hold_down) for the fault named `by`. Does not start any process.
     pub fn let_run(&self, by: &str) {
-        self.wanted().release(by);
+        self.wanted.locked().release(by);
     }
 
     /// Undoes every [`hold_down`](NodeHandle::hold_down), because all faults are healed or the machine was replaced.
     pub fn let_run_for_all(&self) {
-        self.wanted().release_all();
+        self.wanted.locked().release_all();
     }
 
     /// The names of the faults that require the target to stay down on this node.
     pub fn held_down_by(&self) -> Vec<String> {
-        self.wanted().holders()
+        self.wanted.locked().holders()
     }
 
     /// Sets extra flags for the target, which apply from its next start.
     pub fn set_flags(&self, flags: &[String]) {
-        self.wanted().set_flags(flags.to_vec());
+        self.wanted.locked().set_flags(flags.to_vec());
     }
 
     /// The extra flags with which the target should run on this node.
     pub fn flags(&self) -> Vec<String> {
-        self.wanted().flags()
+        self.wanted.locked().flags()
     }
 
     /// Records the running processes of a healthy node, so that the later exit of any of them is noticed.
     pub async fn is_well(&self) -> Result<()> {
         let pids = self.pids().await?;
-        self.wanted().is_well(&pids);
+        self.wanted.locked().is_well(&pids);
         Ok(())
     }
 
     /// Whether `pids` contains all the processes that should be running.
     #[doc(hidden)]
     pub fn is_whole(&self, pids: &[i32]) -> bool {
-        self.wanted().is_whole(pids)
-    }
-
-    /// No code panics while holding the lock, so poisoning is ignored.
-    fn wanted(&self) -> MutexGuard<'_, Wanted> {
-        self.wanted.lock().unwrap_or_else(PoisonError::into_inner)
+        self.wanted.locked().is_whole(pids)
     }
 
     /// Kills every process of the node. Does not change whether the target is held down.
     pub async fn kill_processes(&self) -> Result<Receipt> {
-        self.wanted().kills += 1;
+        self.wanted.locked().kills += 1;
         self.receipt("kill", Request::Kill).await
     }
 
     /// How often the node's processes were killed or terminated through any handle of the node.
     #[doc(hidden)]
     pub fn kills(&self) -> u64 {
-        self.wanted().kills
+        self.wanted.locked().kills
     }
 
     /// Sends SIGTERM to the node's processes, and kills any that remain after the grace period. Does not change whether
     /// the target is held down.
     pub async fn end_processes(&self, grace: Duration) -> Result<Receipt> {
         let grace_ms = grace.as_millis() as u64;
-        self.wanted().kills += 1;
+        self.wanted.locked().kills += 1;
         self.receipt("terminate", Request::Terminate { grace_ms }).await
     }
 
     /// Kills every process of the node, and holds the target down until a process is spawned there explicitly.
     pub async fn kill(&self) -> Result<Receipt> {
-        self.wanted().hold(None);
+        self.wanted.locked().hold(None);
         self.kill_processes().await
     }
 
@@ -253,7 +249,7 @@ impl NodeHandle {
     /// Stops the node's processes like [`end_processes`](NodeHandle::end_processes), and holds the target down until a
     /// process is spawned there explicitly.
     pub async fn terminate(&self, grace: Duration) -> Result<Receipt> {
-        self.wanted().hold(None);
+        self.wanted.locked().hold(None);
         self.end_processes(grace).await
     }
 
@@ -268,12 +264,12 @@ impl NodeHandle {
     /// Whether a process was ever started on the node.
     #[doc(hidden)]
     pub fn was_started(&self) -> bool {
-        self.wanted().was_started()
+        self.wanted.locked().was_started()
     }
 
     /// Whether processes were started on the node and all have exited.
     pub async fn has_ended(&self) -> Result<bool> {
-        Ok(self.wanted().was_started() && self.pids().await?.is_empty())
+        Ok(self.wanted.locked().was_started() && self.pids().await?.is_empty())
     }
 
     /// The pids of the node's live processes, as the node sees them.

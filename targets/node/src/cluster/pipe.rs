@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::process::Stdio;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, bail};
 use async_trait::async_trait;
+use squall_history::parallel::Locked;
 use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::process::{Child, ChildStdin, Command};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
@@ -95,7 +96,7 @@ impl PipeLink {
     async fn ensure_responsive(&self) -> Result<()> {
         let began = Instant::now();
         loop {
-            let busy = locked(&self.waiting).as_ref().and_then(|waiting| {
+            let busy = self.waiting.locked().as_ref().and_then(|waiting| {
                 let (_, first) = waiting.first_key_value()?;
                 let (since, what) = (first.at.elapsed(), &first.request);
                 let error =
@@ -130,13 +131,13 @@ async fn receive(output: impl AsyncBufRead + Unpin, waiting: Arc<Mutex<Option<Wa
     while let Ok(Some(line)) = lines.next_line().await {
         // A line that is not a reply did not come from the agent, so the connection can no longer be trusted.
         let Ok(Numbered { id, message }) = serde_json::from_str::<Numbered<Reply>>(&line) else { break };
-        let sent = locked(&waiting).as_mut().and_then(|waiting| waiting.remove(&id));
+        let sent = waiting.locked().as_mut().and_then(|waiting| waiting.remove(&id));
         if let Some(sent) = sent {
             // The caller may have timed out and dropped its receiver.
             let _ = sent.caller.send(message);
         }
     }
-    locked(&waiting).take();
+    waiting.locked().take();
 }
 
 #[async_trait]
@@ -156,13 +157,13 @@ impl AgentLink for PipeLink {
             other => format!("{other:?}"),
         };
         let sent = Sent { request, at: Instant::now(), caller };
-        locked(&self.waiting).as_mut().ok_or_else(|| self.gone())?.insert(id, sent);
-        let sent = locked(&self.lines).as_ref().map(|lines| lines.send(line));
+        self.waiting.locked().as_mut().ok_or_else(|| self.gone())?.insert(id, sent);
+        let sent = self.lines.locked().as_ref().map(|lines| lines.send(line));
         sent.ok_or_else(|| anyhow!("{}: its agent was ended", self.node))?.map_err(|_| self.gone())?;
         match timeout(CALL_TIMEOUT, receiver).await {
             Ok(reply) => reply.map_err(|_| self.gone()),
             Err(_) => {
-                let sent = locked(&self.waiting);
+                let sent = self.waiting.locked();
                 let request = sent.as_ref().and_then(|waiting| Some(waiting.get(&id)?.request.clone()));
                 let request = request.unwrap_or_default();
                 let seconds = CALL_TIMEOUT.as_secs();
@@ -172,18 +173,13 @@ impl AgentLink for PipeLink {
     }
 
     async fn close(&self) {
-        locked(&self.lines).take();
+        self.lines.locked().take();
         let mut child = self.child.lock().await;
         if timeout(CLOSE_TIMEOUT, child.wait()).await.is_err() {
             // The agent hangs. Killing it is the last resort, and is enough because its node dies with it.
             let _ = child.kill().await;
         }
     }
-}
-
-/// No code panics while holding one of these locks, so poisoning is ignored.
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

@@ -3,9 +3,10 @@
 use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use squall_history::parallel::Locked;
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
@@ -42,7 +43,7 @@ impl Complaints {
                         logs::trim(whole);
                     }
                 }
-                let mut tail = kept.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut tail = kept.locked();
                 tail.extend_from_slice(new);
                 let surplus = tail.len().saturating_sub(TAIL);
                 tail.drain(..surplus);
@@ -57,7 +58,7 @@ impl Complaints {
         if !self.reader.is_finished() {
             let _ = timeout(within, &mut self.reader).await;
         }
-        let tail = self.tail.lock().unwrap_or_else(PoisonError::into_inner);
+        let tail = self.tail.locked();
         let cut = if tail.len() == TAIL { "…" } else { "" };
         let text = format!("{cut}{}", String::from_utf8_lossy(&tail));
         text.lines().rev().find(|line| !line.trim().is_empty()).map(str::to_owned)

@@ -1,12 +1,13 @@
 //! The `[maintenance.NAME]` tables of a target file: commands that an operator runs on a live system.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use serde::Deserialize;
 use squall_history::Unknown;
+use squall_history::parallel::Locked;
 use squall_history::text::count;
 use squall_workloads::Node;
 use tokio::time::timeout;
@@ -118,12 +119,12 @@ struct Tally {
 
 impl Outcomes {
     fn update(&self, name: &str, change: impl FnOnce(&mut Tally)) {
-        change(self.0.lock().unwrap_or_else(PoisonError::into_inner).entry(name.to_owned()).or_default());
+        change(self.0.locked().entry(name.to_owned()).or_default());
     }
 
     /// A sentence for each operation that was started and never succeeded.
     pub(super) fn warnings(&self) -> Vec<String> {
-        let all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let all = self.0.locked();
         let warning = |(name, tally): (&String, &Tally)| {
             let reason = tally.last_error.as_deref().unwrap_or("it was still running at the end");
             let attempts = count(tally.started, "attempt");
@@ -135,7 +136,7 @@ impl Outcomes {
 
 impl FileTarget {
     fn job(&self, operation: &Operation, node: &Node) -> MaintenanceJob {
-        let (op_set, run) = self.workload.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let (op_set, run) = self.workload.locked().clone();
         match operation.action.clone() {
             Action::Builtin(name) => {
                 let (purpose, node) = (self.purpose(&op_set, &run), node.clone());

@@ -22,12 +22,13 @@ mod spec;
 use std::fs;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail, ensure};
 use async_trait::async_trait;
 use squall_history::Unknown;
+use squall_history::parallel::Locked;
 use squall_node::programs;
 use squall_workloads::{Client, Node};
 use tokio::time::sleep;
@@ -208,7 +209,7 @@ impl FileTarget {
 
     /// The words of a command on a node, with their placeholders replaced.
     fn command(&self, words: &[String], node: &Node) -> Vec<String> {
-        let all = self.nodes.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let all = self.nodes.locked().clone();
         self.places(node).fill_each(words, &all)
     }
 
@@ -221,7 +222,7 @@ impl FileTarget {
         }
         let places = self.common_places();
         let argv = client.argv.iter().map(|word| places.fill(word)).collect();
-        let nodes = self.nodes.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let nodes = self.nodes.locked().clone();
         let by_node = nodes.iter().map(|node| (node.name.clone(), self.command(&client.argv, node)));
         let adapter = Adapter::new(argv, op_set, self.folder.clone())
             .with_argv_by_node(by_node.collect())
@@ -260,7 +261,7 @@ impl FileTarget {
 
     /// The placeholders on a node.
     fn places(&self, node: &Node) -> Places {
-        let mut all = self.nodes.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let mut all = self.nodes.locked().clone();
         if !all.contains(node) {
             // The target has not been started on this node yet.
             all = vec![node.clone()];
@@ -277,7 +278,7 @@ impl FileTarget {
 
     /// The number of a node, from 1.
     fn id(&self, node: &Node) -> usize {
-        let all = self.nodes.lock().unwrap_or_else(PoisonError::into_inner);
+        let all = self.nodes.locked();
         all.iter().position(|other| other.name == node.name).map_or(1, |at| at + 1)
     }
 
@@ -400,7 +401,7 @@ impl Target for FileTarget {
         let is_new = !node.was_started();
         // A fault that restarts a node passes a cluster without the spared nodes, so keep the full list.
         if is_new || self.spec.spared_nodes.is_empty() {
-            *self.nodes.lock().unwrap_or_else(PoisonError::into_inner) = all;
+            *self.nodes.locked() = all;
         }
         let places = self.places(&node.node);
         self.check_program_folders(node).await?;
@@ -505,8 +506,7 @@ impl Target for FileTarget {
 
     fn runs_at(&self, nodes: &[(Node, SocketAddr)]) -> Result<()> {
         self.endpoints.set(nodes);
-        *self.nodes.lock().unwrap_or_else(PoisonError::into_inner) =
-            nodes.iter().map(|(node, _)| node.clone()).collect();
+        *self.nodes.locked() = nodes.iter().map(|(node, _)| node.clone()).collect();
         Ok(())
     }
 
@@ -536,7 +536,7 @@ impl Target for FileTarget {
     }
 
     fn client_of_run(&self, op_set: &str, run: &str, logs: &Path) -> Result<Box<dyn Client>> {
-        *self.workload.lock().unwrap_or_else(PoisonError::into_inner) = (op_set.to_owned(), run.to_owned());
+        *self.workload.locked() = (op_set.to_owned(), run.to_owned());
         self.make_client(op_set, run, Some(logs))
     }
 

@@ -3,11 +3,12 @@
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use anyhow::{Result, anyhow};
 use serde_json::Value;
 use squall_history::Op;
+use squall_history::parallel::Locked;
 use squall_workloads::Node;
 use tokio::io::AsyncWriteExt as _;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
@@ -29,8 +30,9 @@ pub(super) struct SharedPrograms {
 impl SharedPrograms {
     /// Adds a client to the node's program, and starts the program if it is not running.
     pub(super) fn open(&self, node: &Node, start: impl FnOnce() -> Result<Program>) -> Result<Seat> {
-        let mut programs = self.programs.lock().unwrap_or_else(PoisonError::into_inner);
-        let running = programs.get(&node.name).filter(|program| program.state().ended.is_none()).cloned();
+        let mut programs = self.programs.locked();
+        let running =
+            programs.get(&node.name).filter(|program| program.state.locked().ended.is_none()).cloned();
         let program = match running {
             Some(program) => program,
             None => Arc::new(SharedProgram::new(start()?)),
@@ -52,7 +54,7 @@ impl Seat {
         let answer = self.program.send(self.client, &op.f, &op.value)?;
         match answer.await {
             Ok(answer) => Ok(answer),
-            Err(_) => Err(self.program.state().why_ended()),
+            Err(_) => Err(self.program.state.locked().why_ended()),
         }
     }
 }
@@ -92,15 +94,11 @@ impl SharedProgram {
         SharedProgram { lines, asked: AtomicU64::new(0), state, attendant }
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn send(&self, client: u64, f: &str, value: &Value) -> Result<oneshot::Receiver<Answer>> {
         let id = self.asked.fetch_add(1, Ordering::Relaxed) + 1;
         let line = Probe { id, f, value, client: Some(client) }.line()?;
         let (answered, answer) = oneshot::channel();
-        let mut state = self.state();
+        let mut state = self.state.locked();
         if state.ended.is_some() {
             return Err(state.why_ended());
         }
@@ -124,7 +122,6 @@ async fn forward_requests(
     mut queue: UnboundedReceiver<String>,
     state: Arc<Mutex<State>>,
 ) {
-    let state = || state.lock().unwrap_or_else(PoisonError::into_inner);
     let why = loop {
         tokio::select! {
             line = queue.recv() => match line {
@@ -134,7 +131,7 @@ async fn forward_requests(
             },
             line = program.output.next_line() => match line.map(|line| line.map(|line| Answer::parse(&line))) {
                 Ok(Some(Ok(answer))) => {
-                    let waiting = state().waiting.remove(&answer.id);
+                    let waiting = state.locked().waiting.remove(&answer.id);
                     waiting.map(|waiting| waiting.send(answer));
                 }
                 Ok(Some(Err(error))) | Err(error) => break error,
@@ -142,7 +139,7 @@ async fn forward_requests(
             },
         }
     };
-    let mut state = state();
+    let mut state = state.locked();
     state.ended = Some(format!("{why:#}"));
     state.waiting.clear();
 }

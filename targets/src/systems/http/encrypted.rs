@@ -1,13 +1,14 @@
 //! HTTPS connections that use the same TLS setup as the other built-in clients.
 
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use anyhow::{Context as _, Result};
 use hyper::client::conn::http1::{SendRequest, handshake};
 use hyper::header::{HOST, HeaderValue};
 use hyper_util::rt::TokioIo;
 use reqwest::{Body, Request, Response};
+use squall_history::parallel::Locked;
 
 use crate::systems::stream::connect;
 use crate::systems::tls::Tls;
@@ -34,7 +35,7 @@ impl Encrypted {
     pub(super) async fn connection(&self, address: SocketAddr, host: &str) -> Result<SendRequest<Body>> {
         loop {
             let idle = {
-                let mut all = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut all = self.idle.locked();
                 let at = all.iter().position(|(place, _)| *place == address);
                 at.map(|at| all.swap_remove(at).1)
             };
@@ -66,7 +67,7 @@ impl Encrypted {
         request.headers_mut().entry(HOST).or_insert(HeaderValue::from_str(&address.to_string())?);
         *request.uri_mut() = path.parse()?;
         let response = connection.send_request(request).await?;
-        self.idle.lock().unwrap_or_else(PoisonError::into_inner).push((address, connection));
+        self.idle.locked().push((address, connection));
         Ok(response.map(Body::wrap).into())
     }
 }

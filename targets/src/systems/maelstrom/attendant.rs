@@ -2,11 +2,12 @@
 //! Maelstrom's services. The controller is never partitioned, so nodes can always reach the services, as in Maelstrom.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use serde_json::{Value, json};
+use squall_history::parallel::Locked;
 use squall_workloads::Node;
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::TcpStream;
@@ -84,27 +85,22 @@ impl Network {
 
     /// Seeds the services, and the loss and latency of messages.
     pub(super) fn seed(&self, seed: u64) {
-        *self.services.lock().unwrap_or_else(PoisonError::into_inner) = Services::new(seed);
-        let mut state = self.state();
+        *self.services.locked() = Services::new(seed);
+        let mut state = self.state.locked();
         (state.loss.seed, state.latency.seed) = (seed, seed);
     }
 
-    /// No code panics while holding the lock, so poisoning is ignored.
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(super) fn set_nodes(&self, nodes: Vec<Node>) {
-        self.state().nodes = nodes;
+        self.state.locked().nodes = nodes;
     }
 
     pub(super) fn nodes(&self) -> Vec<Node> {
-        self.state().nodes.clone()
+        self.state.locked().nodes.clone()
     }
 
     /// Sets the topology that is sent to every node that starts from now on.
     pub(super) fn set_topology(&self, topology: Value) {
-        self.state().topology = Some(topology);
+        self.state.locked().topology = Some(topology);
     }
 
     /// Checks that a node's program accepts requests.
@@ -115,7 +111,7 @@ impl Network {
         if Line::to(node).await?.ask_relay(json!({ "type": "state" })).await? {
             return Ok(());
         }
-        match self.state().waiting.get(&node.name) {
+        match self.state.locked().waiting.get(&node.name) {
             Some(why) => bail!("{why}"),
             None => bail!("it has not been sent init yet"),
         }
@@ -144,7 +140,7 @@ impl Network {
             if let Some(line) = line.take()
                 && let Err(error) = self.serve(&node, line).await
             {
-                self.state().waiting.insert(node.name.clone(), format!("{error:#}"));
+                self.state.locked().waiting.insert(node.name.clone(), format!("{error:#}"));
             }
             sleep(RETRY).await;
         }
@@ -154,7 +150,7 @@ impl Network {
     async fn serve(&self, node: &Node, mut line: Line) -> Result<()> {
         let name = node.name.as_str();
         let attend = {
-            let state = self.state();
+            let state = self.state.locked();
             json!({ "type": "attend", "loss": state.loss, "latency": state.latency })
         };
         let mut steps = match line.ask_relay(attend).await? {
@@ -181,7 +177,7 @@ impl Network {
 
     /// The requests that initialize a program: `init`, then `topology` if one is set.
     fn first_requests(&self, name: &str) -> Vec<(&'static str, Value)> {
-        let state = self.state();
+        let state = self.state.locked();
         let names: Vec<String> = state.nodes.iter().map(|node| node_id(&node.name)).collect();
         let init = json!({ "type": "init", "node_id": node_id(name), "node_ids": names });
         let topology = state.topology.as_ref().map(|topology| ("topology", request_of(topology)));
@@ -200,13 +196,13 @@ impl Network {
             return Ok(None);
         };
         body["msg_id"] = json!(if asked == "init" { 1 } else { 2 });
-        self.state().waiting.insert(name.to_owned(), format!("it has not answered {asked} yet"));
+        self.state.locked().waiting.insert(name.to_owned(), format!("it has not answered {asked} yet"));
         line.send(&Message::new(CONTROLLER, &node_id(name), body)).await?;
         Ok(Some(asked))
     }
 
     fn answer(&self, request: &Message) -> Message {
-        let mut services = self.services.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut services = self.services.locked();
         let mut body = services.answer(&request.dest, &request.src, &request.body);
         body["in_reply_to"] = request.body["msg_id"].clone();
         Message::new(&request.dest, &request.src, body)

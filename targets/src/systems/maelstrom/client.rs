@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use anyhow::{Context as _, Result, bail};
 use async_trait::async_trait;
 use serde_json::{Value, json};
 use squall_history::CAS_MISMATCH;
+use squall_history::parallel::Locked;
 use squall_workloads::{Client, Completion, Node, Op};
 
 use super::attendant::{Line, Network, request_of};
@@ -123,7 +124,7 @@ impl Connection {
             if let Some(last) = last {
                 self.offsets.insert(key.clone(), last + 1);
                 taken.insert(key, last);
-                let mut commits = commits.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut commits = commits.locked();
                 let highest = commits.entry(key.clone()).or_default();
                 *highest = last.max(*highest);
             }
@@ -150,7 +151,7 @@ impl Connection {
             .map(|key| (known.get(&key).copied().unwrap_or(0), key))
             .map(|(at, key)| (key, at))
             .collect();
-        let requested = commits.lock().unwrap_or_else(PoisonError::into_inner);
+        let requested = commits.locked();
         Ok(Completion::value(json!({ "committed": committed, "requested": *requested })))
     }
 }

@@ -15,11 +15,12 @@ mod topology;
 
 use std::path::Path;
 use std::sync::atomic::AtomicU64;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
 use async_trait::async_trait;
+use squall_history::parallel::Locked;
 use squall_workloads::{Client, Node};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
@@ -150,7 +151,7 @@ impl Target for Maelstrom {
             let Some(line) = self.reach(node).await? else { return Ok(()) };
             reached.push((node.node.clone(), line));
         }
-        let mut attending = self.attending.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut attending = self.attending.locked();
         for (node, line) in reached {
             let network = self.network.clone();
             attending.spawn(async move { network.attend(node, Some(line)).await });

@@ -6,7 +6,7 @@ mod promises;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::path::Path;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, bail};
@@ -14,6 +14,7 @@ use async_trait::async_trait;
 use reqwest::Method;
 use serde_json::{Value, json};
 use squall_history::node_names;
+use squall_history::parallel::Locked;
 use squall_workloads::{Client, Node};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -134,8 +135,7 @@ impl RefKv {
     /// member, because it could then vote.
     async fn was_removed(&self, cluster: &Cluster, node: &NodeHandle) -> bool {
         // Asking all peers for every node that starts would open thousands of connections in a large cluster.
-        let may_have_left =
-            self.removed_nodes.lock().unwrap_or_else(PoisonError::into_inner).contains(node.name());
+        let may_have_left = self.removed_nodes.locked().contains(node.name());
         if cluster.nodes.len() > node_names::FEW && !may_have_left {
             return false;
         }
@@ -388,7 +388,7 @@ impl Membership for RefKv {
     }
 
     async fn remove(&self, via: &NodeHandle, node: &NodeHandle) -> Result<()> {
-        self.removed_nodes.lock().unwrap_or_else(PoisonError::into_inner).insert(node.name().to_owned());
+        self.removed_nodes.locked().insert(node.name().to_owned());
         self.change(via, json!({"remove": node.name()})).await
     }
 }

@@ -5,12 +5,13 @@
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use anyhow::{Context as _, Result};
 use async_trait::async_trait;
 use serde_json::Value;
 use squall_history::Receipt;
+use squall_history::parallel::Locked;
 use squall_history::text::count;
 use squall_node::containers::Engine;
 
@@ -90,10 +91,6 @@ impl State {
 }
 
 impl Containers {
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.0.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Sends each agent the name of its container. Containers on this machine are tracked from now on.
     ///
     /// # Errors
@@ -108,7 +105,7 @@ impl Containers {
             let engine = Engine::of(name)?;
             let first = engine.addresses(name)?;
             *node = node.behind(|agent| {
-                let mut state = self.state();
+                let mut state = self.0.state.locked();
                 state.addresses.extend(first.iter().map(|ip| (*ip, *ip)));
                 let (name, inner) = (name.clone(), agent.clone());
                 state.nodes.insert(
@@ -134,7 +131,7 @@ impl Containers {
     /// The current client address of the node whose original address was `first`. The address of a port that is
     /// published on the host never changes.
     pub(super) fn address(&self, at: usize, first: IpAddr) -> IpAddr {
-        let state = self.state();
+        let state = self.0.state.locked();
         match state.nodes.get(&at).filter(|node| node.first.contains(&first)) {
             Some(node) if node.has_lost_address => NOWHERE,
             Some(_) => state.addresses[&first],
@@ -145,7 +142,7 @@ impl Containers {
     /// Call this before a container starts. It invalidates the addresses of the other stopped containers, because the
     /// starting container may be given one of them.
     pub(super) fn will_start(&self, at: usize) {
-        for (other, node) in &mut self.state().nodes {
+        for (other, node) in &mut self.0.state.locked().nodes {
             node.has_lost_address |= node.is_down && *other != at;
             node.is_down |= *other == at;
         }
@@ -156,10 +153,10 @@ impl Containers {
     /// # Errors
     /// If the container is not tracked, or its agent has exited.
     pub(super) async fn look(&self, at: usize) -> Result<bool> {
-        let found = self.state().nodes.get(&at).map(|node| (node.agent.clone(), node.starts));
+        let found = self.0.state.locked().nodes.get(&at).map(|node| (node.agent.clone(), node.starts));
         let (agent, starts) = found.context("the node is not a container")?;
         let Reply::Pids { pids } = agent.call(Request::Pids).await? else { return Ok(false) };
-        let mut state = self.state();
+        let mut state = self.0.state.locked();
         let node = state.nodes.get_mut(&at).expect("it was found above");
         if pids.is_empty() || node.is_down || node.starts != starts {
             return Ok(false);
@@ -175,7 +172,9 @@ impl Containers {
         self.will_start(at);
         self.has_started(at).await?;
         let (agent, container) = self
-            .state()
+            .0
+            .state
+            .locked()
             .nodes
             .get(&at)
             .map(|it| (it.agent.clone(), it.name.clone()))
@@ -184,7 +183,7 @@ impl Containers {
     }
 
     pub(super) fn warnings(&self) -> Vec<String> {
-        let state = self.state();
+        let state = self.0.state.locked();
         let warning = |(at, node): (&usize, &Followed)| {
             let (name, times) = (&node.name, count(node.foreign_starts, "time"));
             format!("{name} (n{}) ended by itself and was restarted, {times}: see its container.log.", at + 1)
@@ -203,14 +202,16 @@ impl Containers {
 
     /// Reads the addresses of a container that was started, and re-injects the network faults that this affects.
     pub(super) async fn has_started(&self, at: usize) -> Result<()> {
-        let Some((engine, name)) = self.state().nodes.get(&at).map(|it| (it.engine, it.name.clone())) else {
+        let Some((engine, name)) =
+            self.0.state.locked().nodes.get(&at).map(|it| (it.engine, it.name.clone()))
+        else {
             return Ok(());
         };
         let present = tokio::task::spawn_blocking(move || engine.addresses(&name)).await??;
         let faults = self.0.faults.lock().await;
         let mut renewed = Vec::new();
         {
-            let mut state = self.state();
+            let mut state = self.0.state.locked();
             let node = state.nodes.get_mut(&at).expect("it was found above");
             (node.is_down, node.has_lost_address, node.pids) = (false, false, Vec::new());
             node.starts += 1;
@@ -248,11 +249,13 @@ impl AgentLink for Link {
         match request {
             Request::Inject { fault, args } if ON_NETWORK.contains(&fault.as_str()) => {
                 let mut faults = self.containers.0.faults.lock().await;
-                let request =
-                    Request::Inject { fault: fault.clone(), args: self.containers.state().translated(&args) };
+                let request = Request::Inject {
+                    fault: fault.clone(),
+                    args: self.containers.0.state.locked().translated(&args),
+                };
                 faults.insert((self.at, fault), args);
                 Ok(match self.inner.call(request).await? {
-                    Reply::Error { .. } if self.containers.state().nodes[&self.at].is_down => {
+                    Reply::Error { .. } if self.containers.0.state.locked().nodes[&self.at].is_down => {
                         Reply::Receipt(Receipt::pending("the container is down"))
                     }
                     reply => reply,
@@ -264,7 +267,7 @@ impl AgentLink for Link {
                 self.inner.call(request).await
             }
             Request::Kill | Request::Terminate { .. } => {
-                self.containers.state().nodes.entry(self.at).and_modify(|node| node.is_down = true);
+                self.containers.0.state.locked().nodes.entry(self.at).and_modify(|node| node.is_down = true);
                 self.inner.call(request).await
             }
             request => self.inner.call(request).await,

@@ -7,12 +7,13 @@ mod spec;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::path::Path;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail, ensure};
 use async_trait::async_trait;
 use futures_util::future::join_all;
+use squall_history::parallel::Locked;
 use squall_workloads::{Client, Node};
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
@@ -181,7 +182,7 @@ impl Target for Running {
     /// The first call for a node only registers it, because the system is already running. Later calls restart it.
     async fn start(&self, cluster: &Cluster, node: &NodeHandle) -> Result<()> {
         let at = position(&node.node).context("nodes are called n1, n2 and so on")?;
-        if self.found.lock().unwrap_or_else(PoisonError::into_inner).insert(node.name().to_owned()) {
+        if self.found.locked().insert(node.name().to_owned()) {
             ensure!(
                 cluster.nodes.len() == self.addresses.len(),
                 "the number of client addresses must equal the number of nodes"
@@ -194,7 +195,7 @@ impl Target for Running {
         if let Some(address) = self.address_of(&node.node).filter(|_| !self.redirects_clients())
             && let Ok(Ok(())) = timeout(TRY_EVERY, accepts(address)).await
         {
-            self.survivors.lock().unwrap_or_else(PoisonError::into_inner).insert(address);
+            self.survivors.locked().insert(address);
         }
         let publish = self.publisher();
         self.containers.will_start(at);
@@ -218,7 +219,7 @@ impl Target for Running {
     }
 
     fn warnings(&self) -> Vec<String> {
-        let survivors = self.survivors.lock().unwrap_or_else(PoisonError::into_inner);
+        let survivors = self.survivors.locked();
         let warning = |address| {
             format!(
                 "{address} still accepted connections after its node was killed: unless a proxy listens there, \

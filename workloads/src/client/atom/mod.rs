@@ -1,9 +1,10 @@
 //! An in-process store, optionally with a bug, for tests that need no cluster.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
+use squall_checkers::parallel::Locked;
 use squall_checkers::{Op, Value};
 
 use super::{Client, Completion, Node};
@@ -54,7 +55,7 @@ impl AtomClient {
 
     /// Makes the store serve this op set of [`Workload`](crate::Workload).
     pub fn serving(self, op_set: &str) -> AtomClient {
-        op_set.clone_into(&mut self.store.lock().unwrap_or_else(PoisonError::into_inner).op_set);
+        op_set.clone_into(&mut self.store.locked().op_set);
         self
     }
 
@@ -66,7 +67,7 @@ impl AtomClient {
 
     /// Like [`apply`](AtomClient::apply), but returns `None` for an operation that the store does not support.
     pub fn try_apply(&self, op: &Op) -> Option<Completion> {
-        self.store.lock().unwrap_or_else(PoisonError::into_inner).apply(op)
+        self.store.locked().apply(op)
     }
 }
 

@@ -7,10 +7,11 @@ pub(crate) mod multi_register;
 pub(crate) mod rw_register;
 pub(crate) mod write_skew;
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use rand::Rng as _;
+use squall_checkers::parallel::Locked;
 use squall_checkers::{Op, Value};
 
 use super::{Options, Workload};
@@ -96,8 +97,8 @@ pub(super) fn transactions(name: &str, write: &'static str, options: &Options) -
     let active = (0..WINDOW).map(|key| (key, 0)).collect();
     let keys = Arc::new(Mutex::new(Keys { write, active, next: WINDOW, writes_max, txns: 0 }));
     let end = keys.clone();
-    let main = from_fn(move |ctx| keys.lock().unwrap_or_else(PoisonError::into_inner).txn(ctx));
-    let last = from_fn(move |_| end.lock().unwrap_or_else(PoisonError::into_inner).read_youngest());
+    let main = from_fn(move |ctx| keys.locked().txn(ctx));
+    let last = from_fn(move |_| end.locked().read_youngest());
     let last = last.delay(Duration::from_millis(500)).until_ok().limit(10).each_thread();
     Workload::new(name, main).finally(last.on_threads(options.final_readers()))
 }

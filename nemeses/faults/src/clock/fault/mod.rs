@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
@@ -20,6 +20,7 @@ use anyhow::{Context as _, Result, ensure};
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 use squall_history::Receipt;
+use squall_history::parallel::Locked;
 use squall_history::text::count;
 use squall_node::Unavailable;
 use squall_node::agent::calls::{Answers, Calls};
@@ -93,7 +94,7 @@ impl Shared {
                 Err(error) => return Err(error),
             }
         }
-        self.skewed.lock().unwrap_or_else(PoisonError::into_inner).extend(&done);
+        self.skewed.locked().extend(&done);
         Ok(done)
     }
 
@@ -103,7 +104,7 @@ impl Shared {
         while !self.stop.load(Ordering::Acquire) {
             thread::sleep(SCAN_INTERVAL);
             let renews = renewed.elapsed() > RENEWAL;
-            let known = self.skewed.lock().unwrap_or_else(PoisonError::into_inner).clone();
+            let known = self.skewed.locked().clone();
             let pids: Vec<i32> =
                 target_pids().into_iter().filter(|pid| renews || !known.contains(pid)).collect();
             if renews {
@@ -123,7 +124,7 @@ impl Shared {
     /// The clock offset that the process observes, and the offset that it should have.
     fn read_back(&self, pid: i32) -> Result<(i64, i64)> {
         let (clock, skew) = (self.shown_by, self.skews[self.shown_by].unwrap_or_default());
-        let _turn = self.reading.lock().unwrap_or_else(PoisonError::into_inner);
+        let _turn = self.reading.locked();
         let (error_ns, true_ns, took) = read::offset(pid, &self.vdso, clock)?;
         let asked_ns = skew.error_ns(true_ns - self.since[clock]);
         // A strobe may have flipped during the read.
@@ -304,7 +305,7 @@ impl Clock {
             calls.skew(None);
         }
         // The skewed processes, and their children, which inherited the skew.
-        let known = shared.skewed.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let known = shared.skewed.locked().clone();
         let all: BTreeSet<i32> = known.into_iter().chain(target_pids()).collect();
         let mut restored = 0;
         for pid in all {

@@ -37,7 +37,7 @@ fn packets_of(net: &TestNet) -> Packets {
 fn seeded(net: &TestNet) -> [Packets; 2] {
     let both = net.packets(2);
     if net.switch.is_none() {
-        *both[0].wire() = Wire::of(Box::new(net.on(2, || NfQueue::open().unwrap())));
+        *both[0].wire.locked() = Wire::of(Box::new(net.on(2, || NfQueue::open().unwrap())));
     }
     both
 }
@@ -58,7 +58,7 @@ fn by_each(net: &TestNet, node: usize) -> Vec<Packets> {
     let all = [Some(Box::new(queue) as Box<dyn Mechanism>), netem];
     let with = |mechanism| {
         let packets = packets();
-        *packets.wire() = Wire::of(mechanism);
+        *packets.wire.locked() = Wire::of(mechanism);
         packets
     };
     all.into_iter().flatten().map(with).collect()
@@ -325,7 +325,7 @@ fn bits_are_flipped_where_the_kernel_notices(by: By) {
     let net = TestNet::by(by, 2);
     let [mut packets, mut regions] = net.packets(2);
     if by == By::Kernel {
-        *packets.wire() = Wire::of(Box::new(Delays));
+        *packets.wire.locked() = Wire::of(Box::new(Delays));
     }
     let names = if by == By::Kernel { ["netem", "NFQUEUE"] } else { ["switch"; 2] };
     let inject = |fault: &mut Packets, profile: &str| {

@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use squall_history::parallel::Locked;
+
 use anyhow::Result;
 use nix::sys::signal::Signal;
 
 use super::key::Pattern;
-use super::locked;
 use super::request::{Arm, Point};
 use super::site::Site;
 use crate::agent::calls::Wait;
@@ -66,7 +67,7 @@ struct Waiter {
 impl Holds {
     /// Replaces the armed points, and returns those that were reached.
     pub(super) fn arm(&self, arms: &[Arm]) -> Result<Vec<(u64, String)>> {
-        let state = &mut *locked(&self.state);
+        let state = &mut *self.state.locked();
         let arms = if state.is_disarmed { &[] } else { arms };
         state.armed.retain(|id, _| arms.iter().any(|arm| arm.id == *id));
         state.held.retain(|id, held| held.is_claimed || state.armed.contains_key(id));
@@ -88,7 +89,7 @@ impl Holds {
         hash: Option<u32>,
         point: impl FnOnce() -> Point,
     ) -> Option<Wait> {
-        let state = &mut *locked(&self.state);
+        let state = &mut *self.state.locked();
         let mut due = None;
         for (id, armed) in &mut state.armed {
             if armed.reached.is_none() && armed.pattern.matches(site.call, &site.file, hash) {
@@ -108,26 +109,26 @@ impl Holds {
 
     /// Keeps the call that is held for this arm id waiting, and returns its point. `None` if the call no longer waits.
     pub(super) fn claim(&self, arm: u64) -> Option<Point> {
-        let mut state = locked(&self.state);
+        let mut state = self.state.locked();
         let held = state.held.get_mut(&arm).filter(|held| can_wait(held.thread))?;
         (held.until, held.is_claimed) = (Instant::now() + CLAIMED_MAX, true);
         Some(held.point.clone())
     }
 
     pub(super) fn release(&self, arm: u64, after: Duration) {
-        if let Some(held) = locked(&self.state).held.get_mut(&arm) {
+        if let Some(held) = self.state.locked().held.get_mut(&arm) {
             held.until = Instant::now() + after.min(HOLD_MAX);
         }
         self.changed.notify_all();
     }
 
     pub(super) fn release_all(&self) {
-        locked(&self.state).held.clear();
+        self.state.locked().held.clear();
         self.changed.notify_all();
     }
 
     pub(super) fn disarm(&self) {
-        *locked(&self.state) = State { is_disarmed: true, ..State::default() };
+        *self.state.locked() = State { is_disarmed: true, ..State::default() };
         self.changed.notify_all();
     }
 }
@@ -135,7 +136,7 @@ impl Holds {
 impl Waiter {
     fn wait(self) {
         while can_wait(self.thread) {
-            let mut state = locked(&self.holds.state);
+            let mut state = self.holds.state.locked();
             let left =
                 state.held.get(&self.arm).and_then(|it| it.until.checked_duration_since(Instant::now()));
             let Some(left) = left else {
@@ -151,7 +152,7 @@ impl Waiter {
 
 impl Drop for Waiter {
     fn drop(&mut self) {
-        locked(&self.holds.state).held.remove(&self.arm);
+        self.holds.state.locked().held.remove(&self.arm);
     }
 }
 

@@ -15,11 +15,12 @@ mod stack;
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use anyhow::Result;
 use serde_json::{Value, json};
+use squall_history::parallel::Locked;
 
 use self::holds::Holds;
 pub use self::key::Pattern;
@@ -73,12 +74,12 @@ impl Points {
 
     /// Records the paths at which a process in an image sees folders of the data directory.
     pub(super) fn add_volumes(&self, volumes: &[(PathBuf, PathBuf)]) {
-        locked(&self.inspection).0.volumes.extend(volumes.iter().cloned());
+        self.inspection.locked().0.volumes.extend(volumes.iter().cloned());
     }
 
     /// Notes that a process of the target is about to start.
     pub(super) fn starting(&self) {
-        locked(&self.counts).advance(Stage::Running, Stage::Restart);
+        self.counts.locked().advance(Stage::Running, Stage::Restart);
     }
 
     /// Lets all held calls continue.
@@ -90,18 +91,18 @@ impl Points {
         match request {
             PointsRequest::Arm { arms } => {
                 let held = self.holds.arm(&arms)?;
-                let mut counts = locked(&self.counts);
+                let mut counts = self.counts.locked();
                 counts.advance(Stage::Startup, Stage::Running);
                 return Ok(json!(Status { held, is_restarting: counts.stage == Stage::Restart }));
             }
             PointsRequest::Claim { arm } => return Ok(json!(self.holds.claim(arm))),
             PointsRequest::List => {
-                return Ok(json!(locked(&self.counts).by_key.values().collect::<Vec<_>>()));
+                return Ok(json!(self.counts.locked().by_key.values().collect::<Vec<_>>()));
             }
             PointsRequest::Release { arm, after_ms } => {
                 self.holds.release(arm, Duration::from_millis(after_ms));
             }
-            PointsRequest::Ready => locked(&self.counts).advance(Stage::Restart, Stage::Running),
+            PointsRequest::Ready => self.counts.locked().advance(Stage::Restart, Stage::Running),
             PointsRequest::Disarm => self.holds.disarm(),
         }
         Ok(Value::Null)
@@ -115,13 +116,13 @@ impl Observer for Points {
 
     fn observe(&self, call: &Call<'_>) -> Option<Wait> {
         let (site, stack) = {
-            let (sites, stacks) = &mut *locked(&self.inspection);
+            let (sites, stacks) = &mut *self.inspection.locked();
             (sites.of(call)?, stacks.of(call.thread)?)
         };
         // The stack of a thread that was killed meanwhile may be incomplete.
         call.still_waits().ok()?;
         let key = key::key(site.call, &site.file, stack.hash());
-        locked(&self.counts).add(&key, &site, &stack);
+        self.counts.locked().add(&key, &site, &stack);
         self.holds.hold(call.thread, &site, stack.hash(), || point(&key, &site, &stack))
     }
 }
@@ -166,8 +167,4 @@ fn point(key: &str, site: &Site, stack: &Stack) -> Point {
         file: site.file.to_string(),
         stack: stack.names(),
     }
-}
-
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

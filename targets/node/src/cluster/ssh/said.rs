@@ -1,8 +1,9 @@
 //! Keeps the last lines of a command's standard error.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
+use squall_history::parallel::Locked;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::ChildStderr;
 use tokio::task::JoinHandle;
@@ -22,7 +23,7 @@ impl StderrTail {
         tokio::spawn(async move {
             let mut lines = BufReader::new(stderr).lines();
             while let Ok(Some(line)) = lines.next_line().await {
-                let mut kept = said.0.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut kept = said.0.locked();
                 if kept.len() == KEPT {
                     kept.pop_front();
                 }
@@ -33,7 +34,7 @@ impl StderrTail {
 
     /// The lines, oldest first.
     pub(super) fn lines(&self) -> Vec<String> {
-        let kept = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let kept = self.0.locked();
         kept.iter().filter(|line| !line.is_empty()).cloned().collect()
     }
 

@@ -9,10 +9,11 @@ mod yaml;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use squall_history::parallel::Locked;
 use squall_node::containers::{Container, Image, Volume};
 use tokio::runtime::Handle;
 use tokio::time::sleep;
@@ -52,7 +53,7 @@ struct Check {
 impl Containers {
     /// Returns the image, loading it on first use. Blocks while it loads.
     fn image(&self, reference: &str, folder: &Path) -> Result<Arc<Image>> {
-        let mut images = self.images.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut images = self.images.locked();
         if !images.contains_key(reference) {
             // A download starts its own tokio runtime, which cannot be nested in another.
             let registry = registry::download_of(reference).filter(|_| Handle::try_current().is_err());
@@ -64,7 +65,7 @@ impl Containers {
     /// Runs the node's health check, unless it has already passed once. A check keeps the agent busy, so a later check
     /// could delay the healing of a fault.
     pub(super) async fn healthy(&self, node: &NodeHandle) -> Result<()> {
-        let unchecked = || self.unchecked.lock().unwrap_or_else(PoisonError::into_inner);
+        let unchecked = || self.unchecked.locked();
         let Some(Check { process, argv, limit }) = unchecked().get(node.name()).cloned() else {
             return Ok(());
         };
@@ -76,7 +77,7 @@ impl Containers {
     }
 
     pub(super) fn warnings(&self) -> Vec<String> {
-        let all = self.unprotected.lock().unwrap_or_else(PoisonError::into_inner);
+        let all = self.unprotected.locked();
         let warning =
             |(name, why)| format!("{name} {why}, so power failures and disk faults may miss its data");
         all.iter().map(warning).collect()
@@ -98,12 +99,12 @@ impl FileTarget {
         let why = why.or((!has_data).then(|| "has no volume".to_owned()));
         let is_exposed = !process.on.iter().any(|id| self.spec.spared_nodes.contains(id));
         let why = why.filter(|_| is_exposed).map(|why| (process.name.clone(), why));
-        self.containers.unprotected.lock().unwrap_or_else(PoisonError::into_inner).extend(why);
+        self.containers.unprotected.locked().extend(why);
 
         if let Some(argv) = self.health_check(process, node)?.filter(|_| !node.was_started()) {
             let limit = process.service.as_ref().and_then(|service| service.health_timeout);
             let limit = limit.filter(|it| !it.is_zero()).map_or(CHECK_MAX, |limit| limit.min(CHECK_MAX));
-            let mut unchecked = self.containers.unchecked.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut unchecked = self.containers.unchecked.locked();
             unchecked.insert(node.name().to_owned(), Check { process: process.name.clone(), argv, limit });
         }
         Ok(argv)
@@ -200,7 +201,7 @@ impl FileTarget {
 
     /// The lines of `/etc/hosts` with the names of all services.
     fn hosts(&self) -> String {
-        let (mut text, nodes) = (String::new(), self.nodes.lock().unwrap_or_else(PoisonError::into_inner));
+        let (mut text, nodes) = (String::new(), self.nodes.locked());
         for (process, service) in self.spec.process.iter().filter_map(|it| Some((it, it.service.as_ref()?))) {
             for node in process.on.iter().filter_map(|id| nodes.get(id - 1)) {
                 text.push_str(&format!("{} {}\n", node.ip, service.names.join(" ")));
