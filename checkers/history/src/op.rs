@@ -115,6 +115,15 @@ impl Op {
         self.time_ns = time_ns;
         self
     }
+
+    /// Whether the operation is a `read`, or a `txn` that has only reads.
+    #[doc(hidden)]
+    pub fn only_reads(&self) -> bool {
+        match (&*self.f, &self.value) {
+            ("txn", Value::Array(steps)) => steps.iter().all(|step| step[0] == "r"),
+            (f, _) => f == "read",
+        }
+    }
 }
 
 impl fmt::Display for Op {

@@ -67,6 +67,16 @@ pub fn list(items: impl IntoIterator<Item = impl Display>) -> String {
     if items.is_empty() { last } else { format!("{} and {last}", items.join(", ")) }
 }
 
+/// Formats bytes as lowercase hexadecimal digits.
+pub fn hex(bytes: impl AsRef<[u8]>) -> String {
+    bytes.as_ref().iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
+/// The first `chars` characters of a text, and `…` if it has more.
+pub fn shortened(text: &str, chars: usize) -> String {
+    text.chars().take(chars).chain(text.chars().nth(chars).map(|_| '…')).collect()
+}
+
 /// Formats process ids: `pid 7`, `pids 7, 9`.
 pub fn pids<'a>(pids: impl IntoIterator<Item = &'a i32>) -> String {
     let list: Vec<String> = pids.into_iter().map(i32::to_string).collect();
@@ -89,6 +99,12 @@ pub fn glob(pattern: &str, text: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_text_is_shortened_by_characters_not_bytes() {
+        assert_eq!(shortened("héllo", 2), "hé…");
+        assert_eq!(shortened("hé", 2), "hé");
+    }
 
     #[test]
     fn control_characters_and_markup_are_shown_as_text() {

@@ -1,9 +1,10 @@
 //! Checks whether a cluster accepts writes again after all faults are healed, by letting the clients continue briefly.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use squall_checkers::{Op, Type, Value};
+use squall_checkers::parallel::Locked;
+use squall_checkers::{Op, Type};
 use squall_workloads::generator::{GeneratorExt as _, clients};
 use squall_workloads::{Context, Generator, Next};
 
@@ -40,7 +41,7 @@ impl Operations {
     /// Continues the workload for up to `within`, until a write succeeds. Does nothing if the workload has no writes,
     /// or if none of them ever succeeded.
     pub(crate) fn probe(&self, within: Duration) -> impl Generator + use<> {
-        let mut state = self.state();
+        let mut state = self.0.locked();
         state.probe = Some(Probed { over: state.writes == 0, error: None });
         drop(state);
         clients(self.clone().rate(RATE_HZ).time_limit(within))
@@ -48,28 +49,23 @@ impl Operations {
 
     /// The number of operations that have changed data so far.
     pub(crate) fn writes(&self) -> u64 {
-        self.state().writes
+        self.0.locked().writes
     }
 
     /// Ends the probe because no node is left to answer.
     pub(crate) fn give_up(&self) {
-        self.state().probe.iter_mut().for_each(|probe| probe.over = true);
+        self.0.locked().probe.iter_mut().for_each(|probe| probe.over = true);
     }
 
     /// The last error, if the probe tried and nothing succeeded.
     pub(crate) fn write_error(&self) -> Option<String> {
-        self.state().probe.as_ref().and_then(|probe| probe.error.clone())
-    }
-
-    /// Ignores poisoning: only the generator can panic while the lock is held, and that ends the run.
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.locked().probe.as_ref().and_then(|probe| probe.error.clone())
     }
 }
 
 impl Generator for Operations {
     fn next(&mut self, ctx: &mut Context<'_>) -> Next {
-        let mut state = self.state();
+        let mut state = self.0.locked();
         if state.probe.as_ref().is_some_and(|probe| probe.over) {
             return Next::Done;
         }
@@ -77,9 +73,9 @@ impl Generator for Operations {
     }
 
     fn update(&mut self, ctx: &mut Context<'_>, event: &Op) {
-        let mut state = self.state();
+        let mut state = self.0.locked();
         state.generator.update(ctx, event);
-        if event.kind == Type::Invoke || !changes_data(event) {
+        if event.kind == Type::Invoke || event.only_reads() {
             return;
         }
         state.writes += u64::from(event.kind == Type::Ok);
@@ -90,15 +86,6 @@ impl Generator for Operations {
         } else if !probe.over {
             probe.error = Some(event.error.clone().unwrap_or_else(|| "none was given".to_owned()));
         }
-    }
-}
-
-/// Whether an operation may change data.
-fn changes_data(op: &Op) -> bool {
-    match (&*op.f, &op.value) {
-        ("read", _) => false,
-        ("txn", Value::Array(steps)) => steps.iter().any(|step| step[0] != "r"),
-        _ => true,
     }
 }
 

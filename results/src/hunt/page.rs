@@ -4,10 +4,10 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use maud::{DOCTYPE, Markup, PreEscaped, html};
-use squall_history::text::{count, printable, thousands};
+use squall_history::text::{count, printable, shortened, thousands};
 
 use super::{Finding, Hunt, HuntRun, Outcome, State, Status};
-use crate::report::{percent_encoded, prose, shortened};
+use crate::report::{percent_encoded, prose};
 use crate::{Coverage, TestRecord, layout};
 
 const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'";

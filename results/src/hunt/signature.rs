@@ -2,9 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 use squall_history::fault_names::classes;
-use squall_history::text::list;
-
-use crate::report::shortened;
+use squall_history::text::{list, shortened};
 
 /// The family of all anomalies that show a loss of acknowledged data.
 pub(super) const LOST_WRITE: &str = "lost-write";

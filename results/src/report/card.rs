@@ -1,13 +1,13 @@
 //! The report's section on anomalies: the first card is expanded, and the others are collapsed to one line each.
 
 use maud::{Markup, html};
-use squall_history::text::{count, thousands};
+use squall_history::text::{count, shortened, thousands};
 use squall_history::{Crash, Fault};
 
 use super::anomaly::{CARDS, Found};
 use super::blame::When;
 use super::context::Context;
-use super::html::{percent_encoded, prose, shortened};
+use super::html::{percent_encoded, prose};
 use super::ops::Ops;
 use super::words::Words;
 use super::{graph, sketch, units};

@@ -7,9 +7,9 @@ use std::collections::HashMap;
 
 use serde::Serialize;
 use serde_json::Value;
+use squall_history::text::shortened;
 use squall_history::{History, OpRef, Process, Type};
 
-use super::html::shortened;
 use super::ops::{OpRow, Ops, split};
 
 /// Values with longer JSON are truncated to keep the report readable. The history has the full values.

@@ -1,9 +1,9 @@
 //! The dependency graph of a proof as SVG: a column of operations, joined by arrows labelled to read as sentences.
 
 use maud::{Markup, html};
+use squall_history::text::shortened;
 use squall_history::{Edge, History, Relation};
 
-use super::html::shortened;
 use super::ops::{OpRow, Ops};
 use super::sketch::class;
 use super::units;

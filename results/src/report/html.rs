@@ -26,14 +26,6 @@ pub(crate) fn json_in_script(json: &str) -> String {
     json.replace('<', "\\u003c")
 }
 
-/// Truncates `text` to `chars` characters, and appends an ellipsis if anything was removed.
-pub(crate) fn shortened(text: &str, chars: usize) -> String {
-    match text.char_indices().nth(chars) {
-        None => text.to_owned(),
-        Some((at, _)) => format!("{}…", &text[..at]),
-    }
-}
-
 /// Capitalizes `text` if it begins with a plain lowercase word.
 pub(crate) fn capitalized(text: &str) -> String {
     let word = text.chars().take_while(|c| c.is_ascii_lowercase()).count();
@@ -75,8 +67,6 @@ mod tests {
     fn no_text_ends_a_script_or_a_path() {
         assert_eq!(json_in_script(r#"{"a":"</script><!--"}"#), r#"{"a":"\u003c/script>\u003c!--"}"#);
         assert_eq!(percent_encoded("nodes/n 1/é.log"), "nodes/n%201/%C3%A9.log");
-        assert_eq!(shortened("héllo", 2), "hé…");
-        assert_eq!(shortened("hé", 2), "hé");
     }
 
     #[test]

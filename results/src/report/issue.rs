@@ -3,12 +3,12 @@
 use std::fmt::Write as _;
 
 use anyhow::{Context as _, Result};
-use squall_history::text::{count, markdown, printable};
+use squall_history::text::{count, markdown, printable, shortened};
 use squall_history::{faults, node_names};
 
 use super::anomaly::{self, Found};
 use super::context::{Context, Window, changes, moment};
-use super::html::{capitalized, shortened};
+use super::html::capitalized;
 use super::ops::Ops;
 use super::words::Words;
 use super::{header, sketch, units};

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use serde::Serialize;
+use squall_history::text::shortened;
 use squall_history::{History, Raw, Verdict, node_names};
 
 use super::anomaly::{self, CARDS, Found};
 use super::bands::{FaultBand, bands};
 use super::columns::Layout;
 use super::context::lanes::{Span, lanes};
-use super::html::shortened;
 use super::ops::{OpRow, Ops};
 use super::words::{Words, brief};
 use super::{columns, sketch};

@@ -40,7 +40,7 @@ use base64::prelude::{BASE64_STANDARD, Engine as _};
 pub(crate) use blame::Witnesses;
 use blame::{Near, When};
 use context::Context;
-pub(crate) use html::{json_in_script, percent_encoded, prose, shortened};
+pub(crate) use html::{json_in_script, percent_encoded, prose};
 use meta::Meta;
 use ops::Ops;
 pub use score::Losses;

@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use maud::{Markup, html};
 use serde::Deserialize as _;
 use squall_history::node_names::{FEW, order, ranges};
-use squall_history::text::count;
+use squall_history::text::{count, shortened};
 use squall_history::{Fault, Phase, Verdict};
 
-use super::html::{prose, shortened};
+use super::html::prose;
 use super::{percent_encoded, units};
 use crate::store::evidence::logs::Logs;
 use crate::{Evidence, RunData, RunFile, RunStatus};

@@ -5,9 +5,9 @@
 
 use maud::{Markup, html};
 use squall_history::sentence::Part;
+use squall_history::text::shortened;
 use squall_history::{Fault, History, OpRef, Process};
 
-use super::html::shortened;
 use super::ops::{OpRow, Outcome};
 use super::units;
 use super::words::Words;

@@ -6,9 +6,9 @@ use std::collections::HashSet;
 
 use serde_json::Value;
 use squall_history::History;
+use squall_history::text::shortened;
 
 use super::anomaly::Found;
-use super::html::shortened;
 use super::ops::{OpRow, Outcome, split};
 
 /// A list with more elements than this is abbreviated to its last two.

@@ -3,7 +3,6 @@
 use std::cmp::Reverse;
 use std::fmt;
 use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
@@ -106,13 +105,8 @@ impl Store {
 
     /// Every run, newest first.
     pub fn runs(&self) -> Result<Vec<Run>> {
-        let read = match fs::read_dir(&self.dir) {
-            Ok(read) => read,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
-            Err(error) => return Err(error).with_context(|| format!("cannot read {}", self.dir.display())),
-        };
         let mut runs: Vec<Run> =
-            read.flatten().map(|entry| Run::at(entry.path())).filter(looks_like_a_run).collect();
+            files::paths_in(&self.dir)?.into_iter().map(Run::at).filter(looks_like_a_run).collect();
         runs.sort_by(|a, b| sort_key(b.id()).cmp(&sort_key(a.id())));
         // An id has a resolution of one second, so break ties by the start time in `run.toml`.
         for tied in

@@ -1,7 +1,6 @@
 //! The results of suites, kept in `suites/` of a store, so that the next one can be compared with the last.
 
 use std::fs;
-use std::io;
 use std::path::PathBuf;
 
 use anyhow::{Context as _, Result};
@@ -129,18 +128,12 @@ impl Store {
     /// # Errors
     /// The folder cannot be read.
     pub fn suites(&self) -> Result<Vec<SuiteRecord>> {
-        let dir = self.dir().join(DIR);
-        let entries = match fs::read_dir(&dir) {
-            Ok(entries) => entries,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
-            Err(error) => return Err(error).with_context(|| format!("cannot read {}", dir.display())),
-        };
-        let read = |entry: fs::DirEntry| {
-            let path = entry.path();
+        let paths = files::paths_in(&self.dir().join(DIR))?;
+        let read = |path: PathBuf| {
             let is_json = path.extension().is_some_and(|extension| extension == "json");
             serde_json::from_slice(&fs::read(path).ok().filter(|_| is_json)?).ok()
         };
-        let mut records: Vec<SuiteRecord> = entries.flatten().filter_map(read).collect();
+        let mut records: Vec<SuiteRecord> = paths.into_iter().filter_map(read).collect();
         records.sort_by_key(|record| record.ended);
         Ok(records)
     }

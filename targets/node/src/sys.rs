@@ -228,18 +228,6 @@ pub(crate) fn be_observed(command: &mut Command, option: i32, operation: u64) {
     }
 }
 
-/// Opens a `NETLINK_ROUTE` socket, which stays bound to the current network namespace.
-pub(crate) fn netlink_route_socket() -> io::Result<File> {
-    // SAFETY: a plain system call. The descriptor is checked before it is wrapped, and has no other owner.
-    unsafe {
-        let fd = libc::socket(libc::AF_NETLINK, libc::SOCK_RAW | libc::SOCK_CLOEXEC, libc::NETLINK_ROUTE);
-        if fd < 0 {
-            return Err(io::Error::last_os_error());
-        }
-        Ok(File::from_raw_fd(fd))
-    }
-}
-
 /// One descriptor in the ancillary data of a message (cmsg(3)).
 #[repr(C)]
 struct Descriptor {

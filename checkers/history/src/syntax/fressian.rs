@@ -187,7 +187,7 @@ impl<'a> Fressian<'a> {
             0xC9 => structure("sym", 2),
             0xCA => structure("key", 2),
             0xD0..=0xD9 => {
-                let hex = self.chunks(code, 0xD0)?.iter().map(|byte| format!("{byte:02x}")).collect();
+                let hex = crate::text::hex(self.chunks(code, 0xD0)?);
                 Form::Value(Value::String(hex))
             }
             0xDA..=0xE3 => Form::Value(Value::String(self.text(code)?)),

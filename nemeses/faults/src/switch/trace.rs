@@ -1,11 +1,11 @@
 //! A record of the packets that reached the switch, and of the fate of each.
 
 use std::collections::VecDeque;
-use std::fmt::Write as _;
 use std::time::{Duration, SystemTime};
 
 use serde::Serialize;
 use serde_json::{Value, json};
+use squall_history::text::hex;
 use squall_node::cluster::local::Port;
 
 use super::frame::{ETHERNET, Headers};
@@ -102,10 +102,7 @@ impl Trace {
         let packet = |record: &Record| {
             let Record { time, nodes: [from, to], fate, delay, bytes, head } = record;
             let headers = Headers::parse(head);
-            let hex = head[ETHERNET..].iter().fold(String::new(), |mut hex, byte| {
-                let _ = write!(hex, "{byte:02x}");
-                hex
-            });
+            let hex = hex(&head[ETHERNET..]);
             json!({
                 "unix_ns": time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_nanos() as u64,
                 "from": ports[*from].name, "to": ports[*to].name, "fate": fate, "delay_us": delay.as_micros() as u64,

@@ -6,10 +6,9 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use maud::{Markup, html};
 use serde_json::Value;
 use squall_history::node_names;
-use squall_history::text::{count, printable};
+use squall_history::text::{count, printable, shortened};
 
 use super::{Window, moment};
-use crate::report::html::shortened;
 use crate::store::evidence::Evidence;
 use crate::store::evidence::line_kinds::line_kind;
 use crate::store::evidence::logs::{Level, LogLine, Logs};

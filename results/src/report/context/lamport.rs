@@ -4,12 +4,11 @@ use std::collections::{BTreeSet, HashMap};
 
 use maud::{Markup, html};
 use serde_json::Value;
-use squall_history::text::{count, printable};
+use squall_history::text::{count, printable, shortened};
 
 use super::{Window, moment, moments};
 use crate::RunData;
 use crate::report::anomaly::Found;
-use crate::report::html::shortened;
 use crate::store::evidence::messages::{Action, MessageEvent, Messages};
 
 /// Limits per diagram: messages that contain a value of the witness, other messages, and nodes.

@@ -3,12 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use serde_json::{Value, json};
-use squall_history::text::{count, list};
+use squall_history::text::{count, list, shortened};
 use squall_history::{Anomaly, History, Op, OpRef, Type, node_names};
 
 use super::accesses::{Access, Kind, accesses};
 use crate::RunConfig;
-use crate::report::html::shortened;
 use crate::report::ops::{OpRow, Ops, Outcome};
 use crate::report::words::brief;
 use crate::store::evidence::AfterHealing;

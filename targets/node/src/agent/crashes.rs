@@ -288,9 +288,7 @@ fn last_error(text: &str) -> Vec<String> {
 }
 
 fn shortened(line: &str) -> String {
-    let mut chars = line.trim().chars();
-    let head: String = chars.by_ref().take(LINE_MAX).collect();
-    format!("{}{}", printable(&head), if chars.next().is_some() { "…" } else { "" })
+    printable(&squall_history::text::shortened(line.trim(), LINE_MAX)).into_owned()
 }
 
 #[cfg(test)]

@@ -9,8 +9,9 @@ use anyhow::{Context as _, Result, bail, ensure};
 use ring::digest::{Context, SHA256};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
+use squall_history::text::hex;
 
-use super::{ARCHITECTURE, hex, paths};
+use super::{ARCHITECTURE, paths};
 
 const GZIP: &[u8] = &[0x1f, 0x8b];
 const ZSTD: &[u8] = &[0x28, 0xb5, 0x2f, 0xfd];

@@ -9,10 +9,11 @@ use anyhow::{Context as _, Result, ensure};
 use nix::unistd::geteuid;
 use ring::digest::{SHA256, digest};
 use serde::Deserialize;
+use squall_history::text::hex;
 
 use super::archive::{Archive, Download};
 use super::engine::Engine;
-use super::{ARCHITECTURE, hex, layers, paths};
+use super::{ARCHITECTURE, layers, paths};
 use crate::procfs::Process;
 use crate::unavailable::Unavailable;
 

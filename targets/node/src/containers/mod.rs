@@ -52,7 +52,3 @@ pub struct Volume {
     /// Whether the volume is stored in the node's data directory, where disk faults act.
     pub is_data: bool,
 }
-
-fn hex(digest: ring::digest::Digest) -> String {
-    digest.as_ref().iter().map(|byte| format!("{byte:02x}")).collect()
-}

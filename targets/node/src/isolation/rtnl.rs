@@ -6,8 +6,7 @@ use std::net::IpAddr;
 use std::os::fd::{AsFd, AsRawFd};
 
 use nix::libc;
-
-use crate::sys;
+use nix::sys::socket::{AddressFamily, SockFlag, SockProtocol, SockType, socket};
 
 const HEADER: usize = 16;
 /// From linux/veth.h.
@@ -29,7 +28,13 @@ pub(crate) struct Rtnl {
 
 impl Rtnl {
     pub(crate) fn open() -> io::Result<Rtnl> {
-        Ok(Rtnl { socket: sys::netlink_route_socket()?, sequence: 0, buffer: vec![0; 64 << 10] })
+        let socket = socket(
+            AddressFamily::Netlink,
+            SockType::Raw,
+            SockFlag::SOCK_CLOEXEC,
+            SockProtocol::NetlinkRoute,
+        )?;
+        Ok(Rtnl { socket: socket.into(), sequence: 0, buffer: vec![0; 64 << 10] })
     }
 
     /// Creates a bridge and brings it up.

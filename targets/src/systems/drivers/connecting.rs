@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow};
 use async_trait::async_trait;
-use serde_json::Value;
 use squall_workloads::{Client, Completion, Node, Op};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
@@ -48,7 +47,7 @@ pub(in crate::systems) trait Protocol: Send + Sync + 'static {
     /// Whether an operation has no effect unless its response arrives. If so, a lost response is `fail` instead of
     /// `info`.
     fn needs_answer(&self, op: &Op) -> bool {
-        only_reads(op)
+        op.only_reads()
     }
 
     /// Whether the connection can be used for another operation.
@@ -150,14 +149,5 @@ impl<P: Protocol> Client for Connecting<P> {
 
     fn lost_node(&self) -> bool {
         self.lost_node
-    }
-}
-
-/// Whether an operation is read-only.
-fn only_reads(op: &Op) -> bool {
-    match (&*op.f, &op.value) {
-        ("read", _) => true,
-        ("txn", Value::Array(steps)) => steps.iter().all(|step| step[0] == "r"),
-        _ => false,
     }
 }

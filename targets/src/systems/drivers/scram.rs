@@ -7,6 +7,7 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use md5::{Digest as _, Md5};
 use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY as SHA1, SHA256, digest};
 use ring::{hmac, pbkdf2};
+use squall_history::text::hex;
 
 /// A SCRAM exchange in progress.
 pub(super) struct Scram {
@@ -81,11 +82,8 @@ fn xor(one: impl AsRef<[u8]>, other: impl AsRef<[u8]>) -> Vec<u8> {
 
 /// The response for PostgreSQL's `md5` authentication.
 pub(super) fn by_md5(user: &str, password: &str, salt: &[u8]) -> String {
-    let hex = |parts: &[&[u8]]| {
-        let digest = parts.iter().fold(Md5::new(), |digest, part| digest.chain_update(part)).finalize();
-        digest.iter().map(|byte| format!("{byte:02x}")).collect::<String>()
-    };
-    format!("md5{}", hex(&[hex(&[password.as_bytes(), user.as_bytes()]).as_bytes(), salt]))
+    let secret = hex(Md5::new().chain_update(password).chain_update(user).finalize());
+    format!("md5{}", hex(Md5::new().chain_update(secret).chain_update(salt).finalize()))
 }
 
 /// The response for MySQL's `mysql_native_password` authentication.

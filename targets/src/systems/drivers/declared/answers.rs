@@ -29,7 +29,7 @@ impl Answer {
 /// Truncates a text to a length that is suitable for a history.
 pub(super) fn shortened(text: &str) -> String {
     const LENGTH_MAX: usize = 200;
-    text.chars().take(LENGTH_MAX).chain(text.chars().nth(LENGTH_MAX).map(|_| '…')).collect()
+    squall_history::text::shortened(text, LENGTH_MAX)
 }
 
 /// Conditions on an answer, all of which must hold.

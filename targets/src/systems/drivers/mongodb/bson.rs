@@ -7,6 +7,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use serde_json::{Map, Value, json};
+use squall_history::text::hex;
 
 /// The deepest nesting that is read. The server allows 200 levels.
 const DEPTH_MAX: usize = 200;
@@ -100,7 +101,6 @@ impl<'a> Reader<'a> {
     }
 
     fn value(&mut self, kind: u8, depth: usize) -> Result<Value> {
-        let hex = |bytes: &[u8]| String::from_iter(bytes.iter().map(|byte| format!("{byte:02x}")));
         Ok(match kind {
             0x01 => f64::from_le_bytes(self.array()?).into(),
             0x02 => {
