@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 use x509_cert::certificate::{CertificateInner, Raw, TbsCertificateInner};
 use x509_cert::der::asn1::AnyRef;
 use x509_cert::der::oid::db::{rfc4519, rfc5280};
-use x509_cert::der::{Decode as _, Encode as _};
+use x509_cert::der::{Decode as _, Encode as _, Tag, Tagged as _};
 use x509_cert::ext::pkix::{BasicConstraints, ExtendedKeyUsage, KeyUsage, NameConstraints};
 
 /// A certificate of any version.
@@ -24,9 +24,9 @@ pub(super) struct Certificate {
 impl Certificate {
     /// Returns `None` if `der` is not a certificate.
     pub(super) fn parse(der: &[u8]) -> Option<Certificate> {
-        let whole = CertificateInner::<Raw>::from_der(der).ok()?;
         // Encoding the decoded fields again need not give the bytes that were signed.
         let [signed, algorithm, _] = Vec::<AnyRef<'_>>::from_der(der).ok()?.try_into().ok()?;
+        let whole = CertificateInner::<Raw>::from_der(&valid_since_1970(der, signed)?).ok()?;
         Some(Certificate {
             fields: whole.tbs_certificate().clone(),
             signed: signed.to_der().ok()?,
@@ -84,5 +84,39 @@ impl Certificate {
         let forms = || wildcard.as_deref().into_iter().chain([host]);
         let mut names = self.fields.subject().iter().filter(|it| it.oid == rfc4519::COMMON_NAME);
         names.any(|name| forms().any(|form| name.value.value().eq_ignore_ascii_case(form.as_bytes())))
+    }
+}
+
+/// A copy of a certificate whose validity begins in 1970 at the earliest, because `x509-cert` rejects earlier dates. Go
+/// writes the year 1 if it is given no date. `signed` is the first field of `der`.
+fn valid_since_1970(der: &[u8], signed: AnyRef<'_>) -> Option<Vec<u8>> {
+    let fields: Vec<AnyRef<'_>> = signed.decode_as().ok()?;
+    let mut firsts =
+        fields.into_iter().filter_map(|it| it.decode_as::<Vec<AnyRef<'_>>>().ok()?.first().copied());
+    let start = firsts.find(|it| matches!(it.tag(), Tag::UtcTime | Tag::GeneralizedTime))?;
+    let date: &[u8] = match (start.tag(), start.value()) {
+        (Tag::UtcTime, [b'5' | b'6', ..]) => b"700101",
+        (Tag::GeneralizedTime, time) if time < b"1970".as_slice() => b"19700101",
+        _ => b"",
+    };
+    let (mut copy, at) = (der.to_vec(), start.value().as_ptr().addr() - der.as_ptr().addr());
+    copy.get_mut(at..at + date.len())?.copy_from_slice(date);
+    Some(copy)
+}
+
+#[cfg(test)]
+mod tests {
+    use rustls::pki_types::CertificateDer;
+    use rustls::pki_types::pem::PemObject as _;
+
+    use super::*;
+
+    /// Regression: such an authority was not trusted.
+    #[test]
+    fn an_authority_may_be_valid_since_the_year_1_or_1969() {
+        let all = CertificateDer::pem_slice_iter(include_bytes!("before-1970.pem"));
+        let all = Vec::from_iter(all.map(|der| Certificate::parse(&der.unwrap()).unwrap()));
+        assert_eq!(all.len(), 2);
+        assert!(all.iter().all(|it| it.is_authority() && *it.validity().start() < 86_400));
     }
 }
