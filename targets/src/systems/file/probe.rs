@@ -74,8 +74,9 @@ enum Parts {
 }
 
 impl Probe {
-    pub(super) fn is_command(&self) -> bool {
-        self.run.is_some()
+    /// Whether the request is known to be harmless if it takes effect twice: a GET, or a bare connection.
+    pub(super) fn is_idempotent(&self) -> bool {
+        self.body.is_none() && (self.url.is_some() || !self.has_answer())
     }
 
     pub(super) fn checked(&self) -> Result<()> {

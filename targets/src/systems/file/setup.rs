@@ -20,8 +20,7 @@ impl FileTarget {
             };
             Err(Failure::NotYet(error, limit))
         };
-        // A command that takes long is usually still loading, and a second copy would only slow it down.
-        repeat(limit, !step.is_command(), attempt).await.map_err(|error| {
+        repeat(limit, step.is_idempotent(), attempt).await.map_err(|error| {
             let text = format!("the set-up step `{}` failed: {error:#}", self.told(step, node));
             anyhow!(without_secrets(text, &self.secrets))
                 .context(StartTimeout("the cluster could not be set up".to_owned()))
@@ -35,6 +34,15 @@ mod tests {
     use tokio::net::TcpListener;
 
     use super::*;
+
+    /// Regression: a slow POST was sent a second time.
+    #[test]
+    fn only_a_get_is_sent_again_while_it_waits() {
+        let steps =
+            ["url = 'http://n1/'", "url = 'http://n1/'\nbody = '1'", "tcp = 1\nsay = 'a'", "run = ['a']"];
+        let steps = steps.map(|step| toml::from_str::<Probe>(step).unwrap().is_idempotent());
+        assert_eq!(steps, [true, false, false, false]);
+    }
 
     /// Regression: one unanswered request used up the whole time limit of its step.
     #[tokio::test]
