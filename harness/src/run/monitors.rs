@@ -16,6 +16,7 @@ use crate::controller::ending::Ending;
 use crate::controller::points::Points;
 use crate::controller::readiness::NemesisClient;
 use crate::controller::watcher::Watcher;
+use crate::environment::Feature;
 use crate::interpreter::Interpreter;
 
 /// The monitors of a run. Dropping this ends them.
@@ -83,18 +84,20 @@ impl Monitors {
             let watcher = Watcher { triggers, target, cluster, logs: run.logs(), leaders, start };
             self.of_main_phase.spawn(watcher.watch());
         }
-        let crashes = CrashWatch {
-            cluster: cluster.clone(),
-            rules: target.crash_rules(),
-            journal: run.folder.faults_path(),
-            effects: run.faults.clone(),
-            start,
-            allow_unrecovered: run.system.spec.allow_unrecovered,
-            events: self.events.clone(),
-            found: run.options.shortcuts.ends_at_crash.then(|| ending.now.clone()),
-        };
-        let (end, ends) = oneshot::channel();
-        self.crashes = Some((tokio::spawn(crashes.watch(ends)), end));
+        if run.system.environment.has(Feature::CrashDetection) {
+            let crashes = CrashWatch {
+                cluster: cluster.clone(),
+                rules: target.crash_rules(),
+                journal: run.folder.faults_path(),
+                effects: run.faults.clone(),
+                start,
+                allow_unrecovered: run.system.spec.allow_unrecovered,
+                events: self.events.clone(),
+                found: run.options.shortcuts.ends_at_crash.then(|| ending.now.clone()),
+            };
+            let (end, ends) = oneshot::channel();
+            self.crashes = Some((tokio::spawn(crashes.watch(ends)), end));
+        }
         if let Some(points) = self.points.clone() {
             self.of_whole_run.spawn(points.watch(start, nemesis.time_limit));
         }

@@ -1,6 +1,9 @@
 //! One flag of a test: its names, its help, and the field of a [`TestSpec`] that it sets.
 
-use clap::{Arg, ArgAction};
+use std::ffi::{OsStr, OsString};
+
+use clap::builder::{OsStringValueParser, PossibleValuesParser, TypedValueParser as _};
+use clap::{Arg, ArgAction, ValueHint};
 
 use super::TestSpec;
 
@@ -36,16 +39,21 @@ impl Group {
 }
 
 /// How a value is parsed and printed.
-pub(super) struct Syntax<T>(pub(super) fn(&str) -> Result<T, String>, pub(super) fn(&T) -> String);
+pub(super) struct Syntax<T>(pub(super) fn(&OsStr) -> Result<T, String>, pub(super) fn(&T) -> String);
 
 impl<T> Syntax<T> {
-    pub(super) fn set(&self, slot: &mut impl Slot<T>, text: &str) -> Result<(), String> {
+    pub(super) fn set(&self, slot: &mut impl Slot<T>, text: &OsStr) -> Result<(), String> {
         self.0(text).map(|value| slot.put(value))
     }
 
     pub(super) fn get(&self, slot: &impl Slot<T>) -> Vec<String> {
         slot.values().iter().map(self.1).collect()
     }
+}
+
+/// A value as text. Only a path may be other than UTF-8.
+pub(super) fn utf8(value: &OsStr) -> Result<&str, String> {
+    value.to_str().ok_or_else(|| "must be UTF-8".to_owned())
 }
 
 /// A field that holds one value, at most one, or a list.
@@ -86,7 +94,7 @@ impl<T> Slot<T> for Vec<T> {
 
 /// Access to a field of a spec as text.
 pub(super) struct Field {
-    pub(super) set: fn(&mut TestSpec, &str) -> Result<(), String>,
+    pub(super) set: fn(&mut TestSpec, &OsStr) -> Result<(), String>,
     pub(super) get: fn(&TestSpec) -> Vec<String>,
 }
 
@@ -116,6 +124,7 @@ pub(crate) struct Flag {
     pub(super) short: Option<char>,
     /// The name that Maelstrom has for the flag.
     pub(super) alias: Option<&'static str>,
+    /// The placeholder of the value, or its choices in lower case, as in `local|ssh`.
     value_name: &'static str,
     arity: Arity,
     /// Whether the variable `SQUALL_<NAME>` sets the flag, too.
@@ -174,9 +183,9 @@ impl Flag {
     }
 
     /// Applies one use of the flag. The error says how the value is written.
-    pub(crate) fn set(&self, spec: &mut TestSpec, text: &str) -> Result<(), String> {
+    pub(crate) fn set(&self, spec: &mut TestSpec, text: &OsStr) -> Result<(), String> {
         match self.arity {
-            Arity::List => text.split(',').try_for_each(|item| (self.field.set)(spec, item)),
+            Arity::List => utf8(text)?.split(',').try_for_each(|item| (self.field.set)(spec, item.as_ref())),
             _ => (self.field.set)(spec, text),
         }
     }
@@ -194,15 +203,20 @@ impl Flag {
         if self.has_variable {
             arg = arg.env(format!("SQUALL_{}", self.id().to_uppercase()));
         }
-        let check = |text: &str| self.set(&mut TestSpec::default(), text).map(|()| text.to_owned());
         let action = match self.arity {
             Arity::Switch => return arg.action(ArgAction::SetTrue),
             Arity::One => ArgAction::Set,
             Arity::Repeated | Arity::List => ArgAction::Append,
         };
-        arg.action(action)
-            .value_name(self.value_name)
-            .default_values(self.values(default))
-            .value_parser(check)
+        let arg = arg.action(action).value_name(self.value_name).default_values(self.values(default));
+        if self.value_name.starts_with(char::is_lowercase) {
+            return arg
+                .value_parser(PossibleValuesParser::new(self.value_name.split('|')))
+                .hide_possible_values(true);
+        }
+        let check = |text: OsString| self.set(&mut TestSpec::default(), &text).map(|()| text);
+        let is_path = matches!(self.value_name, "FILE" | "DIR");
+        let arg = arg.value_hint(if is_path { ValueHint::AnyPath } else { ValueHint::Unknown });
+        arg.value_parser(OsStringValueParser::new().try_map(check))
     }
 }

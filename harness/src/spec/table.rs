@@ -9,31 +9,45 @@ use squall_targets::cluster::ssh::Via;
 use squall_targets::systems::maelstrom;
 
 use self::Group::{Clients, Debugging, Maelstrom, Nodes, Running, System, Verdict};
-use super::flag::{Field, Flag, Group, Syntax, field};
+use super::flag::{Field, Flag, Group, Syntax, field, utf8};
 use super::values::{
     format_size, parse_availability, parse_bug, parse_cap, parse_count, parse_duration, parse_rate,
     parse_seconds, parse_seed,
 };
 use super::{Faults, Network, TestSpec};
 
-const TEXT: Syntax<String> = Syntax(|text| Ok(text.into()), String::clone);
-const PATH: Syntax<PathBuf> = Syntax(|text| Ok(text.into()), |path| path.display().to_string());
+const TEXT: Syntax<String> = Syntax(|text| utf8(text).map(Into::into), String::clone);
+const PATH: Syntax<PathBuf> = Syntax(
+    |path| if path.is_empty() { Err("must not be empty".to_owned()) } else { Ok(path.into()) },
+    |path| path.display().to_string(),
+);
 const SWITCH: Syntax<bool> =
-    Syntax(|text| text.parse().map_err(|_| "must be true or false".to_owned()), bool::to_string);
-const TIME: Syntax<Duration> =
-    Syntax(parse_duration, |time| humantime::format_duration(*time).to_string().replace(' ', ""));
-const SECONDS: Syntax<Duration> = Syntax(parse_seconds, TIME.1);
-const COUNT: Syntax<u32> = Syntax(parse_count, u32::to_string);
-const RATE: Syntax<f64> = Syntax(parse_rate, f64::to_string);
-const SHARE: Syntax<f64> =
-    Syntax(parse_availability, |&share| if share < 1.0 { share.to_string() } else { "total".to_owned() });
-const SIZE: Syntax<u64> = Syntax(parse_cap, |&bytes| format_size(bytes));
-const SEED: Syntax<u64> = Syntax(parse_seed, |&seed| seed_hex(seed));
-const BUG: Syntax<String> = Syntax(parse_bug, String::clone);
-const VIA: Syntax<Via> = Syntax(str::parse, Via::to_string);
-const NETWORK: Syntax<Network> = Syntax(Network::parse, |network| network.name().to_owned());
+    Syntax(|text| utf8(text)?.parse().map_err(|_| "must be true or false".to_owned()), bool::to_string);
+const TIME: Syntax<Duration> = Syntax(
+    |text| parse_duration(utf8(text)?),
+    |time| humantime::format_duration(*time).to_string().replace(' ', ""),
+);
+const SECONDS: Syntax<Duration> = Syntax(|text| parse_seconds(utf8(text)?), TIME.1);
+const COUNT: Syntax<u32> = Syntax(|text| parse_count(utf8(text)?), u32::to_string);
+const RATE: Syntax<f64> = Syntax(|text| parse_rate(utf8(text)?), f64::to_string);
+const SHARE: Syntax<f64> = Syntax(
+    |text| parse_availability(utf8(text)?),
+    |&share| if share < 1.0 { share.to_string() } else { "total".to_owned() },
+);
+const SIZE: Syntax<u64> = Syntax(|text| parse_cap(utf8(text)?), |&bytes| format_size(bytes));
+const SEED: Syntax<u64> = Syntax(|text| parse_seed(utf8(text)?), |&seed| seed_hex(seed));
+const BUG: Syntax<String> = Syntax(|text| parse_bug(utf8(text)?), String::clone);
+const VIA: Syntax<Via> = Syntax(|text| utf8(text)?.parse(), Via::to_string);
+const NETWORK: Syntax<Network> =
+    Syntax(|text| Network::parse(utf8(text)?), |network| network.name().to_owned());
 const IS_SSH: Syntax<bool> = Syntax(
-    |text| ["local", "ssh"].contains(&text).then_some(text == "ssh").ok_or("must be local or ssh".to_owned()),
+    |text| {
+        if text == "local" || text == "ssh" {
+            Ok(text == "ssh")
+        } else {
+            Err("must be local or ssh".to_owned())
+        }
+    },
     |&is_ssh| if is_ssh { "ssh" } else { "local" }.to_owned(),
 );
 
@@ -52,7 +66,7 @@ macro_rules! faults {
 /// The field of a flag that is short for `-o`, and is written in that form.
 macro_rules! option {
     ($key:literal) => {
-        Field { set: |spec, text| add_option(spec, $key, text), get: |_| Vec::new() }
+        Field { set: |spec, text| add_option(spec, $key, utf8(text)?), get: |_| Vec::new() }
     };
 }
 
@@ -84,7 +98,7 @@ pub(crate) static FLAGS: &[Flag] = &[
     Flag::new(Running, "running", "FILE|PROJECT|HOST:PORT,..", field!(running, TEXT)).help(
         "Test an already running cluster, given by its file, its compose file or project, or its client addresses. \
          Squall starts and stops nothing there except as --allow permits: see `squall explain running`"),
-    Flag::new(Nodes, "env", "KIND", field!(environment.ssh, IS_SSH)).help(
+    Flag::new(Nodes, "env", "local|ssh", field!(environment.ssh, IS_SSH)).help(
         "Environment of the nodes: `local` (namespaces on this machine, removed when the run ends), or `ssh`"),
     Flag::new(Nodes, "nodes", "N|HOST,..", field!(environment.nodes, TEXT)).alias("node-count").help(
         "Number of local nodes (1 to 100, 5 by default); or the ssh nodes, each as [user@]host[:port][/ip]. Give the \

@@ -115,7 +115,7 @@ impl TestSpec {
     }
 
     fn set(&mut self, flag: &Flag, text: &str) -> Result<(), SpecError> {
-        flag.set(self, text).map_err(|why| SpecError(format!("--{} {text}: {why}", flag.name)))
+        flag.set(self, text.as_ref()).map_err(|why| SpecError(format!("--{} {text}: {why}", flag.name)))
     }
 
     /// The flags that differ from their defaults, and those named in `always` if they have a value.

@@ -98,7 +98,7 @@ impl<S: Scope> FromArgMatches for SpecArgs<S> {
                 )));
             }
             for text in matches.get_raw(&flag.id()).into_iter().flatten().filter(|_| !is_overridden) {
-                flag.set(&mut spec, &text.to_string_lossy()).map_err(conflict)?;
+                flag.set(&mut spec, text).map_err(conflict)?;
             }
         }
         // Values from variables or `squall.toml` are no mistake: they may be meant for other runs. The nodes of a
