@@ -47,7 +47,8 @@ pub(crate) struct CheckArgs {
     #[arg(help_heading = INPUT, long, value_name = "FIELD=NAME,..", value_delimiter = ',', value_parser = parse_pair)]
     pub(crate) field: Vec<(String, String)>,
     /// Map a function name in the file to one that squall supports, as in `fetch=read`.
-    #[arg(help_heading = INPUT, long, value_name = "NAME=FUNCTION,..", value_delimiter = ',', value_parser = parse_pair)]
+    #[arg(help_heading = INPUT, long, value_name = "NAME=FUNCTION,..")]
+    #[arg(value_delimiter = ',', value_parser = parse_pair)]
     pub(crate) function: Vec<(String, String)>,
     /// Unit of the times in the files. By default nanoseconds, unless they are dates in another unit.
     #[arg(help_heading = INPUT, long, value_name = "UNIT")]

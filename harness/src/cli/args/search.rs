@@ -173,7 +173,8 @@ pub(crate) struct SuiteArgs {
     #[arg(long, short, value_name = "N", default_value_t = 2, value_parser = clap::value_parser!(u32).range(1..=64))]
     pub(crate) jobs: u32,
     /// Attempts to find each bug.
-    #[arg(help_heading = OF_REFKV, long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..))]
+    #[arg(help_heading = OF_REFKV, long, value_name = "N", default_value_t = 3)]
+    #[arg(value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) tries: u32,
     /// Run time of the clients in each test.
     #[arg(help_heading = OF_REFKV, long, value_name = "TIME", default_value = "30s", value_parser = parse_duration)]

@@ -282,7 +282,7 @@ fn help_shows_examples_and_the_exit_codes() {
     let folder = Folder::new();
     let help = folder.squall("--help").code(0).stdout;
     assert!(help.contains("Exit codes:") && help.contains("254 bad arguments"), "{help}");
-    let listed = help.split("Commands:").nth(1).unwrap().split("Options:").next().unwrap();
+    let listed = help.split("Test a system:").nth(1).unwrap().split("General:").next().unwrap();
     let names: Vec<&str> = listed
         .lines()
         .filter(|line| line.starts_with("  ") && !line.starts_with("   "))
