@@ -224,7 +224,7 @@ fn mistakes_are_explained_before_anything_runs() {
         assert!(said.stderr.contains(expected), "{said:#?}");
     }
     let said = folder.squall("test -t redis --running 127.0.0.1:1 --points --dry-run").code(254);
-    assert!(said.stderr.contains("do not work with --running"), "{said:#?}");
+    assert!(said.stderr.contains("does not support crash points"), "{said:#?}");
 }
 
 #[test]
