@@ -4,9 +4,12 @@ use clap::{Arg, Command};
 
 use crate::exit::Exit;
 
-/// The commands that the help lists, each with the general flags that have no effect on it.
+/// A command, with the general flags that have no effect on it.
+type Listed = (&'static str, &'static [&'static str]);
+
+/// The commands that the help lists, under their headings.
 #[rustfmt::skip]
-const COMMANDS: [(&str, &[(&str, &[&str])]); 5] = [
+const COMMANDS: [(&str, &[Listed]); 5] = [
     ("Test a system", &[("demo", &[]), ("test", &[]), ("hunt", &[]), ("suite", &[]), ("compare", &[])]),
     ("Understand a finding", &[
         ("rerun", &[]), ("shrink", &[]), ("logs", QUIET), ("ops", QUIET), ("points", QUIET), ("up", NO_OUTPUT),
