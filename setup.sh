@@ -12,6 +12,8 @@
 # minutes: `SQUALL_GUEST=1 .ci/test netem` asks for them.
 #
 # With `--schedulers` it also installs Slurm and etcd for `.ci/schedulers`; their services stay off.
+#
+# With `--cpython` it also installs CPython's own tests for `.ci/cpython`.
 set -eu
 
 programs="ip:iproute2 nft:nftables iptables:iptables"
@@ -23,6 +25,7 @@ for option in "$@"; do
     case "$option" in
     --all)
         programs="$programs etcd:etcd-server etcdctl:etcd-client python3:python3 redis-server:redis-server sqlite3:sqlite3 openssl:openssl"
+        programs="$programs mkfs.ext4:e2fsprogs"
         programs="$programs memcached:memcached nats-server:nats-server node:nodejs pytest:python3-pytest"
         programs="$programs ssh:openssh-client sshd:openssh-server sudo:sudo fish:fish tcsh:tcsh gdb:gdb tshark:tshark"
         # The tests of registries push their images with Docker.
@@ -46,8 +49,12 @@ for option in "$@"; do
         programs="$programs slurmctld:slurmctld slurmd:slurmd sbatch:slurm-client munged:munge"
         programs="$programs etcd:etcd-server openssl:openssl"
         ;;
+    --cpython)
+        /usr/bin/python3 -c 'import test.test_select' 2>/dev/null ||
+            need="$need libpython$(/usr/bin/python3 -c 'import sys; print("%d.%d" % sys.version_info[:2])')-testsuite"
+        ;;
     --unattended) sudo="sudo -n" ;;
-    *) echo "setup: unknown option $option; the options are --all, --heavy, --qemu, --schedulers and --unattended" >&2; exit 2 ;;
+    *) echo "setup: unknown option $option; the options are --all, --heavy, --qemu, --schedulers, --cpython and --unattended" >&2; exit 2 ;;
     esac
 done
 for pair in $programs; do

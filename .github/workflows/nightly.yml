@@ -132,6 +132,20 @@ jobs:
       - run: ./setup.sh --schedulers
       - run: cargo build --locked
       - run: .ci/schedulers target/debug/squall
+  # The simulators agree with Linux: the supervisor with the kernel, and the faulty disk with ext4.
+  simulators:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v6
+      - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
+      - run: ./setup.sh --cpython
+      - run: cargo build --locked
+      - run: .ci/cpython target/debug/squall
+      # Mounting an image needs root.
+      - run: |
+          SQUALL_LONG=$(date +%Y%m%d) CARGO_TARGET_X86_64_UNKNOWN_LINUX_GNU_RUNNER="sudo -E" \
+            cargo test --locked -p squall-faults --lib disk::tests::ext4 -- --nocapture
   # The linters can be installed, and each rejects a bad file.
   linters:
     runs-on: ubuntu-24.04

@@ -9,6 +9,7 @@
 
 mod calls;
 mod chance;
+mod file_times;
 mod network;
 mod processor;
 mod program;

@@ -1,6 +1,6 @@
 //! Replaces the sources of time and randomness that a program can use without a system call.
 
-use std::fs::OpenOptions;
+use std::fs::{self, OpenOptions};
 use std::os::unix::fs::FileExt as _;
 
 use anyhow::{Context as _, Result, ensure};
@@ -61,11 +61,16 @@ pub(crate) fn prepare(world: &mut World, vdso: &mut VirtualVdso, thread: Tid) ->
     let (command, process) = (thread.procfs().read("cmdline").unwrap_or_default(), world.process_of(thread));
     let path = command.split('\0').next().unwrap_or_default();
     process.program = path.rsplit('/').next().unwrap_or_default().to_owned();
+    process.is_squall =
+        fs::read_link(thread.procfs().path("exe")).ok() == fs::read_link("/proc/self/exe").ok();
     (process.clock_page, process.segv_action) = (clock_page, None);
     if process.host != CONTROLLER {
         process.role = Role::Target;
     } else {
         world.thread(thread).owed_ns += START_NS;
+    }
+    if !world.process_of(thread).is_squall {
+        world.file_times.advance(world.now_ns);
     }
     calls::show_time(world, thread);
     Ok(())

@@ -16,10 +16,11 @@ use squall_faults::simulated::Faults;
 use squall_node::agent::calls::Watched;
 
 use crate::chance::{self, Bytes, mix};
-use crate::network::{CONTROLLER, Host, Network};
+use crate::file_times::FileTimes;
+use crate::network::{CONTROLLER, Host, Network, SendContext};
 use crate::steps::Steps;
 use crate::sys;
-use crate::tracee::{Tid, bit};
+use crate::tracee::{Descriptor, Tid, bit};
 
 /// The shortest time from the event that wakes a thread of the target until the thread runs.
 const WAKE_NS: u64 = 5_000;
@@ -50,6 +51,7 @@ pub(crate) struct World {
     pub(crate) epoll: Rc<Epoll>,
     pub(crate) network: Network,
     pub(crate) faults: Faults,
+    pub(crate) file_times: FileTimes,
     pub(crate) steps: Steps,
     pub(crate) phase: Phase,
     /// The thread whose turn it is.
@@ -90,6 +92,10 @@ pub(crate) struct Process {
     pub(crate) host: Host,
     pub(crate) role: Role,
     pub(crate) program: String,
+    /// Whether its program is the supervisor's own.
+    pub(crate) is_squall: bool,
+    /// The remaining time and the interval of its armed timers of CPU time, by their signals.
+    pub(crate) cpu_timers: BTreeMap<Signal, [u64; 2]>,
     pub(crate) pidfd: OwnedFd,
     pub(crate) started_ns: u64,
     /// The address of the memory from which the process reads the virtual time.
@@ -118,6 +124,8 @@ impl Process {
             host: CONTROLLER,
             role: Role::Harness,
             program: String::new(),
+            is_squall: true,
+            cpu_timers: BTreeMap::new(),
             pidfd: sys::open_process(pid.0)?,
             started_ns: now_ns,
             clock_page: 0,
@@ -142,7 +150,7 @@ pub(crate) struct Thread {
     pub(crate) state: State,
     due: Option<Due>,
     /// Copies of the descriptors for which it waits.
-    watched: Vec<OwnedFd>,
+    watched: Vec<Rc<OwnedFd>>,
     /// Whether the thread became due to run while its process was paused.
     pub(crate) is_overdue: bool,
     /// Whether a signal may have become pending since this was last checked.
@@ -155,7 +163,10 @@ pub(crate) struct Thread {
     pub(crate) is_direct: bool,
     /// Whether it is about to repeat a call that it has tried without blocking.
     pub(crate) has_tried: bool,
-    pub(crate) partial_write: Option<PartialWrite>,
+    /// The progress of the call that it is about to repeat.
+    pub(crate) continued: Option<Progress>,
+    /// The calls that it must execute before its next intercepted one, each as a number and three arguments.
+    pub(crate) inserted_calls: VecDeque<[u64; 4]>,
     /// The registers with which it continues after the action of SIGSEGV has been installed again.
     pub(crate) after_repair: Option<Box<user_regs_struct>>,
     /// The answer to its last request to the supervisor, until it has been fetched.
@@ -168,12 +179,15 @@ impl Thread {
     }
 }
 
-/// A blocking write that the thread repeats until all of its bytes are written.
-#[derive(Clone, Copy)]
-pub(crate) struct PartialWrite {
-    pub(crate) address: u64,
-    pub(crate) length: u64,
-    pub(crate) written: u64,
+/// The state of a blocking call that acts on a file. As in Linux, the call stays with that file even if its descriptor
+/// is closed meanwhile.
+#[derive(Clone)]
+pub(crate) struct Progress {
+    /// A copy of the descriptor.
+    pub(crate) file: Rc<OwnedFd>,
+    pub(crate) kind: Descriptor,
+    /// The number of bytes that the call has transferred.
+    pub(crate) done: u64,
 }
 
 pub(crate) enum State {
@@ -195,6 +209,8 @@ pub(crate) struct Call {
     pub(crate) registers: user_regs_struct,
     /// The time from which its time-out counts.
     pub(crate) since_ns: u64,
+    /// `None` until it has waited for its file, or transferred a part of its bytes.
+    pub(crate) progress: Option<Progress>,
     /// Whether it has been evaluated before.
     pub(crate) has_waited: bool,
     /// Whether another thread has woken it from a futex.
@@ -285,6 +301,7 @@ impl World {
             network: Network::new(epoll.clone())?,
             epoll,
             faults: Faults::default(),
+            file_times: FileTimes::new(),
             steps: Steps::new(),
             phase: Phase::Recording,
             turn: None,
@@ -299,6 +316,12 @@ impl World {
 
     pub(crate) fn process_of(&mut self, thread: Tid) -> &mut Process {
         self.processes.get_mut(&self.threads[&thread].process).expect("a thread has a process")
+    }
+
+    /// Runs an operation of the network that may send segments.
+    pub(crate) fn on_network<T>(&mut self, act: impl FnOnce(&mut Network, &mut SendContext<'_>) -> T) -> T {
+        let World { now_ns, network, faults, steps, .. } = self;
+        act(network, &mut SendContext { now_ns: *now_ns, faults, steps })
     }
 
     pub(crate) fn threads_of(&self, process: Tid) -> impl Iterator<Item = Tid> {
@@ -328,7 +351,8 @@ impl World {
             owed_ns: 0,
             is_direct: false,
             has_tried: false,
-            partial_write: None,
+            continued: None,
+            inserted_calls: VecDeque::new(),
             after_repair: None,
             answer: Vec::new(),
         };
@@ -403,7 +427,11 @@ impl World {
     }
 
     /// Wakes a thread when one of these descriptors has one of its events.
-    pub(crate) fn watch(&mut self, thread: Tid, descriptors: Vec<(OwnedFd, EpollFlags)>) -> nix::Result<()> {
+    pub(crate) fn watch(
+        &mut self,
+        thread: Tid,
+        descriptors: Vec<(Rc<OwnedFd>, EpollFlags)>,
+    ) -> nix::Result<()> {
         for (descriptor, events) in descriptors {
             self.epoll.add(&descriptor, EpollEvent::new(events, THREAD_TOKEN | thread.0 as u64))?;
             self.thread(thread).watched.push(descriptor);

@@ -18,7 +18,7 @@ use squall_node::procfs;
 
 use crate::calls::{self, Next};
 use crate::chance::mix;
-use crate::network::{CONTROLLER, SendContext};
+use crate::network::CONTROLLER;
 use crate::processor::Processor;
 use crate::program::VirtualVdso;
 use crate::state::{Futex, Phase, Process, Role, State, THREAD_TOKEN, World};
@@ -109,8 +109,7 @@ impl Supervisor {
             }
             world.now_ns = next_ns.max(world.now_ns);
             if segment_ns == Some(next_ns) {
-                let World { now_ns, network, faults, steps, .. } = world;
-                network.perform_next_event(&mut SendContext { now_ns: *now_ns, faults, steps });
+                world.on_network(|network, around| network.perform_next_event(around));
             } else if let Some((_, timer)) = timer.filter(|it| it.0 == next_ns) {
                 world.expire(timer);
             } else if let Some((_, thread)) = turn {
@@ -137,9 +136,8 @@ impl Supervisor {
             if event.data() & THREAD_TOKEN != 0 {
                 self.world.wake(Tid(event.data() as i32));
             } else {
-                let World { now_ns, network, faults, steps, .. } = &mut self.world;
-                let around = &mut SendContext { now_ns: *now_ns, faults, steps };
-                network.serve(event.data() as usize, event.events(), around);
+                let id = event.data() as usize;
+                self.world.on_network(|network, around| network.serve(id, event.events(), around));
             }
         }
         // Serving a socket can make another ready, which must be noticed before the clock advances.
@@ -183,6 +181,9 @@ impl Supervisor {
             return Ok(());
         }
         self.world.stop_waiting(thread);
+        if !self.world.process_of(thread).is_squall {
+            self.world.file_times.advance(self.world.now_ns);
+        }
         self.world.turn = Some(thread);
         self.world.turn_began = (self.world.phase != Phase::Recording).then(sys::real_time);
         let mut next = match std::mem::replace(&mut self.world.thread(thread).state, State::Runnable) {
@@ -338,6 +339,7 @@ impl Supervisor {
                 host: parent.host,
                 role: parent.role,
                 is_observed: parent.is_observed,
+                is_squall: parent.is_squall,
                 clock_page: parent.clock_page,
                 syscall_instruction: parent.syscall_instruction,
                 segv_action: parent.segv_action,

@@ -2,10 +2,12 @@
 
 use std::os::fd::{AsRawFd, FromRawFd as _, OwnedFd};
 use std::os::unix::process::CommandExt as _;
+use std::path::Path;
 use std::process::Command;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use nix::NixPath as _;
 use nix::errno::Errno;
 use nix::libc;
 use nix::sys::personality::{self, Persona};
@@ -40,9 +42,14 @@ pub(crate) fn forbid_time_stamps(is_forbidden: bool) -> nix::Result<()> {
 
 /// The monotonic time, read by a system call instead of through the vDSO.
 pub(crate) fn real_time() -> Duration {
+    real_clock(libc::CLOCK_MONOTONIC)
+}
+
+/// The time of one of the machine's clocks, read by a system call.
+pub(crate) fn real_clock(clock: i32) -> Duration {
     let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
     // SAFETY: the structure lives on this stack for the call.
-    unsafe { libc::syscall(libc::SYS_clock_gettime, libc::CLOCK_MONOTONIC, &raw mut time) };
+    unsafe { libc::syscall(libc::SYS_clock_gettime, clock, &raw mut time) };
     Duration::new(time.tv_sec as u64, time.tv_nsec as u32)
 }
 
@@ -69,6 +76,38 @@ pub(crate) fn poll(descriptor: &impl AsRawFd, events: i16) -> i16 {
     // SAFETY: the structure lives on this stack for the call.
     while Errno::result(unsafe { libc::poll(&raw mut asked, 1, 0) }) == Err(Errno::EINTR) {}
     asked.revents
+}
+
+/// Sets a socket's option, given as its level and its number. The value must hold no address.
+pub(crate) fn set_option(socket: &OwnedFd, (level, option): (i32, i32), value: &[u8]) -> nix::Result<()> {
+    let (address, length) = (value.as_ptr().cast(), value.len() as u32);
+    // SAFETY: the kernel reads at most the slice.
+    Errno::result(unsafe { libc::setsockopt(socket.as_raw_fd(), level, option, address, length) }).map(drop)
+}
+
+/// Reads at most `room` bytes of a socket's option.
+pub(crate) fn get_option(socket: &OwnedFd, (level, option): (i32, i32), room: usize) -> nix::Result<Vec<u8>> {
+    // `SO_GET_FILTER` counts its room in instructions of 8 bytes.
+    let (mut value, mut length) = (vec![0_u8; 8 * room], room as u32);
+    let address = value.as_mut_ptr().cast();
+    // SAFETY: the kernel writes at most the vector, whose zeros are no address, and the length on this stack.
+    Errno::result(unsafe { libc::getsockopt(socket.as_raw_fd(), level, option, address, &raw mut length) })?;
+    value.truncate(room.min(length as usize));
+    Ok(value)
+}
+
+/// The type bits of a file's mode, and the major and minor number if it is a device. Uses only what the kernel has
+/// cached, so it sends no request to a FUSE server.
+pub(crate) fn cached_type(path: &Path) -> nix::Result<(u32, [u32; 2])> {
+    const DONT_SYNC: i32 = 0x4000;
+    const TYPE: u32 = 1;
+    // The words of `struct statx`.
+    let mut words = [0_u32; 64];
+    // SAFETY: the path and the array, which has the size of the structure, live on this stack for the call.
+    let result = path.with_nix_path(|path| unsafe {
+        libc::syscall(libc::SYS_statx, libc::AT_FDCWD, path.as_ptr(), DONT_SYNC, TYPE, &raw mut words)
+    })?;
+    Errno::result(result).map(|_| (words[7] & libc::S_IFMT, [words[32], words[33]]))
 }
 
 fn owned(result: libc::c_long) -> nix::Result<OwnedFd> {

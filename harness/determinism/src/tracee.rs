@@ -1,6 +1,7 @@
 //! Access to a stopped thread: its registers, its memory, and its entries in `/proc`.
 
 use std::fs;
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::io::{IoSlice, IoSliceMut};
 
 use nix::errno::Errno;
@@ -9,6 +10,11 @@ use nix::sys::ptrace;
 use nix::sys::uio::{RemoteIoVec, process_vm_readv, process_vm_writev};
 use nix::unistd::Pid;
 use squall_node::procfs::{Fields, Process};
+
+use crate::sys;
+
+/// The major and minor number of `/dev/fuse`.
+const FUSE_DEVICE: [u32; 2] = [10, 229];
 
 /// The id of a traced thread in the supervisor's pid namespace. A process has the id of its first thread.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -19,8 +25,8 @@ pub(crate) struct Tid(pub(crate) i32);
 pub(crate) enum Descriptor {
     /// A socket with this inode number.
     Socket(u64),
-    /// A pipe, an eventfd, an epoll instance or another file without a name.
-    Pollable,
+    /// A pipe, a terminal, an eventfd or another file that can be waited for, with a hash of its name.
+    Pollable(u64),
     /// `/dev/random` or `/dev/urandom`.
     Random,
     /// A file that is always ready.
@@ -109,18 +115,24 @@ impl Tid {
         self.write(address, &Vec::from_iter(words.iter().flat_map(|word| word.to_ne_bytes())))
     }
 
-    /// Classifies a descriptor by its name. Opening or closing a copy of it instead would send a request to a FUSE
-    /// server, which cannot answer while the supervisor waits.
+    /// Classifies a descriptor by its name and its cached type. Opening or closing a copy of it instead would send a
+    /// request to a FUSE server, which cannot answer while the supervisor waits.
     pub(crate) fn descriptor(self, number: i32) -> nix::Result<Descriptor> {
-        let link =
-            fs::read_link(Process::of(self.0).path(format_args!("fd/{number}"))).map_err(|_| Errno::EBADF)?;
+        let path = Process::of(self.0).path(format_args!("fd/{number}"));
+        let link = fs::read_link(&path).map_err(|_| Errno::EBADF)?;
         let name = link.to_string_lossy();
         let inode = name.strip_prefix("socket:[").and_then(|rest| rest.trim_end_matches(']').parse().ok());
+        let pollable = || Descriptor::Pollable(BuildHasherDefault::<DefaultHasher>::new().hash_one(&link));
         Ok(match inode {
             Some(inode) => Descriptor::Socket(inode),
-            None if !name.starts_with('/') => Descriptor::Pollable,
-            None if name.ends_with("/dev/urandom") || name.ends_with("/dev/random") => Descriptor::Random,
-            None => Descriptor::File,
+            None if !name.starts_with('/') => pollable(),
+            // The devices with the major number 1 never block. Of them, 8 is `random` and 9 is `urandom`.
+            None => match sys::cached_type(&path) {
+                Ok((libc::S_IFCHR, [1, 8 | 9])) => Descriptor::Random,
+                Ok((libc::S_IFCHR, [1, _] | FUSE_DEVICE)) => Descriptor::File,
+                Ok((libc::S_IFCHR | libc::S_IFIFO, _)) => pollable(),
+                _ => Descriptor::File,
+            },
         })
     }
 

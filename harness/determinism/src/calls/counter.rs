@@ -45,7 +45,7 @@ pub(crate) fn read_counter(world: &mut World, thread: Tid) -> Option<Next> {
         world.thread(thread).after_repair = Some(registers.into());
         return Some(Next::Resume);
     }
-    let delay_ns = polling_delay_ns(world.thread(thread));
+    let delay_ns = polling_delay_ns(world, thread);
     if delay_ns == 0 {
         return Some(Next::Resume);
     }

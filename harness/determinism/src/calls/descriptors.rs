@@ -1,6 +1,7 @@
 //! Waits for descriptors: `poll`, `select` and `epoll_wait`.
 
 use std::os::fd::{AsRawFd as _, OwnedFd};
+use std::rc::Rc;
 
 use nix::errno::Errno;
 use nix::fcntl::{FcntlArg, fcntl};
@@ -12,7 +13,7 @@ use nix::sys::time::TimeValLike as _;
 
 use super::time::{deadline, read_time, split};
 use super::{Entry, Handled, Interruption, Next, Outcome, Then, Wait, entries, unsupported};
-use crate::state::{Call, World};
+use crate::state::{Call, Progress, World};
 use crate::sys;
 use crate::tracee::{Descriptor, Tid};
 
@@ -34,6 +35,24 @@ pub(super) fn copy(world: &mut World, thread: Tid, number: i32) -> nix::Result<O
     sys::copy_descriptor(&world.process_of(thread).pidfd, number)
 }
 
+/// The kind of the file on which a call acts: that of its first argument when it began.
+pub(super) fn kind_of(call: &Call) -> nix::Result<Descriptor> {
+    call.progress.as_ref().map_or_else(|| call.thread.descriptor(call.args()[0] as i32), |it| Ok(it.kind))
+}
+
+/// The file on which a call acts, and the call's progress. `kind` is the result of [`kind_of`].
+pub(super) fn progress_of(world: &mut World, call: &Call, kind: Descriptor) -> nix::Result<Progress> {
+    match &call.progress {
+        Some(progress) => Ok(progress.clone()),
+        None => Ok(Progress { file: copy(world, call.thread, call.args()[0] as i32)?.into(), kind, done: 0 }),
+    }
+}
+
+/// Whether the descriptor of a call was closed while the call waited. Its number may now be that of another file.
+pub(super) fn is_detached(call: &Call) -> bool {
+    call.progress.as_ref().is_some_and(|it| call.thread.descriptor(call.args()[0] as i32) != Ok(it.kind))
+}
+
 /// Replaces a call that creates a descriptor by one that creates a Unix socket, and passes a copy of that to `adopt`.
 pub(super) fn create_stand_in(
     call: &Call,
@@ -50,9 +69,14 @@ pub(super) fn create_stand_in(
         thread.set_registers(user_regs_struct { rax, ..entry });
         Next::Resume
     };
+    Outcome::Execute(stand_in_registers(entry, flags).into(), Then::new(finish))
+}
+
+/// The registers of a call that creates a Unix socket.
+pub(super) fn stand_in_registers(entry: user_regs_struct, flags: u64) -> user_regs_struct {
     let (orig_rax, rdi) = (libc::SYS_socket as u64, libc::AF_UNIX as u64);
     let rsi = libc::SOCK_STREAM as u64 | flags & CREATION_FLAGS;
-    Outcome::Execute(user_regs_struct { orig_rax, rdi, rsi, rdx: 0, ..entry }.into(), Then::new(finish))
+    user_regs_struct { orig_rax, rdi, rsi, rdx: 0, ..entry }
 }
 
 /// Discards the bytes that the supervisor wrote to make a program's substitute Unix socket readable.
@@ -76,9 +100,10 @@ pub(super) fn ready(descriptor: &OwnedFd, events: PollFlags) -> PollFlags {
 pub(super) fn wait_for(
     world: &World,
     call: &Call,
-    descriptor: OwnedFd,
+    progress: &Progress,
     events: PollFlags,
 ) -> nix::Result<Option<Wait>> {
+    let descriptor = progress.file.clone();
     if !ready(&descriptor, events).is_empty() {
         return Ok(None);
     }
@@ -91,7 +116,14 @@ pub(super) fn wait_for(
     if is_over {
         return Err(Errno::EAGAIN);
     }
-    Ok(Some(Wait { until_ns, descriptors: vec![(descriptor, for_epoll(events))], ..Wait::default() }))
+    // The interruption is emulated, because the kernel cannot execute every call on a substitute Unix socket.
+    let interruption = match (progress.done, until_ns) {
+        (0, None) => Interruption::Restartable,
+        (0, Some(_)) => Interruption::Fails { remaining_at: 0 },
+        (done, _) => Interruption::Returns(done),
+    };
+    let (descriptors, progress) = (vec![(descriptor, for_epoll(events))], Some(progress.clone()));
+    Ok(Some(Wait { until_ns, descriptors, progress, interruption, ..Wait::default() }))
 }
 
 /// Converts `poll` flags to `epoll` flags, which have the same numeric values.
@@ -108,7 +140,7 @@ fn poll_all(world: &mut World, thread: Tid, asked: &[(i32, PollFlags)]) -> (Vec<
         Ok(_) => copy(world, thread, number).map_or(PollFlags::POLLNVAL, |descriptor| {
             let happened = ready(&descriptor, events);
             if happened.is_empty() {
-                wait.descriptors.push((descriptor, for_epoll(events)));
+                wait.descriptors.push((descriptor.into(), for_epoll(events)));
             }
             happened
         }),
@@ -216,7 +248,7 @@ fn epoll_wait(world: &mut World, call: &Call) -> Handled {
         (until_ns, false) => Outcome::Wait(Wait {
             until_ns,
             mask,
-            descriptors: vec![(descriptor, EpollFlags::EPOLLIN)],
+            descriptors: vec![(Rc::new(descriptor), EpollFlags::EPOLLIN)],
             ..Wait::default()
         }),
     })

@@ -5,8 +5,11 @@
 
 mod counter;
 mod descriptors;
+mod files;
 mod futex;
+mod harmless;
 mod notifiers;
+mod options;
 mod processes;
 mod requests;
 mod sockets;
@@ -14,6 +17,7 @@ mod time;
 mod transfers;
 
 use std::os::fd::OwnedFd;
+use std::rc::Rc;
 use std::sync::LazyLock;
 use std::time::Duration;
 
@@ -25,7 +29,7 @@ use squall_node::agent::calls::{Test, Watched, tracing_filter};
 pub(crate) use self::counter::read_counter;
 use self::time::BOOTED_NS;
 pub(crate) use self::time::{CLOCK_WORDS, show_time};
-use crate::state::{Call, Futex, FutexWaiter, Role, State, Thread, World};
+use crate::state::{Call, Futex, FutexWaiter, Process, Progress, Role, State, World};
 use crate::sys;
 use crate::tracee::Tid;
 
@@ -42,6 +46,9 @@ const SYSCALL_BYTES: u64 = 2;
 
 /// The kernel's internal error for an interrupted call. The signal's action then decides whether the call restarts.
 const ERESTARTSYS: i64 = 512;
+
+/// The calls that make data durable, but that the kernel does not pass on to a FUSE server.
+const SYNCS: [i64; 2] = [libc::SYS_sync, libc::SYS_syncfs];
 
 /// A handler's decision. An error makes the call fail with it.
 enum Outcome {
@@ -64,7 +71,9 @@ type Handled = nix::Result<Outcome>;
 #[derive(Default)]
 struct Wait {
     until_ns: Option<u64>,
-    descriptors: Vec<(OwnedFd, EpollFlags)>,
+    descriptors: Vec<(Rc<OwnedFd>, EpollFlags)>,
+    /// The file with which the call stays, if it acts on one.
+    progress: Option<Progress>,
     futex: Option<(Futex, u32)>,
     /// The signal mask that the call installs while it waits.
     mask: Option<u64>,
@@ -83,6 +92,8 @@ enum Interruption {
     Restartable,
     /// The call fails with EINTR, and stores the remaining time at this address unless it is null.
     Fails { remaining_at: u64 },
+    /// The call returns the number of bytes that it has transferred so far.
+    Returns(u64),
     /// The wait goes on.
     None,
 }
@@ -145,7 +156,9 @@ static ENTRIES: LazyLock<Vec<Option<&Entry>>> = LazyLock::new(|| {
         descriptors::CALLS,
         transfers::CALLS,
         futex::CALLS,
+        harmless::CALLS,
         notifiers::CALLS,
+        options::CALLS,
         processes::CALLS,
         requests::CALLS,
         sockets::CALLS,
@@ -162,7 +175,8 @@ pub(crate) fn filter(points: &[Watched]) -> Vec<libc::sock_filter> {
         number,
         tests: Vec::from_iter((number == libc::SYS_rt_sigaction).then(only_segv)),
     });
-    tracing_filter(&Vec::from_iter(simulated.chain(points.iter().cloned())))
+    let watched = simulated.chain(points.iter().cloned()).chain(SYNCS.map(Watched::every));
+    tracing_filter(&Vec::from_iter(watched), harmless::NUMBERS)
 }
 
 /// Looks up the handler of a call. `None` for a call that is not simulated, such as one that is only a crash point.
@@ -173,18 +187,26 @@ fn entry(call: &Call) -> Option<&'static Entry> {
 /// Handles a thread that has stopped at the entry of a call.
 pub(crate) fn enter(world: &mut World, id: Tid) -> Next {
     let Ok(registers) = id.registers() else { return Next::Resume };
-    let (since_ns, has_waited, is_woken) = (world.now_ns, false, false);
+    if let Some(inserted) = world.thread(id).inserted_calls.pop_front() {
+        return execute_first(id, inserted, registers);
+    }
+    let (since_ns, progress) = (world.now_ns, world.thread(id).continued.take());
+    let (has_waited, is_woken, awaits_agent) = (false, false, false);
     let mut call =
-        Box::new(Call { thread: id, registers, since_ns, has_waited, is_woken, awaits_agent: false });
-    call.awaits_agent = world.process_of(id).is_observed
-        && world.points.iter().any(|point| point.matches(call.number(), &call.args()));
+        Box::new(Call { thread: id, registers, since_ns, progress, has_waited, is_woken, awaits_agent });
+    // The number of these calls depends on caches such as Python's, so they must not take virtual time.
+    if let Some(next) = files::stat(world, &call) {
+        return next;
+    }
+    call.awaits_agent = concerns_agent(world, &call);
     if world.process_of(id).role == Role::Device || world.thread(id).is_direct {
         const NEVER_WAIT: [i64; 3] = [libc::SYS_clock_gettime, libc::SYS_getrandom, libc::SYS_prctl];
         return if NEVER_WAIT.contains(&call.number()) { evaluate(world, call) } else { Next::Resume };
     }
+    world.on_network(|network, around| network.follow_write(around));
     let judged = world.turn_began.map(|began| sys::real_time() - began);
+    let polling_ns = polling_delay_ns(world, id);
     let thread = world.thread(id);
-    let polling_ns = polling_delay_ns(thread);
     let delay_ns = match judged {
         Some(turn) if turn > JUDGING_TURN => turn.as_nanos() as u64,
         Some(_) => 0,
@@ -199,10 +221,33 @@ pub(crate) fn enter(world: &mut World, id: Tid) -> Next {
     Next::Yield
 }
 
+/// Whether the node's agent must see a call: a crash point, or a sync for its faulty disk.
+fn concerns_agent(world: &mut World, call: &Call) -> bool {
+    let &mut Process { is_observed, role, host, .. } = world.process_of(call.thread);
+    let is_point = || world.points.iter().any(|point| point.matches(call.number(), &call.args()));
+    is_observed && call.progress.is_none() && is_point()
+        || role == Role::Target && SYNCS.contains(&call.number()) && world.observers.contains_key(&host)
+}
+
+/// Makes a thread execute another call, given as its number and three arguments, and then the one that it has entered.
+fn execute_first(thread: Tid, [orig_rax, rdi, rsi, rdx]: [u64; 4], entry: user_regs_struct) -> Next {
+    thread.set_registers(user_regs_struct { orig_rax, rdi, rsi, rdx, ..entry });
+    Next::Return(Then::new(move |_, thread, _| {
+        thread.set_registers(restarted(entry));
+        Next::Resume
+    }))
+}
+
 /// Counts a call of a thread, and returns the time that it takes: see [`FREE_CALLS`].
-fn polling_delay_ns(thread: &mut Thread) -> u64 {
+fn polling_delay_ns(world: &mut World, id: Tid) -> u64 {
+    let thread = world.thread(id);
     thread.calls += 1;
-    if thread.calls > FREE_CALLS { CALL_NS_MAX.min(5 * thread.calls) } else { 0 }
+    if thread.calls <= FREE_CALLS {
+        return 0;
+    }
+    let delay_ns = CALL_NS_MAX.min(5 * thread.calls);
+    time::charge(world, id, delay_ns);
+    delay_ns
 }
 
 /// Decides whether a call returns or waits.
@@ -218,7 +263,11 @@ pub(crate) fn evaluate(world: &mut World, call: Box<Call>) -> Next {
         requests::forward(world, call);
         return Next::Yield;
     }
-    let Some(entry) = entry(&call) else { return Next::Resume };
+    let entry = match entry(&call) {
+        Some(entry) => entry,
+        None if harmless::NUMBERS.contains(&call.number()) => return Next::Resume,
+        None => &Entry { number: 0, name: "unknown", handler: harmless::unknown },
+    };
     if call.has_waited {
         world.thread(thread).calls = 0;
     }
@@ -279,6 +328,7 @@ fn begin_wait(world: &mut World, mut call: Box<Call>, wait: Wait, name: &str) ->
                 let _ = thread.write_words(remaining_at, &time::split(remaining_ns, 1));
                 return skip(&call, -(Errno::EINTR as i64));
             }
+            Interruption::Returns(done) => return skip(&call, done as i64),
             Interruption::None => {}
         }
     }
@@ -286,6 +336,7 @@ fn begin_wait(world: &mut World, mut call: Box<Call>, wait: Wait, name: &str) ->
         world.stop_waiting(thread);
         return skip(&call, -(errno as i64));
     }
+    call.progress = wait.progress.or(call.progress.take());
     world.futex_waiters.extend(wait.futex.map(|(futex, bits)| FutexWaiter { thread, futex, bits }));
     if let Some(until_ns) = wait.until_ns {
         world.wake_at(thread, until_ns);
@@ -299,10 +350,14 @@ fn begin_wait(world: &mut World, mut call: Box<Call>, wait: Wait, name: &str) ->
 
 /// Fails a call that needs a feature which is not simulated, and tells the user.
 fn unsupported(world: &mut World, call: &Call, feature: &str) -> Handled {
+    refuse(world, call, feature, Errno::ENOSYS)
+}
+
+fn refuse(world: &mut World, call: &Call, feature: &str, errno: Errno) -> Handled {
     let program = &world.process_of(call.thread).program;
     let warning = format!(
-        "{program} asked for {feature}, which deterministic runs do not support: the call failed with ENOSYS."
+        "{program} asked for {feature}, which deterministic runs do not support: the call failed with {errno:?}."
     );
     world.warnings.insert(warning);
-    Err(Errno::ENOSYS)
+    Err(errno)
 }

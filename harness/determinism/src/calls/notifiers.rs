@@ -3,16 +3,14 @@
 //! The kernel's timerfd runs on the real clock, and its signalfd is ready for the process that polls it, which would be
 //! the supervisor. So both are Unix sockets, to which the supervisor writes.
 
-use std::os::fd::OwnedFd;
-
 use nix::errno::Errno;
 use nix::libc::{self, user_regs_struct};
 use nix::poll::PollFlags;
 
-use super::descriptors::{blocks, copy, create_stand_in, drain, wait_for};
+use super::descriptors::{blocks, create_stand_in, drain, progress_of, wait_for};
 use super::time::{read_time, split, when_clock_shows};
 use super::{Entry, Handled, Next, Outcome, Then, entries};
-use crate::state::{Call, Notifier, Reports, World};
+use crate::state::{Call, Notifier, Progress, Reports, World};
 use crate::tracee::{Descriptor, Tid};
 
 /// The length of `signalfd_siginfo`, and of `siginfo_t`.
@@ -22,7 +20,7 @@ pub(super) const CALLS: &[Entry] = entries! {
     SYS_timerfd_create => |_, call| Ok(create(call, call.args()[1], Reports::Timer { clock: call.args()[0] as i32 })),
     SYS_timerfd_settime => set_timer,
     SYS_timerfd_gettime => get_timer,
-    SYS_signalfd4 => signalfd,
+    SYS_signalfd | SYS_signalfd4 => signalfd,
 };
 
 /// Reads from the notifier with this inode number.
@@ -39,8 +37,8 @@ pub(super) fn read(world: &mut World, call: &Call, inode: u64) -> Handled {
         Reports::Timer { .. } if expirations > 0 => {
             call.thread.write_words(buffer, &[expirations]).map(|()| Outcome::Return(least as i64))
         }
-        _ if blocks(&theirs)? => {
-            wait_for(world, call, theirs, PollFlags::POLLIN)?.map(Outcome::Wait).ok_or(Errno::EAGAIN)
+        _ if blocks(&theirs.file)? => {
+            wait_for(world, call, &theirs, PollFlags::POLLIN)?.map(Outcome::Wait).ok_or(Errno::EAGAIN)
         }
         _ => Err(Errno::EAGAIN),
     }
@@ -66,10 +64,10 @@ fn find(world: &World, call: &Call) -> nix::Result<(u64, Reports)> {
 }
 
 /// Resets a timerfd or signalfd, the call's first argument, by discarding the bytes that the supervisor wrote to it.
-fn clear(world: &mut World, call: &Call, inode: u64) -> nix::Result<OwnedFd> {
+fn clear(world: &mut World, call: &Call, inode: u64) -> nix::Result<Progress> {
     world.notifiers.entry(inode).and_modify(|notifier| notifier.expirations = 0);
-    let theirs = copy(world, call.thread, call.args()[0] as i32)?;
-    drain(&theirs);
+    let theirs = progress_of(world, call, Descriptor::Socket(inode))?;
+    drain(&theirs.file);
     Ok(theirs)
 }
 
@@ -102,6 +100,7 @@ fn get_timer(world: &mut World, call: &Call) -> Handled {
 
 fn signalfd(world: &mut World, call: &Call) -> Handled {
     let [number, mask_at, _, flags, ..] = call.args();
+    let flags = if call.number() == libc::SYS_signalfd4 { flags } else { 0 };
     let [mask] = call.thread.read_words(mask_at)?;
     if number as i32 == -1 {
         return Ok(create(call, flags, Reports::Signals { mask }));

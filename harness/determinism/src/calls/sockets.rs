@@ -1,16 +1,20 @@
-//! The calls that create, address and configure TCP sockets. Reads and writes go to the Unix socket that stands for a
+//! The calls that create, address and connect TCP sockets. Reads and writes go to the Unix socket that stands for a
 //! TCP socket: see [`network`](crate::network).
 
 use std::net::{IpAddr, SocketAddr};
 
 use nix::errno::Errno;
-use nix::libc;
+use nix::libc::{self, user_regs_struct};
 use nix::poll::PollFlags;
+use nix::sys::socket::{getsockopt, sockopt};
 
-use super::descriptors::{CREATION_FLAGS, blocks, copy, create_stand_in, drain, ready, wait_for};
-use super::{Entry, Handled, Interruption, Outcome, Wait, entries};
+use super::descriptors::{
+    CREATION_FLAGS, blocks, copy, create_stand_in, drain, is_detached, kind_of, progress_of, ready,
+    stand_in_registers, wait_for,
+};
+use super::{Entry, Handled, Next, Outcome, Then, entries, restarted};
 use crate::chance::mix;
-use crate::network::{SendContext, SocketId, Stage, wildcard};
+use crate::network::{SocketId, Stage, wildcard};
 use crate::state::{Call, World};
 use crate::tracee::{Descriptor, Tid};
 
@@ -21,21 +25,22 @@ pub(super) const CALLS: &[Entry] = entries! {
     SYS_accept | SYS_accept4 => accept,
     SYS_connect => |world, call| on_socket(world, call, connect),
     SYS_getsockname | SYS_getpeername => |world, call| on_socket(world, call, name),
-    SYS_setsockopt => |world, call| on_socket(world, call, set_option),
-    SYS_getsockopt => |world, call| on_socket(world, call, get_option),
+    SYS_shutdown => |world, call| on_socket(world, call, shutdown),
 };
 
-/// The simulated TCP socket that a call's first argument refers to. `None` for other descriptors.
-fn find(world: &World, call: &Call) -> nix::Result<Option<SocketId>> {
-    Ok(match call.thread.descriptor(call.args()[0] as i32)? {
-        Descriptor::Socket(inode) => world.network.find(inode),
-        _ => None,
-    })
+/// The simulated TCP socket behind a descriptor. `None` for other descriptors.
+pub(super) fn find(world: &World, kind: Descriptor) -> Option<SocketId> {
+    let Descriptor::Socket(inode) = kind else { return None };
+    world.network.find(inode)
 }
 
 /// Runs `handler` for a TCP socket, and leaves other descriptors to the kernel.
-fn on_socket(world: &mut World, call: &Call, handler: fn(&mut World, &Call, SocketId) -> Handled) -> Handled {
-    find(world, call)?.map_or(Ok(Outcome::Pass), |id| handler(world, call, id))
+pub(super) fn on_socket(
+    world: &mut World,
+    call: &Call,
+    handler: fn(&mut World, &Call, SocketId) -> Handled,
+) -> Handled {
+    find(world, kind_of(call)?).map_or(Ok(Outcome::Pass), |id| handler(world, call, id))
 }
 
 /// Replaces a call by one that creates the descriptor of this socket.
@@ -74,7 +79,7 @@ fn read_address(call: &Call) -> nix::Result<SocketAddr> {
 }
 
 /// Writes a value and its length to the program's memory, truncating the value to the buffer as socket calls do.
-fn write_sized(thread: Tid, [address, length_at]: [u64; 2], value: &[u8]) -> nix::Result<()> {
+pub(super) fn write_sized(thread: Tid, [address, length_at]: [u64; 2], value: &[u8]) -> nix::Result<()> {
     let room = usize::try_from(thread.read_int(length_at)?).map_err(|_| Errno::EINVAL)?;
     thread.write(address, &value[..value.len().min(room)])?;
     thread.write(length_at, &(value.len() as u32).to_ne_bytes())
@@ -92,8 +97,11 @@ fn write_address(call: &Call, address: SocketAddr, is_ipv6: bool) -> nix::Result
 }
 
 fn bind(world: &mut World, call: &Call) -> Handled {
-    if let Some(id) = find(world, call)? {
-        return world.network.bind(id, read_address(call)?).map(|()| Outcome::Return(0));
+    if let Some(id) = find(world, kind_of(call)?) {
+        let address = read_address(call)?;
+        return world
+            .on_network(|network, around| network.bind(id, address, around))
+            .map(|()| Outcome::Return(0));
     }
     if let Some(address) = read_address(call).ok().filter(|address| address.port() != 0) {
         let (program, port) = (&world.process_of(call.thread).program, address.port());
@@ -105,29 +113,42 @@ fn bind(world: &mut World, call: &Call) -> Handled {
     Ok(Outcome::Pass)
 }
 
-fn listen(world: &mut World, _: &Call, id: SocketId) -> Handled {
-    world.network.listen(id).map(|()| Outcome::Return(0))
+fn listen(world: &mut World, call: &Call, id: SocketId) -> Handled {
+    let theirs = copy(world, call.thread, call.args()[0] as i32)?;
+    world.on_network(|network, around| network.listen(id, &theirs, around)).map(|()| Outcome::Return(0))
+}
+
+fn shutdown(world: &mut World, _: &Call, id: SocketId) -> Handled {
+    if matches!(world.network.sockets[id].stage, Stage::New | Stage::Closed) {
+        return Err(Errno::ENOTCONN);
+    }
+    world.network.note_write(id);
+    Ok(Outcome::Pass)
 }
 
 fn accept(world: &mut World, call: &Call) -> Handled {
-    let [number, address, _, flags, ..] = call.args();
-    let (listener, theirs) = (find(world, call)?, copy(world, call.thread, number as i32)?);
+    let ([_, address, _, flags, ..], kind @ Descriptor::Socket(_)) = (call.args(), kind_of(call)?) else {
+        return Err(Errno::ENOTSOCK);
+    };
+    let (listener, theirs) = (find(world, kind), progress_of(world, call, kind)?);
     let accepted = match listener.map(|id| &mut world.network.sockets[id].stage) {
         Some(Stage::Listening(waiting)) => waiting.pop_front(),
         Some(_) => return Err(Errno::EINVAL),
         None => None,
     };
     let (Some(listener), Some(id)) = (listener, accepted) else {
-        let is_readable = !ready(&theirs, PollFlags::POLLIN).is_empty();
+        let is_readable = !ready(&theirs.file, PollFlags::POLLIN).is_empty();
         return match listener {
             // No connection is waiting, so the listener is readable only because the program has shut it down.
             Some(_) if is_readable => Err(Errno::EINVAL),
-            None if is_readable || !blocks(&theirs)? => Ok(Outcome::Pass),
-            Some(_) if !blocks(&theirs)? => Err(Errno::EAGAIN),
-            _ => wait_for(world, call, theirs, PollFlags::POLLIN)?.map(restartable).ok_or(Errno::EAGAIN),
+            None if is_readable && is_detached(call) => Err(Errno::EBADF),
+            None if is_readable || !blocks(&theirs.file)? => Ok(Outcome::Pass),
+            None if getsockopt(&theirs.file, sockopt::AcceptConn) == Ok(false) => Ok(Outcome::Pass),
+            Some(_) if !blocks(&theirs.file)? => Err(Errno::EAGAIN),
+            _ => wait_for(world, call, &theirs, PollFlags::POLLIN)?.map(Outcome::Wait).ok_or(Errno::EAGAIN),
         };
     };
-    drain(&theirs);
+    drain(&theirs.file);
     world.network.announce(listener);
     let socket = &world.network.sockets[id];
     if socket.stage == Stage::Closed {
@@ -140,86 +161,56 @@ fn accept(world: &mut World, call: &Call) -> Handled {
     Ok(create_descriptor(call, if call.number() == libc::SYS_accept4 { flags } else { 0 }, id))
 }
 
-/// A wait whose interruption by a signal is emulated: the kernel cannot execute this call on the substitute Unix
-/// socket.
-fn restartable(wait: Wait) -> Outcome {
-    Outcome::Wait(Wait { interruption: Interruption::Restartable, ..wait })
+fn connect(world: &mut World, call: &Call, id: SocketId) -> Handled {
+    let theirs = progress_of(world, call, kind_of(call)?)?;
+    let (is_first, blocks) = (world.network.sockets[id].stage == Stage::New, blocks(&theirs.file)?);
+    if is_first {
+        let address = read_address(call)?;
+        world.on_network(|network, around| network.connect(id, &theirs.file, address, around))?;
+    }
+    let socket = &mut world.network.sockets[id];
+    match socket.stage {
+        _ if is_first && !blocks => Err(Errno::EINPROGRESS),
+        Stage::Connecting(_) if !blocks => Err(Errno::EALREADY),
+        Stage::Connecting(_) => {
+            let wait = wait_for(world, call, &theirs, PollFlags::POLLOUT).map_err(|_| Errno::EINPROGRESS)?;
+            wait.map(Outcome::Wait).ok_or(Errno::ECONNABORTED)
+        }
+        Stage::Connected if std::mem::take(&mut socket.owes_connect_result) => Ok(Outcome::Return(0)),
+        Stage::Closed if std::mem::take(&mut socket.owes_connect_result) => {
+            socket.may_connect_again = true;
+            Err(socket.error.take().unwrap_or(Errno::ECONNABORTED))
+        }
+        Stage::Closed if socket.may_connect_again => connect_again(call, id),
+        _ => Err(Errno::EISCONN),
+    }
 }
 
-fn connect(world: &mut World, call: &Call, id: SocketId) -> Handled {
-    let theirs = copy(world, call.thread, call.args()[0] as i32)?;
-    let World { now_ns, network, faults, steps, .. } = world;
-    let pending = match network.sockets[id].stage {
-        Stage::New => {
-            network.connect(
-                id,
-                &theirs,
-                read_address(call)?,
-                &mut SendContext { now_ns: *now_ns, faults, steps },
-            )?;
-            Errno::EINPROGRESS
+/// Replaces the Unix socket of a failed connection, which has hung up for good, and then repeats the `connect` call.
+fn connect_again(call: &Call, old: SocketId) -> Handled {
+    let (entry, number) = (call.registers, call.args()[0]);
+    let info = call.thread.procfs().fields(&format!("fdinfo/{}", number as i32)).ok_or(Errno::EBADF)?;
+    let flags = info.text("flags").and_then(|flags| u64::from_str_radix(flags.trim(), 8).ok()).unwrap_or(0);
+    let finish = move |world: &mut World, thread: Tid, returned: user_regs_struct| {
+        let (fresh, id) = (returned.rax, world.network.renew(old));
+        if copy(world, thread, fresh as i32).and_then(|theirs| world.network.attach(id, &theirs)).is_err() {
+            thread.set_registers(user_regs_struct { rax: -(Errno::ENOBUFS as i64) as u64, ..entry });
+            return Next::Resume;
         }
-        Stage::Connecting(_) => Errno::EALREADY,
-        Stage::Connected if network.sockets[id].owes_connect_result => {
-            network.sockets[id].owes_connect_result = false;
-            return Ok(Outcome::Return(0));
-        }
-        Stage::Connected | Stage::Listening(_) => return Err(Errno::EISCONN),
-        Stage::Closed => return Err(network.sockets[id].error.take().unwrap_or(Errno::ECONNABORTED)),
+        let duplicate = [libc::SYS_dup3 as u64, fresh, number, flags & libc::O_CLOEXEC as u64];
+        world.thread(thread).inserted_calls.extend([duplicate, [libc::SYS_close as u64, fresh, 0, 0]]);
+        thread.set_registers(restarted(entry));
+        Next::Resume
     };
-    if !blocks(&theirs)? {
-        return Err(pending);
-    }
-    match wait_for(world, call, theirs, PollFlags::POLLOUT).map_err(|_| pending)? {
-        Some(wait) => Ok(restartable(wait)),
-        None => Err(world.network.sockets[id].error.take().unwrap_or(Errno::ECONNABORTED)),
-    }
+    Ok(Outcome::Execute(stand_in_registers(entry, flags).into(), Then::new(finish)))
 }
 
 fn name(world: &mut World, call: &Call, id: SocketId) -> Handled {
     let socket = &world.network.sockets[id];
     let address = match call.number() {
         libc::SYS_getsockname => socket.local.unwrap_or(wildcard(socket.is_ipv6)),
-        _ if socket.error.is_some() || matches!(socket.stage, Stage::Connecting(_)) => {
-            return Err(Errno::ENOTCONN);
-        }
+        _ if socket.stage != Stage::Connected => return Err(Errno::ENOTCONN),
         _ => socket.remote.ok_or(Errno::ENOTCONN)?,
     };
     write_address(call, address, socket.is_ipv6).map(|()| Outcome::Return(0))
-}
-
-/// Handles `setsockopt`. Options that are not matched here have no effect on the simulated network.
-fn set_option(world: &mut World, call: &Call, id: SocketId) -> Handled {
-    let [_, level, option, value_at, ..] = call.args();
-    match (level as i32, option as i32) {
-        (libc::SOL_SOCKET, libc::SO_RCVTIMEO | libc::SO_SNDTIMEO) => return Ok(Outcome::Pass),
-        (libc::SOL_SOCKET, libc::SO_REUSEPORT) => {
-            world.network.sockets[id].shares_port = call.thread.read_int(value_at)? != 0;
-        }
-        (libc::IPPROTO_IPV6, libc::IPV6_V6ONLY) => {
-            world.network.sockets[id].is_ipv6_only = call.thread.read_int(value_at)? != 0;
-        }
-        _ => {}
-    }
-    Ok(Outcome::Return(0))
-}
-
-fn get_option(world: &mut World, call: &Call, id: SocketId) -> Handled {
-    let ([_, level, option, value_at, length_at, _], socket) = (call.args(), &mut world.network.sockets[id]);
-    let value = match (level as i32, option as i32) {
-        (libc::SOL_SOCKET, libc::SO_ERROR) => socket.error.take().map_or(0, |errno| errno as i32),
-        (libc::SOL_SOCKET, libc::SO_DOMAIN) if socket.is_ipv6 => libc::AF_INET6,
-        (libc::SOL_SOCKET, libc::SO_DOMAIN) => libc::AF_INET,
-        (libc::SOL_SOCKET, libc::SO_PROTOCOL) => libc::IPPROTO_TCP,
-        (libc::SOL_SOCKET, libc::SO_ACCEPTCONN) => matches!(socket.stage, Stage::Listening(_)).into(),
-        (libc::SOL_SOCKET, _) => return Ok(Outcome::Pass),
-        (libc::IPPROTO_IPV6, libc::IPV6_V6ONLY) => socket.is_ipv6_only.into(),
-        (libc::IPPROTO_TCP, libc::TCP_NODELAY) => 1,
-        // `IP_OPTIONS` returns the bytes of the socket's IP options. A simulated socket has none.
-        (libc::IPPROTO_IP, libc::IP_OPTIONS) => {
-            return write_sized(call.thread, [value_at, length_at], &[]).map(|()| Outcome::Return(0));
-        }
-        _ => 0,
-    };
-    write_sized(call.thread, [value_at, length_at], &value.to_ne_bytes()).map(|()| Outcome::Return(0))
 }

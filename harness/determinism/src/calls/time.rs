@@ -2,6 +2,7 @@
 
 use nix::errno::Errno;
 use nix::libc;
+use nix::sys::signal::{Signal, kill};
 use squall_node::supervision::EPOCH_UNIX_S;
 
 use super::{Entry, FREE_CALLS, Handled, Interruption, Outcome, Wait, entries, unsupported};
@@ -32,7 +33,7 @@ pub(super) const CALLS: &[Entry] = entries! {
     SYS_sched_yield => |_, _| Ok(Outcome::ReturnAndYield(0)),
     SYS_fsync | SYS_fdatasync => fsync,
     SYS_alarm => alarm,
-    SYS_setitimer => setitimer,
+    SYS_setitimer | SYS_getitimer => interval_timer,
     SYS_timer_create => |world, call| unsupported(world, call, "a POSIX timer"),
 };
 
@@ -47,7 +48,7 @@ pub(super) fn read_time(thread: Tid, address: u64, unit_ns: u64) -> nix::Result<
         return Ok(None);
     }
     let [seconds, rest] = thread.read_words(address)?;
-    if seconds.cast_signed() < 0 || rest.cast_signed() < 0 {
+    if seconds.cast_signed() < 0 || rest >= SECOND_NS {
         return Err(Errno::EINVAL);
     }
     Ok(Some(seconds.saturating_mul(SECOND_NS).saturating_add(rest.saturating_mul(unit_ns))))
@@ -100,6 +101,9 @@ pub(super) fn deadline(world: &World, call: &Call, timeout_ns: Option<u64>) -> (
 
 fn clock_gettime(world: &mut World, call: &Call) -> Handled {
     let [clock, address, ..] = call.args();
+    if clock as i32 > libc::CLOCK_TAI {
+        return Err(Errno::EINVAL);
+    }
     call.thread.write_words(address, &split(read_clock(world, call.thread, clock as i32), 1))?;
     Ok(Outcome::Return(0))
 }
@@ -159,14 +163,47 @@ fn alarm(world: &mut World, call: &Call) -> Handled {
     Ok(Outcome::Return(remaining_ns.div_ceil(SECOND_NS) as i64))
 }
 
-fn setitimer(world: &mut World, call: &Call) -> Handled {
-    let [timer, new_at, old_at, ..] = call.args();
-    let mut old = [0, 0];
-    // The other timers count CPU time, and never expire here.
-    if timer as i32 == libc::ITIMER_REAL && new_at != 0 {
-        let read = |address| read_time(call.thread, address, 1_000).map(Option::unwrap_or_default);
-        old = set_alarm(world, call.thread, [read(new_at + 16)?, read(new_at)?]);
+/// Handles `setitimer` and `getitimer`.
+fn interval_timer(world: &mut World, call: &Call) -> Handled {
+    let ([which, second, third, ..], thread) = (call.args(), call.thread);
+    let read = |address| read_time(thread, address, 1_000).map(Option::unwrap_or_default);
+    let (new, old_at) = match call.number() {
+        libc::SYS_getitimer => (None, second),
+        _ if second == 0 => (Some([0, 0]), third),
+        _ => (Some([read(second + 16)?, read(second)?]), third),
+    };
+    let replace = |world: &mut World, setting: [u64; 2]| {
+        let signal = match which as i32 {
+            libc::ITIMER_REAL => return Ok(set_alarm(world, thread, setting)),
+            libc::ITIMER_VIRTUAL => Signal::SIGVTALRM,
+            libc::ITIMER_PROF => Signal::SIGPROF,
+            _ => return Err(Errno::EINVAL),
+        };
+        let timers = &mut world.process_of(thread).cpu_timers;
+        Ok(if setting[0] > 0 { timers.insert(signal, setting) } else { timers.remove(&signal) }
+            .unwrap_or_default())
+    };
+    let old = replace(world, new.unwrap_or_default())?;
+    if new.is_none() {
+        replace(world, old)?;
     }
-    call.thread.write_words(old_at, [split(old[1], 1_000), split(old[0], 1_000)].as_flattened())?;
+    thread.write_words(old_at, [split(old[1], 1_000), split(old[0], 1_000)].as_flattened())?;
     Ok(Outcome::Return(0))
+}
+
+/// Advances the timers of a process's CPU time. Computing takes no virtual time, so they count the time for which its
+/// threads poll.
+pub(super) fn charge(world: &mut World, thread: Tid, ns: u64) {
+    let (process, mut has_expired) = (world.thread(thread).process, false);
+    world.process_of(thread).cpu_timers.retain(|&signal, [remaining_ns, interval_ns]| {
+        *remaining_ns = remaining_ns.saturating_sub(ns);
+        if *remaining_ns == 0 {
+            has_expired |= kill(process.pid(), signal).is_ok();
+            *remaining_ns = *interval_ns;
+        }
+        *remaining_ns > 0
+    });
+    if has_expired {
+        world.notice_signals(|id, _| id == process);
+    }
 }

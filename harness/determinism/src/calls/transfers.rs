@@ -1,4 +1,7 @@
 //! Reads and writes.
+//!
+//! A blocking call that must transfer all of its bytes is executed in steps that do not block. After each step the
+//! thread repeats the call, and the supervisor points it at the remaining bytes.
 
 use std::os::fd::{AsRawFd as _, OwnedFd};
 
@@ -6,61 +9,101 @@ use nix::errno::Errno;
 use nix::fcntl::{FcntlArg, OFlag, fcntl};
 use nix::libc::{self, user_regs_struct};
 use nix::poll::PollFlags;
-use nix::sys::socket::{MsgFlags, recv};
+use nix::sys::socket::{MsgFlags, SockType, getsockopt, recv, sockopt};
 
-use super::descriptors::{blocks, copy, wait_for};
-use super::{Entry, Handled, Interruption, Next, Outcome, Then, Wait, entries, notifiers, restarted};
-use crate::state::{Call, PartialWrite, World};
+use super::descriptors::{is_detached, kind_of, progress_of, wait_for};
+use super::{
+    Entry, Handled, Interruption, Next, Outcome, Then, Wait, entries, notifiers, refuse, restarted, sockets,
+};
+use crate::state::{Call, Progress, World};
 use crate::sys;
 use crate::tracee::{Descriptor, Tid};
 
 /// The most bytes that one call receives from a random device.
-const RANDOM_MAX: u64 = 1 << 20;
+const RANDOM_MAX: u64 = 1 << 25;
 
-/// A read with `MSG_WAITALL` waits for at most this many bytes (they fit a socket's buffer), polling every
-/// `WAIT_ALL_NS`.
-const WAIT_ALL_MAX: u64 = 1 << 16;
-const WAIT_ALL_NS: u64 = 100_000;
+/// The most bytes that the supervisor itself reads or writes at a time. They fit a socket's buffer.
+const PART_MAX: u64 = 1 << 16;
+
+/// The interval at which a read with `MSG_PEEK` and `MSG_WAITALL` looks for more bytes.
+const PEEK_EVERY_NS: u64 = 100_000;
 
 pub(super) const CALLS: &[Entry] = entries! {
     SYS_read | SYS_readv | SYS_recvfrom | SYS_recvmsg | SYS_recvmmsg => read,
+    SYS_pread64 | SYS_preadv | SYS_preadv2 => |world, call| match kind_of(call)? {
+        Descriptor::Random => fill_randomly(world, call, &Buffers::of(call)?),
+        _ => Ok(Outcome::Pass),
+    },
     SYS_write | SYS_writev | SYS_sendto | SYS_sendmsg | SYS_sendmmsg | SYS_sendfile => write,
-    SYS_getrandom => |world, call| fill_randomly(world, call, call.args()[0], call.args()[1]),
+    SYS_getrandom => |world, call| fill_randomly(world, call, &Buffers(vec![[call.args()[0], call.args()[1]]])),
 };
 
-fn fill_randomly(world: &mut World, call: &Call, address: u64, length: u64) -> Handled {
-    let bytes = world.thread(call.thread).random.take(length.min(RANDOM_MAX) as usize);
-    call.thread.write(address, &bytes)?;
-    Ok(Outcome::Return(bytes.len() as i64))
-}
+/// The address and the length of each buffer of a call.
+struct Buffers(Vec<[u64; 2]>);
 
-/// The `MSG_` flags of a call.
-fn message_flags(call: &Call) -> i32 {
-    match call.number() {
-        libc::SYS_recvmsg | libc::SYS_sendmsg => call.args()[2] as i32,
-        libc::SYS_recvfrom | libc::SYS_sendto | libc::SYS_recvmmsg | libc::SYS_sendmmsg => {
-            call.args()[3] as i32
+impl Buffers {
+    /// Calls with several messages have none, because they may end after any message.
+    fn of(call: &Call) -> nix::Result<Buffers> {
+        let [_, second, third, fourth, ..] = call.args();
+        let (vector, count) = match call.number() {
+            libc::SYS_readv | libc::SYS_writev | libc::SYS_preadv | libc::SYS_preadv2 => (second, third),
+            libc::SYS_recvmsg | libc::SYS_sendmsg => {
+                call.thread.read_words::<4>(second).map(|it| (it[2], it[3]))?
+            }
+            libc::SYS_recvmmsg | libc::SYS_sendmmsg => (0, 0),
+            libc::SYS_sendfile => return Ok(Buffers(vec![[0, fourth]])),
+            _ => return Ok(Buffers(vec![[second, third]])),
+        };
+        if count > libc::UIO_MAXIOV as u64 {
+            return Err(Errno::EINVAL);
         }
-        _ => 0,
+        let bytes = call.thread.read(vector, 16 * count as usize)?;
+        let words = Vec::from_iter(bytes.as_chunks().0.iter().map(|&word| u64::from_ne_bytes(word)));
+        Ok(Buffers(words.as_chunks().0.to_vec()))
+    }
+
+    fn total(&self) -> u64 {
+        self.0.iter().fold(0, |total, [_, length]| total.saturating_add(*length))
+    }
+
+    /// The rest of the buffer that holds the byte after the first `done`.
+    fn rest(&self, mut done: u64) -> Option<[u64; 2]> {
+        self.0.iter().find_map(|&[address, length]| {
+            let rest = (done < length).then(|| [address.wrapping_add(done), length - done]);
+            done = done.saturating_sub(length);
+            rest
+        })
+    }
+
+    /// Copies bytes into the buffers, after the first `done`.
+    fn fill(&self, thread: Tid, mut done: u64, mut bytes: &[u8]) -> nix::Result<()> {
+        while let Some([address, length]) = self.rest(done).filter(|_| !bytes.is_empty()) {
+            let (part, later) = bytes.split_at(bytes.len().min(length as usize));
+            thread.write(address, part)?;
+            (done, bytes) = (done + part.len() as u64, later);
+        }
+        Ok(())
     }
 }
 
-/// A copy of a call's descriptor, if the call can block on it.
-fn blocking_descriptor(world: &mut World, call: &Call, kind: Descriptor) -> nix::Result<Option<OwnedFd>> {
-    if matches!(kind, Descriptor::File | Descriptor::Random) || message_flags(call) & libc::MSG_DONTWAIT != 0
-    {
-        return Ok(None);
-    }
-    let descriptor = copy(world, call.thread, call.args()[0] as i32)?;
-    Ok(blocks(&descriptor)?.then_some(descriptor))
+fn fill_randomly(world: &mut World, call: &Call, buffers: &Buffers) -> Handled {
+    let bytes = world.thread(call.thread).random.take(buffers.total().min(RANDOM_MAX) as usize);
+    buffers.fill(call.thread, 0, &bytes).map(|()| Outcome::Return(bytes.len() as i64))
 }
 
-/// The pending error of a connection that was reset or refused. The next read or write reports and clears it.
-fn pending_error(world: &mut World, kind: Descriptor) -> Option<&mut Option<Errno>> {
-    let Descriptor::Socket(inode) = kind else { return None };
-    let id = world.network.find(inode)?;
-    Some(&mut world.network.sockets[id].error)
-        .filter(|error| error.is_some_and(|errno| errno != Errno::EPIPE))
+/// The `MSG_` flags of a call. `None` if the call is not one of those for sockets.
+fn message_flags(call: &Call) -> Option<i32> {
+    match call.number() {
+        libc::SYS_recvmsg | libc::SYS_sendmsg => Some(call.args()[2] as i32),
+        libc::SYS_recvfrom | libc::SYS_sendto | libc::SYS_recvmmsg | libc::SYS_sendmmsg => {
+            Some(call.args()[3] as i32)
+        }
+        _ => None,
+    }
+}
+
+fn has_flag(call: &Call, flags: i32) -> bool {
+    message_flags(call).is_some_and(|all| all & flags != 0)
 }
 
 /// The number of bytes that can be read from a socket, up to `most`.
@@ -69,95 +112,255 @@ fn available(socket: &OwnedFd, most: u64) -> u64 {
     recv(socket.as_raw_fd(), &mut vec![0; most as usize], flags).unwrap_or_default() as u64
 }
 
+/// Ends a call with an error, or with the number of bytes that it has transferred, if there are any.
+fn fail(call: &Call, error: impl FnOnce() -> Errno) -> Handled {
+    match &call.progress {
+        Some(Progress { done: done @ 1.., .. }) => Ok(Outcome::Return(*done as i64)),
+        _ => Err(error()),
+    }
+}
+
+/// Whether an error is that of a connection that was reset or refused. The next read or write reports and clears it.
+fn is_pending(error: Option<Errno>) -> bool {
+    error.is_some_and(|errno| errno != Errno::EPIPE)
+}
+
 fn read(world: &mut World, call: &Call) -> Handled {
-    let [number, address, length, ..] = call.args();
-    let kind = call.thread.descriptor(number as i32)?;
+    let kind = kind_of(call)?;
     match kind {
-        Descriptor::Random if call.number() == libc::SYS_read => {
-            return fill_randomly(world, call, address, length);
+        Descriptor::Random if message_flags(call).is_none() => {
+            return fill_randomly(world, call, &Buffers::of(call)?);
         }
         Descriptor::Socket(inode) if world.notifiers.contains_key(&inode) => {
             return notifiers::read(world, call, inode);
         }
         _ => {}
     }
-    if pending_error(world, kind).is_some() && available(&copy(world, call.thread, number as i32)?, 1) == 0 {
-        return Err(pending_error(world, kind).and_then(Option::take).unwrap_or(Errno::ECONNRESET));
-    }
-    let Some(descriptor) = blocking_descriptor(world, call, kind)? else { return Ok(Outcome::Pass) };
-    if call.number() == libc::SYS_recvfrom && message_flags(call) & libc::MSG_WAITALL != 0 {
-        let (wanted, has_ended) = (length.min(WAIT_ALL_MAX), sys::poll(&descriptor, libc::POLLRDHUP) != 0);
-        match available(&descriptor, wanted) {
-            0 => {}
-            there if there < wanted && !has_ended => {
-                let (until_ns, interruption) = (Some(world.now_ns + WAIT_ALL_NS), Interruption::Restartable);
-                return Ok(Outcome::Wait(Wait { until_ns, interruption, ..Wait::default() }));
-            }
-            _ => return without_blocking(call.registers, descriptor, |_, _, _| Next::Resume),
+    if let Some(id) = sockets::find(world, kind) {
+        if world.network.sockets[id].is_unconnected() {
+            return Err(Errno::ENOTCONN);
+        }
+        if is_pending(world.network.sockets[id].error)
+            && available(&progress_of(world, call, kind)?.file, 1) == 0
+        {
+            return fail(call, || world.network.sockets[id].error.take().unwrap_or(Errno::ECONNRESET));
         }
     }
-    Ok(wait_for(world, call, descriptor, PollFlags::POLLIN)?.map_or(Outcome::Pass, Outcome::Wait))
-}
-
-/// Executes a call with these registers while its descriptor is set not to block.
-fn without_blocking(
-    registers: user_regs_struct,
-    descriptor: OwnedFd,
-    finish: impl FnOnce(&mut World, Tid, user_regs_struct) -> Next + 'static,
-) -> Handled {
-    let flags = OFlag::from_bits_retain(fcntl(&descriptor, FcntlArg::F_GETFL)?);
-    fcntl(&descriptor, FcntlArg::F_SETFL(flags | OFlag::O_NONBLOCK))?;
-    let restore = move |world: &mut World, thread, returned| {
-        let _ = fcntl(&descriptor, FcntlArg::F_SETFL(flags));
-        finish(world, thread, returned)
-    };
-    Ok(Outcome::Execute(registers.into(), Then::new(restore)))
+    transfer(world, call, kind, PollFlags::POLLIN)
 }
 
 fn write(world: &mut World, call: &Call) -> Handled {
-    let ([number, address, length, ..], entry) = (call.args(), call.registers);
     // The process that reads the controller's output is not supervised, so let the write block in real time.
-    if number <= 2 && world.threads[&call.thread].process == world.controller {
+    if call.args()[0] <= 2 && world.threads[&call.thread].process == world.controller {
         return Ok(Outcome::Pass);
     }
-    let is_same = |partial: &mut PartialWrite| (partial.address, partial.length) == (address, length);
-    let partial = world.thread(call.thread).partial_write.take_if(is_same);
-    let written = partial.map_or(0, |partial| partial.written);
-    let kind = call.thread.descriptor(number as i32)?;
-    if let Some(error) = pending_error(world, kind) {
-        return error.take_if(|_| written == 0).map_or(Ok(Outcome::Return(written as i64)), Err);
+    let kind = kind_of(call)?;
+    if let Some(id) = sockets::find(world, kind) {
+        let socket = &mut world.network.sockets[id];
+        if socket.is_unconnected() {
+            return Err(Errno::EPIPE);
+        } else if is_pending(socket.error) {
+            return fail(call, || socket.error.take().unwrap_or(Errno::ECONNRESET));
+        } else if has_flag(call, libc::MSG_OOB) {
+            return refuse(world, call, "urgent data (MSG_OOB)", Errno::EOPNOTSUPP);
+        }
+        world.network.note_write(id);
     }
-    let Some(descriptor) = blocking_descriptor(world, call, kind)? else {
-        return Ok(if written > 0 { Outcome::Return(written as i64) } else { Outcome::Pass });
+    transfer(world, call, kind, PollFlags::POLLOUT)
+}
+
+/// Handles a read if `events` is `POLLIN`, and a write if it is `POLLOUT`.
+fn transfer(world: &mut World, call: &Call, kind: Descriptor, events: PollFlags) -> Handled {
+    let (is_read, is_tcp) = (events == PollFlags::POLLIN, sockets::find(world, kind).is_some());
+    let never_blocks = match kind {
+        Descriptor::File | Descriptor::Random => true,
+        Descriptor::Pollable(_) => message_flags(call).is_some(),
+        Descriptor::Socket(_) => has_flag(call, libc::MSG_DONTWAIT | libc::MSG_ERRQUEUE | libc::MSG_OOB),
     };
-    let own = descriptor.try_clone().map_err(|_| Errno::ENFILE)?;
-    match (wait_for(world, call, descriptor, PollFlags::POLLOUT), written) {
-        (Ok(None), _) => {}
-        (Ok(Some(wait)), 0) => return Ok(Outcome::Wait(wait)),
-        (Ok(Some(wait)), _) => {
-            world.thread(call.thread).partial_write = partial;
-            return Ok(Outcome::Wait(Wait { interruption: Interruption::None, ..wait }));
-        }
-        (Err(errno), 0) => return Err(errno),
-        (Err(_), _) => return Ok(Outcome::Return(written as i64)),
+    if never_blocks {
+        return Ok(execute(call, is_tcp));
     }
-    if ![libc::SYS_write, libc::SYS_sendto].contains(&call.number()) {
-        // A write of several buffers returns a partial count instead of blocking midway, as it would after a signal.
-        return without_blocking(entry, own, |_, _, _| Next::Resume);
-    } else if length <= libc::PIPE_BUF as u64 {
-        return Ok(Outcome::Pass);
+    let progress = progress_of(world, call, kind)?;
+    let flags = OFlag::from_bits_retain(fcntl(&progress.file, FcntlArg::F_GETFL)?);
+    let wrong_mode = if is_read { OFlag::O_WRONLY } else { OFlag::O_RDONLY };
+    if call.progress.is_none()
+        && (flags.contains(OFlag::O_NONBLOCK) || flags & OFlag::O_ACCMODE == wrong_mode)
+    {
+        return Ok(execute(call, is_tcp));
     }
-    let finish = move |world: &mut World, thread: Tid, returned: user_regs_struct| {
-        let more = u64::try_from(returned.rax as i64).unwrap_or_default();
-        if more > 0 && written + more < length {
-            world.thread(thread).partial_write =
-                Some(PartialWrite { address, length, written: written + more });
-            thread.set_registers(restarted(entry));
-        } else {
-            let rax = if written > 0 { written + more } else { returned.rax };
-            thread.set_registers(user_regs_struct { rax, ..entry });
+    // The kernel rejects invalid buffers, and transfers no bytes, without blocking.
+    let buffers = Buffers::of(call).ok().filter(|it| it.total() > 0 || message_flags(call).is_some());
+    let Some(buffers) = buffers else { return Ok(Outcome::Pass) };
+    match wait_for(world, call, &progress, events) {
+        Ok(None) => {}
+        Ok(Some(wait)) => return Ok(Outcome::Wait(wait)),
+        Err(errno) => return fail(call, || errno),
+    }
+    let is_stream = || getsockopt(&progress.file, sockopt::SockType) == Ok(SockType::Stream);
+    let mut is_whole = !is_read || has_flag(call, libc::MSG_WAITALL) && is_stream();
+    if is_whole && has_flag(call, libc::MSG_PEEK) {
+        let wanted = buffers.total().min(PART_MAX);
+        if available(&progress.file, wanted) < wanted && sys::poll(&*progress.file, libc::POLLRDHUP) == 0 {
+            let (until_ns, interruption) = (Some(world.now_ns + PEEK_EVERY_NS), Interruption::Restartable);
+            return Ok(Outcome::Wait(Wait { until_ns, interruption, ..Wait::default() }));
         }
+        is_whole = false;
+    }
+    let transfer = Transfer { progress, flags, buffers, is_read, is_whole };
+    // A pipe or a socket that is writable has room for this many bytes.
+    let is_small = !is_read && (1..=libc::PIPE_BUF as u64).contains(&transfer.buffers.total());
+    if is_detached(call) {
+        transfer.by_supervisor(world, call)
+    } else if transfer.progress.done == 0
+        && (is_small || is_read && !has_flag(call, libc::MSG_WAITALL))
+        && call.number() != libc::SYS_recvmmsg
+    {
+        Ok(execute(call, is_tcp))
+    } else {
+        transfer.step(call, is_tcp)
+    }
+}
+
+/// A TCP socket ignores the address of a message and returns none, but the Unix socket that stands for it does not.
+/// This is the length of the address that a call must see when it returns, and the place of that length.
+#[derive(Clone, Copy)]
+struct HiddenAddress(u64, u32);
+
+impl HiddenAddress {
+    /// Hides a call's address from the kernel. `None` if the call has none.
+    fn hide(call: &Call, registers: &mut user_regs_struct) -> Option<HiddenAddress> {
+        let [_, header, _, _, address, length_at] = call.args();
+        match call.number() {
+            libc::SYS_sendto | libc::SYS_recvfrom if address != 0 => {
+                (registers.r8, registers.r9) = (0, 0);
+                Some(HiddenAddress(if call.number() == libc::SYS_recvfrom { length_at } else { 0 }, 0))
+            }
+            libc::SYS_sendmsg | libc::SYS_recvmsg => {
+                let [_, length] = call.thread.read_words(header).ok().filter(|[name, _]| *name != 0)?;
+                call.thread.write(header + 8, &[0; 4]).ok()?;
+                Some(HiddenAddress(
+                    header + 8,
+                    if call.number() == libc::SYS_sendmsg { length as u32 } else { 0 },
+                ))
+            }
+            _ => None,
+        }
+    }
+
+    fn restore(self, thread: Tid) {
+        // This fails only for the null address, which stands for no length.
+        let _ = thread.write(self.0, &self.1.to_ne_bytes());
+    }
+}
+
+/// Has the kernel execute a call that will not block.
+fn execute(call: &Call, is_tcp: bool) -> Outcome {
+    let (entry, mut registers) = (call.registers, call.registers);
+    let Some(hidden) = is_tcp.then(|| HiddenAddress::hide(call, &mut registers)).flatten() else {
+        return Outcome::Pass;
+    };
+    let finish = move |_: &mut World, thread: Tid, returned: user_regs_struct| {
+        hidden.restore(thread);
+        thread.set_registers(user_regs_struct { rax: returned.rax, ..entry });
         Next::Resume
     };
-    without_blocking(user_regs_struct { rsi: address + written, rdx: length - written, ..entry }, own, finish)
+    Outcome::Execute(registers.into(), Then::new(finish))
+}
+
+/// A blocking read or write whose file is ready.
+struct Transfer {
+    progress: Progress,
+    /// The flags of the file.
+    flags: OFlag,
+    buffers: Buffers,
+    is_read: bool,
+    /// Whether the call goes on until it has transferred all of its bytes.
+    is_whole: bool,
+}
+
+impl Transfer {
+    fn set_blocking(&self, blocks: bool) -> nix::Result<()> {
+        let flags = if blocks { self.flags } else { self.flags | OFlag::O_NONBLOCK };
+        fcntl(&self.progress.file, FcntlArg::F_SETFL(flags)).map(drop)
+    }
+
+    /// Adds the result of a step. Returns the result of the call, or `None` if the call goes on.
+    fn add(&mut self, result: i64) -> Option<i64> {
+        self.progress.done += result.max(0) as u64;
+        let goes_on = result > 0 && self.is_whole && self.progress.done < self.buffers.total();
+        let result_of_call = if self.progress.done > 0 { self.progress.done as i64 } else { result };
+        (!goes_on).then_some(result_of_call)
+    }
+
+    /// Has the kernel transfer as many of the remaining bytes as it can without blocking.
+    fn step(mut self, call: &Call, is_tcp: bool) -> Handled {
+        let (entry, mut registers, mut hidden) = (call.registers, call.registers, None);
+        match self.buffers.rest(self.progress.done).filter(|_| self.progress.done > 0) {
+            None => hidden = is_tcp.then(|| HiddenAddress::hide(call, &mut registers)).flatten(),
+            // The kernel has advanced the position in the source file.
+            Some([_, length]) if call.number() == libc::SYS_sendfile => registers.r10 = length,
+            Some([rsi, rdx]) => {
+                let number = match message_flags(call) {
+                    Some(_) if self.is_read => libc::SYS_recvfrom,
+                    Some(_) => libc::SYS_sendto,
+                    None => libc::SYS_write,
+                };
+                let (orig_rax, r10) = (number as u64, message_flags(call).unwrap_or(0) as u64);
+                registers = user_regs_struct { orig_rax, rsi, rdx, r10, r8: 0, r9: 0, ..entry };
+            }
+        }
+        self.set_blocking(false)?;
+        let finish = move |world: &mut World, thread: Tid, returned: user_regs_struct| {
+            let _ = self.set_blocking(true);
+            hidden.into_iter().for_each(|hidden| hidden.restore(thread));
+            let is_signalled = || Some(thread.signals()).is_some_and(|it| it.interrupts(it.blocked));
+            let result = self.add(returned.rax as i64).or_else(|| {
+                (world.thread(thread).may_be_signalled && is_signalled()).then_some(self.progress.done as i64)
+            });
+            match result {
+                Some(result) => thread.set_registers(user_regs_struct { rax: result as u64, ..entry }),
+                None => {
+                    world.thread(thread).continued = Some(self.progress);
+                    thread.set_registers(restarted(entry));
+                }
+            }
+            Next::Resume
+        };
+        Ok(Outcome::Execute(registers.into(), Then::new(finish)))
+    }
+
+    /// Transfers bytes through the supervisor's copy of a descriptor that the program has closed.
+    fn by_supervisor(mut self, world: &World, call: &Call) -> Handled {
+        let (file, done) = (self.progress.file.clone(), self.progress.done);
+        let rest = self.buffers.rest(done).filter(|_| call.number() != libc::SYS_sendfile);
+        let Some([address, length]) = rest else { return fail(call, || Errno::EBADF) };
+        self.set_blocking(false)?;
+        let moved = if self.is_read {
+            let mut bytes = vec![0; (self.buffers.total() - done).min(PART_MAX) as usize];
+            let read = match message_flags(call) {
+                Some(flags) => recv(file.as_raw_fd(), &mut bytes, MsgFlags::from_bits_retain(flags)),
+                None => nix::unistd::read(&file, &mut bytes),
+            };
+            read.and_then(|read| {
+                self.buffers.fill(call.thread, done, &bytes[..read.min(bytes.len())]).map(|()| read)
+            })
+        } else {
+            let bytes = call.thread.read(address, length.min(PART_MAX) as usize);
+            bytes.and_then(|bytes| nix::unistd::write(&file, &bytes))
+        };
+        self.set_blocking(true)?;
+        // Such a call returns no address.
+        HiddenAddress::hide(call, &mut call.registers.clone())
+            .into_iter()
+            .for_each(|it| it.restore(call.thread));
+        Ok(match self.add(moved.map_or_else(|errno| -(errno as i64), |moved| moved as i64)) {
+            Some(result) => Outcome::Return(result),
+            None => Outcome::Wait(Wait {
+                until_ns: Some(world.now_ns),
+                interruption: Interruption::Returns(self.progress.done),
+                progress: Some(self.progress),
+                ..Wait::default()
+            }),
+        })
+    }
 }

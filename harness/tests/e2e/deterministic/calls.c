@@ -14,11 +14,11 @@
 
 static void ignore(int signal) { (void)signal; }
 
-// SIGALRM arrives in 20 ms.
+// SIGALRM arrives every 20 ms.
 static void interrupt_soon(int flags) {
     struct sigaction action = {.sa_handler = ignore, .sa_flags = flags};
     assert(sigaction(SIGALRM, &action, NULL) == 0);
-    ualarm(20000, 0);
+    ualarm(20000, 20000);
 }
 
 static void check_counter(void) {
@@ -41,13 +41,14 @@ static void check_restarts(void) {
     assert(getsockname(server, (void *)&address, &length) == 0 && ftruncate(memory, 4096) == 0);
     sem_t *mappings[2];
     for (int at = 0; at < 2; at++) mappings[at] = mmap(NULL, 4096, PROT_READ | PROT_WRITE, MAP_SHARED, memory, 0);
-    assert(sem_init(mappings[0], 1, 0) == 0);
+    assert(sem_init(mappings[0], 1, 0) == 0 && sem_init(mappings[0] + 1, 1, 0) == 0);
     pid_t child = fork();
     if (child == 0) {
         usleep(50000);
         sem_post(mappings[1]);
         usleep(50000);
         assert(connect(socket(AF_INET, SOCK_STREAM, 0), (void *)&address, length) == 0);
+        assert(sem_wait(mappings[1] + 1) == 0);
         usleep(100000);
         _exit(0);
     }
@@ -58,16 +59,17 @@ static void check_restarts(void) {
     interrupt_soon(0);
     assert(waitpid(child, NULL, 0) == -1 && errno == EINTR);
     interrupt_soon(SA_RESTART);
-    assert(waitpid(child, NULL, 0) == child);
+    assert(sem_post(mappings[0] + 1) == 0 && waitpid(child, NULL, 0) == child);
     interrupt_soon(0);
     assert(accept(server, NULL, NULL) == -1 && errno == EINTR);
 }
 
 static void check_select(void) {
-    struct timeval remaining = {.tv_usec = 200000};
+    struct timeval remaining = {.tv_sec = 1000};
     interrupt_soon(0);
     assert(select(0, NULL, NULL, NULL, &remaining) == -1 && errno == EINTR);
-    assert(remaining.tv_usec > 150000 && remaining.tv_usec < 190000);
+    ualarm(0, 0);
+    assert(remaining.tv_sec > 900 && remaining.tv_sec < 1000);
 }
 
 int main(void) {

@@ -18,13 +18,17 @@ from contextlib import contextmanager
 
 libc = ctypes.CDLL(None, use_errno=True)
 
+# In an ordinary run, anything may take longer.
+is_exact = sys.argv[1] != "ordinary-checks"
+
 
 @contextmanager
 def takes(seconds):
     """Asserts that the block takes this much virtual time, and at most 20 ms more."""
     began = time.monotonic()
     yield
-    assert seconds - 1e-9 <= time.monotonic() - began < seconds + 0.02, time.monotonic() - began
+    took = time.monotonic() - began
+    assert seconds - 1e-9 <= took < seconds + 0.02 if is_exact else seconds - 0.02 <= took, took
 
 
 @contextmanager
@@ -51,17 +55,19 @@ def check_time():
     timer = libc.timerfd_create(time.CLOCK_MONOTONIC, 0)
     with takes(0.15):
         assert libc.timerfd_settime(timer, 0, struct.pack("4q", 0, 50_000_000, 0, 100_000_000), None) == 0
-        assert [os.read(timer, 8), os.read(timer, 8)] == [struct.pack("q", 1)] * 2
+        assert [os.read(timer, 8), os.read(timer, 8)] == [struct.pack("q", 1)] * 2 or not is_exact
     time.sleep(0.22)
-    assert os.read(timer, 8) == struct.pack("q", 4)
+    (count,) = struct.unpack("q", os.read(timer, 8))
+    assert count == 4 if is_exact else count >= 4
     os.close(timer)
 
 
 def check_signals():
     signal.signal(signal.SIGALRM, lambda *_: None)
     with takes(0.1):
-        signal.setitimer(signal.ITIMER_REAL, 0.1)
+        signal.setitimer(signal.ITIMER_REAL, 0.1, 0.1)
         signal.pause()
+    signal.setitimer(signal.ITIMER_REAL, 0)
     signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1])
     signals = libc.signalfd(-1, struct.pack("Q", 1 << (signal.SIGUSR1 - 1)) + bytes(120), 0)
     with takes(0.1):
@@ -71,7 +77,7 @@ def check_signals():
 
 
 def check_processes():
-    assert os.cpu_count() == 1
+    assert os.cpu_count() == 1 or not is_exact
     with takes(0.1):
         assert subprocess.run(["sh", "-c", "sleep 0.1; exit 3"], check=False).returncode == 3
     data = os.urandom(1 << 20)
@@ -95,11 +101,12 @@ def check_sockets():
     with takes(0.1), fails(errno.EAGAIN):
         peer.recv(1)
     # This is more than all buffers hold, so the sender must wait for the receiver.
-    data = os.urandom(1 << 20) * 4
+    data = os.urandom(1 << 20) * (4 if is_exact else 64)
     sender = threading.Thread(target=lambda: (client.sendall(data), client.shutdown(socket.SHUT_WR)))
     sender.start()
     sender.join(0.1)
     assert sender.is_alive()
+    peer.setsockopt(socket.SOL_SOCKET, socket.SO_RCVTIMEO, bytes(16))
     assert peer.makefile("rb").read() == data
     peer.sendall(b"still open")
     peer.close()
@@ -121,17 +128,18 @@ def check_connections():
     with takes(0.1):
         threading.Timer(0.1, lambda: (client.send(b"cde"), client.shutdown(socket.SHUT_WR))).start()
         assert peer.recv(4, socket.MSG_WAITALL) == b"abcd"
-    time.sleep(0.05)
     poller = select.poll()
+    poller.register(peer, select.POLLRDHUP)
+    poller.poll()
     poller.register(peer, select.POLLIN | select.POLLRDHUP)
     assert poller.poll(0) == [(peer.fileno(), select.POLLIN | select.POLLRDHUP)]
     # Closing a socket with data unread resets its connection.
     for use in lambda end: end.send(b"x"), lambda end: end.recv(1):
         sender, receiver = pair()
         sender.send(b"unread")
-        time.sleep(0.05)
+        select.select([receiver], [], [])
         receiver.close()
-        time.sleep(0.05)
+        select.select([sender], [], [])
         with fails(errno.ECONNRESET):
             use(sender)
     server.shutdown(socket.SHUT_RD)
@@ -145,7 +153,7 @@ def check_connections():
 
 suffix = ""
 match sys.argv[1]:
-    case "checks":
+    case "checks" | "ordinary-checks":
         for check in check_time, check_signals, check_processes, check_sockets, check_connections:
             check()
         print("all checks passed", file=sys.stderr, flush=True)
@@ -159,6 +167,9 @@ match sys.argv[1]:
     case "unsupported":
         assert libc.syscall(425, 8, bytes(120)) == -1 and ctypes.get_errno() == errno.ENOSYS
         socket.socket(type=socket.SOCK_DGRAM).bind(("", 5353))
+        # `adjtimex` without a mode only reads the clock, and `syslog` with the type 10 only returns a size.
+        assert libc.syscall(159, bytes(208)) == -1 and ctypes.get_errno() == errno.EPERM
+        assert libc.syscall(103, 10, 0, 0) == -1 and ctypes.get_errno() == errno.ENOSYS
     case "spin":
         while True:
             pass

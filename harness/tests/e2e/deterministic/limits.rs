@@ -13,12 +13,30 @@ fn node_or_skip() -> Option<Folder> {
     has(&["python3"]).then(|| with_program("calls.py", include_str!("calls.py")))
 }
 
+/// Runs the node's checks without the supervisor, to show that they describe the kernel.
+fn assert_passes_on_linux(folder: &Folder, argument: &str) {
+    let said = folder.squall(&format!("test {ECHO}{argument}"));
+    assert!(folder.latest().holds("nodes/n1/maelstrom.log", "all checks passed"), "{said:#?}");
+}
+
+#[test]
+fn files_and_sockets_behave_as_in_the_kernel_in_rare_cases_too() {
+    let Some(folder) = node_or_skip() else { return };
+    let program = with_program("linux.py", concat!("#!/usr/bin/env python3\n", include_str!("linux.py")));
+    std::fs::copy(program.path().join("linux.py"), folder.path().join("linux.py")).unwrap();
+    let argument = format!("{}/linux.py", folder.path().display());
+    same_twice(&folder, &format!("{ECHO}{argument}")).code(0);
+    assert!(folder.run().holds("nodes/n1/maelstrom.log", "all checks passed"));
+    assert_passes_on_linux(&folder, &argument);
+}
+
 /// The node's program performs the checks, and exits if one fails.
 #[test]
 fn waits_timers_signals_and_sockets_behave_as_in_the_kernel() {
     let Some(folder) = node_or_skip() else { return };
     same_twice(&folder, &format!("{ECHO}checks")).code(0);
     assert!(folder.run().holds("nodes/n1/maelstrom.log", "all checks passed"));
+    assert_passes_on_linux(&folder, "ordinary-checks");
 }
 
 /// These checks are in C, because Python restarts interrupted calls itself and cannot read the time stamp counter.
@@ -29,6 +47,7 @@ fn signals_interrupt_calls_and_the_time_stamp_counter_runs_as_on_a_real_machine(
     ended(folder.command("cc").args(["-Wall", "-Werror", "-pthread", "calls.c", "-o", "calls"])).code(0);
     folder.squall_once(&format!("test --deterministic {ECHO}{}/calls", folder.path().display())).code(0);
     assert!(folder.run().holds("nodes/n1/maelstrom.log", "all checks passed"));
+    assert_passes_on_linux(&folder, &format!("{}/calls", folder.path().display()));
 }
 
 #[test]
@@ -44,10 +63,15 @@ fn a_finding_that_does_not_repeat_is_not_called_deterministic() {
 }
 
 #[test]
-fn io_uring_and_udp_get_warnings() {
+fn udp_and_calls_that_do_not_reach_the_kernel_get_warnings() {
     let Some(folder) = node_or_skip() else { return };
     let said = folder.squall_once(&format!("test --deterministic {ECHO}unsupported")).code(0);
-    for warning in ["python3 asked for io_uring, ", "python3 uses UDP port 5353"] {
+    for warning in [
+        "python3 asked for io_uring, ",
+        "python3 uses UDP port 5353",
+        "control of the clock",
+        "system call 103",
+    ] {
         assert!(said.stdout.contains(warning), "{said:#?}");
     }
 }

@@ -62,22 +62,35 @@ const NEXT: u8 = u8::MAX;
 
 /// Builds a filter that intercepts the `watched` calls and allows all others, including calls of other architectures.
 pub(super) fn program(watched: &[Watched]) -> Vec<sock_filter> {
-    with_action(watched, libc::SECCOMP_RET_USER_NOTIF)
+    [selecting(watched, libc::SECCOMP_RET_USER_NOTIF, ALLOW), vec![ALLOW]].concat()
 }
 
-/// A filter that stops a process for its tracer at the `watched` calls. Shared with `squall-determinism`; not stable.
+/// A filter that stops a process for its tracer at the `watched` calls, and at all whose numbers are not `allowed`.
+/// Calls of other architectures fail with ENOSYS. Shared with `squall-determinism`; not stable.
 #[doc(hidden)]
-pub fn tracing_filter(watched: &[Watched]) -> Vec<sock_filter> {
-    with_action(watched, libc::SECCOMP_RET_TRACE)
+pub fn tracing_filter(watched: &[Watched], allowed: &[i64]) -> Vec<sock_filter> {
+    let refusal = verdict(libc::SECCOMP_RET_ERRNO | libc::ENOSYS as u32);
+    let mut program = selecting(watched, libc::SECCOMP_RET_TRACE, refusal);
+    program.push(load(offset_of!(seccomp_data, nr)));
+    program.extend(allowed.iter().flat_map(|&number| [equal(number as u32, 0, 1), ALLOW]));
+    program.push(verdict(libc::SECCOMP_RET_TRACE));
+    program
 }
 
-fn with_action(watched: &[Watched], action: u32) -> Vec<sock_filter> {
-    const ALLOW: sock_filter = statement(libc::BPF_RET | libc::BPF_K, libc::SECCOMP_RET_ALLOW);
-    let mut program = vec![load(offset_of!(seccomp_data, arch)), equal(ARCHITECTURE, 1, 0), ALLOW];
+const ALLOW: sock_filter = verdict(libc::SECCOMP_RET_ALLOW);
+
+const fn verdict(action: u32) -> sock_filter {
+    statement(libc::BPF_RET | libc::BPF_K, action)
+}
+
+/// The beginning of a filter, which ends with `action` for the `watched` calls, and with `foreign` for calls of other
+/// architectures.
+fn selecting(watched: &[Watched], action: u32, foreign: sock_filter) -> Vec<sock_filter> {
+    let mut program = vec![load(offset_of!(seccomp_data, arch)), equal(ARCHITECTURE, 1, 0), foreign];
     for call in watched {
         let mut block = vec![load(offset_of!(seccomp_data, nr)), equal(call.number as u32, 0, NEXT)];
         call.tests.iter().for_each(|test| block.extend(test.code()));
-        block.push(statement(libc::BPF_RET | libc::BPF_K, action));
+        block.push(verdict(action));
         let length = block.len();
         for (at, line) in block.iter_mut().enumerate() {
             let far = (length - at - 1) as u8;
@@ -87,7 +100,6 @@ fn with_action(watched: &[Watched], action: u32) -> Vec<sock_filter> {
         }
         program.extend(block);
     }
-    program.push(ALLOW);
     program
 }
 

@@ -6,14 +6,14 @@ use std::thread;
 
 use anyhow::{Context as _, Result};
 
-use super::{Call, Observer};
+use super::{Answer, Call, Table};
 use crate::supervision::{self, ObservedCall, Request};
 
 /// Starts the thread, which lasts as long as the agent.
-pub(super) fn start(observer: Arc<dyn Observer>) -> Result<()> {
+pub(super) fn start(table: Arc<Table>) -> Result<()> {
     let thread = thread::Builder::new().name("calls".into()).spawn(move || {
         loop {
-            if let Err(error) = observe_next(observer.as_ref()) {
+            if let Err(error) = observe_next(&table) {
                 return eprintln!("observing system calls: {error:#}");
             }
         }
@@ -21,10 +21,15 @@ pub(super) fn start(observer: Arc<dyn Observer>) -> Result<()> {
     thread.map(drop).context("starting a thread for system calls")
 }
 
-fn observe_next(observer: &dyn Observer) -> Result<()> {
+/// The kernel executes every forwarded call, so a handler can only act before it.
+fn observe_next(table: &Table) -> Result<()> {
     let ObservedCall { id, thread, number, args } = supervision::ask(&Request::NextCall)?;
     let release = move || supervision::tell(&Request::ReleaseCall(id));
-    let Some(wait) = observer.observe(&Call { number, args, thread, id, listener: None }) else {
+    let call = Call { number, args, thread, id, listener: None };
+    if let Some(Answer::PassAfter(act)) = table.answers.get(&number).map(|handler| handler.answer(&call)) {
+        act();
+    }
+    let Some(wait) = table.observer.as_ref().and_then(|observer| observer.observe(&call)) else {
         return release();
     };
     let held = move || {

@@ -145,7 +145,6 @@ impl Calls {
         observer: Option<Arc<dyn Observer>>,
     ) -> Result<Calls> {
         let mut watched = observer.as_ref().map(|observer| observer.watched()).unwrap_or_default();
-        observer.clone().filter(|_| supervision::is_active()).map(forwarded::start).transpose()?;
         let mut answers = BTreeMap::new();
         for one in all {
             let calls = one.watched();
@@ -161,6 +160,14 @@ impl Calls {
         Ok(Calls { filter: filter::program(&watched), answers: Arc::new(Table { answers, observer }) })
     }
 
+    /// In a deterministic run, starts to handle the calls that the supervisor forwards. Call this once in an agent.
+    pub(super) fn serve_forwarded(&self) -> Result<()> {
+        if supervision::is_active() && !self.is_empty() {
+            forwarded::start(self.answers.clone())?;
+        }
+        Ok(())
+    }
+
     /// Whether no call is watched.
     pub fn is_empty(&self) -> bool {
         self.answers.answers.is_empty() && self.answers.observer.is_none()
@@ -169,7 +176,9 @@ impl Calls {
     /// Intercepts the calls in the process that `command` starts and in its descendants, until the last of them exits.
     pub fn watch(&self, command: &mut Command) -> Result<()> {
         if supervision::is_active() {
-            sys::be_observed(command, supervision::MARK, supervision::OBSERVE);
+            if self.answers.observer.is_some() {
+                sys::be_observed(command, supervision::MARK, supervision::OBSERVE);
+            }
             return Ok(());
         }
         let (own, its) = socketpair(AddressFamily::Unix, SockType::Datagram, None, SockFlag::SOCK_CLOEXEC)?;

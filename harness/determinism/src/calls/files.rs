@@ -1,0 +1,40 @@
+//! The calls that return the times of a file: see [`file_times`](crate::file_times).
+
+use std::time::Duration;
+
+use nix::libc::{self, user_regs_struct};
+
+use super::{Next, Then};
+use crate::state::{Call, World};
+use crate::tracee::Tid;
+
+/// Each call, the argument that points to its result, and the offset and the number of the times in that result.
+pub(super) const CALLS: [(i64, usize, u64, u64); 5] = [
+    (libc::SYS_stat, 1, 72, 3),
+    (libc::SYS_lstat, 1, 72, 3),
+    (libc::SYS_fstat, 1, 72, 3),
+    (libc::SYS_newfstatat, 2, 72, 3),
+    (libc::SYS_statx, 4, 64, 4),
+];
+
+/// Executes such a call, and translates its times. `None` for any other call.
+pub(super) fn stat(world: &mut World, call: &Call) -> Option<Next> {
+    let (_, argument, offset, times) = CALLS.into_iter().find(|it| it.0 == call.number())?;
+    if world.process_of(call.thread).is_squall {
+        return Some(Next::Resume);
+    }
+    let first = call.args()[argument].wrapping_add(offset);
+    Some(Next::Return(Then::new(move |world: &mut World, thread: Tid, returned: user_regs_struct| {
+        for address in (0..times).map(|nth| first + 16 * nth).filter(|_| returned.rax == 0) {
+            let stamp = thread
+                .read_words(address)
+                .ok()
+                .map(|[seconds, ns]| Duration::from_secs(seconds).saturating_add(Duration::from_nanos(ns)));
+            if let Some(time) = stamp.and_then(|stamp| world.file_times.translate(stamp)) {
+                // The kernel has just written to this address.
+                let _ = thread.write_words(address, &[time.as_secs(), time.subsec_nanos().into()]);
+            }
+        }
+        Next::Resume
+    })))
+}
