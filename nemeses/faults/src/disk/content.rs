@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::ops::Range;
 use std::sync::{Arc, LazyLock};
+use std::time::SystemTime;
 
 use rand::Rng as _;
 use rand_chacha::ChaCha8Rng;
@@ -36,6 +37,8 @@ pub(super) struct Content {
     journal_size: u64,
     /// The smallest size that the file was truncated to since the last commit.
     truncated_to: Option<u64>,
+    /// When the oldest of the `unsaved` pages was changed.
+    unsaved_since: Option<SystemTime>,
 }
 
 /// The data that a power failure destroyed.
@@ -49,8 +52,15 @@ pub(super) struct Lost {
     pub(super) names: u64,
     /// Unsaved pages that survived, whole or in part.
     pub(super) survived: u64,
+    /// The age of the oldest unsaved change, among the names and the files that lost something.
+    pub(super) oldest_ms: Option<u64>,
     /// The files that differ from what the target had written.
     pub(super) changed: Vec<ChangedFile>,
+}
+
+/// The time since a change.
+pub(super) fn age_ms(changed: SystemTime) -> u64 {
+    changed.elapsed().unwrap_or_default().as_millis() as u64
 }
 
 /// A file that a power failure changed.
@@ -180,6 +190,16 @@ impl Content {
         if data { Some(at).filter(|&at| at < self.size) } else { Some(at.min(self.size)) }
     }
 
+    /// Whether saving the content changes the file's size or its blocks on disk, which takes a commit of the journal.
+    pub(super) fn changes_layout(&self) -> bool {
+        let is_written = |page: Option<&Page>| page.is_some_and(|page| !Arc::ptr_eq(page, &ZEROS));
+        self.saved_size != self.size
+            || self
+                .unsaved
+                .iter()
+                .any(|(page, saved)| is_written(saved.as_ref()) != is_written(self.pages.get(page)))
+    }
+
     /// fsync: makes the content durable, except for pages whose earlier fsync failed. Returns whether anything was
     /// unsaved.
     pub(super) fn save(&mut self) -> bool {
@@ -189,13 +209,14 @@ impl Content {
         }
         self.journal_size = self.size;
         self.saved_size = self.size;
-        self.truncated_to = None;
+        (self.truncated_to, self.unsaved_since) = (None, None);
         busy
     }
 
     /// Handles a failed fsync: as on Linux, the pages are marked clean although they were not written (Rebello et al.,
     /// "Can Applications Recover from fsync Failures?", USENIX ATC 2020).
     pub(super) fn abandon(&mut self) {
+        self.unsaved_since = None;
         for (page, saved) in std::mem::take(&mut self.unsaved) {
             self.abandoned.entry(page).or_insert(saved);
         }
@@ -264,7 +285,9 @@ impl Content {
         }
         (self.size, self.saved_size, self.journal_size, self.truncated_to) = (size, size, size, None);
         lost.files = u64::from(lost.bytes > 0);
+        let unsaved_since = self.unsaved_since.take();
         if !ranges.is_empty() {
+            lost.oldest_ms = unsaved_since.map(age_ms);
             lost.changed.push(ChangedFile { ranges: joined(ranges), ..ChangedFile::default() });
         }
         lost
@@ -308,6 +331,7 @@ impl Content {
     }
 
     fn remember(&mut self, page: u64, old: Option<Page>) {
+        self.unsaved_since.get_or_insert_with(SystemTime::now);
         self.unsaved.entry(page).or_insert(old);
     }
 }

@@ -19,7 +19,7 @@ use squall_node::procfs::Process;
 
 use super::content::{Content, PAGE};
 use super::state::{ANNOUNCEMENT_TIMEOUT, CallKind, Disk, Listing, State};
-use super::tree::{Attributes, Body, Inode};
+use super::tree::{Attributes, Body, Inode, Synced};
 
 /// The kernel must not cache names or attributes, because a power failure changes them.
 const TTL: Duration = Duration::ZERO;
@@ -146,10 +146,10 @@ impl Fs {
         reply.entry(&TTL, &made, Generation(0));
     }
 
-    fn sync(&self, request: &Request, number: INodeNo, reply: ReplyEmpty) {
-        let mut state = self.disk.lock();
+    fn sync(&self, request: &Request, number: INodeNo, is_datasync: bool, reply: ReplyEmpty) {
+        let (mut state, what) = (self.disk.lock(), if is_datasync { Synced::Data } else { Synced::All });
         if self.spares(request) {
-            state.tree.save(number.0);
+            state.tree.save(number.0, what);
             return reply.ok();
         }
         state.counts.fsyncs += 1;
@@ -163,7 +163,7 @@ impl Fs {
             if state.fades() {
                 return hang(caller, reply);
             }
-            let saved = if power_failed { Err(Error::EIO) } else { state.fsync(number.0, fails) };
+            let saved = if power_failed { Err(Error::EIO) } else { state.fsync(number.0, what, fails) };
             match saved {
                 Ok(()) => reply.ok(),
                 Err(error) => reply.error(errno(error)),
@@ -402,7 +402,6 @@ impl Filesystem for Fs {
         let pages = or_fail!(reply, state.tree.content(number.0)).new_pages(range);
         state.counts.writes += u64::from(!spared);
         if !spared && state.fails(CallKind::Write) {
-            state.counts.writes_failed += 1;
             return reply.error(Errno::EIO);
         }
         if !spared && !state.has_room(pages) {
@@ -418,12 +417,19 @@ impl Filesystem for Fs {
         self.disk.after(state, (CallKind::Write, delay), move |_, _| reply.written(length));
     }
 
-    fn fsync(&self, request: &Request, number: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
-        self.sync(request, number, reply);
+    fn fsync(&self, request: &Request, number: INodeNo, _: FileHandle, is_datasync: bool, reply: ReplyEmpty) {
+        self.sync(request, number, is_datasync, reply);
     }
 
-    fn fsyncdir(&self, request: &Request, number: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
-        self.sync(request, number, reply);
+    fn fsyncdir(
+        &self,
+        request: &Request,
+        number: INodeNo,
+        _: FileHandle,
+        is_datasync: bool,
+        reply: ReplyEmpty,
+    ) {
+        self.sync(request, number, is_datasync, reply);
     }
 
     fn opendir(&self, _: &Request, number: INodeNo, _: OpenFlags, reply: ReplyOpen) {

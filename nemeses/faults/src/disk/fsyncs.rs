@@ -52,6 +52,11 @@ impl Fsyncs {
         Fsyncs { data, shared: Arc::new(Shared { state: Mutex::new(state), changed }) }
     }
 
+    /// The counts under the current profile.
+    pub(super) fn counts(&self) -> Counts {
+        self.shared.state.locked().counts
+    }
+
     /// Switches to a new profile and releases delayed calls. Returns the counts under the previous profile.
     pub(super) fn set(&self, profile: Profile, seed: u64) -> Counts {
         let mut state = self.shared.state.locked();

@@ -4,9 +4,9 @@
 //! target starts.
 //!
 //! File data is durable after fsync, fdatasync, or a write with O_SYNC or O_DSYNC. Names, attributes, truncations and
-//! allocations become durable as on ext4 (see [`Tree`](tree::Tree)). sync(2) and syncfs(2) have no effect, because the
-//! kernel does not forward them to a FUSE server. Memory maps work, and msync(2) makes their data durable. O_DIRECT
-//! alone does not, because a disk has its own cache. Locks work.
+//! allocations become durable as on ext4 (see [`Tree`](tree::Tree)), and [sync(2) and syncfs(2)](syncs) save
+//! everything. Memory maps work, and msync(2) makes their data durable. O_DIRECT alone does not, because a disk has its
+//! own cache. Locks work.
 //!
 //! Reads that the page cache answers never reach the disk, so they neither fail nor wait.
 //!
@@ -19,19 +19,20 @@ mod fsyncs;
 mod profile;
 mod server;
 mod state;
+mod syncs;
 mod tree;
 mod waiting;
 
-use std::fs::File;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
 use anyhow::{Context as _, Result, bail};
-use nix::unistd::{Pid, getpid, syncfs};
+use nix::unistd::{Pid, getpid};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use squall_history::Receipt;
+use squall_history::parallel::Locked;
 use squall_history::text::{count, thousands};
 use squall_node::Unavailable;
 use squall_node::agent::NodeFault;
@@ -42,6 +43,7 @@ use self::fsyncs::Fsyncs;
 pub use self::profile::Profile as DiskProfile;
 use self::server::{Answer, Server, ServerRequest};
 use self::state::Counts;
+use self::syncs::{Syncs, flush_maps};
 
 /// The name under which nemeses request this fault from an agent.
 pub const DISK: &str = "disk";
@@ -77,12 +79,16 @@ pub struct Disk {
     data: PathBuf,
     means: Option<Means>,
     profile: DiskProfile,
+    /// The number of errors that calls got under earlier profiles.
+    earlier_errors: u64,
+    /// Whether the target's `sync` and `syncfs` calls reach the file system.
+    sees_syncs: bool,
 }
 
 /// The mechanism for disk faults, in a run that requested them.
 enum Means {
     /// The FUSE file system.
-    Fuse(Server),
+    Fuse(Arc<Mutex<Server>>),
     /// Intercepted system calls, and the reason why FUSE is unavailable.
     Calls(Arc<Fsyncs>, Unavailable),
     /// No mechanism, and the reason why FUSE is unavailable.
@@ -93,7 +99,7 @@ impl Means {
     /// Picks the best available mechanism.
     fn find(data: &Path) -> Result<Means> {
         let lacks = match has_own_mounts().and_then(|()| Server::start(DISK, data)) {
-            Ok(server) => return Ok(Means::Fuse(server)),
+            Ok(server) => return Ok(Means::Fuse(Arc::new(Mutex::new(server)))),
             Err(error) => error.downcast::<Unavailable>()?,
         };
         eprintln!("no file system for disk faults: {lacks}");
@@ -134,6 +140,7 @@ impl NodeFault for Disk {
         data.clone_into(&mut self.data);
         if needed {
             self.means = Some(Means::find(data)?);
+            self.sees_syncs = squall_node::supervision::is_active() || Calls::probe().is_ok();
         }
         Ok(())
     }
@@ -141,8 +148,23 @@ impl NodeFault for Disk {
     fn calls(&self) -> Option<Arc<dyn Answers>> {
         match &self.means {
             Some(Means::Calls(fsyncs, _)) => Some(fsyncs.clone() as Arc<dyn Answers>),
+            Some(Means::Fuse(server)) if self.sees_syncs => {
+                Some(Arc::new(Syncs { data: self.data.clone(), server: Arc::downgrade(server) }))
+            }
             _ => None,
         }
+    }
+
+    fn io_errors(&mut self) -> u64 {
+        let counts = match &self.means {
+            _ if self.profile.is_idle() => None,
+            Some(Means::Calls(fsyncs, _)) => Some(fsyncs.counts()),
+            _ => match self.ask(&ServerRequest::Count) {
+                Ok(Answer::Was(counts)) => Some(counts),
+                _ => None,
+            },
+        };
+        self.earlier_errors + counts.map_or(0, |counts| counts.errors())
     }
 
     /// If the run did not request disk faults, probes in a temporary directory.
@@ -165,7 +187,7 @@ impl NodeFault for Disk {
 
     fn inject(&mut self, args: &Value, pids: &[i32]) -> Result<Receipt> {
         if args == ANNOUNCE_POWER_FAILURE {
-            return match self.server()?.ask(&ServerRequest::Fade)? {
+            return match self.ask(&ServerRequest::Fade)? {
                 Answer::Fades => Ok(Receipt::confirmed("no fsync succeeds any more")),
                 other => bail!("the file system answered {other:?}"),
             };
@@ -200,48 +222,43 @@ fn only_fsyncs(lacks: &Unavailable) -> Unavailable {
 }
 
 impl Disk {
-    fn server(&mut self) -> Result<&mut Server> {
-        let server = match self.means.as_mut() {
-            Some(Means::Fuse(server)) => server,
-            Some(Means::Calls(_, lacks) | Means::Nothing(lacks)) => return Err(lacks.clone().into()),
+    fn ask(&self, request: &ServerRequest) -> Result<Answer> {
+        match &self.means {
+            Some(Means::Fuse(server)) => server.locked().ask(request),
+            Some(Means::Calls(_, lacks) | Means::Nothing(lacks)) => Err(lacks.clone().into()),
             None => bail!("the run did not ask for disk faults, so there is no file system"),
-        };
-        if !server.is_alive() {
-            bail!("the file system process has exited: see agent.log");
         }
-        Ok(server)
     }
 
     fn set(&mut self, profile: DiskProfile, seed: u64) -> Result<Counts> {
-        if let Some(Means::Calls(fsyncs, lacks)) = &self.means {
-            if !profile.is_of_fsyncs() {
-                return Err(only_fsyncs(lacks).into());
-            }
-            self.profile = profile;
-            return Ok(fsyncs.set(profile, seed));
-        }
-        match self.server()?.ask(&ServerRequest::Set { profile, seed })? {
-            Answer::Was(counts) => {
-                self.profile = profile;
-                Ok(counts)
-            }
-            other => bail!("the file system answered {other:?}"),
-        }
+        let counts = match &self.means {
+            Some(Means::Calls(_, lacks)) if !profile.is_of_fsyncs() => return Err(only_fsyncs(lacks).into()),
+            Some(Means::Calls(fsyncs, _)) => fsyncs.set(profile, seed),
+            _ => match self.ask(&ServerRequest::Set { profile, seed })? {
+                Answer::Was(counts) => counts,
+                other => bail!("the file system answered {other:?}"),
+            },
+        };
+        (self.profile, self.earlier_errors) = (profile, self.earlier_errors + counts.errors());
+        Ok(counts)
     }
 
     fn lose(&mut self, tearing: Option<u64>, pids: &[i32]) -> Result<Receipt> {
         if !pids.is_empty() {
             bail!("pids {pids:?} still use the disk: they must exit before it loses data");
         }
-        self.server()?;
-        // Flush data written through memory maps, which the kernel would otherwise write back after the failure.
-        let root = File::open(&self.data).with_context(|| format!("opening {}", self.data.display()))?;
-        syncfs(&root).context("collecting what was written through memory maps")?;
-        drop(root);
+        // This fails with the reason if there is no file system.
+        self.ask(&ServerRequest::Count)?;
+        // The kernel would otherwise write the data of memory maps back after the failure.
+        flush_maps(&self.data)?;
         let begin = Instant::now();
-        let answer = self.server()?.ask(&ServerRequest::Lose { tearing })?;
+        let answer = self.ask(&ServerRequest::Lose { tearing })?;
         let Answer::Lost(lost) = answer else { bail!("the file system answered {answer:?}") };
-        Ok(lost_receipt(&lost).with("us", begin.elapsed().as_micros() as u64))
+        let mut receipt = lost_receipt(&lost).with("us", begin.elapsed().as_micros() as u64);
+        if !self.sees_syncs {
+            receipt.evidence += " (sync and syncfs saved nothing: this machine has no seccomp notification)";
+        }
+        Ok(receipt)
     }
 }
 
@@ -309,7 +326,7 @@ const CHANGED_FILES_MAX: usize = 32;
 
 /// A power failure is confirmed even if there was no unsaved data to lose.
 fn lost_receipt(lost: &Lost) -> Receipt {
-    let Lost { bytes, files, names, survived, ref changed } = *lost;
+    let Lost { bytes, files, names, survived, oldest_ms, ref changed } = *lost;
     let mut evidence = match (bytes, names) {
         (0, 0) if survived == 0 => "nothing was lost: all data was fsynced".to_owned(),
         (0, 0) => "nothing lost".to_owned(),
@@ -320,7 +337,9 @@ fn lost_receipt(lost: &Lost) -> Receipt {
     if survived > 0 {
         evidence += &format!(", {} kept in whole or in part", count(survived, "unsaved change"));
     }
-    Receipt::confirmed(evidence)
+    let mut receipt = Receipt::confirmed(evidence);
+    receipt.measured.extend(oldest_ms.map(|ms| ("oldest_ms".to_owned(), ms.into())));
+    receipt
         .with("bytes", bytes)
         .with("files", files)
         .with("names", names)

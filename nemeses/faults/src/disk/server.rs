@@ -48,6 +48,10 @@ pub(super) enum ServerRequest {
     Mount(PathBuf),
     /// Fail or delay calls according to `profile` from now on.
     Set { profile: Profile, seed: u64 },
+    /// Report the counts under the current profile.
+    Count,
+    /// Make everything durable.
+    SaveAll,
     /// The power is about to fail.
     Fade,
     /// Discard unsaved data. With a seed, a random part of it survives, as in a torn write.
@@ -59,8 +63,9 @@ pub(super) enum ServerRequest {
 #[serde(rename_all = "kebab-case")]
 pub(super) enum Answer {
     Mounted,
-    /// The counts under the previous profile.
+    /// The counts under the profile until now.
     Was(Counts),
+    Saved,
     Fades,
     Lost(Lost),
     Unavailable(Unavailable),
@@ -94,6 +99,9 @@ impl Server {
     }
 
     pub(super) fn ask(&mut self, ask: &ServerRequest) -> Result<Answer> {
+        if !matches!(self.child.try_wait(), Ok(None)) {
+            bail!("the file system process has exited: see agent.log");
+        }
         let line = self.line.as_mut().context("the file system process was stopped")?;
         let mut text = serde_json::to_string(ask)?;
         text.push('\n');
@@ -108,11 +116,6 @@ impl Server {
             Answer::Error(message) => bail!("the file system: {message}"),
             answer => Ok(answer),
         }
-    }
-
-    /// Whether the server is still running.
-    pub(super) fn is_alive(&mut self) -> bool {
-        matches!(self.child.try_wait(), Ok(None))
     }
 }
 
@@ -153,6 +156,11 @@ fn answer(mounted: &mut Option<Mounted>, ask: ServerRequest) -> Result<Answer> {
             Answer::Mounted
         }
         ServerRequest::Set { profile, seed } => Answer::Was(disk?.set(profile, seed)),
+        ServerRequest::Count => Answer::Was(disk?.lock().counts),
+        ServerRequest::SaveAll => {
+            disk?.lock().tree.save_all();
+            Answer::Saved
+        }
         // In a deterministic run, no fsync is in progress while the agent runs, and none may be blocked.
         ServerRequest::Fade if supervision::is_active() => Answer::Fades,
         ServerRequest::Fade => {

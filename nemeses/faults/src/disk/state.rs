@@ -15,7 +15,7 @@ use squall_node::supervision::{self, Request};
 
 use super::content::Lost;
 use super::profile::Profile;
-use super::tree::{Attributes, Tree};
+use super::tree::{Attributes, Synced, Tree};
 use super::waiting::Waiting;
 
 /// The calls that the file system has handled since its profile was set.
@@ -33,6 +33,13 @@ pub(super) struct Counts {
     pub(super) held: [u64; 3],
     /// The total delay, in microseconds.
     pub(super) held_us: u64,
+}
+
+impl Counts {
+    /// The number of calls that got an error.
+    pub(super) fn errors(&self) -> u64 {
+        self.fsyncs_failed + self.reads_failed + self.writes_failed + self.refused
+    }
 }
 
 /// The kinds of call that faults distinguish.
@@ -120,12 +127,12 @@ impl State {
     }
 
     /// Makes a file or a directory durable, or simulates a failed fsync if `fails` is set.
-    pub(super) fn fsync(&mut self, number: u64, fails: bool) -> Result<(), Errno> {
+    pub(super) fn fsync(&mut self, number: u64, what: Synced, fails: bool) -> Result<(), Errno> {
         if fails {
             self.tree.abandon(number);
             return Err(Errno::EIO);
         }
-        self.tree.save(number);
+        self.tree.save(number, what);
         Ok(())
     }
 }

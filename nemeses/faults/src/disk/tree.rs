@@ -8,7 +8,7 @@ use nix::errno::Errno;
 use rand::Rng as _;
 use rand_chacha::ChaCha8Rng;
 
-use super::content::{ChangedFile, Content, Lost, PAGE};
+use super::content::{ChangedFile, Content, Lost, PAGE, age_ms};
 
 /// The inode number of the root directory.
 pub(super) const ROOT: u64 = 1;
@@ -16,15 +16,20 @@ pub(super) const ROOT: u64 = 1;
 /// The directories and files of a file system, and the changes to them that are not durable yet.
 ///
 /// Names and attributes are journaled, as on ext4 in its default mode: changes reach the disk in order and atomically
-/// (including renames), and any fsync of a file or directory commits all earlier changes. So an fsync of a new file
+/// (including renames), and a commit saves all earlier changes. Data is saved per file. The journal is committed by an
+/// fsync of a directory, and by one of a file that has a change in it: see [`Tree::save`]. So an fsync of a new file
 /// also saves its name, which POSIX does not guarantee but all common file systems do (Mohan et al., "Finding
-/// Crash-Consistency Bugs with Bounded Black-Box Crash Testing", OSDI 2018). Data is saved per file.
+/// Crash-Consistency Bugs with Bounded Black-Box Crash Testing", OSDI 2018).
 #[derive(Debug)]
 pub(super) struct Tree {
     inodes: HashMap<u64, Inode>,
     last: u64,
-    /// Changes that are not on disk, oldest first.
-    journal: Vec<Change>,
+    /// Changes that are not on disk, oldest first, each with its time.
+    journal: Vec<(SystemTime, Change)>,
+    /// The inodes whose names or attributes the journal changes.
+    touched: BTreeSet<u64>,
+    /// The last inode whose creation is on disk.
+    last_committed: u64,
     /// Files whose size is changed by the next commit.
     resized: BTreeSet<u64>,
     /// Pages in use, of all files.
@@ -63,6 +68,15 @@ pub(super) enum Body {
     Socket,
 }
 
+/// The part of a file that a sync must save.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Synced {
+    /// `fdatasync`: the data, and the attributes that are needed to read it.
+    Data,
+    /// `fsync`.
+    All,
+}
+
 /// An undo record in the journal.
 #[derive(Debug)]
 enum Change {
@@ -93,8 +107,9 @@ impl Tree {
     pub(super) fn new(root: Attributes) -> Tree {
         let body = Body::Directory { entries: BTreeMap::new(), parent: ROOT };
         let root = Inode { names: 1, ..Inode::new(root, body) };
-        let (journal, resized) = Default::default();
-        Tree { inodes: HashMap::from([(ROOT, root)]), last: ROOT, journal, resized, pages: 0 }
+        let (inodes, (journal, touched, resized, pages)) =
+            (HashMap::from([(ROOT, root)]), Default::default());
+        Tree { inodes, last: ROOT, journal, touched, last_committed: ROOT, resized, pages }
     }
 
     pub(super) fn inode(&self, number: u64) -> Result<&Inode, Errno> {
@@ -218,9 +233,10 @@ impl Tree {
             if let Some(inode) = before.and_then(|before| self.inodes.get_mut(&before)) {
                 inode.journaled += 1;
             }
+            self.touched.extend(before.into_iter().chain(number));
             change.push((directory, name.to_owned(), before));
         }
-        self.journal.push(Change::Names(change));
+        self.journal.push((SystemTime::now(), Change::Names(change)));
     }
 
     /// Points a directory entry at an inode, or removes the entry. Returns the previous inode.
@@ -254,7 +270,8 @@ impl Tree {
         set: impl FnOnce(&mut Attributes),
     ) -> Result<(), Errno> {
         let inode = self.inodes.get_mut(&number).ok_or(Errno::ESTALE)?;
-        self.journal.push(Change::Attributes(number, inode.attributes));
+        self.journal.push((SystemTime::now(), Change::Attributes(number, inode.attributes)));
+        self.touched.insert(number);
         set(&mut inode.attributes);
         inode.attributes.changed = SystemTime::now();
         Ok(())
@@ -291,14 +308,35 @@ impl Tree {
         self.free(number);
     }
 
-    /// fsync of a file or a directory. Returns whether anything was unsaved.
-    pub(super) fn save(&mut self, number: u64) -> bool {
-        let mut busy = !self.journal.is_empty() || !self.resized.is_empty();
-        if let Some(Inode { body: Body::File(content), .. }) = self.inodes.get_mut(&number) {
-            busy |= content.save();
+    /// Makes a file or a directory durable. Returns whether that took any work.
+    ///
+    /// A sync of a file that was only overwritten commits no journal. On ext4, `fsync` does commit it if the file's
+    /// time has changed, but that time changes only once in a tick of the kernel, so no program can rely on it.
+    pub(super) fn save(&mut self, number: u64, what: Synced) -> bool {
+        let is_in_journal = number > self.last_committed
+            || self.resized.contains(&number)
+            || what == Synced::All && self.touched.contains(&number);
+        let (commits, has_written) = match self.inodes.get_mut(&number) {
+            Some(Inode { body: Body::File(content), .. }) => {
+                (is_in_journal || content.changes_layout(), content.save())
+            }
+            _ => (true, false),
+        };
+        let has_committed = commits && !(self.journal.is_empty() && self.resized.is_empty());
+        if commits {
+            self.commit();
+        }
+        has_written || has_committed
+    }
+
+    /// sync(2): makes everything durable.
+    pub(super) fn save_all(&mut self) {
+        for inode in self.inodes.values_mut() {
+            if let Body::File(content) = &mut inode.body {
+                content.save();
+            }
         }
         self.commit();
-        busy
     }
 
     /// An fsync failed: see [`Content::abandon`].
@@ -314,9 +352,15 @@ impl Tree {
                 content.commit();
             }
         }
-        for change in std::mem::take(&mut self.journal) {
+        self.empty_journal();
+    }
+
+    fn empty_journal(&mut self) {
+        for (_, change) in std::mem::take(&mut self.journal) {
             self.forget(&change);
         }
+        self.touched.clear();
+        self.last_committed = self.last;
     }
 
     /// Releases the inodes that were kept so that this change could be undone.
@@ -348,13 +392,11 @@ impl Tree {
         let (mut lost, written) = (Lost::default(), self.paths());
         let kept = tearing.as_mut().map_or(0, |rng| rng.random_range(0..=self.journal.len()));
         lost.survived += kept as u64;
-        for change in self.journal.split_off(kept).into_iter().rev() {
-            lost.names += 1;
+        for (time, change) in self.journal.split_off(kept).into_iter().rev() {
+            (lost.names, lost.oldest_ms) = (lost.names + 1, Some(age_ms(time)));
             self.undo(change);
         }
-        for change in std::mem::take(&mut self.journal) {
-            self.forget(&change);
-        }
+        self.empty_journal();
         self.resized.clear();
         let on_disk = self.paths();
         let mut ranges = HashMap::new();
@@ -369,6 +411,7 @@ impl Tree {
                 lost.bytes += own.bytes;
                 lost.files += own.files;
                 lost.survived += own.survived;
+                lost.oldest_ms = lost.oldest_ms.max(own.oldest_ms);
                 ranges.extend(own.changed.into_iter().map(|changed| (number, changed.ranges)));
             }
             self.free(number);
@@ -446,11 +489,11 @@ mod tests {
     }
 
     #[test]
-    fn an_fsync_saves_its_file_and_all_names_so_far_but_no_other_data() {
+    fn an_fsync_of_a_new_file_saves_it_and_all_names_so_far_but_no_other_data() {
         let mut tree = tree();
         file(&mut tree, ROOT, "a", b"lost");
         let saved = file(&mut tree, ROOT, "b", b"saved");
-        assert!(tree.save(saved));
+        assert!(tree.save(saved, Synced::All));
         file(&mut tree, ROOT, "c", b"later");
         let lost = tree.lose(None);
         assert_eq!((lost.bytes, lost.files, lost.names, lost.survived), (9, 2, 1, 0));
@@ -464,12 +507,36 @@ mod tests {
     }
 
     #[test]
+    fn a_sync_commits_the_journal_only_if_its_file_needs_that() {
+        for (file_name, offset, what, is_committed) in [
+            ("other", 0, Synced::Data, false),
+            ("other", 0, Synced::All, false),
+            ("other", 4, Synced::Data, true),
+            ("new", 0, Synced::Data, false),
+            ("new", 0, Synced::All, true),
+        ] {
+            let mut tree = tree();
+            for text in ["old", "other"] {
+                file(&mut tree, ROOT, text, b"data");
+            }
+            tree.save_all();
+            tree.rename((ROOT, name("old")), (ROOT, name("new")), false, true).unwrap();
+            let number = tree.lookup(ROOT, name(file_name)).unwrap();
+            tree.change(number, |content| content.write(offset, b"x")).unwrap();
+            tree.save(number, what);
+            let lost = tree.lose(None);
+            assert_eq!((lost.bytes, lost.names == 0), (0, is_committed), "{file_name} {offset} {what:?}");
+            assert_eq!(lost.oldest_ms.is_none(), is_committed);
+        }
+    }
+
+    #[test]
     fn a_rename_is_whole_or_not_at_all_and_what_it_replaced_comes_back() {
         let mut tree = tree();
         let old = file(&mut tree, ROOT, "f", b"old");
-        tree.save(old);
+        tree.save(old, Synced::All);
         let new = file(&mut tree, ROOT, "f.new", b"new");
-        tree.save(new);
+        tree.save(new, Synced::All);
         tree.rename((ROOT, name("f.new")), (ROOT, name("f")), false, true).unwrap();
         assert_eq!(read(&tree, ROOT, "f").unwrap(), b"new");
         assert_eq!(tree.lose(None).names, 1);
@@ -477,7 +544,7 @@ mod tests {
         assert_eq!(read(&tree, ROOT, "f.new").unwrap(), b"new");
 
         tree.rename((ROOT, name("f.new")), (ROOT, name("f")), false, true).unwrap();
-        tree.save(ROOT);
+        tree.save(ROOT, Synced::All);
         assert_eq!(tree.lose(None), Lost::default());
         assert_eq!(read(&tree, ROOT, "f").unwrap(), b"new");
         assert_eq!((tree.inodes(), tree.used()), (2, PAGE), "what was replaced is freed");
@@ -489,7 +556,7 @@ mod tests {
         let body = || Body::Directory { entries: BTreeMap::new(), parent: 0 };
         let dir = tree.create(ROOT, name("d"), Attributes::new(0o755, 0, 0), body()).unwrap();
         let number = file(&mut tree, dir, "f", b"data");
-        tree.save(number);
+        tree.save(number, Synced::All);
         tree.link(number, ROOT, name("hard")).unwrap();
         assert_eq!(tree.inode(number).unwrap().names, 2);
         assert_eq!(tree.remove(ROOT, name("d"), true), Err(Errno::ENOTEMPTY));
@@ -503,7 +570,7 @@ mod tests {
         // An open file survives being unlinked until it is closed.
         tree.open(number).unwrap();
         tree.remove(dir, name("f"), false).unwrap();
-        tree.save(ROOT);
+        tree.save(ROOT, Synced::All);
         assert_eq!(tree.content(number).unwrap().size(), 4);
         tree.release(number);
         assert!(tree.content(number).is_err());

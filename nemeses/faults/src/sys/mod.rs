@@ -8,6 +8,17 @@ use nix::libc;
 
 pub(crate) use ring::{OFFLOAD_HEADER, PacketRing};
 
+/// Stops the ext4 file system that holds this file, without writing its data or its journal, as a power failure does.
+#[cfg(test)]
+pub(crate) fn crash_ext4(file: &std::fs::File) -> nix::Result<()> {
+    const SHUTDOWN: libc::Ioctl = 0x8004_587d;
+    const NO_LOG_FLUSH: u32 = 2;
+    let flags = NO_LOG_FLUSH;
+    // SAFETY: the kernel reads one integer, which lives on this stack for the call.
+    let result = unsafe { libc::ioctl(std::os::fd::AsRawFd::as_raw_fd(file), SHUTDOWN, &raw const flags) };
+    nix::errno::Errno::result(result).map(drop)
+}
+
 /// Asks the scheduler to run this thread soon after it wakes: with a short time slice (Linux 6.12), and with a higher
 /// priority where that is allowed. Both are optional.
 pub(crate) fn prefer_this_thread() {

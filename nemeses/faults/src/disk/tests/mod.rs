@@ -1,5 +1,7 @@
 //! Tests of the faulty file system through a real FUSE mount, with and without root.
 
+mod ext4;
+
 use std::fs::{self, File, OpenOptions};
 use std::io::{ErrorKind, Read as _, Seek as _, SeekFrom, Write as _};
 use std::os::unix::fs::{FileExt as _, MetadataExt as _, OpenOptionsExt as _, symlink};
@@ -72,7 +74,7 @@ impl Bench {
 
     /// Simulates a power failure as the agent does: flushes the page cache to the disk, then drops unsaved data.
     fn lose(&self, tearing: Option<u64>) -> Lost {
-        syncfs(File::open(self.folder.path()).unwrap()).unwrap();
+        flush_maps(self.folder.path()).unwrap();
         self.disk().lose(tearing)
     }
 }
