@@ -17,4 +17,6 @@ pub mod supervision;
 mod sys;
 mod unavailable;
 
+#[doc(hidden)]
+pub use isolation::rights::{HOW_TO_ASK, Rights};
 pub use unavailable::Unavailable;

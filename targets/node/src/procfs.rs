@@ -104,6 +104,11 @@ impl Process {
         Stat::parse(&self.read("stat").ok()?)
     }
 
+    /// The mount points of the process's mount namespace. Blanks in them stay escaped.
+    pub(crate) fn mount_points(&self) -> io::Result<Vec<PathBuf>> {
+        Ok(self.read("mountinfo")?.lines().filter_map(|line| Some(line.split(' ').nth(4)?.into())).collect())
+    }
+
     /// The memory mappings. A zombie has none.
     pub fn mappings(&self) -> io::Result<Vec<Mapping>> {
         Ok(self.read("maps")?.lines().filter_map(Mapping::parse).collect())

@@ -11,7 +11,7 @@ use std::process::Command;
 use std::sync::atomic::{AtomicI32, Ordering};
 
 use nix::errno::Errno;
-use nix::fcntl::{OFlag, open};
+use nix::fcntl::{FcntlArg, FdFlag, OFlag, fcntl, open};
 use nix::libc;
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use nix::sched::{CloneFlags, unshare};
@@ -139,6 +139,42 @@ pub(crate) fn appear_as(command: &mut Command, uid: Uid, gid: Gid) {
             Ok(())
         });
     }
+}
+
+/// Makes the program of `command`, and all that it starts, lose the capabilities whose bits are not in `kept`. Later
+/// `pre_exec` steps still have them.
+pub(crate) fn limit_capabilities(command: &mut Command, kept: u64) {
+    const VERSION_3: u32 = 0x2008_0522;
+    const INHERITABLE: usize = 2;
+    // SAFETY: the closure makes system calls on memory of its own stack, which has the layout of capget(2).
+    unsafe {
+        command.pre_exec(move || {
+            for number in (0..libc::c_ulong::from(u64::BITS)).filter(|number| kept >> number & 1 == 0) {
+                match Errno::result(libc::prctl(libc::PR_CAPBSET_DROP, number, 0_u64, 0_u64, 0_u64)) {
+                    // The kernel has no capability with this number or a higher one.
+                    Err(Errno::EINVAL) => break,
+                    dropped => dropped?,
+                };
+            }
+            // An inheritable capability would survive the exec despite the bounding set.
+            let (mut header, mut sets) = ([VERSION_3, 0], [[0_u32; 3]; 2]);
+            Errno::result(libc::syscall(libc::SYS_capget, &raw mut header, &raw mut sets))?;
+            sets[0][INHERITABLE] &= kept as u32;
+            sets[1][INHERITABLE] &= (kept >> 32) as u32;
+            Errno::result(libc::syscall(libc::SYS_capset, &raw mut header, &raw const sets))?;
+            Ok(())
+        });
+    }
+}
+
+/// Lets the program of `command` inherit this file, and returns the path by which the program reaches it.
+pub(crate) fn pass_on(command: &mut Command, file: File) -> String {
+    let path = format!("/proc/self/fd/{}", file.as_raw_fd());
+    // SAFETY: the closure makes one system call and touches no memory.
+    unsafe {
+        command.pre_exec(move || Ok(fcntl(&file, FcntlArg::F_SETFD(FdFlag::empty())).map(drop)?));
+    }
+    path
 }
 
 /// Gives the child of `command` a private mount namespace, with these bind mounts and with `root` as its root. Unlike

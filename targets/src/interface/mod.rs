@@ -18,6 +18,9 @@ pub use options::TargetOptions;
 
 use crate::cluster::{Cluster, CrashRules, NodeHandle};
 
+/// The default of [`Target::eventually_within`]. Many queues redeliver after 30 s.
+pub(crate) const EVENTUALLY_WITHIN: Duration = Duration::from_secs(60);
+
 /// A system that can be started on the nodes of a cluster and that clients can talk to.
 ///
 /// Kill, pause and restart need nothing from a target: the agent supervises whatever [`start`](Target::start) spawned,
@@ -59,6 +62,12 @@ pub trait Target: Send + Sync {
     /// How long nodes may take to answer after their first start. After faults the limit is half as long.
     fn ready_within(&self) -> Duration {
         Duration::from_secs(60)
+    }
+
+    /// How long data may take to appear after the recovery, if the system promises it only eventually. The final
+    /// reads are repeated for this long before something counts as lost.
+    fn eventually_within(&self) -> Duration {
+        EVENTUALLY_WITHIN
     }
 
     /// Checks that the node answers clients; `Err` gives the reason if not. Polled until it succeeds or times out.

@@ -7,5 +7,6 @@ mod guest;
 mod login;
 mod own_keys;
 mod processes;
+mod rights;
 mod running;
 mod ssh;

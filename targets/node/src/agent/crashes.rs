@@ -141,6 +141,11 @@ impl Crashes {
         self.logs.get_mut(name).into_iter().for_each(|log| log.session = session);
     }
 
+    /// The crashes that the controller has not fetched yet.
+    pub(super) fn waiting(&mut self) -> impl Iterator<Item = &mut Crash> {
+        self.waiting.iter_mut().map(|(_, crash, _)| crash)
+    }
+
     /// Whether there are logs for [`scan_logs`](Crashes::scan_logs).
     pub(super) fn has_logs(&self) -> bool {
         !self.logs.is_empty()

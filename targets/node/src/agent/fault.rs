@@ -67,6 +67,12 @@ pub trait NodeFault: Send {
         Ok(Value::Null)
     }
 
+    /// The number of I/O errors that this fault has returned to the target since the agent started.
+    #[doc(hidden)]
+    fn io_errors(&mut self) -> u64 {
+        0
+    }
+
     /// Undoes the fault and reports what was measured while it was active. Idempotent: the fault need not be active.
     fn heal(&mut self, pids: &[i32]) -> anyhow::Result<Receipt>;
 

@@ -25,6 +25,8 @@ use super::protocol::DATA_DIR;
 use super::start::{BeforeFirst, Start};
 use super::{Message, NodeFault, Reply, Request, Service, Setup, Spawn};
 use crate::containers::{ManagedContainer, Root, remove};
+use crate::isolation::rights::{MachineDevices, Rights};
+use crate::sys;
 
 pub(super) struct Node {
     name: String,
@@ -38,9 +40,12 @@ pub(super) struct Node {
     /// The exit statuses of the processes reaped since the last `kill` or `terminate` began.
     pub(super) ended: BTreeMap<i32, ExitStatus>,
     pub(super) crashes: Crashes,
-    /// The start settings of each prepared process, by process name.
-    manners: BTreeMap<String, SpawnSettings>,
+    manners: Manners,
+    /// `None` unless the node is local.
+    devices: Option<MachineDevices>,
     faults: Vec<Box<dyn NodeFault>>,
+    /// The number of I/O errors that the faults had returned when the target was last started.
+    io_errors_at_start: u64,
     /// System calls of the target that faults answer.
     calls: Calls,
     /// The calls in `calls` plus those that are crash points. Used for every process that is not exempt from faults.
@@ -49,6 +54,19 @@ pub(super) struct Node {
     points: Option<Arc<Points>>,
     /// `None` unless the adopted system is a container.
     pub(super) managed: Option<ManagedContainer>,
+}
+
+/// The start settings of each process, by process name.
+struct Manners {
+    by_name: BTreeMap<String, SpawnSettings>,
+    /// The capabilities of a process that asks for none.
+    capabilities: Option<u64>,
+}
+
+impl Manners {
+    fn of(&mut self, name: &str) -> &mut SpawnSettings {
+        self.by_name.entry(name.to_owned()).or_insert_with(|| SpawnSettings::new(self.capabilities))
+    }
 }
 
 impl Node {
@@ -66,12 +84,8 @@ impl Node {
         let own_log = log(&logs, "agent")?;
         dup2_stdout(&own_log)?;
         dup2_stderr(&own_log)?;
-        match &setup.enter {
-            Some(local) => local.enter(&setup.data)?,
-            None => {
-                fs::create_dir_all(&setup.data).with_context(|| format!("making {}", setup.data.display()))?
-            }
-        }
+        let devices = setup.enter.as_ref().map(|local| local.enter(&setup.data)).transpose()?;
+        fs::create_dir_all(&setup.data).with_context(|| format!("making {}", setup.data.display()))?;
         match &service {
             // Processes that the agent starts for an adopted system outlive the agent, so it is not their subreaper.
             Some(service) => service.adopt(),
@@ -89,10 +103,12 @@ impl Node {
         }
         let observer = points.clone().map(|points| points as Arc<dyn Observer>);
         let observed_calls = Calls::observed(faults.iter().filter_map(|fault| fault.calls()), observer)?;
+        observed_calls.serve_forwarded()?;
         if service.is_none() {
             cores::allow();
         }
-        let (stamps, spawned, ended, crashes, manners) = Default::default();
+        let (stamps, spawned, ended, crashes, by_name) = Default::default();
+        let capabilities = devices.as_ref().map(|_| Rights::default().capability_mask()).transpose()?;
         let Setup { node: name, data, .. } = setup;
         Ok(Node {
             name,
@@ -102,8 +118,10 @@ impl Node {
             spawned,
             ended,
             crashes,
-            manners,
+            manners: Manners { by_name, capabilities },
+            devices,
             faults,
+            io_errors_at_start: 0,
             calls,
             observed_calls,
             points,
@@ -123,8 +141,14 @@ impl Node {
                 bail!("squall did not start this system: its data stays as it is")
             }
             Message::Prepare(wanted) => {
-                let manner = prepare(&wanted, &self.data, &self.logs)?;
-                self.manners.insert(wanted.name, manner);
+                prepare(self.manners.of(&wanted.name), &wanted, &self.data, &self.logs)?;
+                return Ok(Reply::Done);
+            }
+            Message::Grant { name, rights } => {
+                if let Some(devices) = &self.devices {
+                    rights.devices.iter().try_for_each(|device| devices.share(device))?;
+                    self.manners.of(&name).capabilities = Some(rights.capability_mask()?);
+                }
                 return Ok(Reply::Done);
             }
             Message::Manage { container } => {
@@ -142,17 +166,17 @@ impl Node {
                 let root = Root::prepare(container, &self.data)?;
                 self.points.iter().for_each(|points| points.add_volumes(&root.data_volumes));
                 let what = root.unprotected_file().map(|file| file.display().to_string()).into();
-                self.manners.entry(name).or_default().root = Some(root);
+                self.manners.of(&name).root = Some(root);
                 return Ok(Reply::Observed { what });
             }
             Message::Check { command, limit_ms } => {
-                let manner = self.manners.get(&command.name).context("the process was not prepared")?;
+                let manner =
+                    self.manners.by_name.get(&command.name).context("the process was not prepared")?;
                 let failure = check(manner, &command.argv, Duration::from_millis(limit_ms))?;
                 return Ok(Reply::Observed { what: failure.into() });
             }
             Message::Output { command, limit_ms } => {
-                let (plain, limit) = (SpawnSettings::default(), Duration::from_millis(limit_ms));
-                let manner = self.manners.get(&command.name).unwrap_or(&plain);
+                let (manner, limit) = (self.manners.of(&command.name), Duration::from_millis(limit_ms));
                 return Ok(Reply::Observed { what: output(manner, &command, &self.data, limit)?.into() });
             }
             Message::WatchLogs { patterns, ignore, exit_messages } => {
@@ -161,8 +185,13 @@ impl Node {
                 return Ok(Reply::Done);
             }
             Message::Crashes { last } => {
-                return Ok(Reply::Observed { what: serde_json::to_value(self.crashes.take(last))? });
+                let mut report = self.crashes.take(last);
+                for (_, crash) in report.crashes.iter_mut().chain(&mut report.exits) {
+                    crash.after_io_error |= self.has_met_io_error();
+                }
+                return Ok(Reply::Observed { what: serde_json::to_value(report)? });
             }
+            Message::HasMetIoError => return Ok(Reply::Observed { what: self.has_met_io_error().into() }),
             Message::Time => return Ok(Reply::Observed { what: unix_ns().into() }),
             Message::StampLogs { offset_ns } => {
                 self.stamps = Some(LogStamps::start(vec![logs::path_of(&self.logs)], offset_ns)?);
@@ -260,9 +289,12 @@ impl Node {
         started
     }
 
+    fn has_met_io_error(&mut self) -> bool {
+        io_errors(&mut self.faults) > self.io_errors_at_start
+    }
+
     fn spawn(&mut self, spawn: &Spawn) -> Result<i32> {
-        let usual = SpawnSettings::default();
-        let manner = self.manners.get(&spawn.name).unwrap_or(&usual);
+        let manner = self.manners.of(&spawn.name);
         if let Some((&pid, _)) = self.spawned.iter().find(|(_, name)| **name == spawn.name) {
             if manner.spared {
                 return Ok(pid);
@@ -274,6 +306,12 @@ impl Node {
         let [program, arguments @ ..] = argv.as_slice() else { bail!("{}: no program", spawn.name) };
         let output = log(&self.logs, &spawn.name)?;
         self.crashes.starts(&spawn.name, reopen(&output)?);
+        if !manner.spared {
+            let io_errors = io_errors(&mut self.faults);
+            if io_errors > std::mem::replace(&mut self.io_errors_at_start, io_errors) {
+                self.crashes.waiting().for_each(|crash| crash.after_io_error = true);
+            }
+        }
         let mut command = manner.command(program);
         command
             .arg0(program)
@@ -286,7 +324,8 @@ impl Node {
             .stdout(output.try_clone()?)
             .stderr(output);
         if program == "squall" {
-            command.env(logs::FOLDER_VARIABLE, logs::path_of(&self.logs));
+            let folder = sys::pass_on(&mut command, self.logs.try_clone()?);
+            command.env(logs::FOLDER_VARIABLE, folder);
         }
         let mut start = Start::new(command)?;
         let calls = if manner.spared { &self.calls } else { &self.observed_calls };
@@ -327,6 +366,10 @@ impl Node {
             None => bail!(Unknown::new("fault", kind, known)),
         }
     }
+}
+
+fn io_errors(faults: &mut [Box<dyn NodeFault>]) -> u64 {
+    faults.iter_mut().map(|fault| fault.io_errors()).sum()
 }
 
 /// Lets the faults act on a process before its first instruction.

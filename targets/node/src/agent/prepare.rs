@@ -18,7 +18,7 @@ use super::protocol::DATA_DIR;
 use super::{Prepare, Spawn};
 use crate::containers::Root;
 use crate::unavailable::Unavailable;
-use crate::{programs, sys};
+use crate::{HOW_TO_ASK, programs, sys};
 
 /// Time limit of a command that sets up data, below the 30 s for which the controller waits.
 const INIT_MAX: Duration = Duration::from_secs(28);
@@ -41,9 +41,15 @@ pub(super) struct SpawnSettings {
     pub(super) spared: bool,
     /// The image in which the process runs.
     pub(super) root: Option<Root>,
+    /// The capabilities that the process keeps, as a mask. `None` on a node that is not local.
+    pub(super) capabilities: Option<u64>,
 }
 
 impl SpawnSettings {
+    pub(super) fn new(capabilities: Option<u64>) -> SpawnSettings {
+        SpawnSettings { capabilities, ..SpawnSettings::default() }
+    }
+
     /// Builds a command for `program`, which is looked up in the process's configured search path before `PATH`.
     pub(super) fn command(&self, program: &str) -> Command {
         if let Some(root) = &self.root {
@@ -68,7 +74,12 @@ impl SpawnSettings {
 
     /// Explains why `program` did not start. A program that the node's machine lacks is [`Unavailable`].
     pub(super) fn not_started(&self, program: &str, error: anyhow::Error) -> anyhow::Error {
-        let is_missing = error.downcast_ref().is_some_and(|it: &io::Error| it.kind() == ErrorKind::NotFound);
+        let cause = error.downcast_ref::<io::Error>();
+        // The kernel refuses a program whose file has capabilities that the process may not get.
+        if self.capabilities.is_some() && cause.and_then(io::Error::raw_os_error) == Some(nix::libc::EPERM) {
+            return error.context(format!("starting {program} ({HOW_TO_ASK})"));
+        }
+        let is_missing = cause.is_some_and(|it| it.kind() == ErrorKind::NotFound);
         if !is_missing || self.root.is_some() {
             return error.context(format!("starting {program}"));
         }
@@ -78,8 +89,12 @@ impl SpawnSettings {
         Unavailable::new(format!("starting {program}{hint}: {error:#}"), "install it there").into()
     }
 
-    /// Makes the command run as the configured user, or in the image. Call this last when building the command.
+    /// Makes the command run with the configured rights, and as the configured user or in the image. Call this last
+    /// when building the command.
     pub(super) fn apply(&self, command: &mut Command) {
+        if let Some(kept) = self.capabilities {
+            sys::limit_capabilities(command, kept);
+        }
         if let Some(root) = &self.root {
             root.enter(command);
         } else if let Some(user) = &self.user {
@@ -88,8 +103,8 @@ impl SpawnSettings {
     }
 }
 
-/// Creates any missing files and initial data below `data`, and returns the settings for starting the process.
-pub(super) fn prepare(wanted: &Prepare, data: &Path, logs: &File) -> Result<SpawnSettings> {
+/// Creates any missing files and initial data below `data`, and updates the settings for starting the process.
+pub(super) fn prepare(manner: &mut SpawnSettings, wanted: &Prepare, data: &Path, logs: &File) -> Result<()> {
     let place = data.to_string_lossy();
     for (name, text) in &wanted.files {
         make(data, name, &text.replace(DATA_DIR, &place)).with_context(|| format!("making {name}"))?;
@@ -101,16 +116,17 @@ pub(super) fn prepare(wanted: &Prepare, data: &Path, logs: &File) -> Result<Spaw
             Some(known.with_context(|| format!("there is no user {name} on this machine"))?)
         }
     };
-    let manner = SpawnSettings { user, path: wanted.path.clone(), spared: wanted.spared, root: None };
+    let (path, spared, capabilities) = (wanted.path.clone(), wanted.spared, manner.capabilities);
+    *manner = SpawnSettings { user, path, spared, root: None, capabilities };
     let done = data.join(format!(".{}-is-set-up", wanted.name));
     if !wanted.init.is_empty() && !done.exists() {
         let argv: Vec<String> = wanted.init.iter().map(|word| word.replace(DATA_DIR, &place)).collect();
-        set_up_data(&manner, wanted, &argv, data, logs)?;
+        set_up_data(manner, wanted, &argv, data, logs)?;
         File::create(&done)?;
         // The initial data counts as written long before the run, so a power failure must not remove it.
         save(data).context("saving what was set up")?;
     }
-    Ok(manner)
+    Ok(())
 }
 
 fn set_up_data(

@@ -11,6 +11,7 @@ use super::points::PointsRequest;
 use super::{Guard, Service};
 use crate::containers::Container;
 use crate::isolation::node::LocalNode;
+use crate::isolation::rights::Rights;
 use crate::unavailable::Unavailable;
 
 /// The placeholder for the node's data directory in the arguments and environment values of a [`Spawn`], as in `--data
@@ -183,6 +184,14 @@ pub enum Message {
     },
     /// Create the files and data that a process needs before it starts. Reply: `Done`.
     Prepare(Prepare),
+    /// From now on, give the named process these rights on a local node. Reply: `Done`.
+    #[doc(hidden)]
+    Grant {
+        /// The name of the process.
+        name: String,
+        /// The rights that it gets in addition to the default ones.
+        rights: Rights,
+    },
     /// From now on, start the named process in this container image. Reply: `Observed`, with the path of a file that
     /// the process has written outside its volumes, or null.
     #[doc(hidden)]
@@ -220,6 +229,9 @@ pub enum Message {
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         last: bool,
     },
+    /// Whether a fault has returned an I/O error to the target since it was last started. Reply: `Observed`.
+    #[doc(hidden)]
+    HasMetIoError,
     /// The agent's wall time in nanoseconds since 1970. Reply: `Observed`.
     Time,
     /// From now on, record when the logs grow. Reply: `Done`.

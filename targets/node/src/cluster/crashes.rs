@@ -76,6 +76,12 @@ impl NodeHandle {
         self.accepted(self.agent.send_message(message).await?).map(drop)
     }
 
+    /// Whether a fault has returned an I/O error to the target since it was last started on this node.
+    #[doc(hidden)]
+    pub async fn has_met_io_error(&self) -> Result<bool> {
+        self.observed("has-met-io-error", Message::HasMetIoError).await
+    }
+
     /// The crashes since the last call, and the processes whose logs were trimmed. `now` reads the clock of the run.
     /// A report that is still being logged is left to a later call, unless this is the `last`.
     #[doc(hidden)]

@@ -124,6 +124,12 @@ impl NodeHandle {
         }
     }
 
+    /// Gives a process more rights than a local node has by default. Other nodes are not restricted.
+    #[doc(hidden)]
+    pub async fn grant(&self, name: String, rights: crate::Rights) -> Result<()> {
+        self.accepted(self.agent.send_message(Message::Grant { name, rights }).await?).map(drop)
+    }
+
     /// Makes a process run in a container image from now on. Returns a file that the process has written outside its
     /// volumes, if there is one.
     #[doc(hidden)]

@@ -9,6 +9,7 @@ use nix::errno::Errno;
 use nix::fcntl::{OFlag, open};
 use nix::mount::{MsFlags, mount};
 use nix::sys::stat::Mode;
+use nix::sys::statvfs::{FsFlags, statvfs};
 
 use crate::unavailable::Unavailable;
 
@@ -94,6 +95,25 @@ pub(crate) fn overlay(lower: &Path, folder: &Path) -> anyhow::Result<()> {
         let what = format!("an overlay file system cannot be mounted: {errno}");
         Unavailable::new(what, "load the module overlay; without root, images need Linux 5.11").into()
     })
+}
+
+/// Makes one mount read-only in this namespace. Does nothing if this user cannot reach it, or another mount hides it.
+pub(crate) fn make_read_only(at: &Path) -> anyhow::Result<()> {
+    // In a user namespace these flags are locked, so a new mount must repeat them.
+    const KEPT_FLAGS: [(FsFlags, MsFlags); 3] = [
+        (FsFlags::ST_NOSUID, MsFlags::MS_NOSUID),
+        (FsFlags::ST_NODEV, MsFlags::MS_NODEV),
+        (FsFlags::ST_NOEXEC, MsFlags::MS_NOEXEC),
+    ];
+    let remounted = statvfs(at).and_then(|old| {
+        let kept = KEPT_FLAGS.into_iter().filter(|(flag, _)| old.flags().contains(*flag)).map(|it| it.1);
+        let flags = MsFlags::from_iter(kept) | MsFlags::MS_REMOUNT | MsFlags::MS_BIND | MsFlags::MS_RDONLY;
+        mount(None::<&str>, at, None::<&str>, flags, None::<&str>)
+    });
+    match remounted {
+        Ok(()) | Err(Errno::EACCES | Errno::ENOENT | Errno::EINVAL) => Ok(()),
+        Err(errno) => Err(errno).with_context(|| format!("making {} read-only", at.display())),
+    }
 }
 
 /// Bind-mounts `source` at `at`.

@@ -14,6 +14,7 @@ use nix::sys::wait::{WaitStatus, waitpid};
 use nix::unistd::{ForkResult, Pid, chdir, sethostname};
 use serde::{Deserialize, Serialize};
 
+use super::rights::{self, MachineDevices};
 use super::rtnl::Rtnl;
 use super::{mounts, namespaces, neighbours};
 use crate::unavailable::Unavailable;
@@ -37,7 +38,7 @@ pub struct LocalNode {
 impl LocalNode {
     /// Moves this single-threaded process into new network, mount, UTS, IPC and pid namespaces. The call forks and
     /// returns in the child, as PID 1. The original process stays behind as the parent, and exits when the child does.
-    pub(crate) fn enter(&self, data: &Path) -> anyhow::Result<()> {
+    pub(crate) fn enter(&self, data: &Path) -> anyhow::Result<MachineDevices> {
         let mut outside = Rtnl::open().context("opening a netlink socket")?;
         let node = CloneFlags::CLONE_NEWNET
             | CloneFlags::CLONE_NEWNS
@@ -54,7 +55,8 @@ impl LocalNode {
         }
         prctl::set_pdeathsig(Signal::SIGKILL)?;
         self.mount(data)?;
-        chdir("/").context("changing to /")
+        chdir("/").context("changing to /")?;
+        rights::protect_machine()
     }
 
     fn connect(&self, outside: &mut Rtnl) -> anyhow::Result<()> {
@@ -82,9 +84,6 @@ impl LocalNode {
         mounts::proc()?;
         mounts::tmp()?;
         mounts::tmpfs("/run", "755")?;
-        if Path::new("/dev/shm").is_dir() {
-            mounts::tmpfs("/dev/shm", "1777")?;
-        }
         let hosts = Path::new("/run/hosts");
         fs::write(hosts, &self.hosts).context("writing the node's hosts file")?;
         // A container that holds only the binary has no `/etc/hosts`, and no library that would read it.

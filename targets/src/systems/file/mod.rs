@@ -51,7 +51,9 @@ use super::login::{self, Login};
 use super::running;
 use crate::agent::{Prepare, Spawn};
 use crate::cluster::{Cluster, CrashRules, NodeHandle, Unavailable};
-use crate::interface::{HuntHints, Maintenance, Primaries, Settling, Target, TargetOptions};
+use crate::interface::{
+    EVENTUALLY_WITHIN, HuntHints, Maintenance, Primaries, Settling, Target, TargetOptions,
+};
 
 /// The default time limit for nodes to become ready and to form a cluster.
 const READY_MAX: Duration = Duration::from_secs(60);
@@ -414,6 +416,7 @@ impl Target for FileTarget {
                     StartTimeout(format!("`after` of process {} timed out", process.name))
                 })?;
             }
+            process.grant_rights(node).await?;
             if let Some(wanted) = self.preparation(process, is_first, &node.node) {
                 let command = if process.init.is_empty() { &process.argv } else { &process.init };
                 node.prepare(wanted).await.map_err(|error| self.cannot_start(node.name(), command, error))?;
@@ -472,6 +475,14 @@ impl Target for FileTarget {
             self.run_setup_step(step, &cluster.nodes[first].node).await?;
         }
         Ok(())
+    }
+
+    fn eventually_within(&self) -> Duration {
+        self.spec
+            .client
+            .as_ref()
+            .and_then(|client| client.eventually_within().ok()?)
+            .unwrap_or(EVENTUALLY_WITHIN)
     }
 
     fn ready_within(&self) -> Duration {

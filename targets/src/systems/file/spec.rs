@@ -6,13 +6,14 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, bail, ensure};
 use serde::Deserialize;
 use squall_history::Unknown;
+use squall_node::Rights;
 
 use super::hunt::HuntSpec;
 use super::maintenance::Operation;
 use super::places::{self, Listing};
 use super::probe::Probe;
 use super::promise::Promise;
-use crate::cluster::CrashRules;
+use crate::cluster::{CrashRules, NodeHandle};
 use crate::interface::TargetOptions;
 use crate::systems::drivers::declared::{Declared, Request, Statements, Tables};
 use crate::systems::login::LoginSpec;
@@ -158,6 +159,13 @@ pub(super) struct Process {
     /// A probe that must succeed before the first start on a node.
     #[serde(default)]
     pub(super) after: Option<Probe>,
+    /// The capabilities that the process gets on a local node in addition to those of a container, such as
+    /// `["NET_ADMIN"]`.
+    #[serde(default)]
+    pub(super) capabilities: Vec<String>,
+    /// The devices of the machine that a local node gets in addition to those of a container, such as `["/dev/kvm"]`.
+    #[serde(default)]
+    pub(super) devices: Vec<String>,
     /// If `true`, faults do not affect this process; a kill ends only the others.
     #[serde(default)]
     pub(super) spared: bool,
@@ -194,7 +202,20 @@ impl Process {
             ensure!(!self.argv.is_empty(), "argv is empty");
             ensure!(self.command.is_empty() && self.volumes.is_empty(), "command and volumes need an image");
         }
-        Ok(())
+        self.rights().map_or(Ok(()), |rights| rights.check())
+    }
+
+    /// Has a node's agent give the process the rights that it asks for.
+    pub(super) async fn grant_rights(&self, node: &NodeHandle) -> Result<()> {
+        let Some(rights) = self.rights() else { return Ok(()) };
+        node.grant(self.name.clone(), rights).await
+    }
+
+    /// The additional rights that the process asks for, if any.
+    fn rights(&self) -> Option<Rights> {
+        let devices = self.devices.iter().map(Into::into).collect();
+        Some(Rights { capabilities: self.capabilities.clone(), devices })
+            .filter(|it| *it != Rights::default())
     }
 
     /// Whether the agent must prepare the process before starting it.
@@ -248,6 +269,10 @@ pub(super) struct ClientSpec {
     /// transactions.
     #[serde(default)]
     pub(super) promises: Option<Promise>,
+    /// How long data that the system promises only eventually may take to appear after the recovery, such as `"2m"`
+    /// for a queue that redelivers after 90 s. By default 60 s; `--eventually-within` replaces it.
+    #[serde(default)]
+    eventually_within: Option<String>,
     /// The requests of the driver `http`, by op set and operation.
     #[serde(default)]
     http: Tables<Request>,
@@ -279,7 +304,12 @@ impl ClientSpec {
         })
     }
 
+    pub(super) fn eventually_within(&self) -> Result<Option<Duration>> {
+        self.eventually_within.as_deref().map(super::probe::duration).transpose().context("eventually-within")
+    }
+
     fn checked(&self, options: &[&str]) -> Result<()> {
+        self.eventually_within()?;
         self.driver.as_deref().map(drivers::find).transpose()?;
         self.declared().check(self.driver.as_deref())?;
         if self.driver.is_some() {

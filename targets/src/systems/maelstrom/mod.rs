@@ -159,6 +159,11 @@ impl Target for Maelstrom {
         Ok(())
     }
 
+    /// The workloads already pause for ten seconds before their final reads, as Maelstrom's do.
+    fn eventually_within(&self) -> Duration {
+        Duration::from_secs(20)
+    }
+
     fn ready_within(&self) -> Duration {
         READY_MAX
     }

@@ -202,6 +202,11 @@ impl Target for RefKv {
         &self.op_sets
     }
 
+    /// Its time-outs are shorter than the workloads' pause before the final reads.
+    fn eventually_within(&self) -> std::time::Duration {
+        std::time::Duration::ZERO
+    }
+
     fn promises(&self, op_set: &str) -> Option<&str> {
         promises::of(&self.design).model(op_set)
     }

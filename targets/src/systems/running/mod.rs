@@ -234,6 +234,10 @@ impl Target for Running {
             .collect()
     }
 
+    fn eventually_within(&self) -> Duration {
+        self.target.eventually_within()
+    }
+
     fn ready_within(&self) -> Duration {
         self.target.ready_within()
     }

@@ -11,8 +11,6 @@ use std::path::PathBuf;
 
 use anyhow::{Context as _, Result, bail};
 
-use crate::procfs::Process;
-
 /// A log that grows beyond this size has its middle cut out.
 const LOG_MAX: u64 = 64 << 20;
 
@@ -22,11 +20,9 @@ const KEPT: u64 = 8 << 20;
 /// The environment variable that passes the path of the log folder to the relay process of a Maelstrom node.
 pub const FOLDER_VARIABLE: &str = "SQUALL_LOGS";
 
-/// A path to the open log folder, for this process and its children. The node's own mounts may hide its real path.
+/// A path to the open log folder, for this process. The node's own mounts may hide its real path.
 pub(super) fn path_of(directory: &File) -> PathBuf {
-    // Ask `/proc/self` for the pid, because `/proc` may belong to a different pid namespace than this process.
-    let own = std::fs::read_link("/proc/self").unwrap_or_else(|_| "self".into());
-    Process::of(own.display()).path(format_args!("fd/{}", directory.as_raw_fd()))
+    format!("/proc/self/fd/{}", directory.as_raw_fd()).into()
 }
 
 /// Opens `<name>.log` to append to.
@@ -37,7 +33,7 @@ pub(super) fn log(directory: &File, name: &str) -> Result<File> {
     if !plain {
         bail!("a process name is made of letters, digits, '-', '_' and '.', not {name:?}");
     }
-    let path = format!("/proc/self/fd/{}/{name}.log", directory.as_raw_fd());
+    let path = path_of(directory).join(format!("{name}.log"));
     OpenOptions::new().create(true).append(true).open(&path).with_context(|| format!("opening {name}.log"))
 }
 

@@ -167,6 +167,9 @@ impl ComposeFile {
             if !items(keys.remove("profiles").unwrap_or_default()).is_empty() {
                 continue;
             }
+            if self.ignored.iter().any(|key| key == "devices") {
+                keys.remove("devices");
+            }
             let service = translate(name, keys, &self.folder, &self.variables)
                 .with_context(|| format!("service {name}"))?;
             ensure!(service.replicas <= NODES_MAX - nodes, "a local cluster has at most {NODES_MAX} nodes");

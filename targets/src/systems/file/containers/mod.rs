@@ -254,6 +254,7 @@ impl FileTarget {
         if !completed.contains_key(&task.name) {
             let node = &cluster.nodes[0];
             let (container, argv) = self.container(task, node)?;
+            task.grant_rights(node).await?;
             node.prepare_container(Container { hostname: None, ..container }).await?;
             let failure = node.check(Spawn::new(&task.name, argv), CHECK_MAX).await;
             completed.insert(

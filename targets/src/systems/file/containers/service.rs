@@ -115,6 +115,17 @@ pub(super) fn translate(
     let sources = volumes.iter().filter_map(|volume| Some(volume.split_once(':')?.0.to_owned()));
     let named = sources.filter(|source| !source.is_empty() && !source.starts_with(['.', '/', '~'])).collect();
 
+    let mut devices = Vec::new();
+    for device in items(take("devices")) {
+        // A device keeps its path, and its permissions on the machine.
+        match Vec::from_iter(device.as_str().unwrap_or_default().split(':')).as_slice() {
+            [source, rest @ ..] if source.starts_with('/') && rest.first().is_none_or(|it| it == source) => {
+                devices.push((*source).to_owned());
+            }
+            _ => unsupported.push("devices".to_owned()),
+        }
+    }
+
     let service = Service {
         entrypoint: words(take("entrypoint")).context("entrypoint")?,
         command: words(take("command")).context("command")?,
@@ -132,6 +143,8 @@ pub(super) fn translate(
         user: text(&take("user")),
         env,
         volumes,
+        capabilities: items(take("cap_add")).iter().filter_map(text).collect(),
+        devices,
         service: Some(service),
         ..Process::default()
     };
