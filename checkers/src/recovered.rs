@@ -7,10 +7,10 @@ use crate::{Anomaly, Budget, Checker, History, Recovery, Verdict};
 /// Checks that the cluster recovered after the last fault was healed. Invalid if, within the time limit, a node does
 /// not answer clients or no data can be written.
 ///
-/// Only the nemesis's last `recover` event is checked, and only if it states what was [`Expected`]. Nodes whose data a
-/// fault has permanently damaged are excused, and so is the cluster if the other nodes are not a majority. If such a
-/// node stays down and the others run but do not serve, the verdict is unknown, because a system without replicas needs
-/// every node.
+/// Only the nemesis's last `recover` event is checked, and only if it states what was [`Expected`]. An excuse, such as
+/// damaged data, covers one node. The other nodes need not serve if so many excused nodes do not that the rest is no
+/// majority. If fewer stay down and the others run but do not serve, the verdict is unknown, because a system without
+/// replicas needs every node.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Recovered;
 
@@ -49,21 +49,26 @@ impl Checker for Recovered {
             ));
             summary.extend(failures.last().cloned());
         }
-        let all = nodes.len() + silent.len();
-        let has_majority = 2 * (all - expected.excused.len().min(all)) > all;
+        let (down, others): (Vec<_>, Vec<_>) =
+            silent.iter().partition(|(node, _)| expected.excused.contains_key(*node));
+        let down = down.first().map(|(node, _)| (node, &expected.excused[*node]));
         if failures.is_empty() {
-            return Verdict::valid("recovered", format!("the cluster recovered in {took_s:.2} s"));
+            let except = down.map(|(node, why)| format!("; {node} is down because {why}"));
+            let summary = format!("the cluster recovered in {took_s:.2} s{}", except.unwrap_or_default());
+            return Verdict::valid("recovered", summary);
         }
-        if expected.allowed || !has_majority {
-            let why = if expected.allowed { "allowed" } else { "the data of half of the nodes was damaged" };
+        let is_unsettled = |said: &String| matches!(Silence::decode(said), Silence::Unsettled(_));
+        // A node that answers may still refuse work, but only if the cluster as a whole does not work.
+        let is_stuck = expected.write_error.is_some() || silent.values().any(is_unsettled);
+        let impaired = expected.excused.keys().filter(|node| is_stuck || silent.contains_key(*node)).count();
+        let has_majority = 2 * impaired < nodes.len() + silent.len();
+        let has_ended = others.iter().any(|(_, said)| Silence::decode(said) == Silence::Ended);
+        if expected.allowed || !has_majority && !has_ended {
+            let why = if expected.allowed { "allowed" } else { "faults have disabled half of the nodes" };
             return Verdict::valid("recovered", format!("not recovered ({why}): {}", summary.join("; ")));
         }
         let summary = format!("not recovered: {}", summary.join("; "));
-        let (lost, others): (Vec<_>, Vec<_>) =
-            silent.iter().partition(|(node, _)| expected.excused.contains_key(*node));
-        let has_ended = others.iter().any(|(_, said)| Silence::decode(said) == Silence::Ended);
-        if let Some((node, _)) = lost.first().filter(|_| !has_ended) {
-            let why = &expected.excused[*node];
+        if let Some((node, why)) = down.filter(|_| !has_ended || !has_majority) {
             let reason = format!("{summary}; the system may need {node}, which is down because {why}");
             return Verdict::unknown("recovered", reason);
         }
@@ -150,6 +155,23 @@ mod tests {
             let verdict = check([recovery(silent.clone(), expected(excused.clone(), error))]);
             assert_eq!(verdict.valid, valid, "{excused}: {}", verdict.summary);
         }
+    }
+
+    /// Regression: two nodes that had once met a disk error, and served, excused a third that never came back.
+    #[test]
+    fn excused_nodes_that_serve_excuse_no_other_node() {
+        let expected = json!({"within_s": 30.0, "excused": {"n1": "disk", "n2": "disk"}});
+        for said in ["503", "it has ended"] {
+            assert_eq!(check([recovery(json!({"n3": said}), expected.clone())]).valid, Valid::False);
+        }
+        let without_majority = |said| {
+            let silent = json!({"n1": "it has ended", "n2": "it has ended", "n3": said});
+            check([json!({"took_s": 30.0, "nodes": {}, "silent": silent, "expected": expected})]).valid
+        };
+        assert_eq!(
+            [without_majority("503"), without_majority("it has ended")],
+            [Valid::True, Valid::Unknown]
+        );
     }
 
     #[test]

@@ -28,8 +28,9 @@ pub fn damaged(journal: &[FaultEvent]) -> BTreeMap<String, String> {
                 affected(event, "file").map(|node| (node.clone(), "its files were damaged".to_owned())),
             );
         }
-        if effects.contains(Effects::FAILS_DISK) && fails_fsyncs(journal, event) {
-            unsaved.extend(event.nodes.iter().cloned());
+        if effects.contains(Effects::FAILS_DISK) {
+            unsaved
+                .extend(event.nodes.iter().filter(|node| has_failed_fsyncs(journal, event, node)).cloned());
         }
         if effects.contains(Effects::LOSES_UNSYNCED) {
             let affected = event.nodes.iter().filter(|node| unsaved.contains(*node));
@@ -40,30 +41,25 @@ pub fn damaged(journal: &[FaultEvent]) -> BTreeMap<String, String> {
     damaged
 }
 
-/// The nodes that have met a disk error since they were last started, each with that reason. A system is right to
-/// refuse work from then on, until an operator restarts it.
+/// The reason why a node need not serve after an I/O error. A system is right to refuse work from then on, until it
+/// is restarted.
 #[doc(hidden)]
-pub fn awaiting_restart(journal: &[FaultEvent]) -> BTreeMap<String, String> {
-    let mut awaiting = BTreeMap::new();
-    for event in journal {
+pub const AWAITS_RESTART: &str = "its disk had returned an error, and it was not restarted since";
+
+/// The nodes on which a user's disk fault has taken effect since they were last started. The errors of the built-in
+/// fault are counted by the agents instead.
+#[doc(hidden)]
+pub fn awaiting_restart(journal: &[FaultEvent]) -> BTreeSet<String> {
+    let mut awaiting = BTreeSet::new();
+    for event in journal.iter().filter(|event| event.receipt.as_ref().is_some_and(|it| it.confirmed)) {
         let effects = event.effects();
-        let has_started = match event.phase {
-            Phase::Healed => effects.contains(Effects::KILL),
-            _ => effects.contains(Effects::RESTARTS) && event.receipt.as_ref().is_some_and(|it| it.confirmed),
-        };
-        let has_failed = event.phase == Phase::Healed && effects.contains(Effects::FAILS_DISK);
-        if has_failed && disk_profile(journal, event).is_none_or(|profile| fails(&profile)) {
-            let why = "its disk had failed, and it was not restarted since";
-            awaiting.extend(event.nodes.iter().map(|node| (node.clone(), why.to_owned())));
-        } else if has_started {
-            awaiting.retain(|node, _| !event.nodes.contains(node));
+        if effects.contains(Effects::FAILS_DISK) && disk_profile(journal, event).is_none() {
+            awaiting.extend(event.nodes.iter().cloned());
+        } else if effects.contains(Effects::RESTARTS) {
+            awaiting.retain(|node| !event.nodes.contains(node));
         }
     }
     awaiting
-}
-
-fn fails(profile: &DiskProfile) -> bool {
-    profile.eio_fsync + profile.eio_write + profile.eio_read > 0.0 || profile.room_mib.is_some()
 }
 
 /// A warning that so many nodes silently lost saved data that two majorities may no longer share an intact node. No
@@ -112,6 +108,11 @@ pub fn excuse(journal: &[FaultEvent], declared: &[(String, Effects)], crash: &Cr
     if let Some(how) = damaged(&before).remove(&crash.node) {
         return Some(format!("after {how}"));
     }
+    // An I/O error justifies an exit, but not a segmentation fault.
+    let is_segfault = crash.signal.as_deref() == Some("SIGSEGV");
+    if crash.after_io_error && !is_segfault {
+        return Some("under the fault disk".to_owned());
+    }
     let explains = |intent: &&FaultEvent| {
         let end = |event: &&FaultEvent| {
             event.id == intent.id && matches!(event.phase, Phase::Healed | Phase::Failed)
@@ -122,8 +123,9 @@ pub fn excuse(journal: &[FaultEvent], declared: &[(String, Effects)], crash: &Cr
         };
         // The target may hit damage before the injection is recorded in the journal.
         let is_damaging = effects.contains(Effects::DAMAGES_FILES) && ended_ns.is_none();
-        // An I/O error justifies an exit, but not a segmentation fault.
-        let is_bug = effects.contains(Effects::FAILS_DISK) && crash.signal.as_deref() == Some("SIGSEGV");
+        // The built-in disk fault has returned no error to this process, but a system may give up on a slow disk.
+        let is_harmless = disk_profile(journal, intent).is_some_and(|profile| !is_slow(&profile));
+        let is_bug = effects.contains(Effects::FAILS_DISK) && (is_segfault || is_harmless);
         let is_reason =
             is_damaging || (effects.intersects(Effects::MAY_EXIT | Effects::UNDECLARED) && !is_bug);
         is_reason && ended_ns.is_none_or(|ended_ns| crash.time_ns <= ended_ns + CRASH_WINDOW_NS)
@@ -133,8 +135,16 @@ pub fn excuse(journal: &[FaultEvent], declared: &[(String, Effects)], crash: &Cr
     intents.find(explains).map(|intent| format!("under the fault {}", intent.fault))
 }
 
-fn fails_fsyncs(journal: &[FaultEvent], event: &FaultEvent) -> bool {
-    disk_profile(journal, event).is_some_and(|profile| profile.eio_fsync > 0.0)
+fn is_slow(profile: &DiskProfile) -> bool {
+    profile.slow_fsync_ms + profile.slow_read_ms + profile.slow_write_ms > 0.0
+}
+
+/// Whether a disk fault has failed an fsync on a node. Until its healing reports that, it may have.
+fn has_failed_fsyncs(journal: &[FaultEvent], event: &FaultEvent, node: &str) -> bool {
+    let healed = journal.iter().find(|other| other.id == event.id && other.phase == Phase::Healed);
+    let failed =
+        healed.and_then(|healed| healed.receipt.as_ref()?.measured.get(node)?["fsyncs_failed"].as_u64());
+    failed != Some(0) && disk_profile(journal, event).is_some_and(|profile| profile.eio_fsync > 0.0)
 }
 
 fn disk_profile(journal: &[FaultEvent], event: &FaultEvent) -> Option<DiskProfile> {
@@ -190,17 +200,37 @@ mod tests {
         ("files", json!({"damage": {"act": act, "file": null}, "seed": 1}), measured)
     }
 
-    /// Regression: NATS was reported as not recovered, because after a full disk it disables storage until a restart.
     #[test]
-    fn a_node_that_met_a_disk_error_may_wait_for_a_restart() {
+    fn a_node_may_wait_for_a_restart_after_a_users_disk_fault_took_effect() {
         let fault = |kind, args| (kind, args, [Value::Null, Value::Null]);
-        let disk = |profile: &str| fault("disk", json!({"profile": profile.parse::<DiskProfile>().unwrap()}));
+        let own = || fault("disk", Value::Null);
         let awaiting = |faults: &[_]| awaiting_restart(&journal(faults)).len();
-        assert_eq!(awaiting(&[fault("kill", Value::Null), disk("room=0MiB")]), 2);
-        assert_eq!(awaiting(&[disk("eio-write=5%"), fault("kill", Value::Null)]), 0);
-        assert_eq!(awaiting(&[disk("slow-fsync=5ms")]), 0);
-        for restart in ["restart", "rolling", "crash-loop", "flags", "replace"] {
-            assert_eq!(awaiting(&[disk("eio-write=5%"), fault(restart, Value::Null)]), 0, "{restart}");
+        assert_eq!(awaiting(&[fault("kill", Value::Null), own()]), 2);
+        for restart in ["kill", "restart", "rolling", "crash-loop", "flags", "replace"] {
+            assert_eq!(awaiting(&[own(), fault(restart, Value::Null)]), 0, "{restart}");
+        }
+        assert_eq!(awaiting(&[fault("disk", json!({"profile": {"eio_fsync": 1.0}}))]), 0, "the agent knows");
+        let mut without_effect = journal(&[own()]);
+        without_effect.iter_mut().flat_map(|event| &mut event.receipt).for_each(|it| it.confirmed = false);
+        assert!(awaiting_restart(&without_effect).is_empty());
+    }
+
+    #[test]
+    fn a_disk_fault_excuses_an_exit_only_after_an_error_or_while_it_is_slow() {
+        for (profile, after_io_error, time_s, signal, is_excused) in [
+            ("eio-write=5%", true, 60, "SIGABRT", true),
+            ("eio-write=5%", true, 0, "SIGSEGV", false),
+            ("eio-write=5%", false, 0, "SIGABRT", false),
+            ("slow-fsync=9s", false, 0, "SIGABRT", true),
+            ("slow-fsync=9s", false, 60, "SIGABRT", false),
+        ] {
+            let args = json!({"profile": profile.parse::<DiskProfile>().unwrap()});
+            let mut crash = Crash::default();
+            (crash.node, crash.time_ns) = ("n1".into(), time_s * 1_000_000_000);
+            (crash.signal, crash.after_io_error) = (Some(signal.into()), after_io_error);
+            let journal = journal(&[("disk", args, [Value::Null, Value::Null])]);
+            let excuse = excuse(&journal, &[("disk".into(), Effects::of_name("disk"))], &crash);
+            assert_eq!(excuse.is_some(), is_excused, "{profile}: {crash:?}");
         }
     }
 
@@ -232,6 +262,7 @@ mod tests {
             (vec![fails(0.0), power()], vec![]),
             (vec![power(), fails(0.2)], vec![]),
             (vec![fails(0.2), power()], vec!["n1", "n2"]),
+            (vec![("disk", fails(0.2).1, [Value::Null, json!({"fsyncs_failed": 0})]), power()], vec!["n2"]),
         ] {
             assert_eq!(damaged(&journal(&faults)).into_keys().collect::<Vec<_>>(), nodes, "{faults:?}");
         }

@@ -32,7 +32,7 @@ mod words;
 #[doc(hidden)]
 #[expect(deprecated)]
 pub use compat::NodeSpec;
-pub use damage::{awaiting_restart, damaged, excuse, forgotten};
+pub use damage::{AWAITS_RESTART, awaiting_restart, damaged, excuse, forgotten};
 pub use entry::{Draw, Package, Setting};
 pub use grudge::{Grudge, Shape};
 pub use journal::Journal;

@@ -3,6 +3,7 @@
 mod availability;
 mod coverage;
 mod crashes;
+mod deadline;
 mod division;
 pub(crate) mod live;
 pub(crate) mod long_run;
@@ -103,7 +104,8 @@ impl Judge {
     }
 
     /// Adds the verdicts of the rules to those of the checkers.
-    fn with_rules(mut parts: Vec<Verdict>, history: &History) -> Verdict {
+    fn with_rules(parts: Vec<Verdict>, history: &History) -> Verdict {
+        let mut parts = Vec::from_iter(parts.into_iter().map(|part| deadline::name_in(part, history)));
         if history.is_of_run() {
             parts.push(UnhandledErrors.check(history));
         }

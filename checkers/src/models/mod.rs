@@ -47,6 +47,8 @@ pub(crate) struct Row {
     pub(crate) needs_real_time: bool,
     /// Whether a violation counts only after the final reads of a healed and quiet system.
     pub(crate) needs_final_reads: bool,
+    /// The kinds of anomaly that further final reads can refute, because the data may only be late.
+    pub(crate) may_pass: &'static [&'static str],
     /// Whether it is the linearizability of a single object.
     pub(crate) is_linearizability: bool,
     /// Whether its object holds elements, so that its initial value is a list.

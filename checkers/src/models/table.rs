@@ -295,26 +295,29 @@ pub(super) const TABLE: &[Row] = &[
     model("total-queue", &[], "what was enqueued is dequeued, at least once", &["total-queue"])
         .applies(Always)
         .real_time()
-        .final_reads()
+        .eventually(&["lost-element"])
         .elements()
         .places(&[place(Queues, &[])]),
     checker(&["unordered-queue"]).real_time().elements().places(&[place(Queues, &[])]),
     checker(&["eventual-consistency"])
         .also(&["eventual"])
         .real_time()
-        .final_reads()
+        .eventually(&["diverged"])
         .places(&[place(Registers, &[])]),
     checker(&["set-full"])
         .real_time()
-        .final_reads()
+        .eventually(&["lost-write"])
         .elements()
         .places(&[place(Sets, &[]).when(|facts| !shrinks(facts))]),
     checker(&["counter"]).applies(IfReadsAreFresh).real_time().places(&[place(Counters, &[])]),
-    checker(&["pn-counter"]).also(&["g-counter"]).real_time().final_reads(),
-    checker(&["convergence"]).real_time().final_reads().places(&[place(Sets, &[]), place(Counters, &[])]),
+    checker(&["pn-counter"]).also(&["g-counter"]).real_time().eventually(&["impossible-sum"]),
+    checker(&["convergence"])
+        .real_time()
+        .eventually(&["divergence", "lost-update"])
+        .places(&[place(Sets, &[]), place(Counters, &[])]),
     checker(&["fencing"]).real_time().places(&[place(Locks, &["fencing-leases"])]),
     checker(&["fencing-leases"]).real_time().places(&[place(Locks, &[])]),
-    checker(&["exactly-once"]).real_time().final_reads(),
+    checker(&["exactly-once"]).real_time().eventually(&["lost"]),
     checker(&["answered"]).real_time().final_reads(),
     checker(&["election"]).alone(),
     Row { only_counts: true, ..checker(&["stats"]) },
@@ -358,6 +361,7 @@ const fn row(
         fallback: None,
         needs_real_time: false,
         needs_final_reads: false,
+        may_pass: &[],
         is_linearizability: false,
         holds_elements: false,
         stands_alone: false,
@@ -420,6 +424,10 @@ impl Row {
 
     const fn final_reads(self) -> Row {
         Row { needs_final_reads: true, ..self }
+    }
+
+    const fn eventually(self, may_pass: &'static [&'static str]) -> Row {
+        Row { may_pass, ..self.final_reads() }
     }
 
     const fn elements(self) -> Row {

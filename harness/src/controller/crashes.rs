@@ -13,7 +13,7 @@ use squall_targets::cluster::CrashRules;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::sleep;
 
-use super::secrets;
+use super::{results_disk, secrets};
 
 /// The interval at which each node is polled. Large clusters use a multiple of it.
 const INTERVAL: Duration = Duration::from_millis(100);
@@ -26,6 +26,8 @@ pub(crate) struct CrashWatch {
     pub(crate) cluster: Cluster,
     pub(crate) rules: CrashRules,
     pub(crate) journal: PathBuf,
+    /// The folder to which the nodes write their logs, if they are local.
+    pub(crate) logs: Option<PathBuf>,
     /// The kinds of fault in the run, with their effects.
     pub(crate) effects: Vec<(String, Effects)>,
     /// When the run began.
@@ -89,7 +91,10 @@ impl CrashWatch {
         let is_allowed = self.allow_unrecovered && is_after_fault && crash.exit_code.is_some();
         let excused =
             crash.excused.take().map(secrets::hidden).or_else(|| excuse(&faults, &self.effects, &crash));
-        crash.excused = excused.or_else(|| is_allowed.then(|| "with --allow-unrecovered".to_owned()));
+        let is_full = || self.logs.as_deref().is_some_and(results_disk::is_full);
+        crash.excused = excused
+            .or_else(|| is_allowed.then(|| "with --allow-unrecovered".to_owned()))
+            .or_else(|| is_full().then(|| "when the disk of the results was full".to_owned()));
         crash
     }
 }

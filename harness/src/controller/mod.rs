@@ -3,7 +3,7 @@
 pub(crate) mod clocks;
 pub(crate) mod crashes;
 pub(crate) mod ending;
-mod event_queue;
+pub(crate) mod event_queue;
 pub(crate) mod hold;
 pub(crate) mod key_cleanup;
 pub(crate) mod live_check;
@@ -13,6 +13,7 @@ pub(crate) mod port_owner;
 pub(crate) mod preopened;
 pub(crate) mod readiness;
 pub(crate) mod recorder;
+pub(crate) mod results_disk;
 pub(crate) mod run_log;
 pub(crate) mod secrets;
 pub(crate) mod watcher;

@@ -13,7 +13,9 @@ use futures_util::future::join_all;
 use squall_checkers::history::Silence;
 use squall_checkers::history::{Expected, FinalRecovery, node_names};
 use squall_checkers::{FaultEvent, Op, Phase, Recovery, Type};
-use squall_nemeses::{Chaos, Effects, RECOVER, await_ready, awaiting_restart, damaged, ended, recovery};
+use squall_nemeses::{
+    AWAITS_RESTART, Chaos, Effects, RECOVER, await_ready, awaiting_restart, damaged, ended, recovery,
+};
 use squall_results::{RunConfig, target_logs};
 use squall_targets::{BroughtUp, Cluster, NodeHandle, Target, bring_up};
 use squall_workloads::{Client, Completion, Node};
@@ -43,6 +45,9 @@ const LAST_PROBE_MAX: Duration = Duration::from_secs(2);
 
 /// How long a start that has timed out waits for the reason. A built-in client tries to log in for 4 s.
 const REASON_MAX: Duration = Duration::from_secs(6);
+
+/// The number of lines at the end of a log in which the cause of a failed start is sought.
+const LAST_LINES: usize = 20;
 
 /// The minimum number of attempts to heal.
 const HEAL_TRIES: usize = 4;
@@ -101,7 +106,7 @@ async fn await_all(target: &dyn Target, cluster: &Cluster, logs: &Path) -> Resul
             {
                 error = reason;
             }
-            let output = output(node, logs).await;
+            let output = output_of_start(node, logs).await;
             let error = hidden(format!("{error:#}"));
             bail!(NothingRan(format!("the target on {} does not answer: {error}; {output}", node.name())));
         }
@@ -145,11 +150,29 @@ pub(crate) async fn why_not_started(target: &dyn Target, cluster: &Cluster) -> O
 pub(crate) async fn still_runs(cluster: &Cluster, logs: &Path) -> Result<()> {
     for node in &cluster.nodes {
         if node.has_ended().await? {
-            let output = output(node, logs).await;
+            let output = output_of_start(node, logs).await;
             bail!(NothingRan(format!("the target on {} ended before the run began: {output}", node.name())));
         }
     }
     Ok(())
+}
+
+/// Like [`output`], for a target that did not start. If the end of a log shows that the kernel denied it something,
+/// adds how to ask for more rights.
+async fn output_of_start(node: &NodeHandle, logs: &Path) -> String {
+    const DENIALS: [&str; 3] = ["operation not permitted", "read-only file system", "permission denied"];
+    let output = output(node, logs).await;
+    let is_denial = |line: &str| {
+        let line = line.to_lowercase();
+        DENIALS.iter().any(|denial| line.contains(denial))
+            || line.contains("/dev/") && line.contains("no such file")
+    };
+    let mut texts =
+        target_logs(&logs.join(node.name())).into_iter().filter_map(|log| std::fs::read(log).ok());
+    match texts.any(|text| String::from_utf8_lossy(&text).lines().rev().take(LAST_LINES).any(is_denial)) {
+        true => format!("{output}; note that {}", squall_node::HOW_TO_ASK),
+        false => output,
+    }
 }
 
 /// A message that gives the location of the target's output on a node, and its last line.
@@ -227,11 +250,11 @@ impl RecoveryWait {
         let mut expected = Expected {
             within_s: self.within.as_secs_f64(),
             since: since(faults),
-            excused: awaiting_restart(faults).into_iter().chain(damaged(faults)).collect(),
+            excused: damaged(faults),
             write_error: None,
             allowed: self.allow_unrecovered,
         };
-        let mut last_start = None;
+        let (mut last_start, mut awaiting) = (None, awaiting_restart(faults));
         for node in self.cluster.nodes.clone() {
             let name = node.name().to_owned();
             let started = self.start(&node).await;
@@ -241,6 +264,7 @@ impl RecoveryWait {
                 if let Ok(BroughtUp::HeldDown(_)) = started { self.start(&node).await } else { started };
             match started {
                 Ok(BroughtUp::Started) => {
+                    awaiting.remove(&name);
                     expected.since.insert(name, STARTED.to_owned());
                     last_start = Some(Instant::now());
                 }
@@ -248,6 +272,12 @@ impl RecoveryWait {
                 Err(error) => {
                     drop(expected.excused.insert(name, format!("it could not be started: {error:#}")))
                 }
+            }
+        }
+        let has_disk_faults = faults.iter().any(|event| event.effects().contains(Effects::FAILS_DISK));
+        for node in self.cluster.nodes.iter().filter(|_| has_disk_faults) {
+            if awaiting.contains(node.name()) || node.has_met_io_error().await.unwrap_or(false) {
+                expected.excused.entry(node.name().to_owned()).or_insert_with(|| AWAITS_RESTART.to_owned());
             }
         }
         // A member that does not rejoin is the system's failure. Any other unhealed fault is squall's, and excuses

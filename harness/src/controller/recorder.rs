@@ -10,7 +10,7 @@ use anyhow::{Context as _, Result, ensure};
 use squall_checkers::History;
 use squall_checkers::history::{JsonlWriter, Origin, read_file};
 
-use super::event_queue::{Receiver, Sender, queue};
+use super::event_queue::{Flusher, Receiver, Sender, queue};
 use crate::event::{Event, Sink};
 
 /// The interval between flushes, which limits how much of the history a crash can lose.
@@ -64,6 +64,11 @@ impl Recorder {
         Ok(Recorder { ops, thread, path: path.to_owned() })
     }
 
+    /// The means to wait until the history so far is in its file.
+    pub(crate) fn flusher(&self) -> Flusher {
+        self.ops.flusher()
+    }
+
     /// Ends the recording, and returns the history if it takes at most `bytes_max` of memory or is not all on disk. If
     /// the run was cut off, a last event says so.
     pub(crate) fn finish(self, is_cut_off: bool, bytes_max: usize) -> Result<Recorded> {
@@ -104,6 +109,7 @@ impl Recording {
                 }
             });
             self.on_disk = self.on_disk.and_then(|()| self.writer.flush());
+            ops.complete_flushes();
             if self.on_disk.is_ok() && self.recent.memory_bytes() > bytes_max {
                 self.dropped_bytes += self.recent.memory_bytes();
                 self.dropped += std::mem::take(&mut self.recent).len();

@@ -3,6 +3,7 @@
 mod cluster;
 mod drive;
 mod examine;
+mod final_reads;
 mod judge;
 mod monitors;
 mod plan;
@@ -171,6 +172,11 @@ impl Context {
     /// The folder of the nodes' logs.
     fn logs(&self) -> PathBuf {
         self.folder.dir().join("nodes")
+    }
+
+    /// The folder of the nodes' logs, if the nodes write to it themselves.
+    fn local_logs(&self) -> Option<PathBuf> {
+        self.system.environment.is_local().then(|| self.logs())
     }
 
     /// The configuration with the facts that the run has added to its file.

@@ -89,6 +89,7 @@ impl Monitors {
                 cluster: cluster.clone(),
                 rules: target.crash_rules(),
                 journal: run.folder.faults_path(),
+                logs: run.local_logs(),
                 effects: run.faults.clone(),
                 start,
                 allow_unrecovered: run.system.spec.allow_unrecovered,

@@ -94,7 +94,8 @@ impl Plan {
         // The final healing, the wait for the nodes to answer and the wait for them to settle may each take
         // `recover_within`.
         let recovery = 3.0 * self.system.recover_within().as_secs_f64();
-        let seconds = clients + nodes + recovery + (JUDGE_MAX + OVERHEAD_MAX).as_secs_f64();
+        let rereads = self.system.eventually_within().as_secs_f64();
+        let seconds = clients + nodes + recovery + rereads + (JUDGE_MAX + OVERHEAD_MAX).as_secs_f64();
         Duration::try_from_secs_f64(seconds).unwrap_or(Duration::MAX)
     }
 }

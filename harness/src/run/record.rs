@@ -12,6 +12,7 @@ use crate::controller::ending::Ending;
 use crate::controller::hold::{self, Released};
 use crate::controller::live_check::LiveCheck;
 use crate::controller::recorder::Recorder;
+use crate::controller::results_disk;
 use crate::controller::run_log::RunLog;
 use crate::environment::{Feature, supervised};
 use crate::event::{All, Sink};
@@ -31,7 +32,12 @@ pub(super) async fn record(
     let bytes_max = if is_bounded { crate::long_run::bytes_max()? } else { usize::MAX };
     let mut recorder = Recorder::create(&folder.history_path(), ready.config.origin())?;
     let log = open.log.insert(RunLog::create(&folder.log_path())?);
-    let mut ending = Ending::new(run.stop.subscribe(), network::switch_failure(cluster.clone()));
+    let (of_switch, of_disk) =
+        (network::switch_failure(cluster.clone()), results_disk::failure(run.local_logs()));
+    let failure = async {
+        tokio::select! { biased; error = of_switch => error, error = of_disk => error }
+    };
+    let (mut ending, flusher) = (Ending::new(run.stop.subscribe(), failure), recorder.flusher());
     let mut live_check = match run.system.spec.keep_going {
         true => None,
         false => LiveCheck::new(&run.judge, ending.now.clone()),
@@ -47,7 +53,7 @@ pub(super) async fn record(
         }
         let unhealed = recover::heal(&mut driver, driven.is_ok()).await;
         driven?;
-        let recovered = recover::recover(&mut driver, &unhealed, generators.final_reads).await;
+        let recovered = recover::recover(&mut driver, &unhealed, generators.final_reads, &flusher).await;
         driver.finish().await.and(recovered)
     };
     let ended = tokio::select! {

@@ -6,16 +6,15 @@ use anyhow::{Error, Result};
 use squall_checkers::{Judge, Op, Type};
 use squall_nemeses::{Chaos, RECOVER, forgotten};
 use squall_workloads::Generator;
-use squall_workloads::generator::{GeneratorExt as _, clients, nemesis, once};
+use squall_workloads::generator::{nemesis, once};
 
 use super::cluster::not_healed;
 use super::drive::Driver;
+use super::final_reads;
+use crate::controller::event_queue::Flusher;
 use crate::controller::readiness::{NemesisClient, RecoveryWait};
 use crate::controller::secrets;
 use crate::event::Event;
-
-/// How long final reads may take altogether.
-const FINAL_MAX: Duration = Duration::from_secs(30);
 
 /// Leaves the faults in force for a hold. Returns the means to heal them later.
 pub(super) async fn leave_faults(driver: &mut Driver<'_>) -> (Chaos, RecoveryWait) {
@@ -45,15 +44,16 @@ async fn read_journal(driver: &mut Driver<'_>) {
 pub(super) async fn recover(
     driver: &mut Driver<'_>,
     unhealed: &[(String, Error)],
-    final_reads: Option<Box<dyn Generator>>,
+    reads: Option<Box<dyn Generator>>,
+    recorder: &Flusher,
 ) -> Result<()> {
     if driver.ending.is_stopped() || driver.ending.is_violated() {
         return Ok(());
     }
     driver.record.notes.extend(driver.monitors.triggers.unmet());
     await_recovery(driver, unhealed).await?;
-    if let Some(reads) = final_reads {
-        read_finally(driver, reads).await?;
+    if let Some(reads) = reads {
+        final_reads::perform(driver, reads, recorder).await?;
     }
     if let Some(count) = driver.run.system.target.messages_between_servers().await {
         driver.monitors.observe(Judge::messages_event(count));
@@ -84,15 +84,4 @@ async fn await_recovery(driver: &mut Driver<'_>, unhealed: &[(String, Error)]) -
     last.recovery.silent.values_mut().for_each(|error| *error = secrets::hidden(error.clone()));
     let line = Op::new(RECOVER).kind(Type::Info).value(serde_json::to_value(&last)?);
     interpreter.run(&mut nemesis(once(line)), *sink).await
-}
-
-async fn read_finally(driver: &mut Driver<'_>, reads: Box<dyn Generator>) -> Result<()> {
-    driver.sink.event(Event::Phase("final reads"));
-    driver.interpreter.return_to_nodes()?;
-    if !driver.clients.are_pinned {
-        driver.interpreter.renew_clients()?;
-        // Ignore the error: if no client is ready, the final reads report the reason.
-        let _ = driver.clients.pool.refill(&driver.clients.nodes, driver.run.config.concurrency).await;
-    }
-    driver.interpreter.run(&mut clients(reads.time_limit(FINAL_MAX)), driver.sink).await
 }

@@ -56,6 +56,11 @@ impl System {
         self.spec.recover_within.unwrap_or_else(|| self.target.ready_within() / 2)
     }
 
+    /// How long data may take to appear that the system promises only eventually.
+    pub(super) fn eventually_within(&self) -> Duration {
+        self.spec.eventually_within.unwrap_or_else(|| self.target.eventually_within())
+    }
+
     /// The target file and the program of a Maelstrom node, of which a run keeps copies.
     pub(super) fn input_files(&self) -> [Option<PathBuf>; 2] {
         let program = self.options.last("bin").filter(|_| self.spec.target == maelstrom::NAME);

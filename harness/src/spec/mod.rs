@@ -75,6 +75,8 @@ pub struct TestSpec {
     pub(crate) keep_going: bool,
     /// How long the cluster may take to recover. `None`: half as long as it may take to start.
     pub(crate) recover_within: Option<Duration>,
+    /// How long the final reads are repeated while data is missing. `None`: as long as the target says.
+    pub(crate) eventually_within: Option<Duration>,
     pub(crate) allow_unrecovered: bool,
     pub(crate) points: bool,
     pub(crate) pcap: bool,
@@ -184,6 +186,7 @@ impl Default for TestSpec {
             availability: None,
             keep_going: false,
             recover_within: None,
+            eventually_within: None,
             allow_unrecovered: false,
             points: false,
             pcap: false,

@@ -163,6 +163,9 @@ pub(crate) static FLAGS: &[Flag] = &[
     Flag::new(Verdict, "recover-within", "TIME", field!(recover_within, TIME)).help(
         "Time in which the cluster must recover after the last fault. By default it is half of the time in which the \
          target must start, which is 30 s for most targets"),
+    Flag::new(Verdict, "eventually-within", "TIME", field!(eventually_within, TIME)).help(
+        "Time for which the final reads are repeated while data is missing that the system promises only eventually, \
+         such as an element of a queue. By default the target decides, which is 60 s for most targets"),
     Flag::switch(Verdict, "allow-unrecovered", field!(allow_unrecovered, SWITCH)).help(
         "Only warn if a node or the cluster has not recovered in that time. Without it the run is invalid"),
     Flag::switch(Group::Faults, "points", field!(points, SWITCH)).help(

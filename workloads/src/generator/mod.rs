@@ -108,6 +108,12 @@ pub trait Generator: Send {
     fn update(&mut self, ctx: &mut Context<'_>, event: &Op) {
         let _ = (ctx, event);
     }
+
+    /// Another round of a final phase: see [`Workload::repeating`](crate::Workload::repeating).
+    #[doc(hidden)]
+    fn next_round(&self) -> Option<Box<dyn Generator>> {
+        None
+    }
 }
 
 impl Generator for Box<dyn Generator> {
@@ -117,6 +123,10 @@ impl Generator for Box<dyn Generator> {
 
     fn update(&mut self, ctx: &mut Context<'_>, event: &Op) {
         (**self).update(ctx, event);
+    }
+
+    fn next_round(&self) -> Option<Box<dyn Generator>> {
+        (**self).next_round()
     }
 }
 

@@ -61,11 +61,11 @@ pub fn staleness(options: &Options) -> Workload {
 /// only guarantees convergence is judged.
 fn workload(name: &str, options: &Options, writes: f64) -> Workload {
     let keys = Arc::new(AtomicU64::new(0));
-    let last = last_reads(keys.clone());
+    let begun = keys.clone();
     let main = registers(options, WINDOW, writes).on_update(move |event| {
         keys.fetch_max(event.value[0].as_u64().map_or(0, |key| key + 1), Ordering::Relaxed);
     });
-    Workload::new(name, main).op_set("register").finally(last)
+    Workload::new(name, main).op_set("register").repeating(move || last_reads(begun.clone()))
 }
 
 /// Reads and writes of unique values on `window` keys at a time. `writes` is the fraction of writes.

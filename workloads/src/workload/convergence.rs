@@ -9,7 +9,7 @@
 //! writes conflict.
 //!
 //! **The end.** After the cluster is healed, clients pause for three seconds so that replicas can synchronize. Then
-//! every node is read.
+//! every node is read, and read again until the replicas agree or the run's deadline has passed.
 //!
 //! **Judged by** `convergence` (sets), `counter` and `convergence` (counters), `eventual-consistency` (registers).
 
@@ -43,6 +43,7 @@ pub fn convergence(options: &Options) -> Workload {
     Workload::new("convergence", main)
         .op_set("set-remove")
         .finally(quiet(last(options, Op::new("read"))))
+        .rereading(options)
         .built_in()
 }
 
@@ -52,6 +53,7 @@ pub fn convergence_counter(options: &Options) -> Workload {
     Workload::new("convergence-counter", add)
         .op_set("counter")
         .finally(quiet(last(options, Op::new("read"))))
+        .rereading(options)
         .built_in()
 }
 
@@ -62,9 +64,13 @@ pub fn convergence_register(options: &Options) -> Workload {
         written += 1;
         Op::new("write").value(json!([ctx.rng.random_range(0..KEYS), written]))
     });
-    let reads = ops((0..KEYS).map(|key| Op::new("read").value(json!([key, null])))).repeat(2);
-    let reads = reads.delay(Duration::from_millis(100)).each_thread().on_threads(options.final_readers());
-    Workload::new("convergence-register", main).op_set("register").finally(quiet(reads)).built_in()
+    let options = options.clone();
+    let reads = move || {
+        let reads = ops((0..KEYS).map(|key| Op::new("read").value(json!([key, null])))).repeat(2);
+        reads.delay(Duration::from_millis(100)).each_thread().on_threads(options.final_readers())
+    };
+    let workload = Workload::new("convergence-register", main).op_set("register");
+    workload.finally(quiet(reads())).repeating(reads).built_in()
 }
 
 fn quiet(reads: impl Generator + 'static) -> impl Generator + 'static {

@@ -36,5 +36,6 @@ fn workload(options: &Options, least: i64) -> Workload {
     let add = from_fn(move |ctx| Op::new("add").value(ctx.rng.random_range(least..=MOST)));
     Workload::new("counter", mix([add.boxed(), forever(Op::new("read")).boxed()]))
         .finally(last(options, Op::new("read")))
+        .rereading(options)
         .built_in()
 }

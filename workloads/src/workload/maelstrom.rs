@@ -96,6 +96,7 @@ fn elements(name: &str, f: &'static str, options: &Options) -> Workload {
     });
     Workload::new(name, operations)
         .finally(last_element.then(sleep(QUIET)).then(last(options, Op::new("read"))))
+        .rereading(options)
         .built_in()
 }
 
@@ -110,7 +111,10 @@ fn pn_counter(options: &Options) -> Workload {
 /// A counter workload with only final reads, because until the end a node may know any part of the sum.
 fn sum(name: &str, least: i64, options: &Options) -> Workload {
     let add = from_fn(move |ctx| Op::new("add").value(ctx.rng.random_range(least..=5)));
-    Workload::new(name, add).finally(sleep(QUIET).then(last(options, Op::new("read")))).built_in()
+    Workload::new(name, add)
+        .finally(sleep(QUIET).then(last(options, Op::new("read"))))
+        .rereading(options)
+        .built_in()
 }
 
 fn echo(_: &Options) -> Workload {

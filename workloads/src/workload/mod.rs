@@ -68,8 +68,8 @@ pub use transactions::multi_register::multi_register;
 pub use transactions::rw_register::rw_register;
 pub use transactions::write_skew::write_skew;
 
-use squall_checkers::Checker;
 use squall_checkers::registry::{self as checkers, Facts};
+use squall_checkers::{Checker, Op};
 
 use crate::generator::Threads;
 use crate::{Generator, OpSet};
@@ -134,6 +134,23 @@ impl Workload {
     pub fn finally(mut self, generator: impl Generator + 'static) -> Workload {
         self.final_generator = Some(Box::new(generator));
         self
+    }
+
+    /// The same workload, with further rounds of final reads, each made by `round`. A run performs them until its
+    /// deadline (`--eventually-within`), for as long as a checker that needs the final reads misses something. Call
+    /// this after [`finally`](Workload::finally).
+    pub fn repeating<G: Generator + 'static>(
+        mut self,
+        round: impl Fn() -> G + Send + Sync + 'static,
+    ) -> Workload {
+        let first = self.final_generator.take().unwrap_or_else(|| Box::new(round()));
+        self.finally(parts::Rounds { first, further: std::sync::Arc::new(move || Box::new(round())) })
+    }
+
+    /// The same workload, with further rounds of final reads that read every node.
+    fn rereading(self, options: &Options) -> Workload {
+        let options = options.clone();
+        self.repeating(move || parts::last(&options, Op::new("read")))
     }
 
     /// The same workload, judged by this checker too.

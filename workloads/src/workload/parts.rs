@@ -1,5 +1,6 @@
 //! Generators that several workloads share.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use squall_checkers::{Op, Type, Value};
@@ -22,9 +23,29 @@ pub(super) fn counting(f: &'static str) -> impl Generator + 'static {
 }
 
 /// Final reads: two threads for each node perform this operation until it succeeds.
-pub(super) fn last(options: &Options, op: Op) -> impl Generator + 'static {
+pub(super) fn last(options: &Options, op: Op) -> impl Generator + use<> {
     let last = crate::generator::forever(op).delay(RETRY).until_ok().limit(TRIES).each_thread();
     last.on_threads(options.final_readers())
+}
+
+/// A round of a final phase, and a function that makes each further one.
+pub(super) struct Rounds {
+    pub(super) first: Box<dyn Generator>,
+    pub(super) further: Arc<dyn Fn() -> Box<dyn Generator> + Send + Sync>,
+}
+
+impl Generator for Rounds {
+    fn next(&mut self, ctx: &mut Context<'_>) -> Next {
+        self.first.next(ctx)
+    }
+
+    fn update(&mut self, ctx: &mut Context<'_>, event: &Op) {
+        self.first.update(ctx, event);
+    }
+
+    fn next_round(&self) -> Option<Box<dyn Generator>> {
+        Some(Box::new(Rounds { first: (self.further)(), further: self.further.clone() }))
+    }
 }
 
 /// Repeats an operation on one thread until its result is empty. Waits after each failure, and gives up after ten

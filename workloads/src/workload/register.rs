@@ -158,7 +158,7 @@ fn workload(options: &Options, deletes: bool) -> Workload {
     let count = begun.clone();
     let keys = (0_u64..).inspect(move |key| count.store(key + 1, Ordering::Relaxed));
     let main = concurrent_keys(threads, keys, move |_| one_key(threads, apart, deletes).limit(ops_per_key));
-    Workload::new("register", main).finally(last_reads(begun)).built_in()
+    Workload::new("register", main).repeating(move || last_reads(begun.clone())).built_in()
 }
 
 /// Final reads with two threads per key, so that disagreement can show. Each thread tries until it succeeds, at most

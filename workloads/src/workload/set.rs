@@ -54,6 +54,7 @@ pub fn set(options: &Options) -> Workload {
     });
     Workload::new("set", any([counting("add").boxed(), read.boxed()]))
         .finally(last(options, Op::new("read")))
+        .rereading(options)
         .built_in()
 }
 

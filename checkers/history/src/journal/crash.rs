@@ -27,6 +27,9 @@ pub struct Crash {
     pub exit_code: Option<i32>,
     /// The log lines that name the cause.
     pub log: Vec<String>,
+    /// Whether a disk fault had returned an error to the node since the target was last started there.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub after_io_error: bool,
     /// Why the crash is acceptable, such as `during a disk fault`. If this is `None`, the crash is a violation.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub excused: Option<String>,

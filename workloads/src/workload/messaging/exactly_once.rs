@@ -6,7 +6,8 @@
 //! **How.** Clients submit jobs with ids 0, 1, 2, … One in four submissions repeats one of the last ten ids regardless
 //! of its outcome, like a client that got no response. Occasionally a client reads the finished jobs.
 //!
-//! **The end.** After the cluster is healed, pending jobs get three seconds to finish. Then every node is read.
+//! **The end.** After the cluster is healed, pending jobs get three seconds to finish. Then every node is read, and
+//! read again until no job is missing or the run's deadline has passed.
 //!
 //! **Judged by** `exactly-once`.
 
@@ -43,5 +44,6 @@ pub fn exactly_once(options: &Options) -> Workload {
     Workload::new("exactly-once", any([submit.boxed(), read.boxed()]))
         .op_set("jobs")
         .finally(sleep(QUIET).then(last(options, Op::new("read"))))
+        .rereading(options)
         .built_in()
 }

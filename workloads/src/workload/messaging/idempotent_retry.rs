@@ -66,6 +66,7 @@ pub fn idempotent_retry(options: &Options) -> Workload {
     Workload::new("idempotent-retry", any([RetryingClient::default().each_thread().boxed(), read.boxed()]))
         .op_set("jobs")
         .finally(sleep(QUIET).then(last(options, Op::new("read"))))
+        .rereading(options)
         .built_in()
 }
 

@@ -6,8 +6,8 @@
 //! **How.** Half of the operations enqueue 0, 1, 2, …, and half dequeue. So the queue is often short or empty, which is
 //! where bugs are likely.
 //!
-//! **The end.** After the cluster is healed, two threads per node dequeue until the queue is empty. Only then does a
-//! missing element count as lost.
+//! **The end.** After the cluster is healed, two threads per node dequeue until the queue is empty. While an element
+//! is missing they do so again, because it may be redelivered. It counts as lost at the run's deadline.
 //!
 //! **An indeterminate dequeue** may have removed an element. Clients of `queue` avoid that: they receive an element and
 //! then acknowledge it. If nothing was received, the operation counts as failed, because the element will be
@@ -34,7 +34,7 @@ pub fn queue_fifo(options: &Options) -> Workload {
 
 fn workload(name: &str, options: &Options) -> Workload {
     let dequeue = Op::new("dequeue");
-    let drain = UntilEmpty::new(dequeue.clone(), Value::is_null).each_thread();
+    let (drain, options) = (UntilEmpty::new(dequeue.clone(), Value::is_null), options.clone());
     Workload::new(name, mix([counting("enqueue").boxed(), forever(dequeue).boxed()]))
-        .finally(drain.on_threads(options.final_readers()))
+        .repeating(move || drain.clone().each_thread().on_threads(options.final_readers()))
 }
