@@ -15,6 +15,9 @@ use super::{Host, Segment, SocketId};
 pub(crate) const TIME_OUTS: [(i32, i32); 2] =
     [(libc::SOL_SOCKET, libc::SO_RCVTIMEO), (libc::SOL_SOCKET, libc::SO_SNDTIMEO)];
 
+/// The send window: the maximum number of bytes that a socket has sent and that the peer's program has not received.
+const WINDOW: usize = 1 << 20;
+
 #[derive(Default, PartialEq, Eq)]
 pub(crate) enum Stage {
     #[default]
@@ -108,6 +111,13 @@ impl Socket {
     pub(super) fn resets_on_close(&self) -> bool {
         let linger = self.options.get(&(libc::SOL_SOCKET, libc::SO_LINGER));
         linger.is_some_and(|value| matches!(value.as_chunks::<4>().0, [on, [0, 0, 0, 0]] if *on != [0; 4]))
+    }
+
+    /// `SO_SNDBUF` can make the window smaller. Linux doubles the value.
+    pub(super) fn is_window_full(&self) -> bool {
+        let buffer = self.options.get(&(libc::SOL_SOCKET, libc::SO_SNDBUF)).and_then(|it| it.first_chunk());
+        let window = buffer.map_or(WINDOW, |&bytes| 2 * u32::from_ne_bytes(bytes) as usize);
+        self.sending.outstanding >= window.clamp(1, WINDOW)
     }
 
     /// Whether the socket is bound to this address, or to a wildcard that includes it.

@@ -21,9 +21,6 @@ const LOOPBACK_NS: u64 = 10_000;
 /// The first retransmission time-out, as in Linux. It doubles up to [`TCP_RTO_MAX_MS`].
 const RTO_NS: u64 = 200_000_000;
 
-/// The send window: the maximum number of bytes that a socket has sent and that the peer's program has not received.
-const WINDOW: usize = 1 << 20;
-
 /// How long the end that closed a connection first keeps its port, as in Linux.
 const TIME_WAIT_NS: u64 = 60_000_000_000;
 
@@ -96,9 +93,9 @@ impl Network {
     /// The next segment that the program has written, if the window has room for it.
     fn read(&mut self, id: SocketId, now_ns: u64) -> Option<Segment> {
         let socket = &mut self.sockets[id];
-        let resets = socket.resets_on_close();
+        let (resets, is_full) = (socket.resets_on_close(), socket.is_window_full());
         let Socket { end: Some(end), stage: Stage::Connected, sending, .. } = socket else { return None };
-        if sending.is_over || sending.outstanding >= WINDOW {
+        if sending.is_over || is_full {
             return None;
         }
         let last = match end.read(&mut self.buffer) {
@@ -147,7 +144,7 @@ impl Network {
         let socket = &mut self.sockets[id];
         let Some(end) = &socket.end else { return };
         let sends = socket.sends();
-        let is_full = sends && socket.sending.outstanding >= WINDOW;
+        let is_full = sends && socket.is_window_full();
         let mut events = EpollFlags::empty();
         events.set(EpollFlags::EPOLLIN, sends && !is_full);
         events.set(EpollFlags::EPOLLOUT, !socket.inbox.is_empty());
@@ -281,7 +278,12 @@ impl Network {
     fn answer_syn(&mut self, client: SocketId, route: Route, around: &mut SendContext<'_>) {
         let Some(host) = self.sockets[client].host.find(route.to.ip()) else { return };
         let serves = |id: &SocketId| self.sockets[*id].host == host && self.sockets[*id].covers(route.to);
-        let listeners = Vec::from_iter(self.listeners.iter().copied().filter(serves));
+        let mut listeners = Vec::from_iter(self.listeners.iter().copied().filter(serves));
+        if self.is_immediate(client) {
+            // The program may have closed a listener during this turn.
+            listeners.iter().for_each(|&listener| self.serve_now(listener, around));
+            listeners.retain(|listener| self.listeners.contains(listener));
+        }
         let listener = listeners.get(self.sockets[client].key as usize % listeners.len().max(1)).copied();
         let is_ipv6 = listener.is_some_and(|listener| self.sockets[listener].is_ipv6);
         let id = self.create(host, !self.sockets[client].key, is_ipv6);

@@ -73,6 +73,12 @@ def check_connect_after_a_refusal():
     assert client.getsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE) and not client.get_inheritable()
 
 
+def check_a_closed_listener_refuses_at_once():
+    server, address = listener()
+    server.close()
+    assert socket.socket().connect_ex(address) == errno.ECONNREFUSED
+
+
 def check_blocking_transfers_are_complete():
     data = os.urandom(LARGE)
     with open("/tmp/large", "w+b") as file:

@@ -66,7 +66,7 @@ fn sync_and_syncfs_make_data_survive_a_power_failure() {
     assert!(receipts.next().unwrap().measured["n1"]["oldest_ms"].is_u64());
     folder.squall_with_faults(&format!("{args}=syncfs"), &["power"]).code(0);
     if cfg!(target_arch = "x86_64") {
-        folder.squall_once(&format!("{args}=syncfs --deterministic --rate 20")).code(0);
+        folder.squall_once(&format!("{args}=syncfs --deterministic")).code(0);
     }
     // `sync` also waits for all disks of the machine.
     if squall_testkit::runs_long_tests() {
