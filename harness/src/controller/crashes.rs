@@ -18,8 +18,9 @@ use super::secrets;
 /// The interval at which each node is polled. Large clusters use a multiple of it.
 const INTERVAL: Duration = Duration::from_millis(100);
 
-/// The maximum number of crashes recorded per node, counted separately for findings and for excused crashes.
-const PER_NODE_MAX: usize = 10;
+/// The maximum number of crashes of one [`kind`] that are recorded, and the maximum number of kinds of logged crashes.
+const PER_KIND_MAX: usize = 10;
+const KINDS_MAX: usize = 1000;
 
 /// Turns the crashes of a run into events of its history.
 pub(crate) struct CrashWatch {
@@ -42,11 +43,19 @@ pub(crate) async fn watch_logs(cluster: &Cluster, rules: &CrashRules) {
     join_all(cluster.nodes.iter().map(|node| node.watch_logs(rules))).await;
 }
 
+/// The properties by which crashes are counted, so that the repetitions of one cannot displace another.
+fn kind(crash: &Crash) -> (String, bool, bool, Vec<u32>) {
+    // A Rust panic has its message on the second line.
+    let lines = if crash.log.first().is_some_and(|line| line.ends_with(':')) { 2 } else { 1 };
+    let kinds = crash.log.iter().take(lines).map(|line| squall_results::line_kind(line)).collect();
+    (crash.node.clone(), crash.excused.is_some(), crash.is_exit(), kinds)
+}
+
 impl CrashWatch {
     /// Polls for crashes until `end`, polls one last time, and returns warnings.
     pub(crate) async fn watch(self, mut end: oneshot::Receiver<()>) -> Vec<String> {
         let interval = INTERVAL * self.cluster.nodes.len().div_ceil(node_names::FEW) as u32;
-        let (mut recorded, mut trimmed) = (BTreeMap::<(String, bool), usize>::new(), BTreeSet::new());
+        let (mut recorded, mut trimmed) = (BTreeMap::<_, usize>::new(), BTreeSet::new());
         let (mut is_last, mut warnings) = (false, BTreeSet::new());
         while !is_last {
             is_last = tokio::select! { () = sleep(interval) => false, _ = &mut end => true };
@@ -64,9 +73,10 @@ impl CrashWatch {
                             crash.process
                         ));
                     }
-                    let count = recorded.entry((crash.node.clone(), crash.excused.is_some())).or_default();
+                    let has_room = recorded.len() < KINDS_MAX || crash.is_exit();
+                    let count = recorded.entry(kind(&crash)).or_default();
                     *count += 1;
-                    if *count <= PER_NODE_MAX {
+                    if *count <= PER_KIND_MAX && has_room {
                         let _ = self.events.send(crash.event());
                     }
                     if let Some(found) = self.found.as_ref().filter(|_| crash.excused.is_none()) {
@@ -91,5 +101,23 @@ impl CrashWatch {
             crash.excused.take().map(secrets::hidden).or_else(|| excuse(&faults, &self.effects, &crash));
         crash.excused = excused.or_else(|| is_allowed.then(|| "with --allow-unrecovered".to_owned()));
         crash
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Regression: after ten harmless lines, the death of the node was not recorded.
+    #[test]
+    fn only_repetitions_of_a_crash_count_against_its_limit() {
+        let of = |message: &str, exit_code| {
+            let mut crash = Crash::default();
+            (crash.log, crash.exit_code) = (vec!["panicked at a.rs:7:".into(), message.into()], exit_code);
+            kind(&crash)
+        };
+        assert_eq!(of("gauge is 1", None), of("gauge is 2", None));
+        assert_ne!(of("gauge is 1", None), of("torn page 1", None));
+        assert_ne!(of("gauge is 1", None), of("gauge is 1", Some(101)));
     }
 }

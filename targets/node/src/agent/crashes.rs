@@ -1,6 +1,6 @@
 //! Detects crashes on a node: processes that exit unexpectedly, and log lines that match a pattern.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::os::unix::fs::FileExt as _;
 use std::os::unix::process::ExitStatusExt as _;
@@ -32,13 +32,22 @@ const LINE_MAX: usize = 240;
 /// An error more than this many lines before the end of the log is probably not the cause of the exit.
 const ERROR_WITHIN: usize = 30;
 
-/// Further matching lines within this time belong to the same report, such as a panic and its backtrace.
-const SAME_REPORT: Duration = Duration::from_secs(1);
+/// A report that a process repeats is recorded at most once in this time.
+const REPEAT_EVERY: Duration = Duration::from_secs(1);
+
+/// A process that outlives a report by this time has not died of it.
+const DIES_WITHIN: Duration = Duration::from_secs(1);
+
+/// The beginnings of the lines that continue a report: stack frames, and the summaries of sanitizers and of Java.
+const CONTINUATIONS: [&str; 5] = [" ", "\t", "#", "SUMMARY: ", "Caused by: "];
+
+/// The maximum number of distinct reports that are remembered for a process.
+const SEEN_MAX: usize = 1024;
 
 /// How long the agent waits for the lines that follow a matching line. A runtime writes its report in several calls.
 const NEXT_LINES_WITHIN: Duration = Duration::from_millis(250);
 
-/// The maximum number of crashes that are kept until the controller fetches them.
+/// The maximum number of exits, and of logged crashes, that are kept until the controller fetches them.
 const WAITING_MAX: usize = 32;
 
 /// Signals that the kernel or the process itself sends when the program has failed.
@@ -84,10 +93,62 @@ struct Log {
     length: u64,
     /// The last line that announced an exit, and when it was seen.
     exit_message: Option<(Instant, String)>,
-    last_match: Option<Instant>,
-    /// The text from the line of the last match on, until it is reported.
-    unreported: Vec<u8>,
+    /// The text from the first report on that is not recorded yet, and when that report was seen.
+    unreported: Option<(Instant, Vec<u8>)>,
+    /// For the [`identity`] of each report, when it was first seen and when it was last recorded.
+    seen: BTreeMap<String, (Instant, Instant)>,
     is_trimmed: bool,
+}
+
+impl Log {
+    /// Takes the reports out of the unreported text, except for one that may still be incomplete.
+    fn take_reports(
+        &mut self,
+        patterns: &[String],
+        ignore: &[String],
+        is_final: bool,
+    ) -> Vec<(Instant, Vec<String>)> {
+        let Some((since, text)) = self.unreported.take() else { return Vec::new() };
+        let (mut taken, now) = (Vec::new(), Instant::now());
+        for at in reports(&text, patterns, ignore) {
+            let time = if at == 0 { since } else { now };
+            if !is_final && quoted(whole_lines(&text[at..])).len() < LINES && now - time <= NEXT_LINES_WITHIN
+            {
+                self.unreported = Some((time, text[at..].to_vec()));
+                break;
+            }
+            let lines = quoted(&text[at..]);
+            let name = identity(&lines);
+            let seen = self.seen.get(&name).copied();
+            if seen.is_none_or(|(_, recorded)| now - recorded > REPEAT_EVERY) {
+                if seen.is_some() || self.seen.len() < SEEN_MAX {
+                    self.seen.insert(name, (seen.map_or(time, |(first, _)| first), now));
+                }
+                taken.push((time, lines));
+            }
+        }
+        taken
+    }
+
+    /// The lines that name the cause of an exit. `text` is the end of the log, and `last` the offset of its last
+    /// report. That report is not the cause if the process survived it, logged a fatal error after it, or died of a
+    /// signal that it does not mention: quoting it would file a new crash under a known, harmless line.
+    fn cause(&self, text: &[u8], last: Option<usize>, status: ExitStatus) -> Vec<String> {
+        let Some(at) = last else { return last_error(&String::from_utf8_lossy(text)) };
+        let (lines, report) = (quoted(&text[at..]), String::from_utf8_lossy(&text[at..]));
+        let signal = status.signal().and_then(|number| Signal::try_from(number).ok());
+        let has_survived =
+            self.seen.get(&identity(&lines)).is_some_and(|(first, _)| first.elapsed() > DIES_WITHIN);
+        let later = report.lines().skip(headings(&lines).len()).filter(|line| !continues(line.as_bytes()));
+        let later = Vec::from_iter(later);
+        if let Some(line) = later.iter().rfind(|line| is_fatal_error(line)) {
+            return vec![shortened(line)];
+        }
+        if has_survived || signal.is_some_and(|signal| !may_end_with(&report, signal)) {
+            return last_error(&later.join("\n"));
+        }
+        lines
+    }
 }
 
 /// The reason why processes are currently exiting, as far as the agent knows.
@@ -120,7 +181,7 @@ impl Crashes {
         self.scan(true);
         let start = file.metadata().map_or(0, |metadata| metadata.len());
         let is_trimmed = self.logs.get(name).is_some_and(|log| log.is_trimmed);
-        let (session, last_match, unreported, exit_message) = Default::default();
+        let (session, seen, unreported, exit_message) = Default::default();
         let log = Log {
             file,
             start,
@@ -128,8 +189,8 @@ impl Crashes {
             searched: start,
             length: start,
             exit_message,
-            last_match,
             unreported,
+            seen,
             is_trimmed,
         };
         self.logs.insert(name.to_owned(), log);
@@ -162,30 +223,33 @@ impl Crashes {
             if std::mem::replace(&mut log.length, length) != length {
                 text.truncate(whole_lines(&text).len());
             }
-            if let Some(at) = first_match(&text, &self.exit_messages, &[]) {
+            if let Some(&at) = matches(&text, &self.exit_messages, &[]).first() {
                 log.exit_message = quoted(&text[at..]).into_iter().next().map(|line| (Instant::now(), line));
             }
             log.searched = from + text.len() as u64;
-            if !log.unreported.is_empty() {
-                log.unreported.extend(&text);
-            } else if log.last_match.is_none_or(|last| last.elapsed() > SAME_REPORT)
-                && let Some(at) = first_match(&text, &self.patterns, &self.ignore)
+            if let Some((_, unreported)) = &mut log.unreported {
+                unreported.extend(&text);
+            } else if let Some(at) = reports(&text, &self.patterns, &self.ignore)
+                .into_iter()
+                // The rest of a report may be written after its first lines were recorded.
+                .find(|&at| log.seen.is_empty() || !continues(&text[at..]))
             {
-                (log.last_match, log.unreported) = (Some(Instant::now()), text[at..].to_vec());
+                log.unreported = Some((Instant::now(), text[at..].to_vec()));
             }
-            if let Some(at) = log.last_match.filter(|_| !log.unreported.is_empty())
-                && (is_final
-                    || quoted(whole_lines(&log.unreported)).len() == LINES
-                    || at.elapsed() > NEXT_LINES_WITHIN)
-            {
-                self.waiting.push((at, crash(name, quoted(&std::mem::take(&mut log.unreported))), false));
-            }
+            let taken = log.take_reports(&self.patterns, &self.ignore, is_final);
+            self.waiting.extend(taken.into_iter().map(|(at, lines)| (at, crash(name, lines), false)));
             if let Some(removed) = logs::trim(&log.file) {
                 let moved = |offset: u64| offset.saturating_sub(removed);
                 (log.start, log.searched, log.is_trimmed) = (moved(log.start), moved(log.searched), true);
             }
         }
-        self.waiting.truncate(WAITING_MAX);
+        // Count exits separately, so that a flood of log lines cannot displace one.
+        let mut counts = [0, 0];
+        self.waiting.retain(|(_, crash, _)| {
+            let count = &mut counts[usize::from(crash.is_exit())];
+            *count += 1;
+            *count <= WAITING_MAX
+        });
     }
 
     /// Records the end of a process.
@@ -205,11 +269,8 @@ impl Crashes {
         let Some((name, log)) = self.logs.iter().max_by_key(likelihood) else { return };
         let length = log.file.metadata().map_or(0, |metadata| metadata.len());
         let text = read(&log.file, log.start.max(length.saturating_sub(CAUSE_MAX)), length);
-        let lines = match first_match(&text, &self.patterns, &self.ignore) {
-            Some(at) => quoted(&text[at..]),
-            None => last_error(&String::from_utf8_lossy(&text)),
-        };
-        let mut crash = crash(name, lines);
+        let last = reports(&text, &self.patterns, &self.ignore).pop();
+        let mut crash = crash(name, log.cause(&text, last, status));
         let signal =
             |number| Signal::try_from(number).map_or(format!("signal {number}"), |it| it.to_string());
         (crash.signal, crash.exit_code) = (status.signal().map(signal), status.code());
@@ -255,18 +316,69 @@ fn whole_lines(text: &[u8]) -> &[u8] {
     &text[..memchr::memrchr(b'\n', text).map_or(0, |end| end + 1)]
 }
 
-/// The offset of the first line that contains one of `patterns` and none of `ignore`.
-fn first_match(text: &[u8], patterns: &[String], ignore: &[String]) -> Option<usize> {
-    let first = |pattern: &String| {
-        let anchored = pattern.strip_prefix('^');
-        memmem::find_iter(text, anchored.unwrap_or(pattern)).find_map(|at| {
+/// The offsets of the lines that contain one of `patterns` and none of `ignore`.
+fn matches(text: &[u8], patterns: &[String], ignore: &[String]) -> BTreeSet<usize> {
+    let mut starts = BTreeSet::new();
+    for pattern in patterns.iter().filter(|_| !text.is_empty()) {
+        let (anchored, mut from) = (pattern.strip_prefix('^'), 0);
+        let finder = memmem::Finder::new(anchored.unwrap_or(pattern));
+        while let Some(at) = text.get(from..).and_then(|rest| finder.find(rest)).map(|at| from + at) {
             let start = memchr::memrchr(b'\n', &text[..at]).map_or(0, |end| end + 1);
-            let line = &text[start..memchr::memchr(b'\n', &text[at..]).map_or(text.len(), |end| at + end)];
+            let line = first_line(&text[start..]);
             let is_ignored = ignore.iter().any(|harmless| memmem::find(line, harmless.as_bytes()).is_some());
-            (!is_ignored && (anchored.is_none() || at == start)).then_some(start)
-        })
-    };
-    if text.is_empty() { None } else { patterns.iter().filter_map(first).min() }
+            starts.extend((!is_ignored && (anchored.is_none() || at == start)).then_some(start));
+            from = start + line.len() + 1;
+        }
+    }
+    starts
+}
+
+fn first_line(text: &[u8]) -> &[u8] {
+    &text[..memchr::memchr(b'\n', text).unwrap_or(text.len())]
+}
+
+/// The offsets at which reports begin: the matching lines, except for those that continue an earlier report.
+fn reports(text: &[u8], patterns: &[String], ignore: &[String]) -> Vec<usize> {
+    let mut starts: Vec<usize> = Vec::new();
+    for at in matches(text, patterns, ignore) {
+        let is_continued = starts.last().is_some_and(|&last| {
+            let heading = first_line(&text[last..]);
+            continues(&text[at..]) || (heading.ends_with(b":") && at == last + heading.len() + 1)
+        });
+        starts.extend((!is_continued).then_some(at));
+    }
+    starts
+}
+
+fn continues(line: &[u8]) -> bool {
+    CONTINUATIONS.iter().any(|start| line.starts_with(start.as_bytes()))
+}
+
+/// The lines that distinguish a report. A Rust panic has its location on the first line and its message on the second.
+fn headings(lines: &[String]) -> &[String] {
+    let count = if lines.first().is_some_and(|line| line.ends_with(':')) { 2 } else { 1 };
+    &lines[..count.min(lines.len())]
+}
+
+/// The headings of a report without their numbers, which is the same for its repetitions.
+fn identity(lines: &[String]) -> String {
+    let words = headings(lines).iter().flat_map(|line| line.split(|c: char| !c.is_alphanumeric()));
+    Vec::from_iter(words.filter(|word| !word.contains(|c: char| c.is_ascii_digit()))).join(" ")
+}
+
+/// Whether a line has the level `fatal`. A function of that name in a stack trace does not count.
+fn is_fatal_error(line: &str) -> bool {
+    line.split(|c: char| c.is_whitespace() || "[]:=\"".contains(c))
+        .any(|word| word.eq_ignore_ascii_case("fatal"))
+}
+
+/// Whether a report can explain a death by this signal. Runtimes abort or trap after a report without saying so.
+fn may_end_with(report: &str, signal: Signal) -> bool {
+    let (report, name) = (report.to_lowercase(), signal.as_str().to_lowercase());
+    matches!(signal, Signal::SIGABRT | Signal::SIGILL | Signal::SIGTRAP)
+        || [&name, "signal", "segmentation fault", "bus error", "floating"]
+            .iter()
+            .any(|it| report.contains(it))
 }
 
 /// The first non-blank lines of a text, for quoting in a crash report.
@@ -301,8 +413,7 @@ mod tests {
     fn the_first_line_with_a_pattern_is_found_unless_it_is_ignored() {
         let texts = |texts: &[&str]| Vec::from_iter(texts.iter().map(|text| (*text).to_owned()));
         let log = b"no panic: fine\nok: BUG 1 (known)\npanic: nil map\n\ngoroutine 1\nBUG 2\nmore\n";
-        let found =
-            |ignore| quoted(&log[first_match(log, &texts(&["BUG", "^panic: "]), &texts(ignore)).unwrap()..]);
+        let found = |ignore| quoted(&log[reports(log, &texts(&["BUG", "^panic: "]), &texts(ignore))[0]..]);
         assert_eq!(found(&[])[0], "ok: BUG 1 (known)");
         assert_eq!(found(&["known"]), ["panic: nil map", "goroutine 1", "BUG 2"]);
     }
@@ -337,5 +448,70 @@ mod tests {
         assert_eq!(last_error("ERROR old\nERROR bad page\nclosing\nbye\n"), ["ERROR bad page"]);
         assert_eq!(last_error("FATAL bad page\nerror: aborting\n"), ["FATAL bad page"]);
         assert_eq!(last_error("a\nb\n\nc\n\u{1b}d\n"), ["b", "c", "\\u001bd"]);
+    }
+
+    const HARMLESS: &str = "AssertionError: a negative gauge\n";
+    const EXIT_1: i32 = 1 << 8;
+
+    /// The first quoted line of each crash of a process that logs `earlier`, runs on, logs `last`, and ends with the
+    /// wait status `status`. The exit comes last.
+    fn first_lines(earlier: &str, last: &str, status: i32) -> Vec<String> {
+        let mut file = tempfile::tempfile().unwrap();
+        let patterns = ["^AssertionError", "panic", "Sanitizer: "].map(String::from).into();
+        let mut crashes = Crashes { patterns, ..Crashes::default() };
+        crashes.starts("db", file.try_clone().unwrap());
+        let mut log = |crashes: &mut Crashes, text: &str, time: Instant| {
+            let known = crashes.logs["db"].seen.clone();
+            file.write_all(text.as_bytes()).unwrap();
+            crashes.scan(true);
+            let seen = crashes.logs.get_mut("db").unwrap().seen.iter_mut();
+            seen.filter(|(name, _)| !known.contains_key(*name)).for_each(|(_, times)| times.0 = time);
+        };
+        log(&mut crashes, earlier, Instant::now().checked_sub(2 * DIES_WITHIN).unwrap());
+        // A time in the future keeps these reports recent on a slow machine.
+        log(&mut crashes, last, Instant::now() + Duration::from_secs(3600));
+        let status = ExitStatus::from_raw(status);
+        crashes.ended(&Exit { name: Some("db".to_owned()), session: 0, status, is_last: true });
+        let CrashReport { crashes, exits, .. } = crashes.take(true);
+        assert!(crashes.iter().chain(&exits).last().unwrap().1.is_exit());
+        crashes.into_iter().chain(exits).map(|(_, it)| it.log.first().cloned().unwrap_or_default()).collect()
+    }
+
+    /// Regression: an exit quoted the first matching line since the start, so a known finding hid a new crash.
+    #[test]
+    fn an_exit_quotes_a_report_only_if_the_process_died_of_it() {
+        let (segv, abort) = (Signal::SIGSEGV as i32, Signal::SIGABRT as i32);
+        let after = |rest: &str| format!("{HARMLESS}{rest}\n");
+        for (earlier, last, status, expected) in [
+            (HARMLESS, "fatal: index 7\n".to_owned(), segv, "fatal: index 7"),
+            (HARMLESS, "ERROR no space\nbye\n".to_owned(), EXIT_1, "ERROR no space"),
+            (HARMLESS, String::new(), abort, ""),
+            (HARMLESS, HARMLESS.to_owned(), EXIT_1, ""),
+            ("", HARMLESS.to_owned(), segv, ""),
+            ("", after("[FATAL] bad page"), EXIT_1, "[FATAL] bad page"),
+            ("", after("panic: nil map"), EXIT_1, "panic: nil map"),
+            ("", HARMLESS.to_owned(), EXIT_1, HARMLESS.trim()),
+            ("", HARMLESS.to_owned(), abort, HARMLESS.trim()),
+            ("", after("got signal 11"), segv, HARMLESS.trim()),
+            ("", after("runtime.fatal(0x1)\n\tpanic.go:7"), EXIT_1, HARMLESS.trim()),
+        ] {
+            assert_eq!(
+                first_lines(earlier, &last, status).last().unwrap(),
+                expected,
+                "{earlier}{last}{status}"
+            );
+        }
+    }
+
+    /// Regression: a report within a second after another was dropped, and many reports displaced an exit.
+    #[test]
+    fn each_distinct_report_is_recorded_and_its_further_lines_are_not() {
+        let log =
+            format!("{}ERROR: Sanitizer: overflow\n #0 panic\nSUMMARY: Sanitizer: x\n", HARMLESS.repeat(99));
+        let overflow = "ERROR: Sanitizer: overflow";
+        assert_eq!(first_lines("", &log, EXIT_1), [HARMLESS.trim(), overflow, overflow]);
+        assert_eq!(first_lines("", "panicked at a.rs:\nexplicit panic\n", EXIT_1), ["panicked at a.rs:"; 2]);
+        let flood = String::from_iter((0..99).map(|length| format!("panic {}\n", "x".repeat(length))));
+        assert_eq!(first_lines("", &flood, EXIT_1).len(), WAITING_MAX + 1);
     }
 }
