@@ -44,7 +44,7 @@ pub(super) fn heal(squall: &Squall, args: &EnvironmentSpec, store: &Store) -> Re
     for folder in fs::read_dir(store.dir().join(up::FOLDER)).into_iter().flatten().flatten() {
         // `squall up` holds this lock while it runs.
         if fs::File::open(folder.path()).is_ok_and(|folder| folder.try_lock().is_ok()) {
-            hide_secrets(&Run::at(folder.path()));
+            hide_secrets(squall, &Run::at(folder.path()));
         }
     }
     let (mut healed, mut told) = (0, 0);
@@ -64,7 +64,7 @@ pub(super) fn heal(squall: &Squall, args: &EnvironmentSpec, store: &Store) -> Re
         // Check this before reading the journal: a run that ends between the two steps has healed its own faults.
         let live = RunLog::is_live(&run.log_path());
         if !live && !run.verdict_path().exists() {
-            hide_secrets(&run);
+            hide_secrets(squall, &run);
         }
         match heal_run(&run, live, &clean) {
             Ok(Healed::Nothing) => {}
@@ -95,12 +95,17 @@ pub(super) fn heal(squall: &Squall, args: &EnvironmentSpec, store: &Store) -> Re
 }
 
 /// Redacts the secrets in the logs of a killed run. Secrets are not stored, so their environment variables must be set.
-fn hide_secrets(run: &Run) {
+fn hide_secrets(squall: &Squall, run: &Run) {
     let options = run.config().map(|config| config.target_options).unwrap_or_default();
     let options = options.iter().filter_map(|(key, value)| Some(format!("{key}={}", value.as_str()?)));
     let known =
         options.filter(|option| option.contains("=env:")).flat_map(|option| TargetOptions::parse([option]));
-    let secrets: Vec<String> = known.flat_map(|option| option.secrets()).collect();
+    let mut secrets: Vec<String> = known.flat_map(|option| option.secrets()).collect();
+    let target =
+        run.config().ok().as_ref().and_then(TestSpec::of_run).and_then(|spec| {
+            squall.make_target(&spec.target, &TargetOptions::parse(&spec.options).ok()?).ok()
+        });
+    secrets.extend(target.iter().flat_map(|(_, target)| target.secrets()).cloned());
     crate::controller::secrets::hide_in_logs(&run.dir().join("nodes"), &secrets);
     crate::controller::secrets::hide_in_data(&run.dir().join("nodes"), &secrets);
 }

@@ -1,5 +1,5 @@
-//! Redacts the values of secret options from everything that a run stores and prints. A process performs only one run,
-//! so the secrets are global.
+//! Redacts passwords and the values of secret options from everything that a run stores and prints. A process performs
+//! only one run, so the secrets are global.
 
 use std::collections::HashMap;
 use std::fs::{self, File};
@@ -10,6 +10,8 @@ use std::sync::OnceLock;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
+
+use squall_targets::target::Secret;
 
 /// How often the new lines of the logs are searched during a run.
 const INTERVAL: Duration = Duration::from_millis(100);
@@ -35,7 +37,7 @@ pub(crate) fn hidden(text: String) -> String {
 }
 
 fn without(text: &str, secret: &str) -> String {
-    let mut text = text.replace(secret, "***");
+    let mut text = Secret::new(secret).hidden(text.to_owned());
     if text.contains('…') {
         for length in (PART_MIN..secret.len()).rev() {
             if let Some(head) = secret.get(..length) {
@@ -98,7 +100,7 @@ pub(crate) fn hide_in_data(nodes: &Path, secrets: &[String]) {
     let mut paths: Vec<PathBuf> = entries(nodes).flat_map(|node| entries(&node.join("data"))).collect();
     while let Some(mut path) = paths.pop().filter(|_| !secrets.is_empty()) {
         let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
-        let hidden = secrets.iter().fold(name.clone(), |name, secret| name.replace(secret, "***"));
+        let hidden = secrets.iter().fold(name.clone(), |name, secret| Secret::new(secret).hidden(name));
         if hidden != name
             && !path.with_file_name(&hidden).exists()
             && fs::rename(&path, path.with_file_name(&hidden)).is_ok()
@@ -129,16 +131,15 @@ fn hide_in(log: &Path, searched: u64, secrets: &[String]) -> io::Result<u64> {
     if length == searched {
         return Ok(length);
     }
-    let longest = secrets.iter().map(String::len).max().unwrap_or(0) as u64;
+    let secrets = Vec::from_iter(secrets.iter().map(|secret| Secret::new(secret)));
+    let longest = secrets.iter().map(Secret::length_max).max().unwrap_or(0) as u64;
     // If the log has shrunk, its middle was trimmed and its offsets have changed, so start again.
     let from = if length < searched { 0 } else { searched.saturating_sub(longest) };
     let mut text = vec![0; (length - from) as usize];
     let file = File::options().read(true).write(true).open(log)?;
     file.read_exact_at(&mut text, from)?;
-    for secret in secrets {
-        for at in memchr::memmem::find_iter(&text, secret) {
-            file.write_all_at(&b"*".repeat(secret.len()), from + at as u64)?;
-        }
+    for found in secrets.iter().flat_map(|secret| secret.find(&text)) {
+        file.write_all_at(&b"*".repeat(found.len()), from + found.start as u64)?;
     }
     Ok(length)
 }
@@ -171,10 +172,10 @@ mod tests {
     fn a_secret_that_is_written_in_two_parts_is_hidden() {
         let log = tempfile::NamedTempFile::new().unwrap();
         let secrets = ["hunter2", "sesame"].map(String::from);
-        fs::write(&log, "open sesame, hun").unwrap();
+        fs::write(&log, "open sesame, %68%75%6e").unwrap();
         let searched = hide_in(log.path(), 0, &secrets).unwrap();
         log.as_file().write_all_at(b"ter2\n", searched).unwrap();
         hide_in(log.path(), searched, &secrets).unwrap();
-        assert_eq!(fs::read_to_string(&log).unwrap(), "open ******, *******\n");
+        assert_eq!(fs::read_to_string(&log).unwrap(), "open ******, *************\n");
     }
 }

@@ -46,9 +46,12 @@ impl System {
         table
     }
 
-    /// The values of options that must not be stored.
+    /// The values of options, and the passwords, that must not be stored.
     pub(super) fn secrets(&self) -> Vec<String> {
-        self.options.split(|option| !self.target.is_choice(option)).0.secrets()
+        let mut secrets = self.options.split(|option| !self.target.is_choice(option)).0.secrets();
+        secrets
+            .extend(Vec::from_iter(self.target.secrets().iter().filter(|it| !secrets.contains(it)).cloned()));
+        secrets
     }
 
     /// How long the cluster may take to recover after the last fault.

@@ -3,6 +3,7 @@
 mod bring_up;
 mod hunt_hints;
 mod options;
+mod secrets;
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -15,6 +16,7 @@ use squall_workloads::{Client, Node};
 pub use bring_up::{BroughtUp, bring_up};
 pub use hunt_hints::HuntHints;
 pub use options::TargetOptions;
+pub use secrets::Secret;
 
 use crate::cluster::{Cluster, CrashRules, NodeHandle};
 
@@ -182,6 +184,11 @@ pub trait Target: Send + Sync {
     /// Whether an option takes one of a few listed values. Such a value is not a secret, whatever the option's name.
     fn is_choice(&self, _option: &str) -> bool {
         false
+    }
+
+    /// The values that a run must neither store nor print, besides secret options: for example the clients' password.
+    fn secrets(&self) -> &[String] {
+        &[]
     }
 
     /// The capability to report the leaders, if the target has it.

@@ -88,7 +88,7 @@ pub struct FileTarget {
     /// The op set and the name of the current run, by which maintenance operations find the workload's data.
     workload: Mutex<(String, String)>,
     outcomes: Outcomes,
-    /// The values of the secret options, which errors must not quote.
+    /// The values of the secret options and the password, which errors must not quote.
     secrets: Vec<String>,
     containers: Containers,
     /// Warnings about the file itself.
@@ -193,6 +193,7 @@ impl FileTarget {
         let own: Vec<&str> = self.spec.options.keys().map(String::as_str).collect();
         let (of_login, options) = login::split(options, &own)?;
         let login = client.login.clone().unwrap_or_default().login(&self.folder, &of_login)?;
+        self.secrets.extend(login.secret());
         let target = self.choosing(&options)?;
         Ok(FileTarget {
             prober: target.prober.clone().with_login(&login, &target.endpoints),
@@ -552,6 +553,10 @@ impl Target for FileTarget {
 
     fn is_choice(&self, option: &str) -> bool {
         matches!(self.spec.options.get(option), Some(Choice::OneOf(_)))
+    }
+
+    fn secrets(&self) -> &[String] {
+        &self.secrets
     }
 
     fn log_events(&self) -> &[&str] {

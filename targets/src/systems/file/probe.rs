@@ -314,7 +314,7 @@ async fn over_tcp(
 }
 
 pub(super) fn without_secrets(text: String, secrets: &[String]) -> String {
-    secrets.iter().fold(text, |text, secret| text.replace(secret, "***"))
+    secrets.iter().fold(text, |text, secret| crate::interface::Secret::new(secret).hidden(text))
 }
 
 /// The start of a server's answer as one line, without control characters and secrets.

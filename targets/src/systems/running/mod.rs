@@ -175,6 +175,10 @@ impl Target for Running {
         self.target.is_choice(option)
     }
 
+    fn secrets(&self) -> &[String] {
+        self.target.secrets()
+    }
+
     fn seed(&self, seed: u64) {
         self.target.seed(seed);
     }
