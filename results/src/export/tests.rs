@@ -271,6 +271,24 @@ fn a_zip_file_holds_the_folder_of_the_run() {
     assert_eq!(files[&format!("{id}/nodes/n1/a b.log")], log);
 }
 
+/// Regression: the zip file had the password file, of which runs of earlier versions have a copy.
+#[test]
+fn a_zip_file_leaves_out_the_inputs_that_hold_secrets() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut config = run().config;
+    config.extra.extend("inputs.target = 'inputs/secret-store.toml'".parse::<toml::Table>().unwrap());
+    let run = Store::open(dir.path()).create(&config).unwrap();
+    let names = ["inputs/secret-store.toml", "inputs/db.py", "inputs/pgpass"];
+    std::fs::create_dir(run.dir().join("inputs")).unwrap();
+    for name in names {
+        std::fs::write(run.dir().join(name), "argv = ['db.py']\nlogin = { password-file = 'pgpass' }")
+            .unwrap();
+    }
+    let mut zip = Vec::new();
+    write_zip(&run, &mut zip).unwrap();
+    assert_eq!(names.map(|name| String::from_utf8_lossy(&zip).contains(name)), [true, true, false]);
+}
+
 #[test]
 fn a_log_of_porcupine_is_exported_as_it_was_read() {
     let log = r#"{:process 0, :type :invoke, :f :append, :key "a", :value "x"}

@@ -39,6 +39,30 @@ fn a_secret_option_is_stored_nowhere_and_a_rerun_asks_for_it() {
     assert!(said.stderr.contains("password-env") && !said.stderr.contains("hunter2"), "{said:#?}");
 }
 
+/// Regression: the password file was copied into the run, and its password stayed in the logs.
+#[test]
+fn the_password_of_a_login_is_stored_nowhere_in_any_encoding() {
+    let folder = Folder::new();
+    let target = r#"nodes = 1
+        process = [{ name = "db", argv = ["sh", "{folder}/db.sh", "{folder}/pgpass"] }]
+        ready = { tcp = 7000, within = "10m" }
+        client = { driver = "redis", login = { user = "app", password-file = "pgpass" } }"#;
+    folder.write("db.toml", target);
+    folder.write("pgpass", "open sesame!\n");
+    folder.write("db.sh", r#"cat "$1"; sed 's/ /%20/' "$1"; base64 "$1"; echo end; exec sleep 600"#);
+    let mut squall = folder.command(SQUALL).args("test -q -t db.toml".split(' ')).spawn().unwrap();
+    let run = folder.run_with("nodes/n1/db.log", "************\n**************\n****************Cg==\nend");
+    squall.kill().unwrap();
+    squall.wait().unwrap();
+    assert!(run.path("inputs/db.sh").exists());
+    ended(folder.command("grep").args(["-r", "sesame", "results"])).code(1);
+    fs::write(run.path("nodes/n1/db.log"), "bye, open+sesame%21\n").unwrap();
+    until("heal to hide it", || {
+        folder.squall_once("heal").code(0);
+        run.holds("nodes/n1/db.log", "bye, **************\n").then_some(())
+    });
+}
+
 #[test]
 fn the_logs_of_a_killed_run_keep_no_secret() {
     let folder = Folder::new();

@@ -6,6 +6,7 @@ use std::path::{Component, Path};
 
 use anyhow::{Context as _, Result};
 
+use super::private::PrivateFiles;
 use crate::store::config::RunConfig;
 use crate::store::run::Run;
 
@@ -45,8 +46,13 @@ impl Run {
         }
         if let Some((file, folder)) = target.zip(target.and_then(Path::parent)) {
             let text = fs::read_to_string(file).unwrap_or_default();
+            let private = PrivateFiles::new(config, &text);
+            let is_small = |name: &Path| {
+                fs::metadata(folder.join(name)).is_ok_and(|it| it.is_file() && it.len() <= BYTES_MAX)
+            };
             named_files(&text)
                 .iter()
+                .filter(|name| is_small(name) && !private.contains(folder, name))
                 .try_for_each(|name| self.copy_input(folder, name, &mut room).map(drop))?;
         }
         config.extra.extend((!copies.is_empty()).then(|| (INPUTS.to_owned(), copies.into())));
@@ -62,6 +68,21 @@ impl Run {
         *room -= size;
         to.parent().map(fs::create_dir_all).transpose()?;
         fs::copy(&from, &to).with_context(|| format!("cannot copy {}", from.display())).map(|_| true)
+    }
+
+    /// Whether a path in the run's folder is the copy of an input file with secrets, as earlier versions made them.
+    pub(crate) fn is_private_input(&self) -> impl Fn(&str) -> bool {
+        let (config, folder) = (self.config().unwrap_or_default(), self.dir().join(INPUTS));
+        let copy = |input: &str| Some(config.extra.get(INPUTS)?.get(input)?.as_str()?.to_owned());
+        let own = [copy("target"), copy("bin")];
+        let text = own[0].as_ref().and_then(|target| fs::read_to_string(self.dir().join(target)).ok());
+        let private = text.map(|text| PrivateFiles::new(&config, &text));
+        move |path| {
+            let name = Path::new(path).strip_prefix(INPUTS).ok();
+            // Without the target file, nothing says which of the files that it named are harmless.
+            !own.iter().flatten().any(|own| own == path)
+                && name.is_some_and(|name| private.as_ref().is_none_or(|it| it.contains(&folder, name)))
+        }
     }
 
     /// The configuration for repeating the run on this machine, with the run's copies replacing missing input files.
@@ -93,18 +114,13 @@ impl RunConfig {
     }
 }
 
-/// The words in a target file that may be paths under its folder. Names that suggest keys or secrets are excluded.
+/// The words in a target file that may be paths under its folder.
 fn named_files(text: &str) -> BTreeSet<&Path> {
     let lines = text.lines().filter(|line| !line.trim_start().starts_with('#'));
     let words = lines.flat_map(|line| line.split(|c: char| c.is_whitespace() || "\"',=[]:;".contains(c)));
     let paths = words.map(|word| Path::new(word.trim_start_matches("{folder}/").trim_start_matches("./")));
     let is_below = |path: &&Path| path.components().all(|part| matches!(part, Component::Normal(_)));
-    let is_public = |path: &&Path| {
-        let name = path.to_string_lossy().to_lowercase();
-        !["key", "pem", "p12", "env"].iter().any(|end| name.ends_with(end))
-            && !["password", "secret", "token"].iter().any(|word| name.contains(word))
-    };
-    paths.filter(|path| !path.as_os_str().is_empty()).filter(is_below).filter(is_public).collect()
+    paths.filter(|path| !path.as_os_str().is_empty()).filter(is_below).collect()
 }
 
 #[cfg(test)]

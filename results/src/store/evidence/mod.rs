@@ -6,6 +6,7 @@ pub(crate) mod inputs;
 pub(crate) mod line_kinds;
 pub(crate) mod logs;
 pub(crate) mod messages;
+mod private;
 mod stamped;
 pub(crate) mod traffic;
 
@@ -41,6 +42,9 @@ pub struct Evidence {
     /// How often `squall rerun` found a violation again.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reruns: Option<Reruns>,
+    /// For a deterministic run, how often ordinary runs showed the same violation.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ordinary_reruns: Option<Reruns>,
 }
 
 /// The state of an anomaly's keys on every node, after all faults were healed.
@@ -77,6 +81,12 @@ pub struct Reruns {
     pub runs: usize,
     /// The runs that were invalid.
     pub invalid: usize,
+}
+
+impl Reruns {
+    pub(crate) fn plus(self, more: Reruns) -> Reruns {
+        Reruns { runs: self.runs + more.runs, invalid: self.invalid + more.invalid }
+    }
 }
 
 impl Evidence {
@@ -119,10 +129,15 @@ impl Run {
     /// Adds the result of `squall rerun` to the evidence.
     #[doc(hidden)]
     pub fn add_reruns(&self, more: Reruns) -> Result<()> {
+        self.change_evidence(|evidence| {
+            evidence.reruns = Some(evidence.reruns.unwrap_or_default().plus(more))
+        })
+    }
+
+    pub(crate) fn change_evidence(&self, change: impl FnOnce(&mut Evidence)) -> Result<()> {
         let _lock = self.lock_remarks();
         let mut evidence = self.evidence();
-        let Reruns { runs, invalid } = evidence.reruns.unwrap_or_default();
-        evidence.reruns = Some(Reruns { runs: runs + more.runs, invalid: invalid + more.invalid });
+        change(&mut evidence);
         self.write_evidence(&evidence)
     }
 
