@@ -15,10 +15,6 @@ const INTERVAL_USUAL: Duration = Duration::from_secs(1);
 /// A shorter failover involved no election: the system has no leader, or its clients simply switch nodes.
 const AT_ONCE: Duration = Duration::from_millis(200);
 
-/// A cluster is considered stuck if it has not recovered after this many failover times, and at least [`RECOVERY_MIN`].
-const RECOVERY_FAILOVERS: u32 = 30;
-const RECOVERY_MIN: Duration = Duration::from_secs(8);
-
 /// The fault interval as a multiple of the failover time: the new leader needs time to accept writes, and elections
 /// vary.
 const FAILOVERS: f64 = 1.5;
@@ -143,13 +139,6 @@ impl Calibration {
         self.interval().as_secs_f64().min(1.0)
     }
 
-    /// How long a cluster is given to recover, in whole seconds, if its failover is known.
-    pub(super) fn recovery(&self) -> Option<Duration> {
-        let failover = self.failover().filter(|&failover| failover >= AT_ONCE)?;
-        let time = failover.saturating_mul(RECOVERY_FAILOVERS).max(5 * self.start_up.unwrap_or_default());
-        Some(Duration::from_secs(time.as_secs()).max(RECOVERY_MIN))
-    }
-
     /// The known figures in one line.
     pub(super) fn describe(&self) -> Option<String> {
         let figures = [
@@ -182,16 +171,13 @@ mod tests {
     }
 
     #[test]
-    fn a_quick_system_gets_short_faults_and_less_time_to_recover() {
-        let figures = |failover_ms| {
+    fn a_quick_system_gets_short_faults() {
+        let interval_ms = |failover_ms| {
             let mut calibration = Calibration::new(&HuntHints::default());
             calibration.add_failover(Duration::from_millis(failover_ms));
-            (calibration.interval().as_millis(), calibration.recovery().map(|time| time.as_secs()))
+            calibration.interval().as_millis()
         };
-        assert_eq!(
-            [figures(10), figures(250), figures(2000)],
-            [(1000, None), (375, Some(8)), (3000, Some(60))]
-        );
+        assert_eq!([10, 250, 2000].map(interval_ms), [1000, 375, 3000]);
     }
 
     #[test]

@@ -361,10 +361,6 @@ impl Space<'_> {
             spec = spec.nodes(nodes);
         }
         spec.interval = interval;
-        if self.may_shorten_timeouts && !self.is_given("recover_within") && nodes > 1 {
-            spec.recover_within =
-                self.calibration.recovery().filter(|&time| time < self.target.ready_within() / 2);
-        }
         if !self.is_given("time_limit") || kind == Kind::Failover {
             // A run on a cluster that is slow to start should not consist mostly of start-up.
             let start_up = self.calibration.start_up.filter(|_| !is_plain).unwrap_or_default();

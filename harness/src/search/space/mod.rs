@@ -130,8 +130,6 @@ pub(crate) struct Space<'a> {
     target: Arc<dyn Target>,
     hints: HuntHints,
     is_running: bool,
-    /// Whether the hunt may shorten the time-outs of the system, and its time to recover.
-    may_shorten_timeouts: bool,
     /// The cluster sizes for all runs except single-node runs. Empty if the target supports only one node.
     sizes: Vec<usize>,
     single_node: SingleNode,
@@ -231,7 +229,6 @@ impl<'a> Space<'a> {
             target,
             hints,
             is_running,
-            may_shorten_timeouts,
             sizes,
             single_node,
             exclusions,

@@ -233,3 +233,19 @@ fn a_hunt_stops_drawing_only_what_a_run_was_refused() {
     assert_eq!(counts(Kind::Pair, Some("power")), (false, false, true));
     assert_eq!(counts(Kind::Points, None), (false, false, false));
 }
+
+/// Regression: a system that fails over quickly got 8 s to recover, so a slow restart was a finding.
+#[test]
+fn a_run_has_the_full_time_to_recover_unless_the_user_shortens_it() {
+    let calibrate = |space: &mut Space<'_>| {
+        space.awaits_speed = false;
+        space.calibration.add_failover(Duration::from_millis(250));
+    };
+    let limits = |flags, given| {
+        BTreeSet::from_iter(
+            runs_after(calibrate, flags, given, &[], 0, 10).iter().map(|run| run.spec.recover_within),
+        )
+    };
+    assert_eq!(limits("", &[]), [None].into());
+    assert_eq!(limits("--recover-within 3s", &["recover_within"]), [Some(Duration::from_secs(3))].into());
+}
