@@ -26,6 +26,11 @@ spec:
   backoffLimitPerIndex: 2
   podFailurePolicy:
     rules:
+      # The first rule that matches applies. An evicted pod exits with 1 if it has a finding, and must still resume.
+      - action: Ignore
+        onPodConditions:
+          - type: DisruptionTarget
+            status: "True"
       # These codes are results: another attempt would not change them.
       - action: FailIndex
         onExitCodes:
