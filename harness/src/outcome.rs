@@ -33,6 +33,9 @@ pub struct TestOutcome {
     /// A fault that can destroy data and occurred between a write and its loss. Otherwise, if no fault was active
     /// during the worst anomaly, the fault nearest to it in time.
     pub near: Option<String>,
+    /// A sentence on the age of the unsynced data that a power failure discarded before the worst anomaly.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lost_data: Option<String>,
     /// The crash points at which faults were injected before the worst anomaly, the latest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub points: Vec<PointHit>,
@@ -94,6 +97,7 @@ impl TestOutcome {
             seconds: data.history.end_ns() as f64 / 1e9,
             during: outline.during,
             near,
+            lost_data: Report::new(data).lost_data(),
             points: points.unwrap_or_default(),
             after_healing: None,
             recovery: FinalRecovery::last(&data.history),

@@ -8,7 +8,7 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng as _;
 use squall_checkers::Valid;
 use squall_checkers::history::text::count;
-use squall_results::hunt::{Header, Hunt};
+use squall_results::hunt::{Header, Hunt, Ordinary};
 use squall_results::{Reruns, Run, Store, Timestamp, seed_hex, shell_quoted};
 use squall_targets::target::TargetOptions;
 
@@ -87,10 +87,10 @@ pub(super) fn hunt(squall: &Squall, args: HuntArgs, store: &Store, json: bool, q
     let seed = u64::from_str_radix(&hunt.header.seed, 16).context("the stored hunt has no seed")?;
     let plan = Plan { space, seed, max, capacity, keep_going, keep_runs };
     let is_local = environment.is_local();
-    search::remove_abandoned(&tally.stored.hunt, store, is_local);
+    search::settle_abandoned(&mut tally, store, is_local)?;
     let signalled = super::runtime()?.block_on(search::hunt(plan, &mut tally, squall, store, &mut table));
-    // Clean up again: the runs of a killed hunt may still have been healing when this hunt began.
-    search::remove_abandoned(&tally.stored.hunt, store, is_local);
+    // Look again: the runs of a killed hunt may still have been healing when this hunt began.
+    search::settle_abandoned(&mut tally, store, is_local)?;
     table.finish();
     let outputs = Outputs { store, known: stored.known.as_deref(), junit, summary, json };
     Ok(Ended::Exit(outputs.report(&tally.stored, Some(tally.behaviour.len()), signalled?)?))
@@ -166,6 +166,8 @@ pub(super) fn rerun(
     if let Some(at) = args.hold_at {
         return deterministic::hold(&run, &test, at, store);
     }
+    let was_deterministic = test.deterministic;
+    test.deterministic &= !args.ordinary;
     let is_repeatable = test.deterministic && args.seed.is_none();
     let exact =
         is_repeatable.then(|| deterministic::rerun(squall, &run, &test, store)).transpose()?.flatten();
@@ -190,15 +192,35 @@ pub(super) fn rerun(
     let trials = search::trials(&test, None, until, &mut rng, squall, store, progress);
     let trials = exact.map_or_else(|| super::runtime()?.block_on(trials), Ok)?;
     if was_invalid && trials.runs > 0 {
-        // For `squall export --to issue`. The run's folder may be read-only.
-        let _ = run.add_reruns(Reruns { runs: trials.runs, invalid: trials.hits.len() });
+        // The run's folder may be read-only.
+        let _ = note_reruns(&run, &trials, was_deterministic, test.deterministic);
     }
+    let ordinary = (was_invalid && was_deterministic).then(|| Ordinary::of_run(&run));
     if json {
-        println!("{}", serde_json::to_string_pretty(&trials.document())?);
+        let mut document = trials.document();
+        if let Some(ordinary) = ordinary {
+            document["seen_in_ordinary_run"] = ordinary.is_seen().into();
+        }
+        println!("{}", serde_json::to_string_pretty(&document)?);
     } else {
-        print!("{}", trials.text(&summary::name(run.dir()), was_invalid));
+        let name = format!("{}{}", summary::name(run.dir()), if args.ordinary { " --ordinary" } else { "" });
+        let line = ordinary.map(|ordinary| summary::ordinary_line(&ordinary, Some(run.dir())));
+        print!("{}{}", trials.text(&name, was_invalid), line.unwrap_or_default());
     }
     Ok(trials.signalled.filter(|_| trials.hits.is_empty()).unwrap_or(trials.valid().into()))
+}
+
+/// Stores the result of the reruns of an invalid run: for `squall export --to issue`, and as evidence of whether a
+/// deterministic finding also occurs in ordinary runs.
+fn note_reruns(run: &Run, trials: &Trials, was_deterministic: bool, are_deterministic: bool) -> Result<()> {
+    let mut same = trials.hits.iter().filter_map(|hit| hit.run.as_ref()).filter(|hit| run.recurs_in(hit));
+    if was_deterministic && !are_deterministic {
+        return run.add_ordinary_reruns(Reruns { runs: trials.runs, invalid: same.count() });
+    }
+    if are_deterministic && !was_deterministic {
+        same.try_for_each(|hit| hit.add_ordinary_reruns(Reruns { runs: 1, invalid: 1 }))?;
+    }
+    run.add_reruns(Reruns { runs: trials.runs, invalid: trials.hits.len() })
 }
 
 /// `squall shrink`.

@@ -8,7 +8,8 @@ use anyhow::Result;
 use squall_checkers::Valid;
 use squall_checkers::history::sentence::{Sentence, Sentences};
 use squall_checkers::history::text::{count, printable, thousands};
-use squall_results::{Determinism, RunData};
+use squall_results::hunt::Ordinary;
+use squall_results::{Determinism, Run, RunData};
 
 use crate::explain;
 use crate::outcome::{Document, TestOutcome};
@@ -65,6 +66,14 @@ pub(crate) fn steps_line(determinism: &Determinism) -> String {
     }
 }
 
+/// The line that says whether ordinary runs show the finding of the deterministic run in `folder`, and how to try that.
+pub(crate) fn ordinary_line(ordinary: &Ordinary, folder: Option<&Path>) -> String {
+    match folder.filter(|_| !ordinary.is_seen()) {
+        Some(folder) => format!("real?    {ordinary}; to try: squall rerun {} --ordinary\n", name(folder)),
+        None => format!("real?    {ordinary}\n"),
+    }
+}
+
 fn sentences(data: &RunData) -> Sentences {
     data.verdict_and_sentences().map(|(_, sentences)| sentences).unwrap_or_default()
 }
@@ -110,6 +119,9 @@ impl TestOutcome {
                     }
                     None => writeln!(text, "often?   squall rerun {}", name(folder)),
                 };
+                if self.determinism.is_some() {
+                    text += &ordinary_line(&Ordinary::of_run(&Run::at(folder)), Some(folder));
+                }
             }
         }
         if let Some(topic) = anomalies.first().and_then(|anomaly| explain::topic(&anomaly.kind)) {
@@ -152,6 +164,9 @@ impl TestOutcome {
         let more = self.during.len().saturating_sub(FAULTS_MAX);
         if more > 0 {
             let _ = write!(text, "\n  and {}", count(more, "more fault"));
+        }
+        if let Some(sentence) = &self.lost_data {
+            let _ = write!(text, "\n  {}", printable(sentence));
         }
         for point in self.points.iter().take(POINTS_MAX) {
             let _ = write!(text, "\n  {}", printable(&format!("crash point {}: {point}", point.key)));
@@ -214,7 +229,10 @@ next     squall explain stale-read
     fn a_fault_that_had_just_ended_is_told_as_such() {
         let verdict = &Verdict::invalid("set", "bad", vec![Anomaly::new("lost-write", "7 is lost", [0])]);
         let near = Some("200 ms after kill n1 was healed (receipt: n1: pid 2 gone)".into());
-        let text = TestOutcome { near, during: Vec::new(), ..outcome(verdict) }.text(&Sentences::of(verdict));
+        let lost_data = Some("the lost write was 9 ms old".into());
+        let outcome = TestOutcome { near, lost_data, during: Vec::new(), ..outcome(verdict) };
+        let text = outcome.text(&Sentences::of(verdict));
+        assert!(text.contains("gone)\n  the lost write was 9 ms old\n"), "{text}");
         assert!(text.contains("is lost\n  200 ms after kill n1 was healed (receipt"), "{text}");
     }
 

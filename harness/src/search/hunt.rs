@@ -91,8 +91,9 @@ pub(crate) async fn hunt(
             ended = children.next() => match ended {
                 Some(Ok(child)) if plan.space.learn(&child) => {
                     troubled = if child.outcome.is_err() { troubled + 1 } else { 0 };
-                    result = result.and(tally.add(&child, elapsed(), plan.keep_runs));
-                    under_way::end(&tally.stored.hunt, &child.spec);
+                    // A run that cannot be recorded stays under way, so that a resumed hunt finds it.
+                    let added = tally.add(&child, elapsed(), plan.keep_runs);
+                    result = result.and(added.map(|()| under_way::end(&tally.stored.hunt, &child.spec)));
                 }
                 Some(Ok(child)) => {
                     child.forget();

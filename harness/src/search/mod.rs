@@ -21,4 +21,4 @@ pub(crate) use space::Space;
 pub(crate) use table::Table;
 pub(crate) use tally::Tally;
 pub(crate) use trials::{Trials, Until, judge, trials};
-pub(crate) use under_way::remove_abandoned;
+pub(crate) use under_way::settle_abandoned;

@@ -7,7 +7,7 @@ use anyhow::Result;
 use serde_json::{Value, json};
 use squall_checkers::history::text::{count, markdown, printable};
 use squall_results::hunt::{Finding, Hunt, HuntRun, HuntWriter, Outcome, State, Status};
-use squall_results::{Store, TestRecord, shell_quoted};
+use squall_results::{Run, Store, TestRecord, shell_quoted};
 
 use crate::exit::Exit;
 use crate::output::{ci, summary};
@@ -75,6 +75,7 @@ impl Outputs<'_> {
                 continue;
             }
             let _ = writeln!(text, "INVALID  {name}\n  {}", cause.sentence);
+            text.extend(cause.lost_data.iter().map(|sentence| format!("  {}\n", printable(sentence))));
             if let Some(point) = &cause.point {
                 let stack =
                     String::from_iter(point.stack.iter().take(4).map(|function| format!(" < {function}")));
@@ -99,6 +100,10 @@ impl Outputs<'_> {
                 }
                 let _ = writeln!(text, "smaller? squall shrink {name}");
             }
+            let kept = hunt.kept(example);
+            text.extend(
+                hunt.ordinary(finding).map(|it| summary::ordinary_line(&it, kept.as_ref().map(Run::dir))),
+            );
             let _ = writeln!(text, "accept?  {}", self.accept(finding));
         }
         for run in hunt.runs_with(Outcome::Error).take(ERRORS_MAX) {
@@ -209,6 +214,9 @@ fn document(hunt: &Hunt, findings: &[Finding], behaviour: Option<usize>) -> Valu
             "report": kept.as_ref().map(|run| run.report_path().to_string_lossy().into_owned()),
             "again": example.again,
         });
+        if let Some(ordinary) = hunt.ordinary(finding) {
+            document["seen_in_ordinary_run"] = ordinary.is_seen().into();
+        }
         details.as_object().into_iter().flatten().for_each(|(key, value)| document[key] = value.clone());
         document
     };

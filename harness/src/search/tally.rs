@@ -31,8 +31,8 @@ impl Tally {
     }
 
     /// Continues the last hunt with the command and the shard of `header`, and with its seed if that was given. `None`
-    /// if there is no such hunt, if it belongs to another job or has run for `max` already, or if it has finished with
-    /// a failure that it would only report again.
+    /// if there is no such hunt, if it belongs to another job, or if it has finished: after `max`, or with a failure
+    /// that it would only report again. A hunt that did not finish has not reported its findings, however long it ran.
     pub(crate) fn resume(
         store: &Store,
         header: &Header,
@@ -46,19 +46,18 @@ impl Tally {
                 && other.merged.is_empty()
                 && (!has_seed || other.seed == header.seed)
         };
-        let Some(mut hunt) =
-            store.hunts(is_same).next().filter(|hunt| hunt.header.elapsed_s < max.as_secs_f64())
-        else {
-            return Ok(None);
-        };
-        let Header { known, shard, job, keep_per_finding, .. } = header.clone();
+        // Another job may have begun the same hunt in this store since.
+        let is_own = |other: &Header| is_same(other) && (header.job.is_none() || other.job == header.job);
+        let Some(mut hunt) = store.hunts(is_own).next() else { return Ok(None) };
+        let Header { known, shard, keep_per_finding, .. } = header.clone();
         hunt.header.known = known;
         let has_failed = hunt.runs_with(Outcome::Error).next().is_some()
             || (!keep_going && hunt.findings().iter().any(|finding| finding.status == Status::New));
-        if (job.is_some() && job != hunt.header.job) || (hunt.header.state == State::Finished && has_failed) {
+        if hunt.header.state == State::Finished && (has_failed || hunt.header.elapsed_s >= max.as_secs_f64())
+        {
             return Ok(None);
         }
-        hunt.header.warnings.clear();
+        let mut hunt = hunt.reread()?;
         let (resumed, state) = (hunt.header.resumed + 1, State::Running);
         hunt.header = Header { shard, keep_per_finding, resumed, state, ..hunt.header };
         Ok(Some(Tally::of(HuntWriter::open(hunt)?)))
@@ -72,6 +71,26 @@ impl Tally {
     /// The findings that a run of this hunt has shown.
     pub(super) fn seen(&self) -> impl Iterator<Item = &Finding> {
         self.stored.findings.iter().filter(|finding| finding.status != Status::Gone)
+    }
+
+    /// Records an invalid run that ended after its hunt was killed, or too shortly before.
+    pub(super) fn adopt(&mut self, run: &Run) -> Result<()> {
+        let data = run.load().or_else(|_| run.load_without_history())?;
+        let totals = run.totals().unwrap_or_default();
+        self.stored.add([HuntRun {
+            id: run.id().to_owned(),
+            outcome: Outcome::Invalid,
+            workload: data.config.workload.clone(),
+            after_s: self.stored.hunt.header.elapsed_s,
+            duration_s: (totals.duration_ns / 1_000_000) as f64 / 1e3,
+            ops: totals.ops,
+            faults: totals.faults_confirmed,
+            again: data.config.again(),
+            causes: Cause::of_run(&data),
+            maintenance: maintenance_errors(&data.faults),
+            ..HuntRun::default()
+        }])?;
+        self.stored.save()
     }
 
     /// Adds a warning with the reason if the time ran out before the clients of any run had begun.
@@ -169,5 +188,18 @@ mod tests {
         assert!(resumes(Outcome::Invalid, State::Running, of_job("1")), "the finding was never reported");
         let known = vec![Known::new("", signature, "reported")];
         assert!(resumes(Outcome::Invalid, State::Finished, Header { known, ..of_job("1") }));
+    }
+
+    /// Regression: a hunt that was killed after its time was up began anew, and never reported its findings.
+    #[test]
+    fn a_hunt_whose_time_is_up_is_resumed_unless_it_has_finished() {
+        for (state, resumes) in [(State::Running, true), (State::Interrupted, true), (State::Finished, false)]
+        {
+            let dir = tempfile::tempdir().unwrap();
+            let store = Store::open(dir.path());
+            drop(HuntWriter::create(&store, Header { state, elapsed_s: 9.0, ..Header::default() }).unwrap());
+            let resumed = Tally::resume(&store, &Header::default(), false, Duration::from_secs(5), true);
+            assert_eq!(!matches!(resumed, Ok(None)), resumes, "{state:?}");
+        }
     }
 }

@@ -1,4 +1,4 @@
-//! Records which runs of a hunt are active, so that a hunt that was killed can remove their leftovers when it resumes.
+//! Records which runs of a hunt are active, so that a hunt that was killed can deal with them when it resumes.
 //!
 //! Each active run has a file in the hunt's folder `under-way`, named after its seed and holding the time at which the
 //! run was generated. Errors are ignored, since a leftover file does no harm.
@@ -6,10 +6,12 @@
 use std::fs;
 use std::path::PathBuf;
 
+use anyhow::Result;
 use squall_checkers::Valid;
 use squall_results::hunt::Hunt;
 use squall_results::{Run, Store, Timestamp, seed_hex};
 
+use super::Tally;
 use crate::TestSpec;
 
 fn folder(hunt: &Hunt) -> PathBuf {
@@ -28,10 +30,14 @@ pub(super) fn end(hunt: &Hunt, spec: &TestSpec) {
     let _ = spec.seed.map(|seed| fs::remove_file(folder(hunt).join(seed_hex(seed))));
 }
 
-/// Removes the folders and schedules of the runs that began and were never recorded. Invalid and labelled runs stay.
-/// So do runs that are not local, because `squall heal` may need their journals.
-pub(crate) fn remove_abandoned(hunt: &Hunt, store: &Store, is_local: bool) {
-    let Ok(notes) = fs::read_dir(folder(hunt)) else { return };
+/// Deals with the runs that began and were never recorded: records the invalid ones, and removes the folders and
+/// schedules of the others. Labelled runs stay. So do runs that are not local, because `squall heal` may need their
+/// journals.
+///
+/// # Errors
+/// An invalid run cannot be recorded.
+pub(crate) fn settle_abandoned(tally: &mut Tally, store: &Store, is_local: bool) -> Result<()> {
+    let Ok(notes) = fs::read_dir(folder(&tally.stored.hunt)) else { return Ok(()) };
     let runs = store.runs().unwrap_or_default();
     for note in notes.flatten() {
         let seed = note.file_name().to_string_lossy().into_owned();
@@ -45,36 +51,44 @@ pub(crate) fn remove_abandoned(hunt: &Hunt, store: &Store, is_local: bool) {
         if run.is_some_and(Run::is_running) {
             continue;
         }
-        let is_wanted = |run: &Run| {
+        let is_recorded = run.is_some_and(|run| tally.stored.hunt.runs.iter().any(|it| it.id == run.id()));
+        let invalid = run.filter(|run| {
             let verdict = run.load_without_history().ok().and_then(|data| data.verdict);
-            !is_local
-                || verdict.is_some_and(|verdict| verdict.valid == Valid::False)
-                || !run.remarks().labels.is_empty()
-                || hunt.runs.iter().any(|recorded| recorded.id == run.id())
-        };
+            verdict.is_some_and(|verdict| verdict.valid == Valid::False)
+        });
+        if let Some(run) = invalid.filter(|_| !is_recorded) {
+            tally.adopt(run)?;
+        }
+        let hunt = &tally.stored.hunt;
+        let is_wanted =
+            |run: &Run| !is_local || invalid.is_some() || is_recorded || !run.remarks().labels.is_empty();
         if !run.is_some_and(is_wanted) {
             let _ = run.map(|run| fs::remove_dir_all(run.dir()));
             let _ = fs::remove_file(hunt.schedules_dir().join(format!("{seed}.toml")));
         }
         let _ = fs::remove_file(note.path());
     }
-    let _ = fs::remove_dir(folder(hunt));
+    let _ = fs::remove_dir(folder(&tally.stored.hunt));
+    Ok(())
 }
 
 #[cfg(test)]
 mod tests {
-    use squall_results::RunConfig;
-    use squall_results::hunt::{Header, HuntWriter};
+    use squall_checkers::{Anomaly, Verdict};
+    use squall_results::hunt::Header;
+    use squall_results::{RunConfig, Totals};
 
     use super::*;
 
+    /// Regression: the invalid run stayed on disk, but the resumed hunt reported no finding.
     #[test]
-    fn only_runs_that_never_ended_are_removed() {
+    fn an_abandoned_run_is_recorded_if_it_is_invalid_and_removed_otherwise() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::open(dir.path());
-        let hunt = HuntWriter::create(&store, Header::default()).unwrap().hunt;
+        let mut tally = Tally::begin(&store, Header::default()).unwrap();
+        let hunt = tally.stored.hunt.clone();
         fs::create_dir(hunt.schedules_dir()).unwrap();
-        let [killed, ended, healing] = [1, 2, 3].map(|seed| {
+        let [killed, ended, healing, invalid] = [1, 2, 3, 4].map(|seed| {
             begin(&hunt, &TestSpec::default().seed(seed));
             let schedule = hunt.schedules_dir().join(format!("{}.toml", seed_hex(seed)));
             fs::write(&schedule, "").unwrap();
@@ -83,8 +97,19 @@ mod tests {
         });
         end(&hunt, &TestSpec::default().seed(2));
         let _held = healing.0.hold().unwrap();
-        remove_abandoned(&hunt, &store, true);
-        let exist = [killed, ended, healing].map(|(run, schedule)| [run.dir().exists(), schedule.exists()]);
-        assert_eq!(exist, [[false; 2], [true; 2], [true; 2]]);
+        let verdict = Verdict::of("set", vec![Anomaly::new("lost-write", "7 is lost", [])]);
+        invalid.0.write_verdict(&verdict, &Totals::default()).unwrap();
+        // The second time, the run is already recorded.
+        for _ in 0..2 {
+            fs::create_dir_all(folder(&hunt)).unwrap();
+            fs::write(folder(&hunt).join(seed_hex(4)), "").unwrap();
+            settle_abandoned(&mut tally, &store, true).unwrap();
+        }
+        let stored = Hunt::load(&hunt.dir).unwrap();
+        assert_eq!(Vec::from_iter(stored.runs.iter().map(|run| run.id.as_str())), [invalid.0.id()]);
+        assert_eq!(stored.headline(&stored.findings()), "1 new finding");
+        let exist =
+            [killed, ended, healing, invalid].map(|(run, schedule)| [run.dir().exists(), schedule.exists()]);
+        assert_eq!(exist, [[false; 2], [true; 2], [true; 2], [true; 2]]);
     }
 }

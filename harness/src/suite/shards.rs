@@ -94,7 +94,13 @@ pub(crate) fn merge(
     }
     let mut all = Vec::new();
     for (at, absent) in first.record.tests.iter().enumerate() {
-        all.push(match parts.iter().find(|part| has(&part.shard, at)) {
+        // If a shard ran several times, a later attempt must not hide the failure of an earlier one.
+        let attempts = parts.iter().filter(|part| has(&part.shard, at));
+        let rank = |part: &&SuiteShard| {
+            let test = &part.record.tests[at];
+            (!test.is_wrong() || test.unable, outputs::is_not_run(test))
+        };
+        all.push(match attempts.min_by_key(rank) {
             Some(part) => part.import(at, store)?,
             None => {
                 TestRecord { verdicts: vec!["not run: its shard is missing".to_owned()], ..absent.clone() }
@@ -113,6 +119,12 @@ pub(crate) fn merge(
     let trend = if is_whole { super::keep(record, store) } else { None };
     if let Some(missing) = Shard::missing(&Vec::from_iter(parts.iter().map(|part| &part.shard))) {
         eprintln!("warning  {missing}");
+    }
+    for attempts in parts.chunk_by(|one, other| one.shard == other.shard).filter(|it| it.len() > 1) {
+        let (shard, times) = (&attempts[0].shard, attempts.len());
+        eprintln!(
+            "warning  shard {shard} ran {times} times: a test that failed in any of them counts as failed"
+        );
     }
     let tests = Vec::from_iter(all.iter().map(|test| ci::Test::of(test, store)));
     if json {

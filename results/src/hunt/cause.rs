@@ -4,10 +4,13 @@
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
-use squall_history::{Anomaly, Crash, Effects, Fault, History, JournalEffects, Type, fault_names, faults};
+use squall_history::{
+    Anomaly, Crash, Effects, Fault, FinalRecovery, History, JournalEffects, Type, Valid, Verdict,
+    fault_names, faults,
+};
 
-use super::signature::{LOST_WRITE, Signature, family, without_numbers};
-use crate::report::{Witnesses, with_parts};
+use super::signature::{LOST_WRITE, Signature, codes, family, log_matches, without_numbers};
+use crate::report::{Witnesses, lost_data, with_parts};
 use crate::{PointHit, RunData};
 
 /// A fault that ended up to this long before an anomaly's first operation may still have contributed to it.
@@ -58,12 +61,17 @@ pub struct Cause {
     /// The crash point of the blamed fault, with its stack.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub point: Option<PointHit>,
+    /// The log line of a crash, with its numbers. Older hunts have it only in the sentence.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub line: String,
+    /// A sentence on the age of the data that a power failure discarded.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub lost_data: Option<String>,
 }
 
 impl Cause {
-    /// The violations of a run: the worst anomaly of each family that clients saw, unless a lost write explains it;
-    /// each distinct crash; and a failed recovery that no crash explains. They are separate so that a known one cannot
-    /// hide the others.
+    /// The violations of a run: each anomaly that clients saw, unless a worse one explains it; each distinct crash; and
+    /// a failed recovery that no crash explains. They are separate so that a known one cannot hide the others.
     pub fn of_run(data: &RunData) -> Vec<Cause> {
         let Some(verdict) = &data.verdict else { return Vec::new() };
         let (witnesses, crashes) = (Witnesses::of(data), Crash::all(&data.history));
@@ -78,33 +86,70 @@ impl Cause {
         injected.sort_by_key(|fault| fault.start_ns);
         let parts = with_parts(verdict).into_iter();
         let anomalies = parts.flat_map(|part| part.anomalies.iter().map(|anomaly| (&part.checker, anomaly)));
-        let has_died = crashes.iter().any(|(_, crash)| crash.excused.is_none() && crash.is_exit());
+        // A crash explains a failed recovery only if its node is still down at the end.
+        let silent = FinalRecovery::last(&data.history).map(|last| last.recovery.silent);
+        let is_down = |node: &String| silent.as_ref().is_none_or(|silent| silent.contains_key(node));
+        let has_died =
+            crashes.iter().any(|(_, it)| it.excused.is_none() && it.is_exit() && is_down(&it.node));
         let reports_crash = verdict.all_anomalies().iter().any(|anomaly| anomaly.kind == "crash");
-        let (mut causes, mut families) = (Vec::<Cause>::new(), BTreeSet::new());
+        // Each cause with the start of the first fault that is blamed for it.
+        let mut causes: Vec<(Cause, u64)> = Vec::new();
         for (at, (checker, anomaly)) in anomalies.enumerate() {
             let crash = crashes.iter().find(|(event, _)| anomaly.witness == [*event]).map(|(_, crash)| crash);
+            let is_witnessed = crash.is_none() && anomaly.kind != "not-recovered";
+            let end_ns = witnesses.extent(anomaly).map_or(u64::MAX, |(_, end_ns, _)| end_ns);
+            // A fault cannot explain an anomaly that was complete before it began.
+            let mut earlier = causes.iter().filter(|(_, since_ns)| is_witnessed && *since_ns <= end_ns);
+            if earlier.clone().any(|(cause, _)| cause.is_loss_behind(anomaly)) {
+                continue;
+            }
             let blame = match crash {
                 Some(crash) => Blame::of_crash(crash, &injected, effects),
-                None if anomaly.kind != "not-recovered" => {
-                    let family = family(&anomaly.kind);
-                    let has_loss = causes.iter().any(|earlier| earlier.signature.anomaly == LOST_WRITE);
-                    // The `-realtime` and `-process` variants of a cycle count as the same anomaly.
-                    let is_first =
-                        families.insert(family.trim_end_matches("-realtime").trim_end_matches("-process"));
-                    if !is_first || (has_loss && !NOT_A_LOSS.contains(&family)) {
-                        continue;
-                    }
-                    Blame::of_witness(anomaly, &witnesses, &injected)
-                }
+                None if is_witnessed => Blame::of_witness(anomaly, &witnesses, &injected),
                 None if has_died && reports_crash => continue,
                 None => Blame::of_outage(&data.history, &injected, effects),
             };
+            let since_ns = blame.blamed.iter().map(|fault| fault.start_ns).min().unwrap_or(0);
             let cause = Cause { checker: checker.clone(), nth: at + 1, ..blame.into_cause(anomaly, data) };
-            if !causes.iter().any(|earlier| earlier.signature == cause.signature) {
-                causes.push(cause);
+            if !earlier.any(|(earlier, _)| earlier.explains(&cause))
+                && !causes.iter().any(|(earlier, _)| earlier.is_same_as(&cause))
+            {
+                causes.push((Cause { lost_data: lost_data(data, anomaly), ..cause }, since_ns));
             }
         }
-        causes
+        let unexplained = with_parts(verdict).into_iter().filter_map(Cause::without_anomaly);
+        causes.into_iter().map(|(cause, _)| cause).chain(unexplained).collect()
+    }
+
+    /// The violation of a checker that says invalid, and names no anomaly.
+    fn without_anomaly(part: &Verdict) -> Option<Cause> {
+        let is_invalid = |verdict: &Verdict| verdict.valid == Valid::False;
+        (is_invalid(part) && part.anomalies.is_empty() && !part.parts.iter().any(is_invalid)).then(|| Cause {
+            signature: Signature { anomaly: part.checker.clone(), ..Signature::default() },
+            kind: part.checker.clone(),
+            checker: part.checker.clone(),
+            sentence: part.summary.clone(),
+            nth: 1,
+            ..Cause::default()
+        })
+    }
+
+    /// Whether this violation is a loss of data that would also show as the anomaly.
+    fn is_loss_behind(&self, anomaly: &Anomaly) -> bool {
+        self.signature.anomaly == LOST_WRITE && !NOT_A_LOSS.contains(&family(&anomaly.kind))
+    }
+
+    /// Whether another violation of the run is of the same family, and had the faults that are blamed for this one.
+    fn explains(&self, other: &Cause) -> bool {
+        // The `-realtime` and `-process` variants of a cycle count as the same anomaly.
+        let [own, others] = [self, other]
+            .map(|it| family(&it.kind).trim_end_matches("-realtime").trim_end_matches("-process"));
+        own == others && self.signature.faults.iter().all(|class| other.suspects.contains(class))
+    }
+
+    /// Whether no known finding can tell two violations apart.
+    fn is_same_as(&self, other: &Cause) -> bool {
+        self.signature == other.signature && codes(&self.line) == codes(&other.line)
     }
 
     /// Whether to group this violation under the new finding with this signature. Writes lost after disk damage point
@@ -125,10 +170,11 @@ impl Signature {
         let is_at_point = |key: &String| {
             key.strip_prefix(&self.point).is_some_and(|rest| rest.is_empty() || rest.starts_with(':'))
         };
+        let logged = if cause.line.is_empty() { &cause.sentence } else { &cause.line };
         (is_loss || names.contains(&self.anomaly.as_str()))
             && self.faults.iter().all(|class| cause.suspects.contains(class))
             && (self.point.is_empty() || cause.points.iter().any(is_at_point))
-            && cause.signature.log.contains(&self.log)
+            && log_matches(&self.log, logged, &cause.signature.log)
     }
 }
 
@@ -145,6 +191,8 @@ struct Blame<'a> {
     /// Whether a loss of data explains the anomaly, whatever the checker calls it.
     is_loss: bool,
     log: String,
+    /// The log line of a crash, with its numbers.
+    line: String,
 }
 
 impl<'a> Blame<'a> {
@@ -187,7 +235,7 @@ impl<'a> Blame<'a> {
             effects.of(fault).may_lose_data() && (family != "stale-read" || is_between(fault))
         };
         let losses = others.iter().copied().filter(may_explain).collect();
-        Blame { blamed, others, survived, losses, is_loss, log: String::new() }
+        Blame { blamed, others, survived, losses, is_loss, ..Blame::default() }
     }
 
     /// Assigns blame for a bad state seen at `time_ns`: to the earlier destructive faults, or else to the last fault.
@@ -221,7 +269,7 @@ impl<'a> Blame<'a> {
             None if line.is_empty() => "no message".to_owned(),
             _ => without_numbers(&line),
         };
-        Blame { log, ..Blame::of_state(crash.time_ns, faults, effects) }
+        Blame { log, line, ..Blame::of_state(crash.time_ns, faults, effects) }
     }
 
     fn into_cause(self, anomaly: &Anomaly, data: &RunData) -> Cause {
@@ -253,6 +301,7 @@ impl<'a> Blame<'a> {
             losses: classes(&self.losses),
             points: Vec::from_iter(points.collect::<BTreeSet<_>>()),
             point,
+            line: self.line,
             ..Cause::default()
         }
     }

@@ -9,7 +9,7 @@ use anyhow::{Context as _, Result, ensure};
 use serde::{Deserialize, Serialize};
 use squall_history::fault_names;
 
-use super::signature::{Signature, without_numbers};
+use super::signature::{Signature, log_pattern};
 use crate::store::files;
 
 /// The first lines of a new file.
@@ -33,7 +33,8 @@ pub struct Known {
     /// The key of a crash point, or only its call, or its call and file.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub point: String,
-    /// A substring of the log line that a node printed as it crashed. Numbers are ignored.
+    /// A substring of the log line that a node printed as it crashed. Numbers are ignored, except in an error code
+    /// such as `E1234` and in a text that has nothing else.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub log: String,
     /// Why the finding is accepted.
@@ -55,7 +56,7 @@ impl Known {
             anomaly: self.anomaly.clone(),
             faults: classes.into_iter().map(str::to_owned).collect(),
             point: self.point.clone(),
-            log: without_numbers(&self.log),
+            log: log_pattern(&self.log),
         }
     }
 

@@ -29,18 +29,30 @@ pub fn files_below(dir: &Path, is_wanted: &dyn Fn(&str) -> bool) -> Vec<PathBuf>
     found
 }
 
-/// Keeps only the results of the newest job: the newest result of each shard, in shard order. `about` returns a
-/// result's time, a description of what was run, and its shard.
-pub fn newest_job<T>(mut parts: Vec<T>, about: impl Fn(&T) -> (Timestamp, &str, &Shard)) -> Vec<T> {
-    parts.sort_by_key(|part| std::cmp::Reverse(about(part).0));
+/// Keeps only the results of the newest job, in shard order. A shard that ran several times has its newest result
+/// first. `about` returns a result's start and end, a description of what was run, and its shard.
+///
+/// Without a job id, the job reaches back until it has a result of every shard. It includes older results that overlap
+/// with those, and all the rest if they cannot be an earlier job because a shard is missing among them.
+pub fn newest_job<T>(mut parts: Vec<T>, about: impl Fn(&T) -> ([Timestamp; 2], &str, &Shard)) -> Vec<T> {
+    parts.sort_by_key(|part| std::cmp::Reverse(about(part).0[0]));
     let job = |part: &T| {
         let (_, what, shard) = about(part);
         (what.to_owned(), shard.count, shard.job.clone())
     };
     let newest = parts.first().map(job);
     parts.retain(|part| Some(job(part)) == newest);
+    let is_whole = |parts: &[T]| {
+        !parts.is_empty() && Shard::missing(&Vec::from_iter(parts.iter().map(|part| about(part).2))).is_none()
+    };
+    if matches!(newest, Some((_, _, None)))
+        && let Some(length) = (1..parts.len()).find(|&length| is_whole(&parts[..length]))
+        && is_whole(&parts[length..])
+    {
+        let (older, began) = (parts.split_off(length), about(&parts[length - 1]).0[0]);
+        parts.extend(older.into_iter().filter(|part| about(part).0[1] > began));
+    }
     parts.sort_by_key(|part| about(part).2.index);
-    parts.dedup_by_key(|part| about(part).2.index);
     parts
 }
 
@@ -86,8 +98,11 @@ fn merged_header(parts: &[Hunt], known: Option<Vec<Known>>) -> Result<Header> {
         header.elapsed_s = header.elapsed_s.max(own.elapsed_s);
         header.coverage.merge(&own.coverage);
         header.warnings.extend(own.warnings.iter().cloned());
-        header.warnings.extend((own.state != State::Finished).then(|| format!("{id} did not finish")));
-        header.warnings.extend(part.runs.is_empty().then(|| format!("{id} has no runs")));
+        let is_retry = |other: &Hunt| other.header.shard == own.shard && other.header.started > own.started;
+        if own.shard.is_none() || !parts.iter().any(is_retry) {
+            header.warnings.extend((own.state != State::Finished).then(|| format!("{id} did not finish")));
+            header.warnings.extend(part.runs.is_empty().then(|| format!("{id} has no runs")));
+        }
         header.merged.push(id);
         recorded.extend(Vec::from_iter(own.known.iter().filter(|it| !recorded.contains(it)).cloned()));
     }

@@ -8,6 +8,7 @@ mod cause;
 mod findings;
 mod known;
 mod merge;
+mod ordinary;
 mod page;
 mod signature;
 mod store;
@@ -25,6 +26,7 @@ pub use self::cause::Cause;
 pub use self::findings::{Finding, Status};
 pub use self::known::{Known, KnownFile};
 pub use self::merge::{files_below, newest_job};
+pub use self::ordinary::Ordinary;
 pub use self::page::suite_page;
 pub(crate) use self::page::{Links, list_page};
 pub use self::signature::{Signature, fault_classes};
@@ -62,6 +64,8 @@ pub struct Header {
     pub elapsed_s: f64,
     /// How often the hunt was resumed.
     pub resumed: u32,
+    /// The number of runs that were recorded when this header was written; 0 in older hunts.
+    pub recorded: usize,
     pub state: State,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub shard: Option<Shard>,

@@ -163,6 +163,17 @@ impl Hunt {
                             @if !point.stack.is_empty() { ": " code { (point.stack.join(" ← ")) } }
                         }
                     }
+                    @if let Some(sentence) = &cause.lost_data {
+                        p.quiet { "Age of the data: " (printable(sentence)) "." }
+                    }
+                    @if let Some(ordinary) = self.ordinary(finding) {
+                        p.quiet {
+                            "Found in a deterministic run, and " (ordinary.to_string()) "."
+                            @if !ordinary.is_seen() && !kept.is_empty() {
+                                " To try ordinary runs: " code { "squall rerun " (example.id) " --ordinary" }
+                            }
+                        }
+                    }
                     (command(&example.again))
                     @if finding.status == Status::New {
                         p.hint { "To accept it: " code { "squall known add " (id) " --reason '...'" } }

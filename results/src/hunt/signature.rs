@@ -134,3 +134,55 @@ pub(super) fn without_numbers(line: &str) -> String {
     }
     text
 }
+
+/// The form in which a known finding's `log` is compared: without numbers, unless they are what identifies the line.
+pub(super) fn log_pattern(log: &str) -> String {
+    let general = without_numbers(log);
+    if has_words(&general) && codes(log).is_empty() { general } else { log.trim().to_owned() }
+}
+
+/// Whether a [`log_pattern`] matches a crash's log line, which is given as it was `logged` and `without_numbers`.
+pub(super) fn log_matches(pattern: &str, logged: &str, general: &str) -> bool {
+    if pattern.is_empty() || pattern == general {
+        return true;
+    }
+    let wanted = without_numbers(pattern);
+    if !has_words(&wanted) {
+        return contains_words(logged, pattern, |_| true);
+    }
+    contains_words(general, &wanted, |word| word == "N")
+        && codes(pattern).iter().all(|code| words(logged).any(|word| word == *code))
+}
+
+fn words(text: &str) -> impl Iterator<Item = &str> {
+    text.split(|c: char| !c.is_alphanumeric())
+}
+
+/// Whether anything but numbers and punctuation is left of a line [`without_numbers`].
+fn has_words(general: &str) -> bool {
+    words(general).any(|word| !word.is_empty() && word != "N")
+}
+
+/// The error codes in a text: capital letters followed by digits, such as `E1234`. If a number follows, the word is
+/// the level and the date of a line in glog's format.
+pub(super) fn codes(text: &str) -> Vec<&str> {
+    let words = Vec::from_iter(words(text));
+    let is_number = |word: &str| word.len() >= 2 && word.bytes().all(|byte| byte.is_ascii_digit());
+    let is_code = |&(at, word): &(usize, &&str)| {
+        let digits = word.trim_start_matches(|c: char| c.is_ascii_uppercase());
+        digits.len() < word.len()
+            && is_number(digits)
+            && !words.get(at + 1).is_some_and(|next| is_number(next))
+    };
+    words.iter().enumerate().filter(is_code).map(|(_, word)| *word).collect()
+}
+
+/// Whether `text` contains `part`. A first or last word of `part` that `is_whole` must be a whole word of `text`.
+fn contains_words(text: &str, part: &str, is_whole: impl Fn(&str) -> bool) -> bool {
+    let [first, last] = [words(part).next(), words(part).last()]
+        .map(|word| word.is_some_and(|word| !word.is_empty() && is_whole(word)));
+    text.match_indices(part).any(|(at, _)| {
+        !(first && text[..at].ends_with(char::is_alphanumeric)
+            || last && text[at + part.len()..].starts_with(char::is_alphanumeric))
+    })
+}

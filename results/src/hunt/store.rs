@@ -5,20 +5,24 @@ use std::io::{ErrorKind, Write as _};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, bail, ensure};
+use squall_history::text::count;
 
-use super::{FORMAT, Finding, Header, Hunt, HuntRun, Links, Signature, Status};
+use super::{FORMAT, Finding, Header, Hunt, HuntRun, Links, Outcome, Signature, State, Status};
 use crate::store::config::slug;
 use crate::store::files;
 use crate::{Run, Store};
 
 const DIR: &str = "hunts";
-const RUNS: &str = "runs.jsonl";
+const RUNS: &str = Hunt::RUNS_FILE;
 
 impl Hunt {
     /// The name of the file that marks a folder as a hunt.
     pub const FILE: &str = "hunt.json";
 
-    /// Reads a hunt. Skips a line that was truncated because the writer was killed.
+    /// The name of the file with the runs.
+    pub const RUNS_FILE: &str = "runs.jsonl";
+
+    /// Reads a hunt. Adds a warning to the header if a record of a run is damaged or missing.
     ///
     /// # Errors
     /// `hunt.json` cannot be read, or has a newer format.
@@ -27,22 +31,65 @@ impl Hunt {
     }
 
     fn with_runs(mut self) -> Result<Hunt> {
+        let warnings = std::mem::take(&mut self.header.warnings);
+        let mut hunt = self.reread()?;
+        let damage = std::mem::replace(&mut hunt.header.warnings, warnings);
+        hunt.header.warnings.retain(|warning| !damage.contains(warning));
+        hunt.header.warnings.extend(damage);
+        Ok(hunt)
+    }
+
+    /// Reads the runs again, and replaces the warnings by those about their records.
+    ///
+    /// # Errors
+    /// `runs.jsonl` cannot be read.
+    pub fn reread(mut self) -> Result<Hunt> {
         let path = self.dir.join(RUNS);
         let bytes = match fs::read(&path) {
             Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
             bytes => bytes.with_context(|| format!("cannot read {}", path.display()))?,
         };
-        let lines = bytes.split(|&byte| byte == b'\n');
-        self.runs = lines.filter_map(|line| serde_json::from_slice(line).ok()).collect();
+        let (mut runs, mut unread) = (Vec::new(), Vec::new());
+        for (line, number) in bytes.split(|&byte| byte == b'\n').zip(1..).filter(|(line, _)| !line.is_empty())
+        {
+            match serde_json::from_slice::<HuntRun>(line) {
+                Ok(run) if run.outcome != Outcome::Invalid || !run.causes.is_empty() => runs.push(run),
+                other => unread.push((number, line, other.is_err_and(|error| error.is_eof()))),
+            }
+        }
+        // Each kill of the writer may have truncated one line. That is harmless unless a violation is lost with it.
+        let mut kills = self.header.resumed as usize + usize::from(self.header.state != State::Finished);
+        unread.retain(|&(_, line, is_truncated)| {
+            let text = String::from_utf8_lossy(line);
+            let is_recorded = |run: &HuntRun| !run.id.is_empty() && text.contains(&format!("\"{}\"", run.id));
+            let is_harmless =
+                is_truncated && kills > 0 && (!text.contains("\"invalid\"") || runs.iter().any(is_recorded));
+            kills -= usize::from(is_harmless);
+            !is_harmless
+        });
+        let id = self.id();
+        let damaged = unread.first().map(|(number, ..)| {
+            let records = count(unread.len(), "damaged record");
+            format!("{id} may have lost a finding: {RUNS} has {records}, the first in line {number}")
+        });
+        let missing = self.header.recorded.saturating_sub(runs.len() + unread.len());
+        let missing = (missing > 0)
+            .then(|| format!("{id} may have lost a finding: {RUNS} lacks {}", count(missing, "run")));
+        self.header.warnings = damaged.into_iter().chain(missing).collect();
+        self.header.recorded = self.header.recorded.max(runs.len());
         // The header is written less often than the runs.
-        let after_s = self.runs.iter().map(|run| run.after_s);
-        self.header.elapsed_s = after_s.fold(self.header.elapsed_s, f64::max);
-        Ok(self)
+        self.header.elapsed_s = runs.iter().map(|run| run.after_s).fold(self.header.elapsed_s, f64::max);
+        Ok(Hunt { runs, ..self })
     }
 
     /// The hunt's page.
     pub fn page_path(&self) -> PathBuf {
         self.dir.join("report.html")
+    }
+
+    pub(super) fn write_page(&self, findings: &[Finding]) -> Result<()> {
+        let page = self.page(findings, Links::Files);
+        files::replace(&self.page_path(), |out| out.write_all(page.as_bytes()))
     }
 
     /// The folder of the fault schedules that the hunt generated.
@@ -176,6 +223,7 @@ impl HuntWriter {
             self.runs.write_all(line.as_bytes()).with_context(failed)?;
             has_causes |= !run.causes.is_empty();
             self.hunt.runs.push(run);
+            self.hunt.header.recorded += 1;
         }
         if has_causes {
             self.findings = self.hunt.findings();
@@ -194,7 +242,6 @@ impl HuntWriter {
     /// Fails if either file cannot be written.
     pub fn save(&self) -> Result<()> {
         files::replace_json(&self.hunt.dir.join(Hunt::FILE), &self.hunt.header)?;
-        let page = self.hunt.page(&self.findings, Links::Files);
-        files::replace(&self.hunt.page_path(), |out| out.write_all(page.as_bytes()))
+        self.hunt.write_page(&self.findings)
     }
 }

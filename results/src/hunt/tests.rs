@@ -4,11 +4,11 @@ use std::fs;
 use std::path::Path;
 
 use serde_json::json;
-use squall_history::{Anomaly, Crash, FaultEvent, Op, Phase, Receipt, Type, Verdict};
+use squall_history::{Anomaly, Crash, FaultEvent, Op, Phase, Process, Receipt, Type, Verdict};
 
 use super::signature::without_numbers;
 use super::*;
-use crate::{RunConfig, RunData, Store};
+use crate::{Report, Reruns, RunConfig, RunData, Store};
 
 const S: u64 = 1_000_000_000;
 
@@ -254,4 +254,165 @@ fn a_hunt_of_format_1_opens() {
     let known = findings.iter().find(|finding| finding.status == Status::Known).unwrap();
     assert_eq!((known.signature.id(), hunt.runs.len()), ("23d31fea".to_owned(), 6));
     assert!(hunt.page(&findings, Links::Files).contains("the log is synced once a second"));
+}
+
+/// Regression: `log = "E1234"` became `N`, and accepted every line with a number or a capital N.
+#[test]
+fn a_known_line_accepts_other_numbers_but_no_other_code() {
+    for (entry, line, is_known) in [
+        ("E1234", "12:00:01 fatal: E1234 in page 7", true),
+        ("E1234", "fatal: index 7 out of range", false),
+        ("E1234", "fatal: E12345", false),
+        ("E1234", "NOTICE: out of memory", false),
+        ("1234", "error 1234", true),
+        ("1234", "error 99", false),
+        ("error E1234 in page 1", "error E1234 in page 7", true),
+        ("error E1234 in page 1", "error E9999 in page 1", false),
+        ("page 1", "bad page Nine", false),
+        ("F0102 10:00:00.1 7 db.cc:9] Check failed", "F1230 23:59:01.2 88 db.cc:12] Check failed: x", true),
+        ("member 8e9e05c5 on n1 is gon", "member 77aa01 on n3 is gone", true),
+        // `squall known add` writes entries in this form.
+        ("error N in page N", "error E1234 in page 7", true),
+        ("N", "E1234", true),
+        ("N", "fatal: index 7", false),
+    ] {
+        let signature = Known { anomaly: "crash".into(), log: entry.into(), ..Known::default() }.signature();
+        let mut cause = Cause::of_run(&crashed(data("stale-read", &[]), &[line])).remove(1);
+        assert_eq!(signature.matches(&cause), is_known, "{entry} / {line}");
+        cause.sentence = format!("db.log says: {}", std::mem::take(&mut cause.line));
+        assert_eq!(signature.matches(&cause), is_known, "in an older hunt: {entry} / {line}");
+    }
+}
+
+#[test]
+fn a_known_crash_explains_a_failed_recovery_only_if_its_node_stays_down() {
+    let with_silent = |node: &str| {
+        let mut data = crashed(data("stale-read", &[]), &["panic: known"]);
+        let recovery = json!({"took_s": 30.0, "nodes": {}, "silent": {node: "refused"}});
+        data.history.push(&Op::new("recover").process(Process::Nemesis).kind(Type::Info).value(recovery));
+        findings(&[data], "anomaly='stale-read'\nanomaly='crash';log='known'").remove(0)
+    };
+    assert!(with_silent("n1").starts_with("known"));
+    assert_eq!(with_silent("n2"), "new 1: not-recovered with or without faults");
+}
+
+#[test]
+fn a_known_fault_does_not_explain_an_anomaly_that_came_before_it() {
+    for (kind, fault) in [("lost-write", "power"), ("stale-read", "partition")] {
+        let first = |witness: usize| {
+            let mut data = data(kind, &[(fault, 12, 21)]);
+            data.verdict.as_mut().unwrap().anomalies.push(Anomaly::new("stale-read", "", [witness]));
+            findings(&[data], &format!("anomaly='{kind}';faults=['{fault}']")).remove(0)
+        };
+        assert!(first(3).starts_with("known"), "{kind}");
+        assert_eq!(first(1), "new 1: stale-read with or without faults");
+    }
+}
+
+#[test]
+fn an_invalid_verdict_without_an_anomaly_is_a_finding() {
+    let mut verdict = Verdict::valid("own", "wrong");
+    verdict.valid = squall_history::Valid::False;
+    let data = RunData { verdict: Some(verdict), ..RunData::default() };
+    assert_eq!(findings(&[data], ""), ["new 1: own with or without faults"]);
+}
+
+/// Regression: every line that could not be parsed was skipped without a word.
+#[test]
+fn a_damaged_record_is_a_warning_unless_a_kill_truncated_a_harmless_one() {
+    let line = |run: HuntRun| serde_json::to_string(&HuntRun { id: "a".into(), ..run }).unwrap();
+    let valid = line(HuntRun { outcome: Outcome::Valid, ..HuntRun::default() });
+    let invalid = line(run(&data("lost-write", &[])));
+    let (running, finished) = (State::Running, State::Finished);
+    for (text, state, resumed, recorded, warning) in [
+        (format!("{valid}\n{invalid}\n"), finished, 0, 2, None),
+        (format!("{valid}\n{}", &valid[..40]), running, 0, 1, None),
+        (format!("{}\n{valid}\n", &valid[..40]), finished, 1, 0, None),
+        (format!("{}\n{invalid}\n", &invalid[..40]), finished, 1, 1, None),
+        (format!("{valid}\n{}", &valid[..40]), finished, 0, 0, Some("the first in line 2")),
+        (invalid[..40].to_owned(), running, 0, 0, Some("1 damaged record")),
+        (format!("{}\n{valid}\n", invalid.replacen(':', ";", 1)), running, 1, 0, Some("in line 1")),
+        (format!("{valid}\n"), finished, 0, 3, Some("lacks 2 runs")),
+    ] {
+        let dir = tempfile::tempdir().unwrap();
+        let header = Header { format: FORMAT, state, resumed, recorded, ..Header::default() };
+        fs::write(dir.path().join(Hunt::FILE), serde_json::to_string(&header).unwrap()).unwrap();
+        fs::write(dir.path().join(Hunt::RUNS_FILE), &text).unwrap();
+        let hunt = Hunt::load(dir.path()).unwrap();
+        let warnings = hunt.header.warnings.clone();
+        assert_eq!(warnings.len(), usize::from(warning.is_some()), "{text}: {warnings:?}");
+        assert!(warnings.concat().contains(warning.unwrap_or_default()), "{warnings:?}");
+        assert_eq!(hunt.reread().unwrap().header.warnings, warnings, "a resumed hunt keeps the warning");
+    }
+}
+
+/// Regression: only the newest attempt of a shard was merged.
+#[test]
+fn a_job_includes_every_attempt_of_its_shards_and_no_earlier_job() {
+    // Each result is (shard of two, start), and lasts for 5 ms.
+    let starts = |job: fn(u64) -> Option<&'static str>, parts: &[(usize, u64)]| {
+        let part =
+            |&(index, at): &(usize, u64)| (at, Shard { index, count: 2, job: job(at).map(Into::into) });
+        let parts = newest_job(parts.iter().map(part).collect(), |(at, shard)| {
+            ([*at, at + 5].map(Timestamp::from_unix_ms), "", shard)
+        });
+        Vec::from_iter(parts.into_iter().map(|(at, _)| at))
+    };
+    let two_jobs = [(1, 0), (2, 1), (1, 20), (2, 21), (1, 40)];
+    assert_eq!(starts(|_| Some("7"), &two_jobs), [40, 20, 0, 21, 1]);
+    assert_eq!(starts(|at| Some(if at < 10 { "6" } else { "7" }), &two_jobs), [40, 20, 21]);
+    assert_eq!(starts(|_| None, &two_jobs), [40, 20, 21]);
+    assert_eq!(starts(|_| None, &two_jobs[..4]), [20, 21]);
+    assert_eq!(starts(|_| None, &[(1, 0), (2, 10), (1, 20)]), [20, 0, 10]);
+}
+
+#[test]
+fn a_deterministic_finding_says_whether_ordinary_runs_show_it() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = Store::open(dir.path());
+    let hunt = |flag: &str, kind: &str| {
+        let header = Header { command: format!("squall hunt {flag}"), ..Header::default() };
+        let (mut writer, id) =
+            (stored(&store, header, &[]), store.create(&RunConfig::default()).unwrap().id().into());
+        writer.add([HuntRun { id, again: format!("squall test {flag}"), ..run(&data(kind, &[])) }]).unwrap();
+        writer.save().unwrap();
+        writer.hunt
+    };
+    let ordinary = |hunt: &Hunt| hunt.ordinary(&hunt.findings()[0]);
+    assert_eq!(ordinary(&hunt("", "duplicate")), None);
+    let found = hunt("--deterministic", "stale-read");
+    let page = || fs::read_to_string(found.page_path()).unwrap();
+    assert!(page().contains("not yet seen in an ordinary run") && page().contains(" --ordinary<"));
+
+    let kept = found.kept(&found.runs[0]).unwrap();
+    kept.add_ordinary_reruns(Reruns { runs: 20, invalid: 0 }).unwrap();
+    assert!(page().contains("not seen in 20 ordinary runs") && page().contains(" --ordinary<"));
+    let other = hunt("", "stale-read");
+    assert_eq!(ordinary(&found), Some(Ordinary::InHunt(other.id())));
+    kept.add_ordinary_reruns(Reruns { runs: 4, invalid: 3 }).unwrap();
+    assert!(page().contains("seen in 3 of 24 ordinary runs") && !page().contains("--ordinary"));
+}
+
+#[test]
+fn a_finding_says_how_old_the_data_was_that_a_power_failure_discarded() {
+    let aged = |mut data: RunData| {
+        let receipt =
+            Receipt::confirmed("").with("n1", json!({"oldest_ms": 1500})).with("n3", json!({"bytes": 0}));
+        data.faults[0].receipt = Some(receipt.with("n2", json!({"oldest_ms": 41_000})));
+        data
+    };
+    let lost = aged(data("lost-write", &[("power", 12, 13)]));
+    let sentence = Report::new(&lost).lost_data().unwrap();
+    let expected =
+        "the lost write was 2.00 s old; the oldest change that a power failure discarded was 41.0 s old";
+    assert!(sentence.starts_with(expected) && sentence.contains("after about 30 s"), "{sentence}");
+    assert!(Report::new(&lost).render().contains(&sentence));
+    assert_eq!(Cause::of_run(&lost)[0].lost_data, Some(sentence));
+
+    // The power failure came before the write, so it can explain only the crash.
+    let causes =
+        Cause::of_run(&crashed(aged(data("stale-read", &[("power", 1, 2)])), &["panic: empty file"]));
+    assert_eq!(causes[0].lost_data, None);
+    assert!(causes[1].lost_data.as_ref().unwrap().contains("1.50 s old, on n1"));
+    assert_eq!(Report::new(&data("lost-write", &[("power", 12, 13)])).lost_data(), None, "an older run");
 }

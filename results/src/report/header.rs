@@ -93,6 +93,9 @@ pub(crate) fn render(
                     span { "receipt: " (near.fault.evidence()) }
                 }
             }
+            @if let Some(sentence) = worst.and_then(|worst| super::lost_data(data, worst.anomaly)) {
+                p.during { (sentence) }
+            }
             @if let Some(after) = worst.and_then(|worst| evidence.after_healing_of(worst.anomaly)) {
                 p.during { "after healing, " b { (after.sentence) } }
             }

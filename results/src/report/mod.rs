@@ -16,6 +16,7 @@ mod header;
 
 mod html;
 mod issue;
+mod lost_data;
 mod meta;
 pub(crate) mod nodes;
 mod ops;
@@ -41,6 +42,7 @@ pub(crate) use blame::Witnesses;
 use blame::{Near, When};
 use context::Context;
 pub(crate) use html::{json_in_script, percent_encoded, prose};
+pub(crate) use lost_data::lost_data;
 use meta::Meta;
 use ops::Ops;
 pub use score::Losses;
@@ -144,6 +146,12 @@ impl<'a> Report<'a> {
         };
         let nearest = worst.first().filter(|near| near.when != When::During);
         (outline, nearest.map(|near| format!("{} (receipt: {})", near.name(), near.fault.evidence())))
+    }
+
+    /// A sentence on the age of the data that a power failure discarded before the worst anomaly.
+    #[doc(hidden)]
+    pub fn lost_data(&self) -> Option<String> {
+        lost_data(self.data, self.data.verdict.as_ref()?.all_anomalies().first()?)
     }
 
     /// The faults of the run. A fault that was never healed lasts until the end of the history.

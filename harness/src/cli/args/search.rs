@@ -125,6 +125,9 @@ pub(crate) struct RerunArgs {
     /// Use deterministic runs, although the stored run was not one.
     #[arg(long)]
     pub(crate) deterministic: bool,
+    /// Use ordinary runs, to see whether the finding of a deterministic run is real.
+    #[arg(long, conflicts_with_all = ["deterministic", "hold_at"])]
+    pub(crate) ordinary: bool,
     /// Repeat a deterministic run up to this time of its history, and stop its target there for a shell or a debugger.
     #[arg(long, value_name = "TIME", value_parser = parse_duration, conflicts_with_all = ["seed", "deterministic"])]
     pub(crate) hold_at: Option<Duration>,

@@ -170,6 +170,61 @@ fn a_killed_shard_is_resumed_and_merged_with_the_other() {
     assert!(refused.stderr.contains("the results in half do not belong"), "{refused:#?}");
 }
 
+/// Regression: `merge` said "nothing found" if a shard with a finding ran again, or if its record was damaged.
+#[test]
+fn merge_loses_no_finding_to_a_second_attempt_or_to_damage() {
+    const VALID: &str = r#"{"outcome": "valid"}"#;
+    const INVALID: &str = r#"{"outcome": "invalid", "causes": [{"signature": {"anomaly": "lost-write"}}]}"#;
+    // The files of a first attempt, which a valid one follows.
+    let merge = |shard: &str, header: Option<&str>, runs: &str| {
+        let folder = Folder::new();
+        for (name, minute, runs) in [("first", 0, runs), ("second", 5, VALID)] {
+            fs::create_dir_all(folder.path().join("in/hunts").join(name)).unwrap();
+            let started = format!("2026-01-01T00:0{minute}:00.000Z");
+            let own = format!(
+                r#"{{"format": 1, "state": "finished", "started": "{started}", {shard} "job": "7"}}"#
+            );
+            folder
+                .write(&format!("in/hunts/{name}/hunt.json"), header.filter(|_| minute == 0).unwrap_or(&own));
+            folder.write(&format!("in/hunts/{name}/runs.jsonl"), format!("{runs}\n"));
+        }
+        folder.squall_once("merge in")
+    };
+    for shard in [r#""shard": {"index": 1, "count": 1, "job": "7"},"#, ""] {
+        assert!(merge(shard, None, VALID).code(0).stdout.contains("nothing found in 2 runs"));
+        merge(shard, None, INVALID).code(1);
+        assert!(merge(shard, None, &INVALID.replace(',', ";")).code(2).stdout.contains("1 damaged record"));
+        assert!(merge(shard, Some("{"), INVALID).code(2).stdout.contains("cannot read"));
+    }
+}
+
+/// Regression: the death was filed under the harmless line, and the hunt said "nothing new found".
+#[test]
+fn a_known_log_line_does_not_hide_a_later_crash() {
+    let folder = Folder::new();
+    // The node misbehaves once a client has begun.
+    let server = r#"rm -f "$1/begun"; until [ -e "$1/begun" ]; do sleep 0.1; done
+        echo AssertionError: gauge; echo fatal: index 7; kill -SEGV $$"#;
+    folder.write("db.sh", server);
+    let target = r#"process = [{ name = "db", argv = ["sh", "{folder}/db.sh", "{folder}"] }]
+        client = { op-sets = ["set"], argv = ["sh", "client.sh"] }"#;
+    folder.write("db.toml", target);
+    let client = r#"while read -r op; do
+        id=${op#*:}; echo "{\"id\":${id%%,*},\"type\":\"ok\"}"; case $op in *add*) : > begun ;; esac; done"#;
+    folder.write("client.sh", client);
+    folder.write("squall-known.toml", "[[known]]\nanomaly = 'crash'\nlog = 'gauge'\nreason = 'harmless'\n");
+    let args =
+        "hunt -t db.toml -w set -n none --nodes 1 -c 1 --rate 20 --time-limit 2s -j 1 --keep-going --json";
+    let has_died = |runs: &[Value]| runs.iter().any(|run| run.to_string().contains("SIGSEGV"));
+    let found = hunt_until(&folder, args, "one", Signal::SIGTERM, has_died).code(1).json();
+    let status = |title: &str| {
+        let findings = found["findings"].as_array().unwrap();
+        findings.iter().find(|it| it["title"] == title).unwrap_or_else(|| panic!("{found:#}"))["status"]
+            .clone()
+    };
+    assert_eq!([status("crash: fatal: index N"), status("crash: gauge")], ["new", "known"]);
+}
+
 #[test]
 fn shards_of_a_suite_run_each_test_once() {
     let folder = Folder::new();
@@ -192,4 +247,15 @@ fn shards_of_a_suite_run_each_test_once() {
     assert!(
         folder.path().join("joined").join(merged[1]["run"].as_str().unwrap()).join("report.html").is_file()
     );
+
+    // An earlier attempt of a shard had a failure.
+    let files = fs::read_dir(folder.results().join("suites")).unwrap().map(|entry| entry.unwrap().path());
+    let file = files.filter(|file| file.to_string_lossy().ends_with("2of2.shard")).min().unwrap();
+    let mut earlier: Value = serde_json::from_slice(&fs::read(&file).unwrap()).unwrap();
+    earlier["record"]["ended"] = "2020-01-01T00:00:00.000Z".into();
+    earlier["record"]["tests"][1]["right"] = false.into();
+    earlier["record"]["tests"][1]["verdicts"] = ["failed at first"].into();
+    fs::write(file.with_file_name("earlier.shard"), earlier.to_string()).unwrap();
+    let retried = folder.squall_once("merge results --results retried --json").code(1);
+    assert!(retried.stdout.contains("failed at first") && retried.stderr.contains("shard 2/2 ran 2 times"));
 }

@@ -37,6 +37,20 @@ fn a_finding_is_run_twice_and_repeats_from_its_again_line_and_by_rerun() {
     );
 }
 
+#[test]
+fn a_finding_says_whether_ordinary_runs_show_it_and_how_to_try_that() {
+    if !has(&["python3"]) {
+        return;
+    }
+    let folder = with_program("node.py", include_str!("../maelstrom/node.py"));
+    let test = "test --deterministic --bin ./node.py -o arg=same-ids -w unique-ids --nodes 2 --rate 20 --time-limit 1s";
+    let found = folder.squall_once(test).code(1);
+    let args = found.line("real?").strip_prefix("not yet seen in an ordinary run; to try: squall ").unwrap();
+    let tried = folder.squall_finds(&format!("{args} --hits 1 --jobs 1"));
+    assert!(tried.line("real?").starts_with("seen in 1 of "), "{tried:#?}");
+    assert!(!folder.latest().config().contains_key("deterministic"));
+}
+
 /// Ends the processes with this marker, also if the test fails.
 struct Marked(String);
 
