@@ -7,7 +7,8 @@
 //! read saw is known (Gibbons and Korach 1997). The checker first saturates, in polynomial time, the constraints that
 //! every order must satisfy; a cycle among them is a violation. It then searches over the next operation of each
 //! process, guided by those constraints and by real time, and memoizes dead ends. The search is limited by a step count
-//! and by the budget, and an `unknown` verdict says how many operations were placed.
+//! and by the budget, and an `unknown` verdict says how many operations were placed. Minimizing the witness gets
+//! about as many steps as the verdict took.
 //!
 //! Sessions, outcomes and values that were written twice are treated as in [`causal`](crate::registers::causal), whose
 //! models this one implies.
@@ -16,6 +17,7 @@ mod order;
 mod search;
 #[cfg(test)]
 mod tests;
+mod witness;
 
 use order::Order;
 use search::{Found, Search};
@@ -24,15 +26,11 @@ use crate::entry::{self, CheckerEntry};
 use crate::history::text::count;
 use crate::objects::linear::clusters::{self, BYTES_PER_CLUSTER, Cluster, NONE};
 use crate::objects::linear::meter::Limit;
-use crate::registers::{self, Describer, Kv, KvOp, Sessions, Source};
-use crate::shrink::minimal;
-use crate::{Anomaly, Budget, Checker, Division, History, Properties, Spent, Verdict};
+use crate::registers::{self, Kv, KvOp, Sessions, Source};
+use crate::{Budget, Checker, Division, History, Properties, Spent, Verdict};
 
 /// The default limit on search steps.
 const STEPS_MAX: u64 = 50_000_000;
-
-/// A witness is minimized only if operations × sessions is at most this.
-const CUT_MAX: usize = 2_000_000;
 
 /// The lengths of the stretches of consecutive operations that are checked before the whole history.
 const STRETCHES: [usize; 2] = [512, 8192];
@@ -79,6 +77,14 @@ struct Outcome {
     found: Found,
     placed: usize,
     steps: u64,
+    /// An operation near a cycle of constraints, if one refutes the history.
+    cycle: Option<u32>,
+}
+
+impl Outcome {
+    fn new(found: Found, steps: u64) -> Outcome {
+        Outcome { found, placed: 0, steps, cycle: None }
+    }
 }
 
 impl Sequential {
@@ -89,25 +95,26 @@ impl Sequential {
 
     fn decide(self, kv: &Sessions, budget: &Budget) -> Result<Outcome, Spent> {
         if kv.ops.iter().any(is_unreadable) {
-            return Ok(Outcome { found: Found::None, placed: 0, steps: 0 });
+            return Ok(Outcome::new(Found::None, 0));
         }
         if linearizable(kv, budget)? {
-            return Ok(Outcome { found: Found::Order, placed: kv.ops.len(), steps: 0 });
+            return Ok(Outcome::new(Found::Order, 0));
         }
-        let Some(order) = Order::new(kv, budget)? else {
-            return Ok(Outcome { found: Found::None, placed: 0, steps: 0 });
-        };
+        let order = Order::new(kv, budget)?;
+        if order.cycle.is_some() {
+            return Ok(Outcome { cycle: order.cycle, ..Outcome::new(Found::None, order.steps) });
+        }
         if kv.ops.iter().any(|op| op.source == Source::Several) {
-            return Ok(Outcome { found: Found::Capped, placed: 0, steps: order.steps });
+            return Ok(Outcome::new(Found::Capped, order.steps));
         }
         let mut search = Search::new(kv, &order);
         let found = search.run(self.steps_max, budget)?;
-        Ok(Outcome { found, placed: search.most, steps: order.steps + search.steps })
+        Ok(Outcome { placed: search.most, ..Outcome::new(found, order.steps + search.steps) })
     }
 
     /// Finds a stretch of the history, in event order, whose constraints are cyclic by themselves. Most violations are
     /// this local, and the other stretches are usually linearizable, which is quick to check.
-    fn refuted_stretch(kv: &Kv, budget: &Budget) -> Result<Option<Vec<u32>>, Spent> {
+    fn refuted_stretch(kv: &Kv, budget: &Budget) -> Result<Option<(Vec<u32>, Outcome)>, Spent> {
         let mut lengths = STRETCHES.into_iter().filter(|length| 4 * length <= kv.ops.len()).peekable();
         if lengths.peek().is_none() || kv.ops.iter().any(is_unreadable) || linearizable(kv, budget)? {
             return Ok(None);
@@ -117,12 +124,16 @@ impl Sequential {
             let mut unordered = 0;
             for start in (0..by_event.len()).step_by(length / 2) {
                 let stretch = &by_event[start..by_event.len().min(start + length)];
-                let cut = kv.cut(&kv.with_sources(stretch));
+                let ops = kv.with_sources(stretch);
+                let cut = kv.cut(&ops);
                 if linearizable(&cut, budget)? {
                     continue;
                 }
-                if Order::new(&cut, budget)?.is_none() {
-                    return Ok(Some(stretch.to_vec()));
+                let order = Order::new(&cut, budget)?;
+                if let Some(op) = order.cycle {
+                    let cycle = Some(ops[op as usize]);
+                    let outcome = Outcome { cycle, ..Outcome::new(Found::None, order.steps) };
+                    return Ok(Some((stretch.to_vec(), outcome)));
                 }
                 // Stale reads are common in this history, so checking stretches would cost as much as checking the
                 // whole.
@@ -133,43 +144,6 @@ impl Sequential {
             }
         }
         Ok(None)
-    }
-
-    /// Builds the anomaly, with a small witness drawn from `ops`. These must be in event order and have no sequential
-    /// order.
-    fn explain(self, kv: &Kv, mut ops: Vec<u32>, budget: &Budget) -> Anomaly {
-        let describer = Describer { kv, within: None };
-        if let Some(anomaly) = describer.unwritten_read() {
-            return anomaly;
-        }
-        let fails = |ops: &[u32]| {
-            // Once the budget is spent, `true` ends the shrinking at once, and its result is discarded.
-            budget.ask().is_err() || {
-                let cut = kv.cut(&kv.with_sources(ops));
-                self.decide(&cut, budget).is_ok_and(|outcome| outcome.found == Found::None)
-            }
-        };
-        let can_be_cut = ops.len().saturating_mul(kv.sessions()) <= CUT_MAX;
-        let cut = can_be_cut.then(|| minimal(&ops, fails)).filter(|_| budget.ask().is_ok());
-        let small = cut.is_some();
-        ops = kv.with_sources(&cut.unwrap_or(ops));
-        let names: Vec<String> = ops.iter().take(20).map(|&op| describer.name(op)).collect();
-        let sentence = if small {
-            format!("no single order that respects each process fits {}", names.join("; "))
-        } else {
-            format!("no single order that respects each process fits the {} operations", ops.len())
-        };
-        let mut anomaly = describer.anomaly("not-sequential", ops[0], sentence, &ops);
-        if small {
-            for &op in &ops {
-                if let Some(write) = kv.source(op) {
-                    describer.reads_from(&mut anomaly, write, op);
-                }
-            }
-        } else {
-            anomaly.steps.push("the history is too large to minimize the witness".to_owned());
-        }
-        anomaly
     }
 }
 
@@ -222,18 +196,19 @@ impl Checker for Sequential {
 
     fn check_within(&self, history: &History, budget: &Budget) -> Verdict {
         registers::judge(self, history, budget, |kv| {
-            let stretch = Sequential::refuted_stretch(kv, budget)?;
-            let outcome = match stretch {
-                Some(_) => Outcome { found: Found::None, placed: 0, steps: 0 },
-                None => self.decide(kv, budget)?,
+            let (stretch, outcome) = match Sequential::refuted_stretch(kv, budget)? {
+                Some((stretch, outcome)) => (Some(stretch), outcome),
+                None => (None, self.decide(kv, budget)?),
             };
             let n = kv.ops.len();
             // Ambiguous reads without `kv.ambiguous` mean that the caller has found the history linearizable.
             let implied = kv.ambiguous.is_none() && kv.ops.iter().any(|op| op.source == Source::Several);
             let verdict = match (if implied { Found::Order } else { outcome.found }, &kv.ambiguous) {
                 (Found::None, _) => {
-                    let anomaly = self.explain(kv, stretch.unwrap_or_else(|| kv.by_event()), budget);
+                    let ops = stretch.unwrap_or_else(|| kv.by_event());
+                    let (anomaly, steps) = witness::explain(kv, &ops, &outcome, budget);
                     Verdict::invalid(self.name(), anomaly.sentence.clone(), vec![anomaly])
+                        .stat("witness_steps", steps)
                 }
                 (_, Some(reason)) => Verdict::unknown(self.name(), reason),
                 (Found::Order, None) => Verdict::valid(

@@ -1,7 +1,7 @@
 //! The constraints that every sequential order of a history must keep.
 
 use crate::registers::causal::Writers;
-use crate::registers::{Sessions, Source};
+use crate::registers::{NONE, Sessions, Source};
 use crate::{Budget, Lease, Spent};
 
 /// A partial order, stored as vector clocks, that every sequential order of the history must extend.
@@ -11,27 +11,31 @@ pub(super) struct Order<'a> {
     width: usize,
     /// The number of pairs examined.
     pub(super) steps: u64,
+    /// If the constraints are cyclic, so that no order exists: the latest operation of one cycle, which is usually
+    /// near the read that is wrong. The clocks are then incomplete.
+    pub(super) cycle: Option<u32>,
     _lease: Lease<'a>,
 }
 
 impl<'a> Order<'a> {
     /// Computes the closure of session order and reads-from under transitivity and two rules. Let `r` read from write
     /// `w`, and let `v` be another write to that key. If `v` precedes `r`, it precedes `w`; if `w` precedes `v`, so
-    /// does `r`. Returns `None` if the result is cyclic, so that no order exists. O(operations × sessions) per round.
+    /// does `r`. Ends at the first cycle. O(operations × sessions) per round.
     ///
     /// # Errors
     /// The limit that was reached.
-    pub(super) fn new(kv: &Sessions, budget: &'a Budget) -> Result<Option<Order<'a>>, Spent> {
+    pub(super) fn new(kv: &Sessions, budget: &'a Budget) -> Result<Order<'a>, Spent> {
         let (n, width) = (kv.ops.len(), kv.sessions());
         let lease = budget.lease(n.saturating_mul(width).saturating_mul(4).saturating_add(n * 24))?;
         let writers = Writers::new(kv);
-        let mut order = Order { clocks: vec![0; n * width], width, steps: 0, _lease: lease };
+        let mut order = Order { clocks: vec![0; n * width], width, steps: 0, cycle: None, _lease: lease };
         let mut pairs: Vec<(u32, u32)> = Vec::new();
         let mut grown = budget.lease(0)?;
         loop {
             budget.ask()?;
-            if !order.close(kv, &mut pairs) {
-                return Ok(None);
+            order.cycle = order.close(kv, &mut pairs);
+            if order.cycle.is_some() {
+                return Ok(order);
             }
             let before = pairs.len();
             for read in 0..n as u32 {
@@ -42,7 +46,7 @@ impl<'a> Order<'a> {
             }
             grown.resize(pairs.capacity() * 16)?;
             if pairs.len() == before {
-                return Ok(Some(order));
+                return Ok(order);
             }
         }
     }
@@ -58,8 +62,8 @@ impl<'a> Order<'a> {
         self.clock(b)[session] > a - kv.starts[session]
     }
 
-    /// Computes the clocks from the pairs. False if there is a cycle.
-    fn close(&mut self, kv: &Sessions, pairs: &mut [(u32, u32)]) -> bool {
+    /// Computes the clocks from the pairs. If there is a cycle, returns its latest operation.
+    fn close(&mut self, kv: &Sessions, pairs: &mut [(u32, u32)]) -> Option<u32> {
         pairs.sort_by_key(|&(from, _)| from);
         let n = kv.ops.len();
         let mut waits = vec![0u32; n];
@@ -72,9 +76,7 @@ impl<'a> Order<'a> {
         pairs.iter().for_each(|&(_, to)| waits[to as usize] += 1);
         self.clocks.fill(0);
         let mut ready: Vec<u32> = (0..n as u32).filter(|&op| waits[op as usize] == 0).collect();
-        let mut done = 0;
         while let Some(op) = ready.pop() {
-            done += 1;
             let session = kv.ops[op as usize].session as usize;
             let next = Some(op + 1).filter(|&next| next < kv.starts[session + 1]);
             let of = |list: &[(u32, u32)]| {
@@ -92,7 +94,7 @@ impl<'a> Order<'a> {
                 }
             }
         }
-        done == n
+        latest_of_cycle(kv, pairs, &waits)
     }
 
     fn join(&mut self, from: u32, to: u32, session: usize, count: u32) {
@@ -141,4 +143,22 @@ impl<'a> Order<'a> {
             }
         }
     }
+}
+
+/// Finds a cycle among the operations that still wait for a predecessor, and returns its latest operation.
+fn latest_of_cycle(kv: &Sessions, pairs: &[(u32, u32)], waits: &[u32]) -> Option<u32> {
+    let is_stuck = |op: &u32| waits[*op as usize] > 0;
+    let mut op = (0..waits.len() as u32).find(is_stuck)?;
+    let mut paired = vec![NONE; waits.len()];
+    pairs.iter().filter(|(from, _)| is_stuck(from)).for_each(|&(from, to)| paired[to as usize] = from);
+    // Every stuck operation has a stuck predecessor, so a walk backwards enters a cycle.
+    let before = |op: u32| {
+        [kv.previous(op), kv.source(op)].into_iter().flatten().find(is_stuck).unwrap_or(paired[op as usize])
+    };
+    let mut visited = vec![false; waits.len()];
+    while !std::mem::replace(&mut visited[op as usize], true) {
+        op = before(op);
+    }
+    let cycle = std::iter::successors(Some(op), |&at| Some(before(at)).filter(|&next| next != op));
+    cycle.max_by_key(|&op| kv.ops[op as usize].event())
 }

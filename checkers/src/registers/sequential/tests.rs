@@ -109,7 +109,8 @@ fn a_witness_is_not_shrunk_once_the_budget_is_spent() {
     let (plenty, spent) =
         (crate::Budget::default(), crate::Budget::default().time(std::time::Duration::ZERO));
     let kv = crate::registers::resolve(&history, true, &plenty).ok().unwrap();
-    let explained = |budget| crate::Sequential::default().explain(&kv, kv.by_event(), budget);
+    let refuted = Sequential::default().decide(&kv, &plenty).unwrap();
+    let explained = |budget| witness::explain(&kv, &kv.by_event(), &refuted, budget).0;
     let (small, whole) = (explained(&plenty), explained(&spent));
     assert!(whole.sentence.ends_with("fits the 5 operations"), "{}", whole.sentence);
     assert!(small.witness.len() < whole.witness.len(), "{small:?}");
@@ -126,6 +127,72 @@ fn a_local_violation_in_a_long_history_is_found_without_ordering_the_whole() {
     }
     events.extend((0..600).flat_map(|_| clients.round()));
     let verdict = Sequential::default().check(&events.into_iter().collect());
-    assert_eq!((verdict.valid, verdict.stats["steps"].as_u64()), (Valid::False, Some(0)));
+    assert_eq!(verdict.valid, Valid::False);
+    assert!(verdict.stats["steps"].as_u64() < verdict.stats["operations"].as_u64(), "{:?}", verdict.stats);
     assert_eq!(verdict.anomalies[0].witness.len(), 3);
+}
+
+/// 10,000 operations of 10 clients on four keys. Each client reads from a growing prefix of all writes that includes
+/// its own writes and lags by up to 5. The read at `stale` or next after it returns a value that is `age` writes old.
+fn lagging(seed: u64, stale: usize, age: usize) -> History {
+    let (mut rng, mut history) = (Random::of(seed), History::new());
+    let (mut writes, mut seen, mut stale) = (Vec::new(), [0; 10], Some(stale));
+    for n in 0..10_000 {
+        let (client, key) = (rng.below(10), rng.below(4));
+        let (f, asked, value) = if rng.below(2) == 0 {
+            writes.push((key, n));
+            seen[client] = writes.len();
+            ("write", Some(n), Some(n))
+        } else {
+            seen[client] = seen[client].max(writes.len().saturating_sub(rng.below(6)));
+            let end = stale.take_if(|stale| *stale <= n).map_or(seen[client], |_| writes.len() - age);
+            ("read", None, writes[..end].iter().rfind(|write| write.0 == key).map(|write| write.1))
+        };
+        let op = Op::new(f).process(Process::Client(client as u32));
+        history.push(&op.clone().value(json!([key, asked])));
+        history.push(&op.kind(Type::Ok).value(json!([key, value])));
+    }
+    history
+}
+
+/// Minimizing began with all operations and searched for an order in each trial, so one stale read among many that
+/// only lag made the check tens of times slower.
+#[test]
+fn the_witness_of_a_stale_read_among_lagging_ones_takes_less_work_than_the_verdict_on_a_valid_history() {
+    let steps = |verdict: &Verdict, name: &str| verdict.stats[name].as_u64().unwrap();
+    let valid = Sequential::default().check(&lagging(1, usize::MAX, 0));
+    assert_eq!(valid.valid, Valid::True);
+    for (stale, age) in [(1_000, 50), (5_000, 50), (9_900, 50), (9_000, 3_000)] {
+        let history = lagging(1, stale, age);
+        let verdict = Sequential::default().check(&history);
+        assert_eq!(verdict.valid, Valid::False, "{stale}");
+        let witness = &verdict.anomalies[0].witness;
+        assert!(steps(&verdict, "witness_steps") < steps(&valid, "steps"), "{verdict:?} {valid:?}");
+        assert!(witness.len() <= 20, "{stale}: {}", verdict.summary);
+        assert_eq!(Sequential::default().check(&history.witness(witness)).valid, Valid::False);
+    }
+}
+
+/// Each client reads the write of the previous one and then writes, and the first reads the last write before its own.
+/// No operation can be left out, so minimizing to the end would take thousands of trials of the whole.
+#[test]
+fn a_witness_that_cannot_shrink_ends_the_minimizing_within_its_steps() {
+    const CLIENTS: u32 = 300;
+    let ops = (0..CLIENTS).flat_map(|client| {
+        let by = |f| Op::new(f).process(Process::Client(client));
+        let (read, write) = (by("read"), by("write").value(json!([client, 1])));
+        let previous = (client + CLIENTS - 1) % CLIENTS;
+        let asked = read.clone().value(json!([previous, null]));
+        [asked, read.kind(Type::Ok).value(json!([previous, 1])), write.clone(), write.kind(Type::Ok)]
+    });
+    let history: History = ops.collect();
+    let verdict = Sequential::default().check(&history);
+    let anomaly = &verdict.anomalies[0];
+    assert!(
+        verdict.stats["witness_steps"].as_u64().unwrap() < 2 * witness::EXTRA_STEPS,
+        "{:?}",
+        verdict.stats
+    );
+    assert!(anomaly.steps.iter().any(|step| step.contains("not minimal")), "{anomaly:?}");
+    assert_eq!(Sequential::default().check(&history.witness(&anomaly.witness)).valid, Valid::False);
 }
