@@ -100,6 +100,8 @@ fn text(value: Value) -> String {
 pub(crate) enum Stamp {
     /// An integer in the file's time unit.
     Number(u64),
+    /// A whole number that is written as a fraction, such as `2.0` or `1E9`.
+    Decimal(u64),
     Fraction(f64),
     /// Nanoseconds since 1970.
     Date(u64),
@@ -109,8 +111,7 @@ impl Stamp {
     /// Parses a timestamp. `None` for null and for -1, which jepsen.history writes for a missing time.
     pub(super) fn of(value: &Value) -> Result<Option<Stamp>, &'static str> {
         let number = |number: f64| match number {
-            // Jepsen computed nanoseconds as doubles for a while.
-            0.0..1e19 if number.fract() == 0.0 => Some(Stamp::Number(number as u64)),
+            0.0..1e19 if number.fract() == 0.0 => Some(Stamp::Decimal(number as u64)),
             0.0..1e19 => Some(Stamp::Fraction(number)),
             _ => None,
         };

@@ -30,6 +30,8 @@ pub(super) struct Usage {
     pub(super) used: Vec<Used>,
     /// The fields of clients' events that were not read.
     skipped: Vec<String>,
+    /// The first field that is named like a time and holds something else, with its value.
+    pub(super) unread_time: Option<(String, Value)>,
     /// The alternative names in the last event that map to the same field in every event of its shape.
     pub(super) last: Vec<(String, Field)>,
 }
@@ -184,6 +186,10 @@ impl Event<'_, '_> {
         let (fields, field) = (&mut *self.fields, role.field());
         let is_client = fields.process != Some(Process::Nemesis);
         let may_be_whole = !self.has_invocations && fields.kind != Some(Type::Invoke);
+        let is_wanted = self.named & field.bit() == 0 || fields.is_whole && role == Role::End;
+        if field == Field::Time && is_client && is_wanted && Stamp::of(&value).is_err() {
+            usage.unread_time.get_or_insert_with(|| (name.clone(), value.clone()));
+        }
         let is_taken = match role {
             Role::Start if may_be_whole && Stamp::of(&value).is_ok_and(|start| start.is_some()) => {
                 (fields.is_whole, fields.needs_parser) = (is_client, true);

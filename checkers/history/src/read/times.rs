@@ -30,6 +30,8 @@ pub(super) struct Times {
     /// The unit in nanoseconds, once it is known. Until then numbers are stored as they are.
     unit_ns: Option<u64>,
     is_inferred: bool,
+    /// Whether a whole number was written as a fraction.
+    has_decimals: bool,
     /// The earliest time, if an event had one.
     first: Option<u64>,
 }
@@ -45,6 +47,10 @@ impl Times {
     pub(super) fn next(&mut self, stamp: Option<Stamp>, history: &mut History) -> u64 {
         let time = match (stamp, history.records.last()) {
             (Some(Stamp::Number(whole)), _) => whole.saturating_mul(self.unit_ns.unwrap_or(1)),
+            (Some(Stamp::Decimal(whole)), _) => {
+                self.has_decimals = true;
+                whole.saturating_mul(self.unit_ns.unwrap_or(1))
+            }
             (Some(Stamp::Fraction(number)), _) => self.of_fraction(number, history),
             (Some(Stamp::Date(ns)), _) => {
                 self.unit_ns.get_or_insert(1);
@@ -92,7 +98,8 @@ impl Times {
 
     /// Makes Unix timestamps relative to the first event, and returns a warning if their unit was inferred. Integers
     /// are nanoseconds if the file `is_indexed` (as squall's and Jepsen's are), or if no unit makes them a plausible
-    /// date.
+    /// date. Times such as `2.0` are seconds, unless they are too large for that: Jepsen computed nanoseconds as
+    /// doubles for a while.
     pub(super) fn finish(&mut self, is_indexed: bool, history: &mut History) -> Option<String> {
         let first = self.first?;
         let is_date = |unit_ns: &u64| {
@@ -106,8 +113,13 @@ impl Times {
             self.is_inferred = true;
             self.scale(unit_ns, history);
         }
-        history.about.lacks_time_unit =
-            self.is_inferred && self.first.is_some_and(|first| !TODAY_S.contains(&(first / SECOND_NS)));
+        if self.unit_ns.is_none() && self.has_decimals {
+            self.is_inferred = true;
+            self.scale(if history.end_ns() < SPAN_MAX_S { SECOND_NS } else { 1 }, history);
+        }
+        history.about.lacks_time_unit = self.is_inferred
+            && self.unit_ns != Some(1)
+            && self.first.is_some_and(|first| !TODAY_S.contains(&(first / SECOND_NS)));
         if let Some(first) = self.first.filter(|&first| first >= SINCE_1970_NS) {
             history
                 .records

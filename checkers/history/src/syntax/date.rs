@@ -4,13 +4,14 @@ use std::time::{Duration, UNIX_EPOCH};
 
 const SECOND: i128 = 1_000_000_000;
 
-/// Parses a date into nanoseconds since 1970. A space or a `t` may replace the `T`. The default zone is UTC.
+/// Parses a date into nanoseconds since 1970. A space or a `t` may replace the `T`, and slashes the hyphens, as in
+/// Go's logs. The default zone is UTC.
 pub(crate) fn nanoseconds(text: &str) -> Option<u64> {
     // `humantime` parses the date and time. It supports neither zones nor decimal commas, and reads a leap second as
     // :59.
     let (whole, rest) = text.split_at_checked("2026-01-31T12:00:00".len())?;
-    let seconds =
-        humantime::parse_rfc3339_weak(&whole.replace('t', "T")).ok()?.duration_since(UNIX_EPOCH).ok()?;
+    let standard = whole.replace('t', "T").replace('/', "-");
+    let seconds = humantime::parse_rfc3339_weak(&standard).ok()?.duration_since(UNIX_EPOCH).ok()?;
     let seconds = i128::from(seconds.as_secs()) + i128::from(whole.ends_with("60"));
     let (fraction, zone) = match rest.strip_prefix(['.', ',']) {
         Some(rest) => rest.split_at(rest.find(|c: char| !c.is_ascii_digit()).unwrap_or(rest.len())),
@@ -71,6 +72,8 @@ mod tests {
             ("2016-12-31t23:59:60,5z", Some(1_483_228_800_500_000_000)),
             ("2026-01-31T00:00:00.Z", None),
             ("2026-01-31T00:00:00+1", None),
+            ("2026/01/31 00:00:00.250", Some(1_769_817_600_250_000_000)),
+            ("01/31/2026 00:00:00", None),
             ("soon", None),
         ];
         for (text, expected) in cases {

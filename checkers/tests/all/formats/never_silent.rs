@@ -131,6 +131,12 @@ fn times_get_their_unit_from_the_user_the_name_or_the_date() {
     let cases = [
         ("time", ["5", "7"], &inferred, 2),
         ("time", ["1E9", "2.5E9"], &inferred, 1_500_000_000),
+        ("time", ["1.0", "2.0"], &inferred, 1_000_000_000),
+        ("time", ["1", "2.0"], &inferred, 1_000_000_000),
+        ("time", ["1790000000.0", "1790000002.0"], &inferred, 2_000_000_000),
+        ("time_ms", ["5.0", "7.0"], &inferred, 2_000_000),
+        ("time", ["5.0", "7.0"], &ReadOptions::default().time_unit_ns(1000), 2000),
+        ("time", ["\"2026/03/04 10:00:01.25\"", "\"2026/03/04 10:00:01.5\""], &inferred, 250_000_000),
         ("time", ["0.004", "1"], &inferred, 996_000_000),
         ("time", ["1", "1.5"], &inferred, 500_000_000),
         ("time", ["1790000000", "1790000002"], &inferred, 2_000_000_000),
@@ -144,8 +150,12 @@ fn times_get_their_unit_from_the_user_the_name_or_the_date() {
         let history = parse(&text(name, times), options).history;
         assert_eq!(history.get(1).time_ns() - history.get(0).time_ns(), lasts_ns, "{name} {times:?}");
     }
-    let warnings = parse(&text("time", ["0.5", "1.5"]), &inferred).warnings;
-    assert_eq!(warnings, ["times are read as seconds; --time-unit states another unit"]);
+    for (times, unit) in
+        [(["0.5", "1.5"], "seconds"), (["1.0", "2.0"], "seconds"), (["1E9", "2E9"], "nanoseconds")]
+    {
+        let warnings = parse(&text("time", times), &inferred).warnings;
+        assert_eq!(warnings, [format!("times are read as {unit}; --time-unit states another unit")]);
+    }
     for time in ["-7", "\"noon\""] {
         let error = read_with(text("time", [time, "1"]).as_bytes(), "h", &inferred).unwrap_err().to_string();
         assert!(error.contains("a number from 0, or a date with a time"), "{error}");
@@ -182,4 +192,19 @@ fn a_time_that_overflows_is_refused_and_a_field_like_final_is_skipped() {
     let error = read_with(format!("{text}\n").as_bytes(), "h", &in_seconds).unwrap_err().to_string();
     assert!(error.contains("--time-unit"), "{error}");
     assert_eq!(parse(text, &ReadOptions::default()).history.skipped_fields(), ["finalized"]);
+}
+
+/// A start or an end in an unknown notation was skipped, and the verdict said only that the file has no times.
+#[test]
+fn a_start_or_an_end_that_is_no_time_is_quoted_in_a_warning() {
+    let (known, unknown) = ("2026/03/04 10:00:01", "4.3.2026 10:00:01");
+    for (start, end, quoted) in
+        [(known, known, None), (unknown, unknown, Some("start")), (known, unknown, Some("end"))]
+    {
+        let text = format!("process,type,f,value,start,end\n0,ok,write,1,{start},{end}\n");
+        let warnings = parse(&text, &ReadOptions::default()).warnings;
+        let warning = warnings.iter().find(|warning| warning.contains("not read as a time"));
+        let named = warning.and_then(|warning| warning.split(", ").next());
+        assert_eq!(named, quoted.map(|name| format!("\"{name}\" holds \"{unknown}\"")).as_deref());
+    }
 }

@@ -437,6 +437,12 @@ impl Loader {
     /// Warns about fields that were read under an alternative name, and discards the values taken from fields that
     /// turned out to mean something else.
     fn finish_synonyms(&mut self) {
+        if let Some((name, value)) = self.synonyms.unread_time.take() {
+            self.warnings.push(format!(
+                "{} holds {value}, which is not read as a time: use a number, or a date like 2026-01-31T12:00:00.25Z",
+                self.key(&name)
+            ));
+        }
         let (right, wrong, skipped) = std::mem::take(&mut self.synonyms).finish();
         self.history.about.skipped = skipped.into();
         for used in right.iter().filter(|used| !self.options.names(&used.name)) {
