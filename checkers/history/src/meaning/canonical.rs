@@ -10,6 +10,7 @@ use std::sync::OnceLock;
 
 use serde_json::{Value, json};
 
+use super::keying::takes_no_argument;
 use crate::syntax::cursor::contains;
 use crate::{CAS_MISMATCH, History, Kind, Op, OpRef, Raw, Type, adds, split_input, split_output};
 
@@ -32,12 +33,13 @@ const TYPES: [Type; 4] = [Type::Invoke, Type::Ok, Type::Fail, Type::Info];
 /// A recorder convention: its warning, and a function that returns the edits that normalize it.
 type Convention = (&'static str, fn(&History) -> Vec<Edit>);
 
-const CONVENTIONS: [Convention; 13] = [
+const CONVENTIONS: [Convention; 14] = [
     ("functions in capitals, and `set` beside `get`, are read as the usual ones", other_spellings),
     ("a list of balances is read as the accounts 0, 1, 2 and so on", listed_balances),
     ("a map with a key and a value is read as [key, value]", keys_in_maps),
     ("a cas of three values is read as [key, old, new]", flat_cas),
     ("a write that names only its key takes the value of its ok", named_writes),
+    ("a write whose completion fills in a null of its argument takes the completed value", filled_writes),
     ("the key beside a transaction is read as a part of each key in it", keyed_transactions),
     (
         "reads return lists without their key, so a list that begins with the key is also read as a whole",
@@ -296,6 +298,86 @@ fn named_writes(history: &History) -> Vec<Edit> {
         return Vec::new();
     }
     named().map(|write| Edit::Value(write.index(), json!([write.value(), null]))).collect()
+}
+
+/// Handles servers that choose a part of what is stored, such as a key or a version: a write of `[null, 3]` completes
+/// as `[1, 3]`. A write of unknown outcome takes the first fitting value read that no other write explains.
+fn filled_writes(history: &History) -> Vec<Edit> {
+    let stores = |f: &str| writes(f) || adds(f) || matches!(f, "enqueue" | "push");
+    let has_gap = |write: &OpRef<'_>| {
+        let has_null = match write.raw() {
+            Raw::Text(text) => contains(text, "null"),
+            packed => packed.pair().is_some_and(|pair| pair.0 == Raw::Null || pair.1 == Raw::Null),
+        };
+        // The checkers themselves take the value of `[key, null]` from its completion.
+        let is_only_key = |(key, value)| key != Raw::Null && value == Raw::Null && history.is_keyed();
+        has_null && !write.raw().is_transaction() && !write.raw().pair().is_some_and(is_only_key)
+    };
+    let gapped: Vec<OpRef<'_>> = history.events(Type::Invoke, stores).filter(has_gap).collect();
+    if gapped.is_empty() || history.is_of_run() {
+        return Vec::new();
+    }
+    let (pairs, mut filled, mut open) = (history.pairs(), Vec::new(), Vec::new());
+    for &write in &gapped {
+        match pairs.of(write.index()).map(|at| history.get(at)) {
+            Some(end) if end.kind() == Type::Fail => {}
+            Some(end) if fills(&end.value(), &write.value()) => filled.push((write, end.value())),
+            Some(end) if end.kind() == Type::Ok => {}
+            _ => open.push(write),
+        }
+    }
+    if filled.is_empty() {
+        return Vec::new();
+    }
+    let mut seen = values_read(history);
+    let asked: HashSet<Value> = filled.iter().map(|(write, _)| write.value()).collect();
+    if seen.iter().any(|value| asked.contains(value)) {
+        return Vec::new();
+    }
+    let mut explained: HashSet<Value> = history.events(Type::Invoke, stores).map(OpRef::value).collect();
+    explained.extend(filled.iter().map(|(_, value)| value.clone()));
+    seen.retain(|value| !explained.contains(value));
+    for write in open {
+        let asked = write.value();
+        filled.extend(seen.iter().position(|value| fills(value, &asked)).map(|at| (write, seen.remove(at))));
+    }
+    filled.into_iter().map(|(write, value)| Edit::Value(write.index(), value)).collect()
+}
+
+/// Whether the values differ, but only where `asked` has a null.
+fn fills(done: &Value, asked: &Value) -> bool {
+    let fits = |done: &Value, asked: &Value| done == asked || fills(done, asked);
+    done != asked
+        && match (done, asked) {
+            (_, Value::Null) => true,
+            (Value::Array(done), Value::Array(asked)) => {
+                done.len() == asked.len() && done.iter().zip(asked).all(|(done, asked)| fits(done, asked))
+            }
+            (Value::Object(done), Value::Object(asked)) => {
+                done.len() == asked.len()
+                    && asked.iter().all(|(name, asked)| done.get(name).is_some_and(|done| fits(done, asked)))
+            }
+            _ => false,
+        }
+}
+
+/// The distinct values and elements that were read or removed, in that order, each in the form in which it is written.
+fn values_read(history: &History) -> Vec<Value> {
+    let (keyed, is_set) = (history.is_keyed(), history.labels().any(|label| adds(label.f)));
+    let (mut values, mut known) = (Vec::new(), HashSet::new());
+    for (ok, call) in history.paired(history.events(Type::Ok, takes_no_argument)) {
+        let key = split_input(keyed, call.f(), call.raw()).0;
+        let (late, output) = split_output(keyed, key, ok.raw());
+        let items = output.items().filter(|_| is_set || call.f() == "drain");
+        for item in items.map_or_else(|| vec![output], Iterator::collect) {
+            if known.insert((key.or(late), item)) {
+                values.push(
+                    key.or(late).map_or(item.to_value(), |key| json!([key.to_value(), item.to_value()])),
+                );
+            }
+        }
+    }
+    values
 }
 
 /// Handles `[key, [["r", x, null]]]`, as `jepsen.independent` records transactions, by moving the outer key into each

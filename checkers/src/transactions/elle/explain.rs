@@ -69,9 +69,15 @@ impl Describer<'_> {
             }
             DirectAnomaly::Aborted { txn, element } => {
                 let aborted = self.txns.elements[element as usize].aborted;
-                let advice = match self.txns.history.compared(&[self.event(aborted)]) {
-                    true => COMPARED_TWICE,
-                    false => "had it been recorded as info, this read would be right",
+                let (history, list) = (self.txns.history, &self.txns.list);
+                let began = list[aborted as usize].invoke;
+                let is_later = list[txn as usize].complete().is_some_and(|end| end < began);
+                let advice = if is_later && history.has_real_time() {
+                    "it began only after the read had ended"
+                } else if history.compared(&[self.event(aborted)]) {
+                    COMPARED_TWICE
+                } else {
+                    "if it may have taken effect, record it as info"
                 };
                 let sentence = format!(
                     "{} read {}, which only {} {}, and that failed; {advice}",

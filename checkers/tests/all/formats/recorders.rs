@@ -104,6 +104,43 @@ fn the_server_may_choose_values() {
     is(False, "", &(ops("read|nil|4") + "[1 :invoke :write]"));
 }
 
+/// A write of `[nil 3]` that completed as `[1 3]` was taken to write `[nil 3]`, so reading `[1 3]` was a violation.
+#[test]
+fn the_server_may_fill_in_a_part_of_a_value() {
+    let two = "write|[nil 3]|[1 3];write|[nil 4]|[2 4]";
+    for model in ["", "sequential", "causal"] {
+        // One register that holds a version and a value.
+        is(True, model, &ops(&format!("{two};read|nil|[2 4]")));
+        is(False, model, &ops(&format!("{two};read|nil|[1 3]")));
+        is(False, model, &ops(&format!("{two};read|nil|[1 4]")));
+        // The server chooses the key.
+        is(True, model, &ops(&format!("{two};read|[1 nil]|[1 3];read|[2 nil]|4")));
+        is(False, model, &ops(&format!("{two};read|[1 nil]|[1 nil]")));
+        for (valid, end, value) in [(True, "info", 5), (False, "info", 6), (False, "fail", 5)] {
+            let third = format!("{}[1 :invoke :write [nil 5]] [1 :{end} :write [nil 5]]", ops(two));
+            is(valid, model, &(third.clone() + &ops(&format!("read|nil|[3 {value}]"))));
+            is(valid, model, &(third + &ops(&format!("read|[3 nil]|[3 {value}]"))));
+        }
+    }
+    is(True, "", &ops("write|[3 nil]|[3 1];read|nil|[3 1]"));
+    is(True, "", &ops("write|{:id nil :n 3}|{:id 1 :n 3};read|nil|{:id 1 :n 3}"));
+    is(True, "", &ops("add|[nil 3]|[1 3];read|nil|[[1 3]]"));
+    is(True, "", &ops("enqueue|[nil 3]|[1 3];dequeue|nil|[1 3]"));
+    // Reads show that the null is stored, and a completion that changes the argument is not believed.
+    is(True, "", &ops("write|[nil 3]|[1 3];read|nil|[nil 3]"));
+    is(False, "", &ops("write|[nil 3]|[1 4];read|nil|[1 4]"));
+}
+
+/// The sentence claimed that the read would be right had the write been `info`, even if the write began after the read.
+#[test]
+fn a_failed_write_that_began_after_the_read_is_not_blamed_on_its_client() {
+    let (read, write) =
+        (ops("txn|[[:r :x nil]]|[[:r :x 7]]"), "[1 :invoke :txn [[:w :x 7]]] [1 :fail :txn [[:w :x 7]]]");
+    let advises = |text: String| format!("{:?}", check(&parsed(&text).history)).contains("as info");
+    assert!(advises(format!("{write} {read}")));
+    assert!(!advises(format!("{read} {write}")));
+}
+
 #[test]
 fn models_have_the_names_that_users_try() {
     is(True, "eventual-consistency", &(ops("write|1;read|nil|1") + "[1 :invoke :read] [1 :ok :read 1]"));

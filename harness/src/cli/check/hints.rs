@@ -10,11 +10,29 @@ pub(super) fn hints(history: &History, format: FileFormat, judge: &Judge, verdic
         names(history, verdict),
         nil_read(history, format, judge, verdict),
         equal_times(history, verdict),
+        changed_write(history, verdict),
         overdraft(verdict),
         unknown_function(history, verdict),
         unjudged_mismatches(history, judge, verdict),
     ];
     hints.into_iter().flatten().map(str::to_owned).collect()
+}
+
+/// The completion of a write may hold a status, the previous value or the stored one. Only the user can tell which.
+fn changed_write(history: &History, verdict: &Verdict) -> Option<&'static str> {
+    let history = history.canonical();
+    let is_ok = |event: &OpRef<'_>, kind| event.kind() == Type::Ok && Kind::of(event.f()) == Some(kind);
+    let witness = verdict.all_anomalies().first()?.witness.iter().map(|&at| history.get(at));
+    let read = witness.filter(|event| is_ok(event, Kind::Read) && event.raw() != Raw::Null).last()?.raw();
+    let holding =
+        || history.iter().filter(|event| event.raw() == read && Kind::of(event.f()) == Some(Kind::Write));
+    let end = holding().find(|event| is_ok(event, Kind::Write))?;
+    let asked = history.get(history.pairs().of(end.index())?);
+    let has_argument = split_input(history.is_keyed(), asked.f(), asked.raw()).1 != Raw::Null;
+    (has_argument && holding().all(|event| event.kind() != Type::Invoke)).then_some(
+        "a value was read that a write completed with, but was not invoked with; if the server chooses what is \
+         stored, invoke writes with null",
+    )
 }
 
 fn overdraft(verdict: &Verdict) -> Option<&'static str> {

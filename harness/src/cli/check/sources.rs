@@ -32,10 +32,12 @@ pub(super) fn read_options(args: &CheckArgs) -> Result<ReadOptions, BadArgument>
     Ok(args.time_unit.into_iter().fold(options, |options, unit| options.time_unit_ns(unit as u64)))
 }
 
-/// The most informative history file in the folder of a Jepsen run.
+/// The most informative history file in the folder of a Jepsen run. It may be compressed.
 pub(super) fn jepsen_history(folder: &Path) -> Option<PathBuf> {
     const NAMES: [&str; 5] = ["history.edn", "history.txt", "test.jepsen", "jepsen.log", "history.json"];
-    let mut files = NAMES.iter().map(|name| folder.join(name));
+    const ENDINGS: [&str; 4] = ["", ".gz", ".zst", ".xz"];
+    let mut files =
+        NAMES.iter().flat_map(|name| ENDINGS.map(|ending| folder.join(format!("{name}{ending}"))));
     files.find(|file| file.is_file())
 }
 

@@ -407,3 +407,28 @@ fn a_folder_of_maelstrom_is_judged_by_the_workload_that_it_names() {
     assert!(said.stdout.contains("workload g-counter, from the folder's name"), "{said:#?}");
     folder.squall("check store/other/latest").code(1);
 }
+
+#[test]
+fn the_history_in_a_folder_of_jepsen_may_be_compressed() {
+    let folder = Folder::new();
+    std::fs::create_dir(folder.path().join("packed")).unwrap();
+    folder
+        .write("packed/history.edn", "[0 :invoke :write 1] [0 :ok :write 1] [1 :invoke :read] [1 :ok :read]");
+    let gzip = std::process::Command::new("gzip").arg(folder.path().join("packed/history.edn")).status();
+    assert!(gzip.unwrap().success());
+    let said = folder.squall("check packed").code(1);
+    assert!(said.stdout.contains("history.edn.gz"), "{said:#?}");
+}
+
+#[test]
+fn a_read_of_what_a_write_only_completed_with_gets_a_warning() {
+    let folder = Folder::new();
+    for (read, is_warned) in [(4, true), (5, false)] {
+        folder.write(
+            "h.edn",
+            format!("[0 :invoke :write 3] [0 :ok :write 4] [1 :invoke :read] [1 :ok :read {read}]"),
+        );
+        let said = folder.squall("check h.edn").code(1);
+        assert_eq!(said.stdout.contains("a write completed with"), is_warned, "{said:#?}");
+    }
+}

@@ -70,7 +70,7 @@ fn an_aborted_write_must_not_be_read() {
     ]);
     let verdict = RwRegister::new(Consistency::ReadCommitted).check(&history);
     assert_eq!(verdict.anomalies[0].kind, "G1a");
-    assert!(verdict.summary.contains("had it been recorded as info"));
+    assert!(verdict.summary.contains("record it as info"));
     assert_eq!(RwRegister::new(Consistency::ReadUncommitted).check(&history).valid, Valid::True);
 }
 
