@@ -47,6 +47,7 @@ mod compat;
 pub mod domain;
 mod entry;
 mod errors;
+mod final_phase;
 mod gallop;
 mod graph;
 mod implied;
@@ -73,6 +74,8 @@ mod transactions;
 pub use check::{check, check_model};
 pub use domain::SetFull;
 pub use errors::UnhandledErrors;
+#[doc(hidden)]
+pub use final_phase::final_round_event;
 pub use judge::Judge;
 #[doc(hidden)]
 pub use judge::live::{LiveJudge, LiveVerdict};

@@ -11,15 +11,17 @@
 //!   to `remove` it.
 //!
 //! [`counter`](super::counter) compares final counters with their adds. An indeterminate update may or may not be
-//! visible, but all replicas must agree. If the recorder marks final reads, no earlier read counts. The verdict is
-//! unknown if fewer than two processes have a final read, unless only one process tried to read. The check takes one
-//! pass over the history and one over the final reads.
+//! visible, but all replicas must agree. If the recorder marks final reads, no earlier read counts, nor does a read
+//! before a run's last recovery or last round of final reads. The verdict is unknown if fewer than two processes have a
+//! final read, unless only one process tried to read. It is also unknown if a process read something else than the
+//! others and its next attempts failed. The check takes one pass over the history and one over the final reads.
 
 use std::collections::{BTreeMap, HashMap};
 
 use super::calls::{Call, Calls, NONE, Pass, Stop, brief, judged};
 use super::findings::Findings;
 use crate::entry::Order;
+use crate::final_phase::{FinalPhase, may_be_stale};
 use crate::history::{Kind, Raw, adds};
 use crate::intern::{FastBuild, Interner};
 use crate::prefilled::prefilled;
@@ -77,10 +79,16 @@ fn judge(calls: &Calls<'_>) -> Result<Verdict, Stop> {
     let _held = calls.run(&mut updates)?;
     let mut found = Findings::new(NAME, &KINDS, calls);
     let marked_ns = calls.history.final_reads_ns().unwrap_or(0);
-    let is_marked = |at: u32| calls.history.get(at as usize).time_ns() >= marked_ns;
-    let mut finals: Vec<u32> =
+    let phase = FinalPhase::of(calls.history);
+    let is_marked =
+        |at: u32| calls.history.get(at as usize).time_ns() >= marked_ns && Some(at) > phase.start();
+    let mut reads: Vec<u32> =
         updates.last.values().copied().filter(|&at| updates.quiet <= at && is_marked(at)).collect();
-    finals.sort_by_cached_key(|&at| calls.call(at).acknowledged());
+    reads.sort_by_cached_key(|&at| calls.call(at).acknowledged());
+    let (finals, retried): (Vec<u32>, Vec<u32>) = reads.into_iter().partition(|&at| {
+        let read = calls.call(at);
+        phase.is_final(at, read.acknowledged(), updates.unanswered.get(&read.invoke().process()).copied())
+    });
     let mut states = Vec::new();
     let mut held = Vec::new();
     for &at in &finals {
@@ -112,6 +120,10 @@ fn judge(calls: &Calls<'_>) -> Result<Verdict, Stop> {
     let has_one_reader = readers.next().is_some_and(|first| readers.all(|other| other == first));
     let undecided =
         (finals.len() < 2 - usize::from(has_one_reader)).then(|| format!("{} {few}", finals.len()));
+    let differs = |&at: &u32| Some(&updates.state(updates.output(calls, at))) != states.get(usual);
+    let doubt = retried.into_iter().find(differs).filter(|_| !finals.is_empty());
+    let doubt = doubt.map(|at| may_be_stale(&format!("the final reads differ from the {}", calls.did(at))));
+    let undecided = undecided.or(doubt).or_else(|| phase.shortfall());
     let summary = format!("{} final reads, {} of them different", finals.len(), found.count("divergence"));
     let verdict = found.verdict(summary, undecided);
     Ok(verdict.stat("final_reads", finals.len()).stat("updates", updates.count))
@@ -140,6 +152,8 @@ struct Updates {
     added: Vec<u32>,
     removed: Vec<bool>,
     last: HashMap<Process, u32, FastBuild>,
+    /// The last read of each process that did not succeed.
+    unanswered: HashMap<Process, u32, FastBuild>,
     /// The index just after the last update event.
     quiet: u32,
     count: usize,
@@ -160,6 +174,8 @@ impl<'a> Pass<'a> for Updates {
             self.last.insert(call.invoke().process(), call.at());
             let told = call.output().map_or(Raw::Null, |(told, _)| told);
             self.others |= told != Raw::Null && told.items().is_none();
+        } else {
+            self.unanswered.insert(call.invoke().process(), call.at());
         }
         Ok(())
     }
@@ -178,7 +194,7 @@ impl<'a> Pass<'a> for Updates {
     fn bytes(&self) -> usize {
         self.ids.memory_bytes()
             + self.added.capacity() * (size_of::<u32>() + size_of::<bool>())
-            + self.last.capacity() * size_of::<(Process, u32)>()
+            + (self.last.capacity() + self.unanswered.capacity()) * size_of::<(Process, u32)>()
     }
 }
 
@@ -267,7 +283,10 @@ mod tests {
         let reads: Vec<&Whole> = ops.iter().filter(is_final).collect();
         let later =
             |op: &&&Whole| !reads.iter().any(|other| other.process == op.process && other.invoke > op.invoke);
-        let finals: Vec<&&Whole> = reads.iter().filter(later).collect();
+        let is_last = |read: &&&Whole| {
+            !ops.iter().any(|op| op.f == "read" && op.process == read.process && read.before(op))
+        };
+        let (finals, retried): (Vec<&&Whole>, Vec<&&Whole>) = reads.iter().filter(later).partition(is_last);
         let sorted = |value: &Value| match value.as_array() {
             Some(list) => {
                 let mut list: Vec<String> = list.iter().map(Value::to_string).collect();
@@ -287,7 +306,8 @@ mod tests {
             }
         }
         let readers = BTreeSet::from_iter(ops.iter().filter(|op| op.f == "read").map(|op| op.process));
-        if kinds.is_empty() && finals.len() < readers.len().clamp(1, 2) {
+        let differs = |read: &&&Whole| finals.iter().any(|op| sorted(&op.told) != sorted(&read.told));
+        if kinds.is_empty() && (finals.len() < readers.len().clamp(1, 2) || retried.iter().any(differs)) {
             kinds.insert("unknown");
         }
         kinds

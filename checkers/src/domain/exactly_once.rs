@@ -6,26 +6,31 @@
 //! checker.
 //!
 //! **Failures.**
-//! - `lost`: the read that began last lacks an id that, before that read began, was acknowledged or returned by another
-//!   read. So make sure to read after all jobs are done;
+//! - `lost`: the read that began last lacks an id that was acknowledged before that read began. So make sure to read
+//!   after all jobs are done. If a run records rounds of final reads, any read of the last round counts;
+//! - `dirty-read`: the same for an id that an earlier read returned, and that was never acknowledged. The checker
+//!   `exactly-once-dirty-reads` allows it;
 //! - `duplicate`: two `process` operations for one id were acknowledged, or a read contains an id twice;
 //! - `phantom`: an id was processed or read before any submission of it had begun;
 //! - `aborted`: like `phantom`, but a submission of the id had failed.
 //!
 //! An indeterminate `process` may or may not have happened. If there is no read, an acknowledged job that no worker has
-//! reported makes the verdict unknown, because it may still be processed. The check takes one pass over the history and
-//! one over the ids.
+//! reported makes the verdict unknown, because it may still be processed. So does a job that is missing from the last
+//! read, if the final reads or a later attempt to read failed. The check takes one pass over the history and one over
+//! the ids for each final read.
 
 use super::calls::{Call, Calls, NONE, Pass, Stop, brief, judged};
 use super::findings::Findings;
 use crate::entry::Order;
+use crate::final_phase::{FinalPhase, may_be_stale};
 use crate::history::Raw;
 use crate::history::sentence::Mark::Detail;
 use crate::intern::Interner;
 use crate::{Budget, Checker, History, Type, Verdict};
 
 const NAME: &str = "exactly-once";
-const KINDS: [&str; 4] = ["lost", "duplicate", "phantom", "aborted"];
+const DIRTY_NAME: &str = "exactly-once-dirty-reads";
+const KINDS: [&str; 5] = ["lost", "duplicate", "phantom", "aborted", "dirty-read"];
 
 /// Checks that work is done once: see the [module](super::exactly_once).
 ///
@@ -60,16 +65,34 @@ impl Checker for ExactlyOnce {
 
     /// Stats: `submitted` and `acknowledged` ids, `done` (processed or read), and how many show each kind of failure.
     fn check_within(&self, history: &History, budget: &Budget) -> Verdict {
-        judged(NAME, Order::RealTime, history, budget, judge)
+        judged(NAME, Order::RealTime, history, budget, |calls| judge(NAME, false, calls))
     }
 }
 
-fn judge(calls: &Calls<'_>) -> Result<Verdict, Stop> {
-    let found = Findings::new(NAME, &KINDS, calls);
-    let mut works =
-        Works { ids: Interner::default(), works: Vec::new(), last: None, seen: false, reads: 0, found };
+/// Like [`ExactlyOnce`], but a job that was never acknowledged may be read and then vanish.
+pub(super) struct WithDirtyReads;
+
+impl Checker for WithDirtyReads {
+    fn name(&self) -> &str {
+        DIRTY_NAME
+    }
+
+    fn check_within(&self, history: &History, budget: &Budget) -> Verdict {
+        judged(DIRTY_NAME, Order::RealTime, history, budget, |calls| judge(DIRTY_NAME, true, calls))
+    }
+}
+
+fn judge(name: &'static str, dirty_reads: bool, calls: &Calls<'_>) -> Result<Verdict, Stop> {
+    let mut works = Works {
+        ids: Interner::default(),
+        works: Vec::new(),
+        reads: Vec::new(),
+        unanswered: None,
+        seen: false,
+        found: Findings::new(name, &KINDS, calls),
+    };
     let _held = calls.run(&mut works)?;
-    let undecided = works.finish();
+    let undecided = works.finish(dirty_reads);
     let count = |is: &dyn Fn(&Work) -> bool| works.works.iter().filter(|work| is(work)).count();
     let submitted = count(&|work| work.submit != NONE);
     let (acknowledged, done) = (count(&|work| work.acknowledged != NONE), count(&|work| work.done()));
@@ -116,11 +139,11 @@ impl Work {
 struct Works<'a> {
     ids: Interner,
     works: Vec<Work>,
-    /// The read that began last, and its number from 1.
-    last: Option<(u32, u32)>,
+    /// The reads that succeeded, and the last one that did not.
+    reads: Vec<u32>,
+    unanswered: Option<u32>,
     /// Whether anything was processed or read.
     seen: bool,
-    reads: u32,
     found: Findings<'a>,
 }
 
@@ -135,6 +158,7 @@ impl<'a> Pass<'a> for Works<'a> {
                     work.submit = work.submit.min(call.at());
                 }
             }
+            "read" if !call.is_ok() => self.unanswered = Some(call.at()),
             "process" | "read" => {}
             _ => return Err(Stop::function(call.invoke(), "jobs have submit, process and read")),
         }
@@ -157,11 +181,8 @@ impl<'a> Pass<'a> for Works<'a> {
             _ => {
                 let list = || Stop::shape(event, "a read returns the list of what was done");
                 let ids = told.items().ok_or_else(list)?;
-                self.reads += 1;
+                self.reads.push(call.at());
                 self.seen = true;
-                if self.last.is_none_or(|(last, _)| last < call.at()) {
-                    self.last = Some((call.at(), self.reads));
-                }
                 ids.for_each(|id| self.read(call.at(), event.index() as u32, id));
             }
         }
@@ -169,7 +190,9 @@ impl<'a> Pass<'a> for Works<'a> {
     }
 
     fn bytes(&self) -> usize {
-        self.ids.memory_bytes() + self.works.capacity() * size_of::<Work>()
+        self.ids.memory_bytes()
+            + self.works.capacity() * size_of::<Work>()
+            + self.reads.capacity() * size_of::<u32>()
     }
 }
 
@@ -216,7 +239,7 @@ impl<'a> Works<'a> {
     }
 
     fn read(&mut self, at: u32, end: u32, id: Raw<'a>) {
-        let number = self.reads;
+        let number = self.reads.len() as u32;
         let work = self.work(id);
         if work.seen == number {
             let sentence = |calls: &Calls<'_>| format!("{} has {} twice", calls.did(at), brief(id));
@@ -231,9 +254,9 @@ impl<'a> Works<'a> {
     }
 
     /// Reports the lost jobs. Returns a reason if the verdict cannot be decided.
-    fn finish(&mut self) -> Option<String> {
+    fn finish(&mut self, dirty_reads: bool) -> Option<String> {
         let open = self.works.iter().filter(|work| work.acknowledged != NONE && !work.done()).count();
-        let Some((last, _)) = self.last else {
+        let Some(&last) = self.reads.iter().max() else {
             let why =
                 format!("{open} acknowledged submissions were not processed, and there is no final read");
             return (open > 0 || !self.seen).then_some(if self.seen {
@@ -242,24 +265,49 @@ impl<'a> Works<'a> {
                 "nothing was processed or read".into()
             });
         };
-        let has = self.final_ids(last);
-        for (id, work) in self.works.iter().enumerate() {
-            if has[id] || (work.acknowledged > last && (work.read > last || work.submit == NONE)) {
-                continue;
-            }
-            let value = self.ids.value(id as u32);
-            self.found.add("lost", None, |calls| {
-                let did = calls.did(last);
-                if work.acknowledged < last {
-                    let (by, end) = (calls.by(work.by), calls.end(work.by));
-                    let sentence = format!("{value} was acknowledged to {by} at {end}, but {did} lacks it");
-                    return (sentence, vec![work.by, last]);
+        let calls = self.found.calls();
+        let phase = FinalPhase::of(calls.history);
+        let is_final = phase.is_final(last, calls.call(last).acknowledged(), self.unanswered);
+        let mut finals = std::mem::take(&mut self.reads);
+        finals.retain(|&read| read == last || phase.is_in_last_round(read));
+        let (mut doubt, mut reported) = (None, vec![false; self.works.len()]);
+        for read in finals {
+            let has = self.final_ids(read);
+            for (id, work) in self.works.iter().enumerate().filter(|&(id, _)| !has[id]) {
+                let is_acknowledged = work.acknowledged != NONE;
+                let was_read = work.read < read && work.submit != NONE;
+                let is_owed = work.acknowledged < read || is_acknowledged && !is_final;
+                if reported[id] || !(is_owed || was_read) || !is_acknowledged && dirty_reads {
+                    continue;
                 }
-                let reader = calls.did(work.reader);
-                (format!("{reader} has {value}, but {did} lacks it"), vec![work.submit, work.reader, last])
-            });
+                let value = self.ids.value(id as u32);
+                if !is_final || is_acknowledged && !is_owed {
+                    doubt.get_or_insert_with(|| {
+                        may_be_stale(&format!("{value} is missing from the {}", calls.did(read)))
+                    });
+                    continue;
+                }
+                reported[id] = true;
+                self.found.add(if is_acknowledged { "lost" } else { "dirty-read" }, None, |calls| {
+                    let did = calls.did(read);
+                    if is_acknowledged {
+                        let (by, end) = (calls.by(work.by), calls.end(work.by));
+                        let sentence =
+                            format!("{value} was acknowledged to {by} at {end}, but {did} lacks it");
+                        return (sentence, vec![work.by, read]);
+                    }
+                    let (by, reader) = (calls.by(work.submit), calls.did(work.reader));
+                    let why = format!(
+                        "its submission by {by} was never acknowledged, {reader} has it, and {did} lacks it"
+                    );
+                    (
+                        format!("{value} was read and then vanished{Detail}{why}"),
+                        vec![work.submit, work.reader, read],
+                    )
+                });
+            }
         }
-        None
+        doubt.or_else(|| phase.shortfall())
     }
 
     fn final_ids(&mut self, last: u32) -> Vec<bool> {
@@ -278,10 +326,10 @@ mod tests {
 
     use serde_json::{Value, json};
 
-    use super::super::testing::{Choice, Whole, agree};
+    use super::super::testing::{Choice, Whole, agree, is_retried};
     use super::*;
 
-    fn naive(ops: &[Whole]) -> BTreeSet<&'static str> {
+    fn naive(ops: &[Whole], dirty_reads: bool) -> BTreeSet<&'static str> {
         let mut kinds = BTreeSet::new();
         let oks = |f: &'static str| ops.iter().filter(move |op| op.f == f && op.ok());
         let times =
@@ -307,8 +355,17 @@ mod tests {
             if let Some(last) = last {
                 let acknowledged = submits.iter().any(|op| op.ok() && op.before(last));
                 let seen = submitted && read.iter().any(|op| op.before(last));
-                if times(last, &id) == 0 && (acknowledged || seen) {
+                let is_ever_acknowledged = submits.iter().any(|op| op.ok());
+                let is_final = !is_retried(ops, last, &["read"]);
+                if times(last, &id) > 0 || !is_ever_acknowledged && (dirty_reads || !seen) {
+                    continue;
+                }
+                if is_final && acknowledged {
                     kinds.insert("lost");
+                } else if is_final && !is_ever_acknowledged {
+                    kinds.insert("dirty-read");
+                } else if !is_final || seen {
+                    open += 1;
                 }
             } else if submits.iter().any(|op| op.ok()) && processed.is_empty() {
                 open += 1;
@@ -329,6 +386,7 @@ mod tests {
         choices.extend(
             [json!([]), json!([1]), json!([2, 1]), json!([2, 2])].map(|told| ("read", json!(null), told)),
         );
-        agree(&ExactlyOnce::new(), naive, &choices, [2, 100_000, 8]);
+        agree(&ExactlyOnce::new(), |ops| naive(ops, false), &choices, [2, 100_000, 8]);
+        agree(&WithDirtyReads, |ops| naive(ops, true), &choices, [2, 100_000, 8]);
     }
 }

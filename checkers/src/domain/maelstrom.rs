@@ -7,6 +7,7 @@ use super::by_key::ByKey;
 use super::calls::{Calls, brief, judged};
 use super::findings::Findings;
 use crate::entry::{CheckerEntry, Object, Order};
+use crate::final_phase::FinalPhase;
 use crate::history::Raw;
 use crate::{Anomaly, Budget, Checker, History, Type, Valid, Value, Verdict};
 
@@ -100,7 +101,7 @@ impl Checker for Commits {
     }
 }
 
-/// Judges the last read of each process, if it began after the last add.
+/// Judges the last read of each process, if it began after the last add and in the final phase.
 struct FinalSum;
 
 impl Checker for FinalSum {
@@ -113,6 +114,8 @@ impl Checker for FinalSum {
         judged(name, PN_COUNTER.order, history, budget, |calls| {
             let _copy = budget.lease(history.memory_bytes())?;
             let quiet = history.iter().filter(|event| event.f() == "add").last().map_or(0, |add| add.index());
+            let phase = FinalPhase::of(history);
+            let quiet = quiet.max(phase.start().unwrap_or(0) as usize);
             let late = calls.iter().filter(|call| call.at() as usize >= quiet && call.f() == "read");
             let finals: HashMap<_, _> =
                 late.map(|read| (read.invoke().process(), read.ok().map(|ok| ok.index()))).collect();
@@ -132,7 +135,8 @@ impl Checker for FinalSum {
             let mut reads: Vec<usize> = finals.into_values().flatten().collect();
             reads.sort_unstable();
             Ok(if bounds.valid == Valid::True {
-                impossible_sums(calls, &reads).unwrap_or(bounds)
+                let shortfall = || phase.shortfall().map(|why| Verdict::unknown(name, why));
+                impossible_sums(calls, &reads).or_else(shortfall).unwrap_or(bounds)
             } else {
                 bounds
             })

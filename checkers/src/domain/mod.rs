@@ -78,6 +78,13 @@ pub(crate) const CHECKERS: &[CheckerEntry] = &[
         build: |facts| Box::new(set(facts)),
     },
     CheckerEntry {
+        name: "set-dirty-reads",
+        about: "as set-full, but an element that is never acknowledged may be read and then vanish",
+        order: Order::RealTime,
+        on: Object::Single,
+        build: |facts| Box::new(set(facts).dirty_reads()),
+    },
+    CheckerEntry {
         name: "counter",
         about: "every read of a counter lies between the sums of the acknowledged and the attempted adds",
         order: Order::RealTime,
@@ -174,6 +181,13 @@ pub(crate) const CHECKERS: &[CheckerEntry] = &[
         order: Order::RealTime,
         on: Object::Single,
         build: |_| Box::new(ByKey(ExactlyOnce::new())),
+    },
+    CheckerEntry {
+        name: "exactly-once-dirty-reads",
+        about: "as exactly-once, but a job that is never acknowledged may be read and then vanish",
+        order: Order::RealTime,
+        on: Object::Single,
+        build: |_| Box::new(ByKey(exactly_once::WithDirtyReads)),
     },
     CheckerEntry {
         name: "convergence",

@@ -19,12 +19,14 @@
 //! **Where this is more precise than Jepsen.** An element that was dequeued before any enqueue of it began is a
 //! phantom, even if it was enqueued later. An indeterminate dequeue may have taken one element, and an indeterminate
 //! drain any number; if these could account for all lost elements, the verdict is unknown. It is also unknown if
-//! elements remain that were acknowledged after the queue was last emptied. The check takes one pass over the history
-//! and one over the enqueues.
+//! elements remain that were acknowledged after the queue was last emptied, or if the final dequeues or a later attempt
+//! to dequeue failed: an element may be invisible for a while. The check takes one pass over the history and one over
+//! the enqueues.
 
 use super::calls::{Call, Calls, NONE, Pass, Stop, brief, judged};
 use super::findings::Findings;
 use crate::entry::Order;
+use crate::final_phase::FinalPhase;
 use crate::history::sentence::Mark::Detail;
 use crate::history::{Raw, Refusal};
 use crate::intern::Interner;
@@ -76,6 +78,7 @@ impl Queue {
             items: Vec::new(),
             enqueues: Vec::new(),
             emptied: None,
+            failed: None,
             crashed: 0,
             crashed_drain: false,
             dequeues: 0,
@@ -155,6 +158,8 @@ struct Items<'a> {
     enqueues: Vec<(u32, u32)>,
     /// The latest operation, by invocation, that found the queue empty.
     emptied: Option<Call<'a>>,
+    /// The last dequeue or drain that failed without finding the queue empty.
+    failed: Option<u32>,
     /// Dequeues of unknown outcome.
     crashed: usize,
     crashed_drain: bool,
@@ -200,6 +205,7 @@ impl<'a> Pass<'a> for Items<'a> {
             }
             ("dequeue", Type::Ok) => self.empty(call),
             ("dequeue", Type::Fail) if event.refusal() == Some(Refusal::Empty) => self.empty(call),
+            ("dequeue" | "drain", Type::Fail) => self.failed = self.failed.max(Some(call.at())),
             _ => {}
         }
         Ok(())
@@ -290,6 +296,16 @@ impl<'a> Items<'a> {
                 crate::history::text::count(lost.len(), "element")
             );
             return if lost.is_empty() { self.left(&owed) } else { Some(why) };
+        }
+        let calls = self.found.calls();
+        let end = emptied.complete().map_or(NONE, |event| event.index() as u32);
+        if !FinalPhase::of(calls.history).is_final(emptied.at(), end, self.failed) {
+            let (elements, did) =
+                (crate::history::text::count(lost.len(), "element"), calls.did(emptied.at()));
+            return Some(format!(
+                "the {did} found the queue empty with {elements} outstanding, but the attempts to drain it at the \
+                 end failed"
+            ));
         }
         for &(id, at) in &lost {
             let element = self.ids.value(id);
@@ -414,7 +430,10 @@ mod tests {
         let lost: usize = elements.iter().map(|e| acked(e, emptied).saturating_sub(out(e))).sum();
         let left = elements.iter().any(|e| acked(e, usize::MAX) > out(e));
         let crashed = |f: &str| ops.iter().filter(|op| op.f == f && op.kind == Type::Info).count();
-        if lost > crashed("dequeue") && crashed("drain") == 0 {
+        let last = ops.iter().filter(empty).max_by_key(|op| op.invoke);
+        let failed = || ops.iter().filter(|op| op.f != "enqueue" && op.kind == Type::Fail);
+        let is_final = last.is_some_and(|last| !failed().any(|op| last.before(op)));
+        if lost > crashed("dequeue") && crashed("drain") == 0 && is_final {
             kinds.insert("lost-element");
         } else if left && kinds.is_empty() {
             kinds.insert("unknown");

@@ -33,6 +33,11 @@ impl Whole {
     }
 }
 
+/// Whether an operation with one of these functions began after `last` had ended, and did not succeed.
+pub(super) fn is_retried(ops: &[Whole], last: &Whole, fs: &[&str]) -> bool {
+    ops.iter().any(|op| fs.contains(&op.f.as_str()) && !op.ok() && last.before(op))
+}
+
 pub(super) fn wholes(history: &History) -> Vec<Whole> {
     let pairs = history.pairs();
     let invoked = |event: &OpRef<'_>| event.kind() == Type::Invoke;
@@ -118,8 +123,10 @@ pub(super) fn minimal(checker: &dyn Checker, history: &History, kind: &str, witn
     let pairs = history.pairs();
     let shows = |events: &[usize]| {
         let cut: History = events.iter().map(|&at| history.get(at).to_op()).collect();
-        // Without the later read that contains the element, a stale read is reported as a lost write.
-        let same = |other: &str| other == kind || (kind, other) == ("stale-read", "lost-write");
+        // Without the later read that contains the element, a stale read is reported as a loss.
+        let same = |other: &str| {
+            other == kind || kind == "stale-read" && ["lost-write", "dirty-read"].contains(&other)
+        };
         checker.check(&cut).anomalies.iter().any(|anomaly| same(&anomaly.kind))
     };
     assert!(shows(witness), "{kind}: the witness {witness:?} does not show it\n{}", text(history));

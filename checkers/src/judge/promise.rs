@@ -23,18 +23,24 @@ impl Judge {
             let applies = |row: &&Row| match row.applies {
                 Applies::Always => true,
                 Applies::IfImplied => promise.is_some_and(|promise| promise.implies(row)),
-                Applies::IfReadsAreFresh => waits || !promise.is_some_and(is_eventual),
+                Applies::IfReadsAreFresh => {
+                    !promise.is_some_and(|it| is_eventual(it) || row.fallback == Some(it.entry.name))
+                }
             };
             match models::of(checker.as_ref())
                 .filter(|row| !applies(row) && !decides_promise(checker.as_ref()))
             {
                 Some(dropped) => {
-                    let fallback = dropped.fallback.and_then(registry::named);
+                    let fallback =
+                        dropped.fallback.filter(|_| waits || dropped.applies != Applies::IfReadsAreFresh);
+                    let fallback = fallback.and_then(registry::named);
                     checkers.extend(fallback.map(|entry| (entry.build)(&Facts::default())));
                 }
                 None => checkers.push(checker),
             }
         }
+        let relaxed = promise.and_then(|promise| promise.relaxes);
+        checkers.retain(|checker| Some(checker.name()) != relaxed);
         let promise = (!checkers.iter().any(|checker| decides_promise(checker.as_ref()))).then_some(model);
         if let Some(model) = promise.clone() {
             let alone = checkers.iter().all(|checker| models::only_counts(checker.as_ref()));

@@ -270,7 +270,12 @@ fn a_weaker_promise_replaces_the_checkers_that_it_does_not_imply() {
         ("set", "set-full", "set-full stats"),
         ("counter", "convergence", "convergence stats"),
         ("counter", "sequential", "sequential counter stats"),
-        ("convergence-counter", "convergence", "counter convergence stats"),
+        ("convergence-counter", "convergence", "pn-counter convergence stats"),
+        ("convergence-counter", "sequential", "sequential counter convergence stats"),
+        ("counter", "pn-counter", "pn-counter stats"),
+        ("set", "set-dirty-reads", "set-dirty-reads stats"),
+        ("g-set", "set-dirty-reads", "set-dirty-reads convergence stats"),
+        ("exactly-once", "exactly-once-dirty-reads", "exactly-once-dirty-reads stats"),
         ("queue-fifo", "total-queue", "total-queue stats"),
         ("overload", "causal", "causal answered stats"),
     ] {

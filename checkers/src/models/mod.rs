@@ -43,6 +43,8 @@ pub(crate) struct Row {
     pub(crate) applies: Applies,
     /// The checker that takes over when a system promises less than this model.
     pub(crate) fallback: Option<&'static str>,
+    /// The checker that this model replaces when a system promises it, even though that checker always applies.
+    pub(crate) relaxes: Option<&'static str>,
     /// Whether the model can be checked only on histories that record real-time order.
     pub(crate) needs_real_time: bool,
     /// Whether a violation counts only after the final reads of a healed and quiet system.
@@ -102,7 +104,8 @@ pub(crate) enum Applies {
     Always,
     /// Only if the model that the system promises implies this one.
     IfImplied,
-    /// Unless the system promises only convergence and the workload reads without waiting for it.
+    /// Unless the system promises only convergence, or the fallback. If the workload waits for convergence, the
+    /// fallback takes over.
     IfReadsAreFresh,
 }
 

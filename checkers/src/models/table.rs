@@ -309,12 +309,18 @@ pub(super) const TABLE: &[Row] = &[
         .final_reads()
         .elements()
         .places(&[place(Sets, &[]).when(|facts| !shrinks(facts))]),
-    checker(&["counter"]).applies(IfReadsAreFresh).real_time().places(&[place(Counters, &[])]),
+    checker(&["set-dirty-reads"]).relaxes("set-full").real_time().final_reads().elements(),
+    checker(&["counter"])
+        .applies(IfReadsAreFresh)
+        .fallback("pn-counter")
+        .real_time()
+        .places(&[place(Counters, &[])]),
     checker(&["pn-counter"]).also(&["g-counter"]).real_time().final_reads(),
     checker(&["convergence"]).real_time().final_reads().places(&[place(Sets, &[]), place(Counters, &[])]),
     checker(&["fencing"]).real_time().places(&[place(Locks, &["fencing-leases"])]),
     checker(&["fencing-leases"]).real_time().places(&[place(Locks, &[])]),
     checker(&["exactly-once"]).real_time().final_reads(),
+    checker(&["exactly-once-dirty-reads"]).relaxes("exactly-once").real_time().final_reads(),
     checker(&["answered"]).real_time().final_reads(),
     checker(&["election"]).alone(),
     Row { only_counts: true, ..checker(&["stats"]) },
@@ -356,6 +362,7 @@ const fn row(
         implied_by: None,
         applies: IfImplied,
         fallback: None,
+        relaxes: None,
         needs_real_time: false,
         needs_final_reads: false,
         is_linearizability: false,
@@ -408,6 +415,10 @@ impl Row {
 
     const fn fallback(self, checker: &'static str) -> Row {
         Row { fallback: Some(checker), ..self }
+    }
+
+    const fn relaxes(self, checker: &'static str) -> Row {
+        Row { relaxes: Some(checker), ..self }
     }
 
     const fn real_time(self) -> Row {

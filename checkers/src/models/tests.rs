@@ -7,7 +7,7 @@ use crate::registry::{self, ModelName, Order};
 #[test]
 fn every_name_in_the_table_exists() {
     for row in rows() {
-        for checker in row.entry.checkers.iter().copied().chain(row.fallback) {
+        for checker in row.entry.checkers.iter().copied().chain(row.fallback).chain(row.relaxes) {
             assert!(registry::named(checker).is_some(), "{}: {checker}", row.entry.name);
         }
         assert!(row.implied_by.is_none_or(|model| named(model).is_some()), "{}", row.entry.name);

@@ -9,18 +9,20 @@
 //!
 //! The definition sets no deadline, so a test should end with a pause and final reads by several processes. A key that
 //! fewer than two sessions read while it was quiet proves nothing; if that applies to all keys, the verdict is unknown.
+//! So it is if a session read another value than the others, and its next attempts to read the key failed.
 //! Strong eventual consistency (Shapiro, Preguiça, Baquero and Zawirski, SSS 2011) is a stronger model, but a client
 //! can observe no more of it than is checked here. O(operations).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 
 use serde_json::Value;
 
 use crate::checker::without_real_time;
 use crate::entry::{CheckerEntry, Object, Order};
-use crate::history::FinalRecovery;
+use crate::final_phase::{FinalPhase, may_be_stale};
+use crate::history::{Kind, split_input};
 use crate::registers::{self, Describer, Kv, NONE, Source, Stop};
-use crate::{Anomaly, Budget, Checker, History, Verdict};
+use crate::{Anomaly, Budget, Checker, History, Type, Verdict};
 
 /// The maximum number of anomalies that a verdict describes. Its counts include all of them.
 const SHOWN: usize = 10;
@@ -62,6 +64,8 @@ struct End {
     quiet: u32,
     /// The last read of each session after `quiet`.
     finals: BTreeMap<u32, u32>,
+    /// The last reads that may be stale, because their process tried again and failed.
+    retried: Vec<u32>,
     /// All reads after `quiet`.
     reads: Vec<u32>,
 }
@@ -77,16 +81,17 @@ impl Checker for EventualConsistency {
         }
         registers::judge(self, history, budget, |kv| {
             let _lease = budget.lease(kv.keys * size_of::<End>() + kv.ops.len() * size_of::<u64>())?;
-            judge(self.name(), kv, &ends(kv))
+            let phase = FinalPhase::of(kv.history);
+            judge(self.name(), kv, &ends(kv, &phase), &phase)
         })
     }
 }
 
 /// Finds each key's final reads. Writes with unknown outcomes do not delay the quiet point, since they may take effect
-/// at any later time. In a squall run, only reads after the last recovery count, because earlier ones need not have
-/// seen the last write.
-fn ends(kv: &Kv) -> Vec<End> {
-    let recovered = FinalRecovery::last_event(kv.history).map_or(0, |(event, _)| event as u32);
+/// at any later time. In a squall run, only reads after the last recovery and of the last round count, because earlier
+/// ones need not have seen the last write.
+fn ends(kv: &Kv, phase: &FinalPhase<'_>) -> Vec<End> {
+    let recovered = phase.start().unwrap_or(0);
     let mut ends: Vec<End> = (0..kv.keys).map(|_| End { quiet: recovered, ..End::default() }).collect();
     for op in kv.ops.iter().filter(|op| op.is_write() && op.complete != NONE) {
         let end = &mut ends[op.key as usize];
@@ -99,7 +104,34 @@ fn ends(kv: &Kv) -> Vec<End> {
             end.reads.push(id as u32);
         }
     }
+    let (history, mut attempts) = (kv.history, HashMap::new());
+    let is_read = |f: &str| Kind::of(f) == Some(Kind::Read);
+    if !history.labels().any(|label| is_read(label.f) && matches!(label.kind, Type::Fail | Type::Info)) {
+        return ends;
+    }
+    let reader = |at: usize| {
+        let read = history.get(at);
+        (read.process(), split_input(history.is_keyed(), read.f(), read.raw()).0)
+    };
+    let pairs = history.pairs();
+    for end in history.iter().filter(|end| is_read(end.f()) && matches!(end.kind(), Type::Fail | Type::Info))
+    {
+        attempts.extend(pairs.of(end.index()).map(|invoke| (reader(invoke), invoke as u32)));
+    }
+    for End { finals, retried, .. } in &mut ends {
+        finals.retain(|_, &mut id| {
+            let read = &kv.ops[id as usize];
+            let unanswered = attempts.get(&reader(read.invoke as usize)).copied();
+            let is_final = phase.is_final(read.invoke, read.complete, unanswered) || is_invented(kv, id);
+            retried.extend((!is_final).then_some(id));
+            is_final
+        });
+    }
     ends
+}
+
+fn is_invented(kv: &Kv, read: u32) -> bool {
+    matches!(kv.ops[read as usize].source, Source::ThinAir | Source::Aborted(_))
 }
 
 /// Whether a read returned a value that was settled when the last write ended, as opposed to one from a write with an
@@ -112,14 +144,15 @@ fn is_settled(kv: &Kv, read: u32) -> bool {
     }
 }
 
-fn judge(name: &str, kv: &Kv, ends: &[End]) -> Result<Verdict, Stop> {
+fn judge(name: &str, kv: &Kv, ends: &[End], phase: &FinalPhase<'_>) -> Result<Verdict, Stop> {
     let value = |read: &u32| kv.ops[*read as usize].read;
     let time = |event: u32| kv.history.get(event as usize).time_ns();
     let (mut anomalies, mut diverged, mut compared, mut slowest) = (Vec::new(), 0, 0, 0);
+    let mut doubt = None;
     for end in ends {
-        let invented =
-            |read: &&u32| matches!(kv.ops[**read as usize].source, Source::ThinAir | Source::Aborted(_));
-        if let Some(&read) = end.finals.values().find(invented) {
+        let differs = |read: &&u32| end.finals.values().any(|other| value(other) != value(read));
+        doubt = doubt.or(end.retried.iter().find(differs));
+        if let Some(&read) = end.finals.values().find(|&&read| is_invented(kv, read)) {
             diverged += 1;
             anomalies.push(unwritten(kv, read));
         }
@@ -153,7 +186,17 @@ fn judge(name: &str, kv: &Kv, ends: &[End]) -> Result<Verdict, Stop> {
             name,
             "no key was read by two processes after its last write had ended: end the test with final reads",
         ),
-        None => Verdict::valid(name, format!("final reads agree on {compared} of {} keys", ends.len())),
+        None => {
+            let name_of = |&read: &u32| Describer { kv, within: None }.name(read);
+            let doubt =
+                doubt.map(|read| may_be_stale(&format!("the final reads differ from the {}", name_of(read))));
+            match doubt.or_else(|| phase.shortfall()) {
+                Some(reason) => Verdict::unknown(name, reason),
+                None => {
+                    Verdict::valid(name, format!("final reads agree on {compared} of {} keys", ends.len()))
+                }
+            }
+        }
     };
     Ok(verdict
         .stat("keys", ends.len())

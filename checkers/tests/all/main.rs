@@ -6,6 +6,8 @@ mod claims;
 mod conformance;
 mod deletes;
 mod division;
+mod excuses;
+mod final_reads;
 mod formats;
 mod isolation;
 mod keys;

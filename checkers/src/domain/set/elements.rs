@@ -1,6 +1,6 @@
 //! The adds and reads of each element of each set.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 
 use serde_json::Value;
 
@@ -142,7 +142,8 @@ impl Element {
                 // Of the reads that began after the last one that contains the element, the earliest best shows when it
                 // was lost.
                 let end = set.reads.len().min(self.last_present as usize);
-                let without = set.reads[..end].partition_point(|read| read.at > known) - 1;
+                let since = if self.acknowledged < set.reads[0].at { self.acknowledged } else { known };
+                let without = set.reads[..end].partition_point(|read| read.at > since) - 1;
                 let last = set.reads.get(self.last_present as usize);
                 let last_ns = last.map_or(0, |read| ns(read.at) + 1);
                 ElementOutcome::Lost { without, since_ns: last_ns.saturating_sub(ns(known)) }
@@ -158,11 +159,18 @@ pub(super) struct Sets {
     independent: bool,
     keys: Interner,
     pub(super) list: Vec<Set>,
+    /// For each key, the last read that did not succeed. A read that names no key is under `None`.
+    unanswered: HashMap<Option<Value>, u32>,
 }
 
 impl Sets {
     pub(super) fn new(independent: bool) -> Sets {
-        Sets { independent, keys: Interner::default(), list: Vec::new() }
+        Sets { independent, keys: Interner::default(), list: Vec::new(), unanswered: HashMap::new() }
+    }
+
+    /// The last read that did not succeed and may have been one of this set.
+    pub(super) fn unanswered(&self, set: &Set) -> Option<u32> {
+        self.unanswered.get(&set.key).max(self.unanswered.get(&None)).copied()
     }
 
     fn set(&mut self, key: Option<Raw<'_>>) -> &mut Set {
@@ -196,6 +204,9 @@ impl<'a> Pass<'a> for Sets {
                 if call.is_ok() {
                     let key = call.on(self.independent)?.0;
                     self.set(key).reads.push(Read { at: call.at(), size: 0, rank: 0 });
+                } else {
+                    let key = call.on(self.independent).ok().and_then(|(key, _)| key);
+                    self.unanswered.insert(key.map(Raw::to_value), call.at());
                 }
             }
             _ => return Err(Stop::function(call.invoke(), "a set has add and read")),

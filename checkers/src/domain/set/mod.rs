@@ -4,16 +4,20 @@
 //! elements.
 //!
 //! An element is *known* from its acknowledgement, or from the end of the first read that contains it. **Failures:**
-//! - `lost-write`: the last read to begin started after the element was known and lacks it, as does every read that
-//!   began after the last one that contains it;
+//! - `lost-write`: the last read to begin started after the element was acknowledged and lacks it. If a run records
+//!   rounds of final reads, any read of the last round counts;
+//! - `dirty-read`: the same for an element that was read, but never acknowledged. [`SetFull::dirty_reads`] allows it;
 //! - `stale-read`: a read that began after an element was known lacks it, but a later read contains it. This is a
 //!   failure only for a linearizable set; otherwise it is counted and the delay is measured;
 //! - `phantom-read`: a read contains an element whose add had not begun when the read ended;
 //! - `aborted-read`: a read contains an element whose add failed;
 //! - `duplicate`: a read contains an element more than once.
 //!
-//! Jepsen's `set-full` checks the first two and the last; the others are similar. An element is *never read* if no read
-//! contains it and no read could have shown it to be missing.
+//! Jepsen's `set-full` checks the first three, calling both of the first two lost, and the last; the others are
+//! similar. An element is *never read* if no read contains it and no read could have shown it to be missing.
+//!
+//! Unless the set must be linearizable, only a final read shows that an element is gone. If the reads after the last
+//! recovery all failed, or a later attempt to read did, the last result may be stale and the verdict is unknown.
 //!
 //! **[`SetFull::linearizable`] decides linearizability**, whereas Jepsen's option only makes stale reads a failure. If
 //! none of the failures above occurs, two more are possible:
@@ -31,28 +35,30 @@
 
 pub(crate) mod elements;
 pub(crate) mod order;
+mod sentences;
 #[cfg(test)]
 mod tests;
 
 use std::collections::BTreeMap;
 
-use serde_json::Value;
-
 use super::calls::{Calls, NONE, Stop, judged};
 use super::findings::{Findings, percentiles};
 use crate::entry::Order;
+use crate::final_phase::{FinalPhase, may_be_stale};
 use crate::history::sentence::Mark::Detail;
 use crate::prefilled::prefilled;
 use crate::{Budget, Checker, Division, History, Properties, Verdict};
-use elements::{Element, ElementOutcome, Set, Sets};
+use elements::{ElementOutcome, Set, Sets};
+use sentences::{Later, dirty, lost, stale};
 
 /// The kinds of anomaly that the set checker reports, worst first.
-pub(super) const KINDS: [&str; 7] = [
+pub(super) const KINDS: [&str; 8] = [
     "lost-write",
     "stale-read",
     "phantom-read",
     "aborted-read",
     "duplicate",
+    "dirty-read",
     "incomparable-reads",
     "reordered-adds",
 ];
@@ -78,6 +84,7 @@ pub(super) const KINDS: [&str; 7] = [
 pub struct SetFull {
     independent: bool,
     linearizable: bool,
+    dirty_reads: bool,
 }
 
 impl SetFull {
@@ -93,27 +100,40 @@ impl SetFull {
 
     /// Requires the set to be linearizable, so that stale reads are failures.
     pub fn linearizable(self) -> SetFull {
-        SetFull { linearizable: true, ..self }
+        SetFull { linearizable: true, dirty_reads: false, ..self }
+    }
+
+    /// Allows a read to return an element whose add is never acknowledged, and which then vanishes. Such a set is not
+    /// linearizable, so reads may also be stale.
+    pub fn dirty_reads(self) -> SetFull {
+        SetFull { linearizable: false, dirty_reads: true, ..self }
     }
 
     fn label(self) -> &'static str {
-        if self.linearizable { "set" } else { "set-full" }
+        match self {
+            SetFull { linearizable: true, .. } => "set",
+            SetFull { dirty_reads: true, .. } => "set-dirty-reads",
+            _ => "set-full",
+        }
     }
 
     fn judge(self, calls: &Calls<'_>) -> Result<Verdict, Stop> {
         let mut sets = Sets::new(self.independent);
         let mut held = vec![calls.run(&mut sets)?];
         let mut tally = Tally {
-            linearizable: self.linearizable,
+            checker: self,
+            phase: FinalPhase::of(calls.history),
+            doubt: None,
             counts: BTreeMap::new(),
             visible_ns: Vec::new(),
             lost_ns: Vec::new(),
             found: Findings::new(self.label(), &KINDS, calls),
         };
         let mut undecided = None;
-        for set in &mut sets.list {
+        let unanswered = Vec::from_iter(sets.list.iter().map(|set| sets.unanswered(set)));
+        for (set, unanswered) in sets.list.iter_mut().zip(unanswered) {
             held.push(set.read_all(calls, self.independent)?);
-            let stable = tally.judge(calls, set);
+            let stable = tally.judge(calls, set, unanswered);
             if self.linearizable && set.may_be_out_of_order {
                 order::judge(calls, set, self.independent, &mut tally.found)?;
             }
@@ -137,6 +157,8 @@ impl SetFull {
         if !self.linearizable && count("stable") == 0 && count("never_read") > 0 {
             undecided.get_or_insert_with(|| "no add was acknowledged, and no element was read".into());
         }
+        let shortfall = tally.phase.shortfall().filter(|_| !self.linearizable);
+        let undecided = tally.doubt.take().or(undecided).or(shortfall);
         Ok(tally.verdict(undecided))
     }
 }
@@ -157,8 +179,8 @@ impl Checker for SetFull {
     }
 
     /// Stats: counts `attempts`, `acknowledged`, `stable`, `lost`, `stale`, `never_read`, `recovered` (of unknown
-    /// outcome, but read), `unexpected`, `duplicated`, `aborted_reads`; and `visible_ms` and `lost_ms`, each
-    /// `{p50, p95, p99, max}` in milliseconds since the element was known.
+    /// outcome, but read), `unexpected`, `duplicated`, `aborted_reads`, `dirty_reads`; and `visible_ms` and
+    /// `lost_ms`, each `{p50, p95, p99, max}` in milliseconds since the element was known.
     fn check_within(&self, history: &History, budget: &Budget) -> Verdict {
         prefilled(self.label(), ("add", self.independent), history, budget, |history| {
             judged(self.label(), Order::RealTime, history, budget, |calls| self.judge(calls))
@@ -168,14 +190,17 @@ impl Checker for SetFull {
 
 /// The accumulated results for all sets.
 struct Tally<'a> {
-    linearizable: bool,
+    checker: SetFull,
+    phase: FinalPhase<'a>,
+    /// The reason for an unknown verdict, if an element is missing from reads that may be stale.
+    doubt: Option<String>,
     counts: BTreeMap<&'static str, usize>,
     visible_ns: Vec<u64>,
     lost_ns: Vec<u64>,
     found: Findings<'a>,
 }
 
-const COUNTS: [&str; 10] = [
+const COUNTS: [&str; 11] = [
     "attempts",
     "acknowledged",
     "stable",
@@ -186,6 +211,7 @@ const COUNTS: [&str; 10] = [
     "unexpected",
     "duplicated",
     "aborted_reads",
+    "dirty_reads",
 ];
 
 #[derive(Default)]
@@ -199,8 +225,11 @@ struct Counts {
 }
 
 impl Tally<'_> {
-    /// Judges one set, and returns the number of its stable elements.
-    fn judge(&mut self, calls: &Calls<'_>, set: &mut Set) -> usize {
+    /// Judges one set, given its last read that did not succeed. Returns the number of its stable elements.
+    fn judge(&mut self, calls: &Calls<'_>, set: &mut Set, unanswered: Option<u32>) -> usize {
+        let linearizable = self.checker.linearizable;
+        let is_final = |at: u32| self.phase.is_final(at, calls.call(at).acknowledged(), unanswered);
+        let is_final = linearizable || set.reads.first().is_some_and(|read| is_final(read.at));
         let mut counts = Counts::default();
         let mut out_of_order = true;
         for (id, element) in set.elements.iter().enumerate() {
@@ -211,13 +240,18 @@ impl Tally<'_> {
             let key = set.key.as_ref();
             let value = || set.ids.value(id as u32);
             match fate {
+                ElementOutcome::Stable { without: Some(read), .. }
+                    if !linearizable && self.phase.is_in_last_round(set.reads[read].at) =>
+                {
+                    self.missing(calls, set, id, (read, Later::HasIt), is_final);
+                }
                 ElementOutcome::Stable { after_ns, without } => {
                     self.visible_ns.push(after_ns);
                     counts.stable += 1;
                     if let Some(read) = without {
                         counts.stale += usize::from(after_ns > 0);
                         out_of_order = false;
-                        if self.linearizable {
+                        if linearizable {
                             let read = set.reads[read].at;
                             self.found.add("stale-read", key, |calls| stale(calls, element, &value(), read));
                         }
@@ -226,13 +260,11 @@ impl Tally<'_> {
                 ElementOutcome::Failed => {}
                 ElementOutcome::NeverRead => counts.never_read += 1,
                 ElementOutcome::Lost { without, since_ns } => {
-                    self.lost_ns.push(since_ns);
                     out_of_order = false;
-                    let read = set.reads[without].at;
-                    let seen = set.reads.get(element.last_present as usize).map(|read| read.at);
-                    let last = without == 0;
-                    self.found
-                        .add("lost-write", key, |calls| lost(calls, element, &value(), read, seen, last));
+                    let later = if without == 0 { Later::NoRead } else { Later::LacksIt };
+                    if self.missing(calls, set, id, (without, later), is_final) {
+                        self.lost_ns.push(since_ns);
+                    }
                 }
                 ElementOutcome::Phantom => self.found.add("phantom-read", key, |calls| {
                     let reader = element.reader(calls);
@@ -269,6 +301,37 @@ impl Tally<'_> {
         counts.stable
     }
 
+    /// Judges an element that is missing at the end, beginning with this read. Returns whether it is lost.
+    fn missing(
+        &mut self,
+        calls: &Calls<'_>,
+        set: &Set,
+        id: usize,
+        (read, later): (usize, Later),
+        is_final: bool,
+    ) -> bool {
+        let (element, read, key) = (&set.elements[id], set.reads[read].at, set.key.as_ref());
+        let value = || set.ids.value(id as u32);
+        let is_lost = element.acknowledged < read && is_final;
+        if is_lost {
+            let seen = set.reads.get(element.last_present as usize).map(|read| read.at);
+            self.found.add("lost-write", key, |calls| lost(calls, element, &value(), read, seen, later));
+        } else if element.acknowledged == NONE && (is_final || self.checker.dirty_reads) {
+            *self.counts.entry("dirty_reads").or_default() += 1;
+            if !self.checker.dirty_reads {
+                self.found.add("dirty-read", key, |calls| dirty(calls, element, &value(), read, later));
+            }
+        } else if self.checker.linearizable {
+            self.found.add("stale-read", key, |calls| stale(calls, element, &value(), read));
+        } else if self.doubt.is_none() {
+            let of = key.map_or_else(String::new, |key| format!(" of key {key}"));
+            let last = if later == Later::HasIt { read } else { set.reads[0].at };
+            self.doubt =
+                Some(may_be_stale(&format!("{}{of} is missing from the {}", value(), calls.did(last))));
+        }
+        is_lost
+    }
+
     fn verdict(mut self, undecided: Option<String>) -> Verdict {
         for (what, kind) in [
             ("lost", "lost-write"),
@@ -279,8 +342,12 @@ impl Tally<'_> {
             self.counts.insert(what, self.found.count(kind));
         }
         let count = |what: &str| self.counts.get(what).copied().unwrap_or(0);
+        let dirty = match count("dirty_reads") {
+            0 => String::new(),
+            dirty => format!(", {dirty} read but never acknowledged and gone"),
+        };
         let summary = format!(
-            "{} elements: {} stable, {} lost, {} never read",
+            "{} elements: {} stable, {} lost, {} never read{dirty}",
             count("attempts"),
             count("stable"),
             count("lost"),
@@ -295,49 +362,4 @@ impl Tally<'_> {
             .stat("visible_ms", percentiles(&mut self.visible_ns))
             .stat("lost_ms", percentiles(&mut self.lost_ns))
     }
-}
-
-/// Describes how an element became known before `read` began, as in `process 0 added it and got ok at 1.000 s`. Also
-/// returns the witness, including `read`.
-fn known(calls: &Calls<'_>, element: &Element, read: u32) -> (String, Vec<u32>) {
-    if element.acknowledged < read {
-        let add = element.add(calls);
-        return (format!("{} added it and got ok at {}", calls.by(add), calls.end(add)), vec![add, read]);
-    }
-    let reader = element.reader(calls);
-    let known = format!("{} read it at {}", calls.by(reader), calls.end(reader));
-    (known, vec![element.tried, reader, read])
-}
-
-/// The sentence `7 is lost: …` and its witness. `read` is the first read from which the element stays missing, and
-/// `seen` is the last read that contains it, if any.
-fn lost(
-    calls: &Calls<'_>,
-    element: &Element,
-    value: &Value,
-    read: u32,
-    seen: Option<u32>,
-    last: bool,
-) -> (String, Vec<u32>) {
-    let (known, witness) = known(calls, element, read);
-    let seen = seen.filter(|_| element.acknowledged < read);
-    let seen =
-        seen.map_or_else(String::new, |at| format!(", {} last read it at {}", calls.by(at), calls.end(at)));
-    let later = if last { "" } else { ", as did all later reads" };
-    let (by, end) = (calls.by(read), calls.end(read));
-    (
-        format!("{value} is lost{Detail}{known}{seen}, and {by} read the set without it at {end}{later}"),
-        witness,
-    )
-}
-
-fn stale(calls: &Calls<'_>, element: &Element, value: &Value, read: u32) -> (String, Vec<u32>) {
-    let (known, witness) = known(calls, element, read);
-    let (by, end) = (calls.by(read), calls.end(read));
-    (
-        format!(
-            "{value} was missing from a later read{Detail}{known}, and {by} read the set without it at {end}"
-        ),
-        witness,
-    )
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::{Value, json};
 
 use super::SetFull;
-use crate::domain::testing::{Choice, Whole, agree, scattered, text, wholes};
+use crate::domain::testing::{Choice, Whole, agree, is_retried, scattered, text, wholes};
 use crate::testing::{self, Random};
 use crate::{Checker, History, Op, Process, Type, Valid, Verdict};
 
@@ -59,10 +59,15 @@ fn an_acknowledged_element_that_is_gone_for_good_is_lost() {
 }
 
 #[test]
-fn an_element_of_unknown_outcome_is_lost_once_it_was_read_and_recovered_if_it_stays() {
+fn an_element_of_unknown_outcome_is_a_dirty_read_if_it_vanishes_and_recovered_if_it_stays() {
     let gone = [("add", json!(1), Type::Info), ("read", json!([1]), OK), ("read", json!([]), OK)];
     let verdict = check(&gone);
     assert_eq!((verdict.valid, &verdict.anomalies[0].witness), (Valid::False, &vec![0, 1, 2, 3, 4, 5]));
+    let sentence = "1 was read and then vanished: its add by process 0 was never acknowledged, process 1 read it at \
+        3.000 s, and process 2 read the set without it at 5.000 s";
+    assert_eq!((&*verdict.anomalies[0].kind, &*verdict.anomalies[0].sentence), ("dirty-read", sentence));
+    let allowed = SetFull::new().dirty_reads().check(&history(&gone));
+    assert_eq!((allowed.valid, &allowed.stats["dirty_reads"]), (Valid::True, &json!(1)));
     let kept = [("add", json!(1), Type::Info), ("read", json!([1]), OK)];
     assert_eq!(check(&kept).stats["recovered"], json!(1));
     let never = [("add", json!(1), Type::Info), ("read", json!([]), OK)];
@@ -126,7 +131,8 @@ fn keys_are_judged_apart() {
 }
 
 /// The naive reference checker: finds the kinds of anomalies directly from their definitions.
-fn kinds(ops: &[Whole], linearizable: bool) -> BTreeSet<&'static str> {
+fn kinds(ops: &[Whole], SetFull { linearizable, dirty_reads, .. }: SetFull) -> BTreeSet<&'static str> {
+    let (mut is_in_doubt, mut is_stable, mut is_never_read) = (false, false, false);
     let mut kinds = BTreeSet::new();
     let adds =
         |element: &Value| ops.iter().filter(|op| op.f == "add" && op.asked == *element).collect::<Vec<_>>();
@@ -148,24 +154,32 @@ fn kinds(ops: &[Whole], linearizable: bool) -> BTreeSet<&'static str> {
         } else {
             let known = tried.iter().filter(|op| op.ok()).map(|op| op.complete).chain(first).min();
             let lack = |op: &&Whole| known.is_some_and(|known| known < op.invoke);
-            let lacking =
+            let acknowledged = tried.iter().filter(|op| op.ok()).map(|op| op.complete).min();
+            let mut lacking =
                 reads.iter().filter(|(_, list)| !list.contains(element)).map(|(op, _)| *op).filter(lack);
-            let last = has.iter().map(|op| op.invoke).max();
-            for read in lacking {
-                if last.is_none_or(|last| last < read.invoke) {
-                    kinds.insert("lost-write");
-                } else if linearizable
-                    && !reads.iter().any(|(op, list)| op.invoke > last.unwrap() && !list.contains(element))
-                {
-                    kinds.insert("stale-read");
+            let last = reads.iter().map(|(op, _)| *op).max_by_key(|op| op.invoke);
+            match last.filter(|last| lacking.clone().any(|op| op.invoke == last.invoke)) {
+                None => {
+                    is_stable |= !has.is_empty();
+                    is_never_read |= has.is_empty() && !tried.is_empty();
+                    kinds.extend(lacking.next().filter(|_| linearizable).map(|_| "stale-read"));
                 }
+                Some(_) if acknowledged.is_none() && dirty_reads => {}
+                Some(last) if !linearizable && is_retried(ops, last, &["read"]) => is_in_doubt = true,
+                Some(last) => match acknowledged {
+                    None => _ = kinds.insert("dirty-read"),
+                    Some(at) if at < last.invoke => _ = kinds.insert("lost-write"),
+                    Some(_) if linearizable => _ = kinds.insert("stale-read"),
+                    Some(_) => is_in_doubt = true,
+                },
             }
         }
         if reads.iter().any(|(_, list)| list.iter().filter(|other| *other == element).count() > 1) {
             kinds.insert("duplicate");
         }
     }
-    let in_order = ["lost-write", "stale-read", "duplicate"].iter().all(|kind| !kinds.contains(kind));
+    let in_order =
+        ["lost-write", "dirty-read", "stale-read", "duplicate"].iter().all(|kind| !kinds.contains(kind));
     if linearizable && in_order {
         let lacks = |a: &[Value], b: &[Value]| a.iter().any(|value| !b.contains(value));
         let forked = |a: &[Value]| reads.iter().any(|(_, b)| lacks(a, b) && lacks(b, a));
@@ -193,9 +207,8 @@ fn kinds(ops: &[Whole], linearizable: bool) -> BTreeSet<&'static str> {
         ops.iter().filter(|op| op.f == "add" && op.ok() && !linearizable).map(|op| op.complete).max();
     let last_read = reads.iter().map(|(op, _)| op.invoke).max();
     let is_read = last_read.is_some_and(|read| last_add.is_none_or(|add| add < read));
-    let is_seen = reads.iter().any(|(_, list)| !list.is_empty());
-    let is_tried = ops.iter().any(|op| op.f == "add" && op.kind != Type::Fail);
-    let is_decided = if linearizable { is_read } else { is_seen || (is_read && !is_tried) };
+    let is_decided =
+        if linearizable { is_read } else { !is_in_doubt && (is_stable || is_read && !is_never_read) };
     if kinds.is_empty() && !is_decided {
         kinds.insert("unknown");
     }
@@ -212,12 +225,23 @@ fn choices() -> Vec<Choice> {
 
 #[test]
 fn agrees_with_the_plain_definition() {
-    agree(&SetFull::new(), |ops| kinds(ops, false), &choices(), [2, 100_000, 8]);
+    agree(&SetFull::new(), |ops| kinds(ops, SetFull::new()), &choices(), [2, 100_000, 8]);
+}
+
+#[test]
+fn agrees_with_the_plain_definition_where_dirty_reads_are_allowed() {
+    let naive = |ops: &[Whole]| kinds(ops, SetFull::new().dirty_reads());
+    agree(&SetFull::new().dirty_reads(), naive, &choices(), [2, 100_000, 8]);
 }
 
 #[test]
 fn agrees_with_the_plain_definition_of_a_linearizable_set() {
-    agree(&SetFull::new().linearizable(), |ops| kinds(ops, true), &choices(), [2, 100_000, 8]);
+    agree(
+        &SetFull::new().linearizable(),
+        |ops| kinds(ops, SetFull::new().linearizable()),
+        &choices(),
+        [2, 100_000, 8],
+    );
 }
 
 /// Decides linearizability by brute force, trying every order of the operations.

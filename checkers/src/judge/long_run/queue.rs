@@ -18,6 +18,8 @@ pub(super) struct QueueSurvey {
     suspects: HashSet<i64, FastBuild>,
     /// The latest invocation of a dequeue that found the queue empty.
     emptied: Option<usize>,
+    /// The latest invocation of a dequeue that failed for another reason.
+    unanswered: Option<usize>,
 }
 
 impl QueueSurvey {
@@ -43,6 +45,7 @@ impl QueueSurvey {
             {
                 self.emptied = self.emptied.max(Some(invocation));
             }
+            ("dequeue", Type::Fail, _) => self.unanswered = self.unanswered.max(Some(invocation)),
             ("enqueue" | "dequeue", ..) => {}
             _ => return None,
         }
@@ -56,7 +59,9 @@ impl QueueSurvey {
                 self.suspects.contains(&element) || kind == Type::Ok && !self.dequeued.contains(element)
             }
             (_, _, Type::Ok, Raw::Int(element)) => self.suspects.contains(&element),
-            (_, _, Type::Ok, Raw::Null) | (_, _, Type::Fail, _) => self.emptied == Some(index),
+            (_, _, Type::Ok, Raw::Null) | (_, _, Type::Fail, _) => {
+                [self.emptied, self.unanswered].contains(&Some(index))
+            }
             _ => true,
         }
     }
