@@ -179,8 +179,8 @@ impl Checker for SetFull {
     }
 
     /// Stats: counts `attempts`, `acknowledged`, `stable`, `lost`, `stale`, `never_read`, `recovered` (of unknown
-    /// outcome, but read), `unexpected`, `duplicated`, `aborted_reads`, `dirty_reads`; and `visible_ms` and
-    /// `lost_ms`, each `{p50, p95, p99, max}` in milliseconds since the element was known.
+    /// outcome, but read), `unexpected`, `duplicated`, `aborted_reads`, and `dirty_reads` if there are any; and
+    /// `visible_ms` and `lost_ms`, each `{p50, p95, p99, max}` in milliseconds since the element was known.
     fn check_within(&self, history: &History, budget: &Budget) -> Verdict {
         prefilled(self.label(), ("add", self.independent), history, budget, |history| {
             judged(self.label(), Order::RealTime, history, budget, |calls| self.judge(calls))
@@ -200,7 +200,7 @@ struct Tally<'a> {
     found: Findings<'a>,
 }
 
-const COUNTS: [&str; 11] = [
+const COUNTS: [&str; 10] = [
     "attempts",
     "acknowledged",
     "stable",
@@ -211,7 +211,6 @@ const COUNTS: [&str; 11] = [
     "unexpected",
     "duplicated",
     "aborted_reads",
-    "dirty_reads",
 ];
 
 #[derive(Default)]
@@ -357,6 +356,9 @@ impl Tally<'_> {
         verdict.stats.retain(|name, _| ["anomalies", Verdict::ALSO_AT].contains(&name.as_str()));
         for what in COUNTS {
             verdict = verdict.stat(what, self.counts.get(what).copied().unwrap_or(0));
+        }
+        if let Some(&dirty) = self.counts.get("dirty_reads") {
+            verdict = verdict.stat("dirty_reads", dirty);
         }
         verdict
             .stat("visible_ms", percentiles(&mut self.visible_ns))
