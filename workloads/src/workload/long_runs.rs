@@ -193,7 +193,7 @@ fn leaving_out_elements_of_a_set_or_a_queue_hides_no_kind_of_violation() {
         assert_eq!(worst(&long.unwrap().0), worst(&whole), "{events:#?}");
         kinds.extend(worst(&whole));
     }
-    assert_eq!(kinds.len(), 10, "{kinds:?}");
+    assert_eq!(kinds.len(), 11, "{kinds:?}");
 }
 
 #[test]
