@@ -304,12 +304,17 @@ pub(super) const TABLE: &[Row] = &[
         .real_time()
         .eventually(&["diverged"])
         .places(&[place(Registers, &[])]),
-    checker(&["set-full"])
+    checker(&["set-full"]).real_time().eventually(&["lost-write", "dirty-read"]).elements().places(&[place(
+        Sets,
+        &[],
+    )
+    .when(|facts| !shrinks(facts))]),
+    checker(&["set-dirty-reads"]).relaxes("set-full").real_time().eventually(&["lost-write"]).elements(),
+    checker(&["counter"])
+        .applies(IfReadsAreFresh)
+        .fallback("pn-counter")
         .real_time()
-        .eventually(&["lost-write"])
-        .elements()
-        .places(&[place(Sets, &[]).when(|facts| !shrinks(facts))]),
-    checker(&["counter"]).applies(IfReadsAreFresh).real_time().places(&[place(Counters, &[])]),
+        .places(&[place(Counters, &[])]),
     checker(&["pn-counter"]).also(&["g-counter"]).real_time().eventually(&["impossible-sum"]),
     checker(&["convergence"])
         .real_time()
@@ -317,7 +322,8 @@ pub(super) const TABLE: &[Row] = &[
         .places(&[place(Sets, &[]), place(Counters, &[])]),
     checker(&["fencing"]).real_time().places(&[place(Locks, &["fencing-leases"])]),
     checker(&["fencing-leases"]).real_time().places(&[place(Locks, &[])]),
-    checker(&["exactly-once"]).real_time().eventually(&["lost"]),
+    checker(&["exactly-once"]).real_time().eventually(&["lost", "dirty-read"]),
+    checker(&["exactly-once-dirty-reads"]).relaxes("exactly-once").real_time().eventually(&["lost"]),
     checker(&["answered"]).real_time().final_reads(),
     checker(&["election"]).alone(),
     Row { only_counts: true, ..checker(&["stats"]) },
@@ -359,6 +365,7 @@ const fn row(
         implied_by: None,
         applies: IfImplied,
         fallback: None,
+        relaxes: None,
         needs_real_time: false,
         needs_final_reads: false,
         may_pass: &[],
@@ -412,6 +419,10 @@ impl Row {
 
     const fn fallback(self, checker: &'static str) -> Row {
         Row { fallback: Some(checker), ..self }
+    }
+
+    const fn relaxes(self, checker: &'static str) -> Row {
+        Row { relaxes: Some(checker), ..self }
     }
 
     const fn real_time(self) -> Row {
