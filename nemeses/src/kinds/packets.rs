@@ -16,7 +16,7 @@ use crate::entry::{Entry, Package, Setting, given_or};
 use crate::faults::{CORRUPT, Flow, PacketArgs, Profile, SwitchPackets};
 use crate::injection::Injection;
 use crate::nemesis::{Nemesis, Plan, Scene, joined, joined_with};
-use crate::nodes::{CHOICES, NodeChoice};
+use crate::nodes::{CHOICES, NodeChoice, others};
 use crate::presets::Presets;
 use crate::variants::{Aim, Variants};
 use crate::{network, words};
@@ -97,8 +97,8 @@ fn profile(text: &str) -> Result<Profile> {
 enum Between {
     /// Packets between these nodes and all others, in both directions.
     Around(NodeChoice),
-    /// Packets from `from` to `to`, or to all other nodes if `to` is `None`. `both` adds the reverse direction.
-    Two { from: NodeChoice, to: Option<NodeChoice>, both: bool },
+    /// Packets from `from` to `to`. One side may be `None`, for all other nodes. `both` adds the reverse direction.
+    Two { from: Option<NodeChoice>, to: Option<NodeChoice>, both: bool },
 }
 
 impl FromStr for Between {
@@ -110,19 +110,21 @@ impl FromStr for Between {
             (None, Some((from, to))) => (from, to, false),
             (None, None) => return Ok(Between::Around(text.parse()?)),
         };
-        let to = if to == "rest" { None } else { Some(to.parse()?) };
-        Ok(Between::Two { from: from.parse()?, to, both })
+        ensure!((from, to) != ("rest", "rest"), "`rest` is all nodes but those of the other side, so only one side can be `rest`");
+        let side = |text: &str| (text != "rest").then(|| text.parse()).transpose();
+        Ok(Between::Two { from: side(from)?, to: side(to)?, both })
     }
 }
 
 impl Between {
     /// Checks that the choice selects some packets in a cluster of `n` nodes.
     fn check(self, n: usize) -> Result<()> {
+        let checked = |side: Option<NodeChoice>| side.map(|side| side.checked(n)).transpose();
         let (from, to) = match self {
-            Between::Around(nodes) => (nodes.checked(n)?, None),
-            Between::Two { from, to, .. } => (from.checked(n)?, to.map(|to| to.checked(n)).transpose()?),
+            Between::Around(nodes) => (checked(Some(nodes))?, None),
+            Between::Two { from, to, .. } => (checked(from)?, checked(to)?),
         };
-        if let (NodeChoice::Nodes(from), Some(NodeChoice::Nodes(to))) = (from, to) {
+        if let (Some(NodeChoice::Nodes(from)), Some(NodeChoice::Nodes(to))) = (from, to) {
             let between = from.iter().any(|from| to.iter().any(|to| from != to));
             ensure!(between, "no packets travel from {} to {}", from.join("+"), to.join("+"));
         }
@@ -133,16 +135,17 @@ impl Between {
 /// The flows of a profile from some nodes to others, with a description.
 async fn directed(
     profile: Profile,
-    (from, to, both): (NodeChoice, Option<NodeChoice>, bool),
+    (from, to, both): (Option<NodeChoice>, Option<NodeChoice>, bool),
     on: &Scene<'_>,
     rng: &mut ChaCha8Rng,
 ) -> Result<(Flows, String)> {
     let (names, live, primaries) = (on.cluster.names(), on.faultable().await, on.primaries().await);
-    let (senders, _) = from.choose_live(&live, &names, &primaries, rng)?;
-    let receivers = match to {
-        Some(to) => to.choose_live(&live, &names, &primaries, rng)?.0,
-        None => names.into_iter().filter(|name| !senders.contains(name)).collect(),
+    let mut choose = |side: Option<NodeChoice>| {
+        side.map(|side| anyhow::Ok(side.choose_live(&live, &names, &primaries, rng)?.0)).transpose()
     };
+    let (senders, receivers) = (choose(from)?, choose(to)?);
+    let senders = senders.unwrap_or_else(|| others(receivers.as_deref().unwrap_or_default(), &names));
+    let receivers = receivers.unwrap_or_else(|| others(&senders, &names));
     let mut flows = Flows::new();
     for (from, to) in senders.iter().flat_map(|from| receivers.iter().map(move |to| (from, to))) {
         if from == to {
@@ -337,6 +340,7 @@ mod tests {
         for (text, expected, what) in [
             ("loss=5%@n1>n2+n3", vec!["n1>n2", "n1>n3"], "loss=5%, {n1}>{n2,n3}"),
             ("loss=5%@n1<>rest", vec!["n2>n1", "n3>n1", "n1>n2", "n1>n3"], "loss=5%, {n1}<>{n2,n3}"),
+            ("loss=5%@rest>n1", vec!["n2>n1", "n3>n1"], "loss=5%, {n2,n3}>{n1}"),
             ("loss=5%@n2>all", vec!["n2>n1", "n2>n3"], "loss=5%, {n2}>{n1,n2,n3}"),
         ] {
             build(Some(text), &setting).unwrap();
@@ -351,7 +355,7 @@ mod tests {
                 (expected.iter().map(|pair| pair.to_string()).collect(), what)
             );
         }
-        for text in ["loss=5%@n1>nobody", "loss=5%@n1>n9"] {
+        for text in ["loss=5%@n1>nobody", "loss=5%@n1>n9", "loss=5%@rest>n9", "loss=5%@rest>rest"] {
             assert!(build(Some(text), &setting).is_err(), "{text}");
         }
     }
