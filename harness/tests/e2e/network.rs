@@ -89,3 +89,44 @@ fn the_switch_is_only_for_local_nodes() {
         assert!(said.stderr.contains(why), "{said:#?}");
     }
 }
+
+/// n2 keeps one idle connection to n1, and never connects again. A node is ready once it has that connection.
+const IDLE: &str = r#"
+nodes = 2
+ready.run = ["test", "-e", "{folder}/{node}.connected"]
+client = { op-sets = ["echo"], argv = ["sed", "-u", 's/"f":"echo"/"type":"ok"/'] }
+[[process]]
+name = "idle"
+argv = ["python3", "-c", """
+import socket, time
+kept = socket.create_server(("", 7000)).accept() if "{node}" == "n1" else None
+while not kept:
+    try:
+        kept = socket.create_connection(("{first.ip}", 7000))
+    except OSError:
+        time.sleep(0.05)
+open("{folder}/{node}.connected", "w").close()
+time.sleep(3600)
+"""]
+"#;
+
+/// Regression: a partition that had reset a connection was not confirmed unless it also dropped a packet.
+#[test]
+fn a_reset_connection_confirms_a_partition_that_drops_no_packet() {
+    if !squall_testkit::has(&["python3"]) {
+        return;
+    }
+    let folder = Folder::new();
+    folder.write("idle.toml", IDLE);
+    let step = |at| format!("[[step]]\nat = '{at}'\nfor = '20ms'\nfault = 'partition:reset@n1'\n");
+    folder.write("resets.toml", step("200ms") + &step("1s"));
+    let run = |args: &str| {
+        ["n1", "n2"].iter().for_each(|node| drop(fs::remove_file(folder.path().join(format!("{node}.connected")))));
+        folder.squall_once(args)
+    };
+    let faults = || squall_checkers::history::faults(&folder.latest().faults(), 0);
+    let args = "test -t idle.toml -w echo --schedule resets.toml --time-limit 2s";
+    folder.repeated(args, |_| faults().len() == 2, run);
+    // The second partition finds no connection.
+    assert_eq!(Vec::from_iter(faults().iter().map(|fault| fault.confirmed)), [true, false], "{:#?}", faults());
+}

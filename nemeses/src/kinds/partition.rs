@@ -67,11 +67,13 @@ fn shape_and_how(text: &str) -> Result<(Option<Shape>, CutOptions)> {
 /// an object. The default is a random shape. Traffic from clients and the controller is never cut.
 ///
 /// The fault is confirmed if every direction was cut both at injection and at healing, and at least one dropped
-/// packets. An idle direction has nothing to drop, but would not have let anything pass.
+/// packets or had a connection reset. An idle direction has nothing to drop, but would not have let anything pass.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Partition {
     /// Whether rules may exist on the nodes, and not only on the switch.
     on_nodes: bool,
+    /// The number of open connections that the current injection has reset.
+    connections_reset: u64,
 }
 
 /// The arguments in the plan of a partition.
@@ -140,6 +142,25 @@ impl Nemesis for Partition {
     }
 
     async fn inject(&mut self, plan: &Plan, on: &Scene<'_>) -> Result<Receipt> {
+        let receipt = self.cut_off(plan, on).await?;
+        self.connections_reset = receipt.measured.get("connections_reset").and_then(Value::as_u64).unwrap_or(0);
+        Ok(receipt)
+    }
+
+    async fn heal(&mut self, on: &Scene<'_>) -> Result<Receipt> {
+        let reset = std::mem::take(&mut self.connections_reset);
+        let mut receipt = self.restore(on).await?;
+        // A reset connection is an effect, even if its ends send nothing more until the partition heals.
+        if !receipt.confirmed && reset > 0 && receipt.measured.contains_key("dropped") && !receipt.measured.contains_key(LOST) {
+            receipt.confirmed = true;
+            receipt.evidence += &format!(", {} reset", count(reset, "connection"));
+        }
+        Ok(receipt)
+    }
+}
+
+impl Partition {
+    async fn cut_off(&mut self, plan: &Plan, on: &Scene<'_>) -> Result<Receipt> {
         let Planned { grudge, how } = Planned::deserialize(&plan.args)?;
         let pairs = addresses(&grudge, on.cluster)?;
         ensure!(!pairs.is_empty(), "the grudge cuts nothing");
@@ -170,7 +191,7 @@ impl Nemesis for Partition {
         Ok(receipt.with("directions", directions).with("connections_reset", reset))
     }
 
-    async fn heal(&mut self, on: &Scene<'_>) -> Result<Receipt> {
+    async fn restore(&mut self, on: &Scene<'_>) -> Result<Receipt> {
         let switch = on.cluster.switch.as_ref();
         if let Some(switch) = switch.filter(|_| !self.on_nodes) {
             return switch.heal("cut").await;
