@@ -40,6 +40,39 @@ fn an_image_comes_from_an_oci_layout_or_a_compressed_archive() {
     );
 }
 
+/// Regression: a damaged layer was unpacked, and then served from the cache for the intact image too.
+#[test]
+fn a_damaged_part_of_an_image_is_refused_and_never_cached() {
+    let images = reporter();
+    const PARTS: &str = r#"rm -rf bad; cp -r sh.image bad; cd bad
+        layer=$(ls -S blobs/sha256/* | head -1)
+        config=$(grep -l diff_ids blobs/sha256/* | grep -v $layer)
+        manifest=blobs/sha256/$(grep -o '[0-9a-f]\{64\}' index.json)
+        flip() { printf X | dd of=$1 bs=1 seek=100000 conv=notrunc; }"#;
+    for (damage, error) in [
+        ("rm manifest.json; : > $layer", "is damaged: its digest is"),
+        ("rm manifest.json; echo >> $config", "is damaged: its digest is"),
+        ("rm manifest.json; echo >> $manifest", "is damaged: its digest is"),
+        (r#"rm manifest.json; sed -i 's/"digest"/"size":1,&/' index.json"#, "bytes instead of 1"),
+        ("echo >> $config", "is damaged: its digest is"),
+        ("flip $layer", "is damaged: its digest is"),
+        // In an older Docker archive, only the configuration has the digest of a layer.
+        (r#"mv $layer layer.tar; sed -i "s|$layer|layer.tar|" manifest.json; flip layer.tar"#, "its content has"),
+        (r#"sed -i "s|\"$layer\"||" manifest.json"#, "lists 1 layers, and its manifest 0"),
+    ] {
+        images.shell(&format!("{PARTS}\n{damage}\ntar -cf ../bad.tar ."));
+        for reference in ["./bad", "./bad.tar"] {
+            let said = test(&images, reference).code(254);
+            assert!(said.stderr.contains(error), "{damage}: {said:#?}");
+        }
+    }
+    // An entry as earlier versions named it, with none of the image's files.
+    let cache = images.scratch().join("squall/images");
+    let old = format!("old={}/$(basename $config); mkdir -p $old/root; cp $config $old/config.json", cache.display());
+    images.shell(&format!("{PARTS}\n{old}"));
+    assert_runs(&images, "./sh.tar");
+}
+
 fn comes_from_the_store_of(engine: &str) {
     let (images, name) = (reporter(), format!("squall-test-{engine}-{}", std::process::id()));
     assert!(test(&images, &name).code(3).stderr.contains(&format!("docker pull {name}")));

@@ -6,11 +6,10 @@ use std::io::{self, BufRead as _, BufReader, Read, Seek as _, SeekFrom};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, bail, ensure};
-use ring::digest::{Context, SHA256};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use squall_history::text::hex;
 
+use super::digests::Hashing;
 use super::{ARCHITECTURE, paths};
 
 const GZIP: &[u8] = &[0x1f, 0x8b];
@@ -18,6 +17,9 @@ const ZSTD: &[u8] = &[0x28, 0xb5, 0x2f, 0xfd];
 
 /// The maximum nesting depth of indexes above a manifest.
 const NESTING_MAX: usize = 4;
+
+/// The maximum size of an index, a manifest or a configuration.
+const DOCUMENT_MAX: usize = 16 << 20;
 
 pub(super) enum Archive {
     Folder(PathBuf),
@@ -31,13 +33,31 @@ pub(super) enum Archive {
 /// the image's tag is used. Returns the digest by which the part was requested, if any.
 pub type Download = Box<dyn Fn(&str, Option<&str>, &mut File) -> Result<Option<String>> + Send>;
 
-/// The names of an image's files in its archive.
+/// The files of an image in its archive.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub(super) struct Manifest {
-    pub(super) config: String,
+    pub(super) config: Part,
     /// The lowest layer is first.
-    pub(super) layers: Vec<String>,
+    pub(super) layers: Vec<Part>,
+}
+
+/// A file in an archive, with the digest and the size that it must have, as far as they are known.
+#[derive(Deserialize)]
+#[serde(from = "String")]
+pub(super) struct Part {
+    pub(super) name: String,
+    digest: Option<String>,
+    size: Option<u64>,
+}
+
+/// A Docker archive lists only names. Those of blobs and of configurations contain the file's digest.
+impl From<String> for Part {
+    fn from(name: String) -> Part {
+        let hex = name.strip_prefix("blobs/sha256/").or(name.strip_prefix("sha256:")).or(name.strip_suffix(".json"));
+        let hex = hex.filter(|hex| hex.len() == 64 && hex.bytes().all(|digit| digit.is_ascii_hexdigit()));
+        Part { digest: hex.map(|hex| format!("sha256:{hex}")), size: None, name }
+    }
 }
 
 /// An OCI index or an OCI manifest.
@@ -52,6 +72,7 @@ struct OciDocument {
 #[derive(Deserialize)]
 struct Descriptor {
     digest: String,
+    size: Option<u64>,
     platform: Option<Platform>,
 }
 
@@ -61,8 +82,9 @@ struct Platform {
 }
 
 impl Descriptor {
-    fn file(&self, folder: &str) -> String {
-        format!("{folder}/{}", self.digest.replace(':', "/"))
+    fn part(&self, folder: &str) -> Part {
+        let name = format!("{folder}/{}", self.digest.replace(':', "/"));
+        Part { name, digest: Some(self.digest.clone()), size: self.size }
     }
 }
 
@@ -85,73 +107,85 @@ impl Archive {
         Ok(Archive::Tar(path, members))
     }
 
-    /// The decompressed content of a member.
-    pub(super) fn reader(&self, name: &str) -> Result<Box<dyn Read>> {
+    /// A file that contains a member, with the member's offset and size.
+    fn locate(&self, name: &str) -> Result<(File, u64, u64)> {
         let missing = || format!("the archive has no {name}");
         Ok(match self {
             Archive::Folder(folder) => {
-                decompressed(File::open(paths::resolve(folder, name.as_ref())?).with_context(missing)?)?
+                (File::open(paths::resolve(folder, name.as_ref())?).with_context(missing)?, 0, u64::MAX)
             }
             Archive::Tar(path, members) => {
                 let &(offset, size) = members.get(&paths::normalized(name.as_ref())).with_context(missing)?;
-                let mut file = File::open(path)?;
-                file.seek(SeekFrom::Start(offset))?;
-                decompressed(file.take(size))?
+                (File::open(path)?, offset, size)
             }
-            Archive::Registry(download, folder) => decompressed(downloaded(download, name, folder)?)?,
+            Archive::Registry(download, folder) => (downloaded(download, name, folder)?, 0, u64::MAX),
         })
     }
 
-    pub(super) fn read(&self, name: &str) -> Result<Vec<u8>> {
+    /// Checks the digest and the size of a part, and returns its decompressed content.
+    pub(super) fn reader(&self, part: &Part) -> Result<Box<dyn Read>> {
+        let (mut file, offset, length) = self.locate(&part.name)?;
+        if let Some(wanted) = &part.digest {
+            file.seek(SeekFrom::Start(offset))?;
+            let (digest, size) = Hashing::like(wanted, (&file).take(length))?.finish()?;
+            let how = if matches!(self, Archive::Registry(..)) { "arrived" } else { "is" };
+            if let Some(stated) = part.size {
+                ensure!(size == stated, "{} {how} damaged: it has {size} bytes instead of {stated}", part.name);
+            }
+            ensure!(digest == *wanted, "{} {how} damaged: its digest is {digest}", part.name);
+        }
+        file.seek(SeekFrom::Start(offset))?;
+        Ok(decompressed(file.take(length))?)
+    }
+
+    pub(super) fn read(&self, part: &Part) -> Result<Vec<u8>> {
         let mut bytes = Vec::new();
-        self.reader(name)?.read_to_end(&mut bytes)?;
+        self.reader(part)?.take(DOCUMENT_MAX as u64 + 1).read_to_end(&mut bytes)?;
+        ensure!(bytes.len() <= DOCUMENT_MAX, "{} is larger than {} MiB", part.name, DOCUMENT_MAX >> 20);
         Ok(bytes)
     }
 
-    fn json<T: DeserializeOwned>(&self, name: &str) -> Result<T> {
-        serde_json::from_slice(&self.read(name)?).with_context(|| format!("reading {name}"))
+    fn json<T: DeserializeOwned>(&self, part: &Part) -> Result<T> {
+        serde_json::from_slice(&self.read(part)?).with_context(|| format!("reading {}", part.name))
     }
 
     pub(super) fn manifest(&self) -> Result<Manifest> {
+        let named = |name: &str| Part::from(name.to_owned());
         let (top, manifests) = match self {
             Archive::Registry(..) => ("manifests", "manifests"),
-            _ if self.reader("manifest.json").is_ok() => return only(self.json("manifest.json")?),
-            _ if self.reader("index.json").is_ok() => ("index.json", "blobs"),
+            _ if self.locate("manifest.json").is_ok() => return only(self.json(&named("manifest.json"))?),
+            _ if self.locate("index.json").is_ok() => ("index.json", "blobs"),
             _ => {
                 bail!(
                     "it has neither manifest.json nor index.json: it is truncated, or not from `docker save`"
                 )
             }
         };
-        let mut document: OciDocument = self.json(top)?;
+        let mut document: OciDocument = self.json(&named(top))?;
         for _ in 0..NESTING_MAX {
             if let Some(config) = document.config {
-                let layers = document.layers.iter().map(|layer| layer.file("blobs")).collect();
-                return Ok(Manifest { config: config.file("blobs"), layers });
+                let layers = document.layers.iter().map(|layer| layer.part("blobs")).collect();
+                return Ok(Manifest { config: config.part("blobs"), layers });
             }
             document
                 .manifests
                 .retain(|it| it.platform.as_ref().is_none_or(|it| it.architecture == ARCHITECTURE));
-            document = self.json(&only(document.manifests)?.file(manifests))?;
+            document = self.json(&only(document.manifests)?.part(manifests))?;
         }
         bail!("its index leads to no image")
     }
 }
 
-/// Downloads a file with a name such as `blobs/sha256/…`, and checks its digest.
+/// Downloads a file with a name such as `blobs/sha256/…`, or the image's top manifest, whose name is `manifests`.
 fn downloaded(download: &Download, name: &str, folder: &Path) -> Result<File> {
     let (kind, digest) =
         name.split_once('/').map_or((name, None), |(kind, it)| (kind, Some(it.replace('/', ":"))));
     let path = folder.join("download");
     paths::remove(&path)?;
-    if let Some(wanted) = download(kind, digest.as_deref(), &mut File::create(&path)?)? {
-        let (mut file, mut hash) = (BufReader::new(File::open(&path)?), Context::new(&SHA256));
-        while let bytes @ [_, ..] = file.fill_buf()? {
-            hash.update(bytes);
-            let length = bytes.len();
-            file.consume(length);
-        }
-        ensure!(wanted == format!("sha256:{}", hex(hash.finish())), "{wanted} arrived damaged");
+    let requested = download(kind, digest.as_deref(), &mut File::create(&path)?)?;
+    // The top manifest has no descriptor, but the image's name may contain its digest.
+    if let Some(wanted) = requested.filter(|_| digest.is_none()) {
+        ensure!(Hashing::like(&wanted, File::open(&path)?)?.finish()?.0 == wanted, "{wanted} arrived damaged");
     }
     Ok(File::open(path)?)
 }

@@ -11,7 +11,8 @@ use ring::digest::{SHA256, digest};
 use serde::Deserialize;
 use squall_history::text::hex;
 
-use super::archive::{Archive, Download};
+use super::archive::{Archive, Download, Part};
+use super::digests::Hashing;
 use super::engine::Engine;
 use super::{ARCHITECTURE, layers, paths};
 use crate::procfs::Process;
@@ -50,6 +51,14 @@ struct ConfigFile {
     architecture: String,
     #[serde(default)]
     config: Option<Config>,
+    #[serde(default)]
+    rootfs: Option<RootFs>,
+}
+
+#[derive(Deserialize)]
+struct RootFs {
+    /// The digest of each layer after decompression.
+    diff_ids: Option<Vec<String>>,
 }
 
 impl Image {
@@ -116,6 +125,11 @@ impl Cache {
         Ok(path)
     }
 
+    /// The path of an entry. Earlier versions did not check what they cached, and their entries lack the prefix.
+    fn entry(&self, name: &str) -> PathBuf {
+        self.folder.join(format!("checked-{name}"))
+    }
+
     fn unpack_file(&self, path: &Path) -> Result<PathBuf> {
         let scratch = self.scratch("unpacking")?;
         self.unpack(&Archive::open(path, &scratch)?, &scratch)
@@ -125,12 +139,23 @@ impl Cache {
     fn unpack(&self, archive: &Archive, scratch: &Path) -> Result<PathBuf> {
         let manifest = archive.manifest()?;
         let config = archive.read(&manifest.config)?;
-        let place = self.folder.join(hex(digest(&SHA256, &config)));
+        let file: ConfigFile = serde_json::from_slice(&config).context("reading the image's configuration")?;
+        let (mut identity, mut diff_ids) = (config.clone(), file.rootfs.and_then(|it| it.diff_ids).unwrap_or_default());
+        // A configuration identifies the whole image only if it lists the layers.
+        if diff_ids.is_empty() {
+            for layer in &manifest.layers {
+                diff_ids.push(Hashing::like("sha256", archive.reader(layer)?)?.finish()?.0);
+            }
+            identity.extend(diff_ids.concat().bytes());
+        }
+        let (found, wanted) = (manifest.layers.len(), diff_ids.len());
+        ensure!(found == wanted, "it is damaged: its configuration lists {wanted} layers, and its manifest {found}");
+        let place = self.entry(&hex(digest(&SHA256, &identity)));
         if !place.exists() {
             let root = scratch.join("image/root");
             fs::create_dir_all(&root)?;
-            for layer in &manifest.layers {
-                layers::apply(archive.reader(layer)?, &root).with_context(|| format!("unpacking {layer}"))?;
+            for (layer, diff_id) in manifest.layers.iter().zip(&diff_ids) {
+                apply_checked(archive, layer, diff_id, &root)?;
             }
             fs::write(scratch.join("image/config.json"), config)?;
             fs::rename(scratch.join("image"), &place)?;
@@ -149,7 +174,7 @@ impl Cache {
             format!("run `docker pull {name}`, or name an archive of `docker save` or `podman save`");
         let unavailable = |error: anyhow::Error| Unavailable::new(format!("{error:#}"), &remedy);
         let registry = registry.ok_or_else(|| unavailable(missing))?;
-        let link = self.folder.join(format!("pulled-{}", hex(digest(&SHA256, name.as_bytes()))));
+        let link = self.entry(&format!("pulled-{}", hex(digest(&SHA256, name.as_bytes()))));
         if !link.exists() {
             eprintln!("pulling  {name}");
             let scratch = self.scratch("pulling")?;
@@ -163,7 +188,7 @@ impl Cache {
 
     /// Exports an image from the store of Docker or Podman, and unpacks it unless it is already cached.
     fn save(&self, engine: Engine, id: &str) -> Result<PathBuf> {
-        let place = self.folder.join(id);
+        let place = self.entry(id);
         if place.exists() {
             return Ok(place);
         }
@@ -179,6 +204,16 @@ impl Cache {
         paths::remove(&scratch)?;
         Ok(unpacked)
     }
+}
+
+/// Unpacks a layer onto `root`. After an error, `root` must not be used.
+fn apply_checked(archive: &Archive, layer: &Part, diff_id: &str, root: &Path) -> Result<()> {
+    let mut content = Hashing::like(diff_id, archive.reader(layer)?)?;
+    let applied = layers::apply(&mut content, root);
+    // Damage is reported first, because it would explain any error of the unpacking.
+    let (found, _) = content.finish().with_context(|| format!("{} is damaged", layer.name))?;
+    ensure!(found == diff_id, "{} is damaged: its content has the digest {found} instead of {diff_id}", layer.name);
+    applied.with_context(|| format!("unpacking {}", layer.name))
 }
 
 /// The uid of the user who started squall. Without root, squall's own uid is 0 inside a user namespace.

@@ -1,6 +1,7 @@
 //! Containers: images, the processes that run in them on a local node, and the containers of Docker or Podman.
 
 mod archive;
+mod digests;
 mod engine;
 mod image;
 mod layers;
