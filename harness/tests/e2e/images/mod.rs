@@ -1,6 +1,7 @@
 //! Images as nodes, and compose files. The images are made of this machine's programs.
 
 pub(crate) mod builder;
+mod limits;
 mod sources;
 mod stacks;
 

@@ -2,6 +2,7 @@
 //! start order.
 
 pub(super) mod compose;
+mod limits;
 mod registry;
 mod service;
 pub(super) mod stack;

@@ -4,9 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Context as _, Result, bail, ensure};
 use serde_json::{Map, Value};
 use yaml_rust2::{Yaml, YamlLoader};
+
+use super::limits::{self, DEPTH_MAX, TEXT_MAX};
 
 const BYTE_ORDER_MARK: char = '\u{feff}';
 
@@ -17,6 +19,8 @@ pub(super) struct Variables {
     pub(super) unset: BTreeSet<String>,
     /// The names that were used with a value.
     pub(super) used: BTreeSet<String>,
+    /// The number of bytes that variables have been replaced with.
+    inserted: usize,
 }
 
 impl Variables {
@@ -66,15 +70,21 @@ impl Variables {
 
     /// Replaces `$NAME`, `${NAME}`, `${NAME:-default}`, `${NAME:?error}`, `${NAME:+other}` and `$$`.
     fn fill(&mut self, text: &str) -> Result<String> {
+        self.fill_within(text, 0)
+    }
+
+    /// Like `fill`, for a text inside `depth` other expressions.
+    fn fill_within(&mut self, text: &str, depth: usize) -> Result<String> {
+        ensure!(depth <= DEPTH_MAX, "variables are nested more than {DEPTH_MAX} levels deep");
         let (mut filled, mut rest) = (String::new(), text);
         while let Some((before, after)) = rest.split_once('$') {
             filled.push_str(before);
             let length = if let Some(inner) = after.strip_prefix('{') {
                 let end = closing_brace(inner).with_context(|| format!("${{ is not closed in {text:?}"))?;
-                filled.push_str(&self.expression(&inner[..end])?);
+                filled.push_str(&self.expression(&inner[..end], depth)?);
                 end + 2
             } else if let length @ 1.. = name_length(after) {
-                filled.push_str(&self.expression(&after[..length])?);
+                filled.push_str(&self.expression(&after[..length], depth)?);
                 length
             } else {
                 filled.push('$');
@@ -85,14 +95,16 @@ impl Variables {
         Ok(filled + rest)
     }
 
-    fn expression(&mut self, text: &str) -> Result<String> {
+    fn expression(&mut self, text: &str, depth: usize) -> Result<String> {
         let (name, rule) = text.split_at(name_length(text));
         self.used.extend(self.values.contains_key(name).then(|| name.to_owned()));
         let value =
             self.values.get(name).filter(|value| !(rule.starts_with(':') && value.is_empty())).cloned();
+        self.inserted += value.as_ref().map_or(0, String::len);
+        ensure!(self.inserted <= TEXT_MAX, "variables expand to more than {} MiB, at {name}", TEXT_MAX >> 20);
         match (rule.strip_prefix(':').unwrap_or(rule).split_at_checked(1), value) {
             (Some(("-" | "?", _)), Some(value)) => Ok(value),
-            (Some(("-", other)), None) | (Some(("+", other)), Some(_)) => self.fill(other),
+            (Some(("-", other)), None) | (Some(("+", other)), Some(_)) => self.fill_within(other, depth + 1),
             (Some(("+", _)), None) => Ok(String::new()),
             (Some(("?", error)), None) => bail!("the variable {name} is not set: {error}"),
             (_, value) if rule.is_empty() && !name.is_empty() => {
@@ -146,7 +158,9 @@ fn closing_brace(text: &str) -> Option<usize> {
 
 /// The document, and the names of its services in the order of the file.
 pub(super) fn parse(text: &str, variables: &mut Variables) -> Result<(Map<String, Value>, Vec<String>)> {
-    let documents = YamlLoader::load_from_str(text.trim_start_matches(BYTE_ORDER_MARK))?;
+    let text = text.trim_start_matches(BYTE_ORDER_MARK);
+    limits::check(text)?;
+    let documents = YamlLoader::load_from_str(text)?;
     let [document] = documents.as_slice() else { bail!("a compose file has one YAML document") };
     let Value::Object(file) = variables.convert(document)? else { bail!("it has no `services`") };
     let written = document["services"].as_hash().into_iter().flat_map(|services| services.keys());
@@ -188,6 +202,18 @@ mod tests {
         fs::write(&file, "\u{feff}# no\nexport B=$A # why\nC='$A #' # it's\nD=\"$B\\n\"\nA\nE=\n").unwrap();
         let read = variables().read_file(file.path()).unwrap();
         assert_eq!(Vec::from_iter(read.values()), ["a", "a", "$A #", "a\n", ""]);
+    }
+
+    /// Regression: nested defaults overflowed the stack, and variables that double each other took all memory.
+    #[test]
+    fn variables_have_a_limited_depth_and_size() {
+        let nested = |depth| variables().fill(&format!("{}x{}", "${NO:-".repeat(depth), "}".repeat(depth)));
+        assert_eq!(nested(DEPTH_MAX).unwrap(), "x");
+        assert!(nested(50_000).unwrap_err().to_string().contains("more than 64 levels"));
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let doubling = String::from_iter((0..60).map(|at| format!("V{}=$V{at}$V{at}\n", at + 1)));
+        fs::write(&file, format!("V0=x\n{doubling}")).unwrap();
+        assert!(variables().read_file(file.path()).unwrap_err().to_string().contains("more than 16 MiB"));
     }
 
     #[test]
