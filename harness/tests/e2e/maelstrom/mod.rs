@@ -1,6 +1,7 @@
 //! Nodes that speak Maelstrom's protocol, in Python and JavaScript: correct ones pass, and each mistake is found.
 
 mod command_lines;
+mod one_way;
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;

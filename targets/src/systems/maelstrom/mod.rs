@@ -3,6 +3,7 @@
 
 mod attendant;
 mod client;
+mod datagrams;
 mod last_lines;
 mod latency;
 mod loss;

@@ -12,6 +12,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, anyhow, bail};
 use nix::sys::signal::{Signal, raise};
 use serde_json::json;
+use squall_node::supervision;
 use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncWrite, AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::process::{Child, Command};
@@ -19,6 +20,7 @@ use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep_until, timeout};
 
+use super::datagrams::{self, Arrivals, Backlog};
 use super::last_lines::LastLines;
 use super::latency::Latency;
 use super::loss::Loss;
@@ -32,6 +34,9 @@ const EXIT_GRACE: Duration = Duration::from_millis(200);
 
 /// A busy relay writes its record of messages after this many events.
 const EVENTS_PER_WRITE: u64 = 64;
+
+/// The connection number of lines that arrive as datagrams.
+const NO_CONNECTION: usize = usize::MAX;
 
 /// A node of a cluster that speaks Maelstrom's protocol.
 #[derive(Clone, Debug)]
@@ -83,8 +88,18 @@ impl MaelstromNode {
         let ip: IpAddr = self.cluster.first().map_or(Ipv4Addr::UNSPECIFIED.into(), |(_, ip)| any(ip));
         let listener =
             TcpListener::bind((ip, PORT)).await.with_context(|| format!("waiting on port {PORT}"))?;
+        // The faults of a deterministic run do not act on UDP, so datagrams would pass through every partition.
+        let socket = match supervision::is_active() {
+            true => None,
+            false => Some(datagrams::bind((ip, PORT).into()).await.with_context(|| format!("waiting on UDP port {PORT}"))?),
+        };
+        let arrivals = Arrivals::new();
         let mut program = self.start()?;
         let (events, mut told) = unbounded_channel();
+        if let Some(socket) = socket.clone() {
+            let events = events.clone();
+            tokio::spawn(datagrams::receive(socket, move |line| drop(events.send(Event::ConnectionLine(NO_CONNECTION, line)))));
+        }
         let input = write_to(program.stdin.take().context("the program has no standard input")?);
         let output = program.stdout.take().context("the program has no standard output")?;
         let errors = program.stderr.take().context("the program has no standard error")?;
@@ -93,7 +108,8 @@ impl MaelstromNode {
         tokio::spawn(watch(program, output, events));
         let peers = self.cluster.iter().filter(|(name, _)| *name != self.id).map(|(name, ip)| {
             let (lines, queue) = unbounded_channel();
-            tokio::spawn(peer::send_all((*ip, PORT).into(), queue));
+            let to = (*ip, PORT).into();
+            tokio::spawn(peer::send_all(to, queue, socket.clone().map(|socket| Backlog::new(socket, to))));
             (name.clone(), lines)
         });
         let mut relay = Relay {
@@ -101,6 +117,7 @@ impl MaelstromNode {
             nodes: self.cluster.iter().map(|(name, _)| name.clone()).collect(),
             id: self.id,
             input,
+            arrivals,
             connections: HashMap::new(),
             routes: HashMap::new(),
             open: false,
@@ -177,6 +194,7 @@ struct Relay {
     peers: BTreeMap<String, UnboundedSender<String>>,
     /// The program's standard input.
     input: UnboundedSender<String>,
+    arrivals: Arrivals,
     /// The send queue of each connection, by connection number.
     connections: HashMap<usize, UnboundedSender<String>>,
     /// The connections of clients and services, by their names.
@@ -196,6 +214,7 @@ struct Relay {
 impl Relay {
     /// Handles a line from the network.
     fn hear(&mut self, connection: usize, line: &str) {
+        let Some(line) = self.arrivals.admit(line) else { return };
         let (line, number) = split_number(line);
         let envelope: Envelope = match serde_json::from_str(line) {
             Ok(envelope) => envelope,
