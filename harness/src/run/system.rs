@@ -95,6 +95,7 @@ pub(crate) fn system(squall: &Squall, spec: &TestSpec) -> Result<System> {
     let options = target_options(&spec, &environment)?;
     let (name, target) = squall.make_target(&spec.target, &options).map_err(BadArgument::of)?;
     let (environment, target) = environment.with_target(target, &mut spec.environment)?;
+    target.set_op_timeout(spec.op_timeout);
     Ok(System { name, target, environment, options, spec })
 }
 

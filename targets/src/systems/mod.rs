@@ -14,6 +14,7 @@ mod misspelt;
 pub mod refkv;
 pub mod running;
 mod stream;
+mod timeouts;
 mod tls;
 
 /// Formats an IP address for use in `host:port`, with brackets for IPv6.

@@ -5,6 +5,7 @@ mod limits;
 mod long_files;
 mod long_runs;
 mod outcomes;
+mod patience;
 mod proxy;
 mod set_up;
 

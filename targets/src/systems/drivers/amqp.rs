@@ -13,6 +13,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use super::Purpose;
 use super::connecting::{Connecting, Protocol};
 use crate::systems::attempts;
+use crate::systems::timeouts::Timeouts;
 use crate::systems::login::Login;
 use crate::systems::stream::Stream;
 
@@ -219,6 +220,10 @@ impl RabbitMq {
 #[async_trait]
 impl Protocol for RabbitMq {
     type Connection = Connection;
+
+    fn timeouts(&self) -> Timeouts {
+        self.purpose.timeouts
+    }
 
     async fn connect(&self, node: &Node) -> Result<Connection> {
         Connection::open(self.purpose.connect(node, PORT).await?, &self.purpose.login).await

@@ -8,11 +8,14 @@ use async_trait::async_trait;
 use squall_workloads::{Client, Completion, Node, Op};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use super::TIMEOUT;
 use crate::systems::attempts::{Failure, SET_UP_MAX, repeat};
+use crate::systems::timeouts::Timeouts;
 
 /// The delay between connection attempts.
 const RETRY: Duration = Duration::from_millis(100);
+
+/// How long a server may refuse connections or logins before a run begins.
+const REFUSED_MAX: Duration = Duration::from_secs(4);
 
 /// The error of a cas whose key changed after the value was compared. The key's value at that moment is unknown.
 pub(super) const CHANGED: &str = "the key was changed meanwhile";
@@ -21,6 +24,8 @@ pub(super) const CHANGED: &str = "the key was changed meanwhile";
 #[async_trait]
 pub(in crate::systems) trait Protocol: Send + Sync + 'static {
     type Connection: Send + Sync;
+
+    fn timeouts(&self) -> Timeouts;
 
     /// Opens a fresh connection.
     async fn connect(&self, node: &Node) -> Result<Self::Connection>;
@@ -95,24 +100,27 @@ impl<P: Protocol> Client for Connecting<P> {
 
     async fn setup(&mut self) -> Result<()> {
         let (protocol, node) = (&*self.protocol, self.node.as_ref().context("the client is not open")?);
+        let limit = protocol.timeouts().answer;
         let attempt = || async {
-            let connected = timeout(TIMEOUT, protocol.connect(node)).await;
+            let connected = timeout(limit, protocol.connect(node)).await;
             let connected =
-                connected.map_err(|_| Failure::NotYet(anyhow!("connect timeout"), 3 * TIMEOUT))?;
-            let mut connection = connected.map_err(|error| Failure::NotYet(error, TIMEOUT))?;
+                connected.map_err(|_| Failure::NotYet(anyhow!("connect timeout"), 3 * limit))?;
+            let mut connection = connected.map_err(|error| Failure::NotYet(error, REFUSED_MAX))?;
             protocol.set_up(&mut connection).await.map(|()| connection)
         };
         self.connection = Some(repeat(SET_UP_MAX, protocol.has_idempotent_set_up(), attempt).await?);
         Ok(())
     }
 
-    /// Retries connecting until `TIMEOUT`, because a system may accept connections a moment before it serves them.
+    /// Retries connecting for a while, because a system may accept connections a moment before it serves them.
     async fn ready(&mut self) -> Result<()> {
-        let deadline = Instant::now() + TIMEOUT;
+        let began = Instant::now();
+        let deadline = began + self.protocol.timeouts().answer;
         let mut last = None;
         loop {
             match timeout_at(deadline, self.connection()).await {
                 Ok(Ok(_)) => return Ok(()),
+                Ok(Err(error)) if began.elapsed() > REFUSED_MAX => return Err(error),
                 Ok(Err(error)) => last = Some(error),
                 // The error of the previous attempt is more informative than a timeout.
                 Err(_) => return Err(last.unwrap_or_else(|| anyhow!("connect timeout"))),
@@ -123,7 +131,7 @@ impl<P: Protocol> Client for Connecting<P> {
 
     async fn invoke(&mut self, op: &Op) -> Result<Completion> {
         self.lost_node = true;
-        let (deadline, protocol) = (Instant::now() + TIMEOUT, self.protocol.clone());
+        let (deadline, protocol) = (Instant::now() + self.protocol.timeouts().answer, self.protocol.clone());
         let connection = match timeout_at(deadline, self.connection()).await {
             Ok(Ok(connection)) => connection,
             Ok(Err(error)) => return Ok(Completion::fail(format!("connect: {error:#}"))),

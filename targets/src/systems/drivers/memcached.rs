@@ -13,6 +13,7 @@ use tokio::time::sleep;
 use super::Purpose;
 use super::connecting::{CHANGED, Connecting, Protocol};
 use crate::systems::stream::Stream;
+use crate::systems::timeouts::Timeouts;
 
 pub(super) const PORT: u16 = 11211;
 pub(super) const OP_SETS: &[&str] = &["register", "register-delete", "counter", "unique-ids", "monotonic"];
@@ -89,6 +90,10 @@ fn listed(line: &str) -> Option<String> {
 #[async_trait]
 impl Protocol for Memcached {
     type Connection = Connection;
+
+    fn timeouts(&self) -> Timeouts {
+        self.0.timeouts
+    }
 
     async fn connect(&self, node: &Node) -> Result<Connection> {
         let mut connection = Connection(BufReader::new(self.0.connect(node, PORT).await?));

@@ -28,10 +28,7 @@ use squall_workloads::{Client, Node};
 use super::endpoints::Endpoints;
 use super::login::Login;
 use super::stream::{self, Stream};
-
-/// A client's timeout. It is below the run's 5 s operation timeout, so that the client can record a read without a
-/// response as `fail`.
-const TIMEOUT: std::time::Duration = std::time::Duration::from_secs(4);
+use super::timeouts::Timeouts;
 
 /// The configuration from which a client is built.
 #[derive(Clone, Debug, Default)]
@@ -46,6 +43,7 @@ pub(super) struct Purpose {
     pub(super) endpoints: Endpoints,
     /// The credentials and TLS settings.
     pub(super) login: Login,
+    pub(super) timeouts: Timeouts,
     /// The requests or statements that the target file declares.
     pub(super) declared: Arc<declared::Declared>,
 }

@@ -10,8 +10,9 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::time::timeout;
 
 use super::connecting::{Connecting, Protocol};
-use super::{Purpose, TIMEOUT};
+use super::Purpose;
 use crate::systems::attempts;
+use crate::systems::timeouts::Timeouts;
 use crate::systems::stream::Stream;
 
 pub(super) const PORT: u16 = 1883;
@@ -142,6 +143,10 @@ impl Message {
 impl Protocol for Mqtt {
     type Connection = Connection;
 
+    fn timeouts(&self) -> Timeouts {
+        self.0.timeouts
+    }
+
     async fn connect(&self, node: &Node) -> Result<Connection> {
         static OPENED: AtomicU64 = AtomicU64::new(0);
         let mut connection = Connection(BufReader::new(self.0.connect(node, PORT).await?));
@@ -171,7 +176,7 @@ impl Protocol for Mqtt {
     async fn set_up(&self, connection: &mut Connection) -> Result<(), attempts::Failure> {
         let topic = self.0.key("probe");
         connection.retain(&topic, b"1").await?;
-        let found = timeout(TIMEOUT, connection.retained(&topic, &topic)).await.unwrap_or(Ok(Vec::new()))?;
+        let found = timeout(Timeouts::default().answer, connection.retained(&topic, &topic)).await.unwrap_or(Ok(Vec::new()))?;
         found.first().context(
             "the broker did not return a retained message: it must retain messages, and let this user publish and \
              subscribe below squall/",

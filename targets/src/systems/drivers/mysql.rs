@@ -13,6 +13,7 @@ use super::connecting::{Connecting, Protocol};
 use super::scram;
 use super::sql::{self, Answer, Failure, Session};
 use crate::systems::attempts;
+use crate::systems::timeouts::Timeouts;
 use crate::systems::login::Login;
 use crate::systems::stream::{self, Stream};
 use crate::systems::tls::rsa;
@@ -270,6 +271,10 @@ impl Session for Connection {
 #[async_trait]
 impl Protocol for MySql {
     type Connection = Connection;
+
+    fn timeouts(&self) -> Timeouts {
+        self.0.timeouts
+    }
 
     async fn connect(&self, node: &Node) -> Result<Connection> {
         let (address, host) = (self.0.address(node, PORT), self.0.endpoints.host(node));

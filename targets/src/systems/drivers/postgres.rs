@@ -13,8 +13,9 @@ use tokio::net::ToSocketAddrs;
 use super::connecting::{Connecting, Protocol};
 use super::scram::{self, Scram};
 use super::sql::{self, Answer, Failure, Session};
-use super::{Purpose, TIMEOUT};
+use super::Purpose;
 use crate::systems::attempts;
+use crate::systems::timeouts::Timeouts;
 use crate::systems::http::Http;
 use crate::systems::login::Login;
 use crate::systems::stream::{self, Stream};
@@ -34,7 +35,7 @@ pub(super) fn client(purpose: Purpose) -> Result<Box<dyn Client>> {
 
 /// A client that connects to the primary that its node's Patroni reports.
 pub(super) fn patroni(purpose: Purpose) -> Result<Box<dyn Client>> {
-    let patroni = Some(Http::new(PATRONI_PORT, TIMEOUT)?.at(purpose.endpoints.clone()));
+    let patroni = Some(Http::new(PATRONI_PORT, purpose.timeouts)?.at(purpose.endpoints.clone()));
     Ok(Box::new(Connecting::new(Postgres { purpose, patroni })))
 }
 
@@ -218,6 +219,10 @@ async fn primary(patroni: &Http, node: &Node) -> Result<(String, u16)> {
 #[async_trait]
 impl Protocol for Postgres {
     type Connection = Connection;
+
+    fn timeouts(&self) -> Timeouts {
+        self.purpose.timeouts
+    }
 
     async fn connect(&self, node: &Node) -> Result<Connection> {
         let mut connection = match &self.patroni {

@@ -14,6 +14,7 @@ use super::connecting::{Connecting, Protocol};
 use super::resp::{Reply, Server, host_of, words};
 use super::sentinel::Sentinel;
 use crate::systems::login::Login;
+use crate::systems::timeouts::Timeouts;
 
 pub(super) const PORT: u16 = 6379;
 pub(super) const CLUSTER_PORT: u16 = 7001;
@@ -267,6 +268,10 @@ impl Redis {
 #[async_trait]
 impl Protocol for Redis {
     type Connection = Servers;
+
+    fn timeouts(&self) -> Timeouts {
+        self.purpose.timeouts
+    }
 
     async fn connect(&self, node: &Node) -> Result<Servers> {
         let at = |port: u16| self.purpose.address(node, port).to_string();

@@ -1,15 +1,20 @@
 //! Redis Sentinel: where the primary and its replicas are, and whether a failover is over.
 
+use std::time::Duration;
+
 use anyhow::{Context as _, Result, bail, ensure};
 use futures_util::future::join_all;
 use squall_workloads::Node;
 use tokio::time::timeout;
 
 use super::resp::{Reply, Server, host_of, words};
-use super::{Purpose, TIMEOUT};
+use super::Purpose;
 use crate::cluster::Cluster;
 
 pub(super) const PORT: u16 = 26379;
+
+/// The time-out of the probes for the primary and for a settled cluster. Operations have their own.
+const PROBE_MAX: Duration = Duration::from_secs(4);
 
 /// The default of the option `master`. With this default, if a Sentinel monitors only one primary, that primary is
 /// used whatever its name.
@@ -71,7 +76,7 @@ pub(in crate::systems) async fn primaries(purpose: &Purpose, cluster: &Cluster) 
     let ip = |node: &Node| purpose.address(node, PORT).ip().to_string();
     let asked = cluster.nodes.iter().map(|handle| async {
         let node = &handle.node;
-        let primary = timeout(TIMEOUT, Sentinel::of(purpose, node)).await.ok()?.ok()?.primary;
+        let primary = timeout(PROBE_MAX, Sentinel::of(purpose, node)).await.ok()?.ok()?.primary;
         let is_alone = cluster.nodes.iter().filter(|other| ip(&other.node) == ip(node)).count() == 1;
         let is_own = [ip(node), purpose.endpoints.host(node)].iter().any(|host| host == host_of(&primary));
         (is_alone && is_own).then(|| node.name.clone())
@@ -94,7 +99,7 @@ async fn settled_primary(purpose: &Purpose, node: &Node) -> Result<String> {
         let Sentinel { mut server, master, primary } = Sentinel::of(purpose, node).await?;
         anyhow::Ok((primary, list(&mut server, &["SENTINEL", "replicas", &master]).await?))
     };
-    let (primary, replicas) = timeout(TIMEOUT, ask).await.context("sentinel timed out")??;
+    let (primary, replicas) = timeout(PROBE_MAX, ask).await.context("sentinel timed out")??;
     ensure!(reports(purpose, &primary, "role:master").await?, "{primary} does not report itself as primary");
     for replica in &replicas {
         let address = format!("{}:{}", field(replica, "ip"), field(replica, "port"));
@@ -111,7 +116,7 @@ async fn reports(purpose: &Purpose, address: &str, line: &str) -> Result<bool> {
         let mut server = Server::connect(address, host_of(address), &purpose.login).await?;
         server.ask(&[words(&["INFO", "replication"])]).await
     };
-    let reply = timeout(TIMEOUT, ask).await.with_context(|| format!("{address} timed out"))??;
+    let reply = timeout(PROBE_MAX, ask).await.with_context(|| format!("{address} timed out"))??;
     Ok(matches!(reply, Reply::Text(text) if text.contains(line)))
 }
 

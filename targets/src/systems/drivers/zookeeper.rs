@@ -12,14 +12,15 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use super::Purpose;
 use super::connecting::{CHANGED, Connecting, Protocol};
 use crate::systems::attempts;
+use crate::systems::timeouts::Timeouts;
 use crate::systems::login::Login;
 use crate::systems::stream::Stream;
 
 pub(super) const PORT: u16 = 2181;
 pub(super) const OP_SETS: &[&str] = &["register", "register-delete", "set"];
 
-/// The requested session timeout.
-const SESSION_MS: i32 = 10_000;
+/// The shortest session timeout that is requested.
+const SESSION_MIN: Duration = Duration::from_secs(10);
 /// A session that has been idle for this long is not reused.
 const IDLE_MAX: Duration = Duration::from_secs(4);
 
@@ -92,11 +93,13 @@ fn text(bytes: &[u8]) -> Vec<u8> {
 }
 
 impl Session {
-    async fn open(stream: Stream, login: &Login) -> Result<Session> {
+    async fn open(stream: Stream, login: &Login, timeouts: Timeouts) -> Result<Session> {
+        // The client sends no pings, so the session must outlast an operation.
+        let session_ms = i32::try_from((timeouts.answer + IDLE_MAX).max(SESSION_MIN).as_millis()).unwrap_or(i32::MAX);
         let mut session = Session { stream: BufReader::new(stream), asked: 0, used: Instant::now() };
         // The connect request: protocol version, last zxid seen, session timeout, session id, session password, and
         // `readOnly = false`, which rules out a server without a quorum.
-        let hello = [&[0; 12][..], &SESSION_MS.to_be_bytes(), &[0; 8], &text(&[0; 16]), &[0]].concat();
+        let hello = [&[0; 12][..], &session_ms.to_be_bytes(), &[0; 8], &text(&[0; 16]), &[0]].concat();
         session.stream.write_all(&text(&hello)).await?;
         let mut answer = session.frame().await?;
         answer.int()?;
@@ -179,8 +182,12 @@ impl ZooKeeper {
 impl Protocol for ZooKeeper {
     type Connection = Session;
 
+    fn timeouts(&self) -> Timeouts {
+        self.0.timeouts
+    }
+
     async fn connect(&self, node: &Node) -> Result<Session> {
-        Session::open(self.0.connect(node, PORT).await?, &self.0.login).await
+        Session::open(self.0.connect(node, PORT).await?, &self.0.login, self.0.timeouts).await
     }
 
     async fn set_up(&self, session: &mut Session) -> Result<(), attempts::Failure> {

@@ -49,6 +49,7 @@ use super::drivers::{self, Purpose};
 use super::endpoints::Endpoints;
 use super::login::{self, Login};
 use super::running;
+use super::timeouts::Timeouts;
 use crate::agent::{Prepare, Spawn};
 use crate::cluster::{Cluster, CrashRules, NodeHandle, Unavailable};
 use crate::interface::{HuntHints, Maintenance, Primaries, Settling, Target, TargetOptions};
@@ -88,6 +89,7 @@ pub struct FileTarget {
     /// The op set and the name of the current run, by which maintenance operations find the workload's data.
     workload: Mutex<(String, String)>,
     outcomes: Outcomes,
+    timeouts: Mutex<Timeouts>,
     /// The values of the secret options, which errors must not quote.
     secrets: Vec<String>,
     containers: Containers,
@@ -170,6 +172,7 @@ impl FileTarget {
             nodes,
             workload,
             outcomes,
+            timeouts: Mutex::default(),
             secrets: Vec::new(),
             containers: Containers::default(),
             file_warnings: Vec::new(),
@@ -315,6 +318,7 @@ impl FileTarget {
             options: self.chosen.clone(),
             endpoints: self.endpoints.clone(),
             login: self.login.clone(),
+            timeouts: *self.timeouts.locked(),
             declared: self.spec.client.as_ref().map(|client| client.declared()).unwrap_or_default().into(),
         }
     }
@@ -520,6 +524,10 @@ impl Target for FileTarget {
 
     fn named(&self, hosts: &[(String, String)]) {
         self.endpoints.name(hosts);
+    }
+
+    fn set_op_timeout(&self, op_timeout: Duration) {
+        *self.timeouts.locked() = Timeouts::of_run(op_timeout);
     }
 
     async fn occupied(&self, node: &NodeHandle) -> Option<String> {

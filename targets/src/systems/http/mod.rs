@@ -18,10 +18,8 @@ use tokio::time::timeout;
 
 use self::encrypted::Encrypted;
 use super::endpoints::Endpoints;
+use super::timeouts::Timeouts;
 use super::tls::Tls;
-
-/// Long enough for a live node to answer even if the first SYN is lost.
-const CONNECT_TIMEOUT: Duration = Duration::from_millis(1_500);
 
 /// An HTTP client with connection reuse, for the same port on every node. Cheap to clone.
 #[derive(Clone)]
@@ -54,18 +52,19 @@ impl fmt::Display for Failure {
 }
 
 impl Http {
-    pub(super) fn new(port: u16, timeout: Duration) -> Result<Http> {
-        Http::with_policy(port, timeout, Policy::default())
+    pub(super) fn new(port: u16, timeouts: impl Into<Timeouts>) -> Result<Http> {
+        Http::with_policy(port, timeouts.into(), Policy::default())
     }
 
     /// A client that does not follow redirects. A server may redirect after it has applied a request, so a refused
     /// connection to the new location would wrongly suggest that the request had no effect.
-    pub(super) fn without_redirects(port: u16, timeout: Duration) -> Result<Http> {
-        Http::with_policy(port, timeout, Policy::none())
+    pub(super) fn without_redirects(port: u16, timeouts: Timeouts) -> Result<Http> {
+        Http::with_policy(port, timeouts, Policy::none())
     }
 
-    fn with_policy(port: u16, timeout: Duration, redirects: Policy) -> Result<Http> {
-        let client = reqwest::Client::builder().no_proxy().connect_timeout(CONNECT_TIMEOUT).timeout(timeout);
+    fn with_policy(port: u16, timeouts: Timeouts, redirects: Policy) -> Result<Http> {
+        let Timeouts { answer: timeout, connect } = timeouts;
+        let client = reqwest::Client::builder().no_proxy().connect_timeout(connect).timeout(timeout);
         let client = client.redirect(redirects).build().context("making an HTTP client")?;
         let (endpoints, encrypted, headers) = Default::default();
         Ok(Http { client, port, endpoints, timeout, encrypted, headers })

@@ -29,8 +29,12 @@ pub(super) struct Line(BufReader<TcpStream>);
 
 impl Line {
     pub(super) async fn to(node: &Node) -> Result<Line> {
-        let stream =
-            timeout(ANSWER_MAX, TcpStream::connect((node.ip, PORT))).await.context("connect timeout")??;
+        timeout(ANSWER_MAX, Line::connect(node)).await.context("connect timeout")?
+    }
+
+    /// Like `to`, for a caller that has a time-out of its own.
+    pub(super) async fn connect(node: &Node) -> Result<Line> {
+        let stream = TcpStream::connect((node.ip, PORT)).await?;
         stream.set_nodelay(true)?;
         Ok(Line(BufReader::new(stream)))
     }

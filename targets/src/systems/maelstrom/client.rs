@@ -14,6 +14,7 @@ use squall_workloads::{Client, Completion, Node, Op};
 use super::attendant::{Line, Network, request_of};
 use super::message::{Message, client_name, node_id};
 use crate::systems::attempts;
+use crate::systems::timeouts::Timeouts;
 use crate::systems::drivers::connecting::{Connecting, Protocol};
 
 /// The op sets of all workloads that Maelstrom has.
@@ -43,6 +44,7 @@ pub(super) struct Clients {
     pub(super) topology: Value,
     pub(super) next: Arc<AtomicU64>,
     pub(super) commits: Commits,
+    pub(super) timeouts: Timeouts,
 }
 
 /// The highest offset of each log that any client has asked to commit.
@@ -197,6 +199,10 @@ impl Clients {
 impl Protocol for Clients {
     type Connection = Connection;
 
+    fn timeouts(&self) -> Timeouts {
+        self.timeouts
+    }
+
     async fn connect(&self, node: &Node) -> Result<Connection> {
         let nodes = self.network.nodes();
         let at = nodes
@@ -204,7 +210,7 @@ impl Protocol for Clients {
             .position(|other| other.name == node.name)
             .context("the node is not part of this run")?;
         let id = client_name(self.next.fetch_add(1, Ordering::Relaxed), at, nodes.len());
-        let line = Line::to(node).await?;
+        let line = Line::connect(node).await?;
         Ok(Connection { id, node: node_id(&node.name), line, asked: 0, offsets: BTreeMap::new() })
     }
 

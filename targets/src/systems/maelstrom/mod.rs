@@ -32,6 +32,7 @@ use self::latency::Latency;
 use self::loss::Loss;
 use self::message::node_id;
 pub use self::relay::MaelstromNode;
+use crate::systems::timeouts::Timeouts;
 use crate::agent::Spawn;
 use crate::cluster::{Cluster, NodeHandle};
 use crate::interface::{Target, TargetOptions};
@@ -63,6 +64,7 @@ pub struct Maelstrom {
     topology: String,
     network: Arc<Network>,
     clients: Arc<AtomicU64>,
+    timeouts: Mutex<Timeouts>,
     /// The controller's tasks, one per node.
     attending: Mutex<JoinSet<()>>,
 }
@@ -93,6 +95,7 @@ impl Maelstrom {
             topology: topology.to_owned(),
             network: Arc::new(Network::new(loss, latency)),
             clients: Arc::new(AtomicU64::new(1)),
+            timeouts: Mutex::default(),
             attending: Mutex::default(),
         })
     }
@@ -125,6 +128,10 @@ impl Target for Maelstrom {
 
     fn seed(&self, seed: u64) {
         self.network.seed(seed);
+    }
+
+    fn set_op_timeout(&self, op_timeout: Duration) {
+        *self.timeouts.locked() = Timeouts::of_run(op_timeout);
     }
 
     async fn messages_between_servers(&self) -> Option<u64> {
@@ -180,6 +187,7 @@ impl Target for Maelstrom {
             topology: topology::neighbours(&self.topology, &names),
             next: self.clients.clone(),
             commits: Mutex::default(),
+            timeouts: *self.timeouts.locked(),
         }))
     }
 

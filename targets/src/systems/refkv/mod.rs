@@ -26,6 +26,7 @@ use crate::interface::{Flags, HuntHints, Membership, Primaries, Settling, Target
 use crate::systems::endpoints::Endpoints;
 use crate::systems::host;
 use crate::systems::http::Http;
+use crate::systems::timeouts::Timeouts;
 
 /// The target's name.
 pub const NAME: &str = "refkv";
@@ -35,7 +36,7 @@ pub const OPTIONS: &[(&str, &str)] = &[
     ("bug", "a bug to switch on; may be repeated"),
     ("flag", "an argument to add to the server's command line; may be repeated"),
     ("idempotency-keys", "whether clients send idempotency keys with writes: yes (if not given) or no"),
-    ("timeout-ms", "how long a client waits for an answer (4000 if not given)"),
+    ("timeout-ms", "how long a client waits for an answer (by default as long as --op-timeout)"),
 ];
 
 const MEMBERS: &[&str] = &["v1", "members"];
@@ -44,9 +45,9 @@ const LEADER: &[&str] = &["leader"];
 const HEALTH: &[&str] = &["health"];
 const CLIENT_PORT: u16 = 8080;
 const PEER_PORT: u16 = 7080;
-/// The client's timeout. It is above the server's 3 s timeout, so that the server can report what it knows about the
-/// outcome, and below the run's 5 s operation timeout, so that the client can record an unanswered read as `fail`.
-const CLIENT_TIMEOUT: Duration = Duration::from_secs(4);
+/// The timeout for membership requests. It is above the server's 3 s timeout, so that the server can report what it
+/// knows about the outcome.
+const MEMBERS_TIMEOUT: Duration = Duration::from_secs(4);
 /// The timeout for status requests, which a node answers at once or not at all.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -63,7 +64,10 @@ pub struct RefKv {
     bugs: Vec<String>,
     flags: Vec<String>,
     sends_idempotency_keys: bool,
-    clients: Http,
+    /// The value of the option `timeout-ms`, which overrides `timeouts`.
+    timeout: Option<Duration>,
+    timeouts: Mutex<Timeouts>,
+    members: Http,
     status: Http,
     endpoints: Endpoints,
     /// The nodes whose removal has been requested.
@@ -77,10 +81,10 @@ impl RefKv {
     /// If `timeout-ms` is not a number, or `idempotency-keys` is neither yes nor no.
     pub fn new(options: &TargetOptions) -> Result<RefKv> {
         let timeout = match options.last("timeout-ms") {
-            None => CLIENT_TIMEOUT,
-            Some(text) => Duration::from_millis(
+            None => None,
+            Some(text) => Some(Duration::from_millis(
                 text.parse().map_err(|_| anyhow!("timeout-ms is a number of milliseconds, not {text:?}"))?,
-            ),
+            )),
         };
         let sends_idempotency_keys = match options.last("idempotency-keys") {
             None | Some("yes") => true,
@@ -97,11 +101,19 @@ impl RefKv {
             sends_idempotency_keys,
             bugs: all("bug"),
             flags: all("flag"),
-            clients: Http::new(CLIENT_PORT, timeout)?.at(endpoints.clone()),
+            timeout,
+            timeouts: Mutex::default(),
+            members: Http::new(CLIENT_PORT, timeout.unwrap_or(MEMBERS_TIMEOUT))?.at(endpoints.clone()),
             status: Http::new(CLIENT_PORT, STATUS_TIMEOUT)?.at(endpoints.clone()),
             endpoints,
             removed_nodes: Mutex::default(),
         })
+    }
+
+    /// An HTTP client for operations.
+    fn http(&self) -> Result<Http> {
+        let timeouts = self.timeout.map_or(*self.timeouts.locked(), Timeouts::from);
+        Ok(Http::new(CLIENT_PORT, timeouts)?.at(self.endpoints.clone()))
     }
 
     /// Whether the design is a Raft variant. Only those support membership changes and leadership transfer.
@@ -141,7 +153,7 @@ impl RefKv {
         }
         let others = cluster.nodes.iter().filter(|other| other.name() != node.name());
         // A paused node must not delay the start of a node whose removal was never requested.
-        let patience = if may_have_left { CLIENT_TIMEOUT } else { STATUS_TIMEOUT / 5 };
+        let patience = if may_have_left { MEMBERS_TIMEOUT } else { STATUS_TIMEOUT / 5 };
         let answers = timeout(patience, self.ask_all(others, LOCAL_MEMBERS)).await.unwrap_or_default();
         // A node that is waiting to be added has an empty member list, so its answer is ignored.
         let sets = answers.iter().filter_map(|(_, answer)| answer["members"].as_object());
@@ -173,7 +185,7 @@ impl RefKv {
     }
 
     async fn change(&self, via: &NodeHandle, change: Value) -> Result<()> {
-        match self.clients.call(Method::POST, &via.node, MEMBERS, Some(change.clone()), None).await {
+        match self.members.call(Method::POST, &via.node, MEMBERS, Some(change.clone()), None).await {
             Ok(_) => Ok(()),
             Err(failure) => bail!("{}: {change}: {failure}", via.name()),
         }
@@ -230,9 +242,13 @@ impl Target for RefKv {
         Ok(())
     }
 
+    fn set_op_timeout(&self, op_timeout: Duration) {
+        *self.timeouts.locked() = Timeouts::of_run(op_timeout);
+    }
+
     fn client(&self, op_set: &str) -> Result<Box<dyn Client>> {
         Ok(Box::new(
-            RefKvClient::new(OpSet::from_name(op_set)?, self.clients.clone())
+            RefKvClient::new(OpSet::from_name(op_set)?, self.http()?)
                 .with_idempotency_keys(self.sends_idempotency_keys),
         ))
     }
@@ -240,7 +256,7 @@ impl Target for RefKv {
     fn client_of_run(&self, op_set: &str, run: &str, _logs: &Path) -> Result<Box<dyn Client>> {
         let op_set = OpSet::from_name(op_set)?;
         let client =
-            RefKvClient::new(op_set, self.clients.clone()).with_idempotency_keys(self.sends_idempotency_keys);
+            RefKvClient::new(op_set, self.http()?).with_idempotency_keys(self.sends_idempotency_keys);
         if !self.endpoints.are_given() {
             return Ok(Box::new(client));
         }

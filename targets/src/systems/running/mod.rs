@@ -179,6 +179,10 @@ impl Target for Running {
         self.target.seed(seed);
     }
 
+    fn set_op_timeout(&self, op_timeout: Duration) {
+        self.target.set_op_timeout(op_timeout);
+    }
+
     /// The first call for a node only registers it, because the system is already running. Later calls restart it.
     async fn start(&self, cluster: &Cluster, node: &NodeHandle) -> Result<()> {
         let at = position(&node.node).context("nodes are called n1, n2 and so on")?;

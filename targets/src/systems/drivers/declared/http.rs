@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use async_trait::async_trait;
@@ -16,11 +15,12 @@ use squall_history::CAS_MISMATCH;
 use squall_history::CLIENT_MISTAKE;
 use squall_workloads::{Client, Completion, Node, Op, OpSet};
 
-use super::super::{Purpose, TIMEOUT};
+use super::super::Purpose;
 use super::answers::{Answer, Patterns, is_pointer, select, shortened};
 use super::{CLEAN, Call, Returns, SETUP, Table, Template, undeclared};
 use crate::systems::attempts::{SET_UP_MAX, repeat};
 use crate::systems::http::{Failure, Http};
+use crate::systems::timeouts::Timeouts;
 
 pub(in crate::systems::drivers) const NAME: &str = "http";
 pub(in crate::systems::drivers) const PORT: u16 = 80;
@@ -158,12 +158,12 @@ fn header(name: &str, value: &str) -> Result<(HeaderName, HeaderValue)> {
 }
 
 pub(in crate::systems::drivers) fn client(purpose: Purpose) -> Result<Box<dyn Client>> {
-    let http = http(&purpose, TIMEOUT)?;
+    let http = http(&purpose, purpose.timeouts)?;
     Ok(Box::new(HttpClient { purpose: Arc::new(purpose), http, node: None, lost_node: false }))
 }
 
-fn http(purpose: &Purpose, timeout: Duration) -> Result<Http> {
-    let http = Http::without_redirects(purpose.declared.port.unwrap_or(PORT), timeout)?;
+fn http(purpose: &Purpose, timeouts: Timeouts) -> Result<Http> {
+    let http = Http::without_redirects(purpose.declared.port.unwrap_or(PORT), timeouts)?;
     Ok(http.at(purpose.endpoints.clone()).over(purpose.login.tls.clone()))
 }
 
@@ -248,8 +248,9 @@ impl Client for HttpClient {
         }
         let Some(call) = self.table()?.call(SETUP, &[])? else { return Ok(()) };
         let is_idempotent = call.template.targets().all(|(method, _)| method.is_idempotent());
+        let timeouts = Timeouts { answer: self.purpose.timeouts.answer.max(SET_UP_MAX), ..self.purpose.timeouts };
         let attempt = || async {
-            Ok(HttpClient { http: http(&self.purpose, SET_UP_MAX)?, ..self.clone() }.run_hook(SETUP).await?)
+            Ok(HttpClient { http: http(&self.purpose, timeouts)?, ..self.clone() }.run_hook(SETUP).await?)
         };
         repeat(SET_UP_MAX, is_idempotent, attempt).await.map(drop)
     }

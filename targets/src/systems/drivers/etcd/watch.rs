@@ -5,7 +5,6 @@
 //! has been compacted reads the missing changes from that log, and resumes its watch at the compaction revision, which
 //! is the oldest one that etcd promises to deliver.
 
-use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow, bail};
 use base64::Engine as _;
@@ -16,9 +15,6 @@ use squall_workloads::Completion;
 use tokio::time::{Instant, timeout_at};
 
 use super::gateway::{Gateway, decoded, encoded, write_failed};
-
-/// How long one `watch` waits for changes that are known to exist. Later ones are returned by the next `watch`.
-const WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// The value of a key that is created only to be deleted. Its creation does not count as a change in the workload.
 const PLACEHOLDER_VALUE: &str = "to be deleted";
@@ -79,7 +75,8 @@ impl Watcher {
 
     /// Receives events up to the newest change.
     async fn catch_up(&mut self, gateway: &mut Gateway) -> Result<()> {
-        let deadline = Instant::now() + WAIT_MAX;
+        // Changes that take longer are returned by the next `watch`.
+        let deadline = Instant::now() + gateway.purpose.timeouts.answer / 2;
         let last = json!({"key": encoded(&gateway.purpose.key("watch/last"))});
         let last = gateway.call(["kv", "range"], last).await.map_err(|failure| anyhow!("{failure}"))?;
         let newest = number(&last["kvs"][0]["mod_revision"]);

@@ -15,8 +15,9 @@ use squall_workloads::{Client, Completion, Node, Op};
 
 use self::wire::{Reply, Wire};
 use super::connecting::{Connecting, Protocol};
-use super::{Purpose, TIMEOUT};
+use super::Purpose;
 use crate::systems::attempts;
+use crate::systems::timeouts::Timeouts;
 use crate::systems::login::Login;
 
 pub(super) const PORT: u16 = 27017;
@@ -24,9 +25,6 @@ pub(super) const OP_SETS: &[&str] = &["register", "set", "txn", "txn-register"];
 
 /// The name of the collection, and the default name of the database.
 const COLLECTION: &str = "squall";
-
-/// The server-side timeout. It is slightly below the client's, so that the history records the server's error.
-const WAIT_MS: u64 = TIMEOUT.as_millis() as u64 - 500;
 
 const NO_PRIMARY: &str = "the node knows no primary";
 
@@ -146,9 +144,15 @@ impl MongoDb {
         fields
     }
 
+    /// The server-side timeout. It is slightly below the client's, so that the history records the server's error. The
+    /// server takes 32 bits, also for the set-up's multiple.
+    fn wait_ms(&self) -> u64 {
+        (self.0.timeouts.answer.as_millis() as u64).saturating_sub(500).min(i32::MAX as u64 / 5)
+    }
+
     fn write_concern(&self) -> Value {
         let acknowledgers = if self.0.option("write-concern") == "1" { json!(1) } else { json!("majority") };
-        json!({ "w": acknowledgers, "wtimeout": WAIT_MS })
+        json!({ "w": acknowledgers, "wtimeout": self.wait_ms() })
     }
 
     fn read_concern(&self) -> &str {
@@ -165,7 +169,7 @@ impl MongoDb {
             "batchSize": 10_000,
             "readConcern": { "level": self.read_concern() },
             "$readPreference": { "mode": if is_local { "nearest" } else { "primary" } },
-            "maxTimeMS": WAIT_MS,
+            "maxTimeMS": self.wait_ms(),
         });
         let (mut name, mut command, mut values) = ("find", self.command("find", find), Vec::new());
         loop {
@@ -286,7 +290,7 @@ impl MongoDb {
     /// Runs a command of the set-up or the clean-up on the primary.
     async fn administer(&self, connection: &mut Connection, name: &str, mut fields: Value) -> Result<Reply> {
         let Ok(wire) = connection.primary() else { bail!(NO_PRIMARY) };
-        fields["writeConcern"] = json!({ "w": "majority", "wtimeout": 5 * WAIT_MS });
+        fields["writeConcern"] = json!({ "w": "majority", "wtimeout": 5 * self.wait_ms() });
         wire.call(name, &self.command(name, fields)).await
     }
 
@@ -308,6 +312,10 @@ impl MongoDb {
 #[async_trait]
 impl Protocol for MongoDb {
     type Connection = Connection;
+
+    fn timeouts(&self) -> Timeouts {
+        self.0.timeouts
+    }
 
     async fn connect(&self, node: &Node) -> Result<Connection> {
         let mut own =

@@ -22,6 +22,7 @@ use self::log::Reader;
 use super::Purpose;
 use super::connecting::{CHANGED, Connecting, Protocol};
 use crate::systems::attempts;
+use crate::systems::timeouts::Timeouts;
 use crate::systems::login::Login;
 use crate::systems::stream::{self, Stream};
 
@@ -30,10 +31,6 @@ pub(super) const OP_SETS: &[&str] = &["register", "register-delete", "set", "log
 
 /// The number of set elements that are requested in one batch.
 const AT_ONCE: usize = 500;
-
-/// How long the server must keep answering "stream not found" until the stream counts as lost. A cluster may give that
-/// answer for a moment while it elects a leader.
-const VANISHED_AFTER: Duration = Duration::from_secs(2);
 
 /// JetStream error codes that operations expect.
 const NO_MESSAGE: i64 = 10037;
@@ -194,7 +191,8 @@ impl Nats {
         method: &str,
         body: &str,
     ) -> Result<Option<Value>> {
-        let deadline = Instant::now() + VANISHED_AFTER;
+        // A cluster may answer "stream not found" for a moment while it elects a leader.
+        let deadline = Instant::now() + self.0.timeouts.answer / 2;
         loop {
             let answer =
                 connection.ask(&format!("$JS.API.STREAM.{method}.{}", self.stream()), "", body).await?;
@@ -261,6 +259,10 @@ impl Nats {
 #[async_trait]
 impl Protocol for Nats {
     type Connection = Connection;
+
+    fn timeouts(&self) -> Timeouts {
+        self.0.timeouts
+    }
 
     async fn connect(&self, node: &Node) -> Result<Connection> {
         let stream = stream::connect(self.0.address(node, PORT)).await?;
