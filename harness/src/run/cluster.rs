@@ -129,7 +129,7 @@ impl<'a> OpenCluster<'a> {
     }
 
     /// Removes the clients' keys from a cluster that outlives the run. Returns a warning if any remain.
-    async fn remove_keys(&self, file: KeysFile) -> Option<String> {
+    pub(super) async fn remove_keys(&self, file: KeysFile) -> Option<String> {
         let serving = self.serving();
         let removed = match self.client() {
             Ok(client) => key_cleanup::remove(client.as_ref(), serving.nodes.iter().map(|it| &it.node)).await,

@@ -140,7 +140,13 @@ async fn start_clients(run: &Context, open: &mut OpenCluster<'_>) -> Result<Conn
         Clients::Leave | Clients::Stay => Arc::new(client),
     };
     open.keys_file = system.own_keys(&run.op_set).map(|keys| keys.write(&run.folder)).transpose()?;
-    set_up(client.as_ref(), nodes.first().context("no node serves clients")?).await?;
+    tokio::select! {
+        done = set_up(client.as_ref(), nodes.first().context("no node serves clients")?) => done?,
+        () = run.stop.requested() => {
+            remove_keys_briefly(open).await;
+            bail!("interrupted during the setup of the workload")
+        }
+    }
     open.display.event(Event::Phase("starting the clients"));
     let pool = tokio::select! {
         pool = PreopenedClients::open(client, &nodes, run.config.concurrency) => Arc::new(pool?),
@@ -149,6 +155,17 @@ async fn start_clients(run: &Context, open: &mut OpenCluster<'_>) -> Result<Conn
     still_runs(&open.cluster, &run.logs()).await?;
     port_owner::refuse(&open.cluster, &run.faults, &system.environment, system.target.as_ref()).await?;
     Ok(Connected { pool, nodes, are_pinned: placement == Clients::Stay })
+}
+
+/// Removes the keys of an interrupted set-up. A server that has not answered the set-up may not answer this either.
+async fn remove_keys_briefly(open: &mut OpenCluster<'_>) {
+    const LIMIT: Duration = Duration::from_secs(2);
+    let Some(file) = open.keys_file.take() else { return };
+    let late = "Keys of this run may still be on the cluster. Once it answers, `squall heal` removes them.";
+    let removed = tokio::time::timeout(LIMIT, open.remove_keys(file)).await;
+    if let Some(warning) = removed.unwrap_or_else(|_| Some(late.to_owned())) {
+        eprintln!("warning  {warning}");
+    }
 }
 
 async fn set_up(client: &dyn Client, node: &Node) -> Result<()> {

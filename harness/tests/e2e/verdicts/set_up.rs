@@ -5,6 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 use std::time::Duration;
 
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
 use squall_targets::systems::file::shipped;
 use squall_testkit::has;
 
@@ -12,7 +14,7 @@ use super::outcomes::{start_mariadb, start_nats, start_postgres_or_skip, start_r
 use super::proxy::{self, contains};
 use crate::documented::example;
 use crate::servers::Server;
-use crate::squall::{Folder, until};
+use crate::squall::{Folder, SQUALL, said, until};
 
 /// Runs a valid test through the proxy on this port.
 fn is_valid(folder: &Folder, args: &str, port: u16) {
@@ -52,6 +54,35 @@ fn a_declared_http_request_is_repeated() {
         false
     };
     is_valid(&folder, "-t kv.toml -w register", proxy::start(server.port, hold_first, |_| None));
+}
+
+/// Regression: SIGINT was ignored until the set-up had timed out. This one has an hour, and is never answered.
+#[test]
+fn sigint_ends_the_wait_for_a_set_up() {
+    if !has(&["python3"]) {
+        return;
+    }
+    let folder = Folder::new();
+    let setup = "setup = { post = '/bucket', ok = 200 }\nclean = ";
+    folder.write("kv.toml", example("toml", "# etcd-v2.toml").replace("clean = ", setup));
+    folder.write("store.py", include_str!("../declared/store.py"));
+    let server = Server::start(&folder, "python3 store.py PORT right");
+    let held = Arc::new(AtomicUsize::new(0));
+    let counter = held.clone();
+    let hold = move |request: &[u8]| {
+        if contains(request, b"/bucket") || contains(request, b"DELETE") {
+            counter.fetch_add(1, SeqCst);
+            std::thread::sleep(Duration::MAX);
+        }
+        false
+    };
+    let port = proxy::start(server.port, hold, |_| None);
+    let args = format!("test -t kv.toml --op-timeout 1h --running 127.0.0.1:{port}");
+    let squall = folder.command(SQUALL).args(args.split(' ')).spawn().unwrap();
+    until("the set-up", || (held.load(SeqCst) > 0).then_some(()));
+    kill(Pid::from_raw(squall.id() as i32), Signal::SIGINT).unwrap();
+    let said = said(squall);
+    assert!(said.stderr.contains("interrupted during the setup") && said.stderr.contains("squall heal"), "{said:#?}");
 }
 
 /// The first request for an account reaches the server only after the transfers have begun.
