@@ -54,9 +54,14 @@ impl Purpose {
         self.options.iter().find(|(known, _)| known == name).map_or("", |(_, value)| value)
     }
 
+    /// The port that the target file gives, or else the system's default port `usual`.
+    fn port(&self, usual: u16) -> u16 {
+        self.declared.port.unwrap_or(usual)
+    }
+
     /// The client address of a node. `usual` is the default port.
     fn address(&self, node: &Node, usual: u16) -> SocketAddr {
-        self.endpoints.of(node, usual)
+        self.endpoints.of(node, self.port(usual))
     }
 
     /// Connects to a node, with an immediate TLS handshake if TLS is configured.

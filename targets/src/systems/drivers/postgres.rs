@@ -35,7 +35,7 @@ pub(super) fn client(purpose: Purpose) -> Result<Box<dyn Client>> {
 
 /// A client that connects to the primary that its node's Patroni reports.
 pub(super) fn patroni(purpose: Purpose) -> Result<Box<dyn Client>> {
-    let patroni = Some(Http::new(PATRONI_PORT, purpose.timeouts)?.at(purpose.endpoints.clone()));
+    let patroni = Some(Http::new(purpose.port(PATRONI_PORT), purpose.timeouts)?.at(purpose.endpoints.clone()));
     Ok(Box::new(Connecting::new(Postgres { purpose, patroni })))
 }
 

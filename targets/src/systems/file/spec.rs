@@ -231,7 +231,7 @@ pub(super) struct ClientSpec {
     /// A client program of your own, with its arguments. It starts in the folder of the file.
     #[serde(default)]
     pub(super) argv: Vec<String>,
-    /// The port to which clients connect, for the driver `http` or a program of your own. In probes, `--running`
+    /// The port to which clients connect, by default the usual one of the driver's system. In probes, `--running`
     /// replaces it with each node's real port.
     #[serde(default)]
     pub(super) port: Option<u16>,
@@ -285,10 +285,6 @@ impl ClientSpec {
         if self.driver.is_some() {
             let alone = self.op_sets.is_empty() && self.argv.is_empty() && !self.shared;
             ensure!(alone, "the client has a driver, so it takes no argv and no op-sets");
-            ensure!(
-                self.port.is_none() || !self.http.is_empty(),
-                "a driver knows its port: port is for a client of your own"
-            );
         } else {
             ensure!(self.login.is_none(), "a client of your own logs in by itself: login is for drivers");
             ensure!(!self.argv.is_empty(), "the client's argv is empty");

@@ -163,7 +163,7 @@ pub(in crate::systems::drivers) fn client(purpose: Purpose) -> Result<Box<dyn Cl
 }
 
 fn http(purpose: &Purpose, timeouts: Timeouts) -> Result<Http> {
-    let http = Http::without_redirects(purpose.declared.port.unwrap_or(PORT), timeouts)?;
+    let http = Http::without_redirects(purpose.port(PORT), timeouts)?;
     Ok(http.at(purpose.endpoints.clone()).over(purpose.login.tls.clone()))
 }
 

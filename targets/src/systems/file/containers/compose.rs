@@ -243,8 +243,10 @@ fn client_spec(mut own: Map<String, Value>, driver: Option<&str>) -> Result<Spec
         bail!(Unknown::new("key of x-squall", key, TABLES.into_iter().chain(LISTS)));
     }
     let driver = driver.or_else(|| own.get("client")?["driver"].as_str()).map(str::to_owned);
+    // The port that the built-in leader probe names, if the file has no probe of its own.
+    let mut probed_port = None;
     if let Some(driver) = driver {
-        drivers::find(&driver)?;
+        probed_port = Some(drivers::find(&driver)?.port).filter(|_| !own.contains_key("primaries"));
         for (table, usual) in shipped::defaults_of_driver(&driver) {
             match (own.entry(&table).or_insert(usual.clone()), usual) {
                 (Value::Object(given), Value::Object(usual)) if table != "primaries" => {
@@ -265,6 +267,9 @@ fn client_spec(mut own: Map<String, Value>, driver: Option<&str>) -> Result<Spec
         "squall needs a client for this system: name a built-in one, such as --driver etcd, or describe one \
          in x-squall",
     );
+    if let Some((usual, port)) = probed_port.zip(spec.client.as_ref().and_then(|client| client.port)) {
+        spec.primaries = spec.primaries.map(|probe| probe.moved(usual, port));
+    }
     spec.take_bare_time_limit();
     Ok(spec)
 }
