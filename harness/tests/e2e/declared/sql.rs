@@ -123,3 +123,58 @@ fn arrays_decimals_and_functions_do_not_make_a_correct_database_wrong() {
         folder.squall(&format!("client db.toml -w {workload}")).code(0);
     }
 }
+
+/// Regression: a `CALL` has no row count, so a committed cas was recorded as `fail`.
+#[test]
+fn a_cas_that_does_not_report_its_outcome_is_unknown() {
+    if !has_postgres() {
+        return;
+    }
+    const ROUTINES: &str = r#"
+        [client.sql.register]
+        setup = [
+            "CREATE TABLE kv (k int PRIMARY KEY, v int)",
+            "CREATE PROCEDURE silent(int, int, int) AS 'UPDATE kv SET v = $3 WHERE k = $1 AND v = $2' LANGUAGE sql",
+            "CREATE FUNCTION empty(int, int, int) RETURNS void AS 'BEGIN CALL silent($1, $2, $3); END' LANGUAGE plpgsql",
+            """CREATE PROCEDURE late(int, int, int) LANGUAGE plpgsql
+               AS 'BEGIN CALL silent($1, $2, $3); COMMIT; RAISE unique_violation; END'""",
+            """CREATE PROCEDURE reporting(int, int, int, INOUT swapped bool = null) LANGUAGE plpgsql
+               AS 'BEGIN UPDATE kv SET v = $3 WHERE k = $1 AND v = $2; swapped = FOUND; END'""",
+        ]
+        read = "SELECT v FROM kv WHERE k = {key}"
+        write = "INSERT INTO kv VALUES ({key}, {value})"
+    "#;
+    let folder = Folder::new();
+    for (call, expected) in [
+        ("CALL silent", ["info mistake in the client"; 2]),
+        ("SELECT empty", ["info mistake in the client"; 2]),
+        ("CALL late", ["info 23505"; 2]),
+        ("CALL reporting", ["ok", "fail cas-mismatch"]),
+    ] {
+        let cas = format!("cas = '{call}({{key}}, {{old}}, {{new}})'");
+        folder.write("db.toml", format!("{}{ROUTINES}{cas}", shipped("postgres").unwrap()));
+        let input = "write [1,1]\ncas [1,[1,2]]\ncas [1,[1,3]]\nread [1,null]\n";
+        let answers = folder.squall_reading("client db.toml --json -", input).json();
+        for (at, answer) in ["ok", expected[0], expected[1], "ok [1,2]"].iter().enumerate() {
+            assert!(answers[at]["answer"].as_str().unwrap().starts_with(answer), "{call}: {answers:#}");
+        }
+    }
+}
+
+/// Regression: options were inserted unescaped.
+#[test]
+fn an_option_with_quotes_reaches_postgres_unchanged() {
+    if !has_postgres() {
+        return;
+    }
+    let ids = r#"
+        [client.sql.unique-ids]
+        generate = '''SELECT '{tag}' || E'{tag}' AS "{tag}"'''
+    "#;
+    let folder = Folder::new();
+    let file = shipped("postgres").unwrap();
+    let file = file.replace("options = { ", "options = { tag = '', ").replace("[options]", "[options]\ntag = ''");
+    folder.write("db.toml", file + ids);
+    let said = folder.squall_reading(r#"client db.toml -w unique-ids -o tag='"\ --json -"#, "generate\n");
+    assert_eq!(said.json()[0]["answer"], r#"ok "'\"\\'\"\\""#, "{said:#?}");
+}

@@ -31,18 +31,21 @@ const ENCRYPTED: u32 = 0x0800;
 const REQUEST_PUBLIC_KEY: u8 = 2;
 
 /// Errors after which a statement had no effect, according to MySQL's "Server Error Message Reference" and "MariaDB
-/// Error Codes". After any other error the outcome is unknown.
-const DEFINITE: [u16; 13] = [
+/// Error Codes". After any other error the outcome is unknown. That includes 3101: a member of a replication group also
+/// returns it when it leaves the group, for transactions that the other members may commit.
+const DEFINITE: [u16; 12] = [
     1213, // deadlock, or a failed certification in Galera: the transaction was rolled back
     1205, // lock wait timeout: the statement was rolled back
     1020, // the record has changed since it was read (snapshot isolation)
-    3101, // group replication rolled the transaction back
     1047, // unknown command: a Galera node outside the primary component
     1062, // duplicate key
     1290, 1792, 1836, // the server or the transaction is read-only
     1044, 1142, // access denied
     1064, 1146, // bad syntax; no such table
 ];
+
+/// The most columns that a result can have.
+const COLUMNS_MAX: u64 = 4096;
 
 /// A ready Galera node may briefly return this error while another node joins.
 const NOT_READY: u16 = 1047;
@@ -240,21 +243,26 @@ impl Session for Connection {
         query.extend(statement.bytes());
         self.send(0, &query).await?;
         let mut head = self.packet().await?;
+        let verb = sql::verb(statement, Self::SYNTAX);
+        let counts = sql::COUNTING.contains(&verb.as_str());
         match head.first() {
             0xff => return Err(self.failure(head)),
             0 => {
                 head.bytes(1);
-                return Ok(Answer { changed: head.length().unwrap_or(0), ..Answer::default() });
+                // The count of a `CALL` is that of some statement in the procedure, and proves nothing.
+                let changed = head.length().filter(|_| counts || verb == "WITH");
+                return Ok(Answer { changed, ..Answer::default() });
             }
             _ => {}
         }
-        let columns = head.length().context("missing column count")?;
+        let columns = head.length().filter(|&columns| columns <= COLUMNS_MAX).context("invalid column count")?;
         while !self.packet().await?.is_end() {}
-        let mut answer = Answer::default();
+        let mut answer = Answer { is_query: true, ..Answer::default() };
         loop {
             let mut row = self.packet().await?;
             if row.is_end() {
-                return Ok(answer);
+                // A statement with `RETURNING` sends the changed rows instead of their count.
+                return Ok(Answer { changed: counts.then_some(answer.rows.len() as u64), ..answer });
             }
             if row.first() == 0xff {
                 return Err(self.failure(row));
@@ -303,7 +311,7 @@ impl Protocol for MySql {
     }
 
     fn has_idempotent_set_up(&self) -> bool {
-        sql::has_idempotent_set_up(&self.0)
+        sql::has_idempotent_set_up::<Connection>(&self.0)
     }
 
     async fn clean_up(&self, connection: &mut Connection) -> Result<bool> {
@@ -316,5 +324,52 @@ impl Protocol for MySql {
 
     fn is_usable(&self, connection: &Connection) -> bool {
         !connection.is_discarded
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+    use squall_workloads::Type;
+    use tokio::net::{TcpListener, TcpStream};
+
+    use super::super::declared::Declared;
+    use super::*;
+
+    /// The outcome of a cas with this statement, if the server sends these packets and then accepts a rollback.
+    async fn outcome(statement: &str, packets: &[&[u8]]) -> Type {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let stream = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        let (mut server, _) = listener.accept().await.unwrap();
+        for packet in packets.iter().chain([&&b"\0\0"[..]]) {
+            server.write_all(&framed(1, packet)).await.unwrap();
+        }
+        let sql = serde_json::from_value(json!({ "register": { "cas": statement } })).unwrap();
+        let declared = Declared { sql, ..Declared::default() }.into();
+        let protocol = MySql(Purpose { op_set: "register".to_owned(), declared, ..Purpose::default() });
+        let stream = BufReader::new(Stream::Plain(stream));
+        let mut client = Connecting::over(protocol, Connection { stream, is_discarded: false, refusal: None });
+        client.invoke(&Op::new("cas").value(json!([1, [2, 3]]))).await.unwrap().kind
+    }
+
+    /// Regression: a committed `CALL`, and error 3101, were recorded as `fail`.
+    #[tokio::test]
+    async fn a_cas_fails_only_if_the_answer_proves_it() {
+        let (deadlock, rollback) = (b"\xff\xbd\x04#40001", b"\xff\x1d\x0c#40000");
+        let cases: [(&str, &[&[u8]], Type); 9] = [
+            ("/* a */ UPDATE t", &[b"\0\0"], Type::Fail),
+            ("UPDATE t", &[b"\0\x01"], Type::Ok),
+            ("UPDATE t", &[deadlock], Type::Fail),
+            ("UPDATE t", &[rollback], Type::Info),
+            ("CALL p()", &[b"\0\0"], Type::Info),
+            ("CALL p()", &[deadlock], Type::Info),
+            ("SELECT f()", &[b"\x01", b"v", b"\xfe", b"\x010", b"\xfe"], Type::Fail),
+            ("INSERT t RETURNING v", &[b"\x01", b"v", b"\xfe", b"\x010", b"\xfe"], Type::Ok),
+            // A number of columns that would take all memory.
+            ("SELECT f()", &[b"\xfe\0\0\0\0\0\0\0\x01", b"\xfe", b"\x010"], Type::Info),
+        ];
+        for (statement, packets, kind) in cases {
+            assert_eq!(outcome(statement, packets).await, kind, "{statement}: {packets:?}");
+        }
     }
 }

@@ -182,15 +182,18 @@ impl Session for Connection {
         query.extend((statement.len() as u32 + 5).to_be_bytes());
         query.extend(statement.bytes().chain([0]));
         self.stream.write_all(&query).await?;
-        let (mut answer, mut refusal) = (Answer::default(), None);
+        let (mut answer, mut refusal, mut has_columns) = (Answer::default(), None, false);
         loop {
             match self.message().await? {
+                (b'T', _) => has_columns = true,
                 (b'D', body) => answer.rows.push(row(&body).context("truncated data row")?),
                 (b'C', body) => {
                     // A command tag such as `INSERT 0 1` or `UPDATE 1` ends with the row count.
                     let tag = String::from_utf8_lossy(&body);
                     let last = tag.trim_end_matches('\0').rsplit(' ').next();
-                    answer.changed = last.and_then(|number| number.parse().ok()).unwrap_or(0);
+                    let counts = sql::COUNTING.iter().any(|verb| tag.starts_with(verb));
+                    answer.changed = last.filter(|_| counts).and_then(|number| number.parse().ok());
+                    answer.is_query = std::mem::take(&mut has_columns);
                 }
                 (b'E', body) => match said(&body) {
                     why if DEFINITE.iter().any(|code| why.starts_with(code)) => refusal = Some(why),
@@ -248,7 +251,7 @@ impl Protocol for Postgres {
     }
 
     fn has_idempotent_set_up(&self) -> bool {
-        sql::has_idempotent_set_up(&self.purpose)
+        sql::has_idempotent_set_up::<Connection>(&self.purpose)
     }
 
     async fn clean_up(&self, connection: &mut Connection) -> Result<bool> {

@@ -17,7 +17,7 @@ use squall_workloads::{Client, Completion, Node, Op, OpSet};
 
 use super::super::Purpose;
 use super::answers::{Answer, Patterns, is_pointer, select, shortened};
-use super::{CLEAN, Call, Returns, SETUP, Table, Template, undeclared};
+use super::{CLEAN, Call, Returns, SETUP, Syntax, Table, Template, undeclared};
 use crate::systems::attempts::{SET_UP_MAX, repeat};
 use crate::systems::http::{Failure, Http};
 use crate::systems::timeouts::Timeouts;
@@ -79,9 +79,9 @@ impl Request {
         methods.into_iter().zip(paths).filter_map(|(method, path)| Some((method, path.as_deref()?)))
     }
 
-    /// The body fields that are set, each with its content type.
-    fn bodies(&self) -> impl Iterator<Item = (&'static str, &str)> {
-        let types = ["application/json", "application/x-www-form-urlencoded", "text/plain"];
+    /// The body fields that are set, each with its content type and its syntax.
+    fn bodies(&self) -> impl Iterator<Item = ((&'static str, Syntax), &str)> {
+        let types = [("application/json", Syntax::Json), ("application/x-www-form-urlencoded", Syntax::Form), ("text/plain", Syntax::Plain)];
         let bodies = [&self.json, &self.form, &self.body];
         types.into_iter().zip(bodies).filter_map(|(kind, body)| Some((kind, body.as_deref()?)))
     }
@@ -186,7 +186,7 @@ impl HttpClient {
     /// The headers of a call. Headers from the target file override the content type and the login.
     fn headers(&self, call: &Call<'_, Request>) -> Result<HeaderMap> {
         let (mut headers, login) = (HeaderMap::new(), &self.purpose.login);
-        if let Some((kind, _)) = call.template.bodies().next() {
+        if let Some(((kind, _), _)) = call.template.bodies().next() {
             headers.insert(CONTENT_TYPE, HeaderValue::from_static(kind));
         }
         if login.user.is_some() || login.password.is_some() {
@@ -194,7 +194,7 @@ impl HttpClient {
             headers.insert(AUTHORIZATION, format!("Basic {credentials}").parse()?);
         }
         for (name, value) in self.purpose.declared.headers.iter().chain(&call.template.headers) {
-            let (name, value) = header(name, &call.fill(value))?;
+            let (name, value) = header(name, &call.fill(value, Syntax::Plain))?;
             headers.insert(name, value);
         }
         Ok(headers)
@@ -205,8 +205,8 @@ impl HttpClient {
         let node = self.node.as_ref().ok_or_else(|| unsent("the client is not open".to_owned()))?;
         let headers = self.headers(call).map_err(|error| unsent(error.to_string()))?;
         let (method, path) = call.template.targets().next().expect("a checked request has a method");
-        let body = call.template.bodies().next().map(|(_, body)| call.fill(body));
-        let (status, body) = self.http.exchange(method, node, &call.fill(path), headers, body).await?;
+        let body = call.template.bodies().next().map(|((_, syntax), body)| call.fill(body, syntax));
+        let (status, body) = self.http.exchange(method, node, &call.fill(path, Syntax::Url), headers, body).await?;
         Ok(Answer::new(status, &body))
     }
 

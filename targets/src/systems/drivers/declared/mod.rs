@@ -3,6 +3,7 @@
 //! results.
 
 mod answers;
+mod escaping;
 pub(super) mod http;
 
 use std::collections::BTreeMap;
@@ -13,6 +14,7 @@ use serde_json::{Value, json};
 use squall_history::Unknown;
 use squall_workloads::{Completion, Op};
 
+pub(super) use self::escaping::Syntax;
 pub(in crate::systems) use self::http::Request;
 
 /// The placeholder for the name of the run.
@@ -342,11 +344,21 @@ impl<'a, T: Template> Table<'a, T> {
 }
 
 impl<T> Call<'_, T> {
-    /// A text of the template with its placeholders replaced.
-    pub(super) fn fill(&self, text: &str) -> String {
-        let replace =
-            |text: String, (name, value): &(&str, String)| text.replace(&format!("{{{name}}}"), value);
-        self.values.iter().fold(text.to_owned(), replace)
+    /// A text of the template with its placeholders replaced by their escaped values.
+    pub(super) fn fill(&self, text: &str, syntax: Syntax) -> String {
+        let mut pieces = text.split('{');
+        let mut filled = pieces.next().unwrap_or_default().to_owned();
+        for piece in pieces {
+            let found = piece.split_once('}').and_then(|(name, rest)| {
+                self.values.iter().find(|(known, _)| *known == name).map(|(_, value)| (value, rest))
+            });
+            let (start, rest) = match found {
+                Some((value, rest)) => (syntax.escaped(&filled, value), rest),
+                None => ("{".to_owned(), piece),
+            };
+            filled.extend([start.as_str(), rest]);
+        }
+        filled
     }
 
     /// The result of the operation, given the value that the store returned; `null` means that it has none.

@@ -2,12 +2,12 @@
 
 use anyhow::{Result, anyhow};
 use serde_json::{Value, json};
-use squall_history::CAS_MISMATCH;
+use squall_history::{CAS_MISMATCH, CLIENT_MISTAKE};
 use squall_workloads::{Completion, Op};
 
 use super::super::Purpose;
-use super::super::declared::{Call, Returns, Statements, Table, Template as _, undeclared};
-use super::{Answer, Failure, Session};
+use super::super::declared::{Call, Returns, Statements, Syntax, Table, Template as _, undeclared};
+use super::{Answer, Failure, Session, verb};
 
 /// The file's statements for the op set of the run, if it has any.
 pub(super) fn table(purpose: &Purpose) -> Option<Table<'_, Statements>> {
@@ -15,12 +15,12 @@ pub(super) fn table(purpose: &Purpose) -> Option<Table<'_, Statements>> {
 }
 
 /// The statements of `setup` or `clean`; none if the file does not declare it.
-pub(super) fn hook(table: &Table<'_, Statements>, name: &str) -> Result<Vec<String>> {
-    Ok(table.call(name, &[])?.as_ref().map(filled).unwrap_or_default())
+pub(super) fn hook(table: &Table<'_, Statements>, name: &str, syntax: Syntax) -> Result<Vec<String>> {
+    Ok(table.call(name, &[])?.map(|call| filled(&call, syntax)).unwrap_or_default())
 }
 
-fn filled(call: &Call<'_, Statements>) -> Vec<String> {
-    call.template.texts().into_iter().map(|text| call.fill(text)).collect()
+fn filled(call: &Call<'_, Statements>, syntax: Syntax) -> Vec<String> {
+    call.template.texts().into_iter().map(|text| call.fill(text, syntax)).collect()
 }
 
 /// Performs an operation. Several statements run as one transaction.
@@ -37,13 +37,21 @@ pub(super) async fn perform<S: Session>(
     if is_transaction {
         session.query("BEGIN").await?;
     }
-    let answer = run(session, &call).await?;
-    let is_mismatch = call.operation.returns == Returns::Swapped && !has_swapped(&call, &answer);
+    let answer = run(session, &call, is_transaction).await?;
+    let has_effect = if call.operation.returns == Returns::Swapped { has_swapped(&answer) } else { Some(true) };
+    let is_mismatch = has_effect == Some(false);
     if is_transaction {
         session.query(if is_mismatch { "ROLLBACK" } else { "COMMIT" }).await?;
     }
     if is_mismatch {
         return Ok(Completion::fail(CAS_MISMATCH));
+    }
+    if has_effect.is_none() {
+        return Ok(Completion::info(format!(
+            "{CLIENT_MISTAKE}the last statement of `{}` returns neither a row count nor a value: end it with a query \
+             for whether it has swapped",
+            call.operation.name
+        )));
     }
     Ok(call.completion(op, found(&call, &answer)?)?)
 }
@@ -59,7 +67,7 @@ async fn transaction<S: Session>(
         let f = mop[0].as_str().filter(|f| ["r", "w", "append"].contains(f)).unwrap_or_default();
         let call = table.call(f, &[&mop[1], &mop[2]])?;
         let call = call.ok_or_else(|| anyhow!("the target file has no statement for {mop}"))?;
-        let answer = run(session, &call).await?;
+        let answer = run(session, &call, true).await?;
         done.push(if f == "r" {
             json!([f, mop[1], call.result(found(&call, &answer)?)?])
         } else {
@@ -71,21 +79,29 @@ async fn transaction<S: Session>(
 }
 
 /// Runs the statements of a call, and returns the answer to the last one.
-async fn run<S: Session>(session: &mut S, call: &Call<'_, Statements>) -> Result<Answer, Failure> {
+async fn run<S: Session>(session: &mut S, call: &Call<'_, Statements>, is_transaction: bool) -> Result<Answer, Failure> {
     let mut answer = Answer::default();
-    for statement in filled(call) {
-        answer = session.query(&statement).await?;
+    for statement in filled(call, S::SYNTAX) {
+        // A procedure may commit before it raises an error. Only PostgreSQL prevents that, and only in a transaction.
+        let may_commit = (S::IS_MYSQL || !is_transaction)
+            && statement.split(';').any(|part| ["CALL", "DO"].contains(&verb(part, S::SYNTAX).as_str()));
+        answer = match session.query(&statement).await {
+            Err(Failure::Refused(why)) if may_commit => return Err(anyhow!(why).into()),
+            result => result?,
+        };
     }
     Ok(answer)
 }
 
-/// Whether a cas took effect: by the row count, or by the result for a query such as a function call.
-fn has_swapped(call: &Call<'_, Statements>, answer: &Answer) -> bool {
-    let last = call.template.texts().last().map(|text| text.trim_start().to_lowercase()).unwrap_or_default();
-    if answer.rows.is_empty() || ["update", "insert", "merge"].iter().any(|verb| last.starts_with(verb)) {
-        return answer.changed > 0;
+/// Whether a cas took effect: by the row count, or by the result for a query such as a function call. `None` if the
+/// statement has neither, as with a procedure or a function that returns `void`.
+fn has_swapped(answer: &Answer) -> Option<bool> {
+    match (answer.changed, answer.first()) {
+        (Some(rows), _) => Some(rows > 0),
+        (None, _) if !answer.is_query => None,
+        (None, Some("")) => None,
+        (None, value) => Some(value.is_some_and(|text| !["f", "false", "0"].contains(&text))),
     }
-    answer.rows[0].first().and_then(Option::as_deref).is_some_and(|text| !["f", "false", "0"].contains(&text))
 }
 
 /// The value in the first column. The elements of a list are in separate rows, in an array, or separated by commas.

@@ -13,7 +13,7 @@ use squall_history::CAS_MISMATCH;
 use squall_workloads::{Completion, Op};
 
 use super::Purpose;
-use super::declared::{CLEAN, SETUP};
+use super::declared::{CLEAN, SETUP, Syntax};
 
 pub(super) const OP_SETS: &[&str] = &[
     "register",
@@ -36,8 +36,18 @@ const BALANCE: i64 = 10;
 #[derive(Debug, Default)]
 pub(super) struct Answer {
     pub(super) rows: Vec<Vec<Option<String>>>,
-    /// The number of rows that were inserted, updated or deleted.
-    pub(super) changed: u64,
+    /// The number of rows that were inserted, updated or deleted; `None` for a statement that does not count them.
+    pub(super) changed: Option<u64>,
+    /// Whether the statement returned a result set, which may be empty.
+    pub(super) is_query: bool,
+}
+
+/// The verbs of the statements that report how many rows they have changed.
+pub(super) const COUNTING: [&str; 5] = ["INSERT", "UPDATE", "DELETE", "MERGE", "REPLACE"];
+
+/// The first word of a statement, in upper case.
+pub(super) fn verb(statement: &str, syntax: Syntax) -> String {
+    syntax.skip_comments(statement).split(|c: char| !c.is_alphabetic()).next().unwrap_or_default().to_uppercase()
 }
 
 impl Answer {
@@ -66,6 +76,7 @@ impl<E: Into<anyhow::Error>> From<E> for Failure {
 pub(super) trait Session: Send + Sync {
     /// Whether the server uses the MySQL dialect.
     const IS_MYSQL: bool;
+    const SYNTAX: Syntax = if Self::IS_MYSQL { Syntax::MySql } else { Syntax::Postgres };
 
     async fn query(&mut self, statement: &str) -> Result<Answer, Failure>;
 
@@ -83,8 +94,8 @@ pub(super) async fn must<S: Session>(session: &mut S, statement: &str) -> Result
 }
 
 /// Whether the set-up changes nothing when it takes effect again. Each statement of a target file must say so itself.
-pub(super) fn has_idempotent_set_up(purpose: &Purpose) -> bool {
-    let declared = from_file::table(purpose).and_then(|table| from_file::hook(&table, SETUP).ok());
+pub(super) fn has_idempotent_set_up<S: Session>(purpose: &Purpose) -> bool {
+    let declared = from_file::table(purpose).and_then(|table| from_file::hook(&table, SETUP, S::SYNTAX).ok());
     let text = declared.unwrap_or_default().join(";").to_uppercase();
     text.split(';').map(str::trim).all(|statement| {
         statement.is_empty()
@@ -100,7 +111,7 @@ pub(super) async fn set_up<S: Session>(session: &mut S, purpose: &Purpose) -> Re
         if purpose.endpoints.are_given() {
             table.check_isolation()?;
         }
-        for statement in from_file::hook(&table, SETUP)? {
+        for statement in from_file::hook(&table, SETUP, S::SYNTAX)? {
             must(session, &statement).await?;
         }
         return Ok(());
@@ -124,7 +135,7 @@ pub(super) async fn set_up<S: Session>(session: &mut S, purpose: &Purpose) -> Re
 /// does: the clean-up is then left to the primary.
 pub(super) async fn clean_up<S: Session>(session: &mut S, purpose: &Purpose) -> Result<bool> {
     if let Some(table) = from_file::table(purpose) {
-        let statements = from_file::hook(&table, CLEAN)?;
+        let statements = from_file::hook(&table, CLEAN, S::SYNTAX)?;
         for statement in &statements {
             match session.query(statement).await {
                 Ok(_) => {}
@@ -244,8 +255,9 @@ async fn statements<S: Session>(session: &mut S, purpose: &Purpose, op: &Op) -> 
                         (true, true) => format!("INSERT IGNORE INTO squall VALUES ({key}, {new})"),
                     };
                     match session.query(&statement).await?.changed {
-                        0 => Completion::fail(CAS_MISMATCH),
-                        _ => Completion::ok(),
+                        Some(0) => Completion::fail(CAS_MISMATCH),
+                        Some(_) => Completion::ok(),
+                        None => Completion::info("the server sent no row count"),
                     }
                 }
                 _ => return Err(unknown(op)),
