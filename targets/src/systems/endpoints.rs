@@ -1,7 +1,7 @@
 //! The client addresses of the nodes of a cluster that is already running.
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
 
 use squall_workloads::Node;
@@ -30,7 +30,8 @@ impl Endpoints {
 
     /// Sets the nodes' host names, against which their certificates are verified.
     pub(super) fn name(&self, hosts: &[(String, String)]) {
-        self.0.write().unwrap_or_else(PoisonError::into_inner).hosts = hosts.iter().cloned().collect();
+        let bare = hosts.iter().map(|(node, host)| (node.clone(), host.trim_matches(['[', ']']).to_owned()));
+        self.0.write().unwrap_or_else(PoisonError::into_inner).hosts = bare.filter(|(_, host)| !host.is_empty()).collect();
     }
 
     /// Whether addresses were given, which means that the cluster is already running.
@@ -47,6 +48,12 @@ impl Endpoints {
     pub(super) fn host(&self, node: &Node) -> String {
         let named = self.places().hosts.get(&node.name).cloned();
         named.unwrap_or_else(|| self.given(node).map_or(node.ip, |address| address.ip()).to_string())
+    }
+
+    /// The `Host` header for a node that the user gave by name. It omits the default port of the scheme.
+    pub(super) fn authority(&self, node: &Node, port: u16, is_encrypted: bool) -> Option<String> {
+        let host = Some(self.host(node)).filter(|host| host.parse::<IpAddr>().is_err())?;
+        Some(if port == if is_encrypted { 443 } else { 80 } { host } else { format!("{host}:{port}") })
     }
 
     /// The client address of a node. `usual` is the default port.

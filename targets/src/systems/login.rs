@@ -20,6 +20,7 @@ pub(crate) const OPTIONS: &[(&str, &str)] = &[
     ("password-env", "environment variable that holds the password"),
     ("password-file", "file that holds the password"),
     ("database", "database in which clients write (PostgreSQL, MySQL, MongoDB)"),
+    ("vhost", "virtual host in which clients write (RabbitMQ)"),
     ("tls", "true to encrypt"),
     ("ca", "file with the CA certificate that signed the servers' certificates"),
     ("cert", "file with a certificate for clients"),
@@ -38,6 +39,8 @@ pub(super) struct LoginSpec {
     password_file: Option<PathBuf>,
     /// The database that clients write to (PostgreSQL, MySQL, MariaDB, MongoDB). An SQL database must exist.
     database: Option<String>,
+    /// The virtual host that clients of RabbitMQ use; `/` by default. It must exist.
+    vhost: Option<String>,
     /// If `true`, clients use TLS.
     tls: bool,
     /// A certificate authority to trust instead of the machine's.
@@ -54,6 +57,7 @@ pub(super) struct Login {
     pub(super) user: Option<String>,
     pub(super) password: Option<String>,
     pub(super) database: Option<String>,
+    pub(super) vhost: Option<String>,
     pub(super) tls: Option<Tls>,
 }
 
@@ -112,6 +116,7 @@ impl LoginSpec {
             user: text("user").or_else(|| self.user.clone()),
             password,
             database: text("database").or_else(|| self.database.clone()),
+            vhost: text("vhost").or_else(|| self.vhost.clone()),
             tls: is_on.then(|| Tls::new(ca.as_deref(), cert.as_deref().zip(key.as_deref()))).transpose()?,
         })
     }
@@ -132,9 +137,9 @@ pub(super) fn split(options: &TargetOptions, own: &[&str]) -> Result<(TargetOpti
 }
 
 impl Login {
-    /// Whether a user, a password or TLS is configured.
+    /// Whether a user, a password, a virtual host or TLS is configured.
     pub(super) fn is_given(&self) -> bool {
-        self.user.is_some() || self.password.is_some() || self.tls.is_some()
+        self.user.is_some() || self.password.is_some() || self.vhost.is_some() || self.tls.is_some()
     }
 
     /// The configured user, or else the system's default user `usual`.

@@ -199,3 +199,31 @@ fn mistakes_in_requests_are_named() {
         assert!(said.contains(error), "{wrong}: {said}");
     }
 }
+
+/// Regression: `Host` was the IP address, so an ingress or a virtual host did not answer.
+#[test]
+fn requests_and_probes_name_the_host_that_the_user_gave() {
+    if !has(&["python3"]) {
+        return;
+    }
+    let (folder, server, _) = with_store(Folder::new(), "named");
+    folder.squall(&format!("test -t kv.toml --time-limit 1s --running localhost:{}", server.port)).code(0);
+}
+
+/// Regression: options were inserted unescaped, so that `#` cut off a URL and `"` broke a JSON body.
+#[test]
+fn an_option_reaches_the_server_unchanged() {
+    if !has(&["python3"]) {
+        return;
+    }
+    let (folder, _server, running) = with_store(Folder::new(), "correct");
+    let tag = r#"a#b"c\d&e=+%41?é{tag}"#;
+    for body in [r#"json = '{"tag": "{tag}"}'"#, "form = 'form={tag}'"] {
+        let generate = format!("generate = {{ put = '/echo/{{tag}}?tag={{tag}}', {body}, ok = 200 }}");
+        folder.write("kv.toml", format!("options.tag = ''\n{}\n[client.http.unique-ids]\n{generate}", etcd_v2()));
+        let client = format!("client kv.toml -w unique-ids {running} -o tag={tag} --json -");
+        let said = folder.squall_reading(&client, "generate\n");
+        let expected = serde_json::Value::from([tag; 3].join(" "));
+        assert_eq!(said.json()[0]["answer"], format!("ok {expected}"), "{said:#?}");
+    }
+}

@@ -1,7 +1,8 @@
 """A store with the part of etcd's v2 keys API that the example in HTTP-SQL.md uses: store.py PORT MODE.
 
 Mode `blind` ignores the condition of a compare-and-set. Mode `tls` needs cert.pem, key.pem and the login me:secret.
-Mode `odd` answers the keys 1 to 6 in unusual ways.
+Mode `odd` answers the keys 1 to 6 in unusual ways. Mode `named` answers only as `localhost`.
+`/echo/TAG?tag=TAG` returns these tags, and the one in its body.
 """
 
 import base64
@@ -35,6 +36,11 @@ class Handler(http.server.BaseHTTPRequestHandler):
         fields = dict(urllib.parse.parse_qsl(f"{query}&{form}"))
         if mode == "tls" and self.headers["Authorization"] != "Basic " + base64.b64encode(b"me:secret").decode():
             return self.answer(401, "who are you?")
+        if mode == "named" and self.headers["Host"] != f"localhost:{port}":
+            return self.answer(421, "no such site")
+        if path.startswith("/echo/"):
+            tags = [urllib.parse.unquote(path.split("/")[-1]), fields["tag"]]
+            return self.answer(200, " ".join([*tags, json.loads(form)["tag"] if form[0] == "{" else fields["form"]]))
         if path == "/v2/keys/":
             return self.answer(200, {})
         odd = {

@@ -1,6 +1,6 @@
 //! Servers that require a password and TLS.
 
-use squall_testkit::has;
+use squall_testkit::{has, skip};
 use std::fs;
 
 use crate::servers::Server;
@@ -124,4 +124,68 @@ fn a_redis_probe_logs_in_and_its_reply_is_json() {
     test(r#"redis = ["ECHO", "a b"], contains = "a b""#).code(0);
     let refused = test(r#"redis = ["NO-SUCH-COMMAND"], within = "5s""#).code(4);
     assert!(refused.stderr.contains("unexpected answer: ERR unknown command"), "{refused:#?}");
+}
+
+/// Starts a PostgreSQL that has TLS and requires this password by SCRAM, or skips the test.
+fn start_postgres_or_skip(folder: &Folder, password: &str) -> Option<Server> {
+    let versions = fs::read_dir("/usr/lib/postgresql").into_iter().flatten().flatten();
+    let Some(bin) = versions.map(|version| version.path().join("bin")).find(|bin| bin.join("initdb").exists()) else {
+        skip("not installed: postgresql");
+        return None;
+    };
+    has(&["openssl", "python3"]).then(|| {
+        folder.write("password", password);
+        ended(folder.unprivileged("sh").args(["-c", CERTIFICATES])).code(0);
+        let init = "-N -E UTF8 --no-locale -A scram-sha-256 --pwfile password -U postgres db";
+        ended(folder.unprivileged(bin.join("initdb")).args(init.split(' '))).code(0);
+        let start = "-D db -h 127.0.0.1 -p PORT -k /tmp -l --ssl-cert-file=../server.pem --ssl-key-file=../server.key";
+        Server::start_as(folder.unprivileged(bin.join("postgres")), start)
+    })
+}
+
+/// The server normalizes the first password, and takes the second as it is, because SASLprep prohibits it.
+#[test]
+fn a_password_outside_of_ascii_is_normalized_as_postgres_does() {
+    for password in ["\u{2168}\u{a0}e\u{301}\u{ad}", "\u{2168}\u{e000}"] {
+        let folder = Folder::new();
+        let Some(server) = start_postgres_or_skip(&folder, password) else { return };
+        let test = "test -t postgres -w set --time-limit 1s -o password-file=password";
+        folder.squall(&format!("{test} --running 127.0.0.1:{}", server.port)).code(0);
+    }
+}
+
+/// Answers every request as Patroni answers `/cluster`. With TLS, it requires the server name `localhost`.
+const PATRONI_API: &str = r#"
+import http.server, json, ssl, sys
+class Handler(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        open(sys.argv[3] + ".log", "a").write(self.headers["Host"] + self.path + "\n")
+        self.send_response(200)
+        self.end_headers()
+        leader = {"role": "leader", "host": "localhost", "port": int(sys.argv[2])}
+        self.wfile.write(json.dumps({"members": [leader]}).encode())
+server = http.server.ThreadingHTTPServer(("127.0.0.1", int(sys.argv[1])), Handler)
+if sys.argv[3] == "tls":
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain("server.pem", "server.key")
+    context.sni_callback = lambda _, name, __: None if name == "localhost" else ssl.ALERT_DESCRIPTION_UNRECOGNIZED_NAME
+    server.socket = context.wrap_socket(server.socket, server_side=True, do_handshake_on_connect=False)
+server.serve_forever()
+"#;
+
+#[test]
+fn the_api_of_patroni_may_be_plain_or_encrypted() {
+    let folder = Folder::new();
+    let Some(server) = start_postgres_or_skip(&folder, PASSWORD) else { return };
+    folder.write("api.py", PATRONI_API);
+    for mode in ["plain", "tls"] {
+        let api = Server::start(&folder, &format!("python3 api.py PORT {} {mode}", server.port));
+        let test = "test -t patroni -w set --time-limit 1s -o password-file=password -o ca=ca.pem";
+        folder.squall(&format!("{test} --running localhost:{}", api.port)).code(0);
+        let log = fs::read_to_string(folder.path().join(format!("{mode}.log"))).unwrap();
+        // The client asks for the first path, and the probe for a settled cluster for the second.
+        for path in ["cluster", "health"] {
+            assert!(log.contains(&format!("localhost:{}/{path}", api.port)), "{mode}: {log}");
+        }
+    }
 }

@@ -96,7 +96,9 @@ impl Connection {
         connection.call(0, START_OK, &hello, TUNE).await?;
         // One channel, frames of 128 KiB, no heartbeats.
         connection.send(0, TUNE_OK, &[&[0, 1][..], &131_072_u32.to_be_bytes(), &[0; 2]].concat()).await?;
-        connection.call(0, OPEN, &[short("/"), vec![0, 0]].concat(), OPEN_OK).await?;
+        let vhost = login.vhost.as_deref().unwrap_or("/");
+        ensure!(vhost.len() <= u8::MAX.into(), "the name of a virtual host has at most 255 bytes");
+        connection.call(0, OPEN, &[short(vhost), vec![0, 0]].concat(), OPEN_OK).await?;
         connection.call(1, CHANNEL_OPEN, &[0], CHANNEL_OPEN_OK).await?;
         connection.call(1, CONFIRM, &[0], CONFIRM_OK).await?;
         Ok(connection)
@@ -269,5 +271,30 @@ impl Protocol for RabbitMq {
     /// A dequeue or acquire whose response is lost has no effect, because the broker redelivers the message.
     fn needs_answer(&self, op: &Op) -> bool {
         op.f == "dequeue" || op.f == "acquire"
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::net::{TcpListener, TcpStream};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_connection_opens_the_virtual_host_of_the_login() {
+        for (vhost, sent) in [(None, "/"), (Some("team/a"), "team/a")] {
+            let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+            let client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+            let stream = BufReader::new(Stream::Plain(listener.accept().await.unwrap().0));
+            let mut server = Connection { stream, held: None };
+            for method in [START, TUNE, OPEN_OK, CHANNEL_OPEN_OK, CONFIRM_OK] {
+                server.send(0, method, &[]).await.unwrap();
+            }
+            let login = Login { vhost: vhost.map(str::to_owned), ..Login::default() };
+            let _open = Connection::open(Stream::Plain(client), &login).await.unwrap();
+            server.stream.read_exact(&mut [0; 8]).await.unwrap();
+            let (_, arguments) = server.await_one(&[OPEN]).await.unwrap();
+            assert_eq!(arguments, [short(sent), vec![0, 0]].concat());
+        }
     }
 }

@@ -21,8 +21,10 @@ pub(super) struct Scram {
 impl Scram {
     /// Starts an exchange with this client nonce.
     pub(super) fn new(password: &str, nonce: String) -> Scram {
+        // As in PostgreSQL, a password that SASLprep (RFC 4013) prohibits is used as it is.
+        let password = stringprep::saslprep(password).unwrap_or(password.into()).into_owned();
         // The user name stays empty, because PostgreSQL takes it from the startup message.
-        Scram { user: String::new(), password: password.to_owned(), nonce, signature: None }
+        Scram { user: String::new(), password, nonce, signature: None }
     }
 
     /// Sets the user name that is sent in the first message.

@@ -207,7 +207,7 @@ impl FileTarget {
     fn choosing(self, options: &TargetOptions) -> Result<FileTarget> {
         let chosen = installation::with_absolute_folders(self.spec.chosen(options)?)?;
         let prober = Prober::new(program_folders(&self.spec, &chosen, &self.folder))?;
-        Ok(FileTarget { chosen, prober, ..self })
+        Ok(FileTarget { chosen, prober: prober.with_login(&self.login, &self.endpoints), ..self })
     }
 
     /// The words of a command on a node, with their placeholders replaced.

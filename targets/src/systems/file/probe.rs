@@ -6,8 +6,9 @@ use std::net::{IpAddr, SocketAddr};
 use std::process::Stdio;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, ensure};
-use reqwest::Method;
+use anyhow::{Context as _, Result, bail, ensure};
+use reqwest::header::HOST;
+use reqwest::{Method, StatusCode, Url};
 use serde::Deserialize;
 use serde_json::Value;
 use squall_node::programs;
@@ -20,6 +21,8 @@ use tokio::time::{Instant, timeout, timeout_at};
 use super::places::Places;
 use crate::systems::drivers::{mongodb, resp};
 use crate::systems::endpoints::Endpoints;
+use crate::systems::host;
+use crate::systems::http::Http;
 use crate::systems::login::Login;
 
 /// The timeout of a probe.
@@ -246,21 +249,44 @@ impl Prober {
             return Ok(Answer { is_yes: probe.holds(&text, places), text });
         }
         let url = places.fill_probe(probe.url.as_deref().unwrap_or_default());
-        let method = if probe.body.is_some() { Method::POST } else { Method::GET };
-        let request = self
-            .http
-            .request(method, &url)
-            .body(places.fill_probe(probe.body.as_deref().unwrap_or_default()));
-        let answer = request.timeout(limit.unwrap_or(TIMEOUT)).send().await.with_context(|| url.clone())?;
-        let status = answer.status();
+        let body = probe.body.as_ref().map(|body| places.fill_probe(body));
+        let node = Node::new(places.fill("{node}"), ip);
+        let fetched = self.fetch(&url, body, &node, limit.unwrap_or(TIMEOUT)).await;
+        let (status, text) = fetched.with_context(|| url.clone())?;
         if !status.is_success() {
-            return Ok(Answer {
-                is_yes: false,
-                text: format!("{status} {}", answer.text().await.unwrap_or_default()),
-            });
+            return Ok(Answer { is_yes: false, text: format!("{status} {text}") });
         }
-        let text = answer.text().await?;
         Ok(Answer { is_yes: probe.holds(&text, places), text })
+    }
+
+    /// Sends a GET, or a POST if there is a body. If clients use TLS and the node rejects plain HTTP, the request is
+    /// repeated over TLS, so that the built-in probes also fit an encrypted cluster.
+    async fn fetch(&self, url: &str, body: Option<String>, node: &Node, limit: Duration) -> Result<(StatusCode, String)> {
+        let (url, method) = (Url::parse(url)?, if body.is_some() { Method::POST } else { Method::GET });
+        let port = url.port_or_known_default().filter(|_| url.host_str() == Some(&host(node.ip)));
+        let mut request = self.http.request(method.clone(), url.clone()).body(body.clone().unwrap_or_default());
+        if let Some(authority) = port.and_then(|port| self.endpoints.authority(node, port, false)) {
+            request = request.header(HOST, authority);
+        }
+        let plain = request.timeout(limit).send().await;
+        let is_rejected = match &plain {
+            Ok(answer) => answer.status() == StatusCode::BAD_REQUEST,
+            Err(error) => !error.is_timeout(),
+        };
+        if let Some(port) = port.filter(|_| is_rejected && self.login.tls.is_some()) {
+            let named = Endpoints::default();
+            named.name(&[(node.name.clone(), self.endpoints.host(node))]);
+            let http = Http::new(port, limit)?.at(named).over(self.login.tls.clone());
+            let path = url.query().map_or_else(|| url.path().to_owned(), |query| format!("{}?{query}", url.path()));
+            match (http.exchange(method, node, &path, Default::default(), body).await, &plain) {
+                (Ok((status, text)), _) => return Ok((status.try_into()?, String::from_utf8_lossy(&text).into_owned())),
+                (Err(failure), Err(error)) => bail!("{error}; {failure}"),
+                (Err(_), Ok(_)) => {}
+            }
+        }
+        let answer = plain?;
+        let (status, text) = (answer.status(), answer.text().await);
+        Ok((status, if status.is_success() { text? } else { text.unwrap_or_default() }))
     }
 
     /// Runs a command, which must succeed, and returns its standard output.

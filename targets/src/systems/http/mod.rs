@@ -8,9 +8,9 @@ use std::fmt;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use reqwest::header::HeaderMap;
+use reqwest::header::{HOST, HeaderMap};
 use reqwest::redirect::Policy;
-use reqwest::{Method, RequestBuilder, Response, Url};
+use reqwest::{Method, Request, RequestBuilder, Response, Url};
 use serde::Deserialize;
 use serde_json::Value;
 use squall_workloads::Node;
@@ -18,6 +18,7 @@ use tokio::time::timeout;
 
 use self::encrypted::Encrypted;
 use super::endpoints::Endpoints;
+use super::lines::MESSAGE_MAX;
 use super::timeouts::Timeouts;
 use super::tls::Tls;
 
@@ -154,29 +155,34 @@ impl Http {
         let status = response.status().as_u16();
         let unknown = |error| Failure { definite: false, status: Some(status), error };
         let body =
-            timeout(self.timeout, response.bytes()).await.map_err(|_| unknown("timeout".to_owned()))?;
-        Ok((status, body.map_err(|error| unknown(root_cause(&error)))?.into()))
+            timeout(self.timeout, body_of(response)).await.map_err(|_| unknown("timeout".to_owned()))?;
+        Ok((status, body.map_err(unknown)?))
     }
 
     async fn dispatch(&self, mut request: RequestBuilder, node: &Node) -> Result<Response, Failure> {
         for (name, value) in &self.headers {
             request = request.header(*name, value);
         }
+        let unsent = |error: reqwest::Error| Failure { definite: true, status: None, error: error.to_string() };
+        let mut request = request.build().map_err(unsent)?;
+        let port = self.endpoints.of(node, self.port).port();
+        if let Some(Ok(host)) = self.endpoints.authority(node, port, self.encrypted.is_some()).map(|it| it.parse()) {
+            request.headers_mut().entry(HOST).or_insert(host);
+        }
         match &self.encrypted {
             Some(encrypted) => self.send_encrypted(encrypted, request, node).await,
-            None => request.send().await.map_err(|error| not_sent_or_unknown(&error)),
+            None => self.client.execute(request).await.map_err(|error| not_sent_or_unknown(&error)),
         }
     }
 
     async fn send_encrypted(
         &self,
         encrypted: &Encrypted,
-        request: RequestBuilder,
+        request: Request,
         node: &Node,
     ) -> Result<Response, Failure> {
         let failure = |definite, error| Failure { definite, status: None, error };
         let (address, host) = (self.endpoints.of(node, self.port), self.endpoints.host(node));
-        let request = request.build().map_err(|error| failure(true, error.to_string()))?;
         let connected = timeout(self.timeout, encrypted.connection(address, &host)).await;
         let connection = connected.map_err(|_| failure(true, "connect timeout".to_owned()))?;
         let connection = connection.map_err(|error| failure(true, format!("connect: {error:#}")))?;
@@ -215,11 +221,23 @@ struct Refusal {
     definite: bool,
 }
 
+/// The body of a response, or the reason why it could not be read.
+async fn body_of(mut response: Response) -> Result<Vec<u8>, String> {
+    let mut body = Vec::new();
+    while let Some(chunk) = response.chunk().await.map_err(|error| root_cause(&error))? {
+        if body.len() + chunk.len() > MESSAGE_MAX {
+            return Err(format!("the response is longer than {} MiB", MESSAGE_MAX >> 20));
+        }
+        body.extend(chunk);
+    }
+    Ok(body)
+}
+
 async fn read(response: Response) -> Result<Value, Failure> {
     let status = response.status();
     let code = Some(status.as_u16());
     let unknown = |error: String| Failure { definite: false, status: code, error };
-    let body = response.bytes().await.map_err(|error| unknown(root_cause(&error)))?;
+    let body = body_of(response).await.map_err(unknown)?;
     if status.is_success() {
         return serde_json::from_slice(&body).map_err(|_| unknown(format!("{status}, but no JSON")));
     }
