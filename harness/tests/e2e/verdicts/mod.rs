@@ -1,6 +1,7 @@
 //! Verdicts that could be wrong although the checkers are right: crashes, limits, leaks, and the errors of clients.
 
 mod crashes;
+mod huge_numbers;
 mod limits;
 mod long_files;
 mod long_runs;

@@ -12,6 +12,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 
 use super::Purpose;
 use super::connecting::{Connecting, Protocol};
+use crate::systems::lines::next_bytes;
 use crate::systems::attempts;
 use crate::systems::timeouts::Timeouts;
 use crate::systems::login::Login;
@@ -117,8 +118,8 @@ impl Connection {
     async fn read_frame(&mut self) -> Result<(u8, Vec<u8>)> {
         let kind = self.stream.read_u8().await?;
         self.stream.read_u16().await?;
-        let mut payload = vec![0; self.stream.read_u32().await? as usize + 1];
-        self.stream.read_exact(&mut payload).await?;
+        let length = self.stream.read_u32().await? as usize;
+        let mut payload = next_bytes(&mut self.stream, length + 1).await?;
         ensure!(payload.pop() == Some(END), "missing AMQP frame-end byte");
         Ok((kind, payload))
     }

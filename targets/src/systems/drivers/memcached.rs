@@ -7,11 +7,12 @@ use async_trait::async_trait;
 use serde_json::{Value, json};
 use squall_history::CAS_MISMATCH;
 use squall_workloads::{Client, Completion, Node, Op};
-use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
+use tokio::io::{AsyncWriteExt as _, BufReader};
 use tokio::time::sleep;
 
 use super::Purpose;
 use super::connecting::{CHANGED, Connecting, Protocol};
+use crate::systems::lines::{next_bytes, next_line};
 use crate::systems::stream::Stream;
 use crate::systems::timeouts::Timeouts;
 
@@ -31,8 +32,8 @@ struct Connection(BufReader<Stream>);
 
 impl Connection {
     async fn line(&mut self) -> Result<String> {
-        let mut line = String::new();
-        if self.0.read_line(&mut line).await? == 0 {
+        let line = next_line(&mut self.0, &mut Vec::new()).await?;
+        if line.is_empty() {
             return Err(std::io::Error::from(std::io::ErrorKind::UnexpectedEof).into());
         }
         Ok(line.trim_end().to_owned())
@@ -52,8 +53,7 @@ impl Connection {
         // VALUE key flags bytes version
         let words: Vec<&str> = head.split(' ').collect();
         let ["VALUE", _, _, length, version] = words[..] else { bail!("memcached says {head}") };
-        let mut data = vec![0; length.parse::<usize>()? + 2];
-        self.0.read_exact(&mut data).await?;
+        let data = next_bytes(&mut self.0, length.parse::<usize>()?.saturating_add(2)).await?;
         self.line().await?;
         let value = serde_json::from_slice(data.trim_ascii_end()).context("the value is not JSON")?;
         Ok(Some((value, version.to_owned())))

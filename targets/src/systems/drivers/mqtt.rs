@@ -11,6 +11,7 @@ use tokio::time::timeout;
 
 use super::connecting::{Connecting, Protocol};
 use super::Purpose;
+use crate::systems::lines::next_bytes;
 use crate::systems::attempts;
 use crate::systems::timeouts::Timeouts;
 use crate::systems::stream::Stream;
@@ -77,9 +78,7 @@ impl Connection {
                 break;
             }
         }
-        let mut body = vec![0; length];
-        self.0.read_exact(&mut body).await?;
-        Ok((kind, body))
+        Ok((kind, next_bytes(&mut self.0, length).await?))
     }
 
     /// Waits for a packet of this kind, and returns its body. Messages that arrive are added to the list.

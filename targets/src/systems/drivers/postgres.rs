@@ -15,6 +15,7 @@ use super::connecting::{Connecting, Protocol};
 use super::scram::{self, Scram};
 use super::sql::{self, Answer, Failure, Session};
 use super::Purpose;
+use crate::systems::lines::next_bytes;
 use crate::systems::attempts;
 use crate::systems::timeouts::Timeouts;
 use crate::systems::http::Http;
@@ -96,9 +97,7 @@ impl Connection {
         let kind = self.stream.read_u8().await?;
         let length =
             self.stream.read_u32().await?.checked_sub(4).ok_or(Error::from(ErrorKind::InvalidData))?;
-        let mut body = vec![0; length as usize];
-        self.stream.read_exact(&mut body).await?;
-        Ok((kind, body))
+        Ok((kind, next_bytes(&mut self.stream, length as usize).await?))
     }
 
     /// Connects to a server and authenticates. With TLS, the server's certificate must be valid for `host`.

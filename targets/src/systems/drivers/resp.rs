@@ -3,14 +3,18 @@
 use std::io::{self, Write as _};
 use std::net::SocketAddr;
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Context as _, Result, bail, ensure};
 use serde_json::Value;
-use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
+use tokio::io::{AsyncWriteExt as _, BufReader};
 #[cfg(test)]
 use tokio::net::TcpStream;
 
+use crate::systems::lines::{next_bytes, next_line};
 use crate::systems::login::Login;
 use crate::systems::stream::{self, Stream};
+
+/// The deepest nesting of lists that is read.
+const DEPTH_MAX: usize = 64;
 
 /// A connection to one server.
 pub(super) struct Server(BufReader<Stream>);
@@ -44,7 +48,7 @@ impl Server {
         self.0.write_all(&encoded(commands)).await?;
         let (mut last, mut refusal) = (Reply::Nothing, None);
         for words in commands {
-            last = reply(&mut self.0).await?;
+            last = reply(&mut self.0, 0).await?;
             if let Reply::Error(error) = &last
                 && words[0] == "MULTI"
             {
@@ -117,16 +121,17 @@ fn encoded(commands: &[Vec<String>]) -> Vec<u8> {
 }
 
 async fn line(connection: &mut BufReader<Stream>) -> Result<String> {
-    let mut line = String::new();
-    if connection.read_line(&mut line).await? == 0 {
+    let mut line = next_line(connection, &mut Vec::new()).await?;
+    if line.is_empty() {
         return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
     }
     line.truncate(line.trim_end().len());
     Ok(line)
 }
 
-/// Reads one reply.
-async fn reply(connection: &mut BufReader<Stream>) -> Result<Reply> {
+/// Reads one reply, which is inside `depth` lists.
+async fn reply(connection: &mut BufReader<Stream>, depth: usize) -> Result<Reply> {
+    ensure!(depth <= DEPTH_MAX, "the reply is nested too deeply");
     let head = line(connection).await?;
     let (kind, rest) = head.split_at_checked(1).context("an empty reply")?;
     Ok(match kind {
@@ -135,15 +140,14 @@ async fn reply(connection: &mut BufReader<Stream>) -> Result<Reply> {
         ":" => Reply::Number(rest.parse()?),
         "$" | "*" if rest == "-1" => Reply::Nothing,
         "$" => {
-            let mut text = vec![0; rest.parse::<usize>()? + 2];
-            connection.read_exact(&mut text).await?;
+            let mut text = next_bytes(connection, rest.parse::<usize>()?.saturating_add(2)).await?;
             text.truncate(text.len() - 2);
             Reply::Text(String::from_utf8(text)?)
         }
         "*" => {
             let mut items = Vec::new();
             for _ in 0..rest.parse::<usize>()? {
-                items.push(Box::pin(reply(connection)).await?);
+                items.push(Box::pin(reply(connection, depth + 1)).await?);
             }
             Reply::List(items)
         }

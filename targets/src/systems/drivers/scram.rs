@@ -1,6 +1,8 @@
 //! Password authentication: SCRAM-SHA-256 (RFC 7677) for PostgreSQL and MongoDB, MD5 for PostgreSQL, and both methods
 //! of MySQL.
 
+use std::num::NonZeroU32;
+
 use anyhow::{Context as _, Result, ensure};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
@@ -8,6 +10,9 @@ use md5::{Digest as _, Md5};
 use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY as SHA1, SHA256, digest};
 use ring::{hmac, pbkdf2};
 use squall_history::text::hex;
+
+/// The most iterations that a server may ask for. The whole controller waits while they are computed.
+const ROUNDS_MAX: u32 = 10_000_000;
 
 /// A SCRAM exchange in progress.
 pub(super) struct Scram {
@@ -48,8 +53,9 @@ impl Scram {
             let found = challenge.split(',').find_map(|field| field.strip_prefix(name));
             found.with_context(|| format!("the server's challenge has no {name}"))
         };
-        let (nonce, salt, rounds) = (field("r=")?, BASE64.decode(field("s=")?)?, field("i=")?.parse()?);
+        let (nonce, salt, rounds) = (field("r=")?, BASE64.decode(field("s=")?)?, field("i=")?.parse::<NonZeroU32>()?);
         ensure!(nonce.starts_with(&self.nonce), "the server's challenge has the wrong nonce");
+        ensure!(u32::from(rounds) <= ROUNDS_MAX, "the server asks for {rounds} SCRAM iterations, more than {ROUNDS_MAX}");
         let mut salted = [0; 32];
         pbkdf2::derive(pbkdf2::PBKDF2_HMAC_SHA256, rounds, &salt, self.password.as_bytes(), &mut salted);
         let last = format!("c=biws,r={nonce}");
@@ -117,6 +123,7 @@ mod tests {
         scram.check("v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=").unwrap();
         assert!(scram.check("v=AAAA").is_err());
         assert!(scram.client_final("r=other,s=,i=1").is_err());
+        assert!(scram.client_final(&challenge.replace("i=4096", "i=4000000000")).is_err());
     }
 
     /// The expected values are the documented formulas, computed with Python's hashlib.

@@ -11,6 +11,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 
 use super::Purpose;
 use super::connecting::{CHANGED, Connecting, Protocol};
+use crate::systems::lines::next_bytes;
 use crate::systems::attempts;
 use crate::systems::timeouts::Timeouts;
 use crate::systems::login::Login;
@@ -118,9 +119,8 @@ impl Session {
 
     async fn frame(&mut self) -> Result<Body> {
         let length = self.stream.read_i32().await?;
-        let mut body = vec![0; usize::try_from(length).context("a frame of negative length")?];
-        self.stream.read_exact(&mut body).await?;
-        Ok(Body(body))
+        let length = usize::try_from(length).context("a frame of negative length")?;
+        Ok(Body(next_bytes(&mut self.stream, length).await?))
     }
 
     async fn ask(&mut self, what: Ask, path: &str, more: &[u8]) -> Result<Answer> {

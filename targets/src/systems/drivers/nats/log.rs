@@ -65,7 +65,7 @@ impl Nats {
                 message => {
                     let offset = message["seq"].as_u64().context("missing sequence number")?;
                     messages.push(json!([offset, data(message)?]));
-                    next = offset + 1;
+                    next = offset.checked_add(1).context("invalid sequence number")?;
                 }
             }
         }

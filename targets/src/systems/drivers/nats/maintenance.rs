@@ -3,11 +3,12 @@
 use anyhow::{Context as _, Result, bail, ensure};
 use serde_json::{Value, json};
 use squall_workloads::Node;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::io::AsyncWriteExt as _;
 
 use super::super::Purpose;
 use super::super::connecting::Protocol as _;
 use super::{Connection, Nats};
+use crate::systems::lines::next_bytes;
 
 pub(in crate::systems::drivers) const OPERATIONS: &[&str] =
     &["nats-update-stream", "nats-step-down", "nats-purge", "nats-snapshot"];
@@ -75,8 +76,7 @@ impl Nats {
                 _ => continue,
             };
             let total: usize = total.parse()?;
-            let mut message = vec![0; total + 2];
-            connection.stream.read_exact(&mut message).await?;
+            let message = next_bytes(&mut connection.stream, total.saturating_add(2)).await?;
             let (header, payload) =
                 message[..total].split_at_checked(header.parse()?).context("a bad header")?;
             if subject == reply {

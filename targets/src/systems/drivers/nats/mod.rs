@@ -14,13 +14,14 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use serde_json::{Value, json};
 use squall_history::CAS_MISMATCH;
 use squall_workloads::{Client, Completion, Node, Op};
-use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep};
 
 use self::log::Reader;
 use super::Purpose;
 use super::connecting::{CHANGED, Connecting, Protocol};
+use crate::systems::lines::{next_bytes, next_line};
 use crate::systems::attempts;
 use crate::systems::timeouts::Timeouts;
 use crate::systems::login::Login;
@@ -30,7 +31,7 @@ pub(super) const PORT: u16 = 4222;
 pub(super) const OP_SETS: &[&str] = &["register", "register-delete", "set", "log"];
 
 /// The number of set elements that are requested in one batch.
-const AT_ONCE: usize = 500;
+const AT_ONCE: u64 = 500;
 
 /// JetStream error codes that operations expect.
 const NO_MESSAGE: i64 = 10037;
@@ -84,8 +85,8 @@ impl Connection {
 
     /// Reads a protocol line. An `-ERR` line becomes an error, which ends the connection.
     async fn line(&mut self) -> Result<String> {
-        let mut line = String::new();
-        if self.stream.read_line(&mut line).await? == 0 {
+        let line = next_line(&mut self.stream, &mut Vec::new()).await?;
+        if line.is_empty() {
             return Err(std::io::Error::from(std::io::ErrorKind::UnexpectedEof).into());
         }
         match line.trim_end() {
@@ -125,8 +126,7 @@ impl Connection {
                 }
                 _ => continue,
             };
-            let mut body = vec![0; total.parse::<usize>()? + 2];
-            self.stream.read_exact(&mut body).await?;
+            let body = next_bytes(&mut self.stream, total.parse::<usize>()?.saturating_add(2)).await?;
             let text = body.get(header.parse()?..).unwrap_or_default().trim_ascii_end();
             let answer = if text.is_empty() { Value::Null } else { serde_json::from_slice(text)? };
             let number: u64 = subject.rsplit('.').next().unwrap_or_default().parse()?;
@@ -154,6 +154,15 @@ fn replicas(option: &str) -> Result<u64> {
 /// The JetStream error code in a reply; 0 if there is none.
 fn error(answer: &Value) -> i64 {
     answer["error"]["err_code"].as_i64().unwrap_or(0)
+}
+
+/// The message in a reply to `MSG.GET`; `None` if the stream has no such message.
+fn message_in(answer: &Value) -> Result<Option<&Value>> {
+    match &answer["message"] {
+        Value::Null if error(answer) == NO_MESSAGE => Ok(None),
+        Value::Null => bail!("unexpected JetStream reply: {answer}"),
+        message => Ok(Some(message)),
+    }
 }
 
 /// The JSON payload of a message; null for the empty message that marks a deleted key.
@@ -212,11 +221,8 @@ impl Nats {
         let Some(answer) = self.ask_stream(connection, "MSG.GET", &request).await? else {
             return Ok((Value::Null, 0));
         };
-        match &answer["message"] {
-            Value::Null if error(&answer) == NO_MESSAGE => Ok((Value::Null, 0)),
-            Value::Null => bail!("unexpected JetStream reply: {answer}"),
-            message => Ok((data(message)?, message["seq"].as_u64().context("missing sequence number")?)),
-        }
+        let Some(message) = message_in(&answer)? else { return Ok((Value::Null, 0)) };
+        Ok((data(message)?, message["seq"].as_u64().context("missing sequence number")?))
     }
 
     /// Publishes a message. With `after`, it is stored only if the subject's last sequence number equals `after`.
@@ -239,17 +245,24 @@ impl Nats {
             bail!("unexpected JetStream reply: {answer}")
         };
         let get = format!("$JS.API.STREAM.MSG.GET.{}", self.stream());
-        let asked: Vec<String> = (first.max(1)..=last).map(|seq| json!({"seq": seq}).to_string()).collect();
         let scratch = self.subject(maintenance::SCRATCH);
-        let mut elements = Vec::new();
-        for asked in asked.chunks(AT_ONCE) {
-            for answer in connection.ask_all(&get, "", asked).await? {
-                match &answer["message"] {
-                    Value::Null if error(&answer) == NO_MESSAGE => {}
-                    Value::Null => bail!("unexpected JetStream reply: {answer}"),
-                    message if message["subject"] == scratch => {}
-                    message => elements.push(data(message)?),
+        let (mut elements, mut next) = (Vec::new(), Some(first.max(1)));
+        while let Some(from) = next.filter(|&from| from <= last) {
+            let to = from.saturating_add(AT_ONCE - 1).min(last);
+            let asked = Vec::from_iter((from..=to).map(|seq| json!({"seq": seq}).to_string()));
+            let answers = connection.ask_all(&get, "", &asked).await?;
+            for answer in &answers {
+                if let Some(message) = message_in(answer)?.filter(|message| message["subject"] != scratch) {
+                    elements.push(data(message)?);
                 }
+            }
+            next = to.checked_add(1);
+            // Skip a gap in one step: a damaged server may name a last sequence number that is far beyond its messages.
+            if to < last && answers.iter().all(|answer| answer["message"].is_null()) {
+                let request = json!({"seq": to + 1, "next_by_subj": self.subject("all")}).to_string();
+                let answer = connection.ask(&get, "", &request).await?;
+                let Some(message) = message_in(&answer)? else { break };
+                next = next.max(message["seq"].as_u64());
             }
         }
         Ok(elements)
