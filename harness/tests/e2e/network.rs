@@ -121,12 +121,19 @@ fn a_reset_connection_confirms_a_partition_that_drops_no_packet() {
     let step = |at| format!("[[step]]\nat = '{at}'\nfor = '20ms'\nfault = 'partition:reset@n1'\n");
     folder.write("resets.toml", step("200ms") + &step("1s"));
     let run = |args: &str| {
-        ["n1", "n2"].iter().for_each(|node| drop(fs::remove_file(folder.path().join(format!("{node}.connected")))));
+        ["n1", "n2"]
+            .iter()
+            .for_each(|node| drop(fs::remove_file(folder.path().join(format!("{node}.connected")))));
         folder.squall_once(args)
     };
     let faults = || squall_checkers::history::faults(&folder.latest().faults(), 0);
     let args = "test -t idle.toml -w echo --schedule resets.toml --time-limit 2s";
     folder.repeated(args, |_| faults().len() == 2, run);
     // The second partition finds no connection.
-    assert_eq!(Vec::from_iter(faults().iter().map(|fault| fault.confirmed)), [true, false], "{:#?}", faults());
+    assert_eq!(
+        Vec::from_iter(faults().iter().map(|fault| fault.confirmed)),
+        [true, false],
+        "{:#?}",
+        faults()
+    );
 }

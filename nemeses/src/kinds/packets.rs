@@ -110,7 +110,10 @@ impl FromStr for Between {
             (None, Some((from, to))) => (from, to, false),
             (None, None) => return Ok(Between::Around(text.parse()?)),
         };
-        ensure!((from, to) != ("rest", "rest"), "`rest` is all nodes but those of the other side, so only one side can be `rest`");
+        ensure!(
+            (from, to) != ("rest", "rest"),
+            "`rest` is all nodes but those of the other side, so only one side can be `rest`"
+        );
         let side = |text: &str| (text != "rest").then(|| text.parse()).transpose();
         Ok(Between::Two { from: side(from)?, to: side(to)?, both })
     }

@@ -143,7 +143,8 @@ impl Nemesis for Partition {
 
     async fn inject(&mut self, plan: &Plan, on: &Scene<'_>) -> Result<Receipt> {
         let receipt = self.cut_off(plan, on).await?;
-        self.connections_reset = receipt.measured.get("connections_reset").and_then(Value::as_u64).unwrap_or(0);
+        self.connections_reset =
+            receipt.measured.get("connections_reset").and_then(Value::as_u64).unwrap_or(0);
         Ok(receipt)
     }
 
@@ -151,7 +152,11 @@ impl Nemesis for Partition {
         let reset = std::mem::take(&mut self.connections_reset);
         let mut receipt = self.restore(on).await?;
         // A reset connection is an effect, even if its ends send nothing more until the partition heals.
-        if !receipt.confirmed && reset > 0 && receipt.measured.contains_key("dropped") && !receipt.measured.contains_key(LOST) {
+        if !receipt.confirmed
+            && reset > 0
+            && receipt.measured.contains_key("dropped")
+            && !receipt.measured.contains_key(LOST)
+        {
             receipt.confirmed = true;
             receipt.evidence += &format!(", {} reset", count(reset, "connection"));
         }

@@ -41,8 +41,8 @@ pub trait Target: Send + Sync {
     /// Receives the run's seed for the target's own random choices. Called before the target is started.
     fn seed(&self, _seed: u64) {}
 
-    /// Receives the run's operation time-out, so that clients with time-outs of their own do not give up earlier. Called
-    /// before any client is made.
+    /// Receives the run's operation time-out, so that clients with time-outs of their own do not give up earlier.
+    /// Called before any client is made.
     fn set_op_timeout(&self, _op_timeout: Duration) {}
 
     /// Starts the target on a node, with fresh or existing data. Returns once the process is spawned.

@@ -31,7 +31,8 @@ impl Endpoints {
     /// Sets the nodes' host names, against which their certificates are verified.
     pub(super) fn name(&self, hosts: &[(String, String)]) {
         let bare = hosts.iter().map(|(node, host)| (node.clone(), host.trim_matches(['[', ']']).to_owned()));
-        self.0.write().unwrap_or_else(PoisonError::into_inner).hosts = bare.filter(|(_, host)| !host.is_empty()).collect();
+        self.0.write().unwrap_or_else(PoisonError::into_inner).hosts =
+            bare.filter(|(_, host)| !host.is_empty()).collect();
     }
 
     /// Whether addresses were given, which means that the cluster is already running.

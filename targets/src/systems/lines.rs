@@ -14,7 +14,10 @@ pub(super) const MESSAGE_MAX: usize = 256 << 20;
 /// as the bytes arrive.
 pub(super) async fn next_bytes(input: &mut (impl AsyncRead + Unpin), length: usize) -> io::Result<Vec<u8>> {
     if length > MESSAGE_MAX {
-        return Err(io::Error::other(format!("a message of {length} bytes is longer than {} MiB", MESSAGE_MAX >> 20)));
+        return Err(io::Error::other(format!(
+            "a message of {length} bytes is longer than {} MiB",
+            MESSAGE_MAX >> 20
+        )));
     }
     let mut bytes = Vec::new();
     while bytes.len() < length {

@@ -8,7 +8,8 @@ const USUAL: Duration = Duration::from_secs(5);
 /// A client gives up this long before the run does, so that it can record a read without a response as `fail`.
 const MARGIN: Duration = Duration::from_millis(50);
 
-/// The shortest waits. The run enforces a shorter operation time-out itself, and set-ups and clean-ups do not inherit it.
+/// The shortest waits. The run itself enforces a shorter operation time-out, so set-ups and clean-ups do not
+/// inherit it.
 const ANSWER_MIN: Duration = Duration::from_secs(4);
 /// Long enough for a live node to answer even if the first SYN is lost.
 const CONNECT_MIN: Duration = Duration::from_millis(1_500);
@@ -28,7 +29,10 @@ pub(super) struct Timeouts {
 impl Timeouts {
     pub(super) fn of_run(op_timeout: Duration) -> Timeouts {
         let limit = op_timeout.min(WAIT_MAX);
-        Timeouts { answer: limit.saturating_sub(MARGIN).max(ANSWER_MIN), connect: (limit * 9 / 10).max(CONNECT_MIN) }
+        Timeouts {
+            answer: limit.saturating_sub(MARGIN).max(ANSWER_MIN),
+            connect: (limit * 9 / 10).max(CONNECT_MIN),
+        }
     }
 }
 

@@ -220,7 +220,10 @@ fn an_option_reaches_the_server_unchanged() {
     let tag = r#"a#b"c\d&e=+%41?é{tag}"#;
     for body in [r#"json = '{"tag": "{tag}"}'"#, "form = 'form={tag}'"] {
         let generate = format!("generate = {{ put = '/echo/{{tag}}?tag={{tag}}', {body}, ok = 200 }}");
-        folder.write("kv.toml", format!("options.tag = ''\n{}\n[client.http.unique-ids]\n{generate}", etcd_v2()));
+        folder.write(
+            "kv.toml",
+            format!("options.tag = ''\n{}\n[client.http.unique-ids]\n{generate}", etcd_v2()),
+        );
         let client = format!("client kv.toml -w unique-ids {running} -o tag={tag} --json -");
         let said = folder.squall_reading(&client, "generate\n");
         let expected = serde_json::Value::from([tag; 3].join(" "));

@@ -62,7 +62,9 @@ fn a_built_in_client_connects_to_the_port_of_the_file() {
     if squall_testkit::has(&["redis-server"]) {
         let server = "files.conf = \"port 7000\\nprotected-mode no\"\n\
                       process = [{ name = 'db', argv = ['redis-server', '{data}/conf'] }]";
-        let folder = folder_with(&format!("nodes = 1\nready.tcp = 7000\n{server}\nclient = {{ driver = 'redis', port = 7000 }}"));
+        let folder = folder_with(&format!(
+            "nodes = 1\nready.tcp = 7000\n{server}\nclient = {{ driver = 'redis', port = 7000 }}"
+        ));
         folder.squall("test -t db.toml --time-limit 1s").code(0);
     }
 }

@@ -135,7 +135,8 @@ fn a_cas_that_does_not_report_its_outcome_is_unknown() {
         setup = [
             "CREATE TABLE kv (k int PRIMARY KEY, v int)",
             "CREATE PROCEDURE silent(int, int, int) AS 'UPDATE kv SET v = $3 WHERE k = $1 AND v = $2' LANGUAGE sql",
-            "CREATE FUNCTION empty(int, int, int) RETURNS void AS 'BEGIN CALL silent($1, $2, $3); END' LANGUAGE plpgsql",
+            """CREATE FUNCTION empty(int, int, int) RETURNS void LANGUAGE plpgsql
+               AS 'BEGIN CALL silent($1, $2, $3); END'""",
             """CREATE PROCEDURE late(int, int, int) LANGUAGE plpgsql
                AS 'BEGIN CALL silent($1, $2, $3); COMMIT; RAISE unique_violation; END'""",
             """CREATE PROCEDURE reporting(int, int, int, INOUT swapped bool = null) LANGUAGE plpgsql
@@ -173,7 +174,8 @@ fn an_option_with_quotes_reaches_postgres_unchanged() {
     "#;
     let folder = Folder::new();
     let file = shipped("postgres").unwrap();
-    let file = file.replace("options = { ", "options = { tag = '', ").replace("[options]", "[options]\ntag = ''");
+    let file =
+        file.replace("options = { ", "options = { tag = '', ").replace("[options]", "[options]\ntag = ''");
     folder.write("db.toml", file + ids);
     let said = folder.squall_reading(r#"client db.toml -w unique-ids -o tag='"\ --json -"#, "generate\n");
     assert_eq!(said.json()[0]["answer"], r#"ok "'\"\\'\"\\""#, "{said:#?}");

@@ -129,7 +129,9 @@ fn a_redis_probe_logs_in_and_its_reply_is_json() {
 /// Starts a PostgreSQL that has TLS and requires this password by SCRAM, or skips the test.
 fn start_postgres_or_skip(folder: &Folder, password: &str) -> Option<Server> {
     let versions = fs::read_dir("/usr/lib/postgresql").into_iter().flatten().flatten();
-    let Some(bin) = versions.map(|version| version.path().join("bin")).find(|bin| bin.join("initdb").exists()) else {
+    let Some(bin) =
+        versions.map(|version| version.path().join("bin")).find(|bin| bin.join("initdb").exists())
+    else {
         skip("not installed: postgresql");
         return None;
     };

@@ -57,7 +57,10 @@ fn a_damaged_part_of_an_image_is_refused_and_never_cached() {
         ("echo >> $config", "is damaged: its digest is"),
         ("flip $layer", "is damaged: its digest is"),
         // In an older Docker archive, only the configuration has the digest of a layer.
-        (r#"mv $layer layer.tar; sed -i "s|$layer|layer.tar|" manifest.json; flip layer.tar"#, "its content has"),
+        (
+            r#"mv $layer layer.tar; sed -i "s|$layer|layer.tar|" manifest.json; flip layer.tar"#,
+            "its content has",
+        ),
         (r#"sed -i "s|\"$layer\"||" manifest.json"#, "lists 1 layers, and its manifest 0"),
     ] {
         images.shell(&format!("{PARTS}\n{damage}\ntar -cf ../bad.tar ."));
@@ -68,7 +71,10 @@ fn a_damaged_part_of_an_image_is_refused_and_never_cached() {
     }
     // An entry as earlier versions named it, with none of the image's files.
     let cache = images.scratch().join("squall/images");
-    let old = format!("old={}/$(basename $config); mkdir -p $old/root; cp $config $old/config.json", cache.display());
+    let old = format!(
+        "old={}/$(basename $config); mkdir -p $old/root; cp $config $old/config.json",
+        cache.display()
+    );
     images.shell(&format!("{PARTS}\n{old}"));
     assert_runs(&images, "./sh.tar");
 }

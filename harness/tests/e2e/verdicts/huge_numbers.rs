@@ -20,8 +20,13 @@ fn a_huge_or_deep_reply_of_redis_is_an_error_of_its_operation() {
         (format!("${}\r\n", u64::MAX), "longer than 256 MiB"),
         ("*1\r\n".repeat(100_000), "nested too deeply"),
     ] {
-        let port = proxy::start(server.port, |request| contains(request, b"SADD"), move |_| Some(reply.clone().into()));
-        let said = folder.squall_reading(&format!("client redis -w set --running 127.0.0.1:{port} --json -"), "add 1\n");
+        let port = proxy::start(
+            server.port,
+            |request| contains(request, b"SADD"),
+            move |_| Some(reply.clone().into()),
+        );
+        let said = folder
+            .squall_reading(&format!("client redis -w set --running 127.0.0.1:{port} --json -"), "add 1\n");
         let answer = said.json()[0]["answer"].to_string();
         assert!(answer.starts_with("\"info") && answer.contains(error), "{said:#?}");
     }
@@ -41,5 +46,9 @@ fn a_set_is_read_although_nats_names_a_huge_sequence_number() {
     };
     let port = proxy::start(server.port, |request| contains(request, b"STREAM.INFO"), damaged);
     // A set is valid only if its final read has succeeded, with all elements.
-    folder.squall(&format!("test -t plain.toml -w set --time-limit 1s --op-timeout 1m --running 127.0.0.1:{port}")).code(0);
+    folder
+        .squall(&format!(
+            "test -t plain.toml -w set --time-limit 1s --op-timeout 1m --running 127.0.0.1:{port}"
+        ))
+        .code(0);
 }

@@ -35,7 +35,12 @@ fn waits_for(folder: &Folder, server: &Server, target: &str, request: &'static [
 fn a_client_with_a_connection_waits() {
     if has(&["redis-server"]) {
         let folder = Folder::new();
-        waits_for(&folder, &Server::start(&folder, "redis-server --port PORT --bind 127.0.0.1"), "redis", b"SADD");
+        waits_for(
+            &folder,
+            &Server::start(&folder, "redis-server --port PORT --bind 127.0.0.1"),
+            "redis",
+            b"SADD",
+        );
     }
 }
 

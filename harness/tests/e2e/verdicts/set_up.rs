@@ -82,7 +82,10 @@ fn sigint_ends_the_wait_for_a_set_up() {
     until("the set-up", || (held.load(SeqCst) > 0).then_some(()));
     kill(Pid::from_raw(squall.id() as i32), Signal::SIGINT).unwrap();
     let said = said(squall);
-    assert!(said.stderr.contains("interrupted during the setup") && said.stderr.contains("squall heal"), "{said:#?}");
+    assert!(
+        said.stderr.contains("interrupted during the setup") && said.stderr.contains("squall heal"),
+        "{said:#?}"
+    );
 }
 
 /// The first request for an account reaches the server only after the transfers have begun.

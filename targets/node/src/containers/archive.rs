@@ -54,7 +54,10 @@ pub(super) struct Part {
 /// A Docker archive lists only names. Those of blobs and of configurations contain the file's digest.
 impl From<String> for Part {
     fn from(name: String) -> Part {
-        let hex = name.strip_prefix("blobs/sha256/").or(name.strip_prefix("sha256:")).or(name.strip_suffix(".json"));
+        let hex = name
+            .strip_prefix("blobs/sha256/")
+            .or(name.strip_prefix("sha256:"))
+            .or(name.strip_suffix(".json"));
         let hex = hex.filter(|hex| hex.len() == 64 && hex.bytes().all(|digit| digit.is_ascii_hexdigit()));
         Part { digest: hex.map(|hex| format!("sha256:{hex}")), size: None, name }
     }
@@ -130,7 +133,11 @@ impl Archive {
             let (digest, size) = Hashing::like(wanted, (&file).take(length))?.finish()?;
             let how = if matches!(self, Archive::Registry(..)) { "arrived" } else { "is" };
             if let Some(stated) = part.size {
-                ensure!(size == stated, "{} {how} damaged: it has {size} bytes instead of {stated}", part.name);
+                ensure!(
+                    size == stated,
+                    "{} {how} damaged: it has {size} bytes instead of {stated}",
+                    part.name
+                );
             }
             ensure!(digest == *wanted, "{} {how} damaged: its digest is {digest}", part.name);
         }
@@ -185,7 +192,10 @@ fn downloaded(download: &Download, name: &str, folder: &Path) -> Result<File> {
     let requested = download(kind, digest.as_deref(), &mut File::create(&path)?)?;
     // The top manifest has no descriptor, but the image's name may contain its digest.
     if let Some(wanted) = requested.filter(|_| digest.is_none()) {
-        ensure!(Hashing::like(&wanted, File::open(&path)?)?.finish()?.0 == wanted, "{wanted} arrived damaged");
+        ensure!(
+            Hashing::like(&wanted, File::open(&path)?)?.finish()?.0 == wanted,
+            "{wanted} arrived damaged"
+        );
     }
     Ok(File::open(path)?)
 }

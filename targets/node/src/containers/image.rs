@@ -139,8 +139,10 @@ impl Cache {
     fn unpack(&self, archive: &Archive, scratch: &Path) -> Result<PathBuf> {
         let manifest = archive.manifest()?;
         let config = archive.read(&manifest.config)?;
-        let file: ConfigFile = serde_json::from_slice(&config).context("reading the image's configuration")?;
-        let (mut identity, mut diff_ids) = (config.clone(), file.rootfs.and_then(|it| it.diff_ids).unwrap_or_default());
+        let file: ConfigFile =
+            serde_json::from_slice(&config).context("reading the image's configuration")?;
+        let (mut identity, mut diff_ids) =
+            (config.clone(), file.rootfs.and_then(|it| it.diff_ids).unwrap_or_default());
         // A configuration identifies the whole image only if it lists the layers.
         if diff_ids.is_empty() {
             for layer in &manifest.layers {
@@ -149,7 +151,10 @@ impl Cache {
             identity.extend(diff_ids.concat().bytes());
         }
         let (found, wanted) = (manifest.layers.len(), diff_ids.len());
-        ensure!(found == wanted, "it is damaged: its configuration lists {wanted} layers, and its manifest {found}");
+        ensure!(
+            found == wanted,
+            "it is damaged: its configuration lists {wanted} layers, and its manifest {found}"
+        );
         let place = self.entry(&hex(digest(&SHA256, &identity)));
         if !place.exists() {
             let root = scratch.join("image/root");
@@ -212,7 +217,11 @@ fn apply_checked(archive: &Archive, layer: &Part, diff_id: &str, root: &Path) ->
     let applied = layers::apply(&mut content, root);
     // Damage is reported first, because it would explain any error of the unpacking.
     let (found, _) = content.finish().with_context(|| format!("{} is damaged", layer.name))?;
-    ensure!(found == diff_id, "{} is damaged: its content has the digest {found} instead of {diff_id}", layer.name);
+    ensure!(
+        found == diff_id,
+        "{} is damaged: its content has the digest {found} instead of {diff_id}",
+        layer.name
+    );
     applied.with_context(|| format!("unpacking {}", layer.name))
 }
 

@@ -12,11 +12,11 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 
 use super::Purpose;
 use super::connecting::{Connecting, Protocol};
-use crate::systems::lines::next_bytes;
 use crate::systems::attempts;
-use crate::systems::timeouts::Timeouts;
+use crate::systems::lines::next_bytes;
 use crate::systems::login::Login;
 use crate::systems::stream::Stream;
+use crate::systems::timeouts::Timeouts;
 
 pub(super) const PORT: u16 = 5672;
 pub(super) const OP_SETS: &[&str] = &["queue", "mutex"];

@@ -103,8 +103,7 @@ impl<P: Protocol> Client for Connecting<P> {
         let limit = protocol.timeouts().answer;
         let attempt = || async {
             let connected = timeout(limit, protocol.connect(node)).await;
-            let connected =
-                connected.map_err(|_| Failure::NotYet(anyhow!("connect timeout"), 3 * limit))?;
+            let connected = connected.map_err(|_| Failure::NotYet(anyhow!("connect timeout"), 3 * limit))?;
             let mut connection = connected.map_err(|error| Failure::NotYet(error, REFUSED_MAX))?;
             protocol.set_up(&mut connection).await.map(|()| connection)
         };

@@ -9,12 +9,12 @@ use squall_workloads::{Client, Completion, Node, Op};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::time::timeout;
 
-use super::connecting::{Connecting, Protocol};
 use super::Purpose;
-use crate::systems::lines::next_bytes;
+use super::connecting::{Connecting, Protocol};
 use crate::systems::attempts;
-use crate::systems::timeouts::Timeouts;
+use crate::systems::lines::next_bytes;
 use crate::systems::stream::Stream;
+use crate::systems::timeouts::Timeouts;
 
 pub(super) const PORT: u16 = 1883;
 pub(super) const OP_SETS: &[&str] = &["register"];
@@ -175,7 +175,9 @@ impl Protocol for Mqtt {
     async fn set_up(&self, connection: &mut Connection) -> Result<(), attempts::Failure> {
         let topic = self.0.key("probe");
         connection.retain(&topic, b"1").await?;
-        let found = timeout(Timeouts::default().answer, connection.retained(&topic, &topic)).await.unwrap_or(Ok(Vec::new()))?;
+        let found = timeout(Timeouts::default().answer, connection.retained(&topic, &topic))
+            .await
+            .unwrap_or(Ok(Vec::new()))?;
         found.first().context(
             "the broker did not return a retained message: it must retain messages, and let this user publish and \
              subscribe below squall/",

@@ -13,9 +13,9 @@ use super::connecting::{Connecting, Protocol};
 use super::scram;
 use super::sql::{self, Answer, Failure, Session};
 use crate::systems::attempts;
-use crate::systems::timeouts::Timeouts;
 use crate::systems::login::Login;
 use crate::systems::stream::{self, Stream};
+use crate::systems::timeouts::Timeouts;
 use crate::systems::tls::rsa;
 
 pub(super) const PORT: u16 = 3306;
@@ -255,7 +255,8 @@ impl Session for Connection {
             }
             _ => {}
         }
-        let columns = head.length().filter(|&columns| columns <= COLUMNS_MAX).context("invalid column count")?;
+        let columns =
+            head.length().filter(|&columns| columns <= COLUMNS_MAX).context("invalid column count")?;
         while !self.packet().await?.is_end() {}
         let mut answer = Answer { is_query: true, ..Answer::default() };
         loop {
@@ -348,7 +349,8 @@ mod tests {
         let declared = Declared { sql, ..Declared::default() }.into();
         let protocol = MySql(Purpose { op_set: "register".to_owned(), declared, ..Purpose::default() });
         let stream = BufReader::new(Stream::Plain(stream));
-        let mut client = Connecting::over(protocol, Connection { stream, is_discarded: false, refusal: None });
+        let mut client =
+            Connecting::over(protocol, Connection { stream, is_discarded: false, refusal: None });
         client.invoke(&Op::new("cas").value(json!([1, [2, 3]]))).await.unwrap().kind
     }
 

@@ -11,16 +11,16 @@ use squall_workloads::{Client, Completion, Node, Op};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::ToSocketAddrs;
 
+use super::Purpose;
 use super::connecting::{Connecting, Protocol};
 use super::scram::{self, Scram};
 use super::sql::{self, Answer, Failure, Session};
-use super::Purpose;
-use crate::systems::lines::next_bytes;
 use crate::systems::attempts;
-use crate::systems::timeouts::Timeouts;
 use crate::systems::http::Http;
+use crate::systems::lines::next_bytes;
 use crate::systems::login::Login;
 use crate::systems::stream::{self, Stream};
+use crate::systems::timeouts::Timeouts;
 
 pub(super) const PORT: u16 = 5432;
 pub(super) const PATRONI_PORT: u16 = 8008;

@@ -53,9 +53,13 @@ impl Scram {
             let found = challenge.split(',').find_map(|field| field.strip_prefix(name));
             found.with_context(|| format!("the server's challenge has no {name}"))
         };
-        let (nonce, salt, rounds) = (field("r=")?, BASE64.decode(field("s=")?)?, field("i=")?.parse::<NonZeroU32>()?);
+        let (nonce, salt, rounds) =
+            (field("r=")?, BASE64.decode(field("s=")?)?, field("i=")?.parse::<NonZeroU32>()?);
         ensure!(nonce.starts_with(&self.nonce), "the server's challenge has the wrong nonce");
-        ensure!(u32::from(rounds) <= ROUNDS_MAX, "the server asks for {rounds} SCRAM iterations, more than {ROUNDS_MAX}");
+        ensure!(
+            u32::from(rounds) <= ROUNDS_MAX,
+            "the server asks for {rounds} SCRAM iterations, more than {ROUNDS_MAX}"
+        );
         let mut salted = [0; 32];
         pbkdf2::derive(pbkdf2::PBKDF2_HMAC_SHA256, rounds, &salt, self.password.as_bytes(), &mut salted);
         let last = format!("c=biws,r={nonce}");

@@ -7,8 +7,8 @@ use futures_util::future::join_all;
 use squall_workloads::Node;
 use tokio::time::timeout;
 
-use super::resp::{Reply, Server, host_of, words};
 use super::Purpose;
+use super::resp::{Reply, Server, host_of, words};
 use crate::cluster::Cluster;
 
 pub(super) const PORT: u16 = 26379;

@@ -11,11 +11,11 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 
 use super::Purpose;
 use super::connecting::{CHANGED, Connecting, Protocol};
-use crate::systems::lines::next_bytes;
 use crate::systems::attempts;
-use crate::systems::timeouts::Timeouts;
+use crate::systems::lines::next_bytes;
 use crate::systems::login::Login;
 use crate::systems::stream::Stream;
+use crate::systems::timeouts::Timeouts;
 
 pub(super) const PORT: u16 = 2181;
 pub(super) const OP_SETS: &[&str] = &["register", "register-delete", "set"];
@@ -96,7 +96,8 @@ fn text(bytes: &[u8]) -> Vec<u8> {
 impl Session {
     async fn open(stream: Stream, login: &Login, timeouts: Timeouts) -> Result<Session> {
         // The client sends no pings, so the session must outlast an operation.
-        let session_ms = i32::try_from((timeouts.answer + IDLE_MAX).max(SESSION_MIN).as_millis()).unwrap_or(i32::MAX);
+        let session_ms =
+            i32::try_from((timeouts.answer + IDLE_MAX).max(SESSION_MIN).as_millis()).unwrap_or(i32::MAX);
         let mut session = Session { stream: BufReader::new(stream), asked: 0, used: Instant::now() };
         // The connect request: protocol version, last zxid seen, session timeout, session id, session password, and
         // `readOnly = false`, which rules out a server without a quorum.

@@ -261,10 +261,17 @@ impl Prober {
 
     /// Sends a GET, or a POST if there is a body. If clients use TLS and the node rejects plain HTTP, the request is
     /// repeated over TLS, so that the built-in probes also fit an encrypted cluster.
-    async fn fetch(&self, url: &str, body: Option<String>, node: &Node, limit: Duration) -> Result<(StatusCode, String)> {
+    async fn fetch(
+        &self,
+        url: &str,
+        body: Option<String>,
+        node: &Node,
+        limit: Duration,
+    ) -> Result<(StatusCode, String)> {
         let (url, method) = (Url::parse(url)?, if body.is_some() { Method::POST } else { Method::GET });
         let port = url.port_or_known_default().filter(|_| url.host_str() == Some(&host(node.ip)));
-        let mut request = self.http.request(method.clone(), url.clone()).body(body.clone().unwrap_or_default());
+        let mut request =
+            self.http.request(method.clone(), url.clone()).body(body.clone().unwrap_or_default());
         if let Some(authority) = port.and_then(|port| self.endpoints.authority(node, port, false)) {
             request = request.header(HOST, authority);
         }
@@ -277,9 +284,12 @@ impl Prober {
             let named = Endpoints::default();
             named.name(&[(node.name.clone(), self.endpoints.host(node))]);
             let http = Http::new(port, limit)?.at(named).over(self.login.tls.clone());
-            let path = url.query().map_or_else(|| url.path().to_owned(), |query| format!("{}?{query}", url.path()));
+            let path =
+                url.query().map_or_else(|| url.path().to_owned(), |query| format!("{}?{query}", url.path()));
             match (http.exchange(method, node, &path, Default::default(), body).await, &plain) {
-                (Ok((status, text)), _) => return Ok((status.try_into()?, String::from_utf8_lossy(&text).into_owned())),
+                (Ok((status, text)), _) => {
+                    return Ok((status.try_into()?, String::from_utf8_lossy(&text).into_owned()));
+                }
                 (Err(failure), Err(error)) => bail!("{error}; {failure}"),
                 (Err(_), Ok(_)) => {}
             }

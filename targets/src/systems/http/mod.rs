@@ -163,10 +163,13 @@ impl Http {
         for (name, value) in &self.headers {
             request = request.header(*name, value);
         }
-        let unsent = |error: reqwest::Error| Failure { definite: true, status: None, error: error.to_string() };
+        let unsent =
+            |error: reqwest::Error| Failure { definite: true, status: None, error: error.to_string() };
         let mut request = request.build().map_err(unsent)?;
         let port = self.endpoints.of(node, self.port).port();
-        if let Some(Ok(host)) = self.endpoints.authority(node, port, self.encrypted.is_some()).map(|it| it.parse()) {
+        if let Some(Ok(host)) =
+            self.endpoints.authority(node, port, self.encrypted.is_some()).map(|it| it.parse())
+        {
             request.headers_mut().entry(HOST).or_insert(host);
         }
         match &self.encrypted {

@@ -14,8 +14,8 @@ use squall_workloads::{Client, Completion, Node, Op};
 use super::attendant::{Line, Network, request_of};
 use super::message::{Message, client_name, node_id};
 use crate::systems::attempts;
-use crate::systems::timeouts::Timeouts;
 use crate::systems::drivers::connecting::{Connecting, Protocol};
+use crate::systems::timeouts::Timeouts;
 
 /// The op sets of all workloads that Maelstrom has.
 pub(super) const OP_SETS: &[&str] = &[

@@ -42,7 +42,13 @@ pub(super) struct Backlog {
 
 impl Backlog {
     pub(super) fn new(socket: Arc<UdpSocket>, to: SocketAddr) -> Backlog {
-        Backlog { socket, to, stream: RandomState::new().hash_one(to), last_number: 0, lines: VecDeque::new() }
+        Backlog {
+            socket,
+            to,
+            stream: RandomState::new().hash_one(to),
+            last_number: 0,
+            lines: VecDeque::new(),
+        }
     }
 
     /// Adds a line, and returns it as it is sent over TCP.
@@ -151,7 +157,18 @@ mod tests {
     async fn a_line_is_admitted_once_in_any_order_unless_it_is_older_than_the_relay() {
         let mut arrivals = Arrivals::new();
         sleep(Duration::from_secs(1)).await;
-        let lines = ["@7 1 0 a b", "@7 4 0 d", "@7 1 9 a b", "@7 2 9 b", "@7 3 9 c", "@7 4 9 d", "@7 2 0 b", "@8 1 0 e", "@9 1 2000000 f", "{}"];
+        let lines = [
+            "@7 1 0 a b",
+            "@7 4 0 d",
+            "@7 1 9 a b",
+            "@7 2 9 b",
+            "@7 3 9 c",
+            "@7 4 9 d",
+            "@7 2 0 b",
+            "@8 1 0 e",
+            "@9 1 2000000 f",
+            "{}",
+        ];
         let admitted = Vec::from_iter(lines.into_iter().filter_map(|line| arrivals.admit(line)));
         assert_eq!(admitted, ["a b", "d", "b", "c", "e", "{}"]);
     }

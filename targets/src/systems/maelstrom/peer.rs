@@ -23,7 +23,11 @@ const SILENCE_MAX: Duration = Duration::from_secs(1);
 ///
 /// A timeout may mean that only the direction back is cut. The recent and the following lines then go as datagrams.
 /// Without a `backlog` they are dropped.
-pub(super) async fn send_all(to: SocketAddr, mut lines: UnboundedReceiver<String>, mut backlog: Option<Backlog>) {
+pub(super) async fn send_all(
+    to: SocketAddr,
+    mut lines: UnboundedReceiver<String>,
+    mut backlog: Option<Backlog>,
+) {
     let mut connection: Option<TcpStream> = None;
     loop {
         let (error, waiting) = tokio::select! {
@@ -79,7 +83,11 @@ async fn send(
 }
 
 /// Sends the backlog and all new lines as datagrams, until an attempt to connect gets an answer.
-async fn bypass(to: SocketAddr, lines: &mut UnboundedReceiver<String>, backlog: &mut Backlog) -> Option<TcpStream> {
+async fn bypass(
+    to: SocketAddr,
+    lines: &mut UnboundedReceiver<String>,
+    backlog: &mut Backlog,
+) -> Option<TcpStream> {
     backlog.flush().await;
     loop {
         forward(lines.recv().await?, lines, backlog).await;

@@ -91,14 +91,20 @@ impl MaelstromNode {
         // The faults of a deterministic run do not act on UDP, so datagrams would pass through every partition.
         let socket = match supervision::is_active() {
             true => None,
-            false => Some(datagrams::bind((ip, PORT).into()).await.with_context(|| format!("waiting on UDP port {PORT}"))?),
+            false => Some(
+                datagrams::bind((ip, PORT).into())
+                    .await
+                    .with_context(|| format!("waiting on UDP port {PORT}"))?,
+            ),
         };
         let arrivals = Arrivals::new();
         let mut program = self.start()?;
         let (events, mut told) = unbounded_channel();
         if let Some(socket) = socket.clone() {
             let events = events.clone();
-            tokio::spawn(datagrams::receive(socket, move |line| drop(events.send(Event::ConnectionLine(NO_CONNECTION, line)))));
+            tokio::spawn(datagrams::receive(socket, move |line| {
+                drop(events.send(Event::ConnectionLine(NO_CONNECTION, line)))
+            }));
         }
         let input = write_to(program.stdin.take().context("the program has no standard input")?);
         let output = program.stdout.take().context("the program has no standard output")?;

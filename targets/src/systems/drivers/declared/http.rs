@@ -81,7 +81,11 @@ impl Request {
 
     /// The body fields that are set, each with its content type and its syntax.
     fn bodies(&self) -> impl Iterator<Item = ((&'static str, Syntax), &str)> {
-        let types = [("application/json", Syntax::Json), ("application/x-www-form-urlencoded", Syntax::Form), ("text/plain", Syntax::Plain)];
+        let types = [
+            ("application/json", Syntax::Json),
+            ("application/x-www-form-urlencoded", Syntax::Form),
+            ("text/plain", Syntax::Plain),
+        ];
         let bodies = [&self.json, &self.form, &self.body];
         types.into_iter().zip(bodies).filter_map(|(kind, body)| Some((kind, body.as_deref()?)))
     }
@@ -206,7 +210,8 @@ impl HttpClient {
         let headers = self.headers(call).map_err(|error| unsent(error.to_string()))?;
         let (method, path) = call.template.targets().next().expect("a checked request has a method");
         let body = call.template.bodies().next().map(|((_, syntax), body)| call.fill(body, syntax));
-        let (status, body) = self.http.exchange(method, node, &call.fill(path, Syntax::Url), headers, body).await?;
+        let (status, body) =
+            self.http.exchange(method, node, &call.fill(path, Syntax::Url), headers, body).await?;
         Ok(Answer::new(status, &body))
     }
 
@@ -248,7 +253,8 @@ impl Client for HttpClient {
         }
         let Some(call) = self.table()?.call(SETUP, &[])? else { return Ok(()) };
         let is_idempotent = call.template.targets().all(|(method, _)| method.is_idempotent());
-        let timeouts = Timeouts { answer: self.purpose.timeouts.answer.max(SET_UP_MAX), ..self.purpose.timeouts };
+        let timeouts =
+            Timeouts { answer: self.purpose.timeouts.answer.max(SET_UP_MAX), ..self.purpose.timeouts };
         let attempt = || async {
             Ok(HttpClient { http: http(&self.purpose, timeouts)?, ..self.clone() }.run_hook(SETUP).await?)
         };

@@ -27,7 +27,9 @@ pub(super) struct Gateway {
 impl Gateway {
     /// Creates a prototype that is not bound to a node.
     pub(super) fn new(purpose: Purpose) -> Result<Gateway> {
-        let http = Http::new(purpose.port(PORT), purpose.timeouts)?.at(purpose.endpoints.clone()).over(purpose.login.tls.clone());
+        let http = Http::new(purpose.port(PORT), purpose.timeouts)?
+            .at(purpose.endpoints.clone())
+            .over(purpose.login.tls.clone());
         Ok(Gateway { purpose, http, node: None, has_token: false, lost_node: false })
     }
 

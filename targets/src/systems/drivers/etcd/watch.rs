@@ -5,7 +5,6 @@
 //! has been compacted reads the missing changes from that log, and resumes its watch at the compaction revision, which
 //! is the oldest one that etcd promises to deliver.
 
-
 use anyhow::{Context as _, Result, anyhow, bail};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
@@ -102,7 +101,7 @@ impl Watcher {
         let Some(end) = self.buffer.iter().position(|&byte| byte == b'\n') else {
             match stream.chunk().await {
                 Ok(Some(bytes)) => self.buffer.extend_from_slice(&bytes),
-                // The time limit of HTTP calls ends every stream after a few seconds, so resuming is tested too.
+                // The time limit of HTTP calls ends every stream, so resuming is tested too.
                 Ok(None) | Err(_) => self.stream = None,
             }
             return Ok(());

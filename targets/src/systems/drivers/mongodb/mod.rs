@@ -14,11 +14,11 @@ use squall_history::CAS_MISMATCH;
 use squall_workloads::{Client, Completion, Node, Op};
 
 use self::wire::{Reply, Wire};
-use super::connecting::{Connecting, Protocol};
 use super::Purpose;
+use super::connecting::{Connecting, Protocol};
 use crate::systems::attempts;
-use crate::systems::timeouts::Timeouts;
 use crate::systems::login::Login;
+use crate::systems::timeouts::Timeouts;
 
 pub(super) const PORT: u16 = 27017;
 pub(super) const OP_SETS: &[&str] = &["register", "set", "txn", "txn-register"];

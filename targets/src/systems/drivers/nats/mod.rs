@@ -21,11 +21,11 @@ use tokio::time::{Instant, sleep};
 use self::log::Reader;
 use super::Purpose;
 use super::connecting::{CHANGED, Connecting, Protocol};
-use crate::systems::lines::{next_bytes, next_line};
 use crate::systems::attempts;
-use crate::systems::timeouts::Timeouts;
+use crate::systems::lines::{next_bytes, next_line};
 use crate::systems::login::Login;
 use crate::systems::stream::{self, Stream};
+use crate::systems::timeouts::Timeouts;
 
 pub(super) const PORT: u16 = 4222;
 pub(super) const OP_SETS: &[&str] = &["register", "register-delete", "set", "log"];

@@ -38,7 +38,8 @@ pub(super) async fn perform<S: Session>(
         session.query("BEGIN").await?;
     }
     let answer = run(session, &call, is_transaction).await?;
-    let has_effect = if call.operation.returns == Returns::Swapped { has_swapped(&answer) } else { Some(true) };
+    let has_effect =
+        if call.operation.returns == Returns::Swapped { has_swapped(&answer) } else { Some(true) };
     let is_mismatch = has_effect == Some(false);
     if is_transaction {
         session.query(if is_mismatch { "ROLLBACK" } else { "COMMIT" }).await?;
@@ -79,7 +80,11 @@ async fn transaction<S: Session>(
 }
 
 /// Runs the statements of a call, and returns the answer to the last one.
-async fn run<S: Session>(session: &mut S, call: &Call<'_, Statements>, is_transaction: bool) -> Result<Answer, Failure> {
+async fn run<S: Session>(
+    session: &mut S,
+    call: &Call<'_, Statements>,
+    is_transaction: bool,
+) -> Result<Answer, Failure> {
     let mut answer = Answer::default();
     for statement in filled(call, S::SYNTAX) {
         // A procedure may commit before it raises an error. Only PostgreSQL prevents that, and only in a transaction.

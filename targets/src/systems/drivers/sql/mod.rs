@@ -47,7 +47,12 @@ pub(super) const COUNTING: [&str; 5] = ["INSERT", "UPDATE", "DELETE", "MERGE", "
 
 /// The first word of a statement, in upper case.
 pub(super) fn verb(statement: &str, syntax: Syntax) -> String {
-    syntax.skip_comments(statement).split(|c: char| !c.is_alphabetic()).next().unwrap_or_default().to_uppercase()
+    syntax
+        .skip_comments(statement)
+        .split(|c: char| !c.is_alphabetic())
+        .next()
+        .unwrap_or_default()
+        .to_uppercase()
 }
 
 impl Answer {

@@ -73,8 +73,18 @@ pub(super) fn check(text: &str) -> Result<()> {
             parent.add(size);
         }
         let line = at.line();
-        ensure!(open.len() + size.depth <= DEPTH_MAX, "line {line}: it is nested more than {DEPTH_MAX} levels deep");
-        ensure!(total.items <= ITEMS_MAX, "line {line}: with its aliases expanded, it has more than {ITEMS_MAX} items");
-        ensure!(total.bytes <= TEXT_MAX, "line {line}: with its aliases expanded, it has more than {} MiB of text", TEXT_MAX >> 20);
+        ensure!(
+            open.len() + size.depth <= DEPTH_MAX,
+            "line {line}: it is nested more than {DEPTH_MAX} levels deep"
+        );
+        ensure!(
+            total.items <= ITEMS_MAX,
+            "line {line}: with its aliases expanded, it has more than {ITEMS_MAX} items"
+        );
+        ensure!(
+            total.bytes <= TEXT_MAX,
+            "line {line}: with its aliases expanded, it has more than {} MiB of text",
+            TEXT_MAX >> 20
+        );
     }
 }
