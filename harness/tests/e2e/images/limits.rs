@@ -36,3 +36,17 @@ fn a_compose_file_within_the_limits_is_read() {
     planned(&aliases("a", 5, 9)).code(0);
     planned(&format!("x-a:\n  {}x", "- ".repeat(63))).code(0);
 }
+
+/// Regression: these files were checked for hours.
+#[test]
+fn a_huge_number_of_services_or_nodes_is_refused() {
+    let folder = Folder::new();
+    let services = String::from_iter((0..20_000).map(|at| format!(" s{at}: {{image: ./db.tar}}\n")));
+    folder.write("compose.yaml", format!("services:\n{services}"));
+    let said = folder.squall("test -t compose.yaml --driver etcd --dry-run").code(254);
+    assert!(said.stderr.contains("more than 1000 services"), "{said:#?}");
+    let process = "process = [{ name = 'db', argv = ['db'] }]";
+    folder.write("db.toml", format!("nodes = 4000000000000\nclient.driver = 'etcd'\n{process}"));
+    let said = folder.squall("test -t db.toml --dry-run").code(254);
+    assert!(said.stderr.contains("`nodes` is at most 10000"), "{said:#?}");
+}

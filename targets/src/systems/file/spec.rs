@@ -314,6 +314,8 @@ impl Spec {
 
     /// Checks the node numbers of `on` and `spared-nodes`.
     fn check_roles(&self) -> Result<()> {
+        const NODES_MAX: usize = 10_000;
+        ensure!(self.nodes.unwrap_or(0) <= NODES_MAX, "`nodes` is at most {NODES_MAX}");
         if !self.spared_nodes.is_empty() {
             let nodes =
                 self.nodes.context("spared-nodes needs a fixed number of nodes, such as nodes = 4")?;

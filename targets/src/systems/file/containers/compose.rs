@@ -1,12 +1,13 @@
 //! Reads a compose file as a target: each replica of each service is a node.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, bail, ensure};
 use serde_json::{Map, Value, json};
 use squall_history::{Unknown, text};
 
+use super::limits::SERVICES_MAX;
 use super::service::{self, entries, items, translate};
 use super::yaml::{self, Variables};
 use crate::cluster::local::NODES_MAX;
@@ -58,6 +59,7 @@ impl ComposeFile {
     fn parse(text: &str, folder: PathBuf, driver: Option<&str>) -> Result<ComposeFile> {
         let mut variables = Variables::of(&folder)?;
         let (mut file, mut services) = yaml::parse(text, &mut variables)?;
+        ensure!(services.len() <= SERVICES_MAX, "it has more than {SERVICES_MAX} services");
         let mut own = Map::from_iter(entries(file.remove("x-squall").unwrap_or_default()));
         let [clients, spared, mut once, ignored, of_file] = LISTS.map(|key| {
             Vec::from_iter(items(own.remove(key).unwrap_or_default()).iter().filter_map(service::text))
@@ -223,10 +225,13 @@ fn check_dependencies(processes: &[Process]) -> Result<()> {
         }
     }
     let mut waiting = Vec::from_iter(processes);
-    while let Some(free) =
-        waiting.iter().position(|it| waiting.iter().all(|other| !needs(it).contains(&other.name)))
-    {
-        waiting.remove(free);
+    loop {
+        let names = BTreeSet::from_iter(waiting.iter().copied().map(|it| &it.name));
+        let before = waiting.len();
+        waiting.retain(|it| needs(it).iter().any(|name| names.contains(name)));
+        if waiting.len() == before {
+            break;
+        }
     }
     ensure!(
         waiting.is_empty(),

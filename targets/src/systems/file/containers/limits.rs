@@ -12,6 +12,8 @@ use yaml_rust2::parser::{Event, Parser};
 pub(super) const DEPTH_MAX: usize = 64;
 /// The most bytes in the scalars of a file, and in the values that replace its variables.
 pub(super) const TEXT_MAX: usize = 16 << 20;
+/// The most services, including those that are not started.
+pub(super) const SERVICES_MAX: usize = 1_000;
 /// The most scalars, lists and mappings.
 const ITEMS_MAX: usize = 250_000;
 
