@@ -7,7 +7,7 @@ use super::{Judge, run};
 use crate::{Budget, Checker, History, Op, Valid, Verdict, models};
 
 /// The `f` of the event which records that the final reads were repeated until the deadline.
-const NAME: &str = "final-reads";
+const NAME: &str = "deadline";
 
 impl Judge {
     /// Whether the verdict of some checker depends on the final reads.

@@ -4,7 +4,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
-use squall_checkers::{Budget, Judge, read_file};
+use squall_checkers::{Budget, Judge, final_round_event, read_file};
 use squall_workloads::Generator;
 use squall_workloads::generator::{GeneratorExt as _, clients, sleep};
 
@@ -30,7 +30,6 @@ pub(super) async fn perform(
     driver.sink.event(Event::Phase("final reads"));
     driver.interpreter.return_to_nodes()?;
     if !driver.clients.are_pinned {
-        // Only once: checkers take the last read of each process as final.
         driver.interpreter.renew_clients()?;
         // Ignore the error: if no client is ready, the final reads report the reason.
         let _ = driver.clients.pool.refill(&driver.clients.nodes, run.config.concurrency).await;
@@ -67,6 +66,10 @@ fn is_over(driver: &Driver<'_>) -> bool {
 }
 
 async fn round(driver: &mut Driver<'_>, reads: Box<dyn Generator>) -> Result<()> {
+    if driver.run.judge.needs_final_reads() {
+        driver.monitors.observe(final_round_event());
+        driver.interpreter.record_observed(driver.sink);
+    }
     driver.interpreter.run(&mut clients(reads.time_limit(ROUND_MAX)), driver.sink).await
 }
 

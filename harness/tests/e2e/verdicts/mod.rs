@@ -2,10 +2,12 @@
 
 mod crashes;
 mod excuses;
+mod huge_numbers;
 mod limits;
 mod long_files;
 mod long_runs;
 mod outcomes;
+mod patience;
 mod proxy;
 mod set_up;
 

@@ -9,10 +9,12 @@ use squall_workloads::{Client, Completion, Node, Op};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::time::timeout;
 
+use super::Purpose;
 use super::connecting::{Connecting, Protocol};
-use super::{Purpose, TIMEOUT};
 use crate::systems::attempts;
+use crate::systems::lines::next_bytes;
 use crate::systems::stream::Stream;
+use crate::systems::timeouts::Timeouts;
 
 pub(super) const PORT: u16 = 1883;
 pub(super) const OP_SETS: &[&str] = &["register"];
@@ -76,9 +78,7 @@ impl Connection {
                 break;
             }
         }
-        let mut body = vec![0; length];
-        self.0.read_exact(&mut body).await?;
-        Ok((kind, body))
+        Ok((kind, next_bytes(&mut self.0, length).await?))
     }
 
     /// Waits for a packet of this kind, and returns its body. Messages that arrive are added to the list.
@@ -142,6 +142,10 @@ impl Message {
 impl Protocol for Mqtt {
     type Connection = Connection;
 
+    fn timeouts(&self) -> Timeouts {
+        self.0.timeouts
+    }
+
     async fn connect(&self, node: &Node) -> Result<Connection> {
         static OPENED: AtomicU64 = AtomicU64::new(0);
         let mut connection = Connection(BufReader::new(self.0.connect(node, PORT).await?));
@@ -171,7 +175,9 @@ impl Protocol for Mqtt {
     async fn set_up(&self, connection: &mut Connection) -> Result<(), attempts::Failure> {
         let topic = self.0.key("probe");
         connection.retain(&topic, b"1").await?;
-        let found = timeout(TIMEOUT, connection.retained(&topic, &topic)).await.unwrap_or(Ok(Vec::new()))?;
+        let found = timeout(Timeouts::default().answer, connection.retained(&topic, &topic))
+            .await
+            .unwrap_or(Ok(Vec::new()))?;
         found.first().context(
             "the broker did not return a retained message: it must retain messages, and let this user publish and \
              subscribe below squall/",

@@ -1,6 +1,7 @@
 //! The PostgreSQL client, using the simple query protocol.
 
 use std::io::{Error, ErrorKind};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::{Context as _, Result, bail, ensure};
 use async_trait::async_trait;
@@ -10,14 +11,16 @@ use squall_workloads::{Client, Completion, Node, Op};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::ToSocketAddrs;
 
+use super::Purpose;
 use super::connecting::{Connecting, Protocol};
 use super::scram::{self, Scram};
 use super::sql::{self, Answer, Failure, Session};
-use super::{Purpose, TIMEOUT};
 use crate::systems::attempts;
 use crate::systems::http::Http;
+use crate::systems::lines::next_bytes;
 use crate::systems::login::Login;
 use crate::systems::stream::{self, Stream};
+use crate::systems::timeouts::Timeouts;
 
 pub(super) const PORT: u16 = 5432;
 pub(super) const PATRONI_PORT: u16 = 8008;
@@ -34,14 +37,48 @@ pub(super) fn client(purpose: Purpose) -> Result<Box<dyn Client>> {
 
 /// A client that connects to the primary that its node's Patroni reports.
 pub(super) fn patroni(purpose: Purpose) -> Result<Box<dyn Client>> {
-    let patroni = Some(Http::new(PATRONI_PORT, TIMEOUT)?.at(purpose.endpoints.clone()));
+    let plain = Http::new(purpose.port(PATRONI_PORT), purpose.timeouts)?.at(purpose.endpoints.clone());
+    let encrypted = purpose.login.tls.clone().map(|tls| plain.clone().over(Some(tls)));
+    let patroni = Some(Patroni { plain, encrypted, has_tls: AtomicBool::new(false) });
     Ok(Box::new(Connecting::new(Postgres { purpose, patroni })))
 }
 
 struct Postgres {
     purpose: Purpose,
     /// The Patroni API that is asked for the primary. If `None`, each client connects to the server on its own node.
-    patroni: Option<Http>,
+    patroni: Option<Patroni>,
+}
+
+/// Patroni's REST API. Whether it uses TLS is configured apart from PostgreSQL, so the client finds that out.
+struct Patroni {
+    plain: Http,
+    /// Present if the login has TLS.
+    encrypted: Option<Http>,
+    /// Whether the API has answered over TLS. Plain HTTP is then not tried again.
+    has_tls: AtomicBool,
+}
+
+impl Patroni {
+    /// The state of the cluster, as this node sees it.
+    async fn cluster(&self, node: &Node) -> Result<Value> {
+        let mut failures = Vec::new();
+        if !self.has_tls.load(Ordering::Relaxed) {
+            match self.plain.call(Method::GET, node, &["cluster"], None, None).await {
+                Ok(cluster) => return Ok(cluster),
+                Err(failure) => failures.push(failure.error),
+            }
+        }
+        if let Some(encrypted) = &self.encrypted {
+            match encrypted.call(Method::GET, node, &["cluster"], None, None).await {
+                Ok(cluster) => {
+                    self.has_tls.store(true, Ordering::Relaxed);
+                    return Ok(cluster);
+                }
+                Err(failure) => failures.push(failure.error),
+            }
+        }
+        bail!("patroni: {}", failures.join("; "))
+    }
 }
 
 /// A connection that is ready for a query.
@@ -60,9 +97,7 @@ impl Connection {
         let kind = self.stream.read_u8().await?;
         let length =
             self.stream.read_u32().await?.checked_sub(4).ok_or(Error::from(ErrorKind::InvalidData))?;
-        let mut body = vec![0; length as usize];
-        self.stream.read_exact(&mut body).await?;
-        Ok((kind, body))
+        Ok((kind, next_bytes(&mut self.stream, length as usize).await?))
     }
 
     /// Connects to a server and authenticates. With TLS, the server's certificate must be valid for `host`.
@@ -181,15 +216,18 @@ impl Session for Connection {
         query.extend((statement.len() as u32 + 5).to_be_bytes());
         query.extend(statement.bytes().chain([0]));
         self.stream.write_all(&query).await?;
-        let (mut answer, mut refusal) = (Answer::default(), None);
+        let (mut answer, mut refusal, mut has_columns) = (Answer::default(), None, false);
         loop {
             match self.message().await? {
+                (b'T', _) => has_columns = true,
                 (b'D', body) => answer.rows.push(row(&body).context("truncated data row")?),
                 (b'C', body) => {
                     // A command tag such as `INSERT 0 1` or `UPDATE 1` ends with the row count.
                     let tag = String::from_utf8_lossy(&body);
                     let last = tag.trim_end_matches('\0').rsplit(' ').next();
-                    answer.changed = last.and_then(|number| number.parse().ok()).unwrap_or(0);
+                    let counts = sql::COUNTING.iter().any(|verb| tag.starts_with(verb));
+                    answer.changed = last.filter(|_| counts).and_then(|number| number.parse().ok());
+                    answer.is_query = std::mem::take(&mut has_columns);
                 }
                 (b'E', body) => match said(&body) {
                     why if DEFINITE.iter().any(|code| why.starts_with(code)) => refusal = Some(why),
@@ -204,9 +242,8 @@ impl Session for Connection {
 }
 
 /// The address of the primary, according to this node's Patroni.
-async fn primary(patroni: &Http, node: &Node) -> Result<(String, u16)> {
-    let answer = patroni.call(Method::GET, node, &["cluster"], None, None).await;
-    let cluster = answer.map_err(|failure| anyhow::anyhow!("patroni: {failure}"))?;
+async fn primary(patroni: &Patroni, node: &Node) -> Result<(String, u16)> {
+    let cluster = patroni.cluster(node).await?;
     let leads = |member: &&Value| member["role"] == "leader" || member["role"] == "master";
     let leader = cluster["members"].as_array().and_then(|members| members.iter().find(leads));
     let leader = leader.context("patroni names no primary")?;
@@ -218,6 +255,10 @@ async fn primary(patroni: &Http, node: &Node) -> Result<(String, u16)> {
 #[async_trait]
 impl Protocol for Postgres {
     type Connection = Connection;
+
+    fn timeouts(&self) -> Timeouts {
+        self.purpose.timeouts
+    }
 
     async fn connect(&self, node: &Node) -> Result<Connection> {
         let mut connection = match &self.patroni {
@@ -243,7 +284,7 @@ impl Protocol for Postgres {
     }
 
     fn has_idempotent_set_up(&self) -> bool {
-        sql::has_idempotent_set_up(&self.purpose)
+        sql::has_idempotent_set_up::<Connection>(&self.purpose)
     }
 
     async fn clean_up(&self, connection: &mut Connection) -> Result<bool> {

@@ -252,7 +252,7 @@ pub(super) struct ClientSpec {
     /// A client program of your own, with its arguments. It starts in the folder of the file.
     #[serde(default)]
     pub(super) argv: Vec<String>,
-    /// The port to which clients connect, for the driver `http` or a program of your own. In probes, `--running`
+    /// The port to which clients connect, by default the usual one of the driver's system. In probes, `--running`
     /// replaces it with each node's real port.
     #[serde(default)]
     pub(super) port: Option<u16>,
@@ -315,10 +315,6 @@ impl ClientSpec {
         if self.driver.is_some() {
             let alone = self.op_sets.is_empty() && self.argv.is_empty() && !self.shared;
             ensure!(alone, "the client has a driver, so it takes no argv and no op-sets");
-            ensure!(
-                self.port.is_none() || !self.http.is_empty(),
-                "a driver knows its port: port is for a client of your own"
-            );
         } else {
             ensure!(self.login.is_none(), "a client of your own logs in by itself: login is for drivers");
             ensure!(!self.argv.is_empty(), "the client's argv is empty");
@@ -348,6 +344,8 @@ impl Spec {
 
     /// Checks the node numbers of `on` and `spared-nodes`.
     fn check_roles(&self) -> Result<()> {
+        const NODES_MAX: usize = 10_000;
+        ensure!(self.nodes.unwrap_or(0) <= NODES_MAX, "`nodes` is at most {NODES_MAX}");
         if !self.spared_nodes.is_empty() {
             let nodes =
                 self.nodes.context("spared-nodes needs a fixed number of nodes, such as nodes = 4")?;

@@ -1,12 +1,13 @@
 //! Reads a compose file as a target: each replica of each service is a node.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, bail, ensure};
 use serde_json::{Map, Value, json};
 use squall_history::{Unknown, text};
 
+use super::limits::SERVICES_MAX;
 use super::service::{self, entries, items, translate};
 use super::yaml::{self, Variables};
 use crate::cluster::local::NODES_MAX;
@@ -58,6 +59,7 @@ impl ComposeFile {
     fn parse(text: &str, folder: PathBuf, driver: Option<&str>) -> Result<ComposeFile> {
         let mut variables = Variables::of(&folder)?;
         let (mut file, mut services) = yaml::parse(text, &mut variables)?;
+        ensure!(services.len() <= SERVICES_MAX, "it has more than {SERVICES_MAX} services");
         let mut own = Map::from_iter(entries(file.remove("x-squall").unwrap_or_default()));
         let [clients, spared, mut once, ignored, of_file] = LISTS.map(|key| {
             Vec::from_iter(items(own.remove(key).unwrap_or_default()).iter().filter_map(service::text))
@@ -226,10 +228,13 @@ fn check_dependencies(processes: &[Process]) -> Result<()> {
         }
     }
     let mut waiting = Vec::from_iter(processes);
-    while let Some(free) =
-        waiting.iter().position(|it| waiting.iter().all(|other| !needs(it).contains(&other.name)))
-    {
-        waiting.remove(free);
+    loop {
+        let names = BTreeSet::from_iter(waiting.iter().copied().map(|it| &it.name));
+        let before = waiting.len();
+        waiting.retain(|it| needs(it).iter().any(|name| names.contains(name)));
+        if waiting.len() == before {
+            break;
+        }
     }
     ensure!(
         waiting.is_empty(),
@@ -246,8 +251,10 @@ fn client_spec(mut own: Map<String, Value>, driver: Option<&str>) -> Result<Spec
         bail!(Unknown::new("key of x-squall", key, TABLES.into_iter().chain(LISTS)));
     }
     let driver = driver.or_else(|| own.get("client")?["driver"].as_str()).map(str::to_owned);
+    // The port that the built-in leader probe names, if the file has no probe of its own.
+    let mut probed_port = None;
     if let Some(driver) = driver {
-        drivers::find(&driver)?;
+        probed_port = Some(drivers::find(&driver)?.port).filter(|_| !own.contains_key("primaries"));
         for (table, usual) in shipped::defaults_of_driver(&driver) {
             match (own.entry(&table).or_insert(usual.clone()), usual) {
                 (Value::Object(given), Value::Object(usual)) if table != "primaries" => {
@@ -268,6 +275,9 @@ fn client_spec(mut own: Map<String, Value>, driver: Option<&str>) -> Result<Spec
         "squall needs a client for this system: name a built-in one, such as --driver etcd, or describe one \
          in x-squall",
     );
+    if let Some((usual, port)) = probed_port.zip(spec.client.as_ref().and_then(|client| client.port)) {
+        spec.primaries = spec.primaries.map(|probe| probe.moved(usual, port));
+    }
     spec.take_bare_time_limit();
     Ok(spec)
 }

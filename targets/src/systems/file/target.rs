@@ -1,0 +1,243 @@
+//! The trait [`Target`] for a target file: how its nodes start, when they are ready, and its clients.
+
+use std::net::SocketAddr;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, Result, bail};
+use async_trait::async_trait;
+use squall_history::parallel::Locked;
+use squall_workloads::{Client, Node};
+use tokio::time::sleep;
+
+use super::probe::Probe;
+use super::spec::{Choice, includes};
+use super::{FileTarget, READY_MAX, StartTimeout, TRY_EVERY};
+use crate::agent::Spawn;
+use crate::cluster::{Cluster, CrashRules, NodeHandle};
+use crate::interface::{EVENTUALLY_WITHIN, HuntHints, Maintenance, Primaries, Settling, Target};
+
+#[async_trait]
+impl Target for FileTarget {
+    fn op_sets(&self) -> &[&str] {
+        &self.op_sets
+    }
+
+    fn promises(&self, op_set: &str) -> Option<&str> {
+        self.spec.client.as_ref()?.promises.as_ref()?.model(op_set, &self.chosen)
+    }
+
+    fn nodes(&self) -> Option<usize> {
+        self.spec.nodes
+    }
+
+    async fn start(&self, cluster: &Cluster, node: &NodeHandle) -> Result<()> {
+        let all: Vec<Node> = cluster.nodes.iter().map(|handle| handle.node.clone()).collect();
+        let is_first = all.first().is_some_and(|first| first.name == node.name());
+        let is_new = !node.was_started();
+        // A fault that restarts a node passes a cluster without the spared nodes, so keep the full list.
+        if is_new || self.spec.spared_nodes.is_empty() {
+            *self.nodes.locked() = all;
+        }
+        let places = self.places(&node.node);
+        self.check_program_folders(node).await?;
+        for process in self.processes(&node.node) {
+            if is_new {
+                self.await_dependencies(process, cluster).await?;
+            }
+            if let Some(after) = process.after.as_ref().filter(|_| is_new) {
+                self.wait_for(after, &node.node).await.with_context(|| {
+                    StartTimeout(format!("`after` of process {} timed out", process.name))
+                })?;
+            }
+            process.grant_rights(node).await?;
+            if let Some(wanted) = self.preparation(process, is_first, &node.node) {
+                let command = if process.init.is_empty() { &process.argv } else { &process.init };
+                node.prepare(wanted).await.map_err(|error| self.cannot_start(node.name(), command, error))?;
+            }
+            let more = process.bootstrap.iter().filter(|_| is_first && is_new);
+            let more = more.chain(process.others.iter().filter(|_| !is_first));
+            let more = self.command(&Vec::from_iter(more.cloned()), &node.node);
+            if let Some(image) = &process.image {
+                let argv = self.prepare_container(process, node).await?;
+                let spawned = node.spawn(Spawn::new(&process.name, [argv, more].concat())).await;
+                spawned.with_context(|| format!("{} in the image {image}", process.name))?;
+                continue;
+            }
+            let argv = [self.command(&process.argv, &node.node), more].concat();
+            let env = process.env.iter().map(|(name, value)| (name.clone(), places.fill(value))).collect();
+            let spawned = node.spawn(Spawn { name: process.name.clone(), argv, env }).await;
+            spawned.map_err(|error| self.cannot_start(node.name(), &process.argv, error))?;
+        }
+        Ok(())
+    }
+
+    fn fetch(&self) -> Result<()> {
+        self.load_images()
+    }
+
+    fn has_images(&self) -> bool {
+        self.spec.process.iter().chain(&self.spec.one_shots).any(|process| process.image.is_some())
+    }
+
+    fn spared_nodes(&self) -> usize {
+        self.spec.spared_nodes.len()
+    }
+
+    async fn unite(&self, cluster: &Cluster) -> Result<()> {
+        for task in &self.spec.one_shots {
+            self.run_once(task, cluster).await?;
+        }
+        let Some(first) = cluster.nodes.first().filter(|_| !self.spec.cluster.create.is_empty()) else {
+            return Ok(());
+        };
+        let words = self.command(&self.spec.cluster.create, &first.node);
+        let deadline = Instant::now() + self.ready_within();
+        while let Err(error) = self.prober.run(&words, self.ready_within()).await {
+            if Instant::now() > deadline {
+                return Err(error.context(StartTimeout("the nodes could not form a cluster".to_owned())));
+            }
+            sleep(TRY_EVERY).await;
+        }
+        Ok(())
+    }
+
+    async fn set_up(&self, cluster: &Cluster) -> Result<()> {
+        let first =
+            (0..cluster.nodes.len()).find(|&at| self.serves_clients(at)).context("no node serves clients")?;
+        for step in &self.spec.setup {
+            self.run_setup_step(step, &cluster.nodes[first].node).await?;
+        }
+        Ok(())
+    }
+
+    fn eventually_within(&self) -> Duration {
+        self.spec
+            .client
+            .as_ref()
+            .and_then(|client| client.eventually_within().ok()?)
+            .unwrap_or(EVENTUALLY_WITHIN)
+    }
+
+    fn ready_within(&self) -> Duration {
+        self.spec.ready.as_ref().and_then(Probe::within).or(self.spec.ready_within).unwrap_or(READY_MAX)
+    }
+
+    async fn ready(&self, node: &NodeHandle) -> Result<()> {
+        let running = node.pids().await?;
+        if running.is_empty() {
+            bail!("{}: no process is running; its log says why", node.name());
+        }
+        self.containers.healthy(node).await?;
+        if !self.serves_clients(self.id(&node.node) - 1) {
+            return Ok(());
+        }
+        let is_stack = self.spec.process.is_empty() && self.spec.running.is_none();
+        let has_image = is_stack || self.spec.process.iter().any(|process| process.image.is_some());
+        let asks_driver = has_image && self.spec.ready.is_none() && self.driver().is_some();
+        // HTTP probes support neither passwords nor certificates.
+        if (self.endpoints.are_given() && self.login.is_given()) || self.asks_sentinel() || asks_driver {
+            let mut client = self.client(self.op_sets[0])?.open(&node.node).await?;
+            return client.ready().await.with_context(|| format!("{} does not accept clients", node.name()));
+        }
+        match &self.spec.ready {
+            None => Ok(()),
+            Some(probe) => match self.require(probe, &node.node).await {
+                Ok(()) => Ok(()),
+                Err(error) => bail!("{} is not ready: {error:#}", node.name()),
+            },
+        }
+    }
+
+    fn runs_at(&self, nodes: &[(Node, SocketAddr)]) -> Result<()> {
+        self.endpoints.set(nodes);
+        *self.nodes.locked() = nodes.iter().map(|(node, _)| node.clone()).collect();
+        Ok(())
+    }
+
+    fn serves_clients(&self, position: usize) -> bool {
+        self.spec.client.as_ref().is_none_or(|client| includes(&client.on, position + 1))
+    }
+
+    fn redirects_clients(&self) -> bool {
+        matches!(self.driver(), Some("redis-sentinel" | "patroni"))
+    }
+
+    fn named(&self, hosts: &[(String, String)]) {
+        self.endpoints.name(hosts);
+    }
+
+    fn set_op_timeout(&self, op_timeout: Duration) {
+        *self.timeouts.locked() = Timeouts::of_run(op_timeout);
+    }
+
+    async fn occupied(&self, node: &NodeHandle) -> Option<String> {
+        let probe = self.spec.ready.as_ref()?;
+        self.ask(probe, &node.node).await.is_ok().then(|| self.told(probe, &node.node))
+    }
+
+    fn client(&self, op_set: &str) -> Result<Box<dyn Client>> {
+        self.make_client(op_set, "", None)
+    }
+
+    fn client_with_logs(&self, op_set: &str, logs: &Path) -> Result<Box<dyn Client>> {
+        self.make_client(op_set, "", Some(logs))
+    }
+
+    fn client_of_run(&self, op_set: &str, run: &str, logs: &Path) -> Result<Box<dyn Client>> {
+        *self.workload.locked() = (op_set.to_owned(), run.to_owned());
+        self.make_client(op_set, run, Some(logs))
+    }
+
+    async fn version(&self, cluster: &Cluster) -> Result<Option<String>> {
+        self.server_version(cluster).await
+    }
+
+    fn missing_files(&self) -> Vec<(String, String)> {
+        let places = self.common_places();
+        let needs = self.spec.needs.iter().map(|(name, how)| (places.fill(name), how.clone()));
+        needs.filter(|(name, _)| name.starts_with('/') && !Path::new(name).exists()).collect()
+    }
+
+    fn is_choice(&self, option: &str) -> bool {
+        matches!(self.spec.options.get(option), Some(Choice::OneOf(_)))
+    }
+
+    fn secrets(&self) -> &[String] {
+        &self.secrets
+    }
+
+    fn log_events(&self) -> &[&str] {
+        &self.log_events
+    }
+
+    fn hunt_hints(&self) -> HuntHints {
+        let clients_are_processes =
+            self.spec.client.as_ref().is_some_and(|client| client.driver.is_none() && !client.shared);
+        HuntHints {
+            maintenance: self.operations(),
+            clients_are_processes,
+            ..self.spec.hunt.hints(&self.chosen)
+        }
+    }
+
+    fn maintenance(&self) -> Option<&dyn Maintenance> {
+        (!self.spec.maintenance.is_empty()).then_some(self)
+    }
+
+    fn warnings(&self) -> Vec<String> {
+        [self.file_warnings.clone(), self.containers.warnings(), self.outcomes.warnings()].concat()
+    }
+
+    fn crash_rules(&self) -> CrashRules {
+        self.spec.crashes.clone()
+    }
+
+    fn primaries(&self) -> Option<&dyn Primaries> {
+        self.spec.primaries.as_ref().map(|_| self as &dyn Primaries)
+    }
+
+    fn settling(&self) -> Option<&dyn Settling> {
+        self.spec.settled.as_ref().map(|_| self as &dyn Settling)
+    }
+}
