@@ -51,9 +51,6 @@ use super::running;
 use super::timeouts::Timeouts;
 use crate::agent::Prepare;
 use crate::cluster::Unavailable;
-use crate::interface::{
-    EVENTUALLY_WITHIN, HuntHints, Maintenance, Primaries, Settling, Target, TargetOptions,
-};
 use crate::interface::{Target as _, TargetOptions};
 
 /// The default time limit for nodes to become ready and to form a cluster.

@@ -16,6 +16,7 @@ use super::{FileTarget, READY_MAX, StartTimeout, TRY_EVERY};
 use crate::agent::Spawn;
 use crate::cluster::{Cluster, CrashRules, NodeHandle};
 use crate::interface::{EVENTUALLY_WITHIN, HuntHints, Maintenance, Primaries, Settling, Target};
+use crate::systems::timeouts::Timeouts;
 
 #[async_trait]
 impl Target for FileTarget {
