@@ -164,10 +164,10 @@ pub(super) fn parse(text: &str, variables: &mut Variables) -> Result<(Map<String
     let [document] = documents.as_slice() else { bail!("a compose file has one YAML document") };
     let Value::Object(file) = variables.convert(document)? else { bail!("it has no `services`") };
     let written = document["services"].as_hash().into_iter().flat_map(|services| services.keys());
-    let written = Vec::from_iter(written.filter_map(Yaml::as_str));
+    let written = BTreeMap::from_iter(written.filter_map(Yaml::as_str).zip(0_usize..));
     let services = file.get("services").and_then(Value::as_object);
     let mut names = Vec::from_iter(services.into_iter().flat_map(Map::keys).cloned());
-    names.sort_by_key(|name| written.iter().position(|it| it == name));
+    names.sort_by_cached_key(|name| written.get(name.as_str()).copied());
     Ok((file, names))
 }
 
