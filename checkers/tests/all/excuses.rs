@@ -126,3 +126,13 @@ fn a_failed_read_excuses_only_the_set_of_its_key() {
     is(Unknown, "set-full", &failing(":x"));
     is(False, "set-full", &failing(":y"));
 }
+
+/// Regression: the witness had only the cas, which is excused by its unknown outcome unless a read has seen it.
+#[test]
+fn the_witness_of_an_unacknowledged_cas_has_the_read_that_saw_it() {
+    let text = "[0 :invoke :cas [5 2]] [0 :info :cas [5 2]] [1 :invoke :read nil] [1 :ok :read 2]";
+    let history = squall_checkers::history::read(text.as_bytes(), "history.edn").unwrap().history;
+    let verdict =
+        Judge::of_model(&history, "forward-consistent-view").unwrap().judge(&history, &Budget::default());
+    assert_eq!(verdict.all_anomalies()[0].witness, [1, 3]);
+}

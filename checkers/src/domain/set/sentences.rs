@@ -6,7 +6,7 @@ use super::elements::Element;
 use crate::domain::calls::Calls;
 use crate::history::sentence::Mark::Detail;
 
-/// What the reads show that began after one that lacks an element.
+/// The result of the reads that began after one that lacks an element.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Later {
     NoRead,

@@ -65,7 +65,8 @@ impl Describer<'_> {
                 } else {
                     "unwritten-read"
                 };
-                self.anomaly(kind, self.key_of(element), sentence, &[txn])
+                // A cas of unknown outcome has read its value only if another transaction saw its write.
+                self.anomaly(kind, self.key_of(element), sentence, &self.txns.with_readers(&[txn]))
             }
             DirectAnomaly::Aborted { txn, element } => {
                 let aborted = self.txns.elements[element as usize].aborted;
