@@ -113,11 +113,8 @@ impl Socket {
         linger.is_some_and(|value| matches!(value.as_chunks::<4>().0, [on, [0, 0, 0, 0]] if *on != [0; 4]))
     }
 
-    /// `SO_SNDBUF` can make the window smaller. Linux doubles the value.
     pub(super) fn is_window_full(&self) -> bool {
-        let buffer = self.options.get(&(libc::SOL_SOCKET, libc::SO_SNDBUF)).and_then(|it| it.first_chunk());
-        let window = buffer.map_or(WINDOW, |&bytes| 2 * u32::from_ne_bytes(bytes) as usize);
-        self.sending.outstanding >= window.clamp(1, WINDOW)
+        self.sending.outstanding >= WINDOW
     }
 
     /// Whether the socket is bound to this address, or to a wildcard that includes it.

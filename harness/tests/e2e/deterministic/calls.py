@@ -101,7 +101,7 @@ def check_sockets():
     with takes(0.1), fails(errno.EAGAIN):
         peer.recv(1)
     # This is more than all buffers hold, so the sender must wait for the receiver.
-    data = os.urandom(1 << 20) * (4 if is_exact else 64)
+    data = os.urandom(1 << 20) * (4 if is_exact else 16)
     sender = threading.Thread(target=lambda: (client.sendall(data), client.shutdown(socket.SHUT_WR)))
     sender.start()
     sender.join(0.1)

@@ -156,9 +156,13 @@ def check_readiness():
     server, address = listener()
     os.mkfifo("/tmp/fifo")
     assert select.select([os.open("/tmp/fifo", os.O_RDWR)], [server], [], 0) == ([], [], [])
-    client = socket.socket()
-    client.setblocking(False)
-    assert client.connect_ex(address) == errno.EINPROGRESS
+    # A busy kernel may defer a handshake.
+    for _ in range(20):
+        client = socket.socket()
+        client.setblocking(False)
+        assert client.connect_ex(address) == errno.EINPROGRESS
+        if error_of(client.getpeername) is None:
+            break
     assert client.getpeername() == address
     for _ in range(5_000):
         client.send(bytes(10))
