@@ -39,7 +39,7 @@ const REPEAT_EVERY: Duration = Duration::from_secs(1);
 const DIES_WITHIN: Duration = Duration::from_secs(1);
 
 /// The beginnings of the lines that continue a report: stack frames, and the summaries of sanitizers and of Java.
-const CONTINUATIONS: [&str; 5] = [" ", "\t", "#", "SUMMARY: ", "Caused by: "];
+const CONTINUATIONS: [&str; 5] = [" ", "\t", "# ", "SUMMARY: ", "Caused by: "];
 
 /// The maximum number of distinct reports that are remembered for a process.
 const SEEN_MAX: usize = 1024;
@@ -101,6 +101,11 @@ struct Log {
 }
 
 impl Log {
+    /// Whether a report may still be going on. A repetition within [`REPEAT_EVERY`] is not recorded.
+    fn has_recent_report(&self) -> bool {
+        self.seen.values().any(|(_, recorded)| recorded.elapsed() < REPEAT_EVERY + DIES_WITHIN)
+    }
+
     /// Takes the reports out of the unreported text, except for one that may still be incomplete.
     fn take_reports(
         &mut self,
@@ -237,7 +242,7 @@ impl Crashes {
             } else if let Some(at) = reports(&text, &self.patterns, &self.ignore)
                 .into_iter()
                 // The rest of a report may be written after its first lines were recorded.
-                .find(|&at| log.seen.is_empty() || !continues(&text[at..]))
+                .find(|&at| !(continues(&text[at..]) && log.has_recent_report()))
             {
                 log.unreported = Some((Instant::now(), text[at..].to_vec()));
             }
@@ -381,7 +386,7 @@ fn is_fatal_error(line: &str) -> bool {
 fn may_end_with(report: &str, signal: Signal) -> bool {
     let (report, name) = (report.to_lowercase(), signal.as_str().to_lowercase());
     matches!(signal, Signal::SIGABRT | Signal::SIGILL | Signal::SIGTRAP)
-        || [&name, "signal", "segmentation fault", "bus error", "floating"]
+        || [&name, &format!("signal {}", signal as i32), "segmentation fault", "bus error", "floating point"]
             .iter()
             .any(|it| report.contains(it))
 }
@@ -493,6 +498,7 @@ mod tests {
             (HARMLESS, String::new(), abort, ""),
             (HARMLESS, HARMLESS.to_owned(), EXIT_1, ""),
             ("", HARMLESS.to_owned(), segv, ""),
+            ("", after("INFO installed signal handlers\nERROR bad index"), segv, "ERROR bad index"),
             ("", after("[FATAL] bad page"), EXIT_1, "[FATAL] bad page"),
             ("", after("panic: nil map"), EXIT_1, "panic: nil map"),
             ("", HARMLESS.to_owned(), EXIT_1, HARMLESS.trim()),

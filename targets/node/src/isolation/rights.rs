@@ -30,7 +30,8 @@ const DEFAULT: &str = "CHOWN DAC_OVERRIDE FOWNER FSETID KILL SETGID SETUID SETPC
 const DEVICES: [&str; 7] = ["null", "zero", "full", "random", "urandom", "tty", "fuse"];
 
 /// The entries of `/proc` through which root changes the machine without any capability.
-const MACHINE_SETTINGS: [&str; 7] = ["sys", "sysrq-trigger", "irq", "bus", "fs", "acpi", "scsi"];
+const MACHINE_SETTINGS: [&str; 8] =
+    ["sys", "sys/net/netfilter", "sysrq-trigger", "irq", "bus", "fs", "acpi", "scsi"];
 
 /// The advice for a process that was denied something.
 pub const HOW_TO_ASK: &str = "a local node has only the rights of a container; a [[process]] can ask for more with \
