@@ -221,8 +221,8 @@ mod tests {
             ("eio-write=5%", true, 60, "SIGABRT", true),
             ("eio-write=5%", true, 0, "SIGSEGV", false),
             ("eio-write=5%", false, 0, "SIGABRT", false),
-            ("slow-fsync=9s", false, 0, "SIGABRT", true),
-            ("slow-fsync=9s", false, 60, "SIGABRT", false),
+            ("slow-fsync=4s", false, 0, "SIGABRT", true),
+            ("slow-fsync=4s", false, 60, "SIGABRT", false),
         ] {
             let args = json!({"profile": profile.parse::<DiskProfile>().unwrap()});
             let mut crash = Crash::default();

@@ -11,8 +11,8 @@ use squall_targets::systems::maelstrom;
 use self::Group::{Clients, Debugging, Maelstrom, Nodes, Running, System, Verdict};
 use super::flag::{Field, Flag, Group, Syntax, field, utf8};
 use super::values::{
-    format_size, parse_availability, parse_bug, parse_cap, parse_count, parse_duration, parse_rate,
-    parse_seconds, parse_seed,
+    format_size, parse_availability, parse_bug, parse_cap, parse_count, parse_duration,
+    parse_duration_or_zero, parse_rate, parse_seconds, parse_seed,
 };
 use super::{Faults, Network, TestSpec};
 
@@ -27,6 +27,7 @@ const TIME: Syntax<Duration> = Syntax(
     |text| parse_duration(utf8(text)?),
     |time| humantime::format_duration(*time).to_string().replace(' ', ""),
 );
+const TIME_OR_ZERO: Syntax<Duration> = Syntax(|text| parse_duration_or_zero(utf8(text)?), TIME.1);
 const SECONDS: Syntax<Duration> = Syntax(|text| parse_seconds(utf8(text)?), TIME.1);
 const COUNT: Syntax<u32> = Syntax(|text| parse_count(utf8(text)?), u32::to_string);
 const RATE: Syntax<f64> = Syntax(|text| parse_rate(utf8(text)?), f64::to_string);
@@ -163,7 +164,7 @@ pub(crate) static FLAGS: &[Flag] = &[
     Flag::new(Verdict, "recover-within", "TIME", field!(recover_within, TIME)).help(
         "Time in which the cluster must recover after the last fault. By default it is half of the time in which the \
          target must start, which is 30 s for most targets"),
-    Flag::new(Verdict, "eventually-within", "TIME", field!(eventually_within, TIME)).help(
+    Flag::new(Verdict, "eventually-within", "TIME", field!(eventually_within, TIME_OR_ZERO)).help(
         "Time for which the final reads are repeated while data is missing that the system promises only eventually, \
          such as an element of a queue. By default the target decides, which is 60 s for most targets"),
     Flag::switch(Verdict, "allow-unrecovered", field!(allow_unrecovered, SWITCH)).help(

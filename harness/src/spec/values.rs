@@ -3,9 +3,12 @@
 use std::time::Duration;
 
 pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
-    let duration =
-        humantime::parse_duration(text).map_err(|error| format!("{error}; write it as 500ms, 30s or 2m"))?;
+    let duration = parse_duration_or_zero(text)?;
     if duration.is_zero() { Err("must be greater than zero".to_owned()) } else { Ok(duration) }
+}
+
+pub(super) fn parse_duration_or_zero(text: &str) -> Result<Duration, String> {
+    humantime::parse_duration(text).map_err(|error| format!("{error}; write it as 500ms, 30s or 2m"))
 }
 
 /// Parses a duration, or a bare number of seconds as Maelstrom and Jepsen accept.

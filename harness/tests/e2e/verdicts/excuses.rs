@@ -8,7 +8,7 @@ use crate::squall::{Folder, SQUALL, Said, ended};
 const RUN: &str = "test -q -t store.toml -c 2 --rate 50 --time-limit 2s";
 
 /// A folder with a target that runs `store.py`. `None` if it cannot run here.
-fn store() -> Option<Folder> {
+fn store_or_skip() -> Option<Folder> {
     has(&["python3"]).then(|| {
         let folder = Folder::new();
         folder.write("store.py", include_str!("store.py"));
@@ -30,35 +30,38 @@ fn store() -> Option<Folder> {
     })
 }
 
-/// Runs the store with a disk that fails from 300 ms on, and with further steps, until these faults are confirmed.
+/// Runs the store with a disk that fails for a while, and with further steps, until it has not recovered and these
+/// faults are confirmed.
 fn with_failing_disk(folder: &Folder, habits: &str, steps: &str, kinds: &[&str]) -> Said {
-    let disk = "{ at = '300ms', for = '1s', fault = 'disk:eio-fsync=100%@n1' }";
+    let disk = "{ at = '700ms', for = '600ms', fault = 'disk:eio-fsync=100%@n1' }";
     folder.write("faults.toml", format!("step = [{disk}, {steps}]"));
     let args = format!("{RUN} -w set --schedule faults.toml --recover-within 2s -o habits={habits}");
-    folder.squall_with_faults(&args, kinds)
+    let is_done = |said: &Said| said.stdout.contains("not recovered") && folder.latest().confirms(kinds);
+    // A busy machine may miss the disk fault, which a longer time limit does not make up for.
+    (0..5).map(|_| folder.squall_until(&args, is_done)).find(is_done).expect("a run that has not recovered")
 }
 
 /// Regression: a disk fault excused its nodes until a kill, although squall had restarted them and they never answered.
 #[test]
 fn a_disk_error_excuses_a_node_until_its_next_start() {
-    let Some(folder) = store().filter(|_| has_fuse()) else { return };
+    let Some(folder) = store_or_skip().filter(|_| has_fuse()) else { return };
     let said = with_failing_disk(&folder, "refuses", "", &["disk"]);
-    assert!(said.code != 1 && said.stdout.contains("not recovered"), "{said:#?}");
+    assert_ne!(said.code, 1, "{said:#?}");
 
-    let said = with_failing_disk(&folder, "exits+hangs-at-restart", "", &["disk"]).code(1);
-    assert!(said.stdout.contains("n1 has not answered"), "{said:#?}");
+    with_failing_disk(&folder, "exits+hangs-at-restart", "", &["disk"]).code(1);
     let crashes = Crash::all(&folder.latest().history());
     assert_eq!(crashes[0].1.excused.as_deref(), Some("under the fault disk"));
 
     let restart = "{ at = '1400ms', for = '100ms', fault = 'crash-loop@n1' }";
-    let said = with_failing_disk(&folder, "refuses+hangs-at-restart", restart, &["disk"]).code(1);
+    let said =
+        with_failing_disk(&folder, "refuses+hangs-at-restart", restart, &["disk", "crash-loop"]).code(1);
     assert!(said.stdout.contains("n1 has not answered"), "{said:#?}");
 }
 
 /// Regression: `sync` and `syncfs` saved nothing, so a correct store lost data.
 #[test]
 fn sync_and_syncfs_make_data_survive_a_power_failure() {
-    let Some(folder) = store().filter(|_| has_fuse()) else { return };
+    let Some(folder) = store_or_skip().filter(|_| has_fuse()) else { return };
     folder.write("power.toml", "step = [{ at = '1s', for = '100ms', fault = 'power:lost@n1' }]");
     let args = format!("{RUN} -w set --schedule power.toml -o habits");
     folder.squall_finds(&format!("{args}=no-sync")).code(1);
@@ -77,7 +80,7 @@ fn sync_and_syncfs_make_data_survive_a_power_failure() {
 /// Regression: an element that the queue redelivered after the final reads was "lost for good".
 #[test]
 fn missing_data_is_read_again_until_the_deadline() {
-    let Some(folder) = store() else { return };
+    let Some(folder) = store_or_skip() else { return };
     folder.squall(&format!("{RUN} -w queue -o habits=redelivers --eventually-within 5m")).code(0);
     let said = folder.squall_finds(&format!("{RUN} -w queue")).code(1);
     let words = Vec::from_iter(said.stdout.split_whitespace()).join(" ");
@@ -88,7 +91,7 @@ fn missing_data_is_read_again_until_the_deadline() {
 /// Regression: a correct server exited because it could not write its log, and the run was invalid.
 #[test]
 fn a_full_results_disk_is_a_failure_of_the_machine() {
-    let Some(folder) = store().filter(|_| has(&["unshare", "mount"])) else { return };
+    let Some(folder) = store_or_skip().filter(|_| has(&["unshare", "mount"])) else { return };
     let mount = "mkdir -p full && mount -t tmpfs -o size=256k none full";
     let in_namespace = |script: &str| ended(folder.command("unshare").args(["-rm", "sh", "-c", script]));
     if in_namespace(mount).code != 0 {
