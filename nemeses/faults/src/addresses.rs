@@ -2,9 +2,15 @@
 
 use std::net::IpAddr;
 
+use squall_node::wiring::Wiring;
+
 /// The number of nodes that these addresses stand for, given that a node may appear once for each IP version.
 pub(super) fn count_nodes<'a>(addresses: impl IntoIterator<Item = &'a IpAddr>) -> usize {
-    let mut counts = [0, 0];
+    let (mut counts, wiring) = ([0, 0], Wiring::current());
     addresses.into_iter().for_each(|address| counts[usize::from(address.is_ipv6())] += 1);
+    // A node with several IPv4 addresses still has one IPv6 address.
+    if wiring.has_networks() {
+        return counts[1];
+    }
     counts[0].max(counts[1])
 }

@@ -6,10 +6,16 @@ use std::net::{IpAddr, SocketAddr};
 
 use serde_json::{Value, json};
 use squall_node::procfs::Process;
+use squall_node::supervision::{self, Request};
 
 /// Reports whether any of `pids` is listening, whether any other process listens on TCP, and the TCP addresses of both
 /// groups.
 pub(super) fn observe(pids: &[i32]) -> Value {
+    // The sockets of a deterministic run are known to its supervisor, not to the kernel.
+    if supervision::is_active() {
+        let at: Vec<SocketAddr> = supervision::ask(&Request::Listeners).unwrap_or_default();
+        return json!({ "listens": !at.is_empty(), "at": at, "others_listen": false, "others_at": [] });
+    }
     let own: BTreeSet<String> = pids.iter().flat_map(|pid| sockets_of(*pid)).collect();
     // The processes may be in a separate network namespace.
     let net = pids.first().map_or_else(Process::own, Process::of);

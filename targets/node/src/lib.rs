@@ -16,6 +16,8 @@ pub mod programs;
 pub mod supervision;
 mod sys;
 mod unavailable;
+#[doc(hidden)]
+pub mod wiring;
 
 #[doc(hidden)]
 pub use isolation::rights::{HOW_TO_ASK, Rights};

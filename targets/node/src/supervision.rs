@@ -17,6 +17,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::sys;
+use crate::wiring::Wiring;
 
 /// The `prctl` option. Its arguments are an operation, an address and a length, and it returns the answer's length.
 pub const MARK: i32 = 0x5371_616c;
@@ -58,6 +59,8 @@ pub enum Request {
         /// The last byte of the node's addresses.
         node: u8,
     },
+    /// The addresses and networks of the nodes.
+    Wire(Wiring),
     /// The calling process serves a file system, so the supervisor stops scheduling it. It must be single-threaded.
     BecomeDevice,
     /// Sets whether the calling thread may block without the supervisor scheduling another thread: see [`directly`].
@@ -66,6 +69,8 @@ pub enum Request {
     DelayCaller(Duration),
     /// Changes or reads a simulated fault of the caller's node.
     Fault(Value),
+    /// Returns the addresses at which the processes of the caller's node listen.
+    Listeners,
     /// Resets the connections that a partition covers, and returns their number.
     ResetCutConnections,
     /// Waits until a process of the caller's node is at a crash point, and returns an [`ObservedCall`].

@@ -18,6 +18,7 @@ pub use hunt_hints::HuntHints;
 pub use options::TargetOptions;
 pub use secrets::Secret;
 
+use crate::cluster::local::NodeLayout;
 use crate::cluster::{Cluster, CrashRules, NodeHandle};
 
 /// The default of [`Target::eventually_within`]. Many queues redeliver after 30 s.
@@ -40,6 +41,12 @@ pub trait Target: Send + Sync {
 
     /// The number of nodes that the target requires, or `None` if any number works.
     fn nodes(&self) -> Option<usize> {
+        None
+    }
+
+    /// The names and networks of local nodes, if the target's nodes differ from each other. Temporary nodes come last.
+    #[doc(hidden)]
+    fn layout(&self) -> Option<Vec<NodeLayout>> {
         None
     }
 

@@ -42,6 +42,11 @@ fn prctl(world: &mut World, call: &Call) -> Handled {
 fn perform(world: &mut World, thread: Tid, request: Request) -> Result<Option<Value>> {
     match request {
         Request::Join { node } => world.process_of(thread).host = Host(node),
+        Request::Wire(wiring) => wiring.install(),
+        Request::Listeners => {
+            let host = world.process_of(thread).host;
+            return Ok(Some(json!(world.network.listening(host))));
+        }
         Request::BecomeDevice => {
             world.process_of(thread).role = Role::Device;
             super::show_time(world, thread);

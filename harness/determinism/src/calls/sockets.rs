@@ -103,7 +103,9 @@ fn bind(world: &mut World, call: &Call) -> Handled {
             .on_network(|network, around| network.bind(id, address, around))
             .map(|()| Outcome::Return(0));
     }
-    if let Some(address) = read_address(call).ok().filter(|address| address.port() != 0) {
+    // No fault acts on loopback, where the resolver of a compose stack listens.
+    let is_exposed = |address: &SocketAddr| address.port() != 0 && !address.ip().is_loopback();
+    if let Some(address) = read_address(call).ok().filter(is_exposed) {
         let (program, port) = (&world.process_of(call.thread).program, address.port());
         let warning = format!(
             "{program} uses UDP port {port}. A deterministic run applies network faults only to TCP."

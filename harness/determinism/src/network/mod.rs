@@ -22,7 +22,7 @@ use nix::sys::epoll::Epoll;
 use nix::sys::socket::{MsgFlags, UnixAddr, connect, send};
 use nix::sys::stat::fstat;
 use squall_faults::simulated::Faults;
-use squall_node::cluster::local::{CONTROLLER_IP, ip, ip6};
+use squall_node::wiring::{CONTROLLER_IP, Wiring};
 
 pub(crate) use self::socket::{Socket, Stage, TIME_OUTS};
 use crate::chance::mix;
@@ -44,21 +44,18 @@ pub(crate) const CONTROLLER: Host = Host(CONTROLLER_IP.octets()[3]);
 impl Host {
     /// The host that `address` refers to when this host connects to it.
     fn find(self, address: IpAddr) -> Option<Host> {
-        let last = match address {
-            _ if address.is_loopback() || address.is_unspecified() => return Some(self),
-            IpAddr::V4(address) => address.octets()[3],
-            IpAddr::V6(address) => address.octets()[15],
-        };
-        (address == ip(last) || address == ip6(last)).then_some(Host(last))
+        if address.is_loopback() || address.is_unspecified() {
+            return Some(self);
+        }
+        Wiring::current().owner(address).map(Host)
     }
 
-    /// The source address of a connection from this host to `destination`.
-    fn source_for(self, destination: IpAddr) -> IpAddr {
+    /// The source address of a connection from this host to `destination`, unless there is no route.
+    fn source_for(self, destination: IpAddr) -> Option<IpAddr> {
         match (destination.is_ipv4(), destination.is_loopback() || destination.is_unspecified()) {
-            (true, true) => Ipv4Addr::LOCALHOST.into(),
-            (false, true) => Ipv6Addr::LOCALHOST.into(),
-            (true, false) => ip(self.0).into(),
-            (false, false) => ip6(self.0).into(),
+            (true, true) => Some(Ipv4Addr::LOCALHOST.into()),
+            (false, true) => Some(Ipv6Addr::LOCALHOST.into()),
+            (_, false) => Wiring::current().source(self.0, destination),
         }
     }
 }
@@ -186,8 +183,7 @@ impl Network {
         around: &mut SendContext<'_>,
     ) -> nix::Result<()> {
         let (host, bound) = (self.sockets[id].host, self.sockets[id].local);
-        host.find(to.ip()).ok_or(Errno::ENETUNREACH)?;
-        let source = host.source_for(to.ip());
+        let source = host.source_for(to.ip()).ok_or(Errno::ENETUNREACH)?;
         if to.ip().is_unspecified() {
             to.set_ip(source);
         }

@@ -56,6 +56,13 @@ impl Network {
         })
     }
 
+    /// The addresses at which the sockets of a host listen.
+    pub(crate) fn listening(&self, host: Host) -> Vec<SocketAddr> {
+        let listeners = self.listeners.iter().map(|&id| &self.sockets[id]);
+        let open = listeners.filter(|it| it.host == host && matches!(it.stage, Stage::Listening(_)));
+        open.filter_map(|it| it.local).collect()
+    }
+
     /// The next ephemeral port of a host on which no socket listens.
     pub(super) fn ephemeral_port(&mut self, host: Host) -> u16 {
         let used = self.ports.entry(host).or_default();

@@ -11,6 +11,7 @@ use std::net::{IpAddr, SocketAddr};
 use anyhow::Result;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use squall_node::wiring::Wiring;
 
 pub(super) use self::requests::faults;
 #[cfg(target_arch = "x86_64")]
@@ -185,10 +186,7 @@ impl Faults {
         if let Some(cut) = self.drop_segment(route) {
             return if cut.how.reset { Fate::Refused } else { Fate::Lost };
         }
-        let receiver = match route.to.ip() {
-            IpAddr::V4(ip) => ip.octets()[3],
-            IpAddr::V6(ip) => ip.octets()[15],
-        };
+        let receiver = Wiring::current().owner(route.to.ip()).unwrap_or_default();
         let Some((shaper, counts)) =
             self.flows.get_mut(&receiver).and_then(|it| it.get_mut(&route.from.ip()))
         else {

@@ -11,6 +11,7 @@ use squall_history::Receipt;
 use squall_history::parallel::Locked;
 use squall_history::text::count;
 use squall_node::agent::NodeFault;
+use squall_node::wiring::Wiring;
 
 use super::forwarding::Cuts;
 use super::thread::Running;
@@ -45,9 +46,9 @@ impl Filter for SwitchFilter {
 
     fn set(&mut self, pairs: &[Pair], how: &CutOptions) -> Result<()> {
         // Leave out pairs whose addresses are not on this switch, so that the receipt is not confirmed.
-        let ports = self.0.ports.iter();
-        let nodes: HashSet<IpAddr> = ports.flat_map(|port| [port.ip.into(), port.ip6.into()]).collect();
-        let pairs = pairs.iter().filter(|(from, to)| nodes.contains(from) && nodes.contains(to));
+        let (wiring, ports) = (Wiring::current(), 1..=self.0.ports.len());
+        let has = |ip: IpAddr| wiring.owner(ip).is_some_and(|number| ports.contains(&number.into()));
+        let pairs = pairs.iter().filter(|(from, to)| has(*from) && has(*to));
         let cuts =
             Cuts { dropped: pairs.map(|&pair| (pair, 0)).collect(), how: how.clone(), is_suspended: false };
         self.0.with(|state| state.cuts = cuts)

@@ -26,6 +26,7 @@ use super::start::{BeforeFirst, Start};
 use super::{Message, NodeFault, Reply, Request, Service, Setup, Spawn};
 use crate::containers::{ManagedContainer, Root, remove};
 use crate::isolation::rights::{MachineDevices, Rights};
+use crate::isolation::routes;
 use crate::sys;
 
 pub(super) struct Node {
@@ -142,6 +143,12 @@ impl Node {
             }
             Message::Prepare(wanted) => {
                 prepare(self.manners.of(&wanted.name), &wanted, &self.data, &self.logs)?;
+                return Ok(Reply::Done);
+            }
+            Message::Wire { wiring, number } => {
+                let routed = number.map(|number| routes::of_node(&wiring, number));
+                routed.transpose().context("setting up the networks")?;
+                wiring.install();
                 return Ok(Reply::Done);
             }
             Message::Grant { name, rights } => {

@@ -13,6 +13,7 @@ use crate::containers::Container;
 use crate::isolation::node::LocalNode;
 use crate::isolation::rights::Rights;
 use crate::unavailable::Unavailable;
+use crate::wiring::Wiring;
 
 /// The placeholder for the node's data directory in the arguments and environment values of a [`Spawn`], as in `--data
 /// {data}`. The process also finds the directory in the environment variable `SQUALL_DATA`, and starts in it. `wipe`
@@ -181,6 +182,15 @@ pub enum Message {
     Manage {
         /// The container's name.
         container: String,
+    },
+    /// Apply the addresses and routes of a local cluster to this node, which has this number. The switch has none.
+    /// Reply: `Done`.
+    #[doc(hidden)]
+    Wire {
+        /// The layouts of all nodes.
+        wiring: Wiring,
+        /// The number of this node.
+        number: Option<u8>,
     },
     /// Create the files and data that a process needs before it starts. Reply: `Done`.
     Prepare(Prepare),

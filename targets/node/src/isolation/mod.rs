@@ -7,6 +7,7 @@ pub(crate) mod namespaces;
 pub(crate) mod neighbours;
 pub(crate) mod node;
 pub(crate) mod rights;
+pub(crate) mod routes;
 pub(crate) mod rtnl;
 
 use std::{fs, io};

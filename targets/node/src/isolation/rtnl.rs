@@ -1,4 +1,4 @@
-//! Links and addresses over rtnetlink(7): one message for each change, and no need for `ip`.
+//! Links, addresses and routes over rtnetlink(7): one message for each change, and no need for `ip`.
 
 use std::fs::File;
 use std::io::{self, Read, Write};
@@ -118,6 +118,23 @@ impl Rtnl {
         message.bytes.extend([0; 2]);
         message.attribute(libc::NDA_DST, &octets);
         message.attribute(libc::NDA_LLADDR, &mac);
+        self.change(message)
+    }
+
+    /// Adds a route to one address: through the interface with this index, or else one that makes it unreachable.
+    pub(crate) fn add_route(&mut self, address: IpAddr, interface: Option<u32>) -> io::Result<()> {
+        let (family, octets) = encoded(address);
+        let create = libc::NLM_F_ACK | libc::NLM_F_CREATE | libc::NLM_F_REPLACE;
+        let mut message = Message::new(libc::RTM_NEWROUTE, create);
+        let (scope, kind) = match interface {
+            Some(_) => (libc::RT_SCOPE_LINK, libc::RTN_UNICAST),
+            None => (libc::RT_SCOPE_UNIVERSE, libc::RTN_UNREACHABLE),
+        };
+        // A `struct rtmsg`.
+        message.bytes.extend([family, 8 * octets.len() as u8, 0, 0]);
+        message.bytes.extend([libc::RT_TABLE_MAIN, libc::RTPROT_STATIC, scope, kind, 0, 0, 0, 0]);
+        message.attribute(libc::RTA_DST, &octets);
+        interface.iter().for_each(|index| message.attribute(libc::RTA_OIF, &index.to_ne_bytes()));
         self.change(message)
     }
 

@@ -8,6 +8,7 @@ mod containers;
 mod documented;
 mod hunt;
 mod installation;
+mod layout;
 mod maintenance;
 mod places;
 mod probe;

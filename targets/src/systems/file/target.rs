@@ -14,6 +14,7 @@ use super::probe::Probe;
 use super::spec::{Choice, includes};
 use super::{FileTarget, READY_MAX, StartTimeout, TRY_EVERY};
 use crate::agent::Spawn;
+use crate::cluster::local::NodeLayout;
 use crate::cluster::{Cluster, CrashRules, NodeHandle};
 use crate::interface::{EVENTUALLY_WITHIN, HuntHints, Maintenance, Primaries, Settling, Target};
 use crate::systems::timeouts::Timeouts;
@@ -30,6 +31,10 @@ impl Target for FileTarget {
 
     fn nodes(&self) -> Option<usize> {
         self.spec.nodes
+    }
+
+    fn layout(&self) -> Option<Vec<NodeLayout>> {
+        self.spec.layout()
     }
 
     async fn start(&self, cluster: &Cluster, node: &NodeHandle) -> Result<()> {

@@ -8,7 +8,7 @@
 //! seconds.
 //!
 //! Interfaces in the cell: the bridge [`BRIDGE`], which has the controller's addresses, and one port for each node,
-//! named after the node. A node sees `lo` and `eth0`.
+//! named after its number (`n1`). A node sees `lo` and `eth0`.
 
 mod ports;
 mod probe;
@@ -21,9 +21,12 @@ pub use crate::isolation::TCP_RTO_MAX_MS;
 pub use crate::isolation::cell::{Place, enter};
 pub use crate::isolation::node::LocalNode;
 #[doc(hidden)]
+pub use crate::wiring::NodeLayout;
+pub use crate::wiring::{CONTROLLER_IP, CONTROLLER_IP6, NODES_MAX, ip, ip6};
+#[doc(hidden)]
 pub use ports::Port;
 pub use probe::{Probe, probe};
-pub use start::{BRIDGE, CONTROLLER_IP, CONTROLLER_IP6, LocalCluster, NODES_MAX, ip, ip6};
+pub use start::{BRIDGE, LocalCluster};
 #[doc(hidden)]
 pub use visit::run_in_node;
 

@@ -3,16 +3,16 @@
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr};
 
-use super::start::{CONTROLLER_IP, NODES_MAX, ip, ip6, name};
 use crate::isolation::neighbours::mac;
 use crate::isolation::rtnl::Rtnl;
+use crate::wiring::{CONTROLLER_IP, NODES_MAX, ip, ip6, numbered};
 
 /// The interface in the cell that leads to one node. Shared with `squall-faults`; not a stable interface.
 #[doc(hidden)]
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Port {
-    /// The name of the node and of the interface.
+    /// The name of the interface, such as `n1`.
     pub name: String,
     /// The index of the interface.
     pub index: u32,
@@ -29,7 +29,7 @@ impl Port {
     pub fn all() -> io::Result<Vec<Port>> {
         let mut links = Rtnl::open()?;
         let port = |number| {
-            let (name, ip, ip6) = (name(number), ip(number), ip6(number));
+            let (name, ip, ip6) = (numbered(number), ip(number), ip6(number));
             Some(Port { index: links.index(&name).ok()?, mac: mac(ip.into()), name, ip, ip6 })
         };
         Ok((1..=NODES_MAX as u8).map_while(port).collect())

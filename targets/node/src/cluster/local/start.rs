@@ -1,47 +1,36 @@
 //! Creates the nodes of a local cluster.
 
+use std::collections::BTreeMap;
 use std::fs;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
+use squall_history::parallel::Locked;
 use squall_workloads::Node;
 use tokio::process::Command;
 use tokio::task::JoinSet;
 
 use super::LocalNode;
-use crate::agent::{self, Reply, Request, Setup};
+use crate::agent::{self, Message, Reply, Request, Setup};
 use crate::cluster::{AgentLink, Cluster, NodeHandle, PipeLink};
 use crate::isolation::node::no_virtual_network;
 use crate::isolation::rtnl::Rtnl;
-use crate::isolation::{cell, neighbours};
+use crate::isolation::{cell, neighbours, routes};
 use crate::supervision;
+use crate::wiring::{CONTROLLER_IP, CONTROLLER_IP6, NODES_MAX, NodeLayout, Wiring, ip, ip6, numbered};
 
 /// The bridge that connects the nodes, in the cell.
 pub const BRIDGE: &str = "squall";
-/// The controller's own address on the bridge.
-pub const CONTROLLER_IP: Ipv4Addr = Ipv4Addr::new(10, 92, 0, 254);
-/// The controller's IPv6 address on the bridge.
-pub const CONTROLLER_IP6: Ipv6Addr = Ipv6Addr::new(0xfd92, 0, 0, 0, 0, 0, 0, 0xfe);
-
-/// The largest number of nodes in a local cluster.
-pub const NODES_MAX: usize = 100;
 /// The data directory, which is a separate file system in each node.
 pub(super) const NODE_DATA: &str = "/run/data";
 /// Names the node in the environment of its agent, so that `squall shell` can find the node.
 pub(super) const NODE_VARIABLE: &str = "SQUALL_NODE";
 const SWITCH_DATA: &str = "/run/squall/switch";
 
-/// The IPv4 address of the `number`-th node, counting from 1.
-pub fn ip(number: u8) -> Ipv4Addr {
-    Ipv4Addr::new(10, 92, 0, number)
-}
-
-/// The IPv6 address of the `number`-th node, counting from 1.
-pub fn ip6(number: u8) -> Ipv6Addr {
-    Ipv6Addr::new(0xfd92, 0, 0, 0, 0, 0, 0, u16::from(number))
-}
+/// The log folder of the cluster in this cell.
+static LOG_DIR: Mutex<PathBuf> = Mutex::new(PathBuf::new());
 
 /// The local environment.
 pub struct LocalCluster;
@@ -58,39 +47,64 @@ impl LocalCluster {
     /// # Errors
     /// [`Unavailable`](crate::cluster::Unavailable) if the machine does not support it. A partial cluster is torn down.
     pub async fn start(nodes: usize, log_dir: &Path, prepare: &[String]) -> Result<Cluster> {
+        ensure!((1..=NODES_MAX).contains(&nodes), "a local cluster has 1 to {NODES_MAX} nodes, not {nodes}");
+        let layout = (1..=nodes as u8).map(|number| NodeLayout::new(numbered(number), number));
+        LocalCluster::start_as(&Vec::from_iter(layout), log_dir, prepare).await
+    }
+
+    /// Like `start`, for nodes with these names and networks. `<log_dir>/n1` links to the logs of the first node.
+    /// Temporary nodes are left to [`start_temporary`](LocalCluster::start_temporary).
+    #[doc(hidden)]
+    pub async fn start_as(layout: &[NodeLayout], log_dir: &Path, prepare: &[String]) -> Result<Cluster> {
         if !cell::inside() {
             bail!("a local cluster needs the cell: call local::enter first thing in main");
         }
-        if !(1..=NODES_MAX).contains(&nodes) {
-            bail!("a local cluster has 1 to {NODES_MAX} nodes, not {nodes}");
-        }
         fs::create_dir_all(log_dir).with_context(|| format!("making {}", log_dir.display()))?;
         let log_dir = log_dir.canonicalize().with_context(|| format!("finding {}", log_dir.display()))?;
-        let numbers = 1..=nodes as u8;
-        let hosts = hosts(numbers.clone());
-        build_bridge(&hosts)?;
+        LOG_DIR.locked().clone_from(&log_dir);
+        let wiring = Wiring(layout.to_vec());
+        build_bridge(&wiring)?;
+        if wiring.has_networks() {
+            supervision::tell(&supervision::Request::Wire(wiring.clone()))?;
+        }
+        wiring.install();
 
         let mut starting = JoinSet::new();
-        starting.spawn(start_agent(CONTROLLER_IP.into(), switch(&log_dir)));
-        for number in numbers {
-            starting.spawn(start_agent(ip(number).into(), node(number, &hosts, &log_dir, prepare)));
+        let switch = Setup { data: SWITCH_DATA.into(), logs: log_dir.join("switch"), ..Setup::of("switch") };
+        let switch = start_agent(Node::new("switch", CONTROLLER_IP), None, switch);
+        starting.spawn(async { (u8::MAX, switch.await) });
+        for node in layout.iter().filter(|node| !node.is_temporary()) {
+            let link = numbered(node.number);
+            if layout.iter().all(|other| other.name != link) {
+                // The link is a convenience, and some file systems have none.
+                let _ = symlink(&node.name, log_dir.join(link));
+            }
+            let (number, started) = (node.number, start_node(node, prepare));
+            starting.spawn(async move { (number, started.await) });
         }
-        let mut handles = Vec::new();
+        let mut handles = BTreeMap::new();
         while let Some(started) = starting.join_next().await {
             // An early return drops the links, which makes the agents that have already started exit.
-            handles.push(started.context("starting an agent")??);
+            let (number, handle) = started.context("starting an agent")?;
+            handles.insert(number, handle?);
         }
-        // The switch has the highest address.
-        handles.sort_by_key(|handle| handle.node.ip);
-        let switch = handles.pop();
-        Ok(Cluster { nodes: handles, switch })
+        let switch = handles.remove(&u8::MAX);
+        Ok(Cluster { nodes: handles.into_values().collect(), switch })
+    }
+
+    /// Starts the temporary node with this number. No fault acts on it, and it ends when its handle is dropped.
+    #[doc(hidden)]
+    pub async fn start_temporary(number: u8) -> Result<NodeHandle> {
+        let wiring = Wiring::current();
+        start_node(wiring.node(number).context("the cluster was started without its layout")?, &[]).await
     }
 }
 
-fn build_bridge(hosts: &str) -> Result<()> {
+fn build_bridge(wiring: &Wiring) -> Result<()> {
     let mut links = Rtnl::open().context("opening a netlink socket")?;
     // The kernel may not have removed the interfaces of an earlier cluster yet.
-    for name in (1..=NODES_MAX as u8).map(name).chain([BRIDGE.to_owned()]) {
+    let temporary = wiring.0.iter().filter(|node| node.is_temporary()).map(|node| node.number);
+    for name in (1..=NODES_MAX as u8).chain(temporary).map(numbered).chain([BRIDGE.to_owned()]) {
         links.remove(&name).with_context(|| format!("removing the old interface {name}"))?;
     }
     let mac = neighbours::mac(CONTROLLER_IP.into());
@@ -102,65 +116,60 @@ fn build_bridge(hosts: &str) -> Result<()> {
     let mut address = || {
         links.add_address(BRIDGE, CONTROLLER_IP.into(), 24)?;
         crate::isolation::tolerate_no_ipv6(links.add_address(BRIDGE, CONTROLLER_IP6.into(), 64))?;
-        neighbours::add_all(&mut links, BRIDGE, mac, hosts)
+        neighbours::add_all(&mut links, BRIDGE, mac, &hosts(wiring))?;
+        routes::of_controller(wiring, BRIDGE)
     };
     address().context("giving the controller its address")?;
     crate::isolation::recover_fast()
 }
 
-async fn start_agent(ip: IpAddr, setup: Setup) -> Result<NodeHandle> {
-    let other_ips = setup.enter.iter().map(|node| node.ip6.into()).collect();
-    let node = Node { name: setup.node.clone(), ip, other_ips };
+fn start_node(layout: &NodeLayout, prepare: &[String]) -> impl Future<Output = Result<NodeHandle>> + use<> {
+    let (number, hosts) = (layout.number, hosts(&Wiring::current()));
+    let (name, bridge) = (numbered(number), BRIDGE.into());
+    let setup = Setup {
+        data: PathBuf::from(NODE_DATA),
+        logs: LOG_DIR.locked().join(&layout.name),
+        prepare: prepare.to_vec(),
+        enter: Some(LocalNode { name, ip: ip(number), ip6: ip6(number), bridge, hosts }),
+        ..Setup::of(numbered(number))
+    };
+    let mut other_ips = Vec::from_iter(layout.ips());
+    start_agent(Node { name: layout.name.clone(), ip: other_ips.remove(0), other_ips }, Some(number), setup)
+}
+
+/// Starts the agent of the node with this number, or of the switch.
+async fn start_agent(node: Node, number: Option<u8>, setup: Setup) -> Result<NodeHandle> {
     let mut command = Command::new("/proc/self/exe");
     if supervision::is_active() {
         command.env_clear().envs(supervision::inherited_variables());
     }
     command.arg0("squall").arg(agent::COMMAND).env("PATH", super::path_with_sbin());
-    command.env(NODE_VARIABLE, &node.name);
-    let link = PipeLink::start(&node.name, &mut command)?;
-    match link.call(Request::Setup(setup)).await? {
-        Reply::Done => Ok(NodeHandle::new(node, Arc::new(link))),
-        Reply::Unavailable(what) => {
-            Err(anyhow::Error::from(what).context(format!("{} cannot start", node.name)))
+    command.env(NODE_VARIABLE, &setup.node);
+    let (link, wiring) = (PipeLink::start(&node.name, &mut command)?, Wiring::current());
+    let wire = wiring.has_networks().then(|| Message::Wire { wiring: (*wiring).clone(), number });
+    for message in [Message::Request(Request::Setup(setup))].into_iter().chain(wire) {
+        match link.send_message(message).await? {
+            Reply::Done => {}
+            Reply::Unavailable(what) => {
+                return Err(anyhow::Error::from(what).context(format!("{} cannot start", node.name)));
+            }
+            Reply::Error { message } => bail!("{}: {message}", node.name),
+            other => bail!("{}: the agent answered setup with {other:?}", node.name),
         }
-        Reply::Error { message } => bail!("{}: {message}", node.name),
-        other => bail!("{}: the agent answered setup with {other:?}", node.name),
     }
+    Ok(NodeHandle::new(node, Arc::new(link)))
 }
 
-fn switch(log_dir: &Path) -> Setup {
-    Setup { data: SWITCH_DATA.into(), logs: log_dir.join("switch"), ..Setup::of("switch") }
-}
-
-fn node(number: u8, hosts: &str, log_dir: &Path, prepare: &[String]) -> Setup {
-    let name = name(number);
-    Setup {
-        data: PathBuf::from(NODE_DATA),
-        logs: log_dir.join(&name),
-        prepare: prepare.to_vec(),
-        enter: Some(LocalNode {
-            name,
-            ip: ip(number),
-            ip6: ip6(number),
-            bridge: BRIDGE.into(),
-            hosts: hosts.to_owned(),
-        }),
-        ..Setup::of(self::name(number))
-    }
-}
-
-pub(super) fn name(number: u8) -> String {
-    format!("n{number}")
-}
-
-fn hosts(numbers: impl Iterator<Item = u8>) -> String {
+/// The hosts file of a node. Each node is listed under its number first, which is its host name.
+fn hosts(wiring: &Wiring) -> String {
     let mut text = format!(
         "127.0.0.1 localhost\n::1 localhost ip6-localhost ip6-loopback\n\
          {CONTROLLER_IP} controller\n{CONTROLLER_IP6} controller-v6\n"
     );
-    for number in numbers {
-        let name = name(number);
-        text.push_str(&format!("{} {name}\n{} {name}-v6\n", ip(number), ip6(number)));
+    for NodeLayout { name, number, .. } in &wiring.0 {
+        let host = numbered(*number);
+        let alias = if *name == host { String::new() } else { format!(" {name}") };
+        text.push_str(&format!("{} {host}{alias}\n{} {host}-v6\n", ip(*number), ip6(*number)));
     }
     text
 }
