@@ -43,12 +43,12 @@ pub async fn await_ready(target: &dyn Target, node: &NodeHandle, max: Duration) 
     }
 }
 
-/// Returns once the node has had no target process for one second.
+/// Returns once the node has been down for one second.
 pub async fn ended(node: &NodeHandle) {
     let mut since: Option<Instant> = None;
     while since.is_none_or(|since| since.elapsed() < Duration::from_secs(1)) {
         tokio::time::sleep(Duration::from_millis(100)).await;
-        let gone = node.pids().await.is_ok_and(|pids| pids.is_empty());
+        let gone = node.is_down().await.unwrap_or(false);
         since = if gone { since.or(Some(Instant::now())) } else { None };
     }
 }

@@ -135,8 +135,12 @@ fn dispatch(squall: &Squall, cli: Cli) -> Result<Ended> {
         Command::Logs(args) => debug::listings::logs(&args, &store, cli.json)?,
         Command::Ops(args) => debug::listings::ops(&args, &store, cli.json)?,
         Command::Up(args) => return debug::held::up(squall, &args, &store),
-        Command::Shell(args) => return debug::held::exec(&args.held, &args.node, &[], &store),
-        Command::Exec(args) => return debug::held::exec(&args.held, &args.node, &args.command, &store),
+        Command::Shell(args) => {
+            return debug::held::exec(&args.held, &args.node, &[], args.host_tools, &store);
+        }
+        Command::Exec(args) => {
+            return debug::held::exec(&args.held, &args.node, &args.command, args.host_tools, &store);
+        }
         Command::Fault(args) => debug::held::fault(&args, &store, cli.json)?,
         Command::Hunt(args) => return search::hunt(squall, *args, &store, cli.json, cli.quiet),
         Command::Known(args) => known::known(squall, &args, &store, cli.json)?,

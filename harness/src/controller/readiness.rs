@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Error, Result, bail};
 use async_trait::async_trait;
-use futures_util::future::join_all;
+use futures_util::future::{TryFutureExt as _, join_all};
 use squall_checkers::history::Silence;
 use squall_checkers::history::{Expected, FinalRecovery, node_names};
 use squall_checkers::{FaultEvent, Op, Phase, Recovery, Type};
@@ -17,6 +17,8 @@ use squall_nemeses::{
     AWAITS_RESTART, Chaos, Effects, RECOVER, await_ready, awaiting_restart, damaged, ended, recovery,
 };
 use squall_results::{RunConfig, target_logs};
+use squall_targets::agent::logs::causes;
+use squall_targets::systems::file::StartTimeout;
 use squall_targets::{BroughtUp, Cluster, NodeHandle, Target, bring_up};
 use squall_workloads::{Client, Completion, Node};
 use tokio::sync::watch;
@@ -46,9 +48,6 @@ const LAST_PROBE_MAX: Duration = Duration::from_secs(2);
 /// How long a start that has timed out waits for the reason. A built-in client tries to log in for 4 s.
 const REASON_MAX: Duration = Duration::from_secs(6);
 
-/// The number of lines at the end of a log in which the cause of a failed start is sought.
-const LAST_LINES: usize = 20;
-
 /// The minimum number of attempts to heal.
 const HEAL_TRIES: usize = 4;
 
@@ -70,13 +69,24 @@ pub(crate) async fn start_target(target: &dyn Target, cluster: &Cluster, logs: &
         let started = target.start(cluster, node).await;
         started.with_context(|| format!("the target could not be started on {}", node.name()))
     });
-    join_all(starting).await.into_iter().collect::<Result<()>>()?;
-    target.unite(cluster).await?;
-    tokio::select! {
-        answered = await_all(target, cluster, logs) => answered?,
-        never = print_pending_nodes(target, cluster) => match never {},
-    }
-    target.set_up(cluster).await
+    let started = async {
+        join_all(starting).await.into_iter().collect::<Result<()>>()?;
+        tokio::select! {
+            biased;
+            answered = target.unite(cluster).and_then(|()| await_all(target, cluster, logs)) => answered?,
+            never = print_pending_nodes(target, cluster) => match never {},
+        }
+        target.set_up(cluster).await
+    };
+    started.await.map_err(|error| match error.is::<StartTimeout>() {
+        true => NothingRan(hidden(format!("{error:#}"))).into(),
+        false => error,
+    })
+}
+
+/// Prints warnings that no verdict will show.
+pub(crate) fn print_warnings(warnings: &[String]) {
+    warnings.iter().for_each(|warning| eprintln!("warning  {}", hidden(warning.clone())));
 }
 
 /// Records the server's version in the run's configuration. Returns a warning if it is unknown.
@@ -157,22 +167,18 @@ pub(crate) async fn still_runs(cluster: &Cluster, logs: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Like [`output`], for a target that did not start. If the end of a log shows that the kernel denied it something,
-/// adds how to ask for more rights.
+/// Like [`output`], for a target that did not start. Adds the lines with the cause and, if the kernel denied it
+/// something, how to ask for more rights.
 async fn output_of_start(node: &NodeHandle, logs: &Path) -> String {
-    const DENIALS: [&str; 3] = ["operation not permitted", "read-only file system", "permission denied"];
-    let output = output(node, logs).await;
-    let is_denial = |line: &str| {
-        let line = line.to_lowercase();
-        DENIALS.iter().any(|denial| line.contains(denial))
-            || line.contains("/dev/") && line.contains("no such file")
-    };
-    let mut texts =
-        target_logs(&logs.join(node.name())).into_iter().filter_map(|log| std::fs::read(log).ok());
-    match texts.any(|text| String::from_utf8_lossy(&text).lines().rev().take(LAST_LINES).any(is_denial)) {
-        true => format!("{output}; note that {}", squall_node::HOW_TO_ASK),
-        false => output,
+    let mut text = output(node, logs).await;
+    let lines =
+        Vec::from_iter(target_logs(&logs.join(node.name())).iter().flat_map(|log| causes(log)).map(hidden));
+    let earlier = lines.iter().filter(|line| !text.contains(line.as_str())).map(|line| format!("\n  {line}"));
+    let earlier = String::from_iter(earlier);
+    if let Some(advice) = squall_node::advice_on_denial(&lines) {
+        text = format!("{text}; note that {advice}");
     }
+    if earlier.is_empty() { text } else { format!("{text}; before that:{earlier}") }
 }
 
 /// A message that gives the location of the target's output on a node, and its last line.
@@ -338,8 +344,7 @@ impl RecoveryWait {
     /// Reclassifies as silent the nodes that answered but have exited since.
     async fn mark_exited_nodes(&self, recovery: &mut Recovery) {
         for node in &self.cluster.nodes {
-            let is_gone = node.pids().await.is_ok_and(|pids| pids.is_empty());
-            if is_gone && recovery.nodes.remove(node.name()).is_some() {
+            if node.is_down().await.unwrap_or(false) && recovery.nodes.remove(node.name()).is_some() {
                 recovery.silent.insert(node.name().to_owned(), Recovery::ENDED.to_owned());
             }
         }
@@ -347,7 +352,7 @@ impl RecoveryWait {
 
     /// Starts the target on a node where it should be running but is not. Records a warning if it had exited by itself.
     async fn start(&mut self, node: &NodeHandle) -> Result<BroughtUp> {
-        let had_ended = !node.was_killed() && node.pids().await?.is_empty();
+        let had_ended = !node.was_killed() && node.is_down().await?;
         let output = if had_ended { Some(output(node, &self.logs).await) } else { None };
         let done = bring_up(self.target.as_ref(), &self.cluster, node).await?;
         if let Some(output) = output {
@@ -373,7 +378,7 @@ impl RecoveryWait {
         for (name, error) in last.recovery.silent.iter().filter(|(_, error)| said(error)) {
             let node = self.cluster.node(name).expect("a node that was asked");
             let why = excused.get(name).map_or_else(String::new, |why| format!(" ({why})"));
-            let ended = node.pids().await.is_ok_and(|pids| pids.is_empty());
+            let ended = node.is_down().await.unwrap_or(false);
             let note = if ended {
                 let output = output(node, &self.logs).await;
                 format!("The target on {name} ended by itself, or could not start again{why}: {output}.")

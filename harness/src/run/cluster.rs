@@ -76,8 +76,10 @@ impl<'a> OpenCluster<'a> {
 
     /// The nodes to which clients connect.
     pub(super) fn serving(&self) -> Cluster {
-        let (mut cluster, names) = (self.cluster.clone(), self.run.config.client_nodes());
-        cluster.nodes.retain(|node| names.contains(&node.name()));
+        let (mut cluster, mut positions) = (self.cluster.clone(), 0..);
+        cluster
+            .nodes
+            .retain(|_| positions.next().is_some_and(|at| self.run.system.target.serves_clients(at)));
         cluster
     }
 

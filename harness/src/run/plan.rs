@@ -264,6 +264,9 @@ fn require_op_set(squall: &Squall, system: &System, workload: &Workload) -> Resu
     if op_sets.contains(&workload.op_set.as_str()) {
         return Ok(());
     }
+    if let Some(why) = system.target.why_no_client() {
+        return Err(UnsupportedWorkload(why));
+    }
     let served = squall.workloads.iter().filter(|entry| op_sets.contains(&entry.op_set));
     let served: Vec<&str> = served.map(|entry| entry.name).collect();
     let supported = match op_sets {

@@ -2,7 +2,7 @@
 //! checker.
 
 use anyhow::Result;
-use squall_nemeses::network;
+use squall_nemeses::{Effects, network};
 
 use super::cluster::OpenCluster;
 use super::drive::Driver;
@@ -67,6 +67,10 @@ pub(super) async fn record(
     };
     record.notes.extend(live_check.and_then(|live_check| live_check.warning()));
     record.notes.extend(run.system.target.warnings());
+    let on_disks = Effects::LOSES_UNSYNCED | Effects::DAMAGES_FILES | Effects::WIPES | Effects::FAILS_DISK;
+    if run.faults.iter().any(|(_, effects)| effects.intersects(on_disks)) {
+        record.notes.extend(run.system.target.disk_warning());
+    }
     record.notes.extend(network::warning(cluster).await);
     let failure = ending.failure();
     record.is_interrupted = ending.is_stopped() || failure.is_some() || ended.is_err();

@@ -7,7 +7,6 @@ use anyhow::{Context as _, Result, bail};
 use squall_nemeses::{Scene, Schedule};
 use squall_results::RunConfig;
 use squall_targets::Unavailable;
-use squall_targets::systems::file::StartTimeout;
 use squall_workloads::client::{MovingClient, TimeoutClient, ValidatedClient};
 use squall_workloads::op_set::{Clients, OpSet};
 use squall_workloads::{Client, Node, Workload};
@@ -15,7 +14,9 @@ use squall_workloads::{Client, Node, Workload};
 use super::cluster::OpenCluster;
 use super::{Context, Plan, Record};
 use crate::controller::preopened::PreopenedClients;
-use crate::controller::readiness::{record_version, start_target, still_runs, why_not_started};
+use crate::controller::readiness::{
+    print_warnings, record_version, start_target, still_runs, why_not_started,
+};
 use crate::controller::{crashes, hold, port_owner, secrets};
 use crate::environment::supervised;
 use crate::event::{Event, Sink as _};
@@ -68,6 +69,7 @@ pub(super) async fn start<'a>(
     match started.await {
         Ok(clients) => {
             record.notes.extend(record_version(target, &open.cluster, &mut config).await);
+            let config = config.with_client_nodes(|position| target.serves_clients(position));
             Ok((open, Ready { config, workload, schedule, overtime, clients }))
         }
         Err(error) => {
@@ -75,7 +77,7 @@ pub(super) async fn start<'a>(
             std::mem::replace(&mut open.display, Display::new(Duration::ZERO, true)).finish();
             let mut closing = Record::default();
             open.close(&mut closing).await;
-            closing.notes.iter().for_each(|warning| eprintln!("warning  {warning}"));
+            print_warnings(&[target.warnings(), closing.notes].concat());
             Err(supervised::with_warnings(with_missing_file(error, run)))
         }
     }
@@ -117,10 +119,7 @@ async fn start_system(run: &Context, open: &OpenCluster<'_>) -> Result<()> {
     }
     crashes::watch_logs(cluster, &target.crash_rules()).await;
     tokio::select! {
-        started = start_target(target, cluster, &logs) => match started {
-            Err(error) if error.is::<StartTimeout>() => bail!(NothingRan(format!("{error:#}"))),
-            started => started,
-        },
+        started = start_target(target, cluster, &logs) => started,
         () = run.stop.requested() => {
             let why = why_not_started(target, cluster).await.map(|why| format!(": {why}"));
             bail!("interrupted while the target was starting{}", why.unwrap_or_default())

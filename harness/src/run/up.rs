@@ -9,7 +9,7 @@ use tokio::sync::watch;
 
 use super::System;
 use crate::controller::hold::{self, Held};
-use crate::controller::readiness::start_target;
+use crate::controller::readiness::{print_warnings, start_target};
 use crate::controller::secrets;
 
 /// The subfolder of the results folder that holds the logs of these clusters.
@@ -45,14 +45,17 @@ pub(crate) async fn up(
     let stamps = environment.stamp_logs(&cluster, run).await;
     let _stamps = stamps.inspect_err(|error| eprintln!("warning  the log lines have no times: {error:#}"));
     let held = Held { cluster: &cluster, target, environment, run, nemeses, prepared, of_run: None };
+    target.without_workload();
     let started = tokio::select! {
         started = start_target(target.as_ref(), &cluster, &logs) => Some(started),
         _ = stop.wait_for(|&stop| stop) => None,
     };
+    print_warnings(&target.warnings());
     let ended = match started {
         Some(Ok(())) => {
+            let width = cluster.nodes.iter().map(|handle| handle.name().len()).fold(8, usize::max);
             for handle in &cluster.nodes {
-                println!("{:<8} {}", handle.name(), handle.node.ip);
+                println!("{:<width$} {}", handle.name(), handle.node.ip);
             }
             println!("folder   {}", run.dir().display());
             held.hold(stop).await.map(drop)

@@ -13,6 +13,8 @@ pub mod procfs;
 #[doc(hidden)]
 pub mod programs;
 #[doc(hidden)]
+pub mod resolver;
+#[doc(hidden)]
 pub mod supervision;
 mod sys;
 mod unavailable;
@@ -20,5 +22,5 @@ mod unavailable;
 pub mod wiring;
 
 #[doc(hidden)]
-pub use isolation::rights::{HOW_TO_ASK, Rights};
+pub use isolation::rights::{Rights, advice_on_denial};
 pub use unavailable::Unavailable;

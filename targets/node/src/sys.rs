@@ -1,6 +1,6 @@
 //! The crate's only unsafe code: operations for which neither the standard library nor `nix` has a safe interface.
 
-use std::ffi::CString;
+use std::ffi::{CStr, CString};
 use std::fs::File;
 use std::io;
 use std::os::fd::{AsRawFd, BorrowedFd, FromRawFd, IntoRawFd, OwnedFd};
@@ -16,11 +16,14 @@ use nix::libc;
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use nix::sched::{CloneFlags, unshare};
 use nix::sys::prctl;
+use nix::sys::resource::{Resource, setrlimit};
 use nix::sys::signal::{SaFlags, SigAction, SigHandler, SigSet, Signal, sigaction};
 use nix::sys::stat::Mode;
 use nix::unistd::{
-    ForkResult, Gid, Uid, chdir, fork, getegid, geteuid, getpid, getppid, pivot_root, read, setsid, write,
+    ForkResult, Gid, Uid, chdir, fork, getegid, geteuid, getpid, getppid, pivot_root, read, setgroups,
+    setsid, write,
 };
+use serde::{Deserialize, Serialize};
 
 use crate::procfs::Process;
 
@@ -177,31 +180,67 @@ pub(crate) fn pass_on(command: &mut Command, file: File) -> String {
     path
 }
 
-/// Gives the child of `command` a private mount namespace, with these bind mounts and with `root` as its root. Unlike
-/// after chroot(2), the child can still create a user namespace.
-pub(crate) fn enter_root(command: &mut Command, root: &Path, binds: &[(PathBuf, PathBuf)], workdir: &Path) {
+/// A bind mount.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Bind {
+    pub(crate) source: PathBuf,
+    pub(crate) at: PathBuf,
+    pub(crate) is_read_only: bool,
+}
+
+/// Gives the child of `command` a private mount namespace, with these bind mounts and with `root` as its root, which
+/// may be read-only. Unlike after chroot(2), the child can still create a user namespace.
+pub(crate) fn enter_root(command: &mut Command, root: (&Path, bool), binds: &[Bind], workdir: &Path) {
     // A path with a zero byte becomes an empty one, which the kernel refuses.
     let text = |path: &Path| CString::new(path.as_os_str().as_bytes()).unwrap_or_default();
-    let binds = Vec::from_iter(binds.iter().map(|(source, at)| (text(source), text(at))));
-    let (root, workdir) = (text(root), text(workdir));
+    let binds = Vec::from_iter(binds.iter().map(|it| (text(&it.source), text(&it.at), it.is_read_only)));
+    let (root, is_read_only, workdir) = (text(root.0), root.1, text(workdir));
+    let protect = |at: &CStr| {
+        let flags = MsFlags::MS_BIND | MsFlags::MS_RDONLY | MsFlags::MS_NOSUID | MsFlags::MS_NODEV;
+        mount(None::<&str>, at, None::<&str>, flags | MsFlags::MS_REMOUNT, None::<&str>)
+    };
     // SAFETY: the closure makes system calls and touches no memory but its own, which was made before the fork.
     unsafe {
         command.pre_exec(move || {
             unshare(CloneFlags::CLONE_NEWNS)?;
-            for (source, at) in &binds {
-                mount(
-                    Some(&**source),
-                    &**at,
-                    None::<&str>,
-                    MsFlags::MS_BIND | MsFlags::MS_REC,
-                    None::<&str>,
-                )?;
+            for (source, at, is_read_only) in &binds {
+                let flags = MsFlags::MS_BIND | MsFlags::MS_REC;
+                mount(Some(&**source), &**at, None::<&str>, flags, None::<&str>)?;
+                is_read_only.then(|| protect(at)).transpose()?;
             }
+            is_read_only.then(|| protect(&root)).transpose()?;
             chdir(&*root)?;
             pivot_root(c".", c".")?;
             umount2(c".", MntFlags::MNT_DETACH)?;
             Ok(chdir(&*workdir)?)
         });
+    }
+}
+
+/// Gives the child of `command` these supplementary groups, if there are any, and these soft and hard limits.
+pub(crate) fn configure(command: &mut Command, groups: Vec<Gid>, limits: Vec<(Resource, [u64; 2])>) {
+    // SAFETY: the closure makes system calls and touches no memory but its own, which was made before the fork.
+    unsafe {
+        command.pre_exec(move || {
+            (!groups.is_empty()).then(|| setgroups(&groups)).transpose()?;
+            Ok(limits.iter().try_for_each(|&(resource, [soft, hard])| setrlimit(resource, soft, hard))?)
+        });
+    }
+}
+
+/// Makes the standard input of the child of `command` its controlling terminal. The child must lead a session by then.
+pub(crate) fn take_terminal(command: &mut Command) {
+    // SAFETY: the closure makes one system call, which takes only numbers.
+    unsafe {
+        command.pre_exec(|| Ok(Errno::result(libc::ioctl(0, libc::TIOCSCTTY, 0)).map(drop)?));
+    }
+}
+
+/// Installs a filter without a listener in the child of `command`, which must have `CAP_SYS_ADMIN` by then.
+pub(crate) fn filter_child(command: &mut Command, filter: Vec<libc::sock_filter>) {
+    // SAFETY: the closure makes one system call and touches no memory but its own, which was made before the fork.
+    unsafe {
+        command.pre_exec(move || filter_thread(&filter));
     }
 }
 
@@ -376,12 +415,13 @@ fn install_filter(filter: &[libc::sock_filter]) -> io::Result<libc::c_int> {
 }
 
 /// Installs a filter without a listener in the calling thread and its descendants.
-#[cfg(test)]
 pub(crate) fn filter_thread(filter: &[libc::sock_filter]) -> io::Result<()> {
     let program = libc::sock_fprog { len: filter.len() as u16, filter: filter.as_ptr().cast_mut() };
     // SAFETY: the program lives on this stack and points to the borrowed filter, which the kernel only reads.
-    let done =
-        unsafe { libc::syscall(libc::SYS_seccomp, libc::SECCOMP_SET_MODE_FILTER, 0, &raw const program) };
+    let done = unsafe {
+        let flags = libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW;
+        libc::syscall(libc::SYS_seccomp, libc::SECCOMP_SET_MODE_FILTER, flags, &raw const program)
+    };
     Errno::result(done).map(drop).map_err(Into::into)
 }
 

@@ -26,7 +26,7 @@ pub async fn bring_up(target: &dyn Target, cluster: &Cluster, node: &NodeHandle)
         return Ok(BroughtUp::HeldDown(holders));
     }
     let pids = node.pids().await?;
-    if node.is_whole(&pids) {
+    if node.is_whole(&pids) || node.has_finished().await? {
         return Ok(BroughtUp::Runs);
     }
     if !pids.is_empty() {

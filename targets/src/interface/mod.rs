@@ -100,7 +100,24 @@ pub trait Target: Send + Sync {
         anyhow::bail!("this target can only be tested where squall starts it: its `runs_at` is missing")
     }
 
-    /// Whether clients connect to the node at this zero-based position. This must be true for at least one node.
+    /// Tells the target that no workload will run. Called before the target is started.
+    #[doc(hidden)]
+    fn without_workload(&self) {}
+
+    /// For a target without op sets, how the user can give it a client.
+    #[doc(hidden)]
+    fn why_no_client(&self) -> Option<String> {
+        None
+    }
+
+    /// A warning that applies only to a run with faults on disks. Called at the end of a run.
+    #[doc(hidden)]
+    fn disk_warning(&self) -> Option<String> {
+        None
+    }
+
+    /// Whether clients connect to the node at this zero-based position. This must be true for at least one node. It is
+    /// asked again after the target has started.
     fn serves_clients(&self, _position: usize) -> bool {
         true
     }

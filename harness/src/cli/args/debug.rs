@@ -71,6 +71,9 @@ pub(crate) struct ShellArgs {
     /// The node.
     #[arg(default_value = "n1")]
     pub(crate) node: String,
+    /// Use this machine's programs in the node's data directory, even if the node runs an image.
+    #[arg(long)]
+    pub(crate) host_tools: bool,
     #[command(flatten)]
     pub(crate) held: ClusterArg,
 }
@@ -83,6 +86,9 @@ pub(crate) struct ExecArgs {
     /// The program and its arguments.
     #[arg(required = true, trailing_var_arg = true, value_name = "COMMAND")]
     pub(crate) command: Vec<OsString>,
+    /// Use this machine's programs in the node's data directory, even if the node runs an image.
+    #[arg(long)]
+    pub(crate) host_tools: bool,
     #[command(flatten)]
     pub(crate) held: ClusterArg,
 }

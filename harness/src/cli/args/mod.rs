@@ -127,7 +127,8 @@ Operations of a witness are marked with a star.")]
     /// Open a shell on a node of a held cluster.
     #[command(after_help = "Example:
   squall shell n1                    after squall up, or squall test --hold
-The shell starts in the node's data directory, and sees its network and its processes: gdb -p PID attaches.")]
+The shell sees the node's network and its processes: gdb -p PID attaches. It starts in the node's data directory
+or, if the node runs an image, inside that image with the user, variables and working folder of the service.")]
     Shell(ShellArgs),
     /// Run a command on a node of a held cluster.
     #[command(after_help = "Example:

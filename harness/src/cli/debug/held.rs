@@ -80,6 +80,7 @@ pub(in crate::cli) fn exec(
     held: &ClusterArg,
     node: &str,
     command: &[OsString],
+    host_tools: bool,
     store: &Store,
 ) -> Result<Ended> {
     let (reply, controller) = ask(held, store, &Request::Enter)?;
@@ -89,10 +90,7 @@ pub(in crate::cli) fn exec(
     reply.done.map_err(BadArgument)?;
     let controller =
         controller.filter(|&pid| pid > 0).context("the cluster runs in another pid namespace")?;
-    let shell =
-        std::env::var_os("SHELL").filter(|shell| !shell.is_empty()).unwrap_or_else(|| "/bin/sh".into());
-    let (program, arguments) = command.split_first().unwrap_or((&shell, &[]));
-    let code = local::run_in_node(controller, node, program, arguments).or_else(|error| {
+    let code = local::visit(controller, node, command, host_tools).or_else(|error| {
         // Use the exit codes that a shell would.
         let code = match error.downcast_ref::<io::Error>().map(io::Error::kind) {
             Some(ErrorKind::NotFound) => 127,

@@ -1,6 +1,6 @@
 //! The faults that the switch injects. It replaces netfilter for cuts, and netem for packet faults.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
 

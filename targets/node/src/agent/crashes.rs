@@ -80,6 +80,8 @@ pub(super) struct Crashes {
     waiting: Vec<(Instant, Crash, bool)>,
     /// Whether the end of a process was recorded since the last start.
     has_ended: bool,
+    /// The end of each named process that has ended by itself since its last start.
+    exits: BTreeMap<String, Crash>,
 }
 
 struct Log {
@@ -200,6 +202,7 @@ impl Crashes {
         };
         self.logs.insert(name.to_owned(), log);
         self.has_ended = false;
+        self.exits.remove(name);
     }
 
     /// Records the session of the process that has just started.
@@ -292,8 +295,14 @@ impl Crashes {
         if status.success() && !is_last {
             crash.excused = Some("while other processes kept running".to_owned());
         }
+        self.exits.extend(exit.name.clone().map(|name| (name, crash.clone())));
         self.has_ended |= !status.success() || is_last;
         self.waiting.push((Instant::now(), crash, exit.name.is_some() && status.code().is_some()));
+    }
+
+    /// How the process of this name has ended by itself since its last start.
+    pub(super) fn exit_of(&self, name: &str) -> Option<&Crash> {
+        self.exits.get(name)
     }
 
     /// Returns the crashes detected since the last call. After the last call, none is held back.

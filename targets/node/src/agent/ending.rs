@@ -71,7 +71,7 @@ impl Node {
         Ok(Receipt::confirmed(evidence).with("pids", killed))
     }
 
-    /// Stops the target gracefully, as a service manager does: SIGTERM goes to the top-level processes, not to their
+    /// Stops the target gracefully, as a service manager does: the stop signal goes to the top-level processes, not to their
     /// children. Once those have exited or the grace period is over, all remaining processes are killed.
     pub(super) fn terminate(&mut self, grace: Duration) -> Result<Receipt> {
         self.ended.clear();
@@ -82,11 +82,11 @@ impl Node {
         if asked.is_empty() {
             return Ok(Receipt::unconfirmed("no process was running"));
         }
-        let began = Instant::now();
+        let (began, stop) = (Instant::now(), self.stop_signal(asked[0]));
         adopted::goes_down()?;
         if !adopted::stop(grace)? {
             for &pid in &asked {
-                signal(pid, Signal::SIGTERM)?;
+                signal(pid, self.stop_signal(pid))?;
             }
         }
         // A process is gone only once it is reaped: it may be a zombie while one of its threads still waits for the
@@ -104,7 +104,7 @@ impl Node {
             .ended
             .iter()
             .filter(|(pid, _)| asked.contains(pid))
-            .map(|(pid, status)| format!("pid {pid} ended within {took_ms} ms of SIGTERM ({status})"))
+            .map(|(pid, status)| format!("pid {pid} ended within {took_ms} ms of {stop} ({status})"))
             .collect();
         if adopted::is_there() && late.len() < asked.len() {
             let ended: Vec<i32> = asked.iter().copied().filter(|pid| !late.contains(pid)).collect();
@@ -114,7 +114,7 @@ impl Node {
         let left: Vec<i32> = killed.iter().copied().filter(|pid| !late.contains(pid)).collect();
         if !late.is_empty() {
             let grace_s = grace.as_secs_f64();
-            phrases.push(format!("{} still running {grace_s} s after SIGTERM and killed", text::pids(&late)));
+            phrases.push(format!("{} still running {grace_s} s after {stop} and killed", text::pids(&late)));
         }
         if !left.is_empty() {
             phrases.push(format!("{} left over and killed", text::pids(&left)));

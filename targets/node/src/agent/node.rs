@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use nix::sys::prctl;
+use nix::sys::signal::Signal;
 use nix::unistd::{dup2_stderr, dup2_stdout, getpid, setsid};
 use squall_history::Unknown;
 
@@ -24,7 +25,7 @@ use super::process_table;
 use super::protocol::DATA_DIR;
 use super::start::{BeforeFirst, Start};
 use super::{Message, NodeFault, Reply, Request, Service, Setup, Spawn};
-use crate::containers::{ManagedContainer, Root, remove};
+use crate::containers::{ManagedContainer, Prepared, Root, remove};
 use crate::isolation::rights::{MachineDevices, Rights};
 use crate::isolation::routes;
 use crate::sys;
@@ -170,16 +171,20 @@ impl Node {
             Message::Container(mut container) => {
                 let (name, data) = (container.name.clone(), self.data.to_string_lossy());
                 container.env.values_mut().for_each(|value| *value = value.replace(DATA_DIR, &data));
-                let root = Root::prepare(container, &self.data)?;
+                let root = Root::prepare(*container, &self.data)?;
                 self.points.iter().for_each(|points| points.add_volumes(&root.data_volumes));
-                let what = root.unprotected_file().map(|file| file.display().to_string()).into();
+                let prepared = Prepared { stray: root.unprotected_file(), unmet: root.unmet.clone() };
                 self.manners.of(&name).root = Some(root);
-                return Ok(Reply::Observed { what });
+                return Ok(Reply::Observed { what: serde_json::to_value(prepared)? });
             }
-            Message::Check { command, limit_ms } => {
+            Message::Resolve { names } => return names.serve().map(|()| Reply::Done),
+            Message::Exit { name } => {
+                return Ok(Reply::Observed { what: serde_json::to_value(self.crashes.exit_of(&name))? });
+            }
+            Message::Check { command, workdir, limit_ms } => {
                 let manner =
                     self.manners.by_name.get(&command.name).context("the process was not prepared")?;
-                let failure = check(manner, &command.argv, Duration::from_millis(limit_ms))?;
+                let failure = check(manner, &command, workdir.as_deref(), Duration::from_millis(limit_ms))?;
                 return Ok(Reply::Observed { what: failure.into() });
             }
             Message::Output { command, limit_ms } => {
@@ -296,6 +301,12 @@ impl Node {
         started
     }
 
+    /// The signal that asks the process with this pid to stop.
+    pub(super) fn stop_signal(&self, pid: i32) -> Signal {
+        let root = self.spawned.get(&pid).and_then(|name| self.manners.by_name.get(name)?.root.as_ref());
+        root.and_then(|root| Signal::try_from(root.process().stop_signal?).ok()).unwrap_or(Signal::SIGTERM)
+    }
+
     fn has_met_io_error(&mut self) -> bool {
         io_errors(&mut self.faults) > self.io_errors_at_start
     }
@@ -329,12 +340,13 @@ impl Node {
             .current_dir(&self.data)
             .stdin(Stdio::null())
             .stdout(output.try_clone()?)
-            .stderr(output);
+            .stderr(output.try_clone()?);
         if program == "squall" {
             let folder = sys::pass_on(&mut command, self.logs.try_clone()?);
             command.env(logs::FOLDER_VARIABLE, folder);
         }
         let mut start = Start::new(command)?;
+        manner.root.as_ref().map(|root| root.process().connect(start.command(), &output)).transpose()?;
         let calls = if manner.spared { &self.calls } else { &self.observed_calls };
         if !calls.is_empty() {
             calls.watch(start.command())?;

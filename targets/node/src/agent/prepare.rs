@@ -13,12 +13,14 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, bail, ensure};
 use nix::unistd::{User, getpid};
 
+use super::calls::one_user_filter;
 use super::logs::log;
 use super::protocol::DATA_DIR;
 use super::{Prepare, Spawn};
 use crate::containers::Root;
+use crate::isolation::rights::HOW_TO_ASK;
 use crate::unavailable::Unavailable;
-use crate::{HOW_TO_ASK, programs, sys};
+use crate::{programs, sys};
 
 /// Time limit of a command that sets up data, below the 30 s for which the controller waits.
 const INIT_MAX: Duration = Duration::from_secs(28);
@@ -92,11 +94,19 @@ impl SpawnSettings {
     /// Makes the command run with the configured rights, and as the configured user or in the image. Call this last
     /// when building the command.
     pub(super) fn apply(&self, command: &mut Command) {
+        self.apply_in(command, None);
+    }
+
+    /// Like `apply`. In an image, `workdir` replaces the working directory.
+    fn apply_in(&self, command: &mut Command, workdir: Option<&Path>) {
         if let Some(kept) = self.capabilities {
             sys::limit_capabilities(command, kept);
         }
         if let Some(root) = &self.root {
-            root.enter(command);
+            if root.is_sole_root() {
+                sys::filter_child(command, one_user_filter());
+            }
+            root.enter(command, workdir);
         } else if let Some(user) = &self.user {
             sys::appear_as(command, user.uid, user.gid);
         }
@@ -158,13 +168,18 @@ fn set_up_data(
     }
 }
 
-/// Runs a health check. Returns why it failed, if it did.
-pub(super) fn check(manner: &SpawnSettings, argv: &[String], limit: Duration) -> Result<Option<String>> {
-    let [program, arguments @ ..] = argv else { bail!("the health check has no program") };
+/// Runs a health check or a hook. Returns why it failed, if it did.
+pub(super) fn check(
+    manner: &SpawnSettings,
+    spawn: &Spawn,
+    workdir: Option<&Path>,
+    limit: Duration,
+) -> Result<Option<String>> {
+    let [program, arguments @ ..] = &spawn.argv[..] else { bail!("the command has no program") };
     let output = File::create(CHECK_OUTPUT)?;
     let mut command = manner.command(program);
-    command.args(arguments).stdin(Stdio::null()).stdout(output.try_clone()?).stderr(output);
-    manner.apply(&mut command);
+    command.args(arguments).envs(&spawn.env).stdin(Stdio::null()).stdout(output.try_clone()?).stderr(output);
+    manner.apply_in(&mut command, workdir);
     let child = command.spawn().with_context(|| format!("starting {program}"))?;
     Ok(match wait_within(child, limit)? {
         Some(status) if status.success() => None,

@@ -12,6 +12,7 @@ use super::{Guard, Service};
 use crate::containers::Container;
 use crate::isolation::node::LocalNode;
 use crate::isolation::rights::Rights;
+use crate::resolver::Names;
 use crate::unavailable::Unavailable;
 use crate::wiring::Wiring;
 
@@ -202,16 +203,30 @@ pub enum Message {
         /// The rights that it gets in addition to the default ones.
         rights: Rights,
     },
-    /// From now on, start the named process in this container image. Reply: `Observed`, with the path of a file that
-    /// the process has written outside its volumes, or null.
+    /// From now on, start the named process in this container image. Reply: `Observed`.
     #[doc(hidden)]
-    Container(Container),
-    /// Run a health check in the image of the process that has the command's name. Reply: `Observed`, with the reason
+    Container(Box<Container>),
+    /// From now on, answer DNS queries on the node with these names. Reply: `Done`.
+    #[doc(hidden)]
+    Resolve {
+        /// The answers.
+        names: Names,
+    },
+    /// How the named process has ended by itself since its last start. Reply: `Observed`, with a crash or null.
+    #[doc(hidden)]
+    Exit {
+        /// The name of the process.
+        name: String,
+    },
+    /// Run a health check or a hook in the image of the process that has the command's name. Reply: `Observed`, with the reason
     /// for the failure, or null on success.
     #[doc(hidden)]
     Check {
         /// The command.
         command: Spawn,
+        /// Replaces the working directory of the image.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        workdir: Option<PathBuf>,
         /// Its time limit in milliseconds.
         limit_ms: u64,
     },

@@ -94,7 +94,7 @@ impl NodeHandle {
         let CrashReport { crashes, mut exits, trimmed } =
             self.observed("crashes", Message::Crashes { last }).await?;
         // Ignore set-up jobs, which had exited before the node was ready. They may fail when they are run again.
-        exits.retain(|(_, exit)| self.wanted.locked().is_standing(&exit.process));
+        exits.retain(|(_, exit)| self.wanted.locked().misses(&exit.process, exit.exit_code));
         let placed = |(age_ms, mut crash): (u64, Crash)| {
             crash.node = self.name().to_owned();
             crash.time_ns = now().saturating_sub(Duration::from_millis(age_ms)).as_nanos() as u64;

@@ -2,12 +2,14 @@
 
 mod crashes;
 mod evidence;
+mod jobs;
 pub mod local;
 mod pipe;
 pub mod ssh;
 mod unwatched;
 mod wanted;
 
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -27,7 +29,8 @@ use wanted::Wanted;
 use crate::agent::points::PointsRequest;
 pub use crate::agent::protocol::DATA_DIR;
 use crate::agent::{Message, Prepare, Reply, Request, Spawn};
-use crate::containers::Container;
+use crate::containers::{Container, Prepared};
+use crate::resolver::Names;
 
 /// The connection to an agent.
 #[async_trait]
@@ -130,11 +133,16 @@ impl NodeHandle {
         self.accepted(self.agent.send_message(Message::Grant { name, rights }).await?).map(drop)
     }
 
-    /// Makes a process run in a container image from now on. Returns a file that the process has written outside its
-    /// volumes, if there is one.
+    /// Makes a process run in a container image from now on.
     #[doc(hidden)]
-    pub async fn prepare_container(&self, container: Container) -> Result<Option<String>> {
-        self.observed("container", Message::Container(container)).await
+    pub async fn prepare_container(&self, container: Container) -> Result<Prepared> {
+        self.observed("container", Message::Container(container.into())).await
+    }
+
+    /// Makes the node's resolver give these answers from now on.
+    #[doc(hidden)]
+    pub async fn resolve(&self, names: Names) -> Result<()> {
+        self.accepted(self.agent.send_message(Message::Resolve { names }).await?).map(drop)
     }
 
     /// Tells the agent that the already running system that it has adopted is this container.
@@ -143,10 +151,15 @@ impl NodeHandle {
         self.accepted(self.agent.send_message(Message::Manage { container }).await?).map(drop)
     }
 
-    /// Runs a health check in the image of a process. Returns why it failed, if it did.
+    /// Runs a health check or a hook in the image of a process. Returns why it failed, if it did.
     #[doc(hidden)]
-    pub async fn check(&self, command: Spawn, limit: Duration) -> Result<Option<String>> {
-        self.observed("check", Message::Check { command, limit_ms: limit.as_millis() as u64 }).await
+    pub async fn check(
+        &self,
+        command: Spawn,
+        workdir: Option<PathBuf>,
+        limit: Duration,
+    ) -> Result<Option<String>> {
+        self.observed("check", Message::Check { command, workdir, limit_ms: limit.as_millis() as u64 }).await
     }
 
     /// Runs a short command with the settings of the process that has the command's name. Returns
@@ -273,9 +286,9 @@ impl NodeHandle {
         self.wanted.locked().was_started()
     }
 
-    /// Whether processes were started on the node and all have exited.
+    /// Whether processes were started on the node and all have exited, unless they were jobs that have finished.
     pub async fn has_ended(&self) -> Result<bool> {
-        Ok(self.wanted.locked().was_started() && self.pids().await?.is_empty())
+        Ok(self.was_started() && self.is_down().await?)
     }
 
     /// The pids of the node's live processes, as the node sees them.

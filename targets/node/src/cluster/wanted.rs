@@ -15,6 +15,10 @@ pub(super) struct Wanted {
     spawned: BTreeMap<String, i32>,
     /// The names of the processes that were running when the node was last known to be healthy.
     expected_running: BTreeSet<String>,
+    /// The names of the processes that have finished when they exit with 0.
+    pub(super) jobs: BTreeSet<String>,
+    /// The jobs that have finished since the node was last known to be healthy.
+    pub(super) late_jobs: Vec<String>,
     /// How often the node's processes were killed or terminated.
     pub(super) kills: u64,
 }
@@ -52,6 +56,10 @@ impl Wanted {
         self.spawned.insert(name, pid);
     }
 
+    pub(super) fn process_names(&self) -> Vec<String> {
+        self.spawned.keys().cloned().collect()
+    }
+
     pub(super) fn was_started(&self) -> bool {
         !self.spawned.is_empty()
     }
@@ -62,8 +70,12 @@ impl Wanted {
         self.expected_running = self.spawned.iter().filter_map(lives).collect();
     }
 
-    /// Whether the process of this name was running when the node was last healthy.
-    pub(super) fn is_standing(&self, name: &str) -> bool {
+    /// Records that a process has exited with this code, and returns whether it is missed: it was running when the node
+    /// was last healthy, and is not a job that has finished.
+    pub(super) fn misses(&mut self, name: &str, code: Option<i32>) -> bool {
+        if code == Some(0) && self.jobs.contains(name) && self.expected_running.remove(name) {
+            self.late_jobs.push(name.to_owned());
+        }
         self.expected_running.contains(name)
     }
 

@@ -7,8 +7,10 @@ mod image;
 mod layers;
 mod managed;
 mod paths;
+mod process;
 mod root;
 mod users;
+mod volumes;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -20,10 +22,13 @@ pub use self::engine::{Engine, Replica};
 pub use self::image::Image;
 pub(crate) use self::managed::ManagedContainer;
 pub(crate) use self::paths::remove;
+pub use self::process::ProcessSettings;
 pub(crate) use self::root::Root;
+pub use self::volumes::{Storage, Volume, fill, reclaim};
+pub use crate::isolation::mounts::SHARED;
 
 /// This machine's architecture, as images name it.
-const ARCHITECTURE: &str = if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" };
+pub const ARCHITECTURE: &str = if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" };
 
 /// The image in which a process runs.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -36,20 +41,21 @@ pub struct Container {
     pub gid: u32,
     pub workdir: PathBuf,
     pub hostname: Option<String>,
-    /// Lines for `/etc/hosts`, in addition to the node's.
-    pub hosts: String,
+    /// The texts of files such as `/etc/hosts`, by path. Without that file, the container has the node's.
+    pub files: BTreeMap<PathBuf, String>,
     /// The whole environment.
     pub env: BTreeMap<String, String>,
     pub volumes: Vec<Volume>,
+    /// Whether only the volumes are writable.
+    pub is_read_only: bool,
+    pub process: ProcessSettings,
 }
 
-/// A folder or file that is mounted in a container.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Volume {
-    /// The mount point in the image.
-    pub target: PathBuf,
-    /// A file or folder on the host that is copied as the initial content. By default the image's content is copied.
-    pub source: Option<PathBuf>,
-    /// Whether the volume is stored in the node's data directory, where disk faults act.
-    pub is_data: bool,
+/// What an agent has found while it prepared a container.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Prepared {
+    /// A file that the process has written outside its volumes.
+    pub stray: Option<PathBuf>,
+    /// The compose keys that cannot be applied in full on this machine.
+    pub unmet: Vec<String>,
 }

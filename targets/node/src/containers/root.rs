@@ -1,35 +1,45 @@
 //! Runs a process with a container image as its root file system. Writes go to an overlay, and volumes are stored in
 //! the node's data directory.
 
-use std::fs::{self, File};
-use std::os::unix::fs::symlink;
+use std::ffi::OsStr;
+use std::fs::{self, File, Permissions};
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Context as _, Result, ensure};
 use nix::unistd::{Gid, Pid, Uid, getpid, sethostname};
+use serde::{Deserialize, Serialize};
 
 use super::Container;
-use super::paths::resolve;
+use super::paths::{remove, resolve};
+use super::process::{ProcessSettings, has_one_user};
+use super::volumes::{Storage, Volume, fill};
 use crate::isolation::mounts;
-use crate::sys;
+use crate::sys::{self, Bind};
 
 /// This folder has a subfolder for each process that runs in an image. It is in memory, and lasts as long as the node.
 const CONTAINERS: &str = "/run/containers";
 
 /// The folders that a process in an image shares with its node.
-const SHARED: [&str; 3] = ["/proc", "/dev", "/sys"];
+const OF_NODE: [&str; 3] = ["/proc", "/dev", "/sys"];
 
 /// A file whose path contains one of these substrings need not survive a power failure.
 const TRANSIENT: [&str; 7] = ["/run/", "/var/log/", ".pid", ".lock", ".log", "hsperfdata", "__pycache__"];
 
+/// The description of the node's first container, from which `squall exec` enters it.
+const FIRST: &str = "/run/first-container.json";
+
 /// A prepared root file system, which a process can enter.
+#[derive(Serialize, Deserialize)]
 pub(crate) struct Root {
     path: PathBuf,
-    /// The source and mount point of each bind, mounted in this order at each start.
-    binds: Vec<(PathBuf, PathBuf)>,
+    /// Mounted in this order at each start.
+    binds: Vec<Bind>,
     /// For each volume in the data directory: the path that the process sees, and the real path.
     pub(crate) data_volumes: Vec<(PathBuf, PathBuf)>,
+    /// The compose keys that cannot be applied in full.
+    pub(crate) unmet: Vec<String>,
     container: Container,
 }
 
@@ -38,68 +48,115 @@ impl Root {
     pub(crate) fn prepare(mut container: Container, data: &Path) -> Result<Root> {
         ensure!(getpid() == Pid::from_raw(1), "images run on local nodes only");
         let own = Path::new(CONTAINERS).join(&container.name);
-        let path = own.join("root");
-        if !own.join("hosts").exists() {
+        if !own.join("files").exists() {
             mounts::overlay(&container.image, &own)?;
             container.hostname.as_ref().map(sethostname).transpose().context("setting the host name")?;
             // As in Docker, let any user listen on any port. Errors are ignored: they only affect ports below 1024.
             let _ = fs::write("/proc/sys/net/ipv4/ip_unprivileged_port_start", "0");
-            // A compose service may have the same name as a node, such as n1. The service's hosts entry then wins.
-            let is_taken =
-                |line: &&str| container.hosts.split_whitespace().any(|it| line.ends_with(&format!(" {it}")));
-            let of_node = fs::read_to_string("/run/hosts")?;
-            let kept =
-                String::from_iter(of_node.lines().filter(|it| !is_taken(it)).flat_map(|it| [it, "\n"]));
-            fs::write(own.join("hosts"), kept + &container.hosts)?;
+            fs::create_dir(own.join("files"))?;
         }
-        let mut wanted = vec![(own.join("hosts"), PathBuf::from("/etc/hosts"))];
-        let shared = SHARED.map(Path::new).into_iter().chain([data]);
-        wanted.extend(shared.filter(|it| it.exists()).map(|it| (it.to_owned(), it.to_owned())));
-        let mut data_volumes = Vec::new();
+        container.files.entry("/etc/hosts".into()).or_insert(fs::read_to_string("/run/hosts")?);
         container.volumes.sort_by(|one, other| one.target.cmp(&other.target));
-        for volume in &container.volumes {
-            let in_image = resolve(&path, &volume.target)?;
-            let is_below = |folder: &str| in_image.starts_with(path.join(&folder[1..]));
-            ensure!(
-                is_below("/dev/shm") || !SHARED.into_iter().any(is_below),
-                "a volume cannot be at {}: that folder belongs to the host",
-                volume.target.display()
-            );
-            let name =
-                volume.target.to_string_lossy().trim_matches('/').replace('+', "%2B").replace('/', "+");
-            let is_data = volume.is_data && !volume.source.as_ref().is_some_and(|source| source.is_file());
-            let place = if is_data { data.join(&container.name) } else { own.join("copies") }.join(name);
-            if !place.try_exists()? {
-                fill(&place, volume.source.as_ref().unwrap_or(&in_image))
-                    .with_context(|| format!("filling the volume {}", volume.target.display()))?;
+        let unmet = container.process.settle(container.uid);
+        let (path, binds, data_volumes) = (own.join("root"), Vec::new(), Vec::new());
+        let mut root = Root { path, binds, data_volumes, unmet, container: container.clone() };
+        for (target, text) in &container.files {
+            let file = own.join("files").join(flat_name(target));
+            if !file.exists() {
+                fs::write(&file, text)?;
             }
-            if is_data {
-                data_volumes.push((Path::new("/").join(in_image.strip_prefix(&path)?), place.clone()));
-            }
-            wanted.push((place, volume.target.clone()));
+            root.bind(file, target, false)?;
         }
-        fs::create_dir_all(resolve(&path, &container.workdir)?).context("making the working directory")?;
-        let mut root = Root { path, binds: Vec::new(), data_volumes, container };
-        for (source, target) in wanted {
-            root.bind(source, &target)
-                .with_context(|| format!("making {} in the image", target.display()))?;
+        for folder in OF_NODE.map(Path::new).into_iter().chain([data]).filter(|it| it.exists()) {
+            root.bind(folder.to_owned(), folder, false)?;
+        }
+        for volume in &container.volumes {
+            let place = root.store(volume, data);
+            let place = place.with_context(|| format!("making the volume {}", volume.target.display()))?;
+            root.bind(place, &volume.target, volume.is_read_only)?;
+        }
+        fs::create_dir_all(root.real_path(&container.workdir)?).context("making the working directory")?;
+        if Root::first().is_none_or(|first| first.container.name == container.name) {
+            fs::write(FIRST, serde_json::to_vec(&root)?)?;
         }
         Ok(root)
     }
 
-    /// Registers a bind mount of `source` at `target`. Creates the mount point, which may be inside an earlier volume.
-    fn bind(&mut self, source: PathBuf, target: &Path) -> Result<()> {
-        let at = resolve(&self.path, target)?;
-        let mut earlier = self.binds.iter().rev();
-        let outer = earlier.find_map(|(source, outer)| Some((source, at.strip_prefix(outer).ok()?)));
-        let point = outer.map_or(Ok(at.clone()), |(source, rest)| resolve(source, rest))?;
-        if source.is_dir() {
-            fs::create_dir_all(&point)?;
-        } else if !point.exists() {
-            point.parent().map(fs::create_dir_all).transpose()?;
-            File::create(&point)?;
+    /// The first container that was prepared on the node in whose mount namespace the caller is.
+    pub(crate) fn first() -> Option<Root> {
+        serde_json::from_slice(&fs::read(FIRST).ok()?).ok()
+    }
+
+    /// Creates a volume unless it exists, and returns its place.
+    fn store(&mut self, volume: &Volume, data: &Path) -> Result<PathBuf> {
+        let in_image = resolve(&self.path, &volume.target)?;
+        let is_below = |folder: &str| in_image.starts_with(self.path.join(&folder[1..]));
+        ensure!(
+            is_below("/dev/shm") || !OF_NODE.into_iter().any(is_below),
+            "a volume cannot be at {}: that folder belongs to the host",
+            volume.target.display()
+        );
+        let (source, name) = (volume.source.as_ref().unwrap_or(&in_image), flat_name(&volume.target));
+        let in_memory = self.path.with_file_name("copies").join(&name);
+        let place = match volume.storage {
+            Storage::Shared => return Ok(source.clone()),
+            Storage::Temporary => {
+                remove(&in_memory)?;
+                fs::create_dir_all(&in_memory)?;
+                fs::set_permissions(&in_memory, Permissions::from_mode(0o1777))?;
+                in_memory
+            }
+            Storage::Data if !source.is_file() => {
+                let place = data.join(&self.container.name).join(name);
+                self.data_volumes
+                    .push((Path::new("/").join(in_image.strip_prefix(&self.path)?), place.clone()));
+                place
+            }
+            Storage::Data | Storage::Private => in_memory,
+        };
+        if !place.try_exists()? {
+            fill(&place, source, None)?;
         }
-        self.binds.push((source, at));
+        Ok(place)
+    }
+
+    /// The place on the node of a path that the process sees, which may be inside a volume.
+    fn real_path(&self, path: &Path) -> Result<PathBuf> {
+        let at = resolve(&self.path, path)?;
+        let mut later_first = self.binds.iter().rev();
+        let outer = later_first.find_map(|bind| Some((&bind.source, at.strip_prefix(&bind.at).ok()?)));
+        Ok(match outer {
+            Some((source, rest)) if rest.as_os_str().is_empty() => source.clone(),
+            Some((source, rest)) => resolve(source, rest)?,
+            None => at,
+        })
+    }
+
+    /// Whether the process could start a program of this name.
+    pub(crate) fn has_program(&self, program: &OsStr) -> bool {
+        let search_path = self.container.env.get("PATH").map_or("", String::as_str);
+        let folders = if program.as_encoded_bytes().contains(&b'/') { "" } else { search_path };
+        let mut paths = folders.split(':').map(|folder| self.container.workdir.join(folder).join(program));
+        paths.any(|path| self.real_path(&path).is_ok_and(|file| file.is_file()))
+    }
+
+    pub(crate) fn process(&self) -> &ProcessSettings {
+        &self.container.process
+    }
+
+    /// Registers a bind mount of `source` at `target`. Creates the mount point, which may be inside an earlier volume.
+    fn bind(&mut self, source: PathBuf, target: &Path, is_read_only: bool) -> Result<()> {
+        let point = self.real_path(target)?;
+        let create = || match source.is_dir() {
+            true => fs::create_dir_all(&point),
+            false if point.exists() => Ok(()),
+            false => point
+                .parent()
+                .map_or(Ok(()), fs::create_dir_all)
+                .and_then(|()| File::create(&point).map(drop)),
+        };
+        create().with_context(|| format!("making {} in the image", target.display()))?;
+        self.binds.push(Bind { source, at: resolve(&self.path, target)?, is_read_only });
         Ok(())
     }
 
@@ -125,52 +182,30 @@ impl Root {
     }
 
     /// A command with the image's environment. The program is looked up after the root was entered.
-    pub(crate) fn command(&self, program: &str) -> Command {
+    pub(crate) fn command(&self, program: impl AsRef<OsStr>) -> Command {
         let mut command = Command::new(program);
         command.env_clear().envs(&self.container.env);
         command
     }
 
-    /// Makes the command run in this root, as the image's user.
-    pub(crate) fn enter(&self, command: &mut Command) {
-        let Container { uid, gid, workdir, .. } = &self.container;
-        sys::enter_root(command, &self.path, &self.binds, workdir);
+    /// Makes the command run in this root, as the image's user. `workdir` replaces the working directory.
+    pub(crate) fn enter(&self, command: &mut Command, workdir: Option<&Path>) {
+        let Container { uid, gid, is_read_only, process, .. } = &self.container;
+        let workdir = workdir.unwrap_or(&self.container.workdir);
+        sys::enter_root(command, (&self.path, *is_read_only), &self.binds, workdir);
+        process.apply(command);
         if (*uid, *gid) != (0, 0) {
             sys::appear_as(command, Uid::from_raw(*uid), Gid::from_raw(*gid));
         }
     }
+
+    /// Whether the process is root, but cannot become another user or give files to one, because none exists.
+    pub(crate) fn is_sole_root(&self) -> bool {
+        self.container.uid == 0 && has_one_user()
+    }
 }
 
-/// Creates a volume as a copy of `source`, or empty if that is missing. It is synced, so it survives a power failure.
-fn fill(place: &Path, source: &Path) -> Result<()> {
-    let folder = place.parent().context("the volume's path has no parent")?;
-    fs::create_dir_all(folder)?;
-    if source.exists() {
-        copy(&source.canonicalize()?, place)?
-    } else {
-        fs::create_dir(place)?
-    }
-    for folder in folder.ancestors().take(2) {
-        File::open(folder)?.sync_all()?;
-    }
-    Ok(())
-}
-
-fn copy(from: &Path, to: &Path) -> Result<()> {
-    let found = fs::symlink_metadata(from)?;
-    if found.is_symlink() {
-        return Ok(symlink(fs::read_link(from)?, to)?);
-    } else if found.is_file() {
-        fs::copy(from, to).with_context(|| format!("copying {}", from.display()))?;
-    } else if found.is_dir() {
-        fs::create_dir(to)?;
-        for entry in fs::read_dir(from)? {
-            let name = entry?.file_name();
-            copy(&from.join(&name), &to.join(&name))?;
-        }
-        fs::set_permissions(to, found.permissions())?;
-    } else {
-        bail!("{} is neither a file nor a folder", from.display());
-    }
-    Ok(File::open(to)?.sync_all()?)
+/// A file name that stands for a path.
+fn flat_name(path: &Path) -> String {
+    path.to_string_lossy().trim_matches('/').replace('+', "%2B").replace('/', "+")
 }

@@ -2,7 +2,7 @@
 
 use std::fs::{self, File};
 use std::io::Read as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result};
 
@@ -30,11 +30,20 @@ impl Image {
         let uid = uid.with_context(|| format!("the image has no user {user}"))?;
         let gid = match group {
             None => number(&entry, 3).unwrap_or(0),
-            Some(group) => number(&self.entry("/etc/group", group), 2)
-                .or(group.parse().ok())
-                .with_context(|| format!("the image has no group {group}"))?,
+            Some(group) => self.group(group)?,
         };
         Ok(Account { uid, gid, home: entry.get(5).cloned().unwrap_or_else(|| "/".to_owned()) })
+    }
+
+    /// The id of a group, by name or number.
+    pub fn group(&self, group: &str) -> Result<u32> {
+        let listed = self.entry("/etc/group", group).get(2).and_then(|id| id.parse().ok());
+        listed.or(group.parse().ok()).with_context(|| format!("the image has no group {group}"))
+    }
+
+    /// Where a path of the image is on this machine.
+    pub fn path(&self, path: &Path) -> Result<PathBuf> {
+        Ok(resolve(&self.root, path)?)
     }
 
     /// The fields of the line with this name or id in the image's passwd or group file; empty if there is none.

@@ -19,6 +19,9 @@ const KEPT: [&str; 2] = ["/run/user", "/run/media"];
 /// This socket stays visible to the controller, which reads images from Docker's store. Nodes do not see it.
 const DOCKER_SOCKET: &str = "/run/docker.sock";
 
+/// A folder in the cell's memory that the controller and all nodes see. It holds the volumes that nodes share.
+pub const SHARED: &str = "/run/shared";
+
 /// Keeps every later mount inside this mount namespace.
 pub(crate) fn private() -> anyhow::Result<()> {
     let flags = MsFlags::MS_REC | MsFlags::MS_PRIVATE;
@@ -58,11 +61,36 @@ pub(crate) fn run() -> anyhow::Result<()> {
         fs::File::create(DOCKER_SOCKET).context("making a mount point in /run")?;
         bind(Path::new(&format!("/proc/self/fd/{}", socket.as_raw_fd())), DOCKER_SOCKET)?;
     }
-    for (path, directory) in kept {
-        fs::create_dir(path).with_context(|| format!("making {path}"))?;
-        bind(Path::new(&format!("/proc/self/fd/{}", directory.as_raw_fd())), path)?;
+    fs::create_dir(SHARED).context("making the folder of shared volumes")?;
+    kept.iter().try_for_each(|(path, folder)| keep(folder, Path::new(path)))
+}
+
+/// Mounts the `/run` of a node, which is empty except for the cell's [`SHARED`].
+pub(crate) fn run_of_node() -> anyhow::Result<()> {
+    let shared = fs::File::open(SHARED);
+    tmpfs("/run", "755")?;
+    shared.map_or(Ok(()), |folder| keep(&folder, Path::new(SHARED)))
+}
+
+/// Mounts a folder, which a later mount has hidden, at its path again.
+fn keep(folder: &fs::File, path: &Path) -> anyhow::Result<()> {
+    fs::create_dir_all(path).with_context(|| format!("making {}", path.display()))?;
+    bind(Path::new(&format!("/proc/self/fd/{}", folder.as_raw_fd())), &path.to_string_lossy())
+}
+
+/// Makes this text the `/etc/resolv.conf` of the cell.
+pub(crate) fn resolver_configuration(text: &str) -> anyhow::Result<()> {
+    const USUAL: &str = "/etc/resolv.conf";
+    const OWN: &str = "/run/resolv.conf";
+    // The file is often a link into the machine's `/run`, which the cell's hides.
+    let link = fs::read_link(USUAL).unwrap_or_default();
+    if let Some(hidden) = ["/run", "../run", "/var/run"].iter().find_map(|run| link.strip_prefix(run).ok()) {
+        let hidden = Path::new("/run").join(hidden);
+        fs::create_dir_all(hidden.with_file_name(""))?;
+        return Ok(fs::write(hidden, text)?);
     }
-    Ok(())
+    fs::write(OWN, text)?;
+    bind(Path::new(OWN), USUAL)
 }
 
 /// Mounts an empty `/tmp`. If squall was started in a folder below `/tmp`, that folder stays visible, because the
@@ -72,11 +100,7 @@ pub(crate) fn tmp() -> anyhow::Result<()> {
         std::env::current_dir().ok().filter(|here| here.starts_with("/tmp") && here != Path::new("/tmp"));
     let kept = here.and_then(|path| Some((fs::File::open(&path).ok()?, path)));
     tmpfs("/tmp", "1777")?;
-    if let Some((directory, path)) = kept {
-        fs::create_dir_all(&path).with_context(|| format!("making {}", path.display()))?;
-        bind(Path::new(&format!("/proc/self/fd/{}", directory.as_raw_fd())), &path.to_string_lossy())?;
-    }
-    Ok(())
+    kept.map_or(Ok(()), |(folder, path)| keep(&folder, &path))
 }
 
 /// Mounts a writable view of `lower` at `folder/root`. Changes go to `folder/upper`.

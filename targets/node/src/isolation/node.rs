@@ -83,7 +83,7 @@ impl LocalNode {
         mounts::private()?;
         mounts::proc()?;
         mounts::tmp()?;
-        mounts::tmpfs("/run", "755")?;
+        mounts::run_of_node()?;
         let hosts = Path::new("/run/hosts");
         fs::write(hosts, &self.hosts).context("writing the node's hosts file")?;
         // A container that holds only the binary has no `/etc/hosts`, and no library that would read it.

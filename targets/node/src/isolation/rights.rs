@@ -34,8 +34,18 @@ const MACHINE_SETTINGS: [&str; 8] =
     ["sys", "sys/net/netfilter", "sysrq-trigger", "irq", "bus", "fs", "acpi", "scsi"];
 
 /// The advice for a process that was denied something.
-pub const HOW_TO_ASK: &str = "a local node has only the rights of a container; a [[process]] can ask for more with \
+pub(crate) const HOW_TO_ASK: &str = "a local node has only the rights of a container; a [[process]] can ask for more with \
     `capabilities = [\"NET_ADMIN\"]` or `devices = [\"/dev/kvm\"]`, and a compose service with `cap_add` or `devices`";
+
+/// How to ask for more rights, if one of these log lines shows that the kernel has denied something.
+pub fn advice_on_denial(lines: &[String]) -> Option<&'static str> {
+    const DENIALS: [&str; 3] = ["operation not permitted", "read-only file system", "permission denied"];
+    let is_denial = |line: String| {
+        DENIALS.iter().any(|denial| line.contains(denial))
+            || line.contains("/dev/") && line.contains("no such file")
+    };
+    lines.iter().map(|line| line.to_lowercase()).any(is_denial).then_some(HOW_TO_ASK)
+}
 
 /// The rights that a process asks for in addition to the default ones.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -18,10 +18,9 @@ impl Spec {
     /// Names each node after the first process that lists it under `on`. `None` if no process has a role.
     pub(super) fn layout(&self) -> Option<Vec<NodeLayout>> {
         let count = self.nodes.filter(|&count| count <= NODES_MAX)?;
-        let has_role = |on: &[usize], is_service: bool| is_service || on.len() < count;
         let role_of = |id: usize| {
             let mut all = self.process.iter().filter(|it| !it.spared && is_node_name(&it.name));
-            all.find(|it| it.on.contains(&id) && has_role(&it.on, it.service.is_some())).map(|it| &it.name)
+            all.find(|it| it.on.contains(&id) && it.on.len() < count).map(|it| &it.name)
         };
         let roles = Vec::from_iter((1..=count).map(role_of));
         let mut nodes: Vec<NodeLayout> = Vec::new();

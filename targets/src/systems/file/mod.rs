@@ -14,6 +14,7 @@ mod places;
 mod probe;
 mod program;
 mod promise;
+mod service;
 mod settled;
 mod setup;
 mod shared;
@@ -60,7 +61,7 @@ const READY_MAX: Duration = Duration::from_secs(60);
 /// The interval between attempts of a probe, or of the command that forms the cluster.
 const TRY_EVERY: Duration = Duration::from_millis(300);
 
-/// Context of an error: a step of the target's start did not succeed in time.
+/// An error, or its context: a step of the target's start has failed, or did not succeed in time.
 #[derive(Debug)]
 pub struct StartTimeout(String);
 
@@ -69,6 +70,8 @@ impl std::fmt::Display for StartTimeout {
         f.write_str(&self.0)
     }
 }
+
+impl std::error::Error for StartTimeout {}
 
 /// A target that a file describes.
 pub struct FileTarget {
@@ -93,8 +96,6 @@ pub struct FileTarget {
     /// The values of the secret options and the password, which errors must not quote.
     secrets: Vec<String>,
     containers: Containers,
-    /// Warnings about the file itself.
-    file_warnings: Vec<String>,
 }
 
 /// Whether a path is treated as a compose file, judging by its extension.
@@ -127,20 +128,20 @@ impl FileTarget {
         FileTarget::read_with(path, &TargetOptions::default())
     }
 
-    /// Reads the file and applies the options. A compose file also takes the options `driver` and [`IN_PLACE`].
+    /// Reads the file and applies the options. A compose file also takes options such as `driver` and [`IN_PLACE`].
     #[doc(hidden)]
     pub fn open(path: &Path, options: &TargetOptions) -> Result<FileTarget> {
-        let (own, options) = options.split(|key| ["driver", IN_PLACE].contains(&key) && is_compose(path));
+        let (own, options) = options.split(|key| ComposeFile::takes(key) && is_compose(path));
         FileTarget::read_with(path, &own)?.with_options(&options)
     }
 
     fn read_with(path: &Path, of_compose: &TargetOptions) -> Result<FileTarget> {
         if is_compose(path) {
-            let file = ComposeFile::read(path, of_compose.last("driver"))?;
-            let folder = file.folder.clone();
+            let file = ComposeFile::read(path, of_compose)?;
+            let folder = file.folder().to_owned();
             let read = if of_compose.last(IN_PLACE).is_some() { file.client_only() } else { file.target() };
-            let (spec, file_warnings) = read.with_context(|| format!("compose file {}", path.display()))?;
-            return Ok(FileTarget { file_warnings, ..FileTarget::new(spec, folder)? });
+            let (spec, containers) = read.with_context(|| format!("compose file {}", path.display()))?;
+            return Ok(FileTarget { containers, ..FileTarget::new(spec, folder)? });
         }
         let (text, folder) = text_and_folder(path)?;
         FileTarget::parse(&text, folder).with_context(|| format!("target file {}", path.display()))
@@ -175,7 +176,6 @@ impl FileTarget {
             timeouts: Mutex::default(),
             secrets: Vec::new(),
             containers: Containers::default(),
-            file_warnings: Vec::new(),
         })
     }
 
@@ -195,8 +195,11 @@ impl FileTarget {
         };
         let own: Vec<&str> = self.spec.options.keys().map(String::as_str).collect();
         let (of_login, options) = login::split(options, &own)?;
-        let login = client.login.clone().unwrap_or_default().login(&self.folder, &of_login)?;
+        let mut login = client.login.clone().unwrap_or_default().login(&self.folder, &of_login)?;
         self.secrets.extend(login.secret());
+        if let Some(of_server) = self.containers.login().filter(|_| !login.is_given()) {
+            login = Login { database: login.database.or(of_server.database), ..of_server };
+        }
         let target = self.choosing(&options)?;
         Ok(FileTarget {
             prober: target.prober.clone().with_login(&login, &target.endpoints),

@@ -6,7 +6,7 @@ use futures_util::future::join_all;
 
 use super::probe::moved;
 use super::{FileTarget, READY_MAX};
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, NodeHandle};
 use crate::interface::{Primaries, Settling};
 use crate::systems::drivers::sentinel;
 
@@ -34,6 +34,10 @@ impl Settling for FileTarget {
             return sentinel::settled(&self.purpose("", ""), cluster).await;
         }
         let Some(settled) = &self.spec.settled else { return Ok(()) };
+        // Of a stack whose clients have found their services, only those are asked.
+        let is_asked = |handle: &&NodeHandle| {
+            self.sought_port().is_none() || self.containers.serves(self.id(&handle.node)) != Some(false)
+        };
         if let Some(wanted) = settled.primaries {
             let leading = self.primaries(cluster).await;
             if leading.len() != wanted {
@@ -42,13 +46,13 @@ impl Settling for FileTarget {
             }
         }
         if let Some(probe) = &settled.each {
-            let asked = cluster.nodes.iter().map(|handle| async {
+            let asked = cluster.nodes.iter().filter(is_asked).map(|handle| async {
                 self.require(probe, &handle.node).await.context(handle.name().to_owned())
             });
             join_all(asked).await.into_iter().collect::<Result<()>>()?;
         }
         if !settled.same.is_empty() {
-            let said = cluster.nodes.iter().map(|handle| async {
+            let said = cluster.nodes.iter().filter(is_asked).map(|handle| async {
                 let places = self.places(&handle.node);
                 let fill = |word: &String| match self.usual_port().zip(self.endpoints.given(&handle.node)) {
                     Some((usual, address)) => places.fill(&moved(word, usual, address.port())),

@@ -13,6 +13,7 @@ use super::maintenance::Operation;
 use super::places::{self, Listing};
 use super::probe::Probe;
 use super::promise::Promise;
+use super::service::Service;
 use crate::cluster::{CrashRules, NodeHandle};
 use crate::interface::TargetOptions;
 use crate::systems::drivers::declared::{Declared, Request, Statements, Tables};
@@ -44,9 +45,6 @@ pub(super) struct Spec {
     /// The processes of each node, in start order.
     #[serde(default)]
     pub(super) process: Vec<Process>,
-    /// The services of a compose file that run once, at the start.
-    #[serde(skip)]
-    pub(super) one_shots: Vec<Process>,
     /// The numbers of the nodes on which no fault acts. They must be the highest numbers.
     #[serde(default)]
     pub(super) spared_nodes: Vec<usize>,
@@ -171,31 +169,13 @@ pub(super) struct Process {
     pub(super) spared: bool,
 }
 
-/// The settings of a compose file's service that a target file does not have.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Service {
-    pub(super) entrypoint: Option<Vec<String>>,
-    pub(super) command: Option<Vec<String>>,
-    pub(super) working_dir: Option<String>,
-    pub(super) hostname: Option<String>,
-    /// The host names by which other services reach this one.
-    pub(super) names: Vec<String>,
-    /// The services that start before this one, and whether each must be healthy.
-    pub(super) depends_on: Vec<(String, bool)>,
-    /// The dependencies that may be missing.
-    pub(super) optional: Vec<String>,
-    /// Replaces the image's health check.
-    pub(super) health_test: Option<Vec<String>>,
-    pub(super) health_timeout: Option<Duration>,
-}
-
 /// Whether a list of node numbers, such as `on`, includes this one.
 pub(super) fn includes(on: &[usize], id: usize) -> bool {
     on.is_empty() || on.contains(&id)
 }
 
 impl Process {
-    fn check(&self) -> Result<()> {
+    pub(super) fn check(&self) -> Result<()> {
         if self.image.is_some() {
             ensure!(self.init.is_empty() && self.path.is_empty(), "an image takes no init and no path");
         } else {

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Context as _, Result, bail, ensure};
 use async_trait::async_trait;
 use squall_history::parallel::Locked;
 use squall_workloads::{Client, Node};
@@ -34,7 +34,7 @@ impl Target for FileTarget {
     }
 
     fn layout(&self) -> Option<Vec<NodeLayout>> {
-        self.spec.layout()
+        self.containers.layout().or_else(|| self.spec.layout())
     }
 
     async fn start(&self, cluster: &Cluster, node: &NodeHandle) -> Result<()> {
@@ -45,18 +45,24 @@ impl Target for FileTarget {
         if is_new || self.spec.spared_nodes.is_empty() {
             *self.nodes.locked() = all;
         }
+        // The services of a stack first start in `unite`, since they depend on each other.
+        if is_new && self.containers.stack.is_some() {
+            return Ok(());
+        }
         let places = self.places(&node.node);
         self.check_program_folders(node).await?;
         for process in self.processes(&node.node) {
-            if is_new {
-                self.await_dependencies(process, cluster).await?;
+            if node.is_finished_job(&process.name).await? {
+                continue;
             }
             if let Some(after) = process.after.as_ref().filter(|_| is_new) {
                 self.wait_for(after, &node.node).await.with_context(|| {
                     StartTimeout(format!("`after` of process {} timed out", process.name))
                 })?;
             }
-            process.grant_rights(node).await?;
+            if process.image.is_none() {
+                process.grant_rights(node).await?;
+            }
             if let Some(wanted) = self.preparation(process, is_first, &node.node) {
                 let command = if process.init.is_empty() { &process.argv } else { &process.init };
                 node.prepare(wanted).await.map_err(|error| self.cannot_start(node.name(), command, error))?;
@@ -64,10 +70,8 @@ impl Target for FileTarget {
             let more = process.bootstrap.iter().filter(|_| is_first && is_new);
             let more = more.chain(process.others.iter().filter(|_| !is_first));
             let more = self.command(&Vec::from_iter(more.cloned()), &node.node);
-            if let Some(image) = &process.image {
-                let argv = self.prepare_container(process, node).await?;
-                let spawned = node.spawn(Spawn::new(&process.name, [argv, more].concat())).await;
-                spawned.with_context(|| format!("{} in the image {image}", process.name))?;
+            if process.image.is_some() {
+                self.start_container(process, &more, node).await?;
                 continue;
             }
             let argv = [self.command(&process.argv, &node.node), more].concat();
@@ -83,7 +87,7 @@ impl Target for FileTarget {
     }
 
     fn has_images(&self) -> bool {
-        self.spec.process.iter().chain(&self.spec.one_shots).any(|process| process.image.is_some())
+        self.spec.process.iter().any(|process| process.image.is_some())
     }
 
     fn spared_nodes(&self) -> usize {
@@ -91,8 +95,8 @@ impl Target for FileTarget {
     }
 
     async fn unite(&self, cluster: &Cluster) -> Result<()> {
-        for task in &self.spec.one_shots {
-            self.run_once(task, cluster).await?;
+        if let Some(stack) = &self.containers.stack {
+            self.bring_stack_up(stack, cluster).await?;
         }
         let Some(first) = cluster.nodes.first().filter(|_| !self.spec.cluster.create.is_empty()) else {
             return Ok(());
@@ -109,9 +113,8 @@ impl Target for FileTarget {
     }
 
     async fn set_up(&self, cluster: &Cluster) -> Result<()> {
-        let first =
-            (0..cluster.nodes.len()).find(|&at| self.serves_clients(at)).context("no node serves clients")?;
         for step in &self.spec.setup {
+            let first = (0..cluster.nodes.len()).find(|&at| self.serves_clients(at)).context("no node serves clients")?;
             self.run_setup_step(step, &cluster.nodes[first].node).await?;
         }
         Ok(())
@@ -130,17 +133,20 @@ impl Target for FileTarget {
     }
 
     async fn ready(&self, node: &NodeHandle) -> Result<()> {
-        let running = node.pids().await?;
-        if running.is_empty() {
-            bail!("{}: no process is running; its log says why", node.name());
+        if let Some(progress) = self.containers.progress(node.name()) {
+            return progress.map_err(anyhow::Error::msg);
         }
-        self.containers.healthy(node).await?;
+        if node.pids().await?.is_empty() {
+            ensure!(node.has_finished().await?, "{}: no process is running; its log says why", node.name());
+            return Ok(());
+        }
+        self.healthy(node).await?;
         if !self.serves_clients(self.id(&node.node) - 1) {
             return Ok(());
         }
         let is_stack = self.spec.process.is_empty() && self.spec.running.is_none();
         let has_image = is_stack || self.spec.process.iter().any(|process| process.image.is_some());
-        let asks_driver = has_image && self.spec.ready.is_none() && self.driver().is_some();
+        let asks_driver = has_image && self.spec.ready.is_none() && self.driver().is_some() && self.has_clients();
         // HTTP probes support neither passwords nor certificates.
         if (self.endpoints.are_given() && self.login.is_given()) || self.asks_sentinel() || asks_driver {
             let mut client = self.client(self.op_sets[0])?.open(&node.node).await?;
@@ -162,7 +168,20 @@ impl Target for FileTarget {
     }
 
     fn serves_clients(&self, position: usize) -> bool {
-        self.spec.client.as_ref().is_none_or(|client| includes(&client.on, position + 1))
+        let is_listed = || self.spec.client.as_ref().is_none_or(|client| includes(&client.on, position + 1));
+        self.containers.serves(position + 1).unwrap_or_else(is_listed)
+    }
+
+    fn without_workload(&self) {
+        self.containers.set_idle();
+    }
+
+    fn why_no_client(&self) -> Option<String> {
+        self.containers.no_client()
+    }
+
+    fn disk_warning(&self) -> Option<String> {
+        self.containers.disk_warning()
     }
 
     fn redirects_clients(&self) -> bool {
@@ -232,7 +251,7 @@ impl Target for FileTarget {
     }
 
     fn warnings(&self) -> Vec<String> {
-        [self.file_warnings.clone(), self.containers.warnings(), self.outcomes.warnings()].concat()
+        [self.containers.warnings(), self.outcomes.warnings()].concat()
     }
 
     fn crash_rules(&self) -> CrashRules {

@@ -77,6 +77,22 @@ pub fn tracing_filter(watched: &[Watched], allowed: &[i64]) -> Vec<sock_filter> 
     program
 }
 
+/// A filter under which changes of user, of groups and of the owners of files succeed without an effect.
+pub(crate) fn one_user_filter() -> Vec<sock_filter> {
+    use libc::{SYS_fchown, SYS_fchownat, SYS_setgid, SYS_setgroups, SYS_setuid};
+    use libc::{SYS_setregid, SYS_setresgid, SYS_setresuid, SYS_setreuid};
+    #[cfg(target_arch = "x86_64")]
+    const OLD: &[i64] = &[libc::SYS_chown, libc::SYS_lchown];
+    #[cfg(not(target_arch = "x86_64"))]
+    const OLD: &[i64] = &[];
+    let users = [SYS_setuid, SYS_setreuid, SYS_setresuid];
+    let groups = [SYS_setgid, SYS_setregid, SYS_setresgid, SYS_setgroups];
+    let calls = [&users[..], &groups, &[SYS_fchown, SYS_fchownat], OLD].concat();
+    // An error number of 0 is a success.
+    let watched = Vec::from_iter(calls.into_iter().map(Watched::every));
+    [selecting(&watched, libc::SECCOMP_RET_ERRNO, ALLOW), vec![ALLOW]].concat()
+}
+
 const ALLOW: sock_filter = verdict(libc::SECCOMP_RET_ALLOW);
 
 const fn verdict(action: u32) -> sock_filter {

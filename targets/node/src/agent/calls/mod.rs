@@ -23,6 +23,7 @@ use nix::sys::socket::{AddressFamily, SockFlag, SockType, socketpair};
 use nix::sys::uio::{RemoteIoVec, process_vm_readv, process_vm_writev};
 use nix::unistd::Pid;
 
+pub(crate) use self::filter::one_user_filter;
 #[doc(hidden)]
 pub use self::filter::tracing_filter;
 pub use self::filter::{Test, Watched};

@@ -1,8 +1,11 @@
 //! A node's log folder: the logs and their size limit, the times of their lines, core dumps, and a copy of the data.
 
+mod cause;
 pub(super) mod cores;
 pub(crate) mod data;
 pub mod stamps;
+
+pub use cause::causes;
 
 use std::fs::{File, OpenOptions};
 use std::os::fd::AsRawFd as _;

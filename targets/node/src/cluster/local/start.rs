@@ -15,9 +15,11 @@ use tokio::task::JoinSet;
 use super::LocalNode;
 use crate::agent::{self, Message, Reply, Request, Setup};
 use crate::cluster::{AgentLink, Cluster, NodeHandle, PipeLink};
+use crate::containers;
 use crate::isolation::node::no_virtual_network;
 use crate::isolation::rtnl::Rtnl;
-use crate::isolation::{cell, neighbours, routes};
+use crate::isolation::{cell, mounts, neighbours, routes};
+use crate::resolver::{self, Names};
 use crate::supervision;
 use crate::wiring::{CONTROLLER_IP, CONTROLLER_IP6, NODES_MAX, NodeLayout, Wiring, ip, ip6, numbered};
 
@@ -92,6 +94,27 @@ impl LocalCluster {
         Ok(Cluster { nodes: handles.into_values().collect(), switch })
     }
 
+    /// The folder of the logs of the cluster in this cell.
+    #[doc(hidden)]
+    pub fn log_dir() -> PathBuf {
+        LOG_DIR.locked().clone()
+    }
+
+    /// Copies a file or folder of the user to `place`. A project's folder often holds squall's results, which grow with
+    /// every run, so they are left out.
+    #[doc(hidden)]
+    pub fn copy_in(source: &Path, place: &Path) -> Result<()> {
+        containers::fill(place, source, LocalCluster::log_dir().ancestors().nth(2))
+    }
+
+    /// Makes the controller, and the client programs that it starts, resolve these names.
+    #[doc(hidden)]
+    pub fn resolve(names: Names) -> Result<()> {
+        ensure!(cell::inside(), "only the controller of a local cluster has a resolver");
+        names.serve()?;
+        mounts::resolver_configuration(&resolver::configuration())
+    }
+
     /// Starts the temporary node with this number. No fault acts on it, and it ends when its handle is dropped.
     #[doc(hidden)]
     pub async fn start_temporary(number: u8) -> Result<NodeHandle> {
@@ -128,7 +151,7 @@ fn start_node(layout: &NodeLayout, prepare: &[String]) -> impl Future<Output = R
     let (name, bridge) = (numbered(number), BRIDGE.into());
     let setup = Setup {
         data: PathBuf::from(NODE_DATA),
-        logs: LOG_DIR.locked().join(&layout.name),
+        logs: LocalCluster::log_dir().join(&layout.name),
         prepare: prepare.to_vec(),
         enter: Some(LocalNode { name, ip: ip(number), ip6: ip6(number), bridge, hosts }),
         ..Setup::of(numbered(number))

@@ -2,7 +2,7 @@
 
 use std::ffi::OsString;
 use std::fs::{self, File};
-use std::io::stdin;
+use std::io::{IsTerminal as _, stdin};
 use std::os::unix::fs::MetadataExt as _;
 use std::os::unix::process::ExitStatusExt as _;
 use std::process::Command;
@@ -13,19 +13,28 @@ use nix::sys::signal::Signal;
 use nix::sys::termios;
 
 use super::start::{NODE_DATA, NODE_VARIABLE};
+use crate::containers::Root;
+use crate::isolation::rights::Rights;
 use crate::procfs::Process;
 use crate::sys;
 
 /// The namespaces of a node. The user namespace comes first, because it gives the right to enter the others.
 const NAMESPACES: [&str; 6] = ["user", "ipc", "uts", "net", "pid", "mnt"];
 
-/// Runs a command in the data directory of a node, and returns its exit code. `controller` is the pid of the cluster's
-/// controller. The calling process must have one thread, and stays in the node's namespaces.
+/// The shells that are tried in an image.
+const SHELLS: [&str; 3] = ["bash", "sh", "/bin/sh"];
+
+/// Runs a command on the node with this numbered name (`n1`), and returns its exit code. An empty command is a shell.
+/// `controller` is the pid of the cluster's controller. The calling process must have one thread, and stays in the
+/// node's namespaces.
+///
+/// If the node runs an image that has the program, the command runs there like the image's own process. Otherwise, or
+/// with `host_tools`, a program of the machine runs in the node's data directory.
 ///
 /// # Errors
 /// If the node is gone or cannot be entered, or if the command cannot be started. In the last case the cause is an
 /// [`std::io::Error`].
-pub fn run_in_node(controller: i32, node: &str, program: &OsString, arguments: &[OsString]) -> Result<i32> {
+pub fn visit(controller: i32, node: &str, words: &[OsString], host_tools: bool) -> Result<i32> {
     let init = find_init(controller, node).with_context(|| format!("the agent of {node} is gone"))?;
     let mut namespaces = Vec::new();
     for name in NAMESPACES {
@@ -40,11 +49,14 @@ pub fn run_in_node(controller: i32, node: &str, program: &OsString, arguments: &
         setns(namespace, CloneFlags::empty())
             .with_context(|| format!("entering the {name} namespace of {node}"))?;
     }
-    let mut command = Command::new(program);
-    command.args(arguments).current_dir(NODE_DATA).env("PWD", NODE_DATA).env("PATH", super::path_with_sbin());
+    let root = Root::first().filter(|_| !host_tools);
+    let in_image = root.as_ref().map(|root| command_in(root, words.first())).transpose()?.flatten();
+    let mut command = in_image.unwrap_or_else(|| command_of_machine(words.first()));
     let terminal = termios::tcgetattr(stdin());
-    let child = command.env(NODE_VARIABLE, node).env("SQUALL_DATA", NODE_DATA).spawn();
-    let mut child = child.with_context(|| format!("starting {} on {node}", program.display()))?;
+    let child =
+        command.args(words.iter().skip(1)).env(NODE_VARIABLE, node).env("SQUALL_DATA", NODE_DATA).spawn();
+    let mut child =
+        child.with_context(|| format!("starting {} on {node}", command.get_program().display()))?;
     // The terminal sends these signals to the command too, so leave it to the command to handle them.
     sys::ignore(Signal::SIGINT)?;
     sys::ignore(Signal::SIGQUIT)?;
@@ -58,6 +70,37 @@ pub fn run_in_node(controller: i32, node: &str, program: &OsString, arguments: &
         eprintln!("\nthe cluster has ended");
     }
     Ok(status.code().unwrap_or_else(|| 128 + status.signal().unwrap_or_default()))
+}
+
+/// Like [`visit`] with `host_tools`, for a program and its arguments.
+///
+/// # Errors
+/// See [`visit`].
+pub fn run_in_node(controller: i32, node: &str, program: &OsString, arguments: &[OsString]) -> Result<i32> {
+    visit(controller, node, &[std::slice::from_ref(program), arguments].concat(), true)
+}
+
+/// A command that runs a program, or else a shell, in an image. `None` if the image lacks it.
+fn command_in(root: &Root, program: Option<&OsString>) -> Result<Option<Command>> {
+    let wanted = program.map_or(Vec::from(SHELLS.map(OsString::from)), |program| vec![program.clone()]);
+    let Some(found) = wanted.iter().find(|program| root.has_program(program)) else {
+        let missing = program.map_or("shell".into(), |program| program.to_string_lossy());
+        eprintln!("note     the image has no {missing}, so this machine's runs in the node's data directory");
+        return Ok(None);
+    };
+    let mut command = root.command(found);
+    command.envs(std::env::var_os("TERM").filter(|_| stdin().is_terminal()).map(|name| ("TERM", name)));
+    sys::limit_capabilities(&mut command, Rights::default().capability_mask()?);
+    root.enter(&mut command, None);
+    Ok(Some(command))
+}
+
+/// A command that runs a program of the machine, or else the user's shell, in the data directory.
+fn command_of_machine(program: Option<&OsString>) -> Command {
+    let shell = || std::env::var_os("SHELL").filter(|shell| !shell.is_empty());
+    let mut command = Command::new(program.cloned().or_else(shell).unwrap_or("/bin/sh".into()));
+    command.current_dir(NODE_DATA).env("PWD", NODE_DATA).env("PATH", super::path_with_sbin());
+    command
 }
 
 /// Whether the node's init has exited or has a SIGKILL pending. The init stays in `/proc` until the last process of its

@@ -1,127 +1,278 @@
-//! The containers of a target file or a compose file: their command, user and volumes, their health checks, and their
-//! start order.
+//! The containers of a target file or a compose file: their images, commands and users, and their health checks.
 
 pub(super) mod compose;
-mod limits;
+mod networks;
+mod project;
 mod registry;
+mod servers;
 mod service;
 pub(super) mod stack;
-mod yaml;
+mod startup;
+mod volumes;
 
-use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use anyhow::{Context as _, Result, bail};
 use squall_history::parallel::Locked;
-use squall_node::containers::{Container, Image, Volume};
+use squall_history::text;
+use squall_node::containers::{Container, Download, Image, Storage, Volume};
+use squall_node::resolver;
 use tokio::runtime::Handle;
-use tokio::time::sleep;
 
+use self::networks::Networks;
+use self::project::Project;
+use super::FileTarget;
 use super::places::Places;
-use super::spec::{Process, Service};
-use super::{FileTarget, StartTimeout, TRY_EVERY};
+use super::service::{Dependency, Hook, Service};
+use super::spec::Process;
 use crate::agent::Spawn;
-use crate::cluster::{Cluster, NodeHandle, Unavailable};
-use crate::interface::Target as _;
+use crate::cluster::NodeHandle;
+use crate::cluster::local::NodeLayout;
+use crate::systems::login::Login;
 
 /// The default `PATH`, for an image that sets none.
 const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
-/// The longest that a health check may take, below the 30 s for which the controller waits for an agent.
+/// The longest that a health check or a hook may take, below the 30 s for which the controller waits for an agent.
 const CHECK_MAX: Duration = Duration::from_secs(20);
 
-/// The loaded images, pending health checks and warnings of a target's containers.
+/// The keys of a compose file that squall does not apply, each with the services that have it.
+type Unmet = BTreeMap<String, BTreeSet<String>>;
+
+/// The loaded images, the state and the warnings of a target's containers.
 #[derive(Default)]
 pub(super) struct Containers {
+    /// `None` for a target file.
+    pub(super) stack: Option<Composition>,
     images: Mutex<BTreeMap<String, Arc<Image>>>,
-    /// The one-shot services that have run, each with the reason if it has failed.
-    completed: tokio::sync::Mutex<BTreeMap<String, Option<String>>>,
-    /// The health check of each node that has not passed it yet.
-    unchecked: Mutex<BTreeMap<String, Check>>,
+    /// The nodes of a target file whose health checks have passed.
+    checked: Mutex<BTreeSet<String>>,
+    /// The volumes of each replica of the stack.
+    volumes: Mutex<Vec<Vec<Volume>>>,
+    /// While the stack comes up, why each node is not up yet.
+    pending: Mutex<BTreeMap<String, String>>,
+    /// Once the stack is up, the numbers of the nodes that get clients.
+    serving: Mutex<Option<BTreeSet<usize>>>,
+    handles: Mutex<Vec<NodeHandle>>,
+    /// Whether no workload runs.
+    is_idle: AtomicBool,
     /// For each process, why disk faults may miss its data.
     unprotected: Mutex<BTreeMap<String, String>>,
+    unmet: Mutex<Unmet>,
+    notes: Mutex<BTreeSet<String>>,
 }
 
-#[derive(Clone)]
-struct Check {
-    process: String,
-    argv: Vec<String>,
-    limit: Duration,
+/// A compose project, translated.
+pub(super) struct Composition {
+    project: Project,
+    replicas: Vec<Replica>,
+    networks: Networks,
+    /// The keys that `x-squall.ignore` lists.
+    ignored: Vec<String>,
+    /// The login that the settings of the client's server create.
+    login: Option<Login>,
+    /// Why there is no client, if there is none.
+    no_client: Option<String>,
+    /// Whether the user has not chosen a client.
+    is_guessed: bool,
+}
+
+struct Replica {
+    process: Process,
+    node: NodeLayout,
+    /// The driver for the server that it is recognized as.
+    driver: Option<&'static str>,
+}
+
+impl Replica {
+    fn service(&self) -> &Service {
+        self.process.service.as_ref().expect("a replica belongs to a service")
+    }
 }
 
 impl Containers {
     /// Returns the image, loading it on first use. Blocks while it loads.
-    fn image(&self, reference: &str, folder: &Path) -> Result<Arc<Image>> {
+    fn image(&self, reference: &str, folder: &Path, registry: Option<Download>) -> Result<Arc<Image>> {
         let mut images = self.images.locked();
         if !images.contains_key(reference) {
-            // A download starts its own tokio runtime, which cannot be nested in another.
-            let registry = registry::download_of(reference).filter(|_| Handle::try_current().is_err());
             images.insert(reference.to_owned(), Arc::new(Image::load(reference, folder, registry)?));
         }
         Ok(images[reference].clone())
     }
 
-    /// Runs the node's health check, unless it has already passed once. A check keeps the agent busy, so a later check
-    /// could delay the healing of a fault.
-    pub(super) async fn healthy(&self, node: &NodeHandle) -> Result<()> {
-        let unchecked = || self.unchecked.locked();
-        let Some(Check { process, argv, limit }) = unchecked().get(node.name()).cloned() else {
-            return Ok(());
-        };
-        if let Some(failure) = node.check(Spawn::new(&process, argv), limit).await.context("health check")? {
-            bail!("the health check of {process} {failure}");
-        }
-        unchecked().remove(node.name());
-        Ok(())
+    /// The image, if it is on this machine already.
+    fn local_image(&self, reference: &str, folder: &Path) -> Option<Arc<Image>> {
+        self.image(reference, folder, None).ok()
+    }
+
+    pub(super) fn layout(&self) -> Option<Vec<NodeLayout>> {
+        Some(self.stack.as_ref()?.networks.layout())
+    }
+
+    pub(super) fn login(&self) -> Option<Login> {
+        self.stack.as_ref()?.login.clone()
+    }
+
+    pub(super) fn no_client(&self) -> Option<String> {
+        self.stack.as_ref()?.no_client.clone()
+    }
+
+    pub(super) fn set_idle(&self) {
+        self.is_idle.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether the node with this number gets clients, if the start of a stack has decided that.
+    pub(super) fn serves(&self, id: usize) -> Option<bool> {
+        Some(self.serving.locked().as_ref()?.contains(&id))
+    }
+
+    /// For a stack that is still coming up: `Err` with the reason if this node is not up.
+    pub(super) fn progress(&self, node: &str) -> Option<Result<(), String>> {
+        let is_coming_up = self.stack.is_some() && self.serving.locked().is_none();
+        is_coming_up.then(|| self.pending.locked().get(node).cloned().map_or(Ok(()), Err))
+    }
+
+    fn replicas(&self) -> impl Iterator<Item = &Replica> {
+        self.stack.iter().flat_map(|stack| &stack.replicas)
+    }
+
+    fn volumes_of(&self, process: &str, node: &str) -> Vec<Volume> {
+        let at = self.replicas().position(|it| it.process.name == process && it.node.name == node);
+        at.and_then(|at| self.volumes.locked().get(at).cloned()).unwrap_or_default()
+    }
+
+    /// The entries of `depends_on` that name this service.
+    fn dependencies_on(&self, service: &str) -> impl Iterator<Item = &Dependency> {
+        self.replicas().flat_map(|replica| &replica.service().depends_on).filter(move |it| it.service == service)
+    }
+
+    fn note(&self, warning: String) {
+        self.notes.locked().insert(warning);
     }
 
     pub(super) fn warnings(&self) -> Vec<String> {
-        let all = self.unprotected.locked();
-        let warning =
-            |(name, why)| format!("{name} {why}, so power failures and disk faults may miss its data");
-        all.iter().map(warning).collect()
+        let Some(stack) = &self.stack else { return Vec::new() };
+        let is_ignored = |key: &str| {
+            let is_part = |listed: &String| key.starts_with(&format!("{listed}.")) || key.split([' ', ':']).any(|it| it == listed);
+            stack.ignored.iter().any(is_part)
+        };
+        let named = |(key, services): (&String, &BTreeSet<String>)| match services.is_empty() {
+            true => key.clone(),
+            false => format!("{key} ({})", Vec::from_iter(services.iter().cloned()).join(", ")),
+        };
+        let unmet = Vec::from_iter(self.unmet.locked().iter().filter(|(key, _)| !is_ignored(key)).map(named));
+        let unmet = (!unmet.is_empty()).then(|| {
+            format!("squall does not apply {}; x-squall.ignore lists what does not matter", text::list(unmet))
+        });
+        let late = Vec::from_iter(self.handles.locked().iter().flat_map(NodeHandle::late_jobs));
+        let late = late.iter().map(|name| format!("{name} exited with 0 during the run, and counts as a finished job."));
+        stack.project.warnings.iter().cloned().chain(unmet).chain(self.notes.locked().clone()).chain(late).collect()
+    }
+
+    /// A sentence about the processes whose data disk faults may miss.
+    pub(super) fn disk_warning(&self) -> Option<String> {
+        let all = Vec::from_iter(self.unprotected.locked().iter().map(|(name, why)| format!("{name} {why}")));
+        let their = if all.len() == 1 { "its" } else { "their" };
+        (!all.is_empty()).then(|| format!("{}, so power failures and disk faults may miss {their} data", text::list(all)))
     }
 }
 
 impl FileTarget {
-    /// Prepares the image of a process on a node, and returns the command to start there.
-    pub(super) async fn prepare_container(
-        &self,
-        process: &Process,
-        node: &NodeHandle,
-    ) -> Result<Vec<String>> {
-        let (container, argv) = self.container(process, node)?;
-        let has_data =
-            container.volumes.iter().any(|it| it.is_data) || argv.iter().any(|word| word.contains("{data}"));
-        let stray = node.prepare_container(container).await?;
-        let why = stray.map(|file| format!("wrote {file} outside of its volumes"));
-        let why = why.or((!has_data).then(|| "has no volume".to_owned()));
-        let is_exposed = !process.on.iter().any(|id| self.spec.spared_nodes.contains(id));
-        let why = why.filter(|_| is_exposed).map(|why| (process.name.clone(), why));
-        self.containers.unprotected.locked().extend(why);
-
-        if let Some(argv) = self.health_check(process, node)?.filter(|_| !node.was_started()) {
-            let limit = process.service.as_ref().and_then(|service| service.health_timeout);
-            let limit = limit.filter(|it| !it.is_zero()).map_or(CHECK_MAX, |limit| limit.min(CHECK_MAX));
-            let mut unchecked = self.containers.unchecked.locked();
-            unchecked.insert(node.name().to_owned(), Check { process: process.name.clone(), argv, limit });
+    /// Starts a process in its image on a node, with `more` arguments, and then runs its hooks.
+    pub(super) async fn start_container(&self, process: &Process, more: &[String], node: &NodeHandle) -> Result<()> {
+        let (mut container, argv) = self.container(process, node)?;
+        if let Some(stack) = &self.containers.stack {
+            let has_resolver = !self.serves_names(node)?;
+            container.files = stack.networks.files(node.name(), has_resolver);
+            if has_resolver {
+                node.resolve(stack.networks.names(node.name())).await?;
+            }
         }
-        Ok(argv)
+        let is_lasting = |it: &&Volume| !it.is_read_only && it.storage != Storage::Temporary;
+        let lasting = Vec::from_iter(container.volumes.iter().filter(is_lasting).cloned());
+        process.grant_rights(node).await?;
+        let prepared = node.prepare_container(container).await?;
+        for key in prepared.unmet {
+            self.containers.unmet.locked().entry(key).or_default().insert(process.name.clone());
+        }
+        let has_data = lasting.iter().any(|it| it.storage == Storage::Data) || argv.iter().any(|it| it.contains("{data}"));
+        let shared = lasting.iter().find(|it| it.storage == Storage::Shared);
+        let why = prepared.stray.map(|file| format!("wrote {} outside of its volumes", file.display()));
+        let why = why.or(shared.map(|it| format!("shares {}", it.target.display())));
+        let why = why.or((!has_data).then(|| "has no volume".to_owned()));
+        let is_job = process.service.as_ref().is_some_and(|service| service.must_finish);
+        let is_exposed = !is_job && !process.on.iter().any(|id| self.spec.spared_nodes.contains(id));
+        self.containers.unprotected.locked().extend(why.filter(|_| is_exposed).map(|why| (process.name.clone(), why)));
+
+        let spawned = node.spawn(Spawn::new(&process.name, argv.iter().chain(more))).await;
+        spawned.with_context(|| format!("{} in the image {}", process.name, process.image.as_deref().unwrap_or_default()))?;
+        for Hook { argv, env, workdir } in process.service.iter().flat_map(|service| &service.post_start).cloned() {
+            let hook = Spawn { name: process.name.clone(), argv, env };
+            if let Some(failure) = node.check(hook, workdir, CHECK_MAX).await.context("post_start")? {
+                bail!("post_start of {} {failure}", process.name);
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether a service on the node is a DNS server, whose port the node's resolver must not take.
+    fn serves_names(&self, node: &NodeHandle) -> Result<bool> {
+        for replica in self.containers.replicas().filter(|it| it.node.name == node.name()) {
+            let image = self.image_of(&replica.process, &self.common_places())?;
+            let exposed = image.config.exposed_ports.iter().flat_map(BTreeMap::keys);
+            let mut ports = exposed.filter_map(|it| service::port_number(it)).chain(replica.service().network.ports.clone());
+            if ports.any(|port| port == resolver::PORT) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     fn image_of(&self, process: &Process, places: &Places) -> Result<Arc<Image>> {
-        let reference = process.image.as_deref().unwrap_or_default();
-        self.containers.image(&filled(reference, process, places), &self.folder)
+        let reference = filled(process.image.as_deref().unwrap_or_default(), process, places);
+        // A download starts its own tokio runtime, which cannot be nested in another.
+        let registry = registry::download_of(&reference).filter(|_| Handle::try_current().is_err());
+        self.containers.image(&reference, &self.folder, registry)
     }
 
-    fn health_check(&self, process: &Process, node: &NodeHandle) -> Result<Option<Vec<String>>> {
+    /// Runs the health check of a process, if it has one.
+    async fn check_health(&self, process: &Process, node: &NodeHandle) -> Result<()> {
         let image = self.image_of(process, &self.places(&node.node))?;
-        let own = process.service.as_ref().and_then(|service| service.health_test.as_ref());
-        Ok(own
-            .or(image.config.healthcheck.as_ref().map(|check| &check.test))
-            .and_then(|test| check_command(test)))
+        let Some(argv) = health_command(process, &image) else { return Ok(()) };
+        let limit = process.service.as_ref().and_then(|service| service.health.timeout).unwrap_or(CHECK_MAX);
+        let failure = node.check(Spawn::new(&process.name, argv), None, limit.min(CHECK_MAX)).await;
+        match failure.context("health check")? {
+            Some(failure) => bail!("the health check of {} {failure}", process.name),
+            None => Ok(()),
+        }
+    }
+
+    /// Runs the health checks of a target file's node, unless they have passed once. A check keeps the agent busy, so a
+    /// later one could delay the healing of a fault. The checks of a stack run while it comes up.
+    pub(super) async fn healthy(&self, node: &NodeHandle) -> Result<()> {
+        if self.containers.stack.is_none() && !self.containers.checked.locked().contains(node.name()) {
+            for process in Vec::from_iter(self.processes(&node.node).filter(|it| it.image.is_some())) {
+                self.check_health(process, node).await?;
+            }
+            self.containers.checked.locked().insert(node.name().to_owned());
+        }
+        Ok(())
+    }
+
+    /// Whether clients will connect. Without a workload, a client that squall has only guessed does not count.
+    pub(super) fn has_clients(&self) -> bool {
+        let is_guessed = self.containers.stack.as_ref().is_some_and(|stack| stack.is_guessed);
+        self.spec.client.is_some() && !(is_guessed && self.containers.is_idle.load(Ordering::Relaxed))
+    }
+
+    /// The port by which a built-in client finds its services, unless the file lists them.
+    pub(super) fn sought_port(&self) -> Option<u16> {
+        let client = self.spec.client.as_ref().filter(|_| self.has_clients())?;
+        self.usual_port().filter(|_| client.driver.is_some() && client.on.is_empty())
     }
 
     /// The container of a process on a node, and its command.
@@ -134,17 +285,12 @@ impl FileTarget {
         let image = self.image_of(process, &places)?;
         let config = &image.config;
 
-        let command = service.command.clone().or_else(|| words(&process.command));
-        let argv = match service.entrypoint.clone().or_else(|| words(&process.argv)) {
-            Some(entrypoint) => [entrypoint, command.unwrap_or_default()],
-            None => {
-                [config.entrypoint.clone(), command.or(config.cmd.clone())].map(Option::unwrap_or_default)
-            }
-        }
-        .concat();
+        let entrypoint = service.entrypoint.clone().or_else(|| words(&process.argv));
+        let argv = argv(entrypoint, service.command.clone().or_else(|| words(&process.command)), Some(&image));
         let program = argv.first().with_context(|| format!("{}: the image has no command", process.name))?;
 
         let mut env = BTreeMap::from([("PATH".to_owned(), PATH.to_owned())]);
+        env.extend(service.settings.has_terminal.then(|| ("TERM".to_owned(), "xterm".to_owned())));
         let of_image = config.env.iter().flatten().filter_map(|variable| variable.split_once('='));
         env.extend(of_image.map(|(name, value)| (name.to_owned(), value.to_owned())));
         env.extend(process.env.iter().map(|(name, value)| (name.clone(), fill(value))));
@@ -153,12 +299,19 @@ impl FileTarget {
         if account.uid == 0 {
             account = image.account_of_script(program, &env["PATH"]).unwrap_or(account);
         }
+        let hostname = self.containers.stack.as_ref().and_then(|stack| stack.networks.hostname(node.name()));
         env.entry("HOME".to_owned()).or_insert(account.home);
-        env.entry("HOSTNAME".to_owned())
-            .or_insert(service.hostname.clone().unwrap_or(node.name().to_owned()));
+        env.entry("HOSTNAME".to_owned()).or_insert(hostname.clone().unwrap_or(format!("n{}", self.id(&node.node))));
 
-        let of_image = config.volumes.iter().flat_map(BTreeMap::keys);
-        let volumes = self.volumes(of_image.cloned().chain(process.volumes.iter().map(|it| fill(it))))?;
+        let mut settings = service.settings.clone();
+        settings.groups = service.groups.iter().map(|it| image.group(it)).collect::<Result<_>>().context("group_add")?;
+        let mut volumes = self.containers.volumes_of(&process.name, node.name());
+        if process.service.is_some() {
+            settings.stop_signal = settings.stop_signal.or_else(|| service::signal_number(config.stop_signal.as_ref()?));
+        } else {
+            let of_image = config.volumes.iter().flat_map(BTreeMap::keys).cloned();
+            volumes = volumes::parse(of_image.chain(process.volumes.iter().map(|it| fill(it))), &self.folder)?;
+        }
         let workdir = service.working_dir.as_ref().or(config.working_dir.as_ref());
         let container = Container {
             name: process.name.clone(),
@@ -166,118 +319,34 @@ impl FileTarget {
             uid: account.uid,
             gid: account.gid,
             workdir: Path::new("/").join(workdir.map_or("", |it| it)),
-            hostname: service.hostname.clone(),
-            hosts: self.hosts(),
+            hostname,
+            files: BTreeMap::new(),
             env,
             volumes,
+            is_read_only: service.is_read_only,
+            process: settings,
         };
         Ok((container, argv))
     }
 
-    /// Parses volumes of the form `[SOURCE:]TARGET[:ro]`. A later volume replaces an earlier one with the same target.
-    fn volumes(&self, texts: impl Iterator<Item = String>) -> Result<Vec<Volume>> {
-        let mut volumes = BTreeMap::new();
-        for text in texts {
-            let (source, target, mode) = match Vec::from_iter(text.split(':')).as_slice() {
-                [target] => ("", *target, ""),
-                [source, target] => (*source, *target, ""),
-                [source, target, mode] => (*source, *target, *mode),
-                _ => bail!("volume {text}: write it as [SOURCE:]TARGET[:ro]"),
-            };
-            let is_below_root = target.starts_with('/') && Path::new(target).file_name().is_some();
-            ensure!(is_below_root, "volume {text}: its place in the image must be a path such as /data");
-            let source = match source.strip_prefix("~/") {
-                Some(rest) => Some(std::env::home_dir().unwrap_or_default().join(rest)),
-                None => source.starts_with(['.', '/']).then(|| self.folder.join(source)),
-            };
-            let source = source.map(|source| visible(&source)).transpose()?;
-            let is_data = !mode.split(',').any(|flag| flag == "ro");
-            if let Some(missing) = source.as_ref().filter(|source| !is_data && !source.exists()) {
-                bail!("volume {text}: {} does not exist", missing.display());
-            }
-            volumes.insert(PathBuf::from(target), Volume { target: target.into(), source, is_data });
-        }
-        Ok(volumes.into_values().collect())
-    }
-
-    /// The lines of `/etc/hosts` with the names of all services.
-    fn hosts(&self) -> String {
-        let (mut text, nodes) = (String::new(), self.nodes.locked());
-        for (process, service) in self.spec.process.iter().filter_map(|it| Some((it, it.service.as_ref()?))) {
-            for node in process.on.iter().filter_map(|id| nodes.get(id - 1)) {
-                text.push_str(&format!("{} {}\n", node.ip, service.names.join(" ")));
-            }
-        }
-        text
-    }
-
-    /// Waits for the services that this one depends on.
-    pub(super) async fn await_dependencies(&self, process: &Process, cluster: &Cluster) -> Result<()> {
-        for (name, needs_health) in process.service.iter().flat_map(|service| &service.depends_on) {
-            if let Some(task) = self.spec.one_shots.iter().find(|task| task.name == *name) {
-                Box::pin(self.run_once(task, cluster)).await?;
-            }
-            let Some(other) = self.spec.process.iter().find(|other| other.name == *name) else { continue };
-            for node in other.on.iter().filter_map(|id| cluster.nodes.get(id - 1)) {
-                if *needs_health && self.health_check(other, node)?.is_none() {
-                    bail!(StartTimeout(format!(
-                        "{} waits until {name} is healthy, but {name} has no health check",
-                        process.name
-                    )));
-                }
-                let deadline = Instant::now() + self.ready_within();
-                loop {
-                    let state = match node.was_started() {
-                        false => Err(anyhow!("it was not started")),
-                        true if !needs_health => Ok(()),
-                        true if node.has_ended().await? => bail!("{name} has ended: see {name}.log"),
-                        true => self.containers.healthy(node).await,
-                    };
-                    match state {
-                        Ok(()) => break,
-                        Err(error) if Instant::now() > deadline => {
-                            return Err(
-                                error.context(StartTimeout(format!("{} waited for {name}", process.name)))
-                            );
-                        }
-                        Err(_) => sleep(TRY_EVERY).await,
-                    }
-                }
-            }
-        }
-        Ok(())
-    }
-
-    /// Runs a one-shot service on the first node, after its dependencies. Later calls return the same result.
-    pub(super) async fn run_once(&self, task: &Process, cluster: &Cluster) -> Result<()> {
-        self.await_dependencies(task, cluster).await?;
-        let mut completed = self.containers.completed.lock().await;
-        if !completed.contains_key(&task.name) {
-            let node = &cluster.nodes[0];
-            let (container, argv) = self.container(task, node)?;
-            task.grant_rights(node).await?;
-            node.prepare_container(Container { hostname: None, ..container }).await?;
-            let failure = node.check(Spawn::new(&task.name, argv), CHECK_MAX).await;
-            completed.insert(
-                task.name.clone(),
-                failure.unwrap_or_else(|error| Some(format!("failed: {error:#}"))),
-            );
-        }
-        match &completed[&task.name] {
-            Some(failure) => bail!(StartTimeout(format!("the one-shot service {} {failure}", task.name))),
-            None => Ok(()),
-        }
-    }
-
-    /// Loads the images whose names are the same on all nodes.
+    /// Builds the images of a stack, and loads the images whose names are the same on all nodes.
     pub(super) fn load_images(&self) -> Result<()> {
+        self.containers.stack.iter().try_for_each(|stack| stack.project.build_images())?;
         let places = self.common_places();
         let is_known = |process: &&Process| {
             process.image.as_ref().is_some_and(|image| !filled(image, process, &places).contains('{'))
         };
-        let all = self.spec.process.iter().chain(&self.spec.one_shots);
+        let all = self.spec.process.iter().chain(self.containers.replicas().map(|it| &it.process));
         all.filter(is_known).try_for_each(|process| self.image_of(process, &places).map(drop))
     }
+}
+
+/// The command of a container. An entry point of its own also drops the image's arguments.
+fn argv(entrypoint: Option<Vec<String>>, command: Option<Vec<String>>, image: Option<&Image>) -> Vec<String> {
+    let config = image.map(|image| &image.config).filter(|_| entrypoint.is_none());
+    let entrypoint = entrypoint.or_else(|| config?.entrypoint.clone());
+    let command = command.filter(|words| !words.is_empty()).or_else(|| config?.cmd.clone());
+    [entrypoint, command].map(Option::unwrap_or_default).concat()
 }
 
 /// Fills in the placeholders of a text, unless the process comes from a compose file, which has no placeholders.
@@ -285,23 +354,12 @@ fn filled(text: &str, process: &Process, places: &Places) -> String {
     if process.service.is_some() { text.to_owned() } else { places.fill(text) }
 }
 
-/// The command of a health check in Docker's form; `None` for `["NONE"]`.
-fn check_command(test: &[String]) -> Option<Vec<String>> {
-    match test.split_first()? {
+/// The command of the health check of a process, or else of its image.
+fn health_command(process: &Process, image: &Image) -> Option<Vec<String>> {
+    let own = process.service.as_ref().and_then(|service| service.health.test.as_ref());
+    match own.or(image.config.healthcheck.as_ref().map(|check| &check.test))?.split_first()? {
         (kind, argv) if kind == "CMD" => Some(argv.to_vec()),
         (kind, line) if kind == "CMD-SHELL" => Some(vec!["/bin/sh".into(), "-c".into(), line.join(" ")]),
         _ => None,
     }
-}
-
-/// Rejects a path that nodes cannot see because they have a private `/tmp` and `/run`.
-fn visible(path: &Path) -> Result<PathBuf> {
-    let Ok(path) = path.canonicalize() else { return Ok(path.to_owned()) };
-    let is_kept =
-        std::env::current_dir().is_ok_and(|here| here != Path::new("/tmp") && path.starts_with(here));
-    if path.starts_with("/run") || (path.starts_with("/tmp") && !is_kept) {
-        let remedy = "start squall in the folder that holds it, or move it out of /tmp and /run";
-        bail!(Unavailable::new(format!("nodes cannot see {}", path.display()), remedy));
-    }
-    Ok(path)
 }

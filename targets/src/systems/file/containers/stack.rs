@@ -37,17 +37,18 @@ impl Stack {
     /// If no such containers are running, or the target does not specify its client port.
     pub fn find(project: Option<&str>, target: &str, options: &TargetOptions) -> Result<Stack> {
         let file =
-            is_compose(Path::new(target)).then(|| ComposeFile::read(Path::new(target), None)).transpose()?;
+            is_compose(Path::new(target)).then(|| ComposeFile::read(Path::new(target), options)).transpose()?;
         let hint = if project.is_some() { " (if this is a host, the port is missing)" } else { "" };
         let project =
-            project.map(str::to_owned).or(file.as_ref().map(ComposeFile::project)).unwrap_or_default();
+            project.map(str::to_owned).or(file.as_ref().map(|file| file.project.name.clone())).unwrap_or_default();
         let mut replicas = Engine::project(&project)
             .with_context(|| format!("no container of the compose project {project} is running{hint}"))?;
         let port = client_port(target, options)?;
         replicas.sort_by(|one, other| (&one.service, one.number).cmp(&(&other.service, other.number)));
         let mut roles = Roles::default();
         if let Some(file) = &file {
-            let position = |replica: &Replica| file.services.iter().position(|name| *name == replica.service);
+            let services = file.services();
+            let position = |replica: &Replica| services.iter().position(|name| *name == replica.service);
             let serves =
                 |replica: &Replica| file.clients.is_empty() || file.clients.contains(&replica.service);
             // A spared container that gets no clients plays no part in the run.
@@ -89,7 +90,7 @@ impl Stack {
 /// The port at which the target's clients reach a node.
 fn client_port(target: &str, options: &TargetOptions) -> Result<u16> {
     ensure!(!target.is_empty(), "say which system runs there: -t etcd, or -t compose.yaml");
-    let (mut options, _) = options.split(|key| key == "driver");
+    let (mut options, _) = options.split(ComposeFile::takes);
     options.push(IN_PLACE, "true");
     let target = match file_of(target) {
         Some(file) => Some(FileTarget::read_with(&file, &options)?),

@@ -1,0 +1,399 @@
+//! Brings a compose stack up: starts each replica after its dependencies, restarts it as its policy says, and decides
+//! when the stack is up and which of its nodes get clients.
+
+use std::collections::BTreeSet;
+use std::convert::Infallible;
+use std::future::pending;
+use std::net::SocketAddr;
+use std::sync::Mutex;
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, bail};
+use futures_util::future::try_join_all;
+use squall_history::parallel::Locked;
+use squall_history::{Crash, text};
+use squall_node::agent::logs;
+use squall_node::containers::{Storage, reclaim};
+use tokio::time::sleep;
+
+use super::super::service::{Condition, Dependency, Restart};
+use super::super::{FileTarget, StartTimeout, TRY_EVERY};
+use super::{Composition, Replica, volumes};
+use crate::cluster::local::LocalCluster;
+use crate::cluster::{Cluster, NodeHandle};
+use crate::interface::Target as _;
+
+/// The interval between two looks at a replica.
+const POLL: Duration = Duration::from_millis(50);
+
+/// How long a replica that neither listens nor has a health check is given to finish or to fail.
+const SHOWS_ITSELF_WITHIN: Duration = Duration::from_secs(2);
+
+/// How long a replica that should listen is given to begin.
+const LISTENS_WITHIN: Duration = Duration::from_secs(10);
+
+/// How long a stack with restart policies must stay up before an exit counts as a finding.
+const STAYS_UP: Duration = Duration::from_secs(1);
+
+/// The wait before the first restart. As in Docker, it doubles with each restart.
+const FIRST_DELAY: Duration = Duration::from_millis(100);
+const DELAY_MAX: Duration = Duration::from_secs(2);
+
+/// A service that is always restarted is a job all the same if it has exited with 0 after this many restarts.
+const JOB_AFTER_RESTARTS: u32 = 3;
+
+/// Compose's interval between health checks.
+const HEALTH_INTERVAL: Duration = Duration::from_secs(30);
+
+/// A replica while its stack comes up.
+struct Unit<'a> {
+    replica: &'a Replica,
+    /// `None` for a temporary node.
+    node: Option<&'a NodeHandle>,
+    has_check: bool,
+    state: Mutex<State>,
+}
+
+#[derive(Clone, Default)]
+struct State {
+    stage: Stage,
+    restarts: u32,
+    /// The addresses at which its node listens.
+    listens: Vec<SocketAddr>,
+    /// Why it is not healthy, or what it waits for.
+    why: String,
+}
+
+#[derive(Clone, Copy, Default, PartialEq)]
+enum Stage {
+    #[default]
+    Waiting,
+    Restarting,
+    /// It has run since this time, and its health check, if it has one, has not passed.
+    Started(Instant),
+    Healthy(Instant),
+    Finished,
+    /// A job that nothing requires has failed.
+    Failed,
+}
+
+impl State {
+    fn uptime(&self) -> Option<Duration> {
+        if let Stage::Started(at) | Stage::Healthy(at) = self.stage { Some(at.elapsed()) } else { None }
+    }
+
+    /// Whether other nodes can connect to this port, or to any.
+    fn serves(&self, port: Option<u16>) -> bool {
+        let is_open = |at: &SocketAddr| !at.ip().is_loopback() && port.is_none_or(|port| port == at.port());
+        self.uptime().is_some() && self.listens.iter().any(is_open)
+    }
+}
+
+impl Unit<'_> {
+    fn state(&self) -> State {
+        self.state.locked().clone()
+    }
+
+    fn name(&self) -> &str {
+        let service = self.replica.service();
+        if service.network.host.is_some() { &service.name } else { &self.replica.node.name }
+    }
+
+    fn id(&self) -> usize {
+        self.replica.node.number.into()
+    }
+
+    /// Why the replica is not up yet.
+    fn pending(&self) -> Option<String> {
+        let (state, service) = (self.state(), self.replica.service());
+        let should_listen = service.restart != Restart::Never && !service.network.ports.is_empty();
+        let within = if should_listen { LISTENS_WITHIN } else { SHOWS_ITSELF_WITHIN };
+        match state.stage {
+            Stage::Finished | Stage::Failed => None,
+            Stage::Waiting | Stage::Restarting => Some(state.why),
+            _ if service.must_finish => Some("it has not finished".to_owned()),
+            Stage::Healthy(_) => None,
+            Stage::Started(_) if self.has_check => Some(state.why),
+            Stage::Started(at) if state.serves(None) || at.elapsed() >= within => None,
+            Stage::Started(_) if state.restarts > 0 => Some(state.why),
+            Stage::Started(_) => Some(STARTING.to_owned()),
+        }
+    }
+
+    /// Whether nothing shows that the replica is meant to keep running.
+    fn may_be_job(&self) -> bool {
+        let service = self.replica.service();
+        let is_server = self.has_check || !service.network.ports.is_empty() || self.replica.driver.is_some();
+        !is_server && service.restart != Restart::Always && self.state().listens.is_empty()
+    }
+
+    /// An error about the replica, with the lines of its log that give the cause.
+    fn failure(&self, what: &str) -> StartTimeout {
+        let log = LocalCluster::log_dir().join(&self.replica.node.name);
+        let log = log.join(format!("{}.log", self.replica.process.name));
+        let causes = logs::causes(&log);
+        let advice = squall_node::advice_on_denial(&causes).map(|advice| format!("\nNote that {advice}"));
+        let lines = String::from_iter(causes.iter().map(|line| format!("\n  {line}")).chain(advice));
+        let place = if lines.is_empty() { String::new() } else { format!("; from {}:", log.display()) };
+        StartTimeout(format!("the service {} {what}{place}{lines}", self.name()))
+    }
+}
+
+const STARTING: &str = "it is starting";
+
+fn ending(exit: &Crash) -> String {
+    match (&exit.signal, exit.exit_code) {
+        (Some(signal), _) => format!("was ended by {signal}"),
+        (None, code) => format!("exited with code {}", code.unwrap_or_default()),
+    }
+}
+
+impl FileTarget {
+    /// Starts all replicas, and returns when the stack is up.
+    pub(in crate::systems::file) async fn bring_stack_up(&self, stack: &Composition, cluster: &Cluster) -> Result<()> {
+        let (mut units, mut users) = (Vec::new(), Vec::new());
+        for replica in &stack.replicas {
+            let image = self.image_of(&replica.process, &self.common_places())?;
+            let has_check = super::health_command(&replica.process, &image).is_some();
+            let node = cluster.nodes.get(usize::from(replica.node.number) - 1);
+            units.push(Unit { replica, node, has_check, state: Mutex::default() });
+            users.push(volumes::User { service: replica.service(), image });
+        }
+        let created = volumes::create(&users).map_err(|error| StartTimeout(format!("{error:#}")))?;
+        *self.containers.volumes.locked() = created;
+        if let Err(error) = LocalCluster::resolve(stack.networks.names("")) {
+            self.containers.note(format!("Clients cannot resolve the names of services: {error:#}."));
+        }
+        let tended = try_join_all(units.iter().map(|unit| self.tend(unit, &units)));
+        let serving = tokio::select! {
+            biased;
+            failed = tended => return failed.map(drop),
+            serving = self.await_stack(&units) => serving?,
+        };
+        for unit in &units {
+            let (state, name) = (unit.state(), unit.name());
+            if let Some(node) = unit.node.filter(|_| unit.may_be_job()) {
+                node.may_finish(&unit.replica.process.name);
+            }
+            if state.restarts > 0 {
+                let times = text::count(state.restarts, "time");
+                self.containers.note(format!("{name} was restarted {times} while the stack came up."));
+            }
+        }
+        self.containers.pending.locked().clear();
+        *self.containers.serving.locked() = Some(serving);
+        self.containers.handles.locked().clone_from(&cluster.nodes);
+        Ok(())
+    }
+
+    /// Runs a replica, and keeps its state up to date. Returns only an error.
+    async fn tend(&self, unit: &Unit<'_>, all: &[Unit<'_>]) -> Result<Infallible> {
+        let (Replica { process, node: layout, .. }, service) = (unit.replica, unit.replica.service());
+        for dependency in &service.depends_on {
+            unit.state.locked().why = format!("it waits for {}", dependency.service);
+            for other in all.iter().filter(|other| other.replica.service().name == dependency.service) {
+                await_dependency(unit, dependency, other).await?;
+            }
+        }
+        let node = match unit.node {
+            Some(node) => node.clone(),
+            None => LocalCluster::start_temporary(layout.number).await?,
+        };
+        let mut delay = FIRST_DELAY;
+        let stage = loop {
+            let started = self.start_container(process, &[], &node).await;
+            started.map_err(|error| unit.failure(&format!("cannot start: {error:#}")))?;
+            let exit = self.watch(unit, &node).await?;
+            let (restarts, is_success) = (unit.state().restarts, exit.exit_code == Some(0));
+            let is_restarted = match service.restart {
+                Restart::Never => false,
+                Restart::OnFailure(most) => !is_success && restarts < most,
+                Restart::Always => !is_success || (restarts < JOB_AFTER_RESTARTS && !service.must_finish),
+            };
+            // An exit at this stage is no finding, and neither is what the process has logged before it.
+            node.crashes(&self.spec.crashes, true, Duration::default).await?;
+            if !is_restarted {
+                let mut on_it = self.containers.dependencies_on(&service.name).peekable();
+                let is_optional = unit.node.is_none() && on_it.peek().is_some() && on_it.all(|it| !it.is_required);
+                break match (is_success, is_optional) {
+                    (true, _) => Stage::Finished,
+                    (false, true) => Stage::Failed,
+                    (false, false) => bail!(unit.failure(&ending(&exit))),
+                };
+            }
+            let why = format!("it {}, and was restarted {}", ending(&exit), text::count(restarts + 1, "time"));
+            *unit.state.locked() = State { stage: Stage::Restarting, restarts: restarts + 1, listens: Vec::new(), why };
+            if service.network.host.is_none() && all.iter().filter(|other| other.id() == unit.id()).count() == 1 {
+                // A container ends with its first process.
+                node.kill_processes().await?;
+            }
+            sleep(delay).await;
+            delay = (2 * delay).min(DELAY_MAX);
+        };
+        if stage == Stage::Failed {
+            self.containers.note(format!("The optional service {} has failed.", unit.name()));
+        }
+        node.may_finish(&process.name);
+        let volumes = self.containers.volumes_of(&process.name, node.name()).into_iter();
+        for shared in volumes.filter(|it| it.storage == Storage::Shared).filter_map(|it| it.source) {
+            // Another service may be removing files meanwhile.
+            let _ = reclaim(&shared);
+        }
+        if unit.node.is_none() {
+            Cluster { nodes: vec![node], switch: None }.close().await;
+        }
+        unit.state.locked().stage = stage;
+        pending().await
+    }
+
+    /// Follows a replica that was just started until it exits.
+    async fn watch(&self, unit: &Unit<'_>, node: &NodeHandle) -> Result<Crash> {
+        let (process, service) = (&unit.replica.process, unit.replica.service());
+        let (began, mut checked) = (Instant::now(), None::<Instant>);
+        unit.state.locked().stage = Stage::Started(began);
+        loop {
+            sleep(POLL).await;
+            if let Some(exit) = node.exit_of(&process.name).await? {
+                return Ok(exit);
+            }
+            let listens = serde_json::from_value(node.observe("signal").await?["at"].take()).unwrap_or_default();
+            unit.state.locked().listens = listens;
+            let state = unit.state();
+            let is_due = checked.is_none_or(|at| at.elapsed() >= TRY_EVERY);
+            if !unit.has_check || state.stage != Stage::Started(began) || !is_due {
+                continue;
+            }
+            // The images of databases first run a server that only they can reach, to create the data. It may pass the
+            // check, which Compose would not have run yet.
+            let is_early = began.elapsed() < service.health.interval.unwrap_or(HEALTH_INTERVAL).min(LISTENS_WITHIN);
+            if unit.replica.driver.is_some() && !state.serves(None) && is_early {
+                unit.state.locked().why = STARTING.to_owned();
+                continue;
+            }
+            match self.check_health(process, node).await {
+                Ok(()) => unit.state.locked().stage = Stage::Healthy(began),
+                Err(error) => unit.state.locked().why = format!("{error:#}"),
+            }
+            checked = Some(Instant::now());
+        }
+    }
+
+    /// Waits until the stack is up, and returns the numbers of the nodes that get clients.
+    async fn await_stack(&self, units: &[Unit<'_>]) -> Result<BTreeSet<usize>> {
+        let (within, began) = (self.ready_within(), Instant::now());
+        let has_policy = units.iter().any(|unit| unit.replica.service().restart != Restart::Never);
+        let (mut up_since, mut served_since) = (None, None);
+        loop {
+            sleep(POLL).await;
+            let is_late = began.elapsed() > within;
+            let mut pending = Vec::from_iter(units.iter().filter_map(|unit| Some((unit, unit.pending()?))));
+            if is_late {
+                pending.retain(|(unit, why)| !self.is_dispensable(unit, why));
+                // A replica that waits is not the cause.
+                pending.sort_by_key(|(unit, _)| unit.state().stage == Stage::Waiting);
+                if let Some((unit, why)) = pending.first() {
+                    bail!(unit.failure(&format!("is not up after {} s: {why}", within.as_secs())));
+                }
+            }
+            let serving = self.find_servers(units, &mut served_since, &mut pending, is_late)?;
+            let reasons = pending.iter().map(|(unit, why)| (unit.replica.node.name.clone(), why.clone()));
+            *self.containers.pending.locked() = reasons.collect();
+            if !pending.is_empty() {
+                up_since = None;
+            } else if !has_policy || is_late || up_since.get_or_insert_with(Instant::now).elapsed() >= STAYS_UP {
+                return Ok(serving);
+            }
+        }
+    }
+
+    /// Whether the stack counts as up although the time for this replica is over. Compose does not mind a service that
+    /// is unhealthy, unless another waits for it.
+    fn is_dispensable(&self, unit: &Unit<'_>, why: &str) -> bool {
+        let runs = matches!(unit.state().stage, Stage::Started(_)) && !unit.replica.service().must_finish;
+        let gets_clients = match self.sought_port() {
+            Some(port) => unit.state().serves(Some(port)),
+            None => self.has_clients() && self.serves_clients(unit.id() - 1),
+        };
+        if !runs || unit.state().restarts > 0 || why == STARTING {
+            return runs && unit.state().restarts == 0;
+        }
+        let is_awaited = self.containers.dependencies_on(&unit.replica.service().name).any(|it| it.condition == Condition::Healthy);
+        if !gets_clients && !is_awaited {
+            self.containers.note(format!("{} did not become healthy: {why}.", unit.name()));
+        }
+        !gets_clients && !is_awaited
+    }
+
+    /// The numbers of the nodes that get clients. Adds the replicas that may yet begin to listen to `pending`.
+    /// `since` keeps the time at which the first one listened.
+    fn find_servers<'a>(
+        &self,
+        units: &'a [Unit<'a>],
+        since: &mut Option<Instant>,
+        pending: &mut Vec<(&'a Unit<'a>, String)>,
+        is_late: bool,
+    ) -> Result<BTreeSet<usize>> {
+        let running = units.iter().filter(|unit| unit.node.is_some() && unit.state().uptime().is_some());
+        let Some(port) = self.sought_port() else {
+            return Ok(running.map(Unit::id).filter(|id| self.serves_clients(id - 1)).collect());
+        };
+        let (found, silent): (Vec<_>, Vec<_>) = running.partition(|unit| unit.state().serves(Some(port)));
+        let is_like_found = |unit: &Unit<'_>| {
+            let program = |it: &Unit<'_>| it.replica.service().command.iter().flatten().next().cloned();
+            let image = |it: &Unit<'_>| it.replica.process.image.clone();
+            found.iter().any(|other| image(other) == image(unit) && program(other) == program(unit))
+        };
+        let should_listen = |unit: &&&Unit<'_>| {
+            let is_known = unit.replica.driver.is_some() && unit.replica.driver == self.driver();
+            is_known || unit.replica.service().network.ports.contains(&port) || is_like_found(unit)
+        };
+        let why = || format!("it does not listen on port {port}");
+        if found.is_empty() {
+            if is_late || (silent.is_empty() && pending.is_empty()) {
+                bail!(StartTimeout(nobody_listens(units, port)));
+            }
+            pending.extend(silent.iter().map(|unit| (*unit, why())));
+        } else if since.get_or_insert_with(Instant::now).elapsed() < LISTENS_WITHIN && !is_late {
+            pending.extend(silent.iter().filter(should_listen).map(|unit| (*unit, why())));
+        } else if pending.is_empty() {
+            for unit in silent.iter().filter(should_listen) {
+                self.containers.note(format!("{} gets no clients: {}.", unit.name(), why()));
+            }
+        }
+        Ok(found.into_iter().map(Unit::id).collect())
+    }
+}
+
+/// Waits until `other` meets the condition under which `unit` depends on it.
+async fn await_dependency(unit: &Unit<'_>, dependency: &Dependency, other: &Unit<'_>) -> Result<()> {
+    let never = |why: &str| {
+        let what = format!("{} waits until {} is healthy, but {} {why}", unit.name(), other.name(), other.name());
+        if dependency.is_required { Err(StartTimeout(what).into()) } else { Ok(()) }
+    };
+    loop {
+        match (dependency.condition, other.state().stage) {
+            (Condition::Healthy, _) if !other.has_check => return never("has no health check"),
+            (Condition::Healthy, Stage::Finished | Stage::Failed) => return never("has exited"),
+            (_, Stage::Waiting) => {}
+            (Condition::Started, _) | (Condition::Healthy, Stage::Healthy(_)) | (_, Stage::Finished | Stage::Failed) => {
+                return Ok(());
+            }
+            _ => {}
+        }
+        sleep(POLL).await;
+    }
+}
+
+/// Explains that no service listens on the port of the clients, and lists where they do listen.
+fn nobody_listens(units: &[Unit<'_>], port: u16) -> String {
+    let place = |at: &SocketAddr| if at.ip().is_loopback() { at.to_string() } else { at.port().to_string() };
+    let listeners = units.iter().filter_map(|unit| {
+        let places = BTreeSet::from_iter(unit.state().listens.iter().map(place));
+        (!places.is_empty()).then(|| format!("; {} listens on {}", unit.name(), text::list(places)))
+    });
+    format!(
+        "no service listens on port {port}, to which the clients connect{}. Give another port with -o port=NUMBER, or \
+         another client with --driver",
+        String::from_iter(listeners)
+    )
+}
