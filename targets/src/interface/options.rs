@@ -87,6 +87,11 @@ impl TargetOptions {
         self.0.iter().filter(move |(name, _)| name == key).map(|(_, value)| value.as_str())
     }
 
+    /// All keys and values, in order.
+    pub(crate) fn pairs(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.0.iter().map(|(key, value)| (key.as_str(), value.as_str()))
+    }
+
     /// The last value of a key.
     pub fn last(&self, key: &str) -> Option<&str> {
         self.all(key).last()

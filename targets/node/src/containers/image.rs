@@ -18,12 +18,18 @@ use super::{ARCHITECTURE, layers, paths};
 use crate::procfs::Process;
 use crate::unavailable::Unavailable;
 
+/// The prefix of the cache's entries. Earlier versions did not check what they cached, and their entries lack it.
+const CHECKED: &str = "checked-";
+
 /// An unpacked image.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Image {
     /// Its file system, which is never changed.
     pub root: PathBuf,
     pub config: Config,
+    /// The digest of its configuration, such as `sha256:…`, which Docker shows as the image's id.
+    #[doc(hidden)]
+    pub digest: String,
 }
 
 /// The runtime configuration of an image. Docker writes `null` for unset fields.
@@ -37,6 +43,11 @@ pub struct Config {
     pub working_dir: Option<String>,
     pub volumes: Option<BTreeMap<String, serde_json::Value>>,
     pub healthcheck: Option<Healthcheck>,
+    /// The keys have the form `5432/tcp`.
+    #[doc(hidden)]
+    pub exposed_ports: Option<BTreeMap<String, serde_json::Value>>,
+    #[doc(hidden)]
+    pub stop_signal: Option<String>,
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -84,7 +95,9 @@ impl Image {
             "it is built for {}, and this machine is {ARCHITECTURE}",
             file.architecture
         );
-        Ok(Image { root: place.join("root"), config: file.config.unwrap_or_default() })
+        let name = place.canonicalize()?.file_name().unwrap_or_default().to_string_lossy().into_owned();
+        let digest = name.replace(CHECKED, "sha256:");
+        Ok(Image { root: place.join("root"), config: file.config.unwrap_or_default(), digest })
     }
 }
 
@@ -125,9 +138,8 @@ impl Cache {
         Ok(path)
     }
 
-    /// The path of an entry. Earlier versions did not check what they cached, and their entries lack the prefix.
     fn entry(&self, name: &str) -> PathBuf {
-        self.folder.join(format!("checked-{name}"))
+        self.folder.join(format!("{CHECKED}{name}"))
     }
 
     fn unpack_file(&self, path: &Path) -> Result<PathBuf> {

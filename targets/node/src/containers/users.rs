@@ -81,7 +81,7 @@ mod tests {
         let write = |name: &str, text: &str| fs::write(root.path().join(name), text).unwrap();
         write("etc/passwd", "db:x:70:71::/home/db:/bin/sh\n");
         write("etc/group", "staff:x:50:\n");
-        let image = Image { root: root.path().to_owned(), config: Default::default() };
+        let image = Image { root: root.path().to_owned(), ..Image::default() };
         let ids = |user| image.account(user).ok().map(|it| (it.uid, it.gid));
         let expected = [Some((0, 0)), Some((70, 71)), Some((70, 50)), Some((5, 6)), None, None];
         assert_eq!(["", "db", "70:staff", "5:6", "postgres", "db:db"].map(ids), expected);
