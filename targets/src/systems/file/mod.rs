@@ -129,13 +129,15 @@ impl FileTarget {
     /// Reads the file and applies the options. A compose file also takes the options `driver` and [`IN_PLACE`].
     #[doc(hidden)]
     pub fn open(path: &Path, options: &TargetOptions) -> Result<FileTarget> {
-        let (own, options) = options.split(|key| ["driver", IN_PLACE].contains(&key) && is_compose(path));
+        let (own, options) = options.split(|key| {
+            (["driver", IN_PLACE].contains(&key) || ComposeFile::takes(key)) && is_compose(path)
+        });
         FileTarget::read_with(path, &own)?.with_options(&options)
     }
 
     fn read_with(path: &Path, of_compose: &TargetOptions) -> Result<FileTarget> {
         if is_compose(path) {
-            let file = ComposeFile::read(path, of_compose.last("driver"))?;
+            let file = ComposeFile::read(path, of_compose)?;
             let folder = file.folder.clone();
             let read = if of_compose.last(IN_PLACE).is_some() { file.client_only() } else { file.target() };
             let (spec, file_warnings) = read.with_context(|| format!("compose file {}", path.display()))?;

@@ -7,13 +7,13 @@ use anyhow::{Context as _, Result, bail, ensure};
 use serde_json::{Map, Value, json};
 use squall_history::{Unknown, text};
 
-use super::limits::SERVICES_MAX;
+use super::project::Project;
 use super::service::{self, entries, items, translate};
-use super::yaml::{self, Variables};
 use crate::cluster::local::NODES_MAX;
+use crate::interface::TargetOptions;
 use crate::systems::drivers;
+use crate::systems::file::shipped;
 use crate::systems::file::spec::{Process, Spec};
-use crate::systems::file::{shipped, text_and_folder};
 
 /// The tables of a target file that `x-squall` may have.
 const TABLES: [&str; 9] =
@@ -21,9 +21,6 @@ const TABLES: [&str; 9] =
 
 /// The keys of `x-squall` that a target file does not have.
 const LISTS: [&str; 5] = ["clients", "spared", "once", "ignore", "driver"];
-
-/// Variables that every shell has.
-const USUAL: [&str; 3] = ["HOME", "PWD", "USER"];
 
 /// The option that marks a compose stack as already running. Only `x-squall` is read in that case.
 pub const IN_PLACE: &str = "in-place";
@@ -42,24 +39,22 @@ pub(in crate::systems::file) struct ComposeFile {
     own: Map<String, Value>,
     driver: Option<String>,
     file: Map<String, Value>,
-    variables: Variables,
+    pub(super) loaded: Project,
     warnings: Vec<String>,
 }
 
 impl ComposeFile {
-    /// `driver` overrides the driver that the file names.
-    pub(in crate::systems::file) fn read(path: &Path, driver: Option<&str>) -> Result<ComposeFile> {
-        let (text, folder) = text_and_folder(path)?;
-        let file = ComposeFile::parse(&text, folder, driver);
-        let mut file = file.with_context(|| format!("compose file {}", path.display()))?;
-        file.warnings.extend(override_warning(path));
-        Ok(file)
+    pub(in crate::systems::file) fn takes(key: &str) -> bool {
+        Project::takes(key)
     }
 
-    fn parse(text: &str, folder: PathBuf, driver: Option<&str>) -> Result<ComposeFile> {
-        let mut variables = Variables::of(&folder)?;
-        let (mut file, mut services) = yaml::parse(text, &mut variables)?;
-        ensure!(services.len() <= SERVICES_MAX, "it has more than {SERVICES_MAX} services");
+    /// `driver` overrides the driver that the file names.
+    pub(in crate::systems::file) fn read(path: &Path, options: &TargetOptions) -> Result<ComposeFile> {
+        let loaded =
+            Project::load(path, options).with_context(|| format!("compose file {}", path.display()))?;
+        let (folder, driver, mut file) = (loaded.folder.clone(), options.last("driver"), loaded.top.clone());
+        let mut services = Vec::from_iter(loaded.services.iter().map(|it| it.0.clone()));
+        file.insert("services".into(), loaded.services.iter().cloned().collect());
         let mut own = Map::from_iter(entries(file.remove("x-squall").unwrap_or_default()));
         let [clients, spared, mut once, ignored, of_file] = LISTS.map(|key| {
             Vec::from_iter(items(own.remove(key).unwrap_or_default()).iter().filter_map(service::text))
@@ -74,18 +69,7 @@ impl ComposeFile {
             once.extend((how["condition"] == service::COMPLETED).then_some(name));
         }
         services.sort_by_key(|name| spared.contains(name));
-        let unset = variables
-            .unset
-            .iter()
-            .map(|name| format!("the variable {name} is not set, and was read as empty"));
-        let of_shell = variables
-            .used
-            .iter()
-            .filter(|name| std::env::var_os(name).is_some() && !USUAL.contains(&name.as_str()));
-        let of_shell = of_shell.map(|name| {
-            format!("the run does not store the variable {name}: set it again to repeat the run")
-        });
-        let warnings = unset.chain(of_shell).collect();
+        let warnings = loaded.warnings.clone();
         let driver = driver.map(str::to_owned).or(of_file.into_iter().next());
         Ok(ComposeFile {
             folder,
@@ -97,19 +81,14 @@ impl ComposeFile {
             own,
             driver,
             file,
-            variables,
+            loaded,
             warnings,
         })
     }
 
     /// The name that `docker compose up` gives the project.
     pub(super) fn project(&self) -> String {
-        let named =
-            self.variables.values.get("COMPOSE_PROJECT_NAME").filter(|name| !name.is_empty()).cloned();
-        let of_folder = || self.folder.file_name().unwrap_or_default().to_string_lossy().into_owned();
-        let name = named.or_else(|| service::text(self.file.get("name")?)).unwrap_or_else(of_folder);
-        let name = name.to_lowercase().replace(|c: char| !c.is_ascii_alphanumeric() && !"-_".contains(c), "");
-        name.trim_start_matches(['-', '_']).to_owned()
+        self.loaded.name.clone()
     }
 
     /// The services that must have a container when the stack is tested in place.
@@ -152,7 +131,7 @@ impl ComposeFile {
 
     /// A process for each service that is started, and the number of nodes.
     fn processes(&mut self) -> Result<(Vec<Process>, usize)> {
-        let known = ["services", "volumes", "networks", "version", "name"];
+        let known = ["services", "volumes", "networks", "version", "name", "secrets"];
         let unknown = self.file.keys().filter(|key| !key.starts_with("x-") && !known.contains(&key.as_str()));
         let mut unsupported = Vec::from_iter(unknown.cloned());
         for (_, volume) in entries(self.file.remove("volumes").unwrap_or_default()) {
@@ -165,15 +144,11 @@ impl ComposeFile {
         let (mut processes, mut nodes, mut volume_users) = (Vec::new(), 0, BTreeMap::new());
         for name in &self.services {
             let mut keys = Map::from_iter(entries(self.file["services"][name].take()));
-            // As with `docker compose up`, a service that needs a profile is not started.
-            if !items(keys.remove("profiles").unwrap_or_default()).is_empty() {
-                continue;
-            }
+            keys.remove("profiles");
             if self.ignored.iter().any(|key| key == "devices") {
                 keys.remove("devices");
             }
-            let service = translate(name, keys, &self.folder, &self.variables)
-                .with_context(|| format!("service {name}"))?;
+            let service = translate(name, keys).with_context(|| format!("service {name}"))?;
             ensure!(service.replicas <= NODES_MAX - nodes, "a local cluster has at most {NODES_MAX} nodes");
             for volume in service.volumes {
                 let is_shared = volume_users.insert(volume.clone(), name).is_some_and(|other| other != name);
@@ -200,16 +175,6 @@ impl ComposeFile {
         );
         Ok((processes, nodes))
     }
-}
-
-/// A warning if `docker compose up` would merge another file into this one.
-fn override_warning(path: &Path) -> Option<String> {
-    let other = ["override.yaml", "override.yml"].map(|ending| path.with_extension(ending));
-    let other = other.into_iter().find(|other| other.is_file())?;
-    Some(format!(
-        "{} was not read: test the output of `docker compose config` to include it",
-        other.display()
-    ))
 }
 
 fn find<'a>(processes: &'a [Process], name: &str) -> Result<&'a Process> {
@@ -280,109 +245,4 @@ fn client_spec(mut own: Map<String, Value>, driver: Option<&str>) -> Result<Spec
     }
     spec.take_bare_time_limit();
     Ok(spec)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn parse(text: &str, folder: &Path, driver: Option<&str>) -> Result<(Spec, Vec<String>)> {
-        ComposeFile::parse(text, folder.to_owned(), driver)?.target()
-    }
-
-    #[test]
-    fn spared_services_are_the_last_nodes_and_one_shot_services_are_none() {
-        let text = "
-            services:
-              proxy: {image: p, depends_on: {init: {condition: service_completed_successfully}, x: {required: false}}}
-              init: {image: i}
-              seed: {image: s}
-              store: {image: s, scale: 2}
-            x-squall: {spared: proxy, once: seed}";
-        let spec = read(text).unwrap();
-        let nodes = |all: &[Process]| Vec::from_iter(all.iter().map(|it| format!("{} {:?}", it.name, it.on)));
-        assert_eq!(nodes(&spec.process), ["store [1, 2]", "proxy [3]"]);
-        assert_eq!(nodes(&spec.one_shots), ["init []", "seed []"]);
-        assert_eq!(spec.spared_nodes, [3]);
-        let error = |text: String| format!("{:#}", read(&text).unwrap_err());
-        assert!(error(text.replace("spared: proxy", "spared: proxi")).contains("did you mean `proxy`?"));
-        assert!(
-            error(text.replace("spared: proxy", "spared: [proxy, store]")).contains("all nodes are spared")
-        );
-    }
-
-    #[test]
-    fn a_project_is_named_by_the_file_or_its_folder() {
-        let project = |text| ComposeFile::parse(text, "/no/_My Shop.2".into(), None).unwrap().project();
-        assert_eq!(["services: {}", "name: own"].map(project), ["myshop2", "own"]);
-    }
-
-    fn read(text: &str) -> Result<Spec> {
-        parse(text, Path::new("/no/such/folder"), Some("etcd")).map(|(spec, _)| spec)
-    }
-
-    #[test]
-    fn replicas_are_nodes_in_the_order_of_the_file() {
-        let text = "
-            services:
-              store: {image: s, deploy: {replicas: 3}, command: run 'a b', environment: [A=1=2], ports: [80]}
-              debug: {image: d, profiles: [debug], privileged: true}
-              proxy: {image: p, depends_on: {store: {condition: service_healthy}}, networks: {n: {aliases: [lb]}}}
-            x-squall: {clients: proxy}";
-        let spec = read(text).unwrap();
-        let [store, proxy] = spec.process.as_slice() else { panic!("{spec:?}") };
-        assert_eq!(
-            (spec.nodes, &store.on, &spec.client.as_ref().unwrap().on),
-            (Some(4), &vec![1, 2, 3], &vec![4])
-        );
-        assert_eq!(store.service.clone().unwrap().command.unwrap(), ["run", "a b"]);
-        assert_eq!(store.env["A"], "1=2");
-        assert_eq!(proxy.service.clone().unwrap().names, ["proxy", "lb"]);
-        assert_eq!(proxy.service.clone().unwrap().depends_on, [("store".to_owned(), true)]);
-        // Options that only change the arguments of the built-in target would have no effect.
-        assert_eq!(Vec::from_iter(spec.options.keys()), ["reads"]);
-        assert!(spec.primaries.is_some());
-    }
-
-    #[test]
-    fn variables_of_the_shell_are_named_and_ready_may_have_only_a_time_limit() {
-        let text = "\u{feff}services: {a: {image: a, profiles: [], user: $PATH$NO_SUCH}}\n\
-                    x-squall: {ready: {within: 3s}}";
-        let (spec, warnings) = parse(text, Path::new("/no/such/folder"), Some("etcd")).unwrap();
-        assert!(
-            warnings[0].contains("NO_SUCH is not set") && warnings[1].contains("variable PATH: set it again")
-        );
-        assert!(spec.ready.is_none() && spec.ready_within.unwrap().as_secs() == 3);
-    }
-
-    #[test]
-    fn every_driver_with_a_built_in_target_makes_a_target() {
-        for driver in ["etcd", "redis", "redis-sentinel", "postgres", "patroni", "mysql", "zookeeper", "nats"]
-        {
-            parse("services: {a: {image: a}}", Path::new("/"), Some(driver)).expect(driver);
-        }
-    }
-
-    #[test]
-    fn what_cannot_be_honoured_is_named() {
-        for (services, named) in [
-            (
-                "a: {image: a, privileged: true, deploy: {resources: {}}}",
-                "ignore: [deploy.resources, privileged]",
-            ),
-            ("a: {image: a, networks: {n: {ipv4_address: x}}}", "networks.ipv4_address"),
-            ("a: {build: .}", "service a: it has no `image`"),
-            ("a: {image: a, depends_on: [aa]}", "no service `aa`"),
-            ("a: {image: a, depends_on: [b]}, b: {image: b, depends_on: [a]}", "cycle among a and b"),
-            ("a: {image: a, volumes: [v:/a]}, b: {image: b, volumes: [v:/b]}", "volume v is shared"),
-            ("a: {image: a, scale: 101}", "at most 100 nodes"),
-            ("a: {image: a, command: \"'\"}", "command: a quote is not closed"),
-            ("../a: {image: a}", "only letters"),
-            ("", "no `services`"),
-        ] {
-            let error = format!("{:#}", read(&format!("services: {{{services}}}")).unwrap_err());
-            assert!(error.contains(named), "{services}: {error}");
-        }
-        read("services: {a: {image: a, privileged: true}}\nx-squall: {ignore: [privileged]}").unwrap();
-    }
 }

@@ -2,11 +2,10 @@
 //! start order.
 
 pub(super) mod compose;
-mod limits;
+mod project;
 mod registry;
 mod service;
 pub(super) mod stack;
-mod yaml;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

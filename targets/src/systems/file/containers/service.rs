@@ -1,13 +1,11 @@
 //! Translates one service of a compose file into a process.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use serde_json::{Map, Value};
 
 use super::super::spec::{Process, Service};
-use super::yaml::Variables;
 
 /// Keys that do not change how a service behaves towards the others, or whose job squall does itself.
 const WITHOUT_EFFECT: [&str; 13] = [
@@ -38,12 +36,7 @@ pub(super) struct Translated {
     pub(super) unsupported: Vec<String>,
 }
 
-pub(super) fn translate(
-    name: &str,
-    mut keys: Map<String, Value>,
-    folder: &Path,
-    variables: &Variables,
-) -> Result<Translated> {
+pub(super) fn translate(name: &str, mut keys: Map<String, Value>) -> Result<Translated> {
     let is_name = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
     ensure!(
         name.starts_with(|c: char| c.is_ascii_alphanumeric()) && name.chars().all(is_name),
@@ -58,14 +51,8 @@ pub(super) fn translate(
     ensure!(!image.is_empty(), "its `image` is empty: is a variable not set?");
 
     let mut env = BTreeMap::new();
-    for file in items(take("env_file")) {
-        let path = folder.join(text(file.get("path").unwrap_or(&file)).context("env_file names no file")?);
-        if path.exists() || file["required"] != false {
-            env.extend(variables.read_file(&path)?);
-        }
-    }
     for (name, value) in entries(take("environment")) {
-        env.extend(text(&value).or_else(|| variables.values.get(&name).cloned()).map(|value| (name, value)));
+        env.extend(text(&value).map(|value| (name, value)));
     }
 
     let hostname = text(&take("hostname"));
@@ -118,7 +105,7 @@ pub(super) fn translate(
     let mut devices = Vec::new();
     for device in items(take("devices")) {
         // A device keeps its path, and its permissions on the machine.
-        match Vec::from_iter(device.as_str().unwrap_or_default().split(':')).as_slice() {
+        match Vec::from_iter(device["source"].as_str().unwrap_or_default().split(':')).as_slice() {
             [source, rest @ ..] if source.starts_with('/') && rest.first().is_none_or(|it| it == source) => {
                 devices.push((*source).to_owned());
             }
@@ -187,7 +174,6 @@ pub(super) fn entries(value: Value) -> Vec<(String, Value)> {
 fn words(value: Value) -> Result<Option<Vec<String>>> {
     match value {
         Value::Null => Ok(None),
-        Value::String(line) => shlex::split(&line).context("a quote is not closed").map(Some),
         list => items(list)
             .iter()
             .map(text)

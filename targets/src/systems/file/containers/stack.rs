@@ -36,8 +36,9 @@ impl Stack {
     /// # Errors
     /// If no such containers are running, or the target does not specify its client port.
     pub fn find(project: Option<&str>, target: &str, options: &TargetOptions) -> Result<Stack> {
-        let file =
-            is_compose(Path::new(target)).then(|| ComposeFile::read(Path::new(target), None)).transpose()?;
+        let file = is_compose(Path::new(target))
+            .then(|| ComposeFile::read(Path::new(target), options))
+            .transpose()?;
         let hint = if project.is_some() { " (if this is a host, the port is missing)" } else { "" };
         let project =
             project.map(str::to_owned).or(file.as_ref().map(ComposeFile::project)).unwrap_or_default();
