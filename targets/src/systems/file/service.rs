@@ -51,12 +51,18 @@ pub(super) enum Source {
     /// A volume without a name.
     Anonymous,
     /// A named volume, or a folder in one. With `is_filled`, it begins with the image's content.
-    Named { path: PathBuf, is_filled: bool },
+    Named {
+        path: PathBuf,
+        is_filled: bool,
+    },
     /// A file or folder of this machine.
     Bind(PathBuf),
     Tmpfs,
     /// A secret or a config that the compose file gives as text.
-    Text { text: String, mode: u32 },
+    Text {
+        text: String,
+        mode: u32,
+    },
 }
 
 /// How a service is connected and named.

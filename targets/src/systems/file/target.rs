@@ -114,7 +114,9 @@ impl Target for FileTarget {
 
     async fn set_up(&self, cluster: &Cluster) -> Result<()> {
         for step in &self.spec.setup {
-            let first = (0..cluster.nodes.len()).find(|&at| self.serves_clients(at)).context("no node serves clients")?;
+            let first = (0..cluster.nodes.len())
+                .find(|&at| self.serves_clients(at))
+                .context("no node serves clients")?;
             self.run_setup_step(step, &cluster.nodes[first].node).await?;
         }
         Ok(())
@@ -146,7 +148,8 @@ impl Target for FileTarget {
         }
         let is_stack = self.spec.process.is_empty() && self.spec.running.is_none();
         let has_image = is_stack || self.spec.process.iter().any(|process| process.image.is_some());
-        let asks_driver = has_image && self.spec.ready.is_none() && self.driver().is_some() && self.has_clients();
+        let asks_driver =
+            has_image && self.spec.ready.is_none() && self.driver().is_some() && self.has_clients();
         // HTTP probes support neither passwords nor certificates.
         if (self.endpoints.are_given() && self.login.is_given()) || self.asks_sentinel() || asks_driver {
             let mut client = self.client(self.op_sets[0])?.open(&node.node).await?;

@@ -147,7 +147,9 @@ impl Containers {
 
     /// The entries of `depends_on` that name this service.
     fn dependencies_on(&self, service: &str) -> impl Iterator<Item = &Dependency> {
-        self.replicas().flat_map(|replica| &replica.service().depends_on).filter(move |it| it.service == service)
+        self.replicas()
+            .flat_map(|replica| &replica.service().depends_on)
+            .filter(move |it| it.service == service)
     }
 
     fn note(&self, warning: String) {
@@ -157,7 +159,9 @@ impl Containers {
     pub(super) fn warnings(&self) -> Vec<String> {
         let Some(stack) = &self.stack else { return Vec::new() };
         let is_ignored = |key: &str| {
-            let is_part = |listed: &String| key.starts_with(&format!("{listed}.")) || key.split([' ', ':']).any(|it| it == listed);
+            let is_part = |listed: &String| {
+                key.starts_with(&format!("{listed}.")) || key.split([' ', ':']).any(|it| it == listed)
+            };
             stack.ignored.iter().any(is_part)
         };
         let named = |(key, services): (&String, &BTreeSet<String>)| match services.is_empty() {
@@ -169,21 +173,37 @@ impl Containers {
             format!("squall does not apply {}; x-squall.ignore lists what does not matter", text::list(unmet))
         });
         let late = Vec::from_iter(self.handles.locked().iter().flat_map(NodeHandle::late_jobs));
-        let late = late.iter().map(|name| format!("{name} exited with 0 during the run, and counts as a finished job."));
-        stack.project.warnings.iter().cloned().chain(unmet).chain(self.notes.locked().clone()).chain(late).collect()
+        let late = late
+            .iter()
+            .map(|name| format!("{name} exited with 0 during the run, and counts as a finished job."));
+        stack
+            .project
+            .warnings
+            .iter()
+            .cloned()
+            .chain(unmet)
+            .chain(self.notes.locked().clone())
+            .chain(late)
+            .collect()
     }
 
     /// A sentence about the processes whose data disk faults may miss.
     pub(super) fn disk_warning(&self) -> Option<String> {
         let all = Vec::from_iter(self.unprotected.locked().iter().map(|(name, why)| format!("{name} {why}")));
         let their = if all.len() == 1 { "its" } else { "their" };
-        (!all.is_empty()).then(|| format!("{}, so power failures and disk faults may miss {their} data", text::list(all)))
+        (!all.is_empty())
+            .then(|| format!("{}, so power failures and disk faults may miss {their} data", text::list(all)))
     }
 }
 
 impl FileTarget {
     /// Starts a process in its image on a node, with `more` arguments, and then runs its hooks.
-    pub(super) async fn start_container(&self, process: &Process, more: &[String], node: &NodeHandle) -> Result<()> {
+    pub(super) async fn start_container(
+        &self,
+        process: &Process,
+        more: &[String],
+        node: &NodeHandle,
+    ) -> Result<()> {
         let (mut container, argv) = self.container(process, node)?;
         if let Some(stack) = &self.containers.stack {
             let has_resolver = !self.serves_names(node)?;
@@ -199,18 +219,26 @@ impl FileTarget {
         for key in prepared.unmet {
             self.containers.unmet.locked().entry(key).or_default().insert(process.name.clone());
         }
-        let has_data = lasting.iter().any(|it| it.storage == Storage::Data) || argv.iter().any(|it| it.contains("{data}"));
+        let has_data = lasting.iter().any(|it| it.storage == Storage::Data)
+            || argv.iter().any(|it| it.contains("{data}"));
         let shared = lasting.iter().find(|it| it.storage == Storage::Shared);
         let why = prepared.stray.map(|file| format!("wrote {} outside of its volumes", file.display()));
         let why = why.or(shared.map(|it| format!("shares {}", it.target.display())));
         let why = why.or((!has_data).then(|| "has no volume".to_owned()));
         let is_job = process.service.as_ref().is_some_and(|service| service.must_finish);
         let is_exposed = !is_job && !process.on.iter().any(|id| self.spec.spared_nodes.contains(id));
-        self.containers.unprotected.locked().extend(why.filter(|_| is_exposed).map(|why| (process.name.clone(), why)));
+        self.containers
+            .unprotected
+            .locked()
+            .extend(why.filter(|_| is_exposed).map(|why| (process.name.clone(), why)));
 
         let spawned = node.spawn(Spawn::new(&process.name, argv.iter().chain(more))).await;
-        spawned.with_context(|| format!("{} in the image {}", process.name, process.image.as_deref().unwrap_or_default()))?;
-        for Hook { argv, env, workdir } in process.service.iter().flat_map(|service| &service.post_start).cloned() {
+        spawned.with_context(|| {
+            format!("{} in the image {}", process.name, process.image.as_deref().unwrap_or_default())
+        })?;
+        for Hook { argv, env, workdir } in
+            process.service.iter().flat_map(|service| &service.post_start).cloned()
+        {
             let hook = Spawn { name: process.name.clone(), argv, env };
             if let Some(failure) = node.check(hook, workdir, CHECK_MAX).await.context("post_start")? {
                 bail!("post_start of {} {failure}", process.name);
@@ -224,7 +252,9 @@ impl FileTarget {
         for replica in self.containers.replicas().filter(|it| it.node.name == node.name()) {
             let image = self.image_of(&replica.process, &self.common_places())?;
             let exposed = image.config.exposed_ports.iter().flat_map(BTreeMap::keys);
-            let mut ports = exposed.filter_map(|it| service::port_number(it)).chain(replica.service().network.ports.clone());
+            let mut ports = exposed
+                .filter_map(|it| service::port_number(it))
+                .chain(replica.service().network.ports.clone());
             if ports.any(|port| port == resolver::PORT) {
                 return Ok(true);
             }
@@ -286,7 +316,8 @@ impl FileTarget {
         let config = &image.config;
 
         let entrypoint = service.entrypoint.clone().or_else(|| words(&process.argv));
-        let argv = argv(entrypoint, service.command.clone().or_else(|| words(&process.command)), Some(&image));
+        let argv =
+            argv(entrypoint, service.command.clone().or_else(|| words(&process.command)), Some(&image));
         let program = argv.first().with_context(|| format!("{}: the image has no command", process.name))?;
 
         let mut env = BTreeMap::from([("PATH".to_owned(), PATH.to_owned())]);
@@ -301,16 +332,20 @@ impl FileTarget {
         }
         let hostname = self.containers.stack.as_ref().and_then(|stack| stack.networks.hostname(node.name()));
         env.entry("HOME".to_owned()).or_insert(account.home);
-        env.entry("HOSTNAME".to_owned()).or_insert(hostname.clone().unwrap_or(format!("n{}", self.id(&node.node))));
+        env.entry("HOSTNAME".to_owned())
+            .or_insert(hostname.clone().unwrap_or(format!("n{}", self.id(&node.node))));
 
         let mut settings = service.settings.clone();
-        settings.groups = service.groups.iter().map(|it| image.group(it)).collect::<Result<_>>().context("group_add")?;
+        settings.groups =
+            service.groups.iter().map(|it| image.group(it)).collect::<Result<_>>().context("group_add")?;
         let mut volumes = self.containers.volumes_of(&process.name, node.name());
         if process.service.is_some() {
-            settings.stop_signal = settings.stop_signal.or_else(|| service::signal_number(config.stop_signal.as_ref()?));
+            settings.stop_signal =
+                settings.stop_signal.or_else(|| service::signal_number(config.stop_signal.as_ref()?));
         } else {
             let of_image = config.volumes.iter().flat_map(BTreeMap::keys).cloned();
-            volumes = volumes::parse(of_image.chain(process.volumes.iter().map(|it| fill(it))), &self.folder)?;
+            volumes =
+                volumes::parse(of_image.chain(process.volumes.iter().map(|it| fill(it))), &self.folder)?;
         }
         let workdir = service.working_dir.as_ref().or(config.working_dir.as_ref());
         let container = Container {

@@ -65,26 +65,37 @@ impl Subnet {
     }
 
     fn free(&self, taken: &BTreeSet<Ipv4Addr>) -> Option<Ipv4Addr> {
-        let all = (self.range.ip.to_bits()..=u32::MAX).map(Ipv4Addr::from).take_while(|&ip| self.range.covers(ip));
-        all.filter(|ip| ![self.base.ip, self.gateway].contains(ip)).find(|ip| !taken.contains(ip) && !OWN.covers(*ip))
+        let all =
+            (self.range.ip.to_bits()..=u32::MAX).map(Ipv4Addr::from).take_while(|&ip| self.range.covers(ip));
+        all.filter(|ip| ![self.base.ip, self.gateway].contains(ip))
+            .find(|ip| !taken.contains(ip) && !OWN.covers(*ip))
     }
 }
 
 impl Networks {
     /// Connects the nodes, each of which has a service and the index of its replica. `declared` is the top-level table
     /// `networks`.
-    pub(super) fn new(project: &str, declared: &Value, nodes: Vec<(NodeLayout, &Service, usize)>) -> Result<Networks> {
+    pub(super) fn new(
+        project: &str,
+        declared: &Value,
+        nodes: Vec<(NodeLayout, &Service, usize)>,
+    ) -> Result<Networks> {
         let all = Vec::from_iter(nodes.iter().flat_map(|(_, service, _)| &service.network.attachments));
         let mut taken = BTreeSet::new();
         for address in all.iter().filter_map(|it| it.address) {
-            ensure!(!OWN.covers(address), "ipv4_address {address} is in 10.92.0.0/24, which squall uses itself");
+            ensure!(
+                !OWN.covers(address),
+                "ipv4_address {address} is in 10.92.0.0/24, which squall uses itself"
+            );
             ensure!(taken.insert(address), "ipv4_address {address} is given to several containers");
         }
         let mut members = Vec::new();
         for (mut layout, service, index) in nodes.iter().cloned() {
             let own = &service.network;
-            let container_name =
-                own.container_name.clone().unwrap_or_else(|| format!("{project}-{}-{}", service.name, index + 1));
+            let container_name = own
+                .container_name
+                .clone()
+                .unwrap_or_else(|| format!("{project}-{}-{}", service.name, index + 1));
             let mut places = Vec::new();
             for attachment in &own.attachments {
                 let key = &attachment.network;
@@ -92,19 +103,22 @@ impl Networks {
                 let mut address = ip(layout.number);
                 if let Some(subnet) = Subnet::of(&declared[key], fixed) {
                     let chosen = attachment.address.or_else(|| subnet.free(&taken));
-                    address = chosen.with_context(|| format!("the subnet of networks.{key} has too few addresses"))?;
+                    address = chosen
+                        .with_context(|| format!("the subnet of networks.{key} has too few addresses"))?;
                     ensure!(subnet.base.covers(address), "ipv4_address {address} is outside networks.{key}");
                     taken.insert(address);
                     layout.addresses.push(Address { ip: address, ..subnet.base });
                 }
                 let mut names = vec![service.name.clone(), container_name.clone(), layout.name.clone()];
                 names.extend(attachment.aliases.iter().cloned().chain(host_names(service)));
-                places.push(Place { network: full_name(project, key, &declared[key]), address, names });
+                let network = text(&declared[key]["name"]).unwrap_or(key.clone());
+                places.push(Place { network, address, names });
             }
             members.push(Member { layout, service: service.clone(), container_name, places });
         }
         let separated = Vec::from_iter(members.iter().map(|member| {
-            let others = members.iter().filter(|it| it.layout.number != member.layout.number && !member.reaches(it));
+            let others =
+                members.iter().filter(|it| it.layout.number != member.layout.number && !member.reaches(it));
             others.map(|other| other.layout.number).collect()
         }));
         members.iter_mut().zip(separated).for_each(|(member, others)| member.layout.separated_from = others);
@@ -128,10 +142,14 @@ impl Networks {
         for network in networks.filter(|network| seen.insert(*network)) {
             let mut here: BTreeMap<String, Vec<Ipv4Addr>> = BTreeMap::new();
             for member in &self.0 {
-                let Some(place) = member.places.iter().find(|place| place.network == *network) else { continue };
+                let Some(place) = member.places.iter().find(|place| place.network == *network) else {
+                    continue;
+                };
                 let links = viewer.iter().flat_map(|it| &it.service.network.links);
-                let linked = links.filter(|(service, _)| *service == member.service.name).map(|(_, alias)| alias);
-                let all = place.names.iter().chain(linked).flat_map(|it| [it.clone(), format!("{it}.{network}")]);
+                let linked =
+                    links.filter(|(service, _)| *service == member.service.name).map(|(_, alias)| alias);
+                let all =
+                    place.names.iter().chain(linked).flat_map(|it| [it.clone(), format!("{it}.{network}")]);
                 for name in BTreeSet::from_iter(all.map(|name| name.to_lowercase())) {
                     here.entry(name).or_default().push(place.address);
                 }
@@ -155,7 +173,9 @@ impl Networks {
 
     /// The files under `/etc` that name a node and its resolver. Without a resolver, the hosts file has all names.
     pub(super) fn files(&self, node: &str, has_resolver: bool) -> BTreeMap<PathBuf, String> {
-        let Some((member, hostname)) = self.member(node).zip(self.hostname(node)) else { return BTreeMap::new() };
+        let Some((member, hostname)) = self.member(node).zip(self.hostname(node)) else {
+            return BTreeMap::new();
+        };
         let own = &member.service.network;
         let mut hosts = "127.0.0.1\tlocalhost\n::1\tlocalhost ip6-localhost ip6-loopback\n".to_owned();
         for (name, address) in &own.extra_hosts {
@@ -171,7 +191,8 @@ impl Networks {
             hosts += &self.names(node).hosts();
         }
         let resolver = resolver::configuration() + &own.resolver_lines;
-        let files = [("/etc/hosts", hosts), ("/etc/hostname", hostname + "\n"), ("/etc/resolv.conf", resolver)];
+        let files =
+            [("/etc/hosts", hosts), ("/etc/hostname", hostname + "\n"), ("/etc/resolv.conf", resolver)];
         files.map(|(path, text)| (path.into(), text)).into()
     }
 }
@@ -185,11 +206,8 @@ impl Member {
 /// The host name that a service has chosen, with and without its domain.
 fn host_names(service: &Service) -> impl Iterator<Item = String> {
     let (hostname, domain) = (&service.network.hostname, &service.network.domain);
-    hostname.clone().into_iter().chain(hostname.iter().zip(domain).map(|(host, domain)| format!("{host}.{domain}")))
-}
-
-/// The name that the engine would give a network.
-fn full_name(project: &str, key: &str, declared: &Value) -> String {
-    let usual = || if declared["external"] == true { key.to_owned() } else { format!("{project}_{key}") };
-    text(&declared["name"]).or(text(&declared["external"]["name"])).unwrap_or_else(usual)
+    hostname
+        .clone()
+        .into_iter()
+        .chain(hostname.iter().zip(domain).map(|(host, domain)| format!("{host}.{domain}")))
 }

@@ -56,7 +56,12 @@ const KINDS: &[Kind] = &[
             ["POSTGRESQL_USERNAME", "POSTGRESQL_PASSWORD", "POSTGRESQL_DATABASE"],
         ],
     ),
-    kind("rabbitmq", &["rabbitmq-server"], &["rabbitmq"], &[["RABBITMQ_DEFAULT_USER", "RABBITMQ_DEFAULT_PASS", ""]]),
+    kind(
+        "rabbitmq",
+        &["rabbitmq-server"],
+        &["rabbitmq"],
+        &[["RABBITMQ_DEFAULT_USER", "RABBITMQ_DEFAULT_PASS", ""]],
+    ),
     kind("redis", &["redis-server", "valkey-server"], &["redis", "valkey"], &[["", "--requirepass", ""]]),
     kind("redis-sentinel", &["redis-sentinel", "valkey-sentinel"], &["redis-sentinel"], &[]),
     kind("zookeeper", &["zkServer.sh"], &["zookeeper", "cp-zookeeper"], &[]),
@@ -120,8 +125,10 @@ mod tests {
     fn a_server_is_known_by_its_program_or_its_image_and_a_tool_in_that_image_is_none() {
         let driver = |image: &str, command: &str| {
             let argv = Vec::from_iter(command.split_terminator(' ').map(str::to_owned));
-            let service = Service { command: Some(argv.clone()).filter(|it| !it.is_empty()), ..Service::default() };
-            let process = Process { image: Some(image.to_owned()), service: Some(service), ..Process::default() };
+            let service =
+                Service { command: Some(argv.clone()).filter(|it| !it.is_empty()), ..Service::default() };
+            let process =
+                Process { image: Some(image.to_owned()), service: Some(service), ..Process::default() };
             recognize(&process, &argv).map(|kind| kind.driver)
         };
         assert_eq!(driver("postgres:17-alpine", ""), Some("postgres"));

@@ -44,7 +44,8 @@ const WITHOUT_EFFECT: [&str; 24] = [
 ];
 
 /// The folders through which a container would see or control this machine and its engine.
-const OF_MACHINE: [&str; 7] = ["/proc", "/sys", "/dev", "/run", "/var/run", "/var/lib/docker", "/lib/modules"];
+const OF_MACHINE: [&str; 7] =
+    ["/proc", "/sys", "/dev", "/run", "/var/run", "/var/lib/docker", "/lib/modules"];
 
 /// The keys of a service that have not been translated yet.
 struct Keys<'a> {
@@ -56,7 +57,11 @@ struct Keys<'a> {
 }
 
 /// The process of a service, and the keys that squall does not apply to it.
-pub(super) fn translate(name: &str, keys: Map<String, Value>, top: &Map<String, Value>) -> Result<(Process, Vec<String>)> {
+pub(super) fn translate(
+    name: &str,
+    keys: Map<String, Value>,
+    top: &Map<String, Value>,
+) -> Result<(Process, Vec<String>)> {
     ensure!(
         is_node_name(name.trim_start_matches('_')),
         "a service's name has only letters, digits and . _ -"
@@ -79,7 +84,8 @@ pub(super) fn translate(name: &str, keys: Map<String, Value>, top: &Map<String, 
         name: name.to_owned(),
         replicas: replicas.map_or(Ok(1), |it| it.parse()).context("replicas is not a number")?,
         // Docker reads `[""]` as no entry point.
-        entrypoint: words(keys.take("entrypoint")).map(|words| if words == [""] { Vec::new() } else { words }),
+        entrypoint: words(keys.take("entrypoint"))
+            .map(|words| if words == [""] { Vec::new() } else { words }),
         command: words(keys.take("command")),
         working_dir: keys.text("working_dir"),
         post_start: keys.hooks(),
@@ -106,7 +112,9 @@ pub(super) fn translate(name: &str, keys: Map<String, Value>, top: &Map<String, 
         ..Process::default()
     };
     let Keys { left, mut unmet, .. } = keys;
-    unmet.extend(left.into_iter().filter(|(_, value)| *value != false && !value.is_null()).map(|(key, _)| key));
+    unmet.extend(
+        left.into_iter().filter(|(_, value)| *value != false && !value.is_null()).map(|(key, _)| key),
+    );
     unmet.retain(|key| !key.starts_with("x-") && !WITHOUT_EFFECT.contains(&key.as_str()));
     Ok((process, unmet))
 }
@@ -147,7 +155,8 @@ impl Keys<'_> {
         let limits = |(name, value): (String, Value)| {
             let limit = |kind| {
                 // -1 means no limit, as does the largest number.
-                let number: Option<i64> = text(value.get(kind).unwrap_or(&value)).and_then(|it| it.parse().ok());
+                let number: Option<i64> =
+                    text(value.get(kind).unwrap_or(&value)).and_then(|it| it.parse().ok());
                 number.map(|number| number as u64).with_context(|| format!("ulimits.{name} is not a number"))
             };
             anyhow::Ok((name.clone(), [limit("soft")?, limit("hard")?]))
@@ -185,7 +194,8 @@ impl Keys<'_> {
         let (foreign, services): (Vec<_>, Vec<_>) =
             self.texts("volumes_from").into_iter().partition(|it| it.starts_with("container:"));
         self.unmet.extend(foreign.iter().map(|_| "volumes_from".to_owned()));
-        let service = |it: &String| (it.split(':').next().unwrap_or_default().to_owned(), it.ends_with(":ro"));
+        let service =
+            |it: &String| (it.split(':').next().unwrap_or_default().to_owned(), it.ends_with(":ro"));
         services.iter().map(service).collect()
     }
 
@@ -203,7 +213,8 @@ impl Keys<'_> {
         }
         for (table, folder) in [("secrets", "/run/secrets"), ("configs", "/")] {
             for used in items(self.take(table)) {
-                let name = text(&used["source"]).with_context(|| format!("one of its {table} has no source"))?;
+                let name =
+                    text(&used["source"]).with_context(|| format!("one of its {table} has no source"))?;
                 let (declared, target) = (self.declared(table, &name), text(&used["target"]));
                 let octal = || u32::from_str_radix(used["mode"].as_str()?.trim_start_matches("0o"), 8).ok();
                 let mode = used["mode"].as_u64().map(|mode| mode as u32).or_else(octal).unwrap_or(0o444);
@@ -219,7 +230,10 @@ impl Keys<'_> {
         }
         let outside = mounts.iter().find(|it| !it.target.has_root() || it.target.file_name().is_none());
         if let Some(mount) = outside {
-            bail!("volumes: the place in the image must be a path such as /data, not {}", mount.target.display());
+            bail!(
+                "volumes: the place in the image must be a path such as /data, not {}",
+                mount.target.display()
+            );
         }
         Ok(mounts)
     }
@@ -229,7 +243,8 @@ impl Keys<'_> {
         let name = text(&volume["source"]).unwrap_or_default();
         let declared = self.declared("volumes", &name);
         let options = &declared["driver_opts"];
-        let device = text(&options["device"]).filter(|_| text(&options["o"]).is_some_and(|it| it.contains("bind")));
+        let device =
+            text(&options["device"]).filter(|_| text(&options["o"]).is_some_and(|it| it.contains("bind")));
         let subpath = text(&volume["volume"]["subpath"]).unwrap_or_default();
         let path = match (volume["type"].as_str().unwrap_or("volume"), device) {
             ("tmpfs", _) => return Some(Source::Tmpfs),
@@ -274,13 +289,17 @@ impl Keys<'_> {
             let address = how.remove("ipv4_address").as_ref().and_then(text).map(|it| it.parse()).transpose();
             let aliases = texts(how.remove("aliases").unwrap_or_default());
             attachments.push(Attachment { network, aliases, address: address.context("ipv4_address")? });
-            self.unmet.extend(how.keys().filter(|key| !key.ends_with("priority")).map(|key| format!("networks.{key}")));
+            self.unmet.extend(
+                how.keys().filter(|key| !key.ends_with("priority")).map(|key| format!("networks.{key}")),
+            );
         }
         let pair = |text: &String, separator| {
             let (first, second) = text.split_once(separator).unwrap_or((text, text));
             (first.to_owned(), second.to_owned())
         };
-        let line = |key: &str, words: Vec<String>| (!words.is_empty()).then(|| format!("{key} {}\n", words.join(" ")));
+        let line = |key: &str, words: Vec<String>| {
+            (!words.is_empty()).then(|| format!("{key} {}\n", words.join(" ")))
+        };
         let lines = [line("search", self.texts("dns_search")), line("options", self.texts("dns_opt"))];
         let ports = [items(self.take("ports")), items(self.take("expose"))].concat();
         let ports = ports.iter().filter_map(|port| port_number(&text(port.get("target").unwrap_or(port))?));

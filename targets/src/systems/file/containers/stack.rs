@@ -36,11 +36,14 @@ impl Stack {
     /// # Errors
     /// If no such containers are running, or the target does not specify its client port.
     pub fn find(project: Option<&str>, target: &str, options: &TargetOptions) -> Result<Stack> {
-        let file =
-            is_compose(Path::new(target)).then(|| ComposeFile::read(Path::new(target), options)).transpose()?;
+        let file = is_compose(Path::new(target))
+            .then(|| ComposeFile::read(Path::new(target), options))
+            .transpose()?;
         let hint = if project.is_some() { " (if this is a host, the port is missing)" } else { "" };
-        let project =
-            project.map(str::to_owned).or(file.as_ref().map(|file| file.project.name.clone())).unwrap_or_default();
+        let project = project
+            .map(str::to_owned)
+            .or(file.as_ref().map(|file| file.project.name.clone()))
+            .unwrap_or_default();
         let mut replicas = Engine::project(&project)
             .with_context(|| format!("no container of the compose project {project} is running{hint}"))?;
         let port = client_port(target, options)?;

@@ -150,7 +150,11 @@ fn ending(exit: &Crash) -> String {
 
 impl FileTarget {
     /// Starts all replicas, and returns when the stack is up.
-    pub(in crate::systems::file) async fn bring_stack_up(&self, stack: &Composition, cluster: &Cluster) -> Result<()> {
+    pub(in crate::systems::file) async fn bring_stack_up(
+        &self,
+        stack: &Composition,
+        cluster: &Cluster,
+    ) -> Result<()> {
         let (mut units, mut users) = (Vec::new(), Vec::new());
         for replica in &stack.replicas {
             let image = self.image_of(&replica.process, &self.common_places())?;
@@ -214,16 +218,21 @@ impl FileTarget {
             node.crashes(&self.spec.crashes, true, Duration::default).await?;
             if !is_restarted {
                 let mut on_it = self.containers.dependencies_on(&service.name).peekable();
-                let is_optional = unit.node.is_none() && on_it.peek().is_some() && on_it.all(|it| !it.is_required);
+                let is_optional =
+                    unit.node.is_none() && on_it.peek().is_some() && on_it.all(|it| !it.is_required);
                 break match (is_success, is_optional) {
                     (true, _) => Stage::Finished,
                     (false, true) => Stage::Failed,
                     (false, false) => bail!(unit.failure(&ending(&exit))),
                 };
             }
-            let why = format!("it {}, and was restarted {}", ending(&exit), text::count(restarts + 1, "time"));
-            *unit.state.locked() = State { stage: Stage::Restarting, restarts: restarts + 1, listens: Vec::new(), why };
-            if service.network.host.is_none() && all.iter().filter(|other| other.id() == unit.id()).count() == 1 {
+            let why =
+                format!("it {}, and was restarted {}", ending(&exit), text::count(restarts + 1, "time"));
+            *unit.state.locked() =
+                State { stage: Stage::Restarting, restarts: restarts + 1, listens: Vec::new(), why };
+            if service.network.host.is_none()
+                && all.iter().filter(|other| other.id() == unit.id()).count() == 1
+            {
                 // A container ends with its first process.
                 node.kill_processes().await?;
             }
@@ -256,7 +265,8 @@ impl FileTarget {
             if let Some(exit) = node.exit_of(&process.name).await? {
                 return Ok(exit);
             }
-            let listens = serde_json::from_value(node.observe("signal").await?["at"].take()).unwrap_or_default();
+            let listens =
+                serde_json::from_value(node.observe("signal").await?["at"].take()).unwrap_or_default();
             unit.state.locked().listens = listens;
             let state = unit.state();
             let is_due = checked.is_none_or(|at| at.elapsed() >= TRY_EVERY);
@@ -265,7 +275,8 @@ impl FileTarget {
             }
             // The images of databases first run a server that only they can reach, to create the data. It may pass the
             // check, which Compose would not have run yet.
-            let is_early = began.elapsed() < service.health.interval.unwrap_or(HEALTH_INTERVAL).min(LISTENS_WITHIN);
+            let is_early =
+                began.elapsed() < service.health.interval.unwrap_or(HEALTH_INTERVAL).min(LISTENS_WITHIN);
             if unit.replica.driver.is_some() && !state.serves(None) && is_early {
                 unit.state.locked().why = STARTING.to_owned();
                 continue;
@@ -300,7 +311,10 @@ impl FileTarget {
             *self.containers.pending.locked() = reasons.collect();
             if !pending.is_empty() {
                 up_since = None;
-            } else if !has_policy || is_late || up_since.get_or_insert_with(Instant::now).elapsed() >= STAYS_UP {
+            } else if !has_policy
+                || is_late
+                || up_since.get_or_insert_with(Instant::now).elapsed() >= STAYS_UP
+            {
                 return Ok(serving);
             }
         }
@@ -317,7 +331,10 @@ impl FileTarget {
         if !runs || unit.state().restarts > 0 || why == STARTING {
             return runs && unit.state().restarts == 0;
         }
-        let is_awaited = self.containers.dependencies_on(&unit.replica.service().name).any(|it| it.condition == Condition::Healthy);
+        let is_awaited = self
+            .containers
+            .dependencies_on(&unit.replica.service().name)
+            .any(|it| it.condition == Condition::Healthy);
         if !gets_clients && !is_awaited {
             self.containers.note(format!("{} did not become healthy: {why}.", unit.name()));
         }
@@ -367,7 +384,8 @@ impl FileTarget {
 /// Waits until `other` meets the condition under which `unit` depends on it.
 async fn await_dependency(unit: &Unit<'_>, dependency: &Dependency, other: &Unit<'_>) -> Result<()> {
     let never = |why: &str| {
-        let what = format!("{} waits until {} is healthy, but {} {why}", unit.name(), other.name(), other.name());
+        let what =
+            format!("{} waits until {} is healthy, but {} {why}", unit.name(), other.name(), other.name());
         if dependency.is_required { Err(StartTimeout(what).into()) } else { Ok(()) }
     };
     loop {
@@ -375,7 +393,9 @@ async fn await_dependency(unit: &Unit<'_>, dependency: &Dependency, other: &Unit
             (Condition::Healthy, _) if !other.has_check => return never("has no health check"),
             (Condition::Healthy, Stage::Finished | Stage::Failed) => return never("has exited"),
             (_, Stage::Waiting) => {}
-            (Condition::Started, _) | (Condition::Healthy, Stage::Healthy(_)) | (_, Stage::Finished | Stage::Failed) => {
+            (Condition::Started, _)
+            | (Condition::Healthy, Stage::Healthy(_))
+            | (_, Stage::Finished | Stage::Failed) => {
                 return Ok(());
             }
             _ => {}

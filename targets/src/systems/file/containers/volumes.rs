@@ -31,10 +31,15 @@ pub(super) fn parse(texts: impl Iterator<Item = String>, folder: &Path) -> Resul
         };
         let source = source.map(|source| visible(&source)).transpose()?;
         let storage = if mode.split(',').any(|flag| flag == "ro") { Storage::Private } else { Storage::Data };
-        if let Some(missing) = source.as_ref().filter(|source| storage == Storage::Private && !source.exists()) {
+        if let Some(missing) =
+            source.as_ref().filter(|source| storage == Storage::Private && !source.exists())
+        {
             bail!("volume {text}: {} does not exist", missing.display());
         }
-        volumes.insert(PathBuf::from(target), Volume { target: target.into(), source, storage, is_read_only: false });
+        volumes.insert(
+            PathBuf::from(target),
+            Volume { target: target.into(), source, storage, is_read_only: false },
+        );
     }
     Ok(volumes.into_values().collect())
 }
@@ -79,7 +84,8 @@ fn uses_of(users: &[User<'_>], user: usize) -> Vec<Use> {
         Use { user, mount, key }
     };
     let of_image = image.config.volumes.iter().flat_map(BTreeMap::keys);
-    let of_image = of_image.map(|it| Mount { target: it.into(), source: Source::Anonymous, is_read_only: false });
+    let of_image =
+        of_image.map(|it| Mount { target: it.into(), source: Source::Anonymous, is_read_only: false });
     let mut all = Vec::from_iter(of_image.map(with_key));
     // `depends_on` lists these services, and has no cycle.
     for (name, is_read_only) in &service.volumes_from {
@@ -123,7 +129,12 @@ pub(super) fn create(users: &[User<'_>]) -> Result<Vec<Vec<Volume>>> {
                 _ => Storage::Shared,
             };
             let (target, is_read_only) = (mount.target.clone(), mount.is_read_only);
-            volumes[*user].push(Volume { target, source: is_staged.then_some(source), storage, is_read_only });
+            volumes[*user].push(Volume {
+                target,
+                source: is_staged.then_some(source),
+                storage,
+                is_read_only,
+            });
         }
     }
     Ok(volumes)

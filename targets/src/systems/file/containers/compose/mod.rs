@@ -54,8 +54,8 @@ impl ComposeFile {
     }
 
     pub(in crate::systems::file) fn read(path: &Path, options: &TargetOptions) -> Result<ComposeFile> {
-        let project = Project::load(path, options)?;
-        ComposeFile::of(project, options).with_context(|| format!("compose file {}", path.display()))
+        let file = Project::load(path, options).and_then(|project| ComposeFile::of(project, options));
+        file.with_context(|| format!("compose file {}", path.display()))
     }
 
     fn of(project: Project, options: &TargetOptions) -> Result<ComposeFile> {
@@ -64,14 +64,18 @@ impl ComposeFile {
             LISTS.map(|key| texts(own.remove(key).unwrap_or_default()));
         for (_, keys) in &project.services {
             let all = entries(keys.get("depends_on").cloned().unwrap_or_default()).into_iter();
-            once.extend(all.filter(|(_, how)| how["condition"] == "service_completed_successfully").map(|it| it.0));
+            once.extend(
+                all.filter(|(_, how)| how["condition"] == "service_completed_successfully").map(|it| it.0),
+            );
         }
         let driver = options.last("driver").map(str::to_owned).or(of_file.into_iter().next());
         let port = options.last("port").map(str::parse).transpose().context("option port is not a port")?;
         let file = ComposeFile { project, clients, spared, once, ignored, own, driver, port };
         let services = file.services();
         let listed = texts(file.project.top.get("x-squall").map_or(Value::Null, |own| own["once"].clone()));
-        if let Some(name) = [&file.clients, &file.spared, &listed].into_iter().flatten().find(|it| !services.contains(it)) {
+        if let Some(name) =
+            [&file.clients, &file.spared, &listed].into_iter().flatten().find(|it| !services.contains(it))
+        {
             let unknown = Unknown::new("service", name, services.iter().map(String::as_str));
             return Err(anyhow::Error::from(unknown).context("x-squall"));
         }
@@ -85,7 +89,8 @@ impl ComposeFile {
     /// The names of all services in node order: as in the file, but with the spared services last.
     pub(super) fn services(&self) -> Vec<String> {
         let enabled = self.project.services.iter().map(|(name, _)| name);
-        let mut all = Vec::from_iter(enabled.chain(self.project.disabled.iter().map(|(name, _)| name)).cloned());
+        let mut all =
+            Vec::from_iter(enabled.chain(self.project.disabled.iter().map(|(name, _)| name)).cloned());
         all.sort_by_key(|name| self.spared.contains(name));
         all
     }
@@ -93,7 +98,9 @@ impl ComposeFile {
     /// The services that must have a container when the stack is tested in place.
     pub(super) fn needed(&self) -> impl Iterator<Item = &String> {
         let enabled = self.project.services.iter().map(|(name, _)| name);
-        self.clients.iter().chain(enabled.filter(|name| !self.spared.contains(name) && !self.once.contains(name)))
+        self.clients
+            .iter()
+            .chain(enabled.filter(|name| !self.spared.contains(name) && !self.once.contains(name)))
     }
 
     /// The target for a stack that is already running.
@@ -119,7 +126,8 @@ impl ComposeFile {
             let image = image.and_then(|image| containers.local_image(image, self.folder()));
             let service = service_of(process);
             let argv = super::argv(service.entrypoint.clone(), service.command.clone(), image.as_deref());
-            let is_wanted = !service.must_finish && (self.clients.is_empty() || self.clients.contains(&service.name));
+            let is_wanted =
+                !service.must_finish && (self.clients.is_empty() || self.clients.contains(&service.name));
             Some((process.name.clone(), servers::recognize(process, &argv).filter(|_| is_wanted)?))
         };
         let servers = BTreeMap::from_iter(processes.iter().filter_map(recognize));
@@ -127,13 +135,16 @@ impl ComposeFile {
         let guess = drivers.first().copied().filter(|_| is_guessed && drivers.len() == 1);
         let mut spec = client_spec(self.own.clone(), self.driver.as_deref().or(guess), self.port)?;
         let driver = spec.client.as_ref().and_then(|client| client.driver.clone());
-        let is_served = |it: &&Process| servers.get(&it.name).is_some_and(|it| Some(it.driver) == driver.as_deref());
+        let is_served =
+            |it: &&Process| servers.get(&it.name).is_some_and(|it| Some(it.driver) == driver.as_deref());
         let login = processes.iter().find(is_served).and_then(|it| servers[&it.name].login(it));
         fit_replicas(&mut spec, processes.iter().filter(is_served).map(|it| it.on.len()).sum());
 
         let on = |names: &[String]| {
             let named = processes.iter().filter(|it| names.contains(&service_of(it).name));
-            Vec::from_iter(BTreeSet::from_iter(named.flat_map(|it| it.on.clone()).filter(|&id| id <= NODES_MAX)))
+            Vec::from_iter(BTreeSet::from_iter(
+                named.flat_map(|it| it.on.clone()).filter(|&id| id <= NODES_MAX),
+            ))
         };
         if let Some(name) = self.clients.iter().find(|name| on(std::slice::from_ref(name)).is_empty()) {
             bail!("x-squall.clients: the service {name} is not started, or runs only once");
@@ -155,7 +166,8 @@ impl ComposeFile {
         *containers.unmet.get_mut().expect("no thread has used it") = unmet;
         let no_client = spec.client.is_none().then(|| no_client(&drivers));
         let ComposeFile { project, ignored, .. } = self;
-        containers.stack = Some(Composition { project, replicas, networks, ignored, login, no_client, is_guessed });
+        containers.stack =
+            Some(Composition { project, replicas, networks, ignored, login, no_client, is_guessed });
         Ok((spec, containers))
     }
 
@@ -169,15 +181,18 @@ impl ComposeFile {
         for (name, keys) in services {
             let mut keys = keys.clone();
             keys.retain(|key, _| key != "devices" || !self.ignored.contains(key));
-            let (mut process, left) = translate(name, keys, top).with_context(|| format!("service {name}"))?;
+            let (mut process, left) =
+                translate(name, keys, top).with_context(|| format!("service {name}"))?;
             process.service.iter_mut().for_each(|service| service.must_finish = self.once.contains(name));
             if service_of(&process).replicas > 0 {
-                left.into_iter().for_each(|key| drop(unmet.entry(key).or_default().insert(name.clone())));
+                for key in left {
+                    unmet.entry(key).or_default().insert(name.clone());
+                }
                 processes.push(process);
             }
         }
         processes.sort_by_key(|process| self.spared.contains(&service_of(process).name));
-        check_dependencies(&processes, services.iter().map(|(name, _)| name.as_str()).collect())?;
+        check_dependencies(&processes)?;
         Ok((processes, unmet))
     }
 }
@@ -207,8 +222,10 @@ fn place(processes: &mut [Process]) -> Result<Vec<NodeLayout>> {
         let mut host = &processes[at];
         // `depends_on` lists these services, and has no cycle.
         while let Some(name) = &service_of(host).network.host {
-            let found = processes.iter().find(|it| service_of(it).name == *name && !service_of(it).must_finish);
-            host = found.with_context(|| format!("network_mode of {}: {name} does not keep running", host.name))?;
+            let found =
+                processes.iter().find(|it| service_of(it).name == *name && !service_of(it).must_finish);
+            host = found
+                .with_context(|| format!("network_mode of {}: {name} does not keep running", host.name))?;
         }
         if processes[at].on.is_empty() {
             processes[at].on = host.on[..1].to_vec();
@@ -219,7 +236,10 @@ fn place(processes: &mut [Process]) -> Result<Vec<NodeLayout>> {
 }
 
 /// Each node with the service that owns its network, and the index of its replica.
-fn nodes_with_services<'a>(processes: &'a [Process], nodes: &[NodeLayout]) -> Vec<(NodeLayout, &'a Service, usize)> {
+fn nodes_with_services<'a>(
+    processes: &'a [Process],
+    nodes: &[NodeLayout],
+) -> Vec<(NodeLayout, &'a Service, usize)> {
     let with_service = |node: &NodeLayout| {
         processes.iter().filter(|it| service_of(it).network.host.is_none()).find_map(|process| {
             let index = process.on.iter().position(|&id| id == usize::from(node.number))?;
@@ -229,16 +249,9 @@ fn nodes_with_services<'a>(processes: &'a [Process], nodes: &[NodeLayout]) -> Ve
     nodes.iter().filter_map(with_service).collect()
 }
 
-/// Refuses dependencies on services other than the `known` ones, and cycles.
-fn check_dependencies(processes: &[Process], known: Vec<&str>) -> Result<()> {
+/// Refuses a cycle of dependencies.
+fn check_dependencies(processes: &[Process]) -> Result<()> {
     let mut waiting = Vec::from_iter(processes.iter().map(service_of));
-    for service in &waiting {
-        let mut required = service.depends_on.iter().filter(|it| it.is_required);
-        if let Some(missing) = required.find(|it| !known.contains(&it.service.as_str())) {
-            let unknown = Unknown::new("service", &missing.service, known.iter().copied());
-            return Err(anyhow::Error::from(unknown).context(format!("depends_on of {}", service.name)));
-        }
-    }
     loop {
         let names = BTreeSet::from_iter(waiting.iter().copied().map(|it| &it.name));
         let before = waiting.len();
@@ -247,7 +260,11 @@ fn check_dependencies(processes: &[Process], known: Vec<&str>) -> Result<()> {
             break;
         }
     }
-    ensure!(waiting.is_empty(), "depends_on has a cycle among {}", text::list(waiting.iter().map(|it| &it.name)));
+    ensure!(
+        waiting.is_empty(),
+        "depends_on has a cycle among {}",
+        text::list(waiting.iter().map(|it| &it.name))
+    );
     Ok(())
 }
 

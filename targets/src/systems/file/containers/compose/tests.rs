@@ -58,13 +58,17 @@ fn networks_decide_addresses_names_and_who_reaches_whom() {
     assert_eq!(resolve("web", "backend"), "10.92.0.2 10.92.0.3");
     assert_eq!(resolve("db", "api"), "172.28.0.3 172.28.0.4");
     assert_eq!(resolve("db", "shop-api-2.shop_back"), "172.28.0.4");
-    assert_eq!(["api-1", "controller", "web"].map(|node| resolve(node, "sql")), ["172.28.0.2", "172.28.0.2", ""]);
+    assert_eq!(
+        ["api-1", "controller", "web"].map(|node| resolve(node, "sql")),
+        ["172.28.0.2", "172.28.0.2", ""]
+    );
 }
 
 #[test]
 fn one_kind_of_server_needs_no_driver_and_gives_the_login() {
     let db = "db: {image: 'postgres:17', environment: {POSTGRES_USER: me, POSTGRES_PASSWORD: pw}}";
-    let (spec, containers) = read_with(&format!("services: {{{db}, app: {{image: ./app}}}}"), &["port=7"]).unwrap();
+    let (spec, containers) =
+        read_with(&format!("services: {{{db}, app: {{image: ./app}}}}"), &["port=7"]).unwrap();
     let (client, login) = (spec.client.unwrap(), containers.login().unwrap());
     assert_eq!((client.driver.unwrap().as_str(), client.port), ("postgres", Some(7)));
     assert_eq!([login.user.unwrap(), login.password.unwrap()], ["me", "pw"]);
