@@ -11,7 +11,7 @@ use std::process::Command;
 use std::sync::atomic::{AtomicI32, Ordering};
 
 use nix::errno::Errno;
-use nix::fcntl::{FcntlArg, FdFlag, OFlag, fcntl, open};
+use nix::fcntl::{FcntlArg, FdFlag, OFlag, fcntl, open, openat};
 use nix::libc;
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use nix::sched::{CloneFlags, unshare};
@@ -19,6 +19,7 @@ use nix::sys::prctl;
 use nix::sys::resource::{Resource, setrlimit};
 use nix::sys::signal::{SaFlags, SigAction, SigHandler, SigSet, Signal, sigaction};
 use nix::sys::stat::Mode;
+use nix::sys::wait::waitpid;
 use nix::unistd::{
     ForkResult, Gid, Uid, chdir, fork, getegid, geteuid, getpid, getppid, pivot_root, read, setgroups,
     setsid, write,
@@ -140,6 +141,42 @@ pub(crate) fn appear_as(command: &mut Command, uid: Uid, gid: Gid) {
                 write(&open(*file, OFlag::O_WRONLY, Mode::empty())?, map.as_bytes())?;
             }
             Ok(())
+        });
+    }
+}
+
+/// Like [`appear_as`], with supplementary groups. The caller must be allowed to set any group.
+pub(crate) fn appear_in_groups(command: &mut Command, uid: Uid, gid: Gid, groups: &[Gid]) {
+    /// Each supplementary group needs a group outside the namespace. These own no files.
+    const UNUSED_GROUPS: u32 = 60_000;
+    let others = groups.iter().filter(|group| **group != gid).zip(UNUSED_GROUPS..);
+    let others = String::from_iter(others.map(|(group, outside)| format!("{group} {outside} 1\n")));
+    let maps = [
+        (c"uid_map", format!("{uid} {} 1", geteuid())),
+        (c"gid_map", format!("{gid} {} 1\n{others}", getegid())),
+    ];
+    let groups = groups.to_vec();
+    // SAFETY: the closure makes system calls and touches no memory but its own, which was made before the fork. Its
+    // process has one thread, and the child of that process only makes system calls too.
+    unsafe {
+        command.pre_exec(move || {
+            let own = open(c"/proc/self", OFlag::O_DIRECTORY | OFlag::O_CLOEXEC, Mode::empty())?;
+            let (reader, writer) = nix::unistd::pipe2(OFlag::O_CLOEXEC)?;
+            // Only a process outside a user namespace can map several groups into it.
+            let ForkResult::Parent { child } = fork()? else {
+                drop(writer);
+                let _ = read(&reader, &mut [0]);
+                for (file, map) in &maps {
+                    let file = openat(&own, *file, OFlag::O_WRONLY, Mode::empty());
+                    // Without the maps, `setgroups` fails below.
+                    let _ = file.and_then(|file| write(&file, map.as_bytes()));
+                }
+                libc::_exit(0)
+            };
+            unshare(CloneFlags::CLONE_NEWUSER)?;
+            drop(writer);
+            waitpid(child, None)?;
+            Ok(setgroups(&groups)?)
         });
     }
 }

@@ -1,7 +1,7 @@
 //! The settings of a container's process other than its files: groups, resource limits, kernel settings and standard
 //! streams.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::os::fd::{AsRawFd as _, OwnedFd};
 use std::process::Command;
@@ -11,7 +11,7 @@ use anyhow::{Context as _, Result};
 use nix::pty::openpty;
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use nix::sys::termios::{OutputFlags, SetArg, tcgetattr, tcsetattr};
-use nix::unistd::Gid;
+use nix::unistd::{Gid, Uid};
 use serde::{Deserialize, Serialize};
 
 use crate::procfs::Process;
@@ -63,11 +63,11 @@ fn resource(name: &str) -> Option<Resource> {
 }
 
 impl ProcessSettings {
-    /// Applies the kernel settings, and reduces the others to what a process of user `uid` can get here. Returns the
+    /// Applies the kernel settings, and reduces the others to what a process can get here. Returns the
     /// compose keys that are not applied in full.
-    pub(super) fn settle(&mut self, uid: u32) -> Vec<String> {
+    pub(super) fn settle(&mut self) -> Vec<String> {
         let mut unmet = Vec::new();
-        if !self.groups.is_empty() && (uid != 0 || has_one_user()) {
+        if !self.groups.is_empty() && has_one_user() {
             self.groups.clear();
             unmet.push("group_add".to_owned());
         }
@@ -91,15 +91,17 @@ impl ProcessSettings {
         unmet
     }
 
-    /// Gives the child of `command` its groups and limits.
-    pub(super) fn apply(&self, command: &mut Command) {
+    /// Gives the child of `command` its limits, its user and its groups.
+    pub(super) fn apply(&self, command: &mut Command, uid: u32, gid: u32) {
         let limits = self.limits.iter().filter_map(|(name, limits)| Some((resource(name)?, *limits)));
-        if !self.groups.is_empty() || !self.limits.is_empty() {
-            sys::configure(
-                command,
-                self.groups.iter().map(|&id| Gid::from_raw(id)).collect(),
-                limits.collect(),
-            );
+        let groups = BTreeSet::from_iter(self.groups.iter().flat_map(|&group| [gid, group]));
+        let (groups, is_root) = (Vec::from_iter(groups.into_iter().map(Gid::from_raw)), (uid, gid) == (0, 0));
+        sys::configure(command, if is_root { groups.clone() } else { Vec::new() }, limits.collect());
+        let (uid, gid) = (Uid::from_raw(uid), Gid::from_raw(gid));
+        match groups.is_empty() {
+            _ if is_root => {}
+            true => sys::appear_as(command, uid, gid),
+            false => sys::appear_in_groups(command, uid, gid, &groups),
         }
     }
 

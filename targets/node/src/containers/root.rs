@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
-use nix::unistd::{Gid, Pid, Uid, getpid, sethostname};
+use nix::unistd::{Pid, getpid, sethostname};
 use serde::{Deserialize, Serialize};
 
 use super::Container;
@@ -57,7 +57,7 @@ impl Root {
         }
         container.files.entry("/etc/hosts".into()).or_insert(fs::read_to_string("/run/hosts")?);
         container.volumes.sort_by(|one, other| one.target.cmp(&other.target));
-        let unmet = container.process.settle(container.uid);
+        let unmet = container.process.settle();
         let (path, binds, data_volumes) = (own.join("root"), Vec::new(), Vec::new());
         let mut root = Root { path, binds, data_volumes, unmet, container: container.clone() };
         for (target, text) in &container.files {
@@ -100,10 +100,10 @@ impl Root {
         let in_memory = self.path.with_file_name("copies").join(&name);
         let place = match volume.storage {
             Storage::Shared => return Ok(source.clone()),
-            Storage::Temporary => {
+            Storage::Temporary { mode } => {
                 remove(&in_memory)?;
                 fs::create_dir_all(&in_memory)?;
-                fs::set_permissions(&in_memory, Permissions::from_mode(0o1777))?;
+                fs::set_permissions(&in_memory, Permissions::from_mode(mode))?;
                 in_memory
             }
             Storage::Data if !source.is_file() => {
@@ -193,10 +193,7 @@ impl Root {
         let Container { uid, gid, is_read_only, process, .. } = &self.container;
         let workdir = workdir.unwrap_or(&self.container.workdir);
         sys::enter_root(command, (&self.path, *is_read_only), &self.binds, workdir);
-        process.apply(command);
-        if (*uid, *gid) != (0, 0) {
-            sys::appear_as(command, Uid::from_raw(*uid), Gid::from_raw(*gid));
-        }
+        process.apply(command, *uid, *gid);
     }
 
     /// Whether the process is root, but cannot become another user or give files to one, because none exists.

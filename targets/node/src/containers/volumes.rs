@@ -27,7 +27,7 @@ pub enum Storage {
     /// A copy in the node's memory.
     Private,
     /// In the node's memory, and empty at each start.
-    Temporary,
+    Temporary { mode: u32 },
     /// The source itself, which is below [`SHARED`](crate::containers::SHARED).
     Shared,
 }

@@ -57,7 +57,9 @@ pub(super) enum Source {
     },
     /// A file or folder of this machine.
     Bind(PathBuf),
-    Tmpfs,
+    Tmpfs {
+        mode: u32,
+    },
     /// A secret or a config that the compose file gives as text.
     Text {
         text: String,

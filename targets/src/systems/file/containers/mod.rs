@@ -212,7 +212,7 @@ impl FileTarget {
                 node.resolve(stack.networks.names(node.name())).await?;
             }
         }
-        let is_lasting = |it: &&Volume| !it.is_read_only && it.storage != Storage::Temporary;
+        let is_lasting = |it: &&Volume| !it.is_read_only && !matches!(it.storage, Storage::Temporary { .. });
         let lasting = Vec::from_iter(container.volumes.iter().filter(is_lasting).cloned());
         process.grant_rights(node).await?;
         let prepared = node.prepare_container(container).await?;

@@ -11,7 +11,7 @@ use squall_node::resolver::{self, Names};
 use squall_node::wiring::{Address, CONTROLLER_IP, NodeLayout, ip};
 
 use super::super::service::Service;
-use super::service::{items, text};
+use super::project::values::{items, text};
 
 /// The subnet in which nodes have their addresses by number.
 const OWN: Address = Address { ip: CONTROLLER_IP, prefix: 24 };
@@ -56,7 +56,7 @@ impl Subnet {
             let (ip, prefix) = value.as_str()?.split_once('/')?;
             lowest(ip.parse().ok()?, prefix.parse().ok()?)
         };
-        let pools = items(declared["ipam"]["config"].clone());
+        let pools = items(&declared["ipam"]["config"]);
         let pool = pools.iter().find(|pool| block(&pool["subnet"]).is_some()).unwrap_or(&Value::Null);
         let base = block(&pool["subnet"]).or_else(|| lowest(fixed?, 24))?;
         let gateway = pool["gateway"].as_str().and_then(|it| it.parse().ok());

@@ -14,6 +14,7 @@ use super::super::service::{
     Attachment, Condition, Dependency, Health, Hook, Mount, Network, Restart, Service, Source,
 };
 use super::super::spec::Process;
+use super::project::values::{items, text};
 
 /// Keys that do not change how a service behaves towards the others, or whose job squall does itself.
 const WITHOUT_EFFECT: [&str; 24] = [
@@ -47,6 +48,9 @@ const WITHOUT_EFFECT: [&str; 24] = [
 const OF_MACHINE: [&str; 7] =
     ["/proc", "/sys", "/dev", "/run", "/var/run", "/var/lib/docker", "/lib/modules"];
 
+/// The default permissions of a tmpfs.
+const TMPFS_MODE: u32 = 0o1777;
+
 /// The keys of a service that have not been translated yet.
 struct Keys<'a> {
     left: Map<String, Value>,
@@ -69,11 +73,11 @@ pub(super) fn translate(
     let mut keys = Keys { left: keys, top, unmet: Vec::new() };
     let image = keys.text("image").context("it has neither `image` nor `build`")?;
     ensure!(!image.is_empty(), "its `image` is empty: is a variable not set?");
-    let mut deploy = Map::from_iter(entries(keys.take("deploy")));
+    let mut deploy = mapping(keys.take("deploy"));
     let replicas = deploy.remove("replicas").or(keys.left.remove("scale")).as_ref().and_then(text);
     keys.take("scale");
     let restart = restart(keys.text("restart"), deploy.remove("restart_policy").unwrap_or_default())?;
-    let resources = entries(deploy.remove("resources").unwrap_or_default());
+    let resources = mapping(deploy.remove("resources").unwrap_or_default());
     keys.unmet.extend(resources.into_iter().map(|(key, _)| format!("deploy.resources.{key}")));
     keys.unmet.extend(deploy.keys().map(|key| format!("deploy.{key}")));
     let platform = keys.text("platform").unwrap_or_default().replace("x86_64", "amd64");
@@ -95,7 +99,7 @@ pub(super) fn translate(
         volumes_from: keys.volumes_from(),
         is_read_only: keys.take("read_only") == true,
         network: keys.network()?,
-        depends_on: entries(keys.take("depends_on")).into_iter().map(dependency).collect::<Result<_>>()?,
+        depends_on: mapping(keys.take("depends_on")).into_iter().map(dependency).collect::<Result<_>>()?,
         health: health(&keys.take("healthcheck")).context("healthcheck")?,
         restart,
         must_finish: false,
@@ -138,7 +142,7 @@ impl Keys<'_> {
     }
 
     fn hooks(&mut self) -> Vec<Hook> {
-        let hooks = items(self.take("post_start"));
+        let hooks = items(&self.take("post_start")).to_vec();
         for key in ["user", "privileged"] {
             let is_set = hooks.iter().any(|hook| !hook[key].is_null() && hook[key] != false);
             self.unmet.extend(is_set.then(|| format!("post_start.{key}")));
@@ -163,7 +167,7 @@ impl Keys<'_> {
         };
         Ok(ProcessSettings {
             groups: Vec::new(),
-            limits: entries(self.take("ulimits")).into_iter().map(limits).collect::<Result<_>>()?,
+            limits: mapping(self.take("ulimits")).into_iter().map(limits).collect::<Result<_>>()?,
             sysctls: variables(self.take("sysctls")),
             has_terminal: self.take("tty") == true,
             has_input: self.take("stdin_open") == true,
@@ -177,8 +181,8 @@ impl Keys<'_> {
 
     fn devices(&mut self) -> Vec<String> {
         let mut devices = Vec::new();
-        for device in items(self.take("devices")) {
-            let short = text(&device).unwrap_or_default();
+        for device in items(&self.take("devices")) {
+            let short = text(device).unwrap_or_default();
             let mut parts = short.split(':').map(str::to_owned);
             let [source, target] = ["source", "target"].map(|key| text(&device[key]).or(parts.next()));
             // A device keeps its path, and its permissions on the machine.
@@ -201,23 +205,24 @@ impl Keys<'_> {
 
     fn mounts(&mut self) -> Result<Vec<Mount>> {
         let mut mounts = Vec::new();
-        for volume in items(self.take("volumes")) {
+        for volume in items(&self.take("volumes")) {
             let target = text(&volume["target"]).context("a volume has no target")?.into();
             let is_read_only = volume["read_only"] == true;
-            mounts.extend(self.source(&volume).map(|source| Mount { target, source, is_read_only }));
+            mounts.extend(self.source(volume).map(|source| Mount { target, source, is_read_only }));
         }
         for tmpfs in self.texts("tmpfs") {
             let (target, options) = tmpfs.split_once(':').unwrap_or((&tmpfs, ""));
             let is_read_only = options.split(',').any(|option| option == "ro");
-            mounts.push(Mount { target: target.into(), source: Source::Tmpfs, is_read_only });
+            let given = options.split(',').find_map(|option| option.strip_prefix("mode="));
+            let source = Source::Tmpfs { mode: mode(&given.into()).unwrap_or(TMPFS_MODE) };
+            mounts.push(Mount { target: target.into(), source, is_read_only });
         }
         for (table, folder) in [("secrets", "/run/secrets"), ("configs", "/")] {
-            for used in items(self.take(table)) {
+            for used in items(&self.take(table)) {
                 let name =
                     text(&used["source"]).with_context(|| format!("one of its {table} has no source"))?;
                 let (declared, target) = (self.declared(table, &name), text(&used["target"]));
-                let octal = || u32::from_str_radix(used["mode"].as_str()?.trim_start_matches("0o"), 8).ok();
-                let mode = used["mode"].as_u64().map(|mode| mode as u32).or_else(octal).unwrap_or(0o444);
+                let mode = mode(&used["mode"]).unwrap_or(0o444);
                 let source = match (text(&declared["file"]), text(&declared["content"])) {
                     (Some(file), _) if Path::new(&file).exists() => Source::Bind(file.into()),
                     (Some(file), _) => bail!("{table}.{name}: {file} does not exist"),
@@ -247,7 +252,9 @@ impl Keys<'_> {
             text(&options["device"]).filter(|_| text(&options["o"]).is_some_and(|it| it.contains("bind")));
         let subpath = text(&volume["volume"]["subpath"]).unwrap_or_default();
         let path = match (volume["type"].as_str().unwrap_or("volume"), device) {
-            ("tmpfs", _) => return Some(Source::Tmpfs),
+            ("tmpfs", _) => {
+                return Some(Source::Tmpfs { mode: mode(&volume["tmpfs"]["mode"]).unwrap_or(TMPFS_MODE) });
+            }
             ("volume", _) if name.is_empty() => return Some(Source::Anonymous),
             ("volume", None) => {
                 let has_content = !declared["external"].is_null() && declared["external"] != false;
@@ -277,7 +284,7 @@ impl Keys<'_> {
     fn network(&mut self) -> Result<Network> {
         let mode = self.text("network_mode");
         let host = mode.as_ref().and_then(|mode| mode.strip_prefix("service:")).map(str::to_owned);
-        let mut networks = entries(self.take("networks"));
+        let mut networks = Vec::from_iter(mapping(self.take("networks")));
         networks.sort_by_key(|(_, how)| std::cmp::Reverse(how["priority"].as_i64().unwrap_or(0)));
         if let Some(mode) = mode.filter(|mode| host.is_none() && mode != "none") {
             self.unmet.extend((mode != "bridge").then(|| format!("network_mode: {mode}")));
@@ -285,7 +292,7 @@ impl Keys<'_> {
         }
         let mut attachments = Vec::new();
         for (network, how) in networks {
-            let mut how = Map::from_iter(entries(how));
+            let mut how = mapping(how);
             let address = how.remove("ipv4_address").as_ref().and_then(text).map(|it| it.parse()).transpose();
             let aliases = texts(how.remove("aliases").unwrap_or_default());
             attachments.push(Attachment { network, aliases, address: address.context("ipv4_address")? });
@@ -301,7 +308,7 @@ impl Keys<'_> {
             (!words.is_empty()).then(|| format!("{key} {}\n", words.join(" ")))
         };
         let lines = [line("search", self.texts("dns_search")), line("options", self.texts("dns_opt"))];
-        let ports = [items(self.take("ports")), items(self.take("expose"))].concat();
+        let ports = [items(&self.take("ports")), items(&self.take("expose"))].concat();
         let ports = ports.iter().filter_map(|port| port_number(&text(port.get("target").unwrap_or(port))?));
         Ok(Network {
             host,
@@ -315,6 +322,12 @@ impl Keys<'_> {
             ports: ports.collect(),
         })
     }
+}
+
+/// Permissions, given as a number or as octal digits.
+fn mode(value: &Value) -> Option<u32> {
+    let octal = || u32::from_str_radix(value.as_str()?.trim_start_matches("0o"), 8).ok();
+    value.as_u64().map(|mode| mode as u32).or_else(octal)
 }
 
 /// The first port of a text such as `53/udp` or `8000-8010`.
@@ -366,35 +379,17 @@ fn health(check: &Value) -> Result<Health> {
     Ok(Health { test, timeout: time("timeout")?, interval, patience })
 }
 
-/// Converts a scalar to a string.
-pub(super) fn text(value: &Value) -> Option<String> {
-    match value {
-        Value::String(text) => Some(text.clone()),
-        Value::Number(_) | Value::Bool(_) => Some(value.to_string()),
-        _ => None,
-    }
-}
-
-/// The items of a list. A single value counts as a list of one.
-pub(super) fn items(value: Value) -> Vec<Value> {
-    match value {
-        Value::Array(items) => items,
-        Value::Null => Vec::new(),
-        item => vec![item],
-    }
-}
-
 pub(super) fn texts(value: Value) -> Vec<String> {
-    items(value).iter().filter_map(text).collect()
+    items(&value).iter().filter_map(text).collect()
 }
 
-/// The entries of a mapping.
-pub(super) fn entries(value: Value) -> Vec<(String, Value)> {
-    if let Value::Object(entries) = value { entries.into_iter().collect() } else { Vec::new() }
+/// The entries of a mapping. Any other value has none.
+pub(super) fn mapping(value: Value) -> Map<String, Value> {
+    if let Value::Object(entries) = value { entries } else { Map::new() }
 }
 
 fn variables(value: Value) -> BTreeMap<String, String> {
-    entries(value).into_iter().filter_map(|(name, value)| Some((name, text(&value)?))).collect()
+    mapping(value).into_iter().filter_map(|(name, value)| Some((name, text(&value)?))).collect()
 }
 
 fn words(value: Value) -> Option<Vec<String>> {

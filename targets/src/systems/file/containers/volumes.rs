@@ -79,7 +79,7 @@ fn uses_of(users: &[User<'_>], user: usize) -> Vec<Use> {
         let key = match &mount.source {
             Source::Named { path, .. } => Path::new("volume").join(path),
             Source::Bind(path) => path.canonicalize().unwrap_or(path.clone()),
-            Source::Anonymous | Source::Tmpfs | Source::Text { .. } => own(),
+            Source::Anonymous | Source::Tmpfs { .. } | Source::Text { .. } => own(),
         };
         Use { user, mount, key }
     };
@@ -92,7 +92,7 @@ fn uses_of(users: &[User<'_>], user: usize) -> Vec<Use> {
         let lender = users.iter().position(|other| other.service.name == *name);
         for mut lent in lender.into_iter().flat_map(|lender| uses_of(users, lender)) {
             lent.mount.is_read_only |= is_read_only;
-            let is_volume = !matches!(lent.mount.source, Source::Tmpfs | Source::Text { .. });
+            let is_volume = !matches!(lent.mount.source, Source::Tmpfs { .. } | Source::Text { .. });
             all.extend(is_volume.then_some(Use { user, ..lent }));
         }
     }
@@ -123,7 +123,7 @@ pub(super) fn create(users: &[User<'_>]) -> Result<Vec<Vec<Volume>>> {
             }
             let is_done = |other: &&Use| awaits(users, users[*user].service, &users[other.user].service.name);
             let storage = match mount.source {
-                Source::Tmpfs => Storage::Temporary,
+                Source::Tmpfs { mode } => Storage::Temporary { mode },
                 _ if is_staged && (mount.is_read_only || users[*user].service.must_finish) => Storage::Shared,
                 _ if group.iter().filter(is_done).count() + 1 == group.len() => Storage::Data,
                 _ => Storage::Shared,

@@ -10,7 +10,7 @@ use squall_history::{Unknown, text};
 
 use super::networks::Networks;
 use super::project::Project;
-use super::service::{entries, texts, translate};
+use super::service::{mapping, texts, translate};
 use super::{Composition, Containers, Replica, Unmet, servers};
 use crate::cluster::local::{NODES_MAX, NodeLayout};
 use crate::interface::TargetOptions;
@@ -59,11 +59,11 @@ impl ComposeFile {
     }
 
     fn of(project: Project, options: &TargetOptions) -> Result<ComposeFile> {
-        let mut own = Map::from_iter(entries(project.top.get("x-squall").cloned().unwrap_or_default()));
+        let mut own = mapping(project.top.get("x-squall").cloned().unwrap_or_default());
         let [clients, spared, mut once, ignored, of_file] =
             LISTS.map(|key| texts(own.remove(key).unwrap_or_default()));
         for (_, keys) in &project.services {
-            let all = entries(keys.get("depends_on").cloned().unwrap_or_default()).into_iter();
+            let all = mapping(keys.get("depends_on").cloned().unwrap_or_default()).into_iter();
             once.extend(
                 all.filter(|(_, how)| how["condition"] == "service_completed_successfully").map(|it| it.0),
             );

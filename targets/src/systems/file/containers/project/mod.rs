@@ -13,7 +13,7 @@ mod short_syntax;
 mod spacing;
 #[cfg(test)]
 mod tests;
-mod values;
+pub(super) mod values;
 mod variables;
 mod words;
 mod yaml;

@@ -6,7 +6,7 @@ use anyhow::Result;
 use serde_json::{Map, Value};
 
 /// Converts a scalar to a string.
-pub(super) fn text(value: &Value) -> Option<String> {
+pub(in super::super) fn text(value: &Value) -> Option<String> {
     match value {
         Value::String(text) => Some(text.clone()),
         Value::Number(_) | Value::Bool(_) => Some(value.to_string()),
@@ -15,7 +15,7 @@ pub(super) fn text(value: &Value) -> Option<String> {
 }
 
 /// The items of a list. A single value counts as a list of one.
-pub(super) fn items(value: &Value) -> &[Value] {
+pub(in super::super) fn items(value: &Value) -> &[Value] {
     match value {
         Value::Array(items) => items,
         Value::Null => &[],
