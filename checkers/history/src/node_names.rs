@@ -1,4 +1,6 @@
-//! Node names in numeric order, and lists of them that stay short in a large cluster.
+//! Node names: which nodes a word stands for, their numeric order, and lists that stay short in a large cluster.
+
+use crate::Unknown;
 
 /// The largest number of nodes that is always listed name by name. Larger clusters get ranges and summaries.
 pub const FEW: usize = 9;
@@ -8,6 +10,64 @@ const WHOLE_MAX: usize = 17;
 
 /// The number of names or ranges with which a shortened list begins.
 const SHOWN: usize = 4;
+
+/// The name that the node at this index has in every cluster, besides its own: `n1` for the first.
+#[doc(hidden)]
+pub fn numbered(index: usize) -> String {
+    format!("n{}", index + 1)
+}
+
+/// The indices of the nodes that a word stands for, in a cluster with these `names`. The first match counts:
+///
+/// 1. the node with that name;
+/// 2. for `n2`, the second node;
+/// 3. for `api`, its replicas `api-1`, `api-2` and so on; for `api-1`, a sole `api`;
+/// 4. for a range such as `n1..n3`, the nodes of all its names.
+#[doc(hidden)]
+pub fn resolve<S: AsRef<str>>(word: &str, names: &[S]) -> Option<Vec<usize>> {
+    let named = |word: &str| names.iter().position(|name| name.as_ref() == word);
+    if let Some(at) = named(word).or_else(|| (0..names.len()).find(|&at| numbered(at) == word)) {
+        return Some(vec![at]);
+    }
+    let replicas = Vec::from_iter((0..names.len()).filter(|&at| group(names[at].as_ref()) == Some(word)));
+    if !replicas.is_empty() {
+        return Some(replicas);
+    }
+    if let Some(sole) = word.strip_suffix("-1").and_then(named) {
+        return Some(vec![sole]);
+    }
+    Some(expand(word)?.iter().map(|name| resolve(name, names)).collect::<Option<Vec<_>>>()?.concat())
+}
+
+/// Like [`resolve`], with an error that suggests the nearest name.
+#[doc(hidden)]
+pub fn find<S: AsRef<str>>(word: &str, names: &[S]) -> Result<Vec<usize>, Unknown> {
+    resolve(word, names).ok_or_else(|| Unknown::new("node", word, with_groups(names)))
+}
+
+/// The names, each group of replicas preceded by its own name: `api`, `api-1`, `api-2`, `db`.
+#[doc(hidden)]
+pub fn with_groups<S: AsRef<str>>(names: &[S]) -> Vec<&str> {
+    let mut words = Vec::new();
+    for word in names.iter().map(AsRef::as_ref).flat_map(|name| group(name).into_iter().chain([name])) {
+        if !words.contains(&word) {
+            words.push(word);
+        }
+    }
+    words
+}
+
+/// Whether some node has a name of its own, instead of only its number.
+#[doc(hidden)]
+pub fn are_named<S: AsRef<str>>(names: &[S]) -> bool {
+    names.iter().enumerate().any(|(at, name)| name.as_ref() != numbered(at))
+}
+
+/// The group of a replica: `api` for `api-2`.
+fn group(name: &str) -> Option<&str> {
+    let (stem, number) = order(name);
+    number.and(stem.strip_suffix('-')).filter(|group| !group.is_empty())
+}
 
 /// A sort key that puts `n2` before `n10`: the name without its trailing number, and that number.
 pub fn order(name: &str) -> (&str, Option<u64>) {
@@ -92,6 +152,33 @@ mod tests {
         assert_eq!(brief(&named((1..=100).filter(|n| ![3, 50].contains(n))), ","), "n1,n2,n4..n49,n51..n100");
         assert_eq!(brief(&named((1..=100).step_by(2).chain([2])), ","), "n1..n3,n5,n7,n9 and 45 more");
         assert_eq!(ranges(&["db", "n01", "n2", "n3", "m4", "n4"]), ["db", "m4", "n2..n4", "n01"]);
+    }
+
+    #[test]
+    fn a_word_is_a_name_before_it_is_a_number_or_a_group() {
+        let names = ["api-1", "api-2", "db", "n2", "kafka", "kafka-1", "api-gateway"];
+        let cases: [(&str, &[usize]); 10] = [
+            ("db", &[2]),
+            ("n3", &[2]),
+            ("db-1", &[2]),
+            ("api", &[0, 1]),
+            ("api-2", &[1]),
+            ("api-1..api-2", &[0, 1]),
+            ("n5..n7", &[4, 5, 6]),
+            ("n2", &[3]),
+            ("kafka", &[4]),
+            ("kafka-1", &[5]),
+        ];
+        for (word, nodes) in cases {
+            assert_eq!(resolve(word, &names).as_deref(), Some(nodes), "{word}");
+        }
+        for word in ["", "n", "n0", "n03", "n8", "n6..n8", "db-2", "api-3", "ap", "api-"] {
+            assert_eq!(resolve(word, &names), None, "{word}");
+        }
+        assert_eq!(
+            find("apo", &names[..3]).unwrap_err().to_string(),
+            "there is no node `apo`, did you mean `api`? There are: api, api-1, api-2, db"
+        );
     }
 
     #[test]
