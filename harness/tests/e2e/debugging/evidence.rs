@@ -126,7 +126,7 @@ fn a_lost_write_comes_with_its_log_lines_its_packets_its_data_and_a_bug_report()
                 .count()
         };
         assert_eq!(
-            [count("frame"), count("frame.comment contains \"dropped\"")],
+            [count("!arp && !igmp && !(icmpv6.type >= 130)"), count("frame.comment contains \"dropped\"")],
             [sum(3) as usize, sum(5) as usize]
         );
         assert!(count("ip.src == 10.92.0.1 && tcp.port == 7080") > 0);

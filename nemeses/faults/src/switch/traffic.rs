@@ -21,7 +21,7 @@ use squall_node::agent::NodeFault;
 use squall_node::cluster::local::Port;
 
 use super::Switch;
-use super::frame::ETHERNET;
+use super::frame::{ETHERNET, Headers};
 use super::pcap::Pcap;
 use super::ports::{open_ring, route};
 use super::trace::FrameOutcome;
@@ -58,17 +58,22 @@ impl Traffic {
         Traffic(Arc::new(Mutex::new(counters)))
     }
 
-    /// Counts a frame, which begins with its offload header.
+    /// Counts a frame, which begins with its offload header. ARP, neighbour discovery and multicast membership are
+    /// captured but not counted: the kernels send them to all nodes, so every link would seem to be in use.
     pub(super) fn record(&self, [from, to]: [usize; 2], frame: &[u8], fate: FrameOutcome) {
+        let is_counted = Headers::parse(frame).is_some_and(|headers| !headers.is_link_control(frame));
         let (mut counters, frame) = (self.0.locked(), &frame[ETHERNET..]);
+        if let Some(pcap) = &mut counters.pcap {
+            pcap.push(frame, fate.comment());
+        }
+        if !is_counted {
+            return;
+        }
         let interval = (counters.start.0.elapsed().as_nanos() / counters.interval.as_nanos()) as u32;
         let [packets, bytes, dropped] = counters.links.entry((interval, from as u8, to as u8)).or_default();
         *packets += 1;
         *bytes += frame.len() as u64;
         *dropped += u64::from(fate.is_dropped());
-        if let Some(pcap) = &mut counters.pcap {
-            pcap.push(frame, fate.comment());
-        }
         if counters.links.len() > COUNTERS_MAX {
             counters.double_interval();
         }
