@@ -85,6 +85,16 @@ impl Grudge {
         nodes
     }
 
+    /// The grudge between the nodes that its names stand for, if all exist.
+    pub(crate) fn resolved(&self, names: &[String]) -> Result<Grudge> {
+        let mut grudge = Grudge::default();
+        for (to, froms) in &self.0 {
+            let senders = known(&Vec::from_iter(froms.iter().cloned()), names)?;
+            grudge.deafen(&known(std::slice::from_ref(to), names)?, &senders);
+        }
+        Ok(grudge)
+    }
+
     /// The groups, smallest first, if the grudge splits its nodes into fully connected, mutually isolated groups.
     fn groups(&self) -> Option<Vec<Vec<&str>>> {
         let mut groups: Vec<Vec<&str>> = Vec::new();
@@ -111,7 +121,7 @@ impl FromStr for Grudge {
         let inner = text.strip_prefix('{').and_then(|text| text.strip_suffix('}'));
         let inner = inner.with_context(|| format!("{text}: expected {{n1|n2,n3}} or {{n1>n2}}"))?;
         let names = |list: &str| -> Result<Vec<String>> {
-            let names: Vec<String> = list.split(',').flat_map(|name| expanded(name.trim())).collect();
+            let names: Vec<String> = list.split([',', '+']).flat_map(|name| expanded(name.trim())).collect();
             ensure!(names.iter().all(|name| !name.is_empty()), "{text}: a node without a name");
             Ok(names)
         };
@@ -125,6 +135,13 @@ impl FromStr for Grudge {
                 (None, Some((from, to))) => (names(from)?, names(to)?, false),
                 (None, None) => bail!("{direction}: expected n1>n2 or n1<>n2"),
             };
+            if senders == receivers && senders.len() > 1 {
+                // `api<>api` cuts the replicas off from each other.
+                senders
+                    .iter()
+                    .for_each(|node| grudge.deafen([node], &others(std::slice::from_ref(node), &senders)));
+                continue;
+            }
             grudge.deafen(&receivers, &senders);
             if both {
                 grudge.deafen(&senders, &receivers);
@@ -187,7 +204,7 @@ pub enum Shape {
     Isolate,
     /// These nodes against the rest: `n1+n3`.
     Nodes(Vec<String>),
-    /// An explicit grudge: `{n1,n2|n3}`.
+    /// An explicit grudge: `{n1,n2|n3}`, or without braces `api>db`.
     Given {
         /// The original text.
         text: String,
@@ -269,9 +286,9 @@ impl Shape {
             Shape::Primaries => (alone(primaries, names), None),
             Shape::Nodes(nodes) => (split(&known(nodes, names)?), None),
             Shape::Given { grudge, .. } => {
-                known(&grudge.nodes().into_iter().map(str::to_owned).collect::<Vec<_>>(), names)?;
+                let grudge = grudge.resolved(names)?;
                 ensure!(grudge.pairs().all(|(from, to)| from != to), "{self} cuts a node off from itself");
-                (grudge.clone(), None)
+                (grudge, None)
             }
         };
         ensure!(grudge.pairs().next().is_some(), "{self} of {n} nodes cuts nothing");
@@ -358,8 +375,11 @@ fn majorities_ring(nodes: &[String]) -> (Grudge, String) {
         }
     }
     let sees = majority(n);
-    let ring =
-        if n > FEW { format!("{}-…-{}", nodes[..4].join("-"), nodes[n - 1]) } else { nodes.join("-") };
+    let dash = if nodes.iter().any(|node| node.contains('-')) { " - " } else { "-" };
+    let ring = match n > FEW {
+        true => format!("{}{dash}…{dash}{}", nodes[..4].join(dash), nodes[n - 1]),
+        false => nodes.join(dash),
+    };
     let what = format!("majorities ring {ring}, each sees {sees} of {n}");
     (Grudge::linked(nodes, &links), what)
 }
@@ -399,9 +419,12 @@ impl FromStr for Shape {
         if text.starts_with('{') {
             return Ok(Shape::Given { text: text.to_owned(), grudge: text.parse()? });
         }
+        if text.contains(['>', '|']) {
+            return Ok(Shape::Given { text: text.to_owned(), grudge: format!("{{{text}}}").parse()? });
+        }
         match parse_list(text) {
             Some(nodes) => Ok(Shape::Nodes(nodes)),
-            None => Err(unknown("shape of a partition", text, &SHAPES).into()),
+            None => Err(unknown("shape of a partition", text, &SHAPES)),
         }
     }
 }

@@ -12,6 +12,7 @@ mod injection;
 pub mod journal;
 mod kinds;
 mod means;
+mod names;
 mod nemesis;
 #[doc(hidden)]
 pub mod network;
@@ -67,6 +68,7 @@ pub use squall_history::{Effects, FaultEvent, Phase, Receipt};
 #[doc(hidden)]
 pub use {
     kinds::maintenance::maintenance_errors,
+    names::NodeNames,
     schedule::CannotRun,
     spec::FaultSpec,
     variants::{Aim, Variants},

@@ -1,14 +1,17 @@
 //! Chooses the nodes that a fault affects.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::str::FromStr;
 
-use anyhow::{Result, bail, ensure};
+use anyhow::{Error, Result, anyhow, ensure};
 use rand::Rng as _;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng as _;
 use squall_history::{Unknown, node_names};
+
+use crate::names::NodeNames;
 
 /// A choice of nodes, after Jepsen's node specs.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,7 +33,7 @@ pub enum NodeChoice {
     All,
     /// All nodes where the target runs and that no fault pauses.
     Live,
-    /// These nodes: `n1+n3`, `n1..n50`.
+    /// These nodes: `n1+n3`, `n1..n50`, or names such as `db+api`.
     Nodes(Vec<String>),
 }
 
@@ -69,7 +72,7 @@ pub(crate) fn name_of<'a, T: PartialEq>(value: &T, values: &[T], names: &[(&'a s
 
 /// The names that the nodes of a cluster of `n` have.
 pub(crate) fn names(n: usize) -> Vec<String> {
-    (1..=n).map(|i| format!("n{i}")).collect()
+    NodeNames::current().first(n)
 }
 
 /// The `names` that are not in `nodes`.
@@ -133,7 +136,7 @@ impl NodeChoice {
         Ok((chosen, remark))
     }
 
-    /// Returns `self` if it selects at least one node in a cluster of `n` nodes named `n1`, `n2` and so on.
+    /// Returns `self` if it selects at least one node in a cluster of `n` nodes.
     pub(crate) fn checked(self, n: usize) -> Result<NodeChoice> {
         self.choose(&names(n), &[], &mut ChaCha8Rng::seed_from_u64(0))?;
         Ok(self)
@@ -175,17 +178,31 @@ pub(crate) fn live_or_any<'a>(
     if live.is_empty() { (names, Some("no node is live, so chosen from all")) } else { (live, None) }
 }
 
-/// The nodes in the cluster's order, if all exist.
-pub(crate) fn known(nodes: &[String], names: &[String]) -> Result<Vec<String>> {
-    if let Some(unknown) = nodes.iter().find(|node| !names.contains(node)) {
-        let hint = if unknown.contains("..") {
-            " (a range is of existing nodes, the lowest node first)"
-        } else {
-            ""
-        };
-        bail!("there is no node {unknown}{hint}; the nodes are {}", node_names::brief(names, ", "));
+/// The nodes that these words stand for, in the cluster's order, if all exist.
+pub(crate) fn known(words: &[String], names: &[String]) -> Result<Vec<String>> {
+    let mut chosen = BTreeSet::new();
+    for word in words {
+        chosen.extend(node_names::resolve(word, names).ok_or_else(|| no_node(word, names))?);
     }
-    Ok(names.iter().filter(|name| nodes.contains(name)).cloned().collect())
+    Ok(chosen.into_iter().map(|at| names[at].clone()).collect())
+}
+
+/// The error for a word that stands for none of the nodes on which faults act.
+fn no_node(word: &str, names: &[String]) -> Error {
+    let (nodes, cluster) = (node_names::brief(names, ", "), NodeNames::current());
+    if cluster.resolve(word).is_some() {
+        return anyhow!("{word} is spared from faults, which act only on {nodes}");
+    }
+    if word.contains("..") {
+        return anyhow!(
+            "there is no node {word} (a range is of existing nodes, the lowest node first); the nodes are {nodes}"
+        );
+    }
+    let unknown = Unknown::new("node", word, node_names::with_groups(names));
+    match unknown.nearest().filter(|_| node_names::are_named(names)) {
+        Some(nearest) => anyhow!("there is no node {word}, did you mean {nearest}? The nodes are {nodes}"),
+        None => anyhow!("there is no node {word}; the nodes are {nodes}"),
+    }
 }
 
 /// Picks `count` random nodes, keeping their order in `names`.
@@ -211,21 +228,44 @@ pub(crate) fn random_minority(n: usize, rng: &mut ChaCha8Rng) -> usize {
     }
 }
 
-/// The names that one item of a list stands for: itself, or those of a range such as `n1..n50`.
+/// The names that one item of a list stands for: a node, a group of replicas, or a range such as `n1..n50`. An unknown
+/// name is kept, for [`known`] to report.
 pub(crate) fn expanded(item: &str) -> Vec<String> {
-    node_names::expand(item).unwrap_or_else(|| vec![item.to_owned()])
+    let names = NodeNames::current();
+    names.resolve(item).or_else(|| node_names::expand(item)).unwrap_or_else(|| vec![item.to_owned()])
 }
 
-/// Parses a list of nodes such as `n1+n3..n5`. A single word counts only if it ends in a digit, like a node name.
+/// Whether a word is the name of a node spec. It then never means a node of that name.
+pub(crate) fn is_spec(word: &str) -> bool {
+    SPECS.iter().any(|(name, _)| *name == word)
+}
+
+/// Whether a text can only be a list of nodes, whatever their names are.
+pub(crate) fn is_list(text: &str) -> bool {
+    text.contains('+') || text.ends_with(|last: char| last.is_ascii_digit())
+}
+
+/// Parses a list of nodes such as `n1+n3..n5`. A single word counts only if it names nodes or ends in a digit.
 pub(crate) fn parse_list(text: &str) -> Option<Vec<String>> {
-    let listed = text.contains('+') || text.ends_with(|last: char| last.is_ascii_digit());
+    let listed = is_list(text) || NodeNames::current().resolve(text).is_some();
     (listed && text.split('+').all(|name| !name.is_empty()))
         .then(|| text.split('+').flat_map(expanded).collect())
 }
 
-/// An error about a word that is neither one of these names nor a list of nodes.
-pub(crate) fn unknown(kind: &'static str, word: &str, names: &[(&'static str, &str)]) -> Unknown {
-    Unknown::new(kind, word, names.iter().map(|(name, _)| *name).chain(["or nodes such as n1+n3"]))
+/// An error about a word that is neither one of these keywords nor a list of nodes.
+pub(crate) fn unknown(kind: &'static str, word: &str, keywords: &[(&'static str, &str)]) -> Error {
+    let (keywords, names) = (keywords.iter().map(|(name, _)| *name), NodeNames::current());
+    if !node_names::are_named(names.all()) {
+        return Unknown::new(kind, word, keywords.chain(["or nodes such as n1+n3"])).into();
+    }
+    let unknown =
+        Unknown::new(kind, word, node_names::with_groups(names.all()).into_iter().chain(keywords.clone()));
+    anyhow!(
+        "there is no node or {kind} `{word}`{} The nodes are {}; there are also: {}",
+        unknown.nearest().map_or(".".to_owned(), |nearest| format!(", did you mean `{nearest}`?")),
+        node_names::brief(names.all(), ", "),
+        Vec::from_iter(keywords).join(", ")
+    )
 }
 
 impl FromStr for NodeChoice {
@@ -237,7 +277,7 @@ impl FromStr for NodeChoice {
         }
         match parse_list(text) {
             Some(nodes) => Ok(NodeChoice::Nodes(nodes)),
-            None => Err(unknown("choice of nodes", text, &SPECS).into()),
+            None => Err(unknown("choice of nodes", text, &SPECS)),
         }
     }
 }
@@ -245,7 +285,10 @@ impl FromStr for NodeChoice {
 impl fmt::Display for NodeChoice {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            NodeChoice::Nodes(nodes) => f.write_str(&nodes.join("+")),
+            NodeChoice::Nodes(nodes) => match nodes.join("+") {
+                name if is_spec(&name) => f.write_str(&NodeNames::current().alias(&name)),
+                list => f.write_str(&list),
+            },
             named => f.write_str(name_of(named, &NAMED, &SPECS)),
         }
     }

@@ -3,6 +3,8 @@
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng as _;
 
+use crate::names::NodeNames;
+
 /// The random stream with this name in a run with this seed.
 pub(crate) fn stream(seed: u64, name: &str) -> ChaCha8Rng {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
@@ -11,9 +13,10 @@ pub(crate) fn stream(seed: u64, name: &str) -> ChaCha8Rng {
     rng
 }
 
-/// Derives a node's seed from a fault's seed, so that nodes do not all fail in the same way.
+/// Derives a node's seed from a fault's seed, so that nodes do not all fail in the same way. It depends on the
+/// node's number, so that a journal has the same effect whatever the nodes are called.
 pub(crate) fn seed_of(node: &str, seed: u64) -> u64 {
-    seed ^ hash(node)
+    seed ^ hash(&NodeNames::current().alias(node))
 }
 
 /// FNV-1a.

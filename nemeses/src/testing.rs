@@ -186,15 +186,20 @@ impl Membership for FakeTarget {
 
 /// A cluster of `n` running nodes, with a switch or without.
 pub(crate) fn cluster(n: u8, switch: bool) -> (Cluster, Arc<FakeTarget>, Calls) {
+    cluster_of(&crate::nodes::names(n.into()), switch)
+}
+
+/// Like `cluster`, for nodes with these names.
+pub(crate) fn cluster_of(nodes: &[String], switch: bool) -> (Cluster, Arc<FakeTarget>, Calls) {
     let calls = Calls::default();
-    let names: BTreeSet<String> = (1..=n).map(|i| format!("n{i}")).collect();
+    let names: BTreeSet<String> = nodes.iter().cloned().collect();
     let runs: Running = Arc::new(Mutex::new(names.iter().map(|name| (name.clone(), Vec::new())).collect()));
     let agent = |name: &str, last: u8| {
         let link = FakeAgent { name: name.to_owned(), calls: calls.clone(), runs: runs.clone() };
         NodeHandle::new(Node::new(name, [192, 0, 2, last]), Arc::new(link))
     };
     let cluster = Cluster {
-        nodes: (1..=n).map(|i| agent(&format!("n{i}"), i)).collect(),
+        nodes: nodes.iter().zip(1..).map(|(name, i)| agent(name, i)).collect(),
         switch: switch.then(|| agent("switch", 254)),
     };
     let target = FakeTarget {

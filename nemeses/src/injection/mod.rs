@@ -6,7 +6,7 @@ use std::str::FromStr;
 use anyhow::{Error, Result, bail};
 use serde_json::Value;
 
-use crate::nodes::{NodeChoice, SPECS, unknown};
+use crate::nodes::{NodeChoice, SPECS, is_list, is_spec, unknown};
 
 /// The settings and the nodes of an injection. Its text form, such as `loss=5%@one`, follows the name of a nemesis in a
 /// list or a schedule, and is the value of the injecting operation. Without settings, the `@` is optional: `one`.
@@ -62,9 +62,14 @@ pub(crate) fn text(settings: &str, nodes: &str) -> String {
     if settings.is_empty() { nodes.to_owned() } else { format!("{settings}@{nodes}") }
 }
 
+/// Like `text`, for nodes as a user wrote them. Keeps the `@` before a name, which may also be that of a setting.
+pub(crate) fn text_of_written(settings: &str, nodes: &str) -> String {
+    if is_list(nodes) || is_spec(nodes) { text(settings, nodes) } else { format!("{settings}@{nodes}") }
+}
+
 /// The settings parser for a nemesis that takes only nodes. Always fails.
 pub(crate) fn nothing(text: &str) -> Result<Infallible> {
-    Err(unknown("choice of nodes", text, &SPECS).into())
+    Err(unknown("choice of nodes", text, &SPECS))
 }
 
 #[cfg(test)]

@@ -9,8 +9,8 @@ use squall_history::Receipt;
 
 use crate::entry::{Entry, Package, Setting};
 use crate::nemesis::{Nemesis, Plan, Scene};
-use crate::registry;
-use crate::testing::cluster;
+use crate::testing::cluster_of;
+use crate::{NodeNames, registry};
 
 const SETTING: Setting = Setting {
     nodes: 5,
@@ -23,14 +23,73 @@ const SETTING: Setting = Setting {
 
 /// The plan for an item of a `-n` list, on five nodes with n4 as the leader.
 async fn plan(text: &str, known: &[Entry]) -> anyhow::Result<Plan> {
-    let (cluster, target, _) = cluster(5, true);
-    *target.leaders.lock().unwrap() = vec!["n4".to_owned()];
+    plan_on(&crate::nodes::names(5), text, known).await
+}
+
+/// The plan on five nodes with these names, of which the fourth leads.
+async fn plan_on(names: &[String], text: &str, known: &[Entry]) -> anyhow::Result<Plan> {
+    let (cluster, target, _) = cluster_of(names, true);
+    *target.leaders.lock().unwrap() = vec![names[3].clone()];
     let on = Scene { cluster: &cluster, target: target.as_ref() };
     let crate::FaultSpec { entry, parameter, .. } = crate::FaultSpec::parse(text, known)?;
     let parameter = parameter.as_deref();
     let Package { mut nemesis, draw, .. } = entry.package(parameter, &SETTING)?.expect("a fault");
     let rng = &mut ChaCha8Rng::seed_from_u64(1);
     nemesis.plan(&draw(rng), &on, rng).await
+}
+
+/// Like `plan`, on named nodes. A sixth node, `proxy`, is spared.
+async fn named_plan(text: &str) -> anyhow::Result<Plan> {
+    let names = ["api-1", "api-2", "db", "all", "slow", "proxy"].map(str::to_owned);
+    NodeNames::new(names.to_vec()).scope_async(plan_on(&names[..5], text, &registry::ALL)).await
+}
+
+#[tokio::test]
+async fn an_item_names_nodes_and_groups_of_replicas() {
+    for (text, what) in [
+        ("kill@db", "db"),
+        ("kill:api", "api-1,api-2"),
+        ("kill@api-2+n3", "api-2,db"),
+        ("pause@n2..n3", "api-2,db"),
+        ("kill@all", "all,api-1,api-2,db,slow"),
+        ("kill@all-1", "all"),
+        ("kill@n4", "all"),
+        ("restart:db", "db"),
+        ("leader@db", "all to db"),
+        ("partition:api", "{api-1,api-2} | {all,db,slow}"),
+        ("partition:db+reset", "{db} | {all,api-1,api-2,slow} (reset)"),
+        ("partition:api>db", "{db} cannot hear {api-1,api-2}"),
+        ("partition:api-1+slow>db+port=80", "{db} cannot hear {api-1,slow} (port=80)"),
+        ("partition:api<>api", "{api-1} | {api-2}"),
+        ("partition:{api|n3}", "{db} | {api-1,api-2}"),
+        ("packets:loss@api>db", "loss=20%, {api-1,api-2}>{db}"),
+        ("packets:slow@slow", "rate=256kbit around slow"),
+        ("regions:us=api/db+eu=n4/slow", "us {api-1,api-2,db}, eu {all,slow}; eu-us 90 ms"),
+    ] {
+        let plan = named_plan(text).await.unwrap_or_else(|error| panic!("{text}: {error:#}"));
+        assert_eq!(plan.what, what, "{text}");
+    }
+}
+
+#[tokio::test]
+async fn a_wrong_name_is_answered_with_the_names() {
+    for (text, error) in [
+        (
+            "kill@apu",
+            "`apu`, did you mean `api`? The nodes are all, api-1, api-2, db, proxy, slow; there are also: one,",
+        ),
+        (
+            "kill@api-3",
+            "there is no node api-3, did you mean api-1? The nodes are all, api-1, api-2, db, slow",
+        ),
+        ("partition:api>dbb", "there is no node dbb, did you mean db?"),
+        ("kill@proxy", "proxy is spared from faults"),
+        ("partition:db>n3", "cuts a node off from itself"),
+        ("packets:loss@db>n3", "no packets travel from db to db"),
+    ] {
+        let said = format!("{:#}", named_plan(text).await.unwrap_err());
+        assert!(said.contains(error), "{text}: {said}");
+    }
 }
 
 #[tokio::test]

@@ -17,7 +17,7 @@ use tokio::time::{Instant, timeout_at};
 use crate::entry::{Entry, Package, Setting, constant};
 use crate::injection::Injection;
 use crate::nemesis::{Nemesis, Plan, Scene};
-use crate::nodes::NodeChoice;
+use crate::nodes::{NodeChoice, is_list, is_spec};
 use crate::variants::Variants;
 
 pub(crate) const NAME: &str = "maintenance";
@@ -63,7 +63,8 @@ fn build(text: Option<&str>, setting: &Setting) -> Result<Option<Package>> {
 /// Parses the name of an operation.
 fn operation(text: &str) -> Result<String> {
     ensure!(!text.is_empty(), "the name of a maintenance operation is missing");
-    ensure!(text.parse::<NodeChoice>().is_err(), "{text} is a choice of nodes, not a maintenance operation");
+    // An operation may have the name of a node, which then needs an `@`.
+    ensure!(!is_spec(text) && !is_list(text), "{text} is a choice of nodes, not a maintenance operation");
     Ok(text.to_owned())
 }
 

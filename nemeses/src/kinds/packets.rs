@@ -10,13 +10,13 @@ use rand::Rng as _;
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use squall_history::{Effects, Receipt};
+use squall_history::{Effects, Receipt, node_names};
 
 use crate::entry::{Entry, Package, Setting, given_or};
 use crate::faults::{CORRUPT, Flow, PacketArgs, Profile, SwitchPackets};
 use crate::injection::Injection;
 use crate::nemesis::{Nemesis, Plan, Scene, joined, joined_with};
-use crate::nodes::{CHOICES, NodeChoice, others};
+use crate::nodes::{CHOICES, NodeChoice, known, others};
 use crate::presets::Presets;
 use crate::variants::{Aim, Variants};
 use crate::{network, words};
@@ -276,21 +276,40 @@ pub(crate) async fn inject(
     let Planned { seed, flows, around } = Planned::deserialize(&plan.args)?;
     let receivers: Vec<String> = flows.keys().cloned().collect();
     *asked = if around.is_empty() { receivers.clone() } else { around };
+    let by_port: BTreeMap<String, _> = ports(&receivers, on)?.into_iter().zip(flows.values()).collect();
     let mut args = BTreeMap::new();
-    for (at, (receiver, senders)) in flows.iter().enumerate() {
+    for (at, (port, senders)) in by_port.into_iter().enumerate() {
         let mut flows = Vec::new();
         for (sender, &profile) in senders {
             for from in addresses(sender, on)? {
                 flows.push(Flow { from, profile });
             }
         }
-        args.insert(receiver.as_str(), json!(PacketArgs { seed: seed.wrapping_add(at as u64), flows }));
+        args.insert(port, json!(PacketArgs { seed: seed.wrapping_add(at as u64), flows }));
     }
     if let Some(switch) = network::switch(on.cluster).await {
         let receipt = switch.inject(&SwitchPackets::kind_for(kind), json!(args)).await?;
-        return Ok(joined(SwitchPackets::by_node(&receipt, &receivers)?));
+        return Ok(joined(by_node(&receipt, &receivers, on)?));
     }
-    on.each(&receivers, |node| node.inject(kind, args[node.name()].clone())).await
+    let args = &args;
+    on.each(&receivers, |node| async move { node.inject(kind, args[&port(node.name(), on)?].clone()).await })
+        .await
+}
+
+/// The name of a node's port on the switch, which knows nodes only by number.
+fn port(name: &str, on: &Scene<'_>) -> Result<String> {
+    let at = on.cluster.nodes.iter().position(|node| node.name() == name);
+    at.map(node_names::numbered).with_context(|| format!("there is no node {name}"))
+}
+
+fn ports(names: &[String], on: &Scene<'_>) -> Result<Vec<String>> {
+    names.iter().map(|name| port(name, on)).collect()
+}
+
+/// The receipts of these nodes, out of a receipt of the switch.
+fn by_node(receipt: &Receipt, names: &[String], on: &Scene<'_>) -> Result<Vec<(String, Receipt)>> {
+    let by_port = SwitchPackets::by_node(receipt, &ports(names, on)?)?;
+    Ok(names.iter().cloned().zip(by_port.into_iter().map(|(_, receipt)| receipt)).collect())
 }
 
 /// Heals the fault of this kind.
@@ -298,7 +317,7 @@ pub(crate) async fn heal(kind: &str, asked: &mut Vec<String>, on: &Scene<'_>) ->
     // Heal all nodes, because a failed injection may have reached any of them.
     let names = on.cluster.names();
     let healed = match network::switch(on.cluster).await {
-        Some(switch) => SwitchPackets::by_node(&switch.heal(&SwitchPackets::kind_for(kind)).await?, &names)?,
+        Some(switch) => by_node(&switch.heal(&SwitchPackets::kind_for(kind)).await?, &names, on)?,
         None => on.receipts(&names, |node| node.heal(kind)).await?,
     };
     let asked = std::mem::take(asked);
@@ -311,11 +330,13 @@ fn named(asked: &BTreeMap<String, BTreeMap<String, String>>, on: &Scene<'_>) -> 
     let mut flows = Flows::new();
     for (to, senders) in asked {
         for (from, text) in senders {
-            for name in [to, from] {
-                on.cluster.node(name).with_context(|| format!("there is no node {name}"))?;
+            let nodes = |word: &String| known(std::slice::from_ref(word), &on.cluster.names());
+            let (receivers, senders, profile) = (nodes(to)?, nodes(from)?, PRESETS.parse(text)?);
+            for to in receivers {
+                let senders = others(std::slice::from_ref(&to), &senders);
+                ensure!(!senders.is_empty(), "{from} does not send to itself");
+                flows.entry(to).or_default().extend(senders.into_iter().map(|from| (from, profile)));
             }
-            ensure!(from != to, "{from} does not send to itself");
-            flows.entry(to.clone()).or_default().insert(from.clone(), PRESETS.parse(text)?);
         }
     }
     Ok(flows)

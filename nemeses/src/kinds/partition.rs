@@ -111,6 +111,7 @@ impl Nemesis for Partition {
         let names = on.cluster.names();
         let (grudge, mut what, how) = if value.is_object() {
             let grudge = Grudge::deserialize(value).context("a grudge: {\"n1\": [\"n2\"]}")?;
+            let grudge = grudge.resolved(&names)?;
             (grudge.clone(), grudge.to_string(), CutOptions::default())
         } else {
             let Injection { settings, nodes } = Injection::of(value, shape_and_how)?;

@@ -70,7 +70,7 @@ fn is_torn(text: &str) -> Result<bool> {
     match text {
         "torn" => Ok(true),
         "lost" => Ok(false),
-        _ => Err(unknown("power failure", text, &POWER).into()),
+        _ => Err(unknown("power failure", text, &POWER)),
     }
 }
 

@@ -3,6 +3,7 @@
 pub(crate) mod after;
 pub(crate) mod at_point;
 pub(crate) mod chaos;
+pub(crate) mod rename;
 pub(crate) mod roles;
 pub(crate) mod together;
 pub(crate) mod wrappers;

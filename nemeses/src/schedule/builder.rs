@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use rand_chacha::ChaCha8Rng;
+use serde::Deserialize as _;
 use serde_json::{Value, json};
 use squall_history::Effects;
 
@@ -13,11 +14,13 @@ use super::trigger::{EVENT, Seen, Trigger, Triggers};
 use super::{Kind, Phase, Schedule, ScheduleData};
 use crate::entry::{Draw, Entry, Package, Setting, constant};
 use crate::injection;
+use crate::names::NodeNames;
 use crate::nemesis::{Nemesis, Plan};
 use crate::nodes::names;
 use crate::runner::after::After;
 use crate::runner::at_point::Hold;
 use crate::runner::chaos::do_again;
+use crate::runner::rename;
 use crate::runner::roles::Exchange;
 use crate::spec::FaultSpec;
 
@@ -43,13 +46,15 @@ pub(super) struct Fault {
 
 impl Fault {
     /// The value of an injection. `seen` is the triggering event, if the step waited for one.
-    pub(super) fn value(&self, seen: Option<&Seen>, rng: &mut ChaCha8Rng) -> Value {
+    pub(super) fn value(&self, seen: Option<&Seen>, names: &NodeNames, rng: &mut ChaCha8Rng) -> Value {
         let Some(Seen { node, what, .. }) = seen else { return (self.draw)(rng) };
         if let Some(origin) = &self.origin {
             // A different node may reach the point this time. The two nodes then swap roles in the plan.
-            let plan = (self.draw)(rng);
-            let exchanged = Exchange(origin.clone(), node.clone()).text(&plan.to_string());
-            return serde_json::from_str(&exchanged).unwrap_or(plan);
+            let exchange = Exchange { nodes: [origin.clone(), node.clone()], names: names.clone() };
+            let exchanged = |name: &str| names.all().iter().any(|it| it == name).then(|| exchange.node(name));
+            let value = (self.draw)(rng);
+            return Plan::deserialize(&value["again"])
+                .map_or(value, |plan| do_again(&rename::plan(plan, &exchanged)));
         }
         let inject = self.at_event.get(node).unwrap_or(&self.draw)(rng);
         json!(After { after: what.clone(), inject })
@@ -116,7 +121,7 @@ impl<'a> Builder<'a> {
         };
         let mut draws = BTreeMap::new();
         for node in names(self.setting.nodes) {
-            let (text, nodes) = at(&node);
+            let (text, nodes) = at(&NodeNames::current().alias(&node));
             draws.extend(self.package(&text, nodes.as_deref(), interval)?.1.map(|it| (node, it.draw)));
         }
         let parameter = FaultSpec::parse(text, self.known)?.parameter.unwrap_or_default();
@@ -168,8 +173,8 @@ impl<'a> Builder<'a> {
         let mut package = build(parameter.as_deref())?;
         let settings = parameter.unwrap_or_default();
         if let Some(nodes) = nodes {
-            let on_nodes =
-                (!settings.contains('@')).then(|| build(Some(&injection::text(&settings, nodes))).ok());
+            let on_nodes = (!settings.contains('@'))
+                .then(|| build(Some(&injection::text_of_written(&settings, nodes))).ok());
             package =
                 on_nodes.flatten().with_context(|| format!("{text} does not accept a choice of nodes"))?;
         }
@@ -268,12 +273,14 @@ impl<'a> Builder<'a> {
             fault.kind = order.iter().position(|&at| at == fault.kind).expect("every kind has a place");
         }
         self.kinds.sort_by_key(changes_members);
+        let count = self.setting.nodes.max(NodeNames::current().all().len());
+        let names = NodeNames::new(names(count));
         let Builder { kinds, faults, nemeses, skips, points, triggers, .. } = self;
         let triggers = Triggers::new(triggers);
         Schedule {
             nemeses,
             points,
-            plot: Arc::new(ScheduleData { kinds, faults, phases, rounds, skips, triggers }),
+            plot: Arc::new(ScheduleData { kinds, faults, phases, rounds, skips, triggers, names }),
         }
     }
 }

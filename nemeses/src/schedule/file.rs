@@ -138,9 +138,11 @@ impl Reader<'_> {
         if !self.setting.primaries {
             return Err(table.error_at(span, NO_LEADER));
         }
-        known(&[value.to_owned()], &names(self.setting.nodes))
-            .map_err(|error| table.error_at(span, error))?;
-        Ok(Some(value.to_owned()))
+        let nodes = known(&[value.to_owned()], &names(self.setting.nodes));
+        match nodes.map_err(|error| table.error_at(span.clone(), error))?.as_slice() {
+            [node] => Ok(Some(node.clone())),
+            nodes => Err(table.error_at(span, format_args!("the leader is one node, such as {}", nodes[0]))),
+        }
     }
 
     /// Parses the keys of a phase that define faults: `interval`, `mix`, `swarm` and `step`.

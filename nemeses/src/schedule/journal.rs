@@ -5,14 +5,16 @@ use std::time::Duration;
 
 use anyhow::{Result, bail};
 use squall_history::text::count;
-use squall_history::{FaultEvent, Phase};
+use squall_history::{FaultEvent, Phase, node_names};
 
 use super::builder::Builder;
 use super::trigger::Trigger;
 use super::{Remainder, Schedule, Step};
 use crate::entry::{Entry, Setting};
 use crate::nemesis::Plan;
+use crate::nodes::names;
 use crate::runner::at_point::Hit;
+use crate::runner::rename;
 
 impl Schedule {
     /// A schedule that replays a journal exactly: the same faults at the same times, on the same nodes, with the same
@@ -46,20 +48,34 @@ impl Schedule {
             };
             times.insert(event.id, time_ns);
         }
-        let hits: BTreeMap<u64, Hit> = events.iter().filter_map(|it| Some((it.id, Hit::of(it)?))).collect();
+        // The journal may have the numbers of nodes that have names now.
+        let names = names(setting.nodes);
+        let name_now = |word: &str| {
+            let at = node_names::resolve(word, &names)?[0];
+            (names[at] == word || node_names::numbered(at) == word).then(|| names[at].clone())
+        };
+        let mut hits: BTreeMap<u64, Hit> =
+            events.iter().filter_map(|it| Some((it.id, Hit::of(it)?))).collect();
+        for Hit { call, .. } in hits.values_mut() {
+            call.node = name_now(&call.node).unwrap_or_else(|| call.node.clone());
+        }
         let mut builder = Builder::new(setting, known);
         let mut steps: Vec<ReplayStep> = Vec::new();
         for event in events.iter().filter(|event| event.phase == Phase::Intent) {
             let FaultEvent { what, nodes, args, .. } = event.clone();
-            let there = 1..=setting.nodes;
-            if let Some(node) = nodes.iter().find(|node| !there.clone().any(|n| **node == format!("n{n}"))) {
+            if let Some(node) = nodes.iter().find(|node| name_now(node).is_none()) {
+                if node_names::order(node).0 != "n" {
+                    let nodes = node_names::brief(&names, ", ");
+                    bail!("the journal has a {} at {node}, and the nodes are {nodes}", event.fault);
+                }
                 bail!(
                     "the journal has a {} at {node}, and there are {}: replay it with as many nodes as that run had",
                     event.fault,
                     count(setting.nodes as u64, "node")
                 );
             }
-            let fault = builder.fault_again(&event.fault, &Plan { what, nodes, args })?;
+            let fault =
+                builder.fault_again(&event.fault, &rename::plan(Plan { what, nodes, args }, &name_now))?;
             let injected_ns = injected_ns.get(&event.id).copied().unwrap_or(event.time_ns);
             let over_ns = over_ns.get(&event.id).copied();
             match steps.last_mut().filter(|step| event.time_ns < step.first_injected_ns) {

@@ -185,15 +185,15 @@ impl Stepping {
         self.open.clone_from(&picked);
         let seen = self.seen.as_deref();
         if let (Some(nodes), 2..) = (&step.nodes, picked.len()) {
-            let nodes = seen.filter(|_| nodes == EVENT).map_or(nodes, |seen| &seen.node);
+            let at_event = seen.filter(|_| nodes == EVENT).map(|seen| plot.names.alias(&seen.node));
             let settings = |fault: usize| (fault, Value::from(plot.faults[fault].settings.clone()));
             return Act::Together {
-                nodes: Some(nodes.clone()),
+                nodes: Some(at_event.unwrap_or_else(|| nodes.clone())),
                 faults: picked.into_iter().map(settings).collect(),
                 after: seen.map(|seen| seen.what.clone()),
             };
         }
-        let draw = |fault: usize| (fault, plot.faults[fault].value(seen, &mut self.rng));
+        let draw = |fault: usize| (fault, plot.faults[fault].value(seen, &plot.names, &mut self.rng));
         let mut faults: Vec<(usize, Value)> = picked.into_iter().map(draw).collect();
         match faults.len() {
             1 => {

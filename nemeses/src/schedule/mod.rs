@@ -42,6 +42,7 @@ pub use self::theme::Theme;
 pub use self::trigger::Triggers;
 use crate::entry::{self, Entry, Setting};
 use crate::kinds::maintenance;
+use crate::names::NodeNames;
 use crate::nemesis::{Nemesis, Ops, Scene};
 use crate::nodes::NodeChoice;
 
@@ -67,6 +68,8 @@ struct ScheduleData {
     skips: bool,
     /// The events for which steps wait.
     triggers: Triggers,
+    /// The names of the nodes for which the schedule was built.
+    names: NodeNames,
 }
 
 /// A kind of fault.
@@ -212,7 +215,9 @@ impl Schedule {
     pub fn check_maintenance(&self, target: &dyn Target, nodes: usize) -> Result<()> {
         let mut faults =
             self.plot.faults.iter().filter(|fault| self.plot.kinds[fault.kind].name == maintenance::NAME);
-        faults.try_for_each(|fault| maintenance::check(&fault.settings, target, nodes))
+        self.plot
+            .names
+            .scope(|| faults.try_for_each(|fault| maintenance::check(&fault.settings, target, nodes)))
     }
 
     /// The kinds of fault in a run with this seed. The seed may leave out some faults of a `swarm` list.
@@ -276,7 +281,7 @@ impl Schedule {
             if can.contains(&text) {
                 continue;
             }
-            let Err(error) = self.nemeses[fault].probe(on).await else {
+            let Err(error) = self.plot.names.scope_async(self.nemeses[fault].probe(on)).await else {
                 can.insert(text);
                 continue;
             };

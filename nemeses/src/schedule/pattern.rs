@@ -6,10 +6,10 @@ use std::time::Duration;
 use rand::Rng as _;
 use rand::seq::IndexedRandom as _;
 use rand_chacha::ChaCha8Rng;
+use squall_history::node_names::numbered;
 
 use super::load::{Load, Symptom};
 use crate::entry::Setting;
-use crate::nodes::names;
 
 /// A range of times, in multiples of the mean interval.
 pub(super) type Span = (f64, f64);
@@ -123,7 +123,7 @@ impl Pattern {
 impl ScenarioStep {
     /// The alternatives that suit the setting, each a list of faults.
     fn able(&self, setting: &Setting, stretch: f64, suits: &dyn Fn(&str) -> bool) -> Vec<Vec<String>> {
-        let rest = &names(setting.nodes)[1..];
+        let rest = Vec::from_iter((1..setting.nodes).map(numbered));
         let named = |fault: &str| {
             let rest = rest.join(if fault.contains('{') { "," } else { "+" });
             stretched(fault, stretch).replace("rest>", &(rest + ">"))

@@ -171,7 +171,7 @@ impl Player {
         };
         // Lanes use the phase's aliases for nodes.
         let renamed = |seen: Arc<Seen>| match &exchange {
-            Some(it) => Arc::new(Seen { node: it.text(&seen.node), what: it.text(&seen.what), ..*seen }),
+            Some(it) => Arc::new(Seen { node: it.node(&seen.node), what: seen.what.clone(), ..*seen }),
             None => seen,
         };
         for lane in lanes {
@@ -209,7 +209,7 @@ impl Player {
         let (step, seen) = (&self.plot.phases[*phase].steps[stepping.place()], stepping.cause()?);
         let (when, armed) = (step.when?, seen.held?);
         let call = HeldCall {
-            node: exchange.as_ref().map_or_else(|| seen.node.clone(), |it| it.text(&seen.node)),
+            node: exchange.as_ref().map_or_else(|| seen.node.clone(), |it| it.node(&seen.node)),
             arm: armed.id,
             pattern: self.plot.triggers.pattern(when)?.to_string(),
             armed_ns: armed.since_ns,
@@ -418,7 +418,10 @@ impl Generator for Player {
             self.end(event.time_ns);
         } else if let Some(current) = self.current.as_mut().filter(|_| event.f == FIND_LEADER) {
             let names = current.awaited.take().zip(event.value.as_str());
-            current.exchange = names.map(|(role, leader)| Exchange(role, leader.to_owned()));
+            current.exchange = names.map(|(role, leader)| Exchange {
+                nodes: [role, leader.to_owned()],
+                names: self.plot.names.clone(),
+            });
             current.begun_ns = event.time_ns;
         } else if let Some(lane) = self.acting.take() {
             self.completed(lane, event.time_ns);

@@ -25,6 +25,7 @@ use super::together::{TOGETHER, Together};
 use super::wrappers::{Timeout, Validate};
 use crate::injection;
 use crate::journal::Journal;
+use crate::names::NodeNames;
 use crate::nemesis::{Nemesis, Ops, PAUSED, Plan, Scene};
 use crate::nodes::{CHOICES, known, with_remark};
 use crate::streams::stream;
@@ -44,6 +45,8 @@ struct State {
     /// Chooses the nodes for faults that are injected together on the same nodes.
     rng: ChaCha8Rng,
     journal: Journal,
+    /// The names of all nodes, including the spared ones.
+    names: NodeNames,
     cluster: Cluster,
     target: Arc<dyn Target>,
     /// The crash point at which the current operation injects its faults.
@@ -138,6 +141,7 @@ impl Chaos {
             drivers,
             rng: stream(seed, TOGETHER),
             journal,
+            names: NodeNames::new(cluster.names()),
             cluster: cluster.without_last(target.spared_nodes()),
             target,
             hit: None,
@@ -156,8 +160,8 @@ impl Chaos {
     /// Executes an operation. The completion is always `info`, with the outcome in its value or its error.
     pub async fn perform(&self, op: &Op) -> Completion {
         let mut state = self.0.lock().await;
-        let paused = state.paused(None);
-        let (value, error) = match PAUSED.scope(paused, state.perform(op)).await {
+        let (paused, names) = (state.paused(None), state.names.clone());
+        let (value, error) = match names.scope_async(PAUSED.scope(paused, state.perform(op))).await {
             Ok(value) => {
                 let error = failures(&value);
                 (Some(value), error)
@@ -403,7 +407,8 @@ impl State {
             let value = match &chosen {
                 Some(chosen) => {
                     let settings = value.as_str().unwrap_or_default();
-                    Value::from(injection::text(settings, &chosen.nodes.join("+")))
+                    let nodes = Vec::from_iter(chosen.nodes.iter().map(|node| self.names.alias(node)));
+                    Value::from(injection::text(settings, &nodes.join("+")))
                 }
                 None => value.clone(),
             };

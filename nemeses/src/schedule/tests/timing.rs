@@ -129,6 +129,28 @@ fn a_journal_asks_for_what_its_faults_take() {
     }
 }
 
+#[test]
+fn a_journal_with_numbers_is_replayed_on_named_nodes() {
+    let partition = |[a, b]: [&str; 2]| FaultEvent {
+        id: 1,
+        phase: Progress::Intent,
+        fault: "partition".to_owned(),
+        what: format!("{{{a}}} cannot hear {{{b}}}"),
+        nodes: vec![a.to_owned(), b.to_owned()],
+        args: json!({"grudge": {a: [b]}, "how": {}}),
+        ..FaultEvent::default()
+    };
+    let names = NodeNames::new(["db", "api-1", "api-2", "n4", "n5"].map(str::to_owned).into());
+    let replayed = |nodes| {
+        let schedule = names.scope(|| Schedule::of_journal(&[partition(nodes)], &SETTING, &registry::ALL))?;
+        anyhow::Ok(schedule.forecast(1, Duration::from_secs(1)).acts.remove(0).value)
+    };
+    let plan = replayed(["n1", "n3"]).unwrap();
+    assert_eq!(plan["again"]["args"]["grudge"], json!({"db": ["api-2"]}));
+    assert_eq!(plan, replayed(["db", "api-2"]).unwrap());
+    assert!(replayed(["db", "cache"]).unwrap_err().to_string().contains("at cache, and the nodes are api-1"));
+}
+
 /// A fault that can never start must not be accepted silently.
 #[test]
 fn what_would_begin_after_the_end_is_told() {
