@@ -18,7 +18,6 @@
 //! connection or that has `"lost_node":true`, the program is stopped and a new one is started for the next node. The
 //! program's standard error is stored with the node's logs.
 
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -29,14 +28,15 @@ use squall_history::Op;
 use squall_workloads::{Client, Completion, Node, OpSet};
 use tokio::process::Command;
 
+use super::places::host_name;
 use super::program::{Answer, Outcome, Program};
 use super::shared::{Seat, SharedPrograms};
 use crate::systems::endpoints::Endpoints;
 
 pub(super) struct Adapter {
     argv: Vec<String>,
-    /// `argv` with the placeholders filled in for each node, by node name.
-    argv_by_node: Arc<BTreeMap<String, Vec<String>>>,
+    /// `argv` with the placeholders filled in for each node, with its name, in the order of the cluster.
+    argv_by_node: Arc<Vec<(String, Vec<String>)>>,
     op_set: String,
     /// The name of the run, which the program uses in its keys.
     run: String,
@@ -98,7 +98,7 @@ impl Adapter {
     }
 
     /// Sets a separate command line for each of these nodes.
-    pub(super) fn with_argv_by_node(self, argv: BTreeMap<String, Vec<String>>) -> Adapter {
+    pub(super) fn with_argv_by_node(self, argv: Vec<(String, Vec<String>)>) -> Adapter {
         Adapter { argv_by_node: Arc::new(argv), ..self }
     }
 
@@ -124,7 +124,8 @@ impl Adapter {
     }
 
     fn start(&self, node: &Node) -> Result<Program> {
-        let argv = self.argv_by_node.get(&node.name).unwrap_or(&self.argv);
+        let own = self.argv_by_node.iter().find(|(name, _)| *name == node.name);
+        let argv = own.map_or(&self.argv, |(_, argv)| argv);
         let [program, arguments @ ..] = argv.as_slice() else { bail!("the client has no program") };
         let address = self.endpoints.given(node);
         let mut command = Command::new(program);
@@ -133,7 +134,7 @@ impl Adapter {
             .current_dir(&self.folder)
             .env("SQUALL_IP", address.map_or(node.ip, |address| address.ip()).to_string())
             .envs(address.map(|address| ("SQUALL_PORT", address.port().to_string())))
-            .env("SQUALL_NODE", &node.name)
+            .env("SQUALL_NODE", host_name(node, self.argv_by_node.iter().map(|(name, _)| name)))
             .env("SQUALL_OP_SET", &self.op_set)
             .env("SQUALL_RUN", &self.run);
         Program::start(argv, &mut command, self.logs.as_ref().map(|logs| logs.next(node)))

@@ -2,7 +2,7 @@
 
 use anyhow::{Error, Result, anyhow, bail, ensure};
 use serde::Deserialize;
-use squall_history::{Unknown, text};
+use squall_history::{Unknown, node_names, text};
 use squall_workloads::Node;
 use toml::Value;
 
@@ -169,6 +169,15 @@ impl Default for Listing {
     }
 }
 
+/// The name by which programs know a node of the cluster `all`: its number, also if users know it by a role.
+pub(super) fn host_name<'a>(node: &Node, all: impl IntoIterator<Item = &'a String>) -> String {
+    let all = Vec::from_iter(all);
+    // A list of one node may be a part of a larger cluster.
+    let has_own_number = all.len() == 1 && matches!(node_names::order(&node.name), ("n", Some(_)));
+    let at = all.iter().position(|name| **name == node.name).filter(|_| !has_own_number);
+    at.map_or_else(|| node.name.clone(), node_names::numbered)
+}
+
 /// The values of the placeholders for one node.
 #[derive(Clone)]
 pub(super) struct Places(Vec<(String, String)>);
@@ -196,7 +205,11 @@ impl Places {
     /// Name, address and number of a node.
     fn about(node: &Node, all: &[Node], prefix: &str) -> Places {
         let id = all.iter().position(|other| other.name == node.name).map_or(0, |at| at + 1);
-        let places = [("node", node.name.clone()), ("ip", host(node.ip)), ("id", id.to_string())];
+        let places = [
+            ("node", host_name(node, all.iter().map(|other| &other.name))),
+            ("ip", host(node.ip)),
+            ("id", id.to_string()),
+        ];
         Places(places.map(|(name, value)| (format!("{{{prefix}{name}}}"), value)).into())
     }
 
