@@ -27,6 +27,8 @@ pub(crate) struct Found<'a> {
     pub(crate) faults: Vec<Near<'a>>,
     /// The crash that the anomaly reports, if any.
     pub(crate) crash: Option<Crash>,
+    /// The names of the run's nodes.
+    pub(crate) nodes: &'a [String],
 }
 
 impl Found<'_> {
@@ -49,8 +51,12 @@ impl Found<'_> {
     /// The headline of the anomaly, and the rest of its sentence.
     pub(crate) fn headline(&self) -> (String, String) {
         let (first, then) = self.sentences.sentence(&self.anomaly.sentence).headline();
-        // Both halves of a crash's sentence begin with a process name, which must not be capitalized.
-        if self.crash.is_some() { (first, then) } else { (capitalized(&first), capitalized(&then)) }
+        // Names are not capitalized. Both halves of a crash's sentence begin with that of a process.
+        let is_node = |word: &str| self.nodes.iter().any(|node| node == word);
+        let begins_with_name =
+            |text: &str| self.crash.is_some() || text.split([' ', ',']).next().is_some_and(is_node);
+        let headed = |text: String| if begins_with_name(&text) { text } else { capitalized(&text) };
+        (headed(first), headed(then))
     }
 
     /// The steps of the proof, without those that only repeat an operation.
@@ -75,7 +81,7 @@ impl Found<'_> {
 pub(crate) fn find<'a>(
     verdict: &'a Verdict,
     sentences: &'a Sentences,
-    data: &RunData,
+    data: &'a RunData,
     ops: &Ops,
     bands: &'a [Fault],
 ) -> Vec<Found<'a>> {
@@ -90,7 +96,8 @@ pub(crate) fn find<'a>(
                 anomaly.edges.iter().filter_map(|edge| first(edge.from).zip(first(edge.to))).collect();
             let crash =
                 crashes.iter().find(|(event, _)| anomaly.witness == [*event]).map(|(_, it)| it.clone());
-            found.push(Found { checker: &verdict.checker, anomaly, sentences, rows, edges, faults, crash });
+            let (checker, nodes) = (&verdict.checker, &data.config.nodes);
+            found.push(Found { checker, anomaly, sentences, rows, edges, faults, crash, nodes });
         }
     }
     found

@@ -6,6 +6,8 @@ use serde::Serialize;
 use serde_json::Value;
 use squall_history::{Fault, FaultEvent};
 
+use crate::store::evidence::traffic::Traffic;
+
 /// A fault as the timeline draws it, with the network links that it affected.
 #[derive(Serialize)]
 pub(crate) struct FaultBand<'a> {
@@ -29,6 +31,17 @@ pub(crate) fn bands<'a>(faults: &'a [Fault], journal: &[FaultEvent], nodes: &[St
     };
     let band = |fault| FaultBand { fault, cuts: links(fault, "grudge"), disturbs: links(fault, "flows") };
     faults.iter().map(band).collect()
+}
+
+/// The links that carried a packet at any time of the run, in the form of [`links`].
+pub(crate) fn carried(traffic: &Traffic, nodes: &[String]) -> Vec<String> {
+    let mut by_receiver: HashMap<&String, Vec<&String>> = HashMap::new();
+    for [from, to] in traffic.between([i64::MIN, i64::MAX]).into_keys() {
+        if let (Some(from), Some(to)) = (nodes.get(from), nodes.get(to)) {
+            by_receiver.entry(to).or_default().push(from);
+        }
+    }
+    links(&serde_json::json!(by_receiver), nodes)
 }
 
 /// For each node, the senders whose links to it are affected, as a hexadecimal bit mask. Digit `i` covers nodes `4 * i`

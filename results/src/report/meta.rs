@@ -7,13 +7,14 @@ use squall_history::text::shortened;
 use squall_history::{History, Raw, Verdict, node_names};
 
 use super::anomaly::{self, CARDS, Found};
-use super::bands::{FaultBand, bands};
+use super::bands::{FaultBand, bands, carried};
 use super::columns::Layout;
+use super::context::Context;
 use super::context::lanes::{Span, lanes};
 use super::ops::{OpRow, Ops};
 use super::words::{Words, brief};
 use super::{columns, sketch};
-use crate::{ClockSample, RoleChange, RunConfig, RunData};
+use crate::{ClockSample, RunConfig, RunData};
 
 /// The maximum number of operations of an anomaly that the replay shows.
 const REPLAYED: usize = sketch::OPS;
@@ -36,6 +37,9 @@ pub(crate) struct Meta<'a> {
     /// The indices of the events at which checkers found anomalies that have no card in the report.
     also: Vec<u32>,
     nodes: &'a [String],
+    /// The links that carried traffic, if packets were counted.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    carried: Option<Vec<String>>,
     /// For each node, the periods in which it was in a state other than plain "up".
     states: Vec<Vec<Span>>,
     concurrency: u32,
@@ -97,7 +101,7 @@ impl<'a> Meta<'a> {
         verdict: Option<&Verdict>,
         found: &[Found<'a>],
         layout: &'a Layout,
-        roles: &[RoleChange],
+        context: &Context<'_>,
     ) -> Meta<'a> {
         let (cards, others) = found.split_at(found.len().min(CARDS));
         let mut also: Vec<u32> = others.iter().filter_map(|found| Some(found.rows.last()?.first)).collect();
@@ -108,7 +112,7 @@ impl<'a> Meta<'a> {
         Meta {
             id: &data.id,
             end_ns,
-            states: lanes(data, faults, roles, end_ns),
+            states: lanes(data, faults, &context.roles, end_ns),
             timed: data.history.is_timed(),
             excerpt: Excerpt::of(&data.history),
             layout,
@@ -116,6 +120,7 @@ impl<'a> Meta<'a> {
             anomalies: cards.iter().map(|found| AnomalyMeta::of(data, ops, found, layout.keyed)).collect(),
             also,
             nodes: &data.config.nodes,
+            carried: context.traffic.as_ref().map(|traffic| carried(traffic, &data.config.nodes)),
             concurrency: data.config.concurrency,
             clients_move: data.config.clients_move(),
             client_nodes: data.config.client_nodes().into_iter().map(str::to_owned).collect(),

@@ -283,7 +283,7 @@ impl<'a> Report<'a> {
                 }
                 "version" => out.write_all(env!("CARGO_PKG_VERSION").as_bytes())?,
                 "meta" => {
-                    let meta = Meta::of(data, &ops, &bands, verdict, &found, &columns.layout, &context.roles);
+                    let meta = Meta::of(data, &ops, &bands, verdict, &found, &columns.layout, &context);
                     out.write_all(json_in_script(&serde_json::to_string(&meta)?).as_bytes())?;
                 }
                 "texts" => write_texts(out, &columns.texts)?,

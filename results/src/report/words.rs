@@ -302,6 +302,7 @@ mod tests {
         let sentences = &sentences;
         let found = Found {
             crash: None,
+            nodes: &[],
             checker: "",
             anomaly,
             sentences,

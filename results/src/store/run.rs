@@ -319,6 +319,8 @@ impl Run {
         ]
         .map(str::to_owned);
         let mut nodes = entries(&self.dir.join("nodes"));
+        // A named node also has a link by its number.
+        nodes.retain(|node| !self.dir.join("nodes").join(node).is_symlink());
         nodes.sort_by(|a, b| node_names::order(a).cmp(&node_names::order(b)));
         let logs = nodes.into_iter().flat_map(|node| {
             let files = entries(&self.dir.join("nodes").join(&node)).into_iter();

@@ -54,6 +54,28 @@ fn the_evidence_fits_a_phone() {
 }
 
 #[test]
+fn long_names_fit_and_only_links_with_traffic_are_drawn() {
+    let mut data = runs::registers(3_000, 3);
+    data.config.nodes =
+        ["postgres-primary", "order-service-api-1", "order-service-api-2"].map(String::from).into();
+    let script = r##"
+        expect("the links", $$("#anomaly-1 .cluster .wire").length, 1);
+        const labels = [], lanes = squall.tracks.find(track => track.element.matches(".nodes"));
+        lanes.canvas.getContext("2d").fillText = label => labels.push(label);
+        lanes.paint();
+        const apis = labels.filter(label => /^ord.*-[12]$/.test(label));
+        expect("the lanes", apis.map(label => label.includes("…")), [innerWidth < 600, innerWidth < 600]);
+        const [, name, text] = $("#log-list li").children;
+        expect("a name in the logs", name.getBoundingClientRect().right <= text.getBoundingClientRect().left);
+        expect("in full", name.scrollWidth <= name.clientWidth);
+        expect("no scrolling sideways", document.documentElement.scrollWidth <= innerWidth);
+    "##;
+    for width in [1300, 390] {
+        acts(&data, width, script);
+    }
+}
+
+#[test]
 fn a_hundred_nodes_have_thin_lanes_and_a_list_of_links() {
     let script = r##"
         const lanes = squall.tracks.find(track => track.element.matches(".nodes"));

@@ -1,12 +1,12 @@
 //! Log lines, faults and operations of a run in order of time, for `squall logs` and `squall ops`.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 
 use serde::Serialize;
 use serde_json::Value;
 use squall_history::sentence::Sentences;
 use squall_history::text::count;
-use squall_history::{Anomaly, Crash, Phase, Unknown, faults};
+use squall_history::{Anomaly, Crash, Phase, faults, node_names};
 
 use super::Window;
 use super::accesses::{Kind, accesses};
@@ -87,11 +87,11 @@ impl<'a> Listing<'a> {
     /// The run has no such anomaly or node.
     pub fn new(data: &'a RunData, selection: Selection) -> Result<Listing<'a>, String> {
         let (ops, all) = (Ops::of(&data.history), &data.config.nodes);
-        let index = |name: &String| {
-            let unknown = || Unknown::new("node", name, all.iter().map(String::as_str)).to_string();
-            all.iter().position(|node| node == name).ok_or_else(unknown)
-        };
-        let mut nodes = selection.nodes.iter().map(index).collect::<Result<Vec<_>, _>>()?;
+        let mut nodes = BTreeSet::new();
+        for word in &selection.nodes {
+            nodes.extend(node_names::find(word, all).map_err(|unknown| unknown.to_string())?);
+        }
+        let mut nodes = Vec::from_iter(nodes);
         let (bands, judged) = (faults(&data.faults, ops.end_ns), data.verdict_and_sentences());
         let found = judged.as_ref().map(|(verdict, texts)| anomaly::find(verdict, texts, data, &ops, &bands));
         let (mut found, mut key) = (found.unwrap_or_default(), selection.key);
@@ -172,8 +172,16 @@ impl<'a> Listing<'a> {
         let (anomaly, sentences) =
             (Anomaly { key: self.key.clone(), ..Anomaly::new("", "", []) }, Sentences::default());
         let (rows, edges, faults, crash) = Default::default();
-        let on_key =
-            Found { checker: "", anomaly: &anomaly, sentences: &sentences, rows, edges, faults, crash };
+        let on_key = Found {
+            checker: "",
+            anomaly: &anomaly,
+            sentences: &sentences,
+            rows,
+            edges,
+            faults,
+            crash,
+            nodes: &[],
+        };
         let words = Words::of(history, &on_key, history.is_keyed()).about(self.key.as_ref());
         let entry = |row: &OpRow| {
             let process = history.get(row.first as usize).process();

@@ -15,6 +15,15 @@ function widthOf(text, bold) {
   return ctx.measureText(text).width;
 }
 
+/** A name that fits into this width. Its middle is left out, because the ends tell replicas and services apart. */
+function fitted(ctx, name, width) {
+  let text = name;
+  for (let kept = name.length - 1; kept > 2 && ctx.measureText(text).width > width; kept--) {
+    text = `${name.slice(0, kept >> 1)}…${name.slice((kept >> 1) - kept)}`;
+  }
+  return text;
+}
+
 function svg(tag, attributes = {}, ...children) {
   const node = document.createElementNS(document.querySelector("svg").namespaceURI, tag);
   for (const [name, value] of Object.entries(attributes)) node.setAttribute(name, value);
@@ -25,8 +34,11 @@ function svg(tag, attributes = {}, ...children) {
 /** Faults in force at a time. */
 const inForce = (bands, time) => bands.filter(band => !band.failed && band.start_ns <= time && (time < band.end_ns || !band.healed));
 
-/** Whether one of the faults `cuts` or `disturbs` the link from one node to another: see `links` in bands.rs. */
-const affects = (bands, field, from, to) => bands.some(band => parseInt(band[field]?.[to]?.[from >> 2], 16) >> (from & 3) & 1);
+/** Whether a set of links has the one from one node to another: see `links` in bands.rs. */
+const hasLink = (links, from, to) => parseInt(links?.[to]?.[from >> 2], 16) >> (from & 3) & 1;
+
+/** Whether one of the faults `cuts` or `disturbs` the link from one node to another. */
+const affects = (bands, field, from, to) => bands.some(band => hasLink(band[field], from, to));
 
 /** The conditions that faults have put a node in. */
 const conditionsOf = (bands, name) => bands.filter(band => band.nodes.includes(name)).map(band => CONDITIONS[band.fault] ?? band.fault);
@@ -38,8 +50,9 @@ function nodesShown(names, asked, current) {
   return [...new Set([current, ...asked])].slice(0, NODES_SHOWN).sort((a, b) => a - b);
 }
 
-/** Draws `nodes`, each with its `lines` of text, and the faults in force as an element of so many pixels in width. */
-function drawCluster({ names, nodes, bands, width, current }) {
+/** Draws `nodes`, each with its `lines` of text, and the faults in force as an element of so many pixels in width.
+ * `carried` has the links that carried traffic, if packets were counted; only those are drawn. */
+function drawCluster({ names, nodes, bands, carried, width, current }) {
   const rows = [];
   let y = 6;
   for (const node of nodes) {
@@ -52,7 +65,7 @@ function drawCluster({ names, nodes, bands, width, current }) {
   const root = svg("svg", {
     viewBox: `0 0 ${width} ${y}`, width, height: y, role: "img", "font-family": "system-ui, sans-serif", "font-size": 12,
   });
-  drawLinks(root, rows, bands);
+  drawLinks(root, rows, bands, carried);
   for (const row of rows) drawNode(root, row, bands, width);
   if (map) root.append(map.element);
   return root;
@@ -90,14 +103,15 @@ function drawMap(names, bands, from, top, width) {
   return { element, height: y + 22 - top };
 }
 
-function drawLinks(root, rows, bands) {
+function drawLinks(root, rows, bands, carried) {
   for (let i = 0; i < rows.length; i++) {
     for (let j = i + 1; j < rows.length; j++) {
       const [a, b] = [rows[i], rows[j]], ways = [[a.id, b.id], [b.id, a.id]];
+      if (carried && !ways.some(way => hasLink(carried, ...way))) continue;
       const cut = ways.filter(way => affects(bands, "cuts", ...way)).length, disturbed = ways.some(way => affects(bands, "disturbs", ...way));
       const bend = j - i === 1 ? 0 : 12 + 32 * (j - i - 1) / Math.max(1, rows.length - 2), x = NODE_X - (bend ? 14 : 0);
       const path = `M${x} ${a.y}C${x - bend * 1.33} ${a.y} ${x - bend * 1.33} ${b.y} ${x} ${b.y}`;
-      const line = svg("path", { d: path, fill: "none", stroke: cut ? theme.bad : disturbed ? theme.fail : theme.quiet, "stroke-width": cut ? 2 : 1.25 });
+      const line = svg("path", { class: "wire", d: path, fill: "none", stroke: cut ? theme.bad : disturbed ? theme.fail : theme.quiet, "stroke-width": cut ? 2 : 1.25 });
       if (cut || disturbed) line.setAttribute("stroke-dasharray", cut ? "4 4" : "1 4");
       const says = cut === 2 ? "no messages pass" : cut ? `messages pass in one direction only: ${a.name} and ${b.name}` : disturbed ? "packets are lost, late or changed" : "connected";
       line.append(svg("title", {}, says));

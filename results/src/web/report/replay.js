@@ -119,7 +119,7 @@ class Replay {
     const { meta } = this.app.run, names = meta.nodes.length ? meta.nodes : ["system"], { time } = this.steps[this.at];
     const last = this.steps.slice(0, this.at + 1).findLast(step => step.op !== undefined), current = last ? this.nodeOf(last.op) : 0;
     const nodes = nodesShown(meta.nodes, this.asked, current).map(id => ({ id, lines: this.linesOf(id) }));
-    return drawCluster({ names, nodes, bands: inForce(this.app.bands, time), width, current });
+    return drawCluster({ names, nodes, bands: inForce(this.app.bands, time), carried: meta.carried, width, current });
   }
 
   draw() {

@@ -41,7 +41,10 @@ class App {
   paint() {
     const wide = this.stack.clientWidth;
     this.axis.width = wide;
-    this.axis.gutter = wide < 560 ? 50 : 70;
+    // The names of the nodes may take up to a quarter of the width.
+    const names = Math.max(0, ...this.run.meta.nodes.map(name => widthOf(`▾ ${name}`) + 12));
+    this.axis.gutter = Math.ceil(Math.max(wide < 560 ? 50 : 70, Math.min(names, wide / 4)));
+    this.stack.style.setProperty("--gutter", `${this.axis.gutter}px`);
     for (const track of this.tracks) track.paint();
   }
 

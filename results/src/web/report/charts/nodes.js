@@ -31,7 +31,7 @@ class NodeLanes extends Track {
     ctx.fillStyle = quiet;
     ctx.textAlign = "right";
     for (let node = 0; node < states.length; node += named) {
-      ctx.fillText(run.meta.nodes[node], axis.gutter - 8, this.top + node * row + (row - gap) / 2, axis.gutter - 10);
+      ctx.fillText(fitted(ctx, run.meta.nodes[node], axis.gutter - 10), axis.gutter - 8, this.top + node * row + (row - gap) / 2, axis.gutter - 10);
     }
     this.inside(ctx, height, () => {
       states.forEach((spans, node) => {

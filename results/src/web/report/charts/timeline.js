@@ -64,7 +64,7 @@ class Timeline extends Track {
     const { axis, run } = this.app;
     ctx.fillStyle = theme.quiet;
     ctx.textAlign = "right";
-    ctx.fillText(run.lanes[lane].name, axis.gutter - 8, this.top(lane) + (this.row - 3) / 2, axis.gutter - 10);
+    ctx.fillText(fitted(ctx, run.lanes[lane].name, axis.gutter - 10), axis.gutter - 8, this.top(lane) + (this.row - 3) / 2, axis.gutter - 10);
     ctx.fillStyle = theme.grid;
     ctx.fillRect(axis.gutter, this.top(lane) + this.row - 2, axis.plot, 1);
   }

@@ -61,7 +61,7 @@ class Track {
 
   /** Moves the caption above the canvas, for a track that has no free space to lay it over. */
   captionAbove() {
-    Object.assign(this.caption.style, { position: "relative", top: "0", flexWrap: "wrap", rowGap: "0", maxWidth: "calc(100% - 76px)" });
+    Object.assign(this.caption.style, { position: "relative", top: "0", flexWrap: "wrap", rowGap: "0", maxWidth: "calc(100% - var(--gutter, 70px) - 6px)" });
   }
 
   paint() {
