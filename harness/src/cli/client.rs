@@ -126,7 +126,10 @@ pub(super) async fn run(
             None
         }
         None => {
-            let cluster = LocalCluster::start(target.nodes().unwrap_or(1), logs, &[]).await?;
+            let cluster = match target.layout() {
+                Some(layout) => LocalCluster::start_as(&layout, logs, &[]).await?,
+                None => LocalCluster::start(target.nodes().unwrap_or(1), logs, &[]).await?,
+            };
             start_target(target, &cluster, logs).await?;
             Some(cluster)
         }

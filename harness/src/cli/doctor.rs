@@ -13,7 +13,7 @@ use serde::Serialize;
 use serde_json::Value;
 use squall_checkers::history::text::count;
 use squall_nemeses::registry::{MEANS, Means};
-use squall_nemeses::{Scene, Schedule, Setting, journal};
+use squall_nemeses::{NodeNames, Scene, Schedule, Setting, journal};
 use squall_results::Store;
 use squall_targets::cluster::local;
 use squall_targets::cluster::ssh::Access;
@@ -157,7 +157,7 @@ struct Asked<'a> {
     nemeses: Option<String>,
     /// Options of the target.
     options: Vec<String>,
-    nodes: usize,
+    nodes: Vec<String>,
     environment: EnvironmentSpec,
 }
 
@@ -165,13 +165,16 @@ impl<'a> Asked<'a> {
     fn new(squall: &'a Squall, args: &DoctorArgs) -> Result<Asked<'a>> {
         let mut environment = args.nodes.spec.environment.clone();
         let unfitted = Environment::new(&environment)?;
+        let mut names = unfitted.names();
         let target = match &args.target {
             None if args.option.is_empty() => None,
             None => bail!(BadArgument::of("-o sets an option of a target: choose the target with -t")),
             Some(name) => {
                 let options = TargetOptions::parse(&args.option).map_err(BadArgument::of)?;
                 let (name, target) = squall.make_target(name, &options).map_err(BadArgument::of)?;
-                Some((name, unfitted.with_target(target, &mut environment)?.1))
+                let (fitted, target) = unfitted.with_target(target, &mut environment)?;
+                names = fitted.names();
+                Some((name, target))
             }
         };
         let asked = Asked {
@@ -179,7 +182,7 @@ impl<'a> Asked<'a> {
             target,
             nemeses: args.nemesis.clone(),
             options: args.option.clone(),
-            nodes: Environment::new(&environment)?.names().len(),
+            nodes: names,
             environment,
         };
         // Reject invalid arguments before running any check.
@@ -190,8 +193,8 @@ impl<'a> Asked<'a> {
     /// Builds the schedule for a list of nemeses.
     fn schedule(&self, nemeses: &str) -> Result<Schedule> {
         let target = self.target.as_ref().map(|(_, target)| target.as_ref());
-        let setting = Setting::of(target, self.nodes, Duration::from_secs(1));
-        self.squall.schedule_of_list(nemeses, &setting)
+        let setting = Setting::of(target, self.nodes.len(), Duration::from_secs(1));
+        NodeNames::new(self.nodes.clone()).scope(|| self.squall.schedule_of_list(nemeses, &setting))
     }
 
     /// The nemeses to try (the requested ones, or else all), each with whether it is required to work.
@@ -287,7 +290,8 @@ impl<'a> Asked<'a> {
             let mut checks = vec![Check::of(&on, "leftovers of killed runs", "nothing", left, false)];
             let (nemeses, options) = (self.nemeses.clone(), Vec::new());
             let environment = self.environment.clone();
-            let alone = Asked { target: None, nemeses, options, environment, ..*self };
+            let alone =
+                Asked { target: None, nemeses, options, environment, nodes: self.nodes.clone(), ..*self };
             checks.extend(alone.on_cluster(&Environment::of_machines(one), &on).await);
             checks
         });

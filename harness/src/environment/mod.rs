@@ -10,10 +10,11 @@ use std::sync::Arc;
 
 use anyhow::{Result, bail};
 use futures_util::future::join_all;
+use squall_checkers::history::node_names::numbered;
 use squall_nemeses::{Effects, network};
 use squall_results::{Run, RunConfig};
 use squall_targets::agent::LogStamps;
-use squall_targets::cluster::local::{self, LocalCluster, NODES_MAX, Place};
+use squall_targets::cluster::local::{self, LocalCluster, NODES_MAX, NodeLayout, Place};
 use squall_targets::cluster::ssh::{Access, SshAddress};
 use squall_targets::{Cluster, Target, Unavailable};
 
@@ -42,16 +43,21 @@ pub(crate) enum Environment {
 }
 
 /// Nodes on this machine.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Local {
     nodes: usize,
+    /// The names and networks of the nodes, if the target has chosen them.
+    layout: Option<Vec<NodeLayout>>,
     network: Option<Network>,
     is_deterministic: bool,
 }
 
 impl Local {
-    async fn start(self, logs: &Path, prepare: &[String]) -> Result<Cluster> {
-        let cluster = LocalCluster::start(self.nodes, logs, prepare).await?;
+    async fn start(&self, logs: &Path, prepare: &[String]) -> Result<Cluster> {
+        let cluster = match &self.layout {
+            Some(layout) => LocalCluster::start_as(layout, logs, prepare).await?,
+            None => LocalCluster::start(self.nodes, logs, prepare).await?,
+        };
         match self.network {
             Some(Network::Switch) => network::use_switch(&cluster).await?,
             Some(Network::Kernel) => network::use_kernel(&cluster).await?,
@@ -73,8 +79,14 @@ impl Environment {
         if args.ssh || args.via.is_some() {
             return Environment::Ssh(Box::new(machines::access(args, given)?)).with_network(args);
         }
-        let local =
-            |nodes| Ok(Environment::Local(Local { nodes, network: args.network, is_deterministic: false }));
+        let local = |nodes| {
+            Ok(Environment::Local(Local {
+                nodes,
+                layout: None,
+                network: args.network,
+                is_deterministic: false,
+            }))
+        };
         match given.map(str::parse::<usize>) {
             None => local(LOCAL_NODES),
             Some(Ok(nodes @ 1..=NODES_MAX)) => local(nodes),
@@ -144,6 +156,9 @@ impl Environment {
                 local.nodes = Environment::new(args)?.names().len();
             }
             (Some(nodes), _) => bail!(BadArgument(format!("this target takes --nodes {nodes}, not {count}"))),
+        }
+        if let Environment::Local(local) = &mut self {
+            local.layout = target.layout();
         }
         Ok((self, target.into()))
     }
@@ -221,11 +236,18 @@ impl Environment {
     /// The nodes' names.
     pub(crate) fn names(&self) -> Vec<String> {
         let count = match self {
+            Environment::Local(Local { layout: Some(layout), .. }) => {
+                return layout
+                    .iter()
+                    .filter(|node| !node.is_temporary())
+                    .map(|node| node.name.clone())
+                    .collect();
+            }
             Environment::Local(local) => local.nodes,
             Environment::Ssh(access) => access.nodes.len(),
             Environment::Running(running) => running.addresses().len(),
         };
-        (1..=count).map(|at| format!("n{at}")).collect()
+        (0..count).map(numbered).collect()
     }
 
     /// The facts about the environment that are stored with a run, besides the command line. Empty for local nodes.

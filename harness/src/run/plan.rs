@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use squall_checkers::Judge;
-use squall_nemeses::{Forecast, Remainder, Schedule, Setting, journal};
+use squall_nemeses::{Forecast, NodeNames, Remainder, Schedule, Setting, journal};
 use squall_refkv::catalog::BUGS;
 use squall_results::{Run, RunConfig, Store};
 use squall_workloads::Workload;
@@ -204,7 +204,8 @@ pub(crate) fn plan(squall: &Squall, spec: &TestSpec, store: &Store, seed: u64) -
     let judge = Arc::new(judge.map_err(BadArgument::of)?);
     require_op_set(squall, &system, &workload)?;
     let setting = Setting::of(Some(target.as_ref()), nodes.len(), spec.interval);
-    let (mut schedule, schedule_text) = schedule(squall, &system.spec, &system, &setting, store, seed)?;
+    let (mut schedule, schedule_text) = NodeNames::new(nodes.clone())
+        .scope(|| schedule(squall, &system.spec, &system, &setting, store, seed))?;
     if spec.points {
         schedule.record_points();
     }

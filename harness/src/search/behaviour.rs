@@ -18,7 +18,8 @@ impl Behaviour {
     /// Reads the logs of a run. Returns the number of line kinds and transitions that had not been seen before.
     pub(crate) fn add(&mut self, run: &Run) -> usize {
         let before = self.0.len();
-        for node in entries(&run.dir().join("nodes")) {
+        // A named node also has a link by its number.
+        for node in entries(&run.dir().join("nodes")).into_iter().filter(|node| !node.is_symlink()) {
             for log in target_logs(&node) {
                 let text = fs::read(&log).unwrap_or_default();
                 self.read(&String::from_utf8_lossy(&text));

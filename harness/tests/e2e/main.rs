@@ -18,6 +18,7 @@ mod interrupt;
 mod large;
 mod leftovers;
 mod maelstrom;
+mod names;
 mod nemeses;
 mod network;
 mod output;

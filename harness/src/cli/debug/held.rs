@@ -5,8 +5,8 @@ use std::io::{self, ErrorKind};
 use std::path::PathBuf;
 
 use anyhow::{Context as _, Result, bail};
-use squall_checkers::Unknown;
-use squall_nemeses::Setting;
+use squall_checkers::history::node_names;
+use squall_nemeses::{NodeNames, Setting};
 use squall_results::{Run, Store, Timestamp};
 use squall_targets::cluster::local::{self};
 
@@ -22,7 +22,8 @@ pub(in crate::cli) fn up(squall: &Squall, args: &UpArgs, store: &Store) -> Resul
     let spec = &args.flags.spec;
     let system = run::system(squall, spec)?;
     let setting = Setting::of(Some(system.target.as_ref()), system.environment.names().len(), spec.interval);
-    let schedule = squall.schedule_of_list(&args.nemesis, &setting);
+    let schedule =
+        NodeNames::new(system.environment.names()).scope(|| squall.schedule_of_list(&args.nemesis, &setting));
     let prepared = schedule.map_err(BadArgument::of)?.preparations(0);
     create_results_dir(store)?;
     // Name the folder before entering the cell: inside their cells, all controllers have the same pid.
@@ -75,6 +76,17 @@ fn ask(held: &ClusterArg, store: &Store, request: &Request) -> Result<(Reply, Op
     })
 }
 
+/// The index of the node that a word stands for.
+fn only_node(word: &str, names: &[String]) -> Result<usize, BadArgument> {
+    match node_names::find(word, names).map_err(BadArgument::of)?.as_slice() {
+        [node] => Ok(*node),
+        nodes => {
+            let nodes = node_names::brief(&Vec::from_iter(nodes.iter().map(|&at| &names[at])), ", ");
+            Err(BadArgument(format!("`{word}` is several nodes; choose one of {nodes}")))
+        }
+    }
+}
+
 /// Implements `squall exec`, and `squall shell` if `command` is empty.
 pub(in crate::cli) fn exec(
     held: &ClusterArg,
@@ -83,9 +95,7 @@ pub(in crate::cli) fn exec(
     store: &Store,
 ) -> Result<Ended> {
     let (reply, controller) = ask(held, store, &Request::Enter)?;
-    if !reply.nodes.iter().any(|name| name == node) {
-        bail!(BadArgument(Unknown::new("node", node, reply.nodes.iter().map(String::as_str)).to_string()));
-    }
+    let node = &node_names::numbered(only_node(node, &reply.nodes)?);
     reply.done.map_err(BadArgument)?;
     let controller =
         controller.filter(|&pid| pid > 0).context("the cluster runs in another pid namespace")?;

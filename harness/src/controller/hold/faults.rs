@@ -7,7 +7,7 @@ use anyhow::{Context as _, Result, bail};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng as _;
 use squall_checkers::Op;
-use squall_nemeses::{Chaos, FaultSpec, Journal, Package, Scene, Setting};
+use squall_nemeses::{Chaos, FaultSpec, Journal, NodeNames, Package, Scene, Setting};
 
 use super::Held;
 use crate::seed;
@@ -42,13 +42,14 @@ impl<'a> ManualFaults<'a> {
     pub(super) async fn inject(&mut self, item: &str) -> Result<String> {
         let Held { cluster, target, run, nemeses, prepared, of_run, .. } = *self.held;
         let setting = Setting::of(Some(target.as_ref()), cluster.nodes.len(), Duration::from_secs(1));
-        let package = FaultSpec::parse(item, nemeses)?.package(&setting)?;
+        let names = NodeNames::new(cluster.names());
+        let package = names.scope(|| FaultSpec::parse(item, nemeses)?.package(&setting))?;
         let Package { name, mut nemesis, draw, prepare, .. } =
             package.with_context(|| format!("{item} is not a fault"))?;
         if prepare.iter().any(|kind| !prepared.iter().any(|done| done == kind)) {
             bail!("{item} must be prepared before the target starts: start the cluster again with -n {item}");
         }
-        nemesis.probe(&Scene { cluster, target: target.as_ref() }).await?;
+        names.scope_async(nemesis.probe(&Scene { cluster, target: target.as_ref() })).await?;
         let (ops, seed) = (nemesis.ops(), seed::fresh());
         if let Some(of_run) = of_run.filter(|_| !nemesis.stacks()) {
             // The new fault replaces the run's fault of the same kind. Ignore the result: the run may have no such

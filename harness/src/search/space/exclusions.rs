@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::Result;
 use squall_checkers::Unknown;
 use squall_nemeses::registry::Entry;
-use squall_nemeses::{Effects, FaultSpec, Setting};
+use squall_nemeses::{Effects, FaultSpec, NodeNames, Setting};
 use squall_targets::target::HuntHints;
 
 use crate::Squall;
@@ -15,6 +15,8 @@ use crate::exit::BadArgument;
 /// The faults and workloads that a hunt leaves out.
 pub(super) struct Exclusions<'a> {
     nemeses: &'a [Entry],
+    /// The names by which entries may choose nodes.
+    nodes: NodeNames,
     /// Faults and workloads, each with the reason.
     without: Vec<(String, &'static str)>,
     /// The only faults that are allowed, if the target lists them.
@@ -23,14 +25,15 @@ pub(super) struct Exclusions<'a> {
 
 impl<'a> Exclusions<'a> {
     /// # Errors
-    /// [`BadArgument`], if an entry names no nemesis or workload, or is no valid fault on this many nodes.
+    /// [`BadArgument`], if an entry names no nemesis or workload, or is no valid fault on these nodes.
     pub(super) fn new(
         without: &[String],
         hints: &HuntHints,
         squall: &'a Squall,
-        nodes: usize,
+        nodes: Vec<String>,
     ) -> Result<Exclusions<'a>> {
-        let anything = Setting::of(None, nodes.max(5), Duration::from_secs(1));
+        let anything = Setting::of(None, nodes.len().max(5), Duration::from_secs(1));
+        let nodes = NodeNames::new(nodes);
         let nemeses = || squall.nemeses.iter().map(|entry| entry.name).filter(|name| *name != "none");
         let check = |place: &str, fault: &str| {
             let kind = FaultSpec::kind_of(fault);
@@ -40,7 +43,7 @@ impl<'a> Exclusions<'a> {
                 let names = nemeses().chain(squall.workloads.iter().map(|entry| entry.name));
                 Unknown::new("nemesis or workload", kind, names).to_string()
             } else if let Some(error) =
-                squall.schedule_of_list(fault, &anything).err().filter(|_| kind != fault)
+                nodes.scope(|| squall.schedule_of_list(fault, &anything)).err().filter(|_| kind != fault)
             {
                 format!("{error:#}")
             } else {
@@ -48,8 +51,12 @@ impl<'a> Exclusions<'a> {
             };
             Err(BadArgument(format!("{place} {fault}: {why}")))
         };
-        let mut exclusions =
-            Exclusions { nemeses: &squall.nemeses, without: Vec::new(), survives: hints.survives.clone() };
+        let mut exclusions = Exclusions {
+            nemeses: &squall.nemeses,
+            nodes: nodes.clone(),
+            without: Vec::new(),
+            survives: hints.survives.clone(),
+        };
         for fault in without {
             check("--without", fault)?;
             exclusions.add(fault, "--without");
@@ -85,7 +92,7 @@ impl<'a> Exclusions<'a> {
     /// Whether a fault may be injected into a cluster of this size.
     pub(super) fn allow(&self, fault: &FaultSpec, size: usize) -> bool {
         // The entries that are no faults are workloads.
-        let parse = |text: &String| FaultSpec::parse(text, self.nemeses).ok();
+        let parse = |text: &String| self.nodes.scope(|| FaultSpec::parse(text, self.nemeses)).ok();
         let is_survived = |survived: &Vec<String>| {
             fault.effects() == Effects::MAINTAINS
                 || survived.iter().filter_map(parse).any(|it| fault.is_within(&it, size))
@@ -97,6 +104,8 @@ impl<'a> Exclusions<'a> {
 
 #[cfg(test)]
 mod tests {
+    use squall_checkers::history::node_names::numbered;
+
     use super::*;
 
     /// The faults of a fixed sample that are allowed on a cluster of `size` nodes.
@@ -105,7 +114,8 @@ mod tests {
         let mut hints = HuntHints::default();
         hints.survives = survives.map(owned);
         let squall = Squall::new();
-        let exclusions = Exclusions::new(&owned(without), &hints, &squall, size).unwrap();
+        let exclusions =
+            Exclusions::new(&owned(without), &hints, &squall, (0..size).map(numbered).collect()).unwrap();
         let parse = |fault| FaultSpec::parse(fault, &squall.nemeses).unwrap();
         let faults = "kill kill@n1 restart:n1..n2 power:torn@one disk:eio-fsync=5%@all disk:full";
         Vec::from_iter(faults.split(' ').filter(|fault| exclusions.allow(&parse(*fault), size))).join(" ")
