@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use squall_checkers::History;
+use squall_node::containers::Image;
 use squall_results::{Determinism, Run, RunConfig, Timestamp, seed_hex};
 use squall_targets::supervision::{self, Recorded, Request};
 use tokio::sync::oneshot;
@@ -23,6 +24,7 @@ pub(crate) fn supervise(config: &RunConfig, has_points: bool) -> Result<Option<u
     }
     let mut command = Command::new("/proc/self/exe");
     command.arg0("squall").args(std::env::args_os().skip(1)).env(STARTED, config.started.unix_ms.to_string());
+    command.envs(Image::handover());
     #[cfg(target_arch = "x86_64")]
     return squall_determinism::supervise(command, config.seed, has_points)
         .map(crate::exit::code_of_child)

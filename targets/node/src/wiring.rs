@@ -1,7 +1,7 @@
 //! The names and addresses of the nodes of a local cluster, and which of them cannot reach each other.
 //!
-//! A cell holds one cluster at a time, so each of its processes keeps one [`Wiring`]: the controller makes it, and sends
-//! it to the agents and to the supervisor of a deterministic run.
+//! A cell holds one cluster at a time, so each of its processes keeps one [`Wiring`]: the controller makes it, and
+//! sends it to the agents and to the supervisor of a deterministic run.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::{Arc, LazyLock, Mutex};
@@ -105,8 +105,13 @@ impl Wiring {
         self.0.iter().find(|node| node.number == number)
     }
 
+    /// The name of the node with this number.
+    pub fn name(&self, number: u8) -> String {
+        self.node(number).map_or_else(|| numbered(number), |node| node.name.clone())
+    }
+
     /// The addresses that a node has in addition to those of its number.
-    pub fn addresses(&self, number: u8) -> &[Address] {
+    fn addresses(&self, number: u8) -> &[Address] {
         self.node(number).map_or(&[], |node| &node.addresses)
     }
 

@@ -62,7 +62,11 @@ impl Host {
 
 impl fmt::Display for Host {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if *self == CONTROLLER { f.write_str("controller") } else { write!(f, "n{}", self.0) }
+        if *self == CONTROLLER {
+            f.write_str("controller")
+        } else {
+            f.write_str(&Wiring::current().name(self.0))
+        }
     }
 }
 

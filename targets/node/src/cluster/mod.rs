@@ -31,6 +31,7 @@ pub use crate::agent::protocol::DATA_DIR;
 use crate::agent::{Message, Prepare, Reply, Request, Spawn};
 use crate::containers::{Container, Prepared};
 use crate::resolver::Names;
+use crate::wiring::Wiring;
 
 /// The connection to an agent.
 #[async_trait]
@@ -75,9 +76,10 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// The node of that name.
+    /// The node of that name. A local node that is named after its service also answers to its number, such as `n1`.
     pub fn node(&self, name: &str) -> Option<&NodeHandle> {
-        self.nodes.iter().find(|handle| handle.node.name == name)
+        let named = |name: &str| self.nodes.iter().find(|handle| handle.node.name == name);
+        named(name).or_else(|| named(&Wiring::current().name(name.strip_prefix('n')?.parse().ok()?)))
     }
 
     /// The cluster as faults see it: without the last `spared` nodes.

@@ -87,7 +87,7 @@ impl Image {
         loaded.and_then(|place| Image::open(&place)).with_context(|| format!("image {reference}"))
     }
 
-    fn open(place: &Path) -> Result<Image> {
+    pub(super) fn open(place: &Path) -> Result<Image> {
         let file: ConfigFile = serde_json::from_slice(&fs::read(place.join("config.json"))?)
             .context("reading the image's configuration")?;
         ensure!(

@@ -3,6 +3,7 @@
 mod archive;
 mod digests;
 mod engine;
+mod handover;
 mod image;
 mod layers;
 mod managed;

@@ -1,4 +1,4 @@
-//! The names of the nodes of a target whose nodes differ: the services of a compose file, or the roles of a target file.
+//! The names of nodes that differ: the services of a compose file, or the roles of a target file.
 
 use super::spec::Spec;
 use crate::cluster::local::{NODES_MAX, NodeLayout};

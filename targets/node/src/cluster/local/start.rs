@@ -66,13 +66,13 @@ impl LocalCluster {
         LOG_DIR.locked().clone_from(&log_dir);
         let wiring = Wiring(layout.to_vec());
         build_bridge(&wiring)?;
-        if wiring.has_networks() {
-            supervision::tell(&supervision::Request::Wire(wiring.clone()))?;
-        }
+        supervision::tell(&supervision::Request::Wire(wiring.clone()))?;
         wiring.install();
 
         let mut starting = JoinSet::new();
-        let switch = Setup { data: SWITCH_DATA.into(), logs: log_dir.join("switch"), ..Setup::of("switch") };
+        let is_taken = layout.iter().any(|node| node.name == "switch");
+        let logs = log_dir.join(if is_taken { "_switch" } else { "switch" });
+        let switch = Setup { data: SWITCH_DATA.into(), logs, ..Setup::of("switch") };
         let switch = start_agent(Node::new("switch", CONTROLLER_IP), None, switch);
         starting.spawn(async { (u8::MAX, switch.await) });
         for node in layout.iter().filter(|node| !node.is_temporary()) {

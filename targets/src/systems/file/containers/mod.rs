@@ -99,7 +99,7 @@ impl Containers {
     fn image(&self, reference: &str, folder: &Path, registry: Option<Download>) -> Result<Arc<Image>> {
         let mut images = self.images.locked();
         if !images.contains_key(reference) {
-            images.insert(reference.to_owned(), Arc::new(Image::load(reference, folder, registry)?));
+            images.insert(reference.to_owned(), Arc::new(Image::load_for_run(reference, folder, registry)?));
         }
         Ok(images[reference].clone())
     }
