@@ -2,6 +2,7 @@
 
 use std::fs;
 
+use serde_json::{Value, json};
 use squall_testkit::{has, has_root, ports};
 
 use super::builder::{Images, has_docker};
@@ -11,10 +12,14 @@ use crate::squall::Said;
 
 /// Runs the reporter from this image, in a folder without earlier runs.
 fn test(images: &Images, reference: &str) -> Said {
+    test_with(images, reference, &[])
+}
+
+fn test_with(images: &Images, reference: &str, env: &[(&str, &str)]) -> Said {
     let _ = fs::remove_dir_all(images.folder.results());
     images.folder.write("db.toml", REPORTER.replace("./sh.tar", reference));
     let mut squall = images.folder.command(env!("CARGO_BIN_EXE_squall"));
-    squall.env("DOCKER_CONFIG", images.folder.path());
+    squall.env("DOCKER_CONFIG", images.folder.path()).envs(env.iter().copied());
     images.run(squall, "test -t db.toml -w echo --nodes 1 --time-limit 1s")
 }
 
@@ -38,6 +43,29 @@ fn an_image_comes_from_an_oci_layout_or_a_compressed_archive() {
             .stderr
             .contains("image sh.tar.gz: it is not a complete tar archive")
     );
+}
+
+#[test]
+fn an_index_leads_to_its_first_image_for_this_platform() {
+    let images = reporter();
+    images.shell("rm sh.image/manifest.json");
+    let index: Value = serde_json::from_str(&images.shell("cat sh.image/index.json")).unwrap();
+    let (real, missing) = (&index["manifests"][0]["digest"], &json!(format!("sha256:{}", "0".repeat(64))));
+    let entry = |digest, os, cpu| json!({"digest": digest, "platform": {"os": os, "architecture": cpu}});
+    let write = |entries: &[Value]| {
+        images.folder.write("sh.image/index.json", json!({"manifests": entries}).to_string())
+    };
+    let own = if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" };
+    let others = [
+        entry(missing, "windows", own),
+        entry(missing, "linux", "s390x"),
+        entry(missing, "unknown", "unknown"),
+        json!({"digest": missing, "annotations": {"vnd.docker.reference.type": "attestation-manifest"}}),
+    ];
+    write(&[&others[..], &[entry(real, "linux", own), entry(missing, "linux", own)]].concat());
+    assert_runs(&images, "./sh.image");
+    write(&others);
+    assert!(test(&images, "./sh.image").code(254).stderr.contains("it holds no image for linux/"));
 }
 
 /// Regression: a damaged layer was unpacked, and then served from the cache for the intact image too.
@@ -116,7 +144,7 @@ fn an_image_is_pulled_from_a_registry_once() {
         .write("registry.yml", format!("version: 0.1\n{storage}\nhttp: {{addr: '127.0.0.1:{port}'}}\n"));
     let registry =
         Server::start_on(images.folder.command("docker-registry").args(["serve", "registry.yml"]), port);
-    let name = format!("127.0.0.1:{port}/team/sh:1");
+    let name = format!("127.0.0.1:{port}/library/sh:1");
     images.shell(&format!(
         "tar -c -C sh.root . | docker import {IMPORTED} - {name}; docker push {name}; docker rmi {name}"
     ));
@@ -124,8 +152,15 @@ fn an_image_is_pulled_from_a_registry_once() {
         test(&images, &format!("{name}0")).code(3).stderr.contains("404 Not Found for the tag or digest 10")
     );
     assert_runs(&images, &name);
+    let mirror = [("SQUALL_DOCKER_MIRROR", &*format!("127.0.0.1:{port}"))];
+    for of_hub in ["sh:1", "docker.io/library/sh:1"] {
+        assert!(test_with(&images, of_hub, &mirror).code(0).stderr.contains(&format!("pulling  {of_hub}")));
+    }
     drop(registry);
     assert_runs(&images, &name);
+    assert_runs(&images, "sh:1");
+    let offline = test(&images, "sh:2").code(3).stderr;
+    assert!(offline.contains("it cannot be reached") && offline.contains("docker pull sh:2"), "{offline}");
 }
 
 /// The configuration of the reporter's image, for `docker import`.

@@ -77,14 +77,27 @@ struct Descriptor {
     digest: String,
     size: Option<u64>,
     platform: Option<Platform>,
+    annotations: Option<BTreeMap<String, String>>,
 }
 
 #[derive(Deserialize)]
 struct Platform {
     architecture: String,
+    os: Option<String>,
 }
 
 impl Descriptor {
+    fn annotation(&self, key: &str) -> Option<&String> {
+        self.annotations.as_ref()?.get(key)
+    }
+
+    /// Whether it describes an image for this machine, and not one for another platform or an attestation.
+    fn is_runnable(&self) -> bool {
+        let is_own =
+            |it: &Platform| it.architecture == ARCHITECTURE && it.os.as_ref().is_none_or(|os| os == "linux");
+        self.platform.as_ref().is_none_or(is_own) && self.annotation("vnd.docker.reference.type").is_none()
+    }
+
     fn part(&self, folder: &str) -> Part {
         let name = format!("{folder}/{}", self.digest.replace(':', "/"));
         Part { name, digest: Some(self.digest.clone()), size: self.size }
@@ -174,10 +187,7 @@ impl Archive {
                 let layers = document.layers.iter().map(|layer| layer.part("blobs")).collect();
                 return Ok(Manifest { config: config.part("blobs"), layers });
             }
-            document
-                .manifests
-                .retain(|it| it.platform.as_ref().is_none_or(|it| it.architecture == ARCHITECTURE));
-            document = self.json(&only(document.manifests)?.part(manifests))?;
+            document = self.json(&chosen(document.manifests)?.part(manifests))?;
         }
         bail!("its index leads to no image")
     }
@@ -200,10 +210,20 @@ fn downloaded(download: &Download, name: &str, folder: &Path) -> Result<File> {
     Ok(File::open(path)?)
 }
 
+/// The entry of an index to follow. Of several variants of one image, it is the first.
+fn chosen(mut entries: Vec<Descriptor>) -> Result<Descriptor> {
+    entries.retain(Descriptor::is_runnable);
+    entries.dedup_by(|later, first| {
+        let [one, other] = [&later, &first].map(|it| it.annotation("org.opencontainers.image.ref.name"));
+        later.digest == first.digest || (first.platform.is_some() && one == other)
+    });
+    only(entries)
+}
+
 fn only<T>(mut images: Vec<T>) -> Result<T> {
     match images.len() {
         1 => Ok(images.remove(0)),
-        0 => bail!("it holds no image for {ARCHITECTURE}"),
+        0 => bail!("it holds no image for linux/{ARCHITECTURE}"),
         many => bail!("it holds {many} images: save each into an archive of its own"),
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::io::Write as _;
+use std::io::{ErrorKind, Write as _};
 use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -25,6 +25,18 @@ const MANIFEST_TYPES: &str = "application/vnd.oci.image.index.v1+json, applicati
 /// The timeout for a response, and for each chunk of its body.
 const SILENCE_MAX: Duration = Duration::from_secs(60);
 
+/// The timeout for a connection, after which the machine is taken to be offline.
+const CONNECT_MAX: Duration = Duration::from_secs(10);
+
+/// The host that serves the images of Docker Hub.
+const HUB: &str = "registry-1.docker.io";
+
+/// The other names of Docker Hub, in the names of images and in stored logins.
+const HUB_NAMES: [&str; 3] = ["docker.io", "index.docker.io", "registry.hub.docker.com"];
+
+/// The variable that names a registry to use instead of Docker Hub.
+const MIRROR: &str = "SQUALL_DOCKER_MIRROR";
+
 const REDIRECTS_MAX: usize = 5;
 
 /// An image in a registry.
@@ -37,9 +49,9 @@ struct Reference {
     version: String,
 }
 
-/// A download function for the image, if its name begins with the host of a registry.
+/// A download function for the image, unless no registry could have its name.
 pub(super) fn download_of(name: &str) -> Option<Download> {
-    let reference = Reference::parse(name)?;
+    let reference = Reference::parse(name, &std::env::var(MIRROR).unwrap_or_default())?;
     Some(Box::new(move |kind, digest, file| {
         let version = digest.unwrap_or(&reference.version);
         // Dropping the runtime ends its threads, so the caller is single-threaded again and can enter namespaces.
@@ -50,14 +62,18 @@ pub(super) fn download_of(name: &str) -> Option<Download> {
 }
 
 impl Reference {
-    fn parse(name: &str) -> Option<Reference> {
-        let (host, rest) =
-            name.split_once('/').filter(|(host, _)| host.contains(['.', ':']) || *host == "localhost")?;
+    /// A name without a host is that of an image on Docker Hub, for which `mirror` stands unless it is empty.
+    fn parse(name: &str, mirror: &str) -> Option<Reference> {
+        let is_host = |(host, _): &(&str, &str)| host.contains(['.', ':']) || *host == "localhost";
+        let (host, rest) = name.split_once('/').filter(is_host).unwrap_or((HUB, name));
         let (rest, digest) = rest.split_once('@').map_or((rest, None), |(rest, digest)| (rest, Some(digest)));
         let (repository, tag) = rest.split_once(':').unwrap_or((rest, "latest"));
-        Some(Reference {
-            host: host.into(),
-            repository: repository.into(),
+        let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || "._-/".contains(c);
+        let is_hub = registry_of(host) == HUB;
+        let library = if is_hub && !repository.contains('/') { "library/" } else { "" };
+        (!repository.is_empty() && repository.chars().all(is_allowed)).then(|| Reference {
+            host: registry_of(if is_hub && !mirror.is_empty() { mirror } else { host }).into(),
+            repository: format!("{library}{repository}"),
             version: digest.unwrap_or(tag).into(),
         })
     }
@@ -74,12 +90,13 @@ impl Reference {
             let challenge = response.headers().get(WWW_AUTHENTICATE).and_then(|it| it.to_str().ok());
             response = get(url, self.authorization(challenge.unwrap_or_default()).await?).await?;
         }
-        ensure!(
-            response.status().is_success(),
-            "{} answers {} for the tag or digest {version}",
-            self.host,
-            response.status()
-        );
+        let status = response.status();
+        let why = match status {
+            StatusCode::UNAUTHORIZED => ": the image does not exist, or it needs `docker login`",
+            StatusCode::TOO_MANY_REQUESTS => ": `docker login` may raise the limit on pulls",
+            _ => "",
+        };
+        ensure!(status.is_success(), "{} answers {status} for the tag or digest {version}{why}", self.host);
         while let Some(bytes) =
             timeout(SILENCE_MAX, response.chunk()).await.context("the download stalled")??
         {
@@ -113,8 +130,20 @@ impl Reference {
         let folder = std::env::var_os("DOCKER_CONFIG").map(PathBuf::from);
         let folder = folder.or_else(|| Some(std::env::home_dir()?.join(".docker")))?;
         let config: Value = serde_json::from_slice(&fs::read(folder.join("config.json")).ok()?).ok()?;
-        Some(format!("Basic {}", config["auths"][&self.host]["auth"].as_str()?))
+        self.login_in(&config)
     }
+
+    fn login_in(&self, config: &Value) -> Option<String> {
+        let own = config["auths"].as_object()?.iter().filter(|(key, _)| registry_of(key) == self.host);
+        own.filter_map(|(_, login)| login["auth"].as_str()).map(|login| format!("Basic {login}")).next()
+    }
+}
+
+/// The host of a registry that is given as a host or as a URL, such as `https://index.docker.io/v1/`.
+fn registry_of(address: &str) -> &str {
+    let rest = address.split_once("://").map_or(address, |(_, rest)| rest);
+    let host = rest.split('/').next().unwrap_or(rest);
+    if HUB_NAMES.contains(&host) { HUB } else { host }
 }
 
 fn host_of(url: &Url) -> &str {
@@ -140,7 +169,9 @@ async fn get(mut url: Url, mut authorization: Option<String>) -> Result<Response
 }
 
 async fn send(url: &Url, authorization: Option<&str>) -> Result<Response> {
-    let stream = connect((host_of(url), url.port_or_known_default().context("it has no port")?)).await?;
+    let address = (host_of(url), url.port_or_known_default().context("it has no port")?);
+    let stream = timeout(CONNECT_MAX, connect(address)).await.unwrap_or(Err(ErrorKind::TimedOut.into()));
+    let stream = stream.context("it cannot be reached")?;
     let stream = match url.scheme() {
         "https" => Tls::new(None, None)?.encrypt(stream, host_of(url)).await?,
         _ => Stream::Plain(stream),
@@ -160,11 +191,27 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_name_with_a_host_is_pulled() {
-        let parts = |name| Reference::parse(name).map(|it| [it.host, it.repository, it.version].join(" "));
-        assert_eq!(parts("localhost:5/a/b").unwrap(), "localhost:5 a/b latest");
-        assert_eq!(parts("r.example/a:1.2").unwrap(), "r.example a 1.2");
-        assert_eq!(parts("r.example/a:1@sha256:ab").unwrap(), "r.example a sha256:ab");
-        assert_eq!(["postgres:17", "team/db:1.2"].map(parts), [None, None]);
+    fn a_name_without_a_host_is_on_docker_hub_or_its_mirror() {
+        for (name, mirror, parts) in [
+            ("localhost:5/a/b", "", "localhost:5 a/b latest"),
+            ("r.example/a:1.2", "m.example", "r.example a 1.2"),
+            ("r.example/a:1@sha256:ab", "", "r.example a sha256:ab"),
+            ("postgres:17", "", "registry-1.docker.io library/postgres 17"),
+            ("team/db", "", "registry-1.docker.io team/db latest"),
+            ("docker.io/nats:2.10", "", "registry-1.docker.io library/nats 2.10"),
+            ("index.docker.io/x/y", "https://m.example:5/", "m.example:5 x/y latest"),
+        ] {
+            let found = Reference::parse(name, mirror).unwrap();
+            assert_eq!([found.host, found.repository, found.version].join(" "), parts);
+        }
+        assert_eq!(["Upper", "a b", ":1"].map(|name| Reference::parse(name, "")), [None, None, None]);
+    }
+
+    #[test]
+    fn a_login_goes_only_to_its_own_registry() {
+        let config = serde_json::json!({"auths": {"https://index.docker.io/v1/": {"auth": "hub"}}});
+        let login = |name, mirror| Reference::parse(name, mirror).unwrap().login_in(&config);
+        assert_eq!(login("postgres", "").unwrap(), "Basic hub");
+        assert_eq!([login("postgres", "m.example"), login("r.example/a", "")], [None, None]);
     }
 }
