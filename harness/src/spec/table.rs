@@ -144,6 +144,13 @@ pub(crate) static FLAGS: &[Flag] = &[
         "Option of the target: see `squall explain TARGET`"),
     Flag::new(System, "driver", "NAME", option!("driver")).without_variable().help(
         "Built-in client for the services of a compose file, such as `etcd`. Short for `-o driver=NAME`"),
+    Flag::new(System, "file", "FILE", option!("compose-file")).short('f').repeated().help(
+        "Compose file to merge into that of -t; without -t, the first one is the target. Short for `-o \
+         compose-file=FILE`"),
+    Flag::new(System, "profile", "NAME", option!("profile")).repeated().help(
+        "Also start the services with this profile of the compose file. Short for `-o profile=NAME`"),
+    Flag::new(System, "env-file", "FILE", option!("env-file")).repeated().help(
+        "Read the variables of the compose file from this file instead of .env. Short for `-o env-file=FILE`"),
     Flag::new(Maelstrom, "bin", "FILE", option!("bin")).without_variable().help(
         "Program of a node; short for `-t maelstrom -o bin=FILE`"),
     Flag::new(Maelstrom, "latency", "MS", option!("latency")).without_variable().help(

@@ -75,6 +75,18 @@ fn flags_of_maelstrom_are_written_as_those_of_squall() {
 }
 
 #[test]
+fn the_first_compose_file_is_the_target_unless_there_is_one() {
+    for (flags, written) in [
+        ("-f a.yaml -f b.yaml --profile p", "-t a.yaml -n none -o compose-file=b.yaml -o profile=p"),
+        ("-f b.yaml -t a.yaml --env-file e", "-t a.yaml -n none -o compose-file=b.yaml -o env-file=e"),
+        ("-f a.yaml", "-t a.yaml -n none -o compose-file=a.yaml"),
+    ] {
+        assert_eq!(TestSpec::from_flags(flags.split(' ')).unwrap().flags().join(" "), written);
+    }
+    assert_eq!(TestSpec::from_flags(["--running", "a.yaml", "-f", "b.yaml"]).unwrap().target, "");
+}
+
+#[test]
 fn a_running_cluster_has_no_default_target() {
     let spec = TestSpec::from_flags(["--running", "cluster.toml"]).unwrap();
     assert_eq!(spec.target, "");

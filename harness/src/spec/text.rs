@@ -4,6 +4,7 @@ use std::fmt;
 
 use squall_checkers::Unknown;
 use squall_results::{RunConfig, shell_quoted};
+use squall_targets::systems::file::is_compose;
 use squall_targets::target::TargetOptions;
 use toml::{Table, Value};
 
@@ -109,9 +110,26 @@ impl TestSpec {
     }
 
     /// The default target does not apply to a cluster that is already running.
-    fn or_default_target(self) -> TestSpec {
+    fn or_default_target(mut self) -> TestSpec {
+        if self.target.is_empty() {
+            self.target_first_file();
+        }
         let applies = self.target.is_empty() && self.running.is_none();
         if applies { TestSpec { target: TestSpec::default().target, ..self } } else { self }
+    }
+
+    /// Makes the first `--file` the target, unless the test already has a compose file. A single file also stays an
+    /// option, which keeps the override file from being read, as with Compose.
+    pub(crate) fn target_first_file(&mut self) {
+        const PREFIX: &str = "compose-file=";
+        let has_file = self.running.iter().chain([&self.target]).any(|it| is_compose(it.as_ref()));
+        let files =
+            Vec::from_iter((0..self.options.len()).filter(|&at| self.options[at].starts_with(PREFIX)));
+        let Some(&first) = files.first().filter(|_| !has_file) else { return };
+        self.target = self.options[first][PREFIX.len()..].to_owned();
+        if files.len() > 1 {
+            self.options.remove(first);
+        }
     }
 
     fn set(&mut self, flag: &Flag, text: &str) -> Result<(), SpecError> {

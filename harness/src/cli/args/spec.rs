@@ -101,6 +101,9 @@ impl<S: Scope> FromArgMatches for SpecArgs<S> {
                 flag.set(&mut spec, text).map_err(conflict)?;
             }
         }
+        if !is_typed("target") {
+            spec.target_first_file();
+        }
         // Values from variables or `squall.toml` are no mistake: they may be meant for other runs. The nodes of a
         // replay are not known yet.
         let is_local = !spec.environment.ssh && spec.environment.via.is_none() && spec.running.is_none();
