@@ -39,6 +39,17 @@ impl Engine {
         Err(first_error.expect("there are engines"))
     }
 
+    /// The first engine that is installed and running.
+    pub(super) fn running() -> Result<Engine> {
+        Ok(Engine::answering(&["version"])?.0)
+    }
+
+    /// The first engine whose store has this image, and the image's id there.
+    pub(super) fn storing(image: &str) -> Result<(Engine, String)> {
+        let (engine, id) = Engine::answering(&["image", "inspect", "--format", "{{.Id}}", "--", image])?;
+        Ok((engine, id.trim().trim_start_matches("sha256:").to_owned()))
+    }
+
     pub(super) fn run(self, arguments: &[&str]) -> Result<String> {
         let output = Command::new(self.0).args(arguments).stdin(Stdio::null()).output();
         let output = output.with_context(|| format!("{} cannot be started", self.0))?;

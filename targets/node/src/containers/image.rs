@@ -61,6 +61,8 @@ struct ConfigFile {
     #[serde(default)]
     architecture: String,
     #[serde(default)]
+    os: String,
+    #[serde(default)]
     config: Option<Config>,
     #[serde(default)]
     rootfs: Option<RootFs>,
@@ -76,10 +78,8 @@ impl Image {
     /// The image with this reference: an archive or an OCI layout (relative to `folder`), a name in the store of
     /// Docker or Podman, or else a name in `registry`. It is unpacked once per digest.
     pub fn load(reference: &str, folder: &Path, registry: Option<Download>) -> Result<Image> {
-        let is_path = reference.starts_with(['.', '/'])
-            || [".tar", ".tar.gz", ".tgz", ".tar.zst"].iter().any(|ending| reference.ends_with(ending));
         let cache = Cache::open()?;
-        let loaded = if is_path {
+        let loaded = if is_path(reference) {
             cache.unpack_file(&folder.join(reference))
         } else {
             cache.find(reference, registry)
@@ -87,9 +87,15 @@ impl Image {
         loaded.and_then(|place| Image::open(&place)).with_context(|| format!("image {reference}"))
     }
 
+    /// Whether an image with this name is in the store of an engine, or has been pulled.
+    pub(super) fn is_stored(name: &str) -> bool {
+        Engine::storing(name).is_ok() || Cache::open().is_ok_and(|cache| cache.pulled(name).exists())
+    }
+
     pub(super) fn open(place: &Path) -> Result<Image> {
         let file: ConfigFile = serde_json::from_slice(&fs::read(place.join("config.json"))?)
             .context("reading the image's configuration")?;
+        ensure!(["", "linux"].contains(&file.os.as_str()), "it is built for {}, and not for Linux", file.os);
         ensure!(
             ["", ARCHITECTURE].contains(&file.architecture.as_str()),
             "it is built for {}, and this machine is {ARCHITECTURE}",
@@ -99,6 +105,17 @@ impl Image {
         let digest = name.replace(CHECKED, "sha256:");
         Ok(Image { root: place.join("root"), config: file.config.unwrap_or_default(), digest })
     }
+}
+
+/// Whether a reference names an archive or a folder.
+pub(super) fn is_path(reference: &str) -> bool {
+    reference.starts_with(['.', '/'])
+        || [".tar", ".tar.gz", ".tgz", ".tar.zst"].iter().any(|ending| reference.ends_with(ending))
+}
+
+/// The file for the output of the latest build of the image with this name.
+pub(super) fn build_log(name: &str) -> Result<PathBuf> {
+    Ok(Cache::open()?.folder.join(format!("build-{:.12}.log", hex(digest(&SHA256, name.as_bytes())))))
 }
 
 /// The folder of unpacked images, locked against other squall processes.
@@ -142,6 +159,11 @@ impl Cache {
         self.folder.join(format!("{CHECKED}{name}"))
     }
 
+    /// The link to the image that was pulled by this name.
+    fn pulled(&self, name: &str) -> PathBuf {
+        self.entry(&format!("pulled-{}", hex(digest(&SHA256, name.as_bytes()))))
+    }
+
     fn unpack_file(&self, path: &Path) -> Result<PathBuf> {
         let scratch = self.scratch("unpacking")?;
         self.unpack(&Archive::open(path, &scratch)?, &scratch)
@@ -183,16 +205,16 @@ impl Cache {
 
     /// Unpacks the image with this name. A registry is asked only for a name that was not pulled before.
     fn find(&self, name: &str, registry: Option<Download>) -> Result<PathBuf> {
-        let missing = match Engine::answering(&["image", "inspect", "--format", "{{.Id}}", "--", name]) {
-            Ok((engine, id)) => return self.save(engine, id.trim().trim_start_matches("sha256:")),
+        let missing = match Engine::storing(name) {
+            Ok((engine, id)) => return self.save(engine, &id),
             Err(error) => error,
         };
         let remedy =
             format!("run `docker pull {name}`, or name an archive of `docker save` or `podman save`");
         let unavailable = |error: anyhow::Error| Unavailable::new(format!("{error:#}"), &remedy);
-        let registry = registry.ok_or_else(|| unavailable(missing))?;
-        let link = self.entry(&format!("pulled-{}", hex(digest(&SHA256, name.as_bytes()))));
+        let link = self.pulled(name);
         if !link.exists() {
+            let registry = registry.ok_or_else(|| unavailable(missing))?;
             eprintln!("pulling  {name}");
             let scratch = self.scratch("pulling")?;
             let place =

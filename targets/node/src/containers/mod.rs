@@ -1,6 +1,7 @@
 //! Containers: images, the processes that run in them on a local node, and the containers of Docker or Podman.
 
 mod archive;
+mod build;
 mod digests;
 mod engine;
 mod handover;
@@ -19,6 +20,8 @@ use std::path::PathBuf;
 use serde::{Deserialize, Serialize};
 
 pub use self::archive::Download;
+#[doc(hidden)]
+pub use self::build::Build;
 pub use self::engine::{Engine, Replica};
 pub use self::image::Image;
 pub(crate) use self::managed::ManagedContainer;
