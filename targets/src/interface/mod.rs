@@ -1,6 +1,7 @@
 //! The target trait: a system under test.
 
 mod bring_up;
+mod contents;
 mod hunt_hints;
 mod options;
 mod secrets;
@@ -14,8 +15,11 @@ use async_trait::async_trait;
 use squall_workloads::{Client, Node};
 
 pub use bring_up::{BroughtUp, bring_up};
+#[doc(hidden)]
+pub use contents::Contents;
 pub use hunt_hints::HuntHints;
 pub use options::TargetOptions;
+pub(crate) use options::VARIABLE;
 pub use secrets::Secret;
 
 use crate::cluster::local::NodeLayout;
@@ -135,6 +139,12 @@ pub trait Target: Send + Sync {
     #[doc(hidden)]
     fn fetch(&self) -> anyhow::Result<()> {
         Ok(())
+    }
+
+    /// The compose project, the variables, and after [`fetch`](Target::fetch) the images.
+    #[doc(hidden)]
+    fn contents(&self) -> Contents {
+        Contents::default()
     }
 
     /// Whether some process runs in an image.

@@ -6,6 +6,15 @@ use squall_history::Unknown;
 /// A secret with the value `env:NAME` is read from the environment variable `NAME`.
 const FROM_VARIABLE: &str = "env:";
 
+/// The prefix of the options that set a variable of a compose file, as in `var.TAG=17`.
+pub(crate) const VARIABLE: &str = "var.";
+
+/// Whether an option holds a secret.
+fn holds_secret(key: &str, value: &str) -> bool {
+    key.strip_prefix(VARIABLE)
+        .map_or_else(|| is_secret(key), |name| TargetOptions::is_secret_variable(name, value))
+}
+
 /// Whether the name of an option says that its value is a secret.
 fn is_secret(key: &str) -> bool {
     const ENDINGS: [&str; 9] = [
@@ -41,7 +50,10 @@ impl TargetOptions {
                 .as_ref()
                 .split_once('=')
                 .ok_or_else(|| anyhow!("a target option is key=value, not {:?}", item.as_ref()))?;
-            let value = match value.strip_prefix(FROM_VARIABLE).filter(|_| is_secret(key)) {
+            let value = match value
+                .strip_prefix(FROM_VARIABLE)
+                .filter(|_| is_secret(key) || key.starts_with(VARIABLE))
+            {
                 Some(name) => std::env::var(name).map_err(|_| {
                     anyhow!("option {key} is a secret and is not stored: set the variable {name} to it")
                 })?,
@@ -57,7 +69,7 @@ impl TargetOptions {
     pub fn redacted(item: &str) -> String {
         match item.split_once('=') {
             Some((key, value))
-                if is_secret(key) && !value.is_empty() && !value.starts_with(FROM_VARIABLE) =>
+                if holds_secret(key, value) && !value.is_empty() && !value.starts_with(FROM_VARIABLE) =>
             {
                 let name = key.to_uppercase().replace(|c: char| !c.is_ascii_alphanumeric(), "_");
                 format!("{key}={FROM_VARIABLE}SQUALL_SECRET_{name}")
@@ -72,9 +84,30 @@ impl TargetOptions {
     pub fn secrets(&self) -> Vec<String> {
         self.0
             .iter()
-            .filter(|(key, value)| is_secret(key) && value.len() >= 4)
+            .filter(|(key, value)| holds_secret(key, value) && value.len() >= 4)
             .map(|(_, value)| value.clone())
             .collect()
+    }
+
+    /// Whether a variable holds a secret, judging by its name, or by a password in a URL or a connection string. Other
+    /// people choose the names of variables, so more of them count than of the names of options.
+    pub(crate) fn is_secret_variable(name: &str, value: &str) -> bool {
+        let is_secret_word = |word: &str| is_secret(word) || ["key", "pw", "salt"].contains(&word);
+        let has_login = |url: &str| url.rsplit_once('@').is_some_and(|(login, _)| login.contains(':'));
+        let names_secret = |before: &str| before.rsplit([' ', '&', ';', '?']).next().is_some_and(is_secret);
+        let is_named = is_secret(name) || name.to_lowercase().split(['_', '-', '.']).any(is_secret_word);
+        (is_named && name != "PWD" && !value.is_empty())
+            || value.split("://").skip(1).any(has_login)
+            || value.contains("@tcp(")
+            || value.rsplit('=').skip(1).any(names_secret)
+    }
+
+    /// The option that sets a variable of a compose file. Without a value, it requires the variable in the environment.
+    pub(crate) fn of_variable(name: &str, value: Option<&str>) -> String {
+        match value.filter(|value| !value.starts_with(FROM_VARIABLE)) {
+            Some(value) => format!("{VARIABLE}{name}={value}"),
+            None => format!("{VARIABLE}{name}={FROM_VARIABLE}{name}"),
+        }
     }
 
     /// Appends an option.
@@ -120,6 +153,25 @@ impl TargetOptions {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_variable_is_a_secret_by_its_name_or_by_a_password_in_its_value() {
+        let is_redacted = |item: &str| TargetOptions::redacted(&format!("var.{item}")).contains("=env:");
+        for item in [
+            "PGPASSWORD=a",
+            "SECRET_KEY_BASE=a",
+            "SIGNING_KEY=a",
+            "DB=pg://u:a@db/x",
+            "DSN=host=db password=a",
+        ] {
+            assert!(is_redacted(item), "{item}");
+        }
+        for item in
+            ["TAG=17", "PWD=/a", "DB=pg://u@db:5432/x", "KEYSPACE=a", "IMAGE=db:1@sha256:ab", "OPTIONS=a=b"]
+        {
+            assert!(!is_redacted(item), "{item}");
+        }
+    }
 
     #[test]
     fn only_the_values_of_secrets_are_redacted() {

@@ -16,7 +16,7 @@ use super::{FileTarget, READY_MAX, StartTimeout, TRY_EVERY};
 use crate::agent::Spawn;
 use crate::cluster::local::NodeLayout;
 use crate::cluster::{Cluster, CrashRules, NodeHandle};
-use crate::interface::{EVENTUALLY_WITHIN, HuntHints, Maintenance, Primaries, Settling, Target};
+use crate::interface::{Contents, EVENTUALLY_WITHIN, HuntHints, Maintenance, Primaries, Settling, Target};
 use crate::systems::timeouts::Timeouts;
 
 #[async_trait]
@@ -84,6 +84,10 @@ impl Target for FileTarget {
 
     fn fetch(&self) -> Result<()> {
         self.load_images()
+    }
+
+    fn contents(&self) -> Contents {
+        self.containers.contents()
     }
 
     fn has_images(&self) -> bool {

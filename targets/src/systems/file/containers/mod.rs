@@ -32,6 +32,7 @@ use super::spec::Process;
 use crate::agent::Spawn;
 use crate::cluster::NodeHandle;
 use crate::cluster::local::NodeLayout;
+use crate::interface::Contents;
 use crate::systems::login::Login;
 
 /// The default `PATH`, for an image that sets none.
@@ -107,6 +108,12 @@ impl Containers {
     /// The image, if it is on this machine already.
     fn local_image(&self, reference: &str, folder: &Path) -> Option<Arc<Image>> {
         self.image(reference, folder, None).ok()
+    }
+
+    pub(super) fn contents(&self) -> Contents {
+        let digests = |(name, image): (&String, &Arc<Image>)| (name.clone(), image.digest.clone());
+        let images = self.images.locked().iter().map(digests).collect();
+        Contents { images, ..self.stack.as_ref().map(|stack| stack.project.contents()).unwrap_or_default() }
     }
 
     pub(super) fn layout(&self) -> Option<Vec<NodeLayout>> {
@@ -366,7 +373,10 @@ impl FileTarget {
 
     /// Builds the images of a stack, and loads the images whose names are the same on all nodes.
     pub(super) fn load_images(&self) -> Result<()> {
-        self.containers.stack.iter().try_for_each(|stack| stack.project.build_images())?;
+        if let Some(stack) = &self.containers.stack {
+            let rebuilt = stack.project.build_images()?;
+            self.containers.images.locked().retain(|name, _| !rebuilt.contains(name));
+        }
         let places = self.common_places();
         let is_known = |process: &&Process| {
             process.image.as_ref().is_some_and(|image| !filled(image, process, &places).contains('{'))

@@ -9,6 +9,7 @@ use serde_json::{Map, Value, json};
 use squall_history::{Unknown, text};
 
 use super::networks::Networks;
+pub use super::project::IN_PLACE;
 use super::project::Project;
 use super::service::{mapping, texts, translate};
 use super::{Composition, Containers, Replica, Unmet, servers};
@@ -26,9 +27,6 @@ const TABLES: [&str; 9] =
 
 /// The keys of `x-squall` that a target file does not have.
 const LISTS: [&str; 5] = ["clients", "spared", "once", "ignore", "driver"];
-
-/// The option that marks a compose stack as already running. Only `x-squall` is read in that case.
-pub const IN_PLACE: &str = "in-place";
 
 /// The longest that the health checks of a file can extend the time for its start.
 const PATIENCE_MAX: Duration = Duration::from_secs(600);

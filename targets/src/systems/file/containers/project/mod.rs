@@ -1,10 +1,12 @@
 //! Loads a compose project as Compose does, into the normal form that `docker compose config --format json` prints.
 
+mod build;
 mod env_file;
 mod files;
 mod limits;
 mod long_syntax;
 mod merge;
+mod record;
 mod references;
 mod scalars;
 mod schema;
@@ -18,7 +20,7 @@ mod variables;
 mod words;
 mod yaml;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, ensure};
@@ -29,17 +31,16 @@ use self::env_file::EnvReader;
 use self::files::{File, Loader};
 use self::values::{absolute, remove, texts};
 use self::variables::{Values, Variables};
-use super::compose::IN_PLACE;
-use crate::interface::TargetOptions;
+use crate::interface::{TargetOptions, VARIABLE};
 
+/// The option that marks a compose stack as already running. Only `x-squall` is read in that case.
+pub const IN_PLACE: &str = "in-place";
 /// The option that names a further compose file.
 const FILE: &str = "compose-file";
 /// The option that names a file to read instead of `.env`.
 const ENV_FILE: &str = "env-file";
 /// The option that enables a profile.
 const PROFILE: &str = "profile";
-/// The prefix of the options that set a variable, as in `var.TAG=17`.
-const VARIABLE: &str = "var.";
 
 const PROJECT_NAME: &str = "COMPOSE_PROJECT_NAME";
 
@@ -67,7 +68,12 @@ pub(super) struct Project {
     /// The other top-level keys. Of the volumes, networks, secrets and configs, it has those that `services` use.
     pub(super) top: Map<String, Value>,
     pub(super) warnings: Vec<String>,
+    /// The variables that the files used and that had a value.
     variables: Values,
+    /// The names of the variables that the shell or an option sets.
+    of_shell: BTreeSet<String>,
+    /// The names of the variables that hold the content of a secret.
+    of_secrets: BTreeSet<String>,
 }
 
 impl Project {
@@ -93,31 +99,21 @@ impl Project {
         }
         let main = located(path)?;
         let folder = main.parent().unwrap_or(&main).to_owned();
+        let mut project = Project { folder, of_shell: shell.keys().cloned().collect(), ..Project::default() };
         let mut loader = Loader::new(main.clone(), Variables::new(shell));
-        let mut project = Project { folder, ..Project::default() };
         let loaded = project.read(&main, options, &mut loader);
-        let Variables { unset, used, .. } = loader.variables;
+        let Variables { unset, used, of_secrets, .. } = loader.variables;
         project.warnings = unset
             .iter()
             .map(|name| format!("the variable {name} is not set, and was read as empty"))
             .collect();
-        project.variables = used;
+        (project.variables, project.of_secrets) = (used, of_secrets);
         match loaded {
             Err(error) if !unset.is_empty() => {
                 Err(error.context(format!("with {} not set", text::list(&unset))))
             }
             loaded => loaded.map(|()| project),
         }
-    }
-
-    /// Builds the images of the services that have a `build`.
-    pub(super) fn build_images(&self) -> Result<()> {
-        Ok(())
-    }
-
-    /// The variables that the files used and that had a value.
-    pub(super) fn variables(&self) -> BTreeMap<String, String> {
-        self.variables.clone()
     }
 
     fn read(&mut self, main: &Path, options: &TargetOptions, loader: &mut Loader) -> Result<()> {
@@ -170,6 +166,7 @@ impl Project {
             }
             further.extend(OVERRIDE_FILES.iter().map(|name| self.folder.join(name)).find(|it| it.is_file()));
         }
+        further.retain(|path| path != main);
         further.insert(0, main.to_owned());
         Ok(further)
     }

@@ -25,7 +25,14 @@ fn as_json(project: &Project) -> Value {
     all["services"] = project.services.iter().cloned().collect();
     all["order"] = project.services.iter().map(|(name, _)| name.clone()).collect();
     all["name"] = json!(project.name);
-    all["variables"] = json!(project.variables());
+    all["variables"] = json!(project.contents().variables);
+    all["options"] = json!(project.contents().options);
+    all["builds"] = match project.builds() {
+        Ok(builds) => {
+            builds.iter().map(|(_, it)| json!([it.image, it.arguments.join(" "), it.env])).collect()
+        }
+        Err(error) => format!("{error:#}").into(),
+    };
     all["warnings"] = json!(project.warnings);
     all
 }
@@ -168,6 +175,7 @@ fn later_files_are_merged_into_earlier_ones() {
     assert_eq!(load(&unread, &["compose-file=/P/sub/more.yaml"]).unwrap(), project);
     let listed = [unread[0], unread[1], unread[2], (".env", "COMPOSE_FILE=compose.yaml:sub/more.yaml")];
     assert_eq!(load(&listed, &[]).unwrap()["services"], project["services"]);
+    assert_eq!(load(&files, &["compose-file=/P/compose.yaml"]).unwrap()["order"], json!(["z", "gone"]));
     assert_eq!(load(&[("other.yaml", base), files[1]], &[]).unwrap()["order"], json!(["z", "gone"]));
 }
 
@@ -187,13 +195,12 @@ fn a_service_extends_services_of_its_own_and_other_files() {
 
 #[test]
 fn an_included_project_has_its_own_folder_and_variables() {
+    let included = "
+      services: {db: {image: 'i$OWN$TAG', build: {}, secrets: [s, t]}}
+      secrets: {s: {file: s.txt}, t: {environment: OWN}, unused: {file: u}}";
     let files = [
         ("compose.yaml", "include: [db/db.yaml]\nservices: {app: {image: 'i$OWN', depends_on: [db]}}"),
-        (
-            "db/db.yaml",
-            "services: {db: {image: 'i$OWN$TAG', build: {}, secrets: [s, t]}}\n\
-                        secrets: {s: {file: s.txt}, t: {environment: OWN}, unused: {file: u}}",
-        ),
+        ("db/db.yaml", included),
         ("db/.env", "OWN=own\nTAG=1"),
     ];
     let project = load(&files, &[]).unwrap();
@@ -201,7 +208,10 @@ fn an_included_project_has_its_own_folder_and_variables() {
     assert_eq!(project["order"], json!(["db", "app"]));
     assert_eq!([&services["app"]["image"], &services["db"]["image"]], ["i", "iown7"]);
     assert_eq!(services["db"]["build"]["context"], "/P/db");
-    let secrets = json!({"s": {"name": "myshop2_s", "file": "/P/db/s.txt"}, "t": {"name": "myshop2_t", "content": "own"}});
+    let secrets = json!({
+        "s": {"name": "myshop2_s", "file": "/P/db/s.txt"},
+        "t": {"name": "myshop2_t", "content": "own"},
+    });
     assert_eq!(project["secrets"], secrets);
 }
 
@@ -264,4 +274,52 @@ fn the_limits_apply_to_all_files_together() {
     assert!(error(&[("compose.yaml", &extending)]).contains("more than 250000 items"));
     let chain = String::from_iter((0..100).map(|at| format!(" s{at}: {{extends: s{}}}\n", at + 1)));
     assert!(error(&[("compose.yaml", &format!("services:\n{chain}"))]).contains("more than 64 levels"));
+}
+
+#[test]
+fn only_the_variables_of_the_shell_become_options_and_secrets_have_no_value() {
+    let text = "
+      services: {a: {image: 'i$TAG$DOT', environment: [DB_PASSWORD, URL, HOME], secrets: [s]}}
+      secrets: {s: {environment: PLAIN}}";
+    let given = ["var.DB_PASSWORD=a", "var.URL=pg://u:a@db", "var.PLAIN=a", "var.HOME=/h"];
+    let project = load(&[("compose.yaml", text), (".env", "DOT=d")], &given).unwrap();
+    let variables =
+        json!({"DB_PASSWORD": "***", "DOT": "d", "HOME": "/h", "PLAIN": "***", "TAG": "7", "URL": "***"});
+    assert_eq!(project["variables"], variables);
+    let options = ["var.DB_PASSWORD=env:DB_PASSWORD", "var.PLAIN=env:PLAIN", "var.TAG=7", "var.URL=env:URL"];
+    assert_eq!(project["options"], json!(options));
+}
+
+#[test]
+fn each_image_is_built_once_after_the_images_that_it_needs() {
+    let text = "
+      services:
+        app:
+          build:
+            context: app
+            dockerfile: ../App
+            target: last
+            network: host
+            no_cache: true
+            args: [TAG, TOKEN=t]
+            additional_contexts: {lib: 'service:lib', docs: docs}
+            secrets: [file, {source: variable, target: id}]
+        lib: {image: lib, build: lib}
+        same: {image: lib, build: lib}
+        base: {image: base, build: {dockerfile_inline: FROM scratch, platforms: [linux/amd64, linux/arm64]}}
+      secrets: {file: {file: s}, variable: {environment: TAG}}";
+    let builds = |text| {
+        load(&[("compose.yaml", text), ("lib/Dockerfile", "FROM base:latest")], &[]).unwrap()["builds"].take()
+    };
+    let app = "--file /P/app/../App --network host --target last --build-arg TAG=7 --build-arg TOKEN \
+        --build-context docs=/P/docs --build-context lib=docker-image://lib --secret id=file,src=/P/s \
+        --secret id=id,env=BUILD_SECRET_1 --no-cache /P/app";
+    let expected = json!([
+        ["base", "--file - /P", {}],
+        ["lib", "--file /P/lib/Dockerfile /P/lib", {}],
+        ["myshop2-app", app, {"TOKEN": "t", "BUILD_SECRET_1": "7"}],
+    ]);
+    assert_eq!(builds(text), expected);
+    let foreign = builds("services: {a: {build: {platforms: [linux/s390x]}}}");
+    assert!(foreign.as_str().unwrap().contains("build.platforms lacks linux/"));
 }
