@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use squall_checkers::history::FinalRecovery;
 use squall_checkers::{Anomaly, History, Type, Verdict};
 use squall_nemeses::CannotRun;
-use squall_results::{Determinism, PointHit, Report, RunData, seed_hex};
+use squall_results::{Determinism, PointHit, Report, RunData, Tested, seed_hex};
 
 /// The result of a test. Its JSON form is the document that `squall test`, `demo` and `check` print with `--json`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -22,6 +22,10 @@ pub struct TestOutcome {
     /// The version of the system under test, if the target reports one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub server_version: Option<String>,
+    /// The compose project, the images and the variables.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Tested::is_empty")]
+    pub tested: Tested,
     /// The path of the HTML report, if one was written.
     pub report: Option<String>,
     /// The numbers of operations and faults, in one line.
@@ -92,6 +96,7 @@ impl TestOutcome {
             seed: is_ours.then(|| seed_hex(data.config.seed)),
             again: is_ours.then(|| data.config.again()),
             server_version: data.config.server_version().map(str::to_owned),
+            tested: data.config.tested(),
             report,
             coverage: outline.coverage,
             seconds: data.history.end_ns() as f64 / 1e9,

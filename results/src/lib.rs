@@ -46,6 +46,8 @@ pub use store::run::Run;
 pub use store::schemas::{SCHEMAS, schemas};
 pub use store::suites::{ANY_ANOMALY, SuiteRecord, TestRecord};
 pub use store::summary::{ListedRun, RunStatus};
+#[doc(hidden)]
+pub use store::tested::Tested;
 pub use store::timestamp::Timestamp;
 pub use store::{FindError, Store};
 pub use trend::{Change, ChangeKind, Point, TestTrend, Trend};

@@ -100,6 +100,17 @@ impl TestOutcome {
         for warning in &self.warnings {
             let _ = writeln!(text, "warning  {warning}");
         }
+        if let Some(project) = &self.tested.project {
+            let with = if self.tested.variables.is_empty() { "" } else { ", with " };
+            let _ = writeln!(
+                text,
+                "project  {}",
+                printable(&format!("{project}{with}{}", self.tested.assignments()))
+            );
+        }
+        for image in self.tested.short_images() {
+            let _ = writeln!(text, "image    {}", printable(&image));
+        }
         if let Some(version) = &self.server_version {
             let _ = writeln!(text, "server   version {}", printable(version));
         }

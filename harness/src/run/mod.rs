@@ -46,11 +46,12 @@ pub(crate) const JUDGE_MAX: Duration = Duration::from_secs(600);
 /// The run could not start, or it was aborted before it found a violation.
 pub(crate) async fn run(
     squall: &Squall,
-    plan: Plan,
+    mut plan: Plan,
     options: Options,
     results: &Store,
     print: Print<'_>,
 ) -> Result<Ended> {
+    plan.config.set_tested(&plan.system.tested());
     let (run, mut record) = Context::new(&plan, options, results)?;
     let recorded = async {
         let (mut cluster, ready) = start::start(&run, plan, &mut record).await?;

@@ -7,10 +7,11 @@ use std::time::Duration;
 use anyhow::{Result, bail};
 use squall_checkers::Unknown;
 use squall_refkv::catalog::BUGS;
+use squall_results::Tested;
 use squall_targets::Target;
 use squall_targets::systems::file::{IN_PLACE, file_of, is_compose};
 use squall_targets::systems::maelstrom;
-use squall_targets::target::TargetOptions;
+use squall_targets::target::{Contents, TargetOptions};
 
 use crate::Squall;
 use crate::controller::key_cleanup::OwnKeys;
@@ -30,9 +31,23 @@ pub(crate) struct System {
 }
 
 impl System {
-    /// The test as a run stores it, without the values of secrets.
+    /// The test as a run stores it: with options in place of the shell's variables, and without the values of secrets.
     pub(super) fn stored_spec(&self) -> TestSpec {
-        self.spec.redacted(|option| self.target.is_choice(option))
+        let mut spec = self.spec.redacted(|option| self.target.is_choice(option));
+        for option in self.target.contents().options {
+            let key = option.split_inclusive('=').next().unwrap_or_default();
+            // A secret keeps the variable that the user has named as its source.
+            let source = self.spec.options.iter().rfind(|given| given.starts_with(&format!("{key}env:")));
+            spec.options.retain(|given| !given.starts_with(key));
+            spec.options.push(source.cloned().unwrap_or(option));
+        }
+        spec
+    }
+
+    /// The project, the images and the variables. The images are known only after the environment has been entered.
+    pub(super) fn tested(&self) -> Tested {
+        let Contents { project, images, variables, .. } = self.target.contents();
+        Tested { project, images, variables }
     }
 
     /// The options as a run stores them.
@@ -49,6 +64,10 @@ impl System {
     /// The values of options, and the passwords, that must not be stored.
     pub(super) fn secrets(&self) -> Vec<String> {
         let mut secrets = self.options.split(|option| !self.target.is_choice(option)).0.secrets();
+        // The secrets of the shell are treated like those of options.
+        let of_shell =
+            self.target.contents().options.into_iter().filter_map(|it| TargetOptions::parse([it]).ok());
+        secrets.extend(of_shell.flat_map(|option| option.secrets()));
         secrets
             .extend(Vec::from_iter(self.target.secrets().iter().filter(|it| !secrets.contains(it)).cloned()));
         secrets

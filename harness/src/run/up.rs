@@ -35,6 +35,7 @@ pub(crate) async fn up(
     };
     let lock = std::fs::File::open(run.dir())?;
     lock.lock()?;
+    config.set_tested(&system.tested());
     config.set_zero(SystemTime::now());
     run.write_config(&config)?;
     let logs = run.dir().join("nodes");

@@ -203,6 +203,7 @@ fn facts(config: &RunConfig) -> Markup {
     let clock = |seconds: f64| (seconds > 0.0 && seconds.is_finite()).then(|| format!("{seconds} s"));
     let started = (config.started.unix_ms > 0).then(|| config.started.human());
     let zero = config.zero_unix_ns().map(|ns| Timestamp::from_unix_ms(ns / 1_000_000).to_string());
+    let tested = config.tested().facts();
     let facts = [
         ("Target", config.target.clone()),
         ("Server version", config.server_version().unwrap_or_default().to_owned()),
@@ -220,7 +221,7 @@ fn facts(config: &RunConfig) -> Markup {
     ];
     html! {
         dl.facts {
-            @for (name, value) in facts.iter().filter(|(_, value)| !value.is_empty()) {
+            @for (name, value) in facts.iter().chain(&tested).filter(|(_, value)| !value.is_empty()) {
                 div { dt { (name) } dd { (value) } }
             }
         }

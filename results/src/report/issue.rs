@@ -105,6 +105,9 @@ fn write_versions(text: &mut String, data: &RunData, context: &Context<'_>) -> s
     if let Some(version) = config.server_version() {
         writeln!(text, "- Version of the system: {}", markdown(version))?;
     }
+    for (label, fact) in config.tested().facts().iter().filter(|(_, fact)| !fact.is_empty()) {
+        writeln!(text, "- {label}: {}", markdown(fact))?;
+    }
     let nodes = node_names::brief(&config.nodes, ", ");
     writeln!(text, "- Nodes: {}, with {}", markdown(&nodes), count(config.concurrency, "client"))?;
     let machine = Some(&context.evidence.machine).filter(|machine| !machine.is_empty());

@@ -285,6 +285,7 @@ pub(crate) mod run;
 pub(crate) mod schemas;
 pub(crate) mod suites;
 pub(crate) mod summary;
+pub(crate) mod tested;
 #[cfg(test)]
 mod tests;
 pub(crate) mod timestamp;

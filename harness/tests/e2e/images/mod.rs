@@ -1,7 +1,9 @@
 //! Images as nodes, and compose files. The images are made of this machine's programs.
 
 pub(crate) mod builder;
+mod builds;
 mod limits;
+mod records;
 mod sources;
 mod stacks;
 

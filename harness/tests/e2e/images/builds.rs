@@ -1,0 +1,106 @@
+//! Services with a `build`.
+
+use std::thread;
+
+use super::builder::{Images, has_docker};
+use super::reporter;
+use crate::squall::{SQUALL, Said};
+
+const TEST: &str = "test -t compose.yaml -w echo --time-limit 1s";
+
+/// `app` is built from the image of `base`, which comes later in the file, and `user` only runs the image of `app`.
+const STACK: &str = r#"
+services:
+  user: {image: $COMPOSE_PROJECT_NAME-app}
+  app:
+    pull_policy: ${POLICY:-missing}
+    build:
+      context: conf
+      target: wanted
+      args: {BASE: $COMPOSE_PROJECT_NAME-base, WORD: '${WORD:-first}', TOKEN: hidden}
+      dockerfile_inline: |
+        ARG BASE
+        FROM $$BASE AS wanted
+        ARG WORD
+        ARG TOKEN
+        ENV SAID="$$WORD $$TOKEN"
+        COPY ${COPIED:-own} /
+        CMD ["/bin/sh", "-c", "echo $$SAID /own*; exec sleep 600"]
+        FROM wanted
+        ENV SAID=unwanted
+  base: {build: {context: sh.root, dockerfile: ../Base}, scale: 0}
+x-squall:
+  client: {op-sets: [echo], argv: [sed, -u, 's/"f":"echo"/"type":"ok"/']}
+"#;
+
+/// A project with a name of its own, whose images are removed at the end.
+struct Project(Images, String);
+
+impl Project {
+    fn new(test: &str) -> Project {
+        let (images, name) = (reporter(), format!("squall-test-{test}-{}", std::process::id()));
+        images.folder.write("compose.yaml", format!("name: {name}{STACK}"));
+        images.folder.write("Base", format!("FROM scratch\nLABEL project={name}\nCOPY . /\n"));
+        Project(images, name)
+    }
+
+    fn test(&self, env: &[(&str, &str)]) -> Said {
+        let mut squall = self.0.folder.command(SQUALL);
+        squall.envs(env.iter().copied());
+        self.0.run(squall, TEST)
+    }
+
+    fn has_said(&self, text: &str) -> bool {
+        self.0
+            .shell(&format!("cat {}/*/*.log", self.0.folder.latest().path("nodes").display()))
+            .matches(text)
+            .count()
+            == 2
+    }
+}
+
+impl Drop for Project {
+    fn drop(&mut self) {
+        let prune = format!("docker image prune --all --force --filter label=project={}", self.1);
+        let _ = self.0.folder.command("sh").args(["-c", &prune]).output();
+    }
+}
+
+#[test]
+fn runs_that_start_together_build_a_missing_image_once() {
+    if !has_docker() {
+        return;
+    }
+    let project = Project::new("once");
+    let runs = thread::scope(|scope| {
+        [(); 2].map(|()| scope.spawn(|| project.test(&[]))).map(|it| it.join().unwrap())
+    });
+    let printed = runs.map(|said| said.code(0).stderr).concat();
+    assert_eq!(printed.matches("building ").count(), 2, "{printed}");
+    assert!(project.has_said("first hidden /own\n"));
+
+    project.test(&[("WORD", "second")]).code(0);
+    assert!(project.has_said("first hidden"));
+    project.test(&[("WORD", "second"), ("POLICY", "build")]).code(0);
+    assert!(project.has_said("second hidden"));
+}
+
+#[test]
+fn a_failed_build_shows_its_cause() {
+    if !has_docker() {
+        return;
+    }
+    let error = Project::new("failed").test(&[("COPIED", "no-such-file")]).code(254).stderr;
+    let cause = error.lines().any(|line| line.contains("no-such-file") && line.contains("not found"));
+    assert!(error.contains("service app: `docker build` failed") && cause, "{error}");
+}
+
+#[test]
+fn without_an_engine_the_error_has_the_command_to_run() {
+    let project = Project::new("engine");
+    let error = project.test(&[("PATH", "/no/such/folder")]).code(3).stderr;
+    let (name, folder) = (&project.1, project.0.folder.path().canonicalize().unwrap());
+    let command =
+        format!("docker build --tag {name}-base --file {0}/sh.root/../Base {0}/sh.root", folder.display());
+    assert!(Vec::from_iter(error.split_whitespace()).join(" ").contains(&command), "{error}");
+}
