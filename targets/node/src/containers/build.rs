@@ -11,6 +11,7 @@ use squall_history::shell_quoted;
 
 use super::engine::Engine;
 use super::image::{self, Image};
+use crate::supervision;
 use crate::unavailable::Unavailable;
 
 /// The number of lines that an error shows from the end of a build's output.
@@ -35,7 +36,8 @@ impl Build {
     /// Builds the image if it is missing or the build is forced. Waits for any other process that is building it.
     pub fn run(&self) -> Result<()> {
         let is_needed = || !image::is_path(&self.image) && (self.is_forced || !Image::is_stored(&self.image));
-        if !is_needed() {
+        // The controller of a deterministic run is handed the images that were built before its clock started.
+        if supervision::is_active() || !is_needed() {
             return Ok(());
         }
         let engine = Engine::running().map_err(|error| self.without_engine(&error))?;
