@@ -51,11 +51,7 @@ impl Project {
     }
 
     fn has_said(&self, text: &str) -> bool {
-        self.0
-            .shell(&format!("cat {}/*/*.log", self.0.folder.latest().path("nodes").display()))
-            .matches(text)
-            .count()
-            == 2
+        ["nodes/app/app.log", "nodes/user/user.log"].iter().all(|log| self.0.folder.latest().holds(log, text))
     }
 }
 
