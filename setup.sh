@@ -2,6 +2,7 @@
 # Installs optional programs on Debian or Ubuntu: `nft` and `iptables` for network faults in the kernel, `ip` for their tests,
 # and a C compiler if there is none. With `--all` it also installs the servers and programs that tests use, `sshd` among
 # them; their services stay off. Run it as root or as a user with sudo. With `--unattended` sudo never asks for a password.
+# Where micromamba is installed, `--all` also puts a current Docker Compose from conda-forge into the user's cache.
 #
 # With `--heavy` it also installs the large servers whose built-in clients are tested at night: ZooKeeper, RabbitMQ, MariaDB
 # with Galera, and Mosquitto. Their services stay off, too. Go, a JDK and JUnit come with them, for the recipes of CI.md,
@@ -18,6 +19,7 @@ set -eu
 
 programs="ip:iproute2 nft:nftables iptables:iptables"
 kernel=${XDG_CACHE_HOME:-$HOME/.cache}/squall/kernel
+compose=""
 need=""
 unpack=""
 sudo="sudo"
@@ -30,6 +32,7 @@ for option in "$@"; do
         programs="$programs ssh:openssh-client sshd:openssh-server sudo:sudo fish:fish tcsh:tcsh gdb:gdb tshark:tshark"
         # The tests of registries push their images with Docker.
         ! command -v docker >/dev/null 2>&1 || programs="$programs docker-registry:docker-registry"
+        ! command -v micromamba >/dev/null 2>&1 || compose=${XDG_CACHE_HOME:-$HOME/.cache}/squall/compose
         # Ubuntu has chromium as a snap alone; the tests take Chrome, too.
         grep -q '^ID=debian' /etc/os-release && programs="$programs chromium:chromium"
         ;;
@@ -57,6 +60,15 @@ for option in "$@"; do
     *) echo "setup: unknown option $option; the options are --all, --heavy, --qemu, --schedulers, --cpython and --unattended" >&2; exit 2 ;;
     esac
 done
+# Debian's Compose is too old. The tests that need one are skipped without it, so a failure is not an error.
+if [ -n "$compose" ] && [ ! -x "$compose/bin/docker-compose" ]; then
+    rm -rf "$compose"
+    if micromamba create -q -y -p "$compose" --override-channels -c conda-forge 'docker-compose>=2.30'; then
+        echo "setup: installed Docker Compose in $compose"
+    else
+        echo "setup: could not install Docker Compose; the tests that need it are skipped" >&2
+    fi
+fi
 for pair in $programs; do
     PATH="$PATH:/usr/sbin:/sbin" command -v "${pair%%:*}" >/dev/null 2>&1 || need="$need ${pair##*:}"
 done
