@@ -34,6 +34,11 @@ impl Images {
         ended(self.folder.command("sh").args(["-ec", script])).code(0).stdout
     }
 
+    /// Copies the content of a folder beside this file into the test's folder.
+    pub(crate) fn copy_fixture(&self, name: &str) {
+        self.shell(&format!("cp -R '{}/tests/e2e/images/{name}/.' .", env!("CARGO_MANIFEST_DIR")));
+    }
+
     /// Adds an executable file to an image that is not built yet.
     pub(crate) fn add(&self, image: &str, path: &str, text: &str) {
         self.shell(&format!("install -D /dev/null {image}.root/{path}"));
@@ -89,7 +94,12 @@ impl Images {
         self.run(self.folder.unprivileged(self.folder.own_squall()), args)
     }
 
-    pub(crate) fn run(&self, mut squall: Command, args: &str) -> Said {
-        ended(squall.args(args.split(' ')).env("XDG_CACHE_HOME", self.cache.path()))
+    pub(crate) fn run(&self, squall: Command, args: &str) -> Said {
+        ended(&mut self.with_cache(squall, args))
+    }
+
+    pub(crate) fn with_cache(&self, mut squall: Command, args: &str) -> Command {
+        squall.args(args.split(' ')).env("XDG_CACHE_HOME", self.cache.path());
+        squall
     }
 }

@@ -1,14 +1,19 @@
 //! Images as nodes, and compose files. The images are made of this machine's programs.
 
+mod applications;
 pub(crate) mod builder;
+mod differential;
 mod limits;
+mod project;
+mod servers;
 mod sources;
 mod stacks;
+mod up;
 
 use std::fs;
 
 use serde_json::json;
-use squall_testkit::{has, has_fuse, has_root, runs_long_tests, skip};
+use squall_testkit::{has, has_fuse, has_root, runs_long_tests};
 
 use self::builder::Images;
 use crate::documented::example;
@@ -43,61 +48,26 @@ fn crash_points_name_the_files_in_a_volume() {
     assert!(points.contains("fsync:wal/N-N.wal") && points.contains("fileutil.Fdatasync"), "{points}");
 }
 
-/// An entry point like that of the official image: it switches user, and initializes the data on the first start.
-const POSTGRES_ENTRY_POINT: &str = r#"#!/bin/sh
-set -e
-if [ "$(id -u)" = 0 ]; then chown postgres /var/lib/postgresql/data /tmp; exec gosu postgres "$0" "$@"; fi
-if [ ! -s "$PGDATA/PG_VERSION" ]; then
-    if [ "$PRIMARY" ]; then pg_basebackup -h "$PRIMARY" -D "$PGDATA" -R -c fast; else
-        initdb -A trust --locale C
-        printf 'host all all all trust\nhost replication all all trust\n' >> "$PGDATA/pg_hba.conf"
-    fi
-fi
-exec "$@"
-"#;
-
 const POSTGRES: &str = "
 services:
   replica:
-    image: ${IMAGE:-./pg.tar}
+    image: ${IMAGE:-./postgres.tar}
     environment: [PRIMARY=db]
     restart: always
     depends_on: {primary: {condition: service_healthy}}
   primary:
-    image: ${IMAGE:-./pg.tar}
+    image: ${IMAGE:-./postgres.tar}
     networks: {default: {aliases: [db]}}
     restart: always
     ports: ['127.0.0.1::5432']
-    command: postgres -h * -k /tmp -c synchronous_standby_names=* -c fsync=${FSYNC:-on}
+    command: postgres -c synchronous_standby_names=* -c fsync=${FSYNC:-on}
     healthcheck: {test: pg_isready -h db -U postgres, interval: 1s, retries: 100}
 x-squall: {driver: postgres, clients: [primary]}
 ";
 
 fn postgres_or_skip() -> Option<Images> {
-    let versions = fs::read_dir("/usr/lib/postgresql").into_iter().flatten().flatten();
-    let Some(home) = versions.map(|it| it.path()).find(|it| it.join("bin/postgres").exists()) else {
-        skip("not installed: postgresql");
-        return None;
-    };
-    let (home, images) = (home.to_str().unwrap(), Images::new());
-    images.add("pg", "etc/passwd", "postgres:x:999:999::/var/lib/postgresql:/bin/sh\n");
-    images.add(
-        "pg",
-        "usr/bin/gosu",
-        "#!/bin/sh\nshift; exec setpriv --reuid 999 --regid 999 --clear-groups \"$@\"",
-    );
-    images.add("pg", "usr/bin/entry", POSTGRES_ENTRY_POINT);
-    let programs = ["postgres", "initdb", "pg_basebackup", "pg_isready"].map(|it| format!("{home}/bin/{it}"));
-    let modules = ["plpgsql", "dict_snowball", "libpqwalreceiver"].map(|it| format!("{home}/lib/{it}.so"));
-    let programs =
-        programs.iter().chain(&modules).map(String::as_str).chain(["/bin/sh", "id", "chown", "setpriv"]);
-    let config = json!({
-        "Entrypoint": ["entry"],
-        "Cmd": ["postgres", "-k", "/tmp"],
-        "Env": [format!("PATH={home}/bin:/usr/bin:/bin"), "PGDATA=/var/lib/postgresql/data/pg"],
-        "Volumes": {"/var/lib/postgresql/data": {}},
-    });
-    images.build("pg", &Vec::from_iter(programs), &["/usr/share/postgresql", "/usr/share/zoneinfo"], &config);
+    let images = Images::new();
+    images.postgres()?;
     images.folder.write("compose.yaml", POSTGRES);
     Some(images)
 }

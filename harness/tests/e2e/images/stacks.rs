@@ -1,46 +1,27 @@
-//! Stacks that `docker compose up` has started, tested in place.
+//! Compose stacks: those that `docker compose up` has started, tested in place, and those that squall starts.
 
 use std::fs;
 use std::process::Child;
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
+use serde_json::json;
 use squall_checkers::history::{Fault, faults};
 use squall_checkers::{Phase, Process, Type};
-use squall_testkit::{has, has_root, runs_long_tests, skip};
+use squall_testkit::{has, has_root, runs_long_tests};
 
-use super::builder::{Images, has_docker};
+use super::builder::Images;
+use super::project::Project;
+use super::up::Up;
 use super::{etcd_or_skip, postgres_or_skip};
-use crate::squall::{RunDir, Said, ended, said, until};
+use crate::squall::{RunDir, SQUALL, Said, ended, said, until};
 
-/// A compose project that is taken down when the test ends.
-struct Stack {
-    images: Images,
-    /// The name of the project, and also of its image.
-    project: String,
-    compose: &'static str,
-}
-
-impl Stack {
+impl Project {
     /// Starts `first` before the other services, so that it has the lowest address.
-    fn up_or_skip(images: Option<Images>, image: &str, first: &str) -> Option<Stack> {
-        let images = images.filter(|_| has_root() && has_docker() && has(&["nft", "iptables", "nsenter"]))?;
-        let works = |compose: &&str| {
-            ended(images.folder.command("sh").args(["-c", &format!("{compose} version")])).code == 0
-        };
-        let Some(compose) = ["docker compose", "docker-compose"].into_iter().find(works) else {
-            skip("not installed: docker-compose");
-            return None;
-        };
-        let project = format!(
-            "squall-test-{}",
-            images.folder.path().to_string_lossy().rsplit(".tmp").next()?.to_lowercase()
-        );
-        images.folder.write(
-            ".env",
-            format!("COMPOSE_PROJECT_NAME={project}\nIMAGE={project}\nETCD_IMAGE={project}\n"),
-        );
-        images.shell(&format!("docker tag \"$(docker load -q -i {image}.tar | sed 's/.*: //')\" {project}"));
+    fn up_or_skip(images: Option<Images>, image: &str, first: &str) -> Option<Project> {
+        let images = images.filter(|_| has_root() && has(&["nft", "iptables", "nsenter"]))?;
+        let stack = Project::load_or_skip(images, image, "")?;
+        let Project { images, compose, .. } = &stack;
         let file = fs::read_to_string(images.folder.path().join("compose.yaml")).unwrap();
         let file = file.replace("&etcd", "&etcd\n  restart: always\n  ports: ['127.0.0.1::2379']");
         // Set `dns`, because the engine would otherwise ask external servers for the name of a service that is down.
@@ -49,14 +30,13 @@ impl Stack {
             None => format!("{line}\n"),
         };
         images.folder.write("compose.yaml", String::from_iter(file.lines().map(with_dns)));
-        let stack = Stack { images, project, compose };
-        stack.images.shell(&format!("{compose} up -d {first}; {compose} up -d"));
+        images.shell(&format!("{compose} up -d {first}; {compose} up -d"));
         Some(stack)
     }
 
     /// One line for each container, ordered by name.
     fn inspect(&self, format: &str) -> Vec<String> {
-        let filter = format!("label=com.docker.compose.project={}", self.project);
+        let filter = format!("label=com.docker.compose.project={}", self.name);
         let names = format!("$(docker ps -a --format '{{{{.Names}}}}' --filter {filter} | sort)");
         self.images
             .shell(&format!("docker inspect -f '{format}' {names}"))
@@ -115,23 +95,12 @@ impl Stack {
     }
 }
 
-impl Drop for Stack {
-    fn drop(&mut self) {
-        if std::thread::panicking() {
-            let logs = format!("{} logs --no-color --tail 20", self.compose);
-            eprintln!("{}", ended(self.images.folder.command("sh").args(["-c", &logs])).stdout);
-        }
-        let script = format!("{} down --volumes --timeout 0; docker rmi {}", self.compose, self.project);
-        ended(self.images.folder.command("sh").args(["-c", &script]));
-    }
-}
-
 #[test]
 fn clients_and_faults_follow_containers_that_swap_their_addresses() {
     if !runs_long_tests() {
         return;
     }
-    let Some(stack) = Stack::up_or_skip(etcd_or_skip(), "etcd", "a") else { return };
+    let Some(stack) = Project::up_or_skip(etcd_or_skip(), "etcd", "a") else { return };
     let addresses = || stack.inspect("{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}");
     let before = addresses();
     let steps =
@@ -169,7 +138,7 @@ fn clients_and_faults_follow_containers_that_swap_their_addresses() {
 
 #[test]
 fn a_restart_by_the_engine_is_followed_and_reported() {
-    let Some(stack) = Stack::up_or_skip(etcd_or_skip(), "etcd", "a") else { return };
+    let Some(stack) = Project::up_or_skip(etcd_or_skip(), "etcd", "a") else { return };
     let squall = stack.test("--running compose.yaml --driver etcd", &[(2, 600, "partition:n1")]);
     let is_injected = |run: &RunDir| run.faults().iter().any(|event| event.phase == Phase::Injected);
     until("the partition", || stack.images.folder.runs().pop().filter(is_injected));
@@ -193,11 +162,11 @@ fn a_stack_found_by_its_project_name_is_restored_when_squall_is_killed() {
     if !runs_long_tests() {
         return;
     }
-    let Some(stack) = Stack::up_or_skip(etcd_or_skip(), "etcd", "a") else { return };
+    let Some(stack) = Project::up_or_skip(etcd_or_skip(), "etcd", "a") else { return };
     until("etcd", || {
         (stack
             .images
-            .squall(&format!("test --running {} -t etcd --dry-run", stack.project))
+            .squall(&format!("test --running {} -t etcd --dry-run", stack.name))
             .stdout
             .contains("n3"))
         .then_some(())
@@ -208,7 +177,7 @@ fn a_stack_found_by_its_project_name_is_restored_when_squall_is_killed() {
         (1, 600, "kill:n2"),
         (1, 600, "pause:n3"),
     ];
-    let squall = stack.test(&format!("--running {} -t etcd", stack.project), &steps);
+    let squall = stack.test(&format!("--running {} -t etcd", stack.name), &steps);
     stack.end_after(squall, steps.len(), Phase::Injected, Signal::SIGKILL).0.code(137);
     stack.assert_restored();
     // Two containers swap their addresses before the keys are removed.
@@ -219,7 +188,7 @@ fn a_stack_found_by_its_project_name_is_restored_when_squall_is_killed() {
         stack.images.scratch().display()
     );
     assert_ne!(stack.images.squall(&hunt).code, 254);
-    let said = stack.images.squall(&format!("test --running {}x -t etcd", stack.project)).code(254);
+    let said = stack.images.squall(&format!("test --running {}x -t etcd", stack.name)).code(254);
     assert!(said.stderr.contains("no container of the compose project"), "{said:#?}");
 }
 
@@ -228,7 +197,7 @@ fn a_primary_and_its_replica_are_tested_in_place() {
     if !runs_long_tests() {
         return;
     }
-    let Some(stack) = Stack::up_or_skip(postgres_or_skip(), "pg", "primary") else { return };
+    let Some(stack) = Project::up_or_skip(postgres_or_skip(), "postgres", "primary") else { return };
     let steps =
         [(5, 2, "partition:n1"), (8, 3, "packets:delay=20ms@all"), (12, 1, "kill:n2"), (18, 1, "pause:n1")];
     let squall = stack.test("--running compose.yaml -w append", &steps);
@@ -239,4 +208,148 @@ fn a_primary_and_its_replica_are_tested_in_place() {
     );
     assert!(run.holds("nodes/n2/container.log", "ready to accept connections"));
     stack.assert_restored();
+}
+
+/// Writes a compose file with these services, which can merge `*sh` to run a script, and a client that needs no server.
+fn scripts(services: &str) -> Images {
+    let images = Images::new();
+    let programs = ["/bin/sh", "bash", "cat", "id", "rm", "sleep", "timeout"];
+    let config =
+        json!({"Entrypoint": ["/bin/sh", "-ec"], "Cmd": ["exec sleep 600"], "Env": ["PATH=/usr/bin:/bin"]});
+    images.build("sh", &programs, &[], &config);
+    rewrite(&images, services);
+    images
+}
+
+fn rewrite(images: &Images, services: &str) {
+    let client = r#"{op-sets: [echo], argv: [sed, -u, 's/"f":"echo"/"type":"ok"/']}"#;
+    let start = format!("x-squall: {{client: {client}}}\nx-sh: &sh {{image: ./sh.tar}}\nservices:");
+    images.folder.write("compose.yaml", start + services);
+}
+
+const ECHO: &str = "test -t compose.yaml -w echo --time-limit 1s";
+
+const JOBS: &str = "
+  migrate: {<<: *sh, command: ['echo migrated > /shared/schema; echo done'], volumes: [shared:/shared]}
+  app:
+    <<: *sh
+    command: ['cat /shared/schema; exec sleep 600']
+    volumes: [shared:/shared]
+    depends_on: {migrate: {condition: service_completed_successfully}}
+  seed: {<<: *sh, command: [echo seeded]}
+volumes: {shared: {}}";
+
+#[test]
+fn a_job_runs_before_its_dependents_and_may_exit_with_0() {
+    let images = scripts(JOBS);
+    images.squall(ECHO).code(0);
+    let run = images.folder.latest();
+    assert_eq!(run.text("nodes/migrate/migrate.log"), "done\n");
+    assert_eq!(run.text("nodes/app/app.log"), "migrated\n");
+    assert_eq!(run.text("nodes/seed/seed.log"), "seeded\n");
+    assert_eq!(run.config()["nodes"], toml::Value::from(vec!["app", "seed"]));
+}
+
+/// The service fails at its first start, and again when `/fail` exists.
+const RESTARTED: &str = "
+  app:
+    <<: *sh
+    restart: always
+    command:
+      - '[ -e /tried ] || { echo > /tried; exit 3; }; echo > /up; until [ -e /fail ]; do sleep 0.1; done; exit 5'
+    healthcheck: {test: test -e /up, interval: 100ms, retries: 1000}";
+
+#[test]
+fn a_service_is_restarted_while_the_stack_comes_up_but_a_later_exit_is_a_finding() {
+    let images = scripts(RESTARTED);
+    let test = "test -t compose.yaml -w echo --time-limit 10m";
+    let test = images.with_cache(images.folder.command(SQUALL), test).spawn().unwrap();
+    let has_begun = |run: &RunDir| run.path("history.jsonl.zst").exists() && run.history().iter().count() > 0;
+    until("the workload", || images.folder.runs().pop().filter(has_begun));
+    images.squall("exec app -- sh -c >/fail").code(0);
+    let said = said(test).code(1);
+    assert!(said.stdout.starts_with("INVALID") && said.stdout.contains("app"), "{said:#?}");
+
+    rewrite(&images, &RESTARTED.replace("always", "'no'"));
+    assert!(images.squall(ECHO).code(4).stderr.contains("app"));
+}
+
+const WRITERS: &str = "
+  first: {<<: *sh, command: ['echo changed > /d/kept; echo > /d/new; rm /d/doomed'], volumes: [./data:/d]}
+  second:
+    <<: *sh
+    command: ['echo /d/*; cat /d/kept; echo changed > /single; echo > /absent/new; exec sleep 600']
+    healthcheck: {test: test -e /absent/new}
+    volumes: [./data:/d, ./single:/single, ./absent:/absent]
+    depends_on: {first: {condition: service_completed_successfully}}";
+
+#[test]
+fn services_share_a_mounted_folder_and_the_original_is_unchanged() {
+    let images = scripts(WRITERS);
+    images.shell("mkdir data; echo original | tee data/kept data/doomed single");
+    images.squall(ECHO).code(0);
+    assert_eq!(images.folder.latest().text("nodes/second/second.log"), "/d/kept /d/new\nchanged\n");
+    let left = images.shell("test ! -e absent; echo data/*; cat data/kept single");
+    assert_eq!(left, "data/doomed data/kept\noriginal\noriginal\n");
+}
+
+const FIXED_ADDRESSES: &str = "
+  api: {<<: *sh, networks: {inner: {ipv4_address: 172.28.5.2}}}
+  db: {<<: *sh, networks: {inner: {ipv4_address: 172.28.5.3}}}
+  cache: {<<: *sh, networks: {inner: {ipv4_address: 172.28.5.4}}}
+networks: {inner: {ipam: {config: [{subnet: 172.28.5.0/24}]}}}";
+
+#[test]
+fn a_partition_separates_services_with_fixed_addresses() {
+    let images = scripts(FIXED_ADDRESSES);
+    let up = Up::start(&images);
+    // Nothing listens, so a refusal shows that the packets have arrived.
+    let reaches = |host: &str| {
+        let said = up.squall("exec api -- timeout 2 bash -c", &format!(": </dev/tcp/{host}/80"));
+        said.stderr.contains("refused")
+    };
+    let reach = |host: &str| until(&format!("a reply from {host}"), || reaches(host).then_some(()));
+    reach("172.28.5.3");
+    up.squall("fault", "partition:db").code(0);
+    assert!(!reaches("172.28.5.3") && !reaches("db"));
+    reach("172.28.5.4");
+    up.squall("fault", "heal").code(0);
+    reach("172.28.5.3");
+    reach("db");
+}
+
+#[test]
+fn exec_runs_inside_the_service_unless_the_tools_of_the_host_are_asked_for() {
+    let images = scripts("\n  db: {<<: *sh, user: '70:71', working_dir: /work, environment: {MODE: fast}}");
+    let up = Up::start(&images);
+    let report = "echo $MODE $(id -u):$(id -g) $PWD; command -v sed || echo no sed";
+    assert_eq!(up.squall("exec db -- sh -c", report).code(0).stdout, "fast 70:71 /work\nno sed\n");
+    assert!(up.squall("exec db --host-tools -- sh -c", report).code(0).stdout.ends_with("/sed\n"));
+}
+
+#[test]
+fn the_error_of_a_failed_start_shows_the_lines_with_the_cause() {
+    let lines = "echo starting; echo FATAL: no license key; for n in 1 2 3; do echo closing pool $$n; done";
+    let service = format!("\n  db: {{<<: *sh, command: ['{lines}; exit 3'], healthcheck: {{test: exit 1}}}}");
+    let said = scripts(&service).squall(ECHO).code(4);
+    assert!(said.stderr.contains("db") && said.stderr.contains("FATAL: no license key"), "{said:#?}");
+}
+
+/// Each server has data of its own, so clients that use both get an invalid history.
+const TWO_PORTS: &str = "
+services:
+  usual: {image: ./redis.tar, command: redis-server --protected-mode no}
+  other: {image: ./redis.tar, command: redis-server --protected-mode no --port 7000}
+";
+
+#[test]
+fn clients_connect_only_to_the_services_that_listen_on_their_port() {
+    let images = Images::new();
+    let Some(()) = images.redis() else { return };
+    images.folder.write("compose.yaml", TWO_PORTS);
+    for (option, used, unused) in [("", "usual", "other"), (" -o port=7000", "other", "usual")] {
+        images.squall(&format!("test -t compose.yaml --time-limit 1s{option}")).code(0);
+        let spans = images.squall("export latest --to perfetto").code(0).stdout;
+        assert!(spans.contains(&format!(" on {used}")) && !spans.contains(&format!(" on {unused}")));
+    }
 }
