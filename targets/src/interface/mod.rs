@@ -18,6 +18,7 @@ pub use hunt_hints::HuntHints;
 pub use options::TargetOptions;
 pub use secrets::Secret;
 
+use crate::cluster::local::NodeLayout;
 use crate::cluster::{Cluster, CrashRules, NodeHandle};
 
 /// The default of [`Target::eventually_within`]. Many queues redeliver after 30 s.
@@ -40,6 +41,12 @@ pub trait Target: Send + Sync {
 
     /// The number of nodes that the target requires, or `None` if any number works.
     fn nodes(&self) -> Option<usize> {
+        None
+    }
+
+    /// The names and networks of local nodes, if the target's nodes differ from each other. Temporary nodes come last.
+    #[doc(hidden)]
+    fn layout(&self) -> Option<Vec<NodeLayout>> {
         None
     }
 
@@ -93,7 +100,24 @@ pub trait Target: Send + Sync {
         anyhow::bail!("this target can only be tested where squall starts it: its `runs_at` is missing")
     }
 
-    /// Whether clients connect to the node at this zero-based position. This must be true for at least one node.
+    /// Tells the target that no workload will run. Called before the target is started.
+    #[doc(hidden)]
+    fn without_workload(&self) {}
+
+    /// For a target without op sets, how the user can give it a client.
+    #[doc(hidden)]
+    fn why_no_client(&self) -> Option<String> {
+        None
+    }
+
+    /// A warning that applies only to a run with faults on disks. Called at the end of a run.
+    #[doc(hidden)]
+    fn disk_warning(&self) -> Option<String> {
+        None
+    }
+
+    /// Whether clients connect to the node at this zero-based position. This must be true for at least one node. It is
+    /// asked again after the target has started.
     fn serves_clients(&self, _position: usize) -> bool {
         true
     }
