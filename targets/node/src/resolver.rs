@@ -18,7 +18,7 @@ pub const PORT: u16 = 53;
 /// How long a program may cache an answer. Docker's resolver gives the same.
 const TTL_S: u32 = 600;
 
-/// What a resolver answers.
+/// The answers of a resolver.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Names {
     /// The addresses of each name. Names are in lower case.

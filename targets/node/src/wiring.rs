@@ -7,6 +7,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::{Arc, LazyLock, Mutex};
 
 use serde::{Deserialize, Serialize};
+use squall_history::node_names;
 use squall_history::parallel::Locked;
 
 /// The controller's own address on the bridge.
@@ -29,7 +30,7 @@ pub fn ip6(number: u8) -> Ipv6Addr {
 
 /// The name that a node has by its number. It is also the name of the node's port on the bridge.
 pub(crate) fn numbered(number: u8) -> String {
-    format!("n{number}")
+    node_names::numbered(usize::from(number).saturating_sub(1))
 }
 
 /// An address of a node in a subnet that the target has chosen.

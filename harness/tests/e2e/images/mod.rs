@@ -5,7 +5,6 @@ pub(crate) mod builder;
 mod builds;
 mod differential;
 mod limits;
-mod limits;
 mod project;
 mod records;
 mod servers;

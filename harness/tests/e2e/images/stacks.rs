@@ -213,7 +213,7 @@ fn a_primary_and_its_replica_are_tested_in_place() {
 /// Writes a compose file with these services, which can merge `*sh` to run a script, and a client that needs no server.
 fn scripts(services: &str) -> Images {
     let images = Images::new();
-    let programs = ["/bin/sh", "bash", "cat", "id", "rm", "sleep", "timeout"];
+    let programs = ["/bin/sh", "bash", "cat", "chown", "id", "rm", "setpriv", "sleep", "timeout"];
     let config =
         json!({"Entrypoint": ["/bin/sh", "-ec"], "Cmd": ["exec sleep 600"], "Env": ["PATH=/usr/bin:/bin"]});
     images.build("sh", &programs, &[], &config);
@@ -352,4 +352,28 @@ fn clients_connect_only_to_the_services_that_listen_on_their_port() {
         let spans = images.squall("export latest --to perfetto").code(0).stdout;
         assert!(spans.contains(&format!(" on {used}")) && !spans.contains(&format!(" on {unused}")));
     }
+}
+
+#[test]
+fn a_client_program_resolves_the_names_of_services() {
+    if !has(&["getent"]) {
+        return;
+    }
+    let images = scripts("\n  app: {<<: *sh, networks: {default: {aliases: [backend]}}}");
+    let file = fs::read_to_string(images.folder.path().join("compose.yaml")).unwrap();
+    let first = r#"[sh, -ec, 'getent hosts backend > resolved; exec "$$@"', sh, sed,"#;
+    images.folder.write("compose.yaml", file.replace("[sed,", first));
+    images.squall(ECHO).code(0);
+    let resolved = fs::read_to_string(images.folder.path().join("resolved")).unwrap();
+    assert_eq!(Vec::from_iter(resolved.split_whitespace()), ["10.92.0.1", "backend"]);
+}
+
+/// Proxies such as nginx give their folders to a user, and then become that user.
+#[test]
+fn without_root_a_service_can_still_drop_its_privileges() {
+    let script = "chown 101:101 /data; setpriv --reuid 101 --regid 101 --clear-groups sh -c \"echo dropped\"";
+    let images =
+        scripts(&format!("\n  app: {{<<: *sh, volumes: [/data], command: ['{script}; exec sleep 600']}}"));
+    images.squall_unprivileged(ECHO).code(0);
+    assert_eq!(images.folder.latest().text("nodes/app/app.log"), "dropped\n");
 }

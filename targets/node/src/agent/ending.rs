@@ -71,8 +71,8 @@ impl Node {
         Ok(Receipt::confirmed(evidence).with("pids", killed))
     }
 
-    /// Stops the target gracefully, as a service manager does: the stop signal goes to the top-level processes, not to their
-    /// children. Once those have exited or the grace period is over, all remaining processes are killed.
+    /// Stops the target gracefully, as a service manager does: the stop signal goes to the top-level processes, not to
+    /// their children. Once those have exited or the grace period is over, all remaining processes are killed.
     pub(super) fn terminate(&mut self, grace: Duration) -> Result<Receipt> {
         self.ended.clear();
         let own = getpid().as_raw();

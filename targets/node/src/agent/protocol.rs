@@ -218,8 +218,8 @@ pub enum Message {
         /// The name of the process.
         name: String,
     },
-    /// Run a health check or a hook in the image of the process that has the command's name. Reply: `Observed`, with the reason
-    /// for the failure, or null on success.
+    /// Run a health check or a hook in the image of the process that has the command's name. Reply: `Observed`,
+    /// with the reason for the failure, or null on success.
     #[doc(hidden)]
     Check {
         /// The command.

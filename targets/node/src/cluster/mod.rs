@@ -31,7 +31,7 @@ pub use crate::agent::protocol::DATA_DIR;
 use crate::agent::{Message, Prepare, Reply, Request, Spawn};
 use crate::containers::{Container, Prepared};
 use crate::resolver::Names;
-use crate::wiring::Wiring;
+use crate::wiring::{NodeLayout, Wiring, numbered};
 
 /// The connection to an agent.
 #[async_trait]
@@ -79,7 +79,8 @@ impl Cluster {
     /// The node of that name. A local node that is named after its service also answers to its number, such as `n1`.
     pub fn node(&self, name: &str) -> Option<&NodeHandle> {
         let named = |name: &str| self.nodes.iter().find(|handle| handle.node.name == name);
-        named(name).or_else(|| named(&Wiring::current().name(name.strip_prefix('n')?.parse().ok()?)))
+        let (wiring, is_meant) = (Wiring::current(), |node: &&NodeLayout| numbered(node.number) == name);
+        named(name).or_else(|| named(&wiring.0.iter().find(is_meant)?.name))
     }
 
     /// The cluster as faults see it: without the last `spared` nodes.

@@ -55,7 +55,7 @@ pub struct Container {
     pub process: ProcessSettings,
 }
 
-/// What an agent has found while it prepared a container.
+/// An agent's findings from the preparation of a container.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Prepared {
     /// A file that the process has written outside its volumes.

@@ -34,8 +34,9 @@ const MACHINE_SETTINGS: [&str; 8] =
     ["sys", "sys/net/netfilter", "sysrq-trigger", "irq", "bus", "fs", "acpi", "scsi"];
 
 /// The advice for a process that was denied something.
-pub(crate) const HOW_TO_ASK: &str = "a local node has only the rights of a container; a [[process]] can ask for more with \
-    `capabilities = [\"NET_ADMIN\"]` or `devices = [\"/dev/kvm\"]`, and a compose service with `cap_add` or `devices`";
+pub(crate) const HOW_TO_ASK: &str = "a local node has only the rights of a container; a [[process]] can ask for \
+    more with `capabilities = [\"NET_ADMIN\"]` or `devices = [\"/dev/kvm\"]`, and a compose service \
+    with `cap_add` or `devices`";
 
 /// How to ask for more rights, if one of these log lines shows that the kernel has denied something.
 pub fn advice_on_denial(lines: &[String]) -> Option<&'static str> {

@@ -1,4 +1,4 @@
-//! Recognizes the servers for which squall has a client among the services of a compose file, and how to log in to them.
+//! Recognizes the services for which squall has a client, and how to log in to them.
 
 use std::path::Path;
 

@@ -100,9 +100,9 @@ fn uses_of(users: &[User<'_>], user: usize) -> Vec<Use> {
     BTreeMap::from_iter(all.into_iter().map(|it| (it.mount.target.clone(), it))).into_values().collect()
 }
 
-/// Decides where the volumes of each user are stored, and creates in the cell what they begin with.
+/// Decides where the volumes of each user are stored, and creates their first content in the cell.
 ///
-/// What one user mounts is in its node's data directory. So is a volume that jobs prepare for one user, which gets a
+/// The volume of one user is in its node's data directory. So is a volume that jobs prepare for one user, which gets a
 /// copy when they have finished. Any other volume of several users stays in the cell.
 pub(super) fn create(users: &[User<'_>]) -> Result<Vec<Vec<Volume>>> {
     let mut uses = Vec::from_iter((0..users.len()).flat_map(|user| uses_of(users, user)));

@@ -1,3 +1,5 @@
+//! Tests of the translation of compose files into targets.
+
 use std::net::Ipv4Addr;
 
 use super::*;

@@ -1,10 +1,12 @@
 //! Brings a compose stack up: starts each replica after its dependencies, restarts it as its policy says, and decides
-//! when the stack is up and which of its nodes get clients.
+//! when the stack is up.
+
+mod clients;
+mod unit;
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::future::pending;
-use std::net::SocketAddr;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
@@ -12,10 +14,10 @@ use anyhow::{Result, bail};
 use futures_util::future::try_join_all;
 use squall_history::parallel::Locked;
 use squall_history::{Crash, text};
-use squall_node::agent::logs;
 use squall_node::containers::{Storage, reclaim};
 use tokio::time::sleep;
 
+use self::unit::{LISTENS_WITHIN, STARTING, Stage, State, Unit};
 use super::super::service::{Condition, Dependency, Restart};
 use super::super::{FileTarget, StartTimeout, TRY_EVERY};
 use super::{Composition, Replica, volumes};
@@ -25,12 +27,6 @@ use crate::interface::Target as _;
 
 /// The interval between two looks at a replica.
 const POLL: Duration = Duration::from_millis(50);
-
-/// How long a replica that neither listens nor has a health check is given to finish or to fail.
-const SHOWS_ITSELF_WITHIN: Duration = Duration::from_secs(2);
-
-/// How long a replica that should listen is given to begin.
-const LISTENS_WITHIN: Duration = Duration::from_secs(10);
 
 /// How long a stack with restart policies must stay up before an exit counts as a finding.
 const STAYS_UP: Duration = Duration::from_secs(1);
@@ -44,102 +40,6 @@ const JOB_AFTER_RESTARTS: u32 = 3;
 
 /// Compose's interval between health checks.
 const HEALTH_INTERVAL: Duration = Duration::from_secs(30);
-
-/// A replica while its stack comes up.
-struct Unit<'a> {
-    replica: &'a Replica,
-    /// `None` for a temporary node.
-    node: Option<&'a NodeHandle>,
-    has_check: bool,
-    state: Mutex<State>,
-}
-
-#[derive(Clone, Default)]
-struct State {
-    stage: Stage,
-    restarts: u32,
-    /// The addresses at which its node listens.
-    listens: Vec<SocketAddr>,
-    /// Why it is not healthy, or what it waits for.
-    why: String,
-}
-
-#[derive(Clone, Copy, Default, PartialEq)]
-enum Stage {
-    #[default]
-    Waiting,
-    Restarting,
-    /// It has run since this time, and its health check, if it has one, has not passed.
-    Started(Instant),
-    Healthy(Instant),
-    Finished,
-    /// A job that nothing requires has failed.
-    Failed,
-}
-
-impl State {
-    fn uptime(&self) -> Option<Duration> {
-        if let Stage::Started(at) | Stage::Healthy(at) = self.stage { Some(at.elapsed()) } else { None }
-    }
-
-    /// Whether other nodes can connect to this port, or to any.
-    fn serves(&self, port: Option<u16>) -> bool {
-        let is_open = |at: &SocketAddr| !at.ip().is_loopback() && port.is_none_or(|port| port == at.port());
-        self.uptime().is_some() && self.listens.iter().any(is_open)
-    }
-}
-
-impl Unit<'_> {
-    fn state(&self) -> State {
-        self.state.locked().clone()
-    }
-
-    fn name(&self) -> &str {
-        let service = self.replica.service();
-        if service.network.host.is_some() { &service.name } else { &self.replica.node.name }
-    }
-
-    fn id(&self) -> usize {
-        self.replica.node.number.into()
-    }
-
-    /// Why the replica is not up yet.
-    fn pending(&self) -> Option<String> {
-        let (state, service) = (self.state(), self.replica.service());
-        let should_listen = service.restart != Restart::Never && !service.network.ports.is_empty();
-        let within = if should_listen { LISTENS_WITHIN } else { SHOWS_ITSELF_WITHIN };
-        match state.stage {
-            Stage::Finished | Stage::Failed => None,
-            Stage::Waiting | Stage::Restarting => Some(state.why),
-            _ if service.must_finish => Some("it has not finished".to_owned()),
-            Stage::Healthy(_) => None,
-            Stage::Started(_) if self.has_check => Some(state.why),
-            Stage::Started(at) if state.serves(None) || at.elapsed() >= within => None,
-            Stage::Started(_) if state.restarts > 0 => Some(state.why),
-            Stage::Started(_) => Some(STARTING.to_owned()),
-        }
-    }
-
-    /// Whether nothing shows that the replica is meant to keep running.
-    fn may_be_job(&self) -> bool {
-        let service = self.replica.service();
-        let is_server = self.has_check || !service.network.ports.is_empty() || self.replica.driver.is_some();
-        !is_server && service.restart != Restart::Always && self.state().listens.is_empty()
-    }
-
-    /// An error about the replica, with the lines of its log that give the cause.
-    fn failure(&self, what: &str) -> StartTimeout {
-        let log = LocalCluster::log_dir().join(&self.replica.node.name);
-        let log = log.join(format!("{}.log", self.replica.process.name));
-        let causes = logs::causes(&log);
-        let advice = squall_node::advice_on_denial(&causes).map(|advice| format!("\nNote that {advice}"));
-        let lines = String::from_iter(causes.iter().map(|line| format!("\n  {line}")).chain(advice));
-        let place = if lines.is_empty() { String::new() } else { format!("; from {}:", log.display()) };
-        StartTimeout(format!("the service {} {what}{place}{lines}", self.name()))
-    }
-}
-
-const STARTING: &str = "it is starting";
 
 fn ending(exit: &Crash) -> String {
     match (&exit.signal, exit.exit_code) {
@@ -265,18 +165,18 @@ impl FileTarget {
             if let Some(exit) = node.exit_of(&process.name).await? {
                 return Ok(exit);
             }
-            let listens =
-                serde_json::from_value(node.observe("signal").await?["at"].take()).unwrap_or_default();
-            unit.state.locked().listens = listens;
+            let mut sockets = node.observe("signal").await?;
+            unit.state.locked().listens = serde_json::from_value(sockets["at"].take()).unwrap_or_default();
             let state = unit.state();
             let is_due = checked.is_none_or(|at| at.elapsed() >= TRY_EVERY);
             if !unit.has_check || state.stage != Stage::Started(began) || !is_due {
                 continue;
             }
-            // The images of databases first run a server that only they can reach, to create the data. It may pass the
-            // check, which Compose would not have run yet.
+            // The images of databases first run a server that only they can reach, to create the data. It may pass a
+            // check that Compose, which checks less often, would not have run yet.
+            let interval = service.health.interval.unwrap_or(HEALTH_INTERVAL).min(LISTENS_WITHIN);
             let is_early =
-                began.elapsed() < service.health.interval.unwrap_or(HEALTH_INTERVAL).min(LISTENS_WITHIN);
+                began.elapsed() < if sockets["listens"] == true { HEALTH_INTERVAL } else { interval };
             if unit.replica.driver.is_some() && !state.serves(None) && is_early {
                 unit.state.locked().why = STARTING.to_owned();
                 continue;
@@ -323,61 +223,21 @@ impl FileTarget {
     /// Whether the stack counts as up although the time for this replica is over. Compose does not mind a service that
     /// is unhealthy, unless another waits for it.
     fn is_dispensable(&self, unit: &Unit<'_>, why: &str) -> bool {
-        let runs = matches!(unit.state().stage, Stage::Started(_)) && !unit.replica.service().must_finish;
+        let (state, service) = (unit.state(), unit.replica.service());
+        if !matches!(state.stage, Stage::Started(_)) || state.restarts > 0 || service.must_finish {
+            return false;
+        }
         let gets_clients = match self.sought_port() {
-            Some(port) => unit.state().serves(Some(port)),
+            Some(port) => state.serves(Some(port)),
             None => self.has_clients() && self.serves_clients(unit.id() - 1),
         };
-        if !runs || unit.state().restarts > 0 || why == STARTING {
-            return runs && unit.state().restarts == 0;
-        }
-        let is_awaited = self
-            .containers
-            .dependencies_on(&unit.replica.service().name)
-            .any(|it| it.condition == Condition::Healthy);
-        if !gets_clients && !is_awaited {
+        let is_awaited =
+            self.containers.dependencies_on(&service.name).any(|it| it.condition == Condition::Healthy);
+        let is_needed = gets_clients || is_awaited;
+        if unit.has_check && !is_needed {
             self.containers.note(format!("{} did not become healthy: {why}.", unit.name()));
         }
-        !gets_clients && !is_awaited
-    }
-
-    /// The numbers of the nodes that get clients. Adds the replicas that may yet begin to listen to `pending`.
-    /// `since` keeps the time at which the first one listened.
-    fn find_servers<'a>(
-        &self,
-        units: &'a [Unit<'a>],
-        since: &mut Option<Instant>,
-        pending: &mut Vec<(&'a Unit<'a>, String)>,
-        is_late: bool,
-    ) -> Result<BTreeSet<usize>> {
-        let running = units.iter().filter(|unit| unit.node.is_some() && unit.state().uptime().is_some());
-        let Some(port) = self.sought_port() else {
-            return Ok(running.map(Unit::id).filter(|id| self.serves_clients(id - 1)).collect());
-        };
-        let (found, silent): (Vec<_>, Vec<_>) = running.partition(|unit| unit.state().serves(Some(port)));
-        let is_like_found = |unit: &Unit<'_>| {
-            let program = |it: &Unit<'_>| it.replica.service().command.iter().flatten().next().cloned();
-            let image = |it: &Unit<'_>| it.replica.process.image.clone();
-            found.iter().any(|other| image(other) == image(unit) && program(other) == program(unit))
-        };
-        let should_listen = |unit: &&&Unit<'_>| {
-            let is_known = unit.replica.driver.is_some() && unit.replica.driver == self.driver();
-            is_known || unit.replica.service().network.ports.contains(&port) || is_like_found(unit)
-        };
-        let why = || format!("it does not listen on port {port}");
-        if found.is_empty() {
-            if is_late || (silent.is_empty() && pending.is_empty()) {
-                bail!(StartTimeout(nobody_listens(units, port)));
-            }
-            pending.extend(silent.iter().map(|unit| (*unit, why())));
-        } else if since.get_or_insert_with(Instant::now).elapsed() < LISTENS_WITHIN && !is_late {
-            pending.extend(silent.iter().filter(should_listen).map(|unit| (*unit, why())));
-        } else if pending.is_empty() {
-            for unit in silent.iter().filter(should_listen) {
-                self.containers.note(format!("{} gets no clients: {}.", unit.name(), why()));
-            }
-        }
-        Ok(found.into_iter().map(Unit::id).collect())
+        !unit.has_check || !is_needed
     }
 }
 
@@ -402,18 +262,4 @@ async fn await_dependency(unit: &Unit<'_>, dependency: &Dependency, other: &Unit
         }
         sleep(POLL).await;
     }
-}
-
-/// Explains that no service listens on the port of the clients, and lists where they do listen.
-fn nobody_listens(units: &[Unit<'_>], port: u16) -> String {
-    let place = |at: &SocketAddr| if at.ip().is_loopback() { at.to_string() } else { at.port().to_string() };
-    let listeners = units.iter().filter_map(|unit| {
-        let places = BTreeSet::from_iter(unit.state().listens.iter().map(place));
-        (!places.is_empty()).then(|| format!("; {} listens on {}", unit.name(), text::list(places)))
-    });
-    format!(
-        "no service listens on port {port}, to which the clients connect{}. Give another port with -o port=NUMBER, or \
-         another client with --driver",
-        String::from_iter(listeners)
-    )
 }
