@@ -78,11 +78,11 @@ fn a_primary_and_its_replica_start_in_order_as_their_user_without_root() {
     let Some(images) = postgres_or_skip() else { return };
     images.squall_unprivileged("test -t compose.yaml -w append --time-limit 3s").code(0);
     let run = images.folder.latest();
-    assert!(run.holds("nodes/n1/replica.log", "started streaming WAL"));
+    assert!(run.holds("nodes/replica/replica.log", "started streaming WAL"));
     // The replica would refuse every write, and the run would blame the wrong node.
-    assert!(!run.holds("nodes/n1/replica.log", "read-only transaction"));
+    assert!(!run.holds("nodes/replica/replica.log", "read-only transaction"));
     let spans = images.squall("export latest --to perfetto").code(0).stdout;
-    assert!(spans.contains(" on n2") && !spans.contains(" on n1"));
+    assert!(spans.contains(" on primary") && !spans.contains(" on replica"));
 }
 
 /// Gives `nobody` a /dev/fuse of mode 666, as distributions do.
@@ -138,7 +138,7 @@ fn reporter() -> Images {
         "WorkingDir": "/w",
         "Healthcheck": {"Test": ["CMD-SHELL", "test -e /etc/conf/new"]},
     });
-    images.build("sh", &["/bin/sh", "id", "sync", "sleep"], &[], &config);
+    images.build("sh", &["/bin/sh", "getent", "id", "sync", "sleep"], &[], &config);
     fs::create_dir(images.folder.path().join("conf")).unwrap();
     images.folder.write("conf/own", "");
     images.folder.write("db.toml", REPORTER);
@@ -161,14 +161,13 @@ fn a_power_failure_takes_what_was_not_saved_from_a_volume() {
     assert!(!images.folder.path().join("conf/new").exists());
 }
 
-/// A compose file whose service names clash with squall's node names: service `n2` runs on node n1, and vice versa.
+/// A compose file whose service names clash with the numbers of nodes: the first service is `n2`, and the second `n1`.
 const CROSSED: &str = r#"
 services:
   n2:
     image: ./sh.tar
     volumes: [/x/y, /x-y]
-    command: ['echo kept > /state; echo > /x/y/f; while read -r l; do echo "$$l"; done < /etc/hosts;
-      echo /x-y/*; echo > /done; exec sleep 600']
+    command: ['echo kept > /state; echo > /x/y/f; getent hosts n1; echo /x-y/*; echo > /done; exec sleep 600']
     healthcheck: {test: test -e /done}
   n1: {image: ./sh.tar, command: [exec sleep 600], healthcheck: {disable: true}}
 x-squall:
@@ -176,23 +175,34 @@ x-squall:
 "#;
 
 #[test]
-fn services_keep_their_names_and_what_a_run_cannot_cover_is_named() {
+fn services_keep_their_names_and_their_volumes() {
     let images = reporter();
     images.folder.write("compose.yaml", CROSSED);
-    images.folder.write("compose.override.yaml", "");
-    images.folder.write("kill.toml", "[[step]]\nat = '500ms'\nfor = '100ms'\nfault = 'kill:n1'\n");
-    let said = images.squall("test -t compose.yaml -w echo --schedule kill.toml --time-limit 2s").code(0);
-    let words = Vec::from_iter(said.stdout.split_whitespace()).join(" ");
-    for warning in ["n2 wrote /state outside", "n1 has no volume", "compose.override.yaml was not read"] {
-        assert!(words.contains(warning), "{words}");
+    images.squall("test -t compose.yaml -w echo --time-limit 1s").code(0);
+    let log = images.folder.latest().text("nodes/n2/n2.log");
+    assert!(log.starts_with("10.92.0.2 ") && log.contains("/x-y/*"), "{log}");
+    images.folder.write("compose.yaml", CROSSED.replace("/x/y,", "/dev/null,"));
+    let said = images.squall("test -t compose.yaml -w echo");
+    assert!(said.code != 0 && said.stderr.contains("belongs to the host"), "{said:#?}");
+}
+
+#[test]
+fn data_outside_of_volumes_is_named_only_if_a_disk_fault_is_used() {
+    if !has_fuse() {
+        return;
     }
-    let log = images.folder.latest().text("nodes/n1/n2.log");
-    assert!(log.contains("10.92.0.2 n1\n") && !log.contains("10.92.0.1 n1\n"), "{log}");
-    assert!(log.contains("/x-y/*"), "{log}");
-    for (volume, error) in [("./typo:/c:ro", "typo does not exist"), ("/dev/null", "belongs to the host")] {
-        images.folder.write("compose.yaml", CROSSED.replace("/x/y,", &format!("'{volume}',")));
-        let said = images.squall("test -t compose.yaml -w echo");
-        assert!(said.code != 0 && said.stderr.contains(error), "{said:#?}");
+    let images = reporter();
+    images.folder.write("compose.yaml", CROSSED);
+    for (fault, expected) in [("kill:all", 0), ("power:lost@all", 1)] {
+        images
+            .folder
+            .write("fault.toml", format!("[[step]]\nat = '500ms'\nfor = '100ms'\nfault = '{fault}'\n"));
+        let said =
+            images.squall("test -t compose.yaml -w echo --schedule fault.toml --time-limit 2s").code(0);
+        let words = Vec::from_iter(said.stdout.split_whitespace()).join(" ");
+        for warning in ["n2 wrote /state outside", "n1 has no volume"] {
+            assert_eq!(words.matches(warning).count(), expected, "{words}");
+        }
     }
 }
 
@@ -206,7 +216,7 @@ services:
   init:
     image: ./sh.tar
     depends_on: [store]
-    command: ['while read -r ip name; do [ "$$name" != store ] || exit 0; done < /etc/hosts; echo no store; exit 7']
+    command: ['getent hosts store || { echo no store; exit 7; }']
   store: {<<: *idle, scale: 2}
 x-squall:
   spared: [proxy]
@@ -225,18 +235,19 @@ fn no_fault_touches_a_spared_service_and_a_one_shot_service_runs_first() {
     let run = images.folder.latest();
     let faults = run.faults();
     assert!(
-        faults.len() >= 4 && faults.iter().all(|fault| !fault.nodes.contains(&"n3".into())),
+        faults.len() >= 4 && faults.iter().all(|fault| !fault.nodes.contains(&"proxy".into())),
         "{faults:#?}"
     );
-    assert!(
-        run.confirms(&["kill"]) && run.path("nodes/n3/proxy.log").exists() && !run.path("nodes/n4").exists()
-    );
-    images.squall("test -t compose.yaml -w echo -n kill:n3").code(254);
+    assert!(faults.iter().any(|fault| fault.nodes.contains(&"store-2".into())), "{faults:#?}");
+    assert!(run.confirms(&["kill"]) && run.path("nodes/n3/proxy.log").exists());
+    assert_eq!(run.config()["nodes"], toml::Value::from(vec!["store-1", "store-2", "proxy"]));
+    images.squall("test -t compose.yaml -w echo -n kill:proxy").code(254);
     for (wrong, error) in [
-        (("!= store", "!= other"), "the one-shot service init failed (exit status: 7): no store"),
-        (("[store]", "{store: {condition: service_healthy}}"), "but store has no health check"),
+        (("hosts store", "hosts other"), "the service init exited with code 7"),
+        (("[store]", "{store: {condition: service_healthy}}"), "has no health check"),
     ] {
         images.folder.write("compose.yaml", WITH_ROLES.replace(wrong.0, wrong.1));
-        assert!(images.squall("test -t compose.yaml -w echo").code(4).stderr.contains(error));
+        let said = images.squall("test -t compose.yaml -w echo").code(4);
+        assert!(said.stderr.contains(error), "{said:#?}");
     }
 }

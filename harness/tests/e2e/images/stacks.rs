@@ -14,7 +14,7 @@ use super::builder::Images;
 use super::project::Project;
 use super::up::Up;
 use super::{etcd_or_skip, postgres_or_skip};
-use crate::squall::{RunDir, SQUALL, Said, ended, said, until};
+use crate::squall::{RunDir, Said, ended, said, until};
 
 impl Project {
     /// Starts `first` before the other services, so that it has the lowest address.
@@ -250,28 +250,23 @@ fn a_job_runs_before_its_dependents_and_may_exit_with_0() {
     assert_eq!(run.config()["nodes"], toml::Value::from(vec!["app", "seed"]));
 }
 
-/// The service fails at its first start, and again when `/fail` exists.
+/// The service fails at its first start, and 2 s after each later one.
 const RESTARTED: &str = "
   app:
     <<: *sh
     restart: always
-    command:
-      - '[ -e /tried ] || { echo > /tried; exit 3; }; echo > /up; until [ -e /fail ]; do sleep 0.1; done; exit 5'
+    command: ['[ -e /tried ] || { echo > /tried; exit 3; }; echo > /up; sleep 2; exit 5']
     healthcheck: {test: test -e /up, interval: 100ms, retries: 1000}";
 
 #[test]
 fn a_service_is_restarted_while_the_stack_comes_up_but_a_later_exit_is_a_finding() {
     let images = scripts(RESTARTED);
-    let test = "test -t compose.yaml -w echo --time-limit 10m";
-    let test = images.with_cache(images.folder.command(SQUALL), test).spawn().unwrap();
-    let has_begun = |run: &RunDir| run.path("history.jsonl.zst").exists() && run.history().iter().count() > 0;
-    until("the workload", || images.folder.runs().pop().filter(has_begun));
-    images.squall("exec app -- sh -c >/fail").code(0);
-    let said = said(test).code(1);
-    assert!(said.stdout.starts_with("INVALID") && said.stdout.contains("app"), "{said:#?}");
+    let args = "test -t compose.yaml -w echo --time-limit 3s";
+    let said = images.folder.repeated(args, |_| false, |args| images.squall(args)).code(1);
+    assert!(said.line("INVALID").contains("app exited with code 5"), "{said:#?}");
 
     rewrite(&images, &RESTARTED.replace("always", "'no'"));
-    assert!(images.squall(ECHO).code(4).stderr.contains("app"));
+    assert!(images.squall(ECHO).code(4).stderr.contains("app exited with code 3"));
 }
 
 const WRITERS: &str = "
