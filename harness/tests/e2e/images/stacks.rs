@@ -181,7 +181,7 @@ fn a_stack_found_by_its_project_name_is_restored_when_squall_is_killed() {
     stack.end_after(squall, steps.len(), Phase::Injected, Signal::SIGKILL).0.code(137);
     stack.assert_restored();
     // Two containers swap their addresses before the keys are removed.
-    stack.images.shell(&format!("c='{}'; $c stop -t 0 a c; $c start c; $c start a", stack.compose));
+    stack.images.shell(&format!("{0} stop -t 0 a c; {0} start c; {0} start a", stack.compose));
     until("the removal of the keys", || (stack.images.squall("heal").code == 0).then_some(()));
     let hunt = format!(
         "hunt --running compose.yaml --driver etcd --for 1s --ssh-dir {}",
