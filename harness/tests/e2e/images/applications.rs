@@ -13,12 +13,15 @@ struct Application {
     choice: &'static str,
 }
 
-const POSTGRES: Application = Application { file: "postgres.yaml", servers: &[Images::postgres], choice: "" };
-const REDIS: Application = Application { file: "redis.yaml", servers: &[Images::redis], choice: "" };
-const NATS: Application = Application { file: "nats.yaml", servers: &[Images::nats], choice: "" };
+const POSTGRES: Application =
+    Application { file: "postgres.yaml", servers: &[Images::build_postgres_or_skip], choice: "" };
+const REDIS: Application =
+    Application { file: "redis.yaml", servers: &[Images::build_redis_or_skip], choice: "" };
+const NATS: Application =
+    Application { file: "nats.yaml", servers: &[Images::build_nats_or_skip], choice: "" };
 const ALL: Application = Application {
     file: "all.yaml",
-    servers: &[Images::postgres, Images::redis, Images::nats],
+    servers: &[Images::build_postgres_or_skip, Images::build_redis_or_skip, Images::build_nats_or_skip],
     choice: " --driver postgres",
 };
 
@@ -29,7 +32,7 @@ impl Application {
     fn prepare_or_skip(&self) -> Option<Images> {
         let images = Images::new();
         self.servers.iter().try_for_each(|build| build(&images))?;
-        images.python()?;
+        images.build_python_or_skip()?;
         images.copy_fixture("applications");
         images.shell(&format!("mv {} compose.yaml", self.file));
         images.folder.write(".env", VARIABLES);

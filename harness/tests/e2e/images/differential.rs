@@ -22,7 +22,7 @@ fn answers(logs: &str) -> Option<BTreeMap<String, usize>> {
 #[test]
 fn services_see_the_same_as_under_docker_compose() {
     let images = Images::new();
-    let Some(()) = images.python() else { return };
+    let Some(()) = images.build_python_or_skip() else { return };
     images.copy_fixture("differential");
     images.shell("mkdir -m 777 arrived");
     // The engine refuses a subnet that another project uses.

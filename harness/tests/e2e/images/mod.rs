@@ -69,7 +69,7 @@ x-squall: {driver: postgres, clients: [primary]}
 
 fn postgres_or_skip() -> Option<Images> {
     let images = Images::new();
-    images.postgres()?;
+    images.build_postgres_or_skip()?;
     images.folder.write("compose.yaml", POSTGRES);
     Some(images)
 }

@@ -11,7 +11,7 @@ use super::builder::Images;
 const PYTHON: &str = "/usr/bin/python3";
 
 impl Images {
-    pub(crate) fn postgres(&self) -> Option<()> {
+    pub(crate) fn build_postgres_or_skip(&self) -> Option<()> {
         let versions = fs::read_dir("/usr/lib/postgresql").into_iter().flatten().flatten();
         let Some(home) = versions.map(|it| it.path()).find(|it| it.join("bin/postgres").exists()) else {
             skip("not installed: postgresql");
@@ -40,19 +40,19 @@ impl Images {
         Some(())
     }
 
-    pub(crate) fn redis(&self) -> Option<()> {
+    pub(crate) fn build_redis_or_skip(&self) -> Option<()> {
         let programs = ["redis-server", "redis-cli"];
         let config = json!({"Cmd": ["redis-server"], "WorkingDir": "/data", "Volumes": {"/data": {}}});
         has(&programs).then(|| self.build("redis", &programs, &[], &config))
     }
 
-    pub(crate) fn nats(&self) -> Option<()> {
+    pub(crate) fn build_nats_or_skip(&self) -> Option<()> {
         let config = json!({"Entrypoint": ["nats-server"]});
         has(&["nats-server"]).then(|| self.build("nats", &["nats-server"], &[], &config))
     }
 
     /// The image has a shell, the standard library, and PostgreSQL's client library if the machine has it.
-    pub(crate) fn python(&self) -> Option<()> {
+    pub(crate) fn build_python_or_skip(&self) -> Option<()> {
         has(&[PYTHON]).then_some(())?;
         self.shell(&format!(
             r#"library=$({PYTHON} -c 'import sysconfig; print(sysconfig.get_path("stdlib"))')

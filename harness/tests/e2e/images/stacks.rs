@@ -334,13 +334,18 @@ fn the_error_of_a_failed_start_shows_the_lines_with_the_cause() {
 const TWO_PORTS: &str = "
 services:
   usual: {image: ./redis.tar, command: redis-server --protected-mode no}
-  other: {image: ./redis.tar, command: redis-server --protected-mode no --port 7000}
+  other:
+    image: ./redis.tar
+    command: redis-server /redis.conf
+    configs: [redis.conf]
+configs:
+  redis.conf: {content: \"port 7000\\nprotected-mode no\"}
 ";
 
 #[test]
 fn clients_connect_only_to_the_services_that_listen_on_their_port() {
     let images = Images::new();
-    let Some(()) = images.redis() else { return };
+    let Some(()) = images.build_redis_or_skip() else { return };
     images.folder.write("compose.yaml", TWO_PORTS);
     for (option, used, unused) in [("", "usual", "other"), (" -o port=7000", "other", "usual")] {
         images.squall(&format!("test -t compose.yaml --time-limit 1s{option}")).code(0);
