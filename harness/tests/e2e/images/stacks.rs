@@ -261,8 +261,9 @@ const RESTARTED: &str = "
 #[test]
 fn a_service_is_restarted_while_the_stack_comes_up_but_a_later_exit_is_a_finding() {
     let images = scripts(RESTARTED);
-    let args = "test -t compose.yaml -w echo --time-limit 3s";
-    let said = images.folder.repeated(args, |_| false, |args| images.squall(args)).code(1);
+    // In virtual time, the workload begins before the exit however busy the machine is.
+    let said =
+        images.squall("test -t compose.yaml -w echo --time-limit 3s --rate 20 --deterministic").code(1);
     assert!(said.line("INVALID").contains("app exited with code 5"), "{said:#?}");
 
     rewrite(&images, &RESTARTED.replace("always", "'no'"));

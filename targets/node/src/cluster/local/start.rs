@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, LazyLock, Mutex};
 
 use anyhow::{Context, Result, bail, ensure};
 use squall_history::parallel::Locked;
@@ -32,7 +32,7 @@ pub(super) const NODE_VARIABLE: &str = "SQUALL_NODE";
 const SWITCH_DATA: &str = "/run/squall/switch";
 
 /// The log folder of the cluster in this cell.
-static LOG_DIR: Mutex<PathBuf> = Mutex::new(PathBuf::new());
+static LOG_DIR: LazyLock<Mutex<PathBuf>> = LazyLock::new(Mutex::default);
 
 /// The local environment.
 pub struct LocalCluster;
