@@ -378,3 +378,18 @@ fn without_root_a_service_can_still_drop_its_privileges() {
     images.squall_unprivileged(ECHO).code(0);
     assert_eq!(images.folder.latest().text("nodes/app/app.log"), "dropped\n");
 }
+
+const OPTIONAL: &str = "
+  app: {<<: *sh, depends_on: {cache: {condition: service_healthy, required: false}}}
+  cache: {<<: *sh, healthcheck: {test: exit 1, interval: 100ms, retries: 1}}";
+
+#[test]
+fn an_optional_service_that_stays_unhealthy_is_only_a_warning() {
+    let images = scripts(OPTIONAL);
+    let file = fs::read_to_string(images.folder.path().join("compose.yaml")).unwrap();
+    images
+        .folder
+        .write("compose.yaml", file.replace("{client:", "{clients: app, ready: {within: 3s}, client:"));
+    let said = images.squall(&format!("{ECHO} --rate 50 --deterministic")).code(0);
+    assert!(said.stdout.contains("cache did not become healthy"), "{said:#?}");
+}

@@ -224,15 +224,18 @@ impl FileTarget {
     /// is unhealthy, unless another waits for it.
     fn is_dispensable(&self, unit: &Unit<'_>, why: &str) -> bool {
         let (state, service) = (unit.state(), unit.replica.service());
-        if !matches!(state.stage, Stage::Started(_)) || state.restarts > 0 || service.must_finish {
+        let is_steady = state.restarts == 0 || state.uptime() > Some(LISTENS_WITHIN);
+        if !matches!(state.stage, Stage::Started(_)) || !is_steady || service.must_finish {
             return false;
         }
         let gets_clients = match self.sought_port() {
             Some(port) => state.serves(Some(port)),
             None => self.has_clients() && self.serves_clients(unit.id() - 1),
         };
-        let is_awaited =
-            self.containers.dependencies_on(&service.name).any(|it| it.condition == Condition::Healthy);
+        let is_awaited = self
+            .containers
+            .dependencies_on(&service.name)
+            .any(|it| it.is_required && it.condition == Condition::Healthy);
         let is_needed = gets_clients || is_awaited;
         if unit.has_check && !is_needed {
             self.containers.note(format!("{} did not become healthy: {why}.", unit.name()));
@@ -248,10 +251,18 @@ async fn await_dependency(unit: &Unit<'_>, dependency: &Dependency, other: &Unit
             format!("{} waits until {} is healthy, but {} {why}", unit.name(), other.name(), other.name());
         if dependency.is_required { Err(StartTimeout(what).into()) } else { Ok(()) }
     };
+    // Compose stops waiting for an optional service once that counts as unhealthy.
+    let patience = Some(other.replica.service().health.patience).filter(|it| !it.is_zero());
+    let patience = patience.unwrap_or(HEALTH_INTERVAL).min(HEALTH_INTERVAL);
     loop {
         match (dependency.condition, other.state().stage) {
             (Condition::Healthy, _) if !other.has_check => return never("has no health check"),
             (Condition::Healthy, Stage::Finished | Stage::Failed) => return never("has exited"),
+            (Condition::Healthy, Stage::Started(at))
+                if !dependency.is_required && at.elapsed() > patience =>
+            {
+                return Ok(());
+            }
             (_, Stage::Waiting) => {}
             (Condition::Started, _)
             | (Condition::Healthy, Stage::Healthy(_))
