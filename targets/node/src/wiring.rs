@@ -29,7 +29,7 @@ pub fn ip6(number: u8) -> Ipv6Addr {
 }
 
 /// The name that a node has by its number. It is also the name of the node's port on the bridge.
-pub(crate) fn numbered(number: u8) -> String {
+pub fn numbered(number: u8) -> String {
     node_names::numbered(usize::from(number).saturating_sub(1))
 }
 

@@ -1,5 +1,7 @@
 //! The names of nodes that differ: the services of a compose file, or the roles of a target file.
 
+use squall_history::node_names;
+
 use super::spec::Spec;
 use crate::cluster::local::{NODES_MAX, NodeLayout};
 
@@ -28,7 +30,7 @@ impl Spec {
             let among = |roles: &[_]| roles.iter().filter(|other| *other == role).count();
             let name = role.map(|role| replica_name(role, among(&roles[..at]), among(&roles)));
             let name = name.filter(|name| nodes.iter().all(|node| node.name != *name));
-            nodes.push(NodeLayout::new(name.unwrap_or_else(|| format!("n{}", at + 1)), at as u8 + 1));
+            nodes.push(NodeLayout::new(name.unwrap_or_else(|| node_names::numbered(at)), at as u8 + 1));
         }
         roles.iter().any(Option::is_some).then_some(nodes)
     }

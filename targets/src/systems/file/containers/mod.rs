@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
 use squall_history::parallel::Locked;
-use squall_history::text;
+use squall_history::{node_names, text};
 use squall_node::containers::{Container, Download, Image, Storage, Volume};
 use squall_node::resolver;
 use tokio::runtime::Handle;
@@ -91,8 +91,13 @@ struct Replica {
 
 impl Replica {
     fn service(&self) -> &Service {
-        self.process.service.as_ref().expect("a replica belongs to a service")
+        service_of(&self.process)
     }
+}
+
+/// The settings of a process of a compose stack.
+fn service_of(process: &Process) -> &Service {
+    process.service.as_ref().expect("the process was made from a service")
 }
 
 impl Containers {
@@ -340,7 +345,7 @@ impl FileTarget {
         let hostname = self.containers.stack.as_ref().and_then(|stack| stack.networks.hostname(node.name()));
         env.entry("HOME".to_owned()).or_insert(account.home);
         env.entry("HOSTNAME".to_owned())
-            .or_insert(hostname.clone().unwrap_or(format!("n{}", self.id(&node.node))));
+            .or_insert(hostname.clone().unwrap_or(node_names::numbered(self.id(&node.node) - 1)));
 
         let mut settings = service.settings.clone();
         settings.groups =

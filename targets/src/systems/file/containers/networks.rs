@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use anyhow::{Context as _, Result, ensure};
 use serde_json::Value;
 use squall_node::resolver::{self, Names};
-use squall_node::wiring::{Address, CONTROLLER_IP, NodeLayout, ip};
+use squall_node::wiring::{Address, CONTROLLER_IP, NodeLayout, ip, numbered};
 
 use super::super::service::Service;
 use super::project::values::{items, text};
@@ -159,8 +159,8 @@ impl Networks {
             here.append(&mut names.addresses);
             names.addresses = here;
         }
-        let numbered = self.0.iter().map(|it| (format!("n{}", it.layout.number), ip(it.layout.number)));
-        for (name, address) in numbered.chain([("controller".to_owned(), CONTROLLER_IP)]) {
+        let by_number = self.0.iter().map(|it| (numbered(it.layout.number), ip(it.layout.number)));
+        for (name, address) in by_number.chain([("controller".to_owned(), CONTROLLER_IP)]) {
             names.addresses.entry(name).or_insert(vec![address]);
         }
         names

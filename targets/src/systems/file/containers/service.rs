@@ -14,10 +14,10 @@ use super::super::service::{
     Attachment, Condition, Dependency, Health, Hook, Mount, Network, Restart, Service, Source,
 };
 use super::super::spec::Process;
-use super::project::values::{items, text};
+use super::project::values::{into_map, items, permissions, text};
 
 /// Keys that do not change how a service behaves towards the others, or whose job squall does itself.
-const WITHOUT_EFFECT: [&str; 24] = [
+const WITHOUT_EFFECT: [&str; 23] = [
     "annotations",
     "attach",
     "build",
@@ -31,7 +31,6 @@ const WITHOUT_EFFECT: [&str; 24] = [
     "deploy.update_config",
     "develop",
     "init",
-    "label_file",
     "labels",
     "logging",
     "mem_reservation",
@@ -72,12 +71,10 @@ pub(super) fn translate(
     );
     let mut keys = Keys { left: keys, top, unmet: Vec::new() };
     let image = keys.text("image").context("it has neither `image` nor `build`")?;
-    ensure!(!image.is_empty(), "its `image` is empty: is a variable not set?");
-    let mut deploy = mapping(keys.take("deploy"));
+    let mut deploy = into_map(keys.take("deploy"));
     let replicas = deploy.remove("replicas").or(keys.left.remove("scale")).as_ref().and_then(text);
-    keys.take("scale");
     let restart = restart(keys.text("restart"), deploy.remove("restart_policy").unwrap_or_default())?;
-    let resources = mapping(deploy.remove("resources").unwrap_or_default());
+    let resources = into_map(deploy.remove("resources").unwrap_or_default());
     keys.unmet.extend(resources.into_iter().map(|(key, _)| format!("deploy.resources.{key}")));
     keys.unmet.extend(deploy.keys().map(|key| format!("deploy.{key}")));
     let platform = keys.text("platform").unwrap_or_default().replace("x86_64", "amd64");
@@ -99,7 +96,7 @@ pub(super) fn translate(
         volumes_from: keys.volumes_from(),
         is_read_only: keys.take("read_only") == true,
         network: keys.network()?,
-        depends_on: mapping(keys.take("depends_on")).into_iter().map(dependency).collect::<Result<_>>()?,
+        depends_on: into_map(keys.take("depends_on")).into_iter().map(dependency).collect::<Result<_>>()?,
         health: health(&keys.take("healthcheck")).context("healthcheck")?,
         restart,
         must_finish: false,
@@ -167,7 +164,7 @@ impl Keys<'_> {
         };
         Ok(ProcessSettings {
             groups: Vec::new(),
-            limits: mapping(self.take("ulimits")).into_iter().map(limits).collect::<Result<_>>()?,
+            limits: into_map(self.take("ulimits")).into_iter().map(limits).collect::<Result<_>>()?,
             sysctls: variables(self.take("sysctls")),
             has_terminal: self.take("tty") == true,
             has_input: self.take("stdin_open") == true,
@@ -182,9 +179,7 @@ impl Keys<'_> {
     fn devices(&mut self) -> Vec<String> {
         let mut devices = Vec::new();
         for device in items(&self.take("devices")) {
-            let short = text(device).unwrap_or_default();
-            let mut parts = short.split(':').map(str::to_owned);
-            let [source, target] = ["source", "target"].map(|key| text(&device[key]).or(parts.next()));
+            let [source, target] = ["source", "target"].map(|key| text(&device[key]));
             // A device keeps its path, and its permissions on the machine.
             match source.filter(|it| it.starts_with('/') && target.is_none_or(|target| target == *it)) {
                 Some(source) if Path::new(&source).exists() => devices.push(source),
@@ -214,7 +209,7 @@ impl Keys<'_> {
             let (target, options) = tmpfs.split_once(':').unwrap_or((&tmpfs, ""));
             let is_read_only = options.split(',').any(|option| option == "ro");
             let given = options.split(',').find_map(|option| option.strip_prefix("mode="));
-            let source = Source::Tmpfs { mode: mode(&given.into()).unwrap_or(TMPFS_MODE) };
+            let source = Source::Tmpfs { mode: mode(&given.into(), TMPFS_MODE) };
             mounts.push(Mount { target: target.into(), source, is_read_only });
         }
         for (table, folder) in [("secrets", "/run/secrets"), ("configs", "/")] {
@@ -222,7 +217,7 @@ impl Keys<'_> {
                 let name =
                     text(&used["source"]).with_context(|| format!("one of its {table} has no source"))?;
                 let (declared, target) = (self.declared(table, &name), text(&used["target"]));
-                let mode = mode(&used["mode"]).unwrap_or(0o444);
+                let mode = mode(&used["mode"], 0o444);
                 let source = match (text(&declared["file"]), text(&declared["content"])) {
                     (Some(file), _) if Path::new(&file).exists() => Source::Bind(file.into()),
                     (Some(file), _) => bail!("{table}.{name}: {file} does not exist"),
@@ -253,12 +248,11 @@ impl Keys<'_> {
         let subpath = text(&volume["volume"]["subpath"]).unwrap_or_default();
         let path = match (volume["type"].as_str().unwrap_or("volume"), device) {
             ("tmpfs", _) => {
-                return Some(Source::Tmpfs { mode: mode(&volume["tmpfs"]["mode"]).unwrap_or(TMPFS_MODE) });
+                return Some(Source::Tmpfs { mode: mode(&volume["tmpfs"]["mode"], TMPFS_MODE) });
             }
             ("volume", _) if name.is_empty() => return Some(Source::Anonymous),
             ("volume", None) => {
-                let has_content = !declared["external"].is_null() && declared["external"] != false;
-                self.unmet.extend(has_content.then(|| "volumes.external".to_owned()));
+                self.unmet.extend((declared["external"] == true).then(|| "volumes.external".to_owned()));
                 let has_options = !options.is_null() && options["type"] != "tmpfs";
                 self.unmet.extend(has_options.then(|| "volumes.driver_opts".to_owned()));
                 let path = Path::new(&name).join(subpath.trim_start_matches('/'));
@@ -284,7 +278,7 @@ impl Keys<'_> {
     fn network(&mut self) -> Result<Network> {
         let mode = self.text("network_mode");
         let host = mode.as_ref().and_then(|mode| mode.strip_prefix("service:")).map(str::to_owned);
-        let mut networks = Vec::from_iter(mapping(self.take("networks")));
+        let mut networks = Vec::from_iter(into_map(self.take("networks")));
         networks.sort_by_key(|(_, how)| std::cmp::Reverse(how["priority"].as_i64().unwrap_or(0)));
         if let Some(mode) = mode.filter(|mode| host.is_none() && mode != "none") {
             self.unmet.extend((mode != "bridge").then(|| format!("network_mode: {mode}")));
@@ -292,7 +286,7 @@ impl Keys<'_> {
         }
         let mut attachments = Vec::new();
         for (network, how) in networks {
-            let mut how = mapping(how);
+            let mut how = into_map(how);
             let address = how.remove("ipv4_address").as_ref().and_then(text).map(|it| it.parse()).transpose();
             let aliases = texts(how.remove("aliases").unwrap_or_default());
             attachments.push(Attachment { network, aliases, address: address.context("ipv4_address")? });
@@ -324,10 +318,8 @@ impl Keys<'_> {
     }
 }
 
-/// Permissions, given as a number or as octal digits.
-fn mode(value: &Value) -> Option<u32> {
-    let octal = || u32::from_str_radix(value.as_str()?.trim_start_matches("0o"), 8).ok();
-    value.as_u64().map(|mode| mode as u32).or_else(octal)
+fn mode(value: &Value, usual: u32) -> u32 {
+    permissions(value).map_or(usual, |bits| bits as u32)
 }
 
 /// The first port of a text such as `53/udp` or `8000-8010`.
@@ -383,13 +375,8 @@ pub(super) fn texts(value: Value) -> Vec<String> {
     items(&value).iter().filter_map(text).collect()
 }
 
-/// The entries of a mapping. Any other value has none.
-pub(super) fn mapping(value: Value) -> Map<String, Value> {
-    if let Value::Object(entries) = value { entries } else { Map::new() }
-}
-
 fn variables(value: Value) -> BTreeMap<String, String> {
-    mapping(value).into_iter().filter_map(|(name, value)| Some((name, text(&value)?))).collect()
+    into_map(value).into_iter().filter_map(|(name, value)| Some((name, text(&value)?))).collect()
 }
 
 fn words(value: Value) -> Option<Vec<String>> {

@@ -11,8 +11,9 @@ use squall_history::{Unknown, text};
 use super::networks::Networks;
 pub use super::project::IN_PLACE;
 use super::project::Project;
-use super::service::{mapping, texts, translate};
-use super::{Composition, Containers, Replica, Unmet, servers};
+use super::project::values::into_map;
+use super::service::{texts, translate};
+use super::{Composition, Containers, Replica, Unmet, servers, service_of};
 use crate::cluster::local::{NODES_MAX, NodeLayout};
 use crate::interface::TargetOptions;
 use crate::systems::drivers;
@@ -57,25 +58,24 @@ impl ComposeFile {
     }
 
     fn of(project: Project, options: &TargetOptions) -> Result<ComposeFile> {
-        let mut own = mapping(project.top.get("x-squall").cloned().unwrap_or_default());
-        let [clients, spared, mut once, ignored, of_file] =
+        let mut own = into_map(project.top.get("x-squall").cloned().unwrap_or_default());
+        let [clients, spared, once, ignored, of_file] =
             LISTS.map(|key| texts(own.remove(key).unwrap_or_default()));
-        for (_, keys) in &project.services {
-            let all = mapping(keys.get("depends_on").cloned().unwrap_or_default()).into_iter();
-            once.extend(
-                all.filter(|(_, how)| how["condition"] == "service_completed_successfully").map(|it| it.0),
-            );
-        }
         let driver = options.last("driver").map(str::to_owned).or(of_file.into_iter().next());
         let port = options.last("port").map(str::parse).transpose().context("option port is not a port")?;
-        let file = ComposeFile { project, clients, spared, once, ignored, own, driver, port };
+        let mut file = ComposeFile { project, clients, spared, once, ignored, own, driver, port };
         let services = file.services();
-        let listed = texts(file.project.top.get("x-squall").map_or(Value::Null, |own| own["once"].clone()));
         if let Some(name) =
-            [&file.clients, &file.spared, &listed].into_iter().flatten().find(|it| !services.contains(it))
+            [&file.clients, &file.spared, &file.once].into_iter().flatten().find(|it| !services.contains(it))
         {
             let unknown = Unknown::new("service", name, services.iter().map(String::as_str));
             return Err(anyhow::Error::from(unknown).context("x-squall"));
+        }
+        for (_, keys) in &file.project.services {
+            let all = into_map(keys.get("depends_on").cloned().unwrap_or_default()).into_iter();
+            file.once.extend(
+                all.filter(|(_, how)| how["condition"] == "service_completed_successfully").map(|it| it.0),
+            );
         }
         Ok(file)
     }
@@ -171,7 +171,7 @@ impl ComposeFile {
 
     /// A process for each service that is started, in node order, and the keys that squall does not apply.
     fn processes(&self) -> Result<(Vec<Process>, Unmet)> {
-        const KNOWN: [&str; 6] = ["volumes", "networks", "secrets", "configs", "version", "name"];
+        const KNOWN: [&str; 4] = ["volumes", "networks", "secrets", "configs"];
         let Project { services, top, .. } = &self.project;
         let others = top.keys().filter(|key| !key.starts_with("x-") && !KNOWN.contains(&key.as_str()));
         let mut unmet = Unmet::from_iter(others.map(|key| (key.clone(), BTreeSet::new())));
@@ -193,10 +193,6 @@ impl ComposeFile {
         check_dependencies(&processes)?;
         Ok((processes, unmet))
     }
-}
-
-fn service_of(process: &Process) -> &Service {
-    process.service.as_ref().expect("the process was made from a service")
 }
 
 /// Gives each replica a node, and lists the nodes. Services that must finish get temporary ones.

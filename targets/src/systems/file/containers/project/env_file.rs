@@ -1,6 +1,6 @@
 //! Parses env files as Compose does.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, bail, ensure};
 
@@ -20,11 +20,17 @@ impl<'a> EnvReader<'a> {
         EnvReader { variables, environment, found: Values::new() }
     }
 
-    /// Adds the variables of these files to those of the project, unless they already have a value.
-    pub(super) fn add_defaults(variables: &mut Variables, paths: &[impl AsRef<Path>]) -> Result<()> {
+    /// Adds the variables of these files to those of the project, unless they already have a value. Without a file,
+    /// the `.env` in the project's folder is read, if there is one.
+    pub(super) fn add_defaults(
+        variables: &mut Variables,
+        mut paths: Vec<PathBuf>,
+        folder: &Path,
+    ) -> Result<()> {
+        paths.extend(Some(folder.join(".env")).filter(|it| paths.is_empty() && it.is_file()));
         let none = Values::new();
         let mut reader = EnvReader::new(variables, &none);
-        paths.iter().try_for_each(|path| reader.read(path.as_ref(), None))?;
+        paths.iter().try_for_each(|path| reader.read(path, None))?;
         let found = reader.found;
         variables.add_defaults(found);
         Ok(())

@@ -120,11 +120,9 @@ impl Loader {
         let files = paths(entry.get("path").unwrap_or(entry));
         let first = files.first().and_then(|file| file.parent()).context("an entry has no `path`")?;
         let own_folder = paths(&entry["project_directory"]).pop().unwrap_or(first.to_owned());
-        let mut env_files = paths(&entry["env_file"]);
-        env_files.extend(Some(own_folder.join(".env")).filter(|it| env_files.is_empty() && it.is_file()));
 
         let outer = (self.variables.values.clone(), std::mem::take(&mut self.bases));
-        EnvReader::add_defaults(&mut self.variables, &env_files)?;
+        EnvReader::add_defaults(&mut self.variables, paths(&entry["env_file"]), &own_folder)?;
         let files = files.iter().map(|path| self.parse(path)).collect::<Result<Vec<_>>>()?;
         let model = self.load(&files, &own_folder)?;
         (self.variables.values, self.bases) = outer;

@@ -6,7 +6,7 @@ use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use serde_json::{Map, Value, json};
 
 use super::limits::Budget;
-use super::values::{absolute, entries, items, set_default, text, visit};
+use super::values::{absolute, entries, items, permissions, set_default, text, visit};
 use super::{short_syntax, words};
 
 type Rewrite = fn(&Value) -> Result<Value>;
@@ -222,9 +222,8 @@ fn number(value: &Value) -> Result<Value> {
 
 /// Converts permissions to a string of octal digits.
 fn mode(value: &Value) -> Result<Value> {
-    let bits =
-        value.as_u64().or_else(|| u64::from_str_radix(value.as_str()?.trim_start_matches("0o"), 8).ok());
-    Ok(format!("0{:o}", bits.with_context(|| format!("{value} is not a mode such as 0440"))?).into())
+    let bits = permissions(value).with_context(|| format!("{value} is not a mode such as 0440"))?;
+    Ok(format!("0{bits:o}").into())
 }
 
 /// Replaces the deprecated `external: {name: NAME}` of a volume, a network, a secret or a config.

@@ -29,7 +29,7 @@ use squall_history::text;
 
 use self::env_file::EnvReader;
 use self::files::{File, Loader};
-use self::values::{absolute, remove, texts};
+use self::values::{absolute, into_map, remove, texts};
 use self::variables::{Values, Variables};
 use crate::interface::{TargetOptions, VARIABLE};
 
@@ -117,9 +117,8 @@ impl Project {
     }
 
     fn read(&mut self, main: &Path, options: &TargetOptions, loader: &mut Loader) -> Result<()> {
-        let mut env_files = Vec::from_iter(options.all(ENV_FILE).map(PathBuf::from));
-        env_files.extend(Some(self.folder.join(".env")).filter(|it| env_files.is_empty() && it.is_file()));
-        EnvReader::add_defaults(&mut loader.variables, &env_files)?;
+        let env_files = options.all(ENV_FILE).map(PathBuf::from).collect();
+        EnvReader::add_defaults(&mut loader.variables, env_files, &self.folder)?;
         let paths = self.files(main, options, &mut loader.variables)?;
         let files = paths.iter().map(|path| loader.parse(path)).collect::<Result<Vec<_>>>()?;
 
@@ -143,13 +142,12 @@ impl Project {
         if is_started {
             self.complete(&mut services, &mut model.value, loader)?;
         }
-        let keys = |value| if let Value::Object(keys) = value { keys } else { Map::new() };
-        self.top = keys(model.value);
+        self.top = into_map(model.value);
         self.top.retain(|key, value| key != "name" && key != "version" && !value.is_null());
         if is_started {
             references::keep_used(&mut self.top, &services, &self.name)?;
         }
-        self.services = services.into_iter().map(|(name, service)| (name, keys(service))).collect();
+        self.services = services.into_iter().map(|(name, service)| (name, into_map(service))).collect();
         loader.variables.used.retain(|name, _| name != PROJECT_NAME || given_name.is_some());
         Ok(())
     }

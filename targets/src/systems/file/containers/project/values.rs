@@ -33,6 +33,16 @@ pub(super) fn entries(value: &Value) -> impl Iterator<Item = (&String, &Value)> 
     value.as_object().into_iter().flatten()
 }
 
+/// Takes a mapping apart. Any other value has no entries.
+pub(in super::super) fn into_map(value: Value) -> Map<String, Value> {
+    if let Value::Object(entries) = value { entries } else { Map::new() }
+}
+
+/// Permissions, given as a number or as octal digits.
+pub(in super::super) fn permissions(value: &Value) -> Option<u64> {
+    value.as_u64().or_else(|| u64::from_str_radix(value.as_str()?.trim_start_matches("0o"), 8).ok())
+}
+
 /// Removes a key from a mapping, and returns its value or null.
 pub(super) fn remove(value: &mut Value, key: &str) -> Value {
     value.as_object_mut().and_then(|map| map.remove(key)).unwrap_or_default()

@@ -84,7 +84,6 @@ impl FileTarget {
                 self.containers.note(format!("{name} was restarted {times} while the stack came up."));
             }
         }
-        self.containers.pending.locked().clear();
         *self.containers.serving.locked() = Some(serving);
         self.containers.handles.locked().clone_from(&cluster.nodes);
         Ok(())
@@ -130,9 +129,7 @@ impl FileTarget {
                 format!("it {}, and was restarted {}", ending(&exit), text::count(restarts + 1, "time"));
             *unit.state.locked() =
                 State { stage: Stage::Restarting, restarts: restarts + 1, listens: Vec::new(), why };
-            if service.network.host.is_none()
-                && all.iter().filter(|other| other.id() == unit.id()).count() == 1
-            {
+            if all.iter().filter(|other| other.id() == unit.id()).count() == 1 {
                 // A container ends with its first process.
                 node.kill_processes().await?;
             }
