@@ -1,6 +1,8 @@
 //! The systems that squall tests, and the clusters of nodes that they run on.
 
 mod interface;
+#[doc(hidden)]
+pub mod own;
 mod registry;
 pub mod systems;
 

@@ -68,6 +68,8 @@ pub use journal::faults::{Fault, FaultCount, FaultSummary, faults};
 pub use journal::recovery::Silence;
 pub use journal::recovery::{Expected, FinalRecovery, Recovery};
 #[doc(hidden)]
+pub use journal::rule::{Evaluation, Rule, RuleKind, RuleTotals, Standing, Truth};
+#[doc(hidden)]
 pub use journal::{fault_names, faults::JournalEffects};
 #[doc(hidden)]
 pub use meaning::keying::{Keying, Kind, PEEKS, adds};

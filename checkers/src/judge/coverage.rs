@@ -15,9 +15,10 @@ const MISTAKES_ONE_IN: usize = 10;
 /// A period without successes at the end of a run casts doubt on the run only if it lasts at least this long.
 const SILENCE_MIN_NS: u64 = 3_000_000_000;
 
-/// An unknown verdict, with the reason, if the history holds too little to have shown a violation.
-pub(super) fn judge(history: &History) -> Option<Verdict> {
-    let reason = Tally::of(history).shortfall(history).or_else(|| super::recording::doubt(history));
+/// An unknown verdict, with the reason, if the history holds too little to have shown a violation. A history that is judged
+/// `by_rules` alone needs no minimum of operations: its load may be a single command, or part of the system.
+pub(super) fn judge(history: &History, by_rules: bool) -> Option<Verdict> {
+    let reason = Tally::of(history).shortfall(history, by_rules).or_else(|| super::recording::doubt(history));
     reason.map(|reason| Verdict::unknown("coverage", reason))
 }
 
@@ -77,7 +78,7 @@ impl<'a> Tally<'a> {
         tally
     }
 
-    fn shortfall(&self, history: &History) -> Option<String> {
+    fn shortfall(&self, history: &History, by_rules: bool) -> Option<String> {
         let usual_error = || history.usual_error(|_| true).map(|(error, _)| format!("; most often: {error}"));
         if !history.is_of_run() {
             return (self.invoked > 0 && self.ok + self.refusals == 0)
@@ -89,7 +90,7 @@ impl<'a> Tally<'a> {
                 "the client gave malformed answers to {mistakes} of {all}; the first: {mistake}"
             ));
         }
-        if self.ok < OK_MIN {
+        if self.ok < OK_MIN && !by_rules {
             return Some(format!(
                 "only {} took effect: too few to say anything",
                 count(self.ok, "operation")

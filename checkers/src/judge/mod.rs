@@ -8,6 +8,7 @@ mod division;
 pub(crate) mod live;
 pub(crate) mod long_run;
 mod messages;
+mod own_rules;
 pub mod profile;
 mod promise;
 mod ranges;
@@ -23,6 +24,7 @@ use serde_json::{Value, json};
 
 use self::profile::{Level, Profile};
 use crate::checker::{check_all, judged_nothing, without_real_time};
+use crate::history::RuleTotals;
 use crate::registry::{self, Facts, ModelName};
 use crate::{
     Budget, Checker, History, Op, Process, Recovered, Type, UnhandledErrors, Valid, Verdict, models,
@@ -38,6 +40,8 @@ const PROFILE_MAX: Duration = Duration::from_secs(1);
 ///
 /// - A checker's verdict is unknown if it panics, checked nothing, or needs a real-time order that the history lacks.
 /// - If the run was cut off, a checker that needs the final reads reports unknown instead of invalid.
+/// - A broken rule of the user's is invalid. A rule that could never be evaluated is unknown, and so is a run whose
+///   test program failed.
 /// - A crash that no fault explains is invalid, and so is a cluster that did not recover after its faults.
 /// - A run with `--availability` is invalid if too small a share of its operations succeeded.
 /// - A history that could not have shown a violation is never valid. This covers a history without a successful
@@ -100,26 +104,39 @@ impl Judge {
     /// The verdict, with a part for each checker and for each rule that applies. The verdict of a run also lists the
     /// errors that clients met and the models that hold.
     pub fn judge(&self, history: &History, budget: &Budget) -> Verdict {
-        Judge::with_rules(run(&self.checkers, history, budget), history)
+        self.with_rules(run(&self.checkers, history, budget), history)
     }
 
     /// Adds the verdicts of the rules to those of the checkers.
-    fn with_rules(parts: Vec<Verdict>, history: &History) -> Verdict {
+    fn with_rules(&self, parts: Vec<Verdict>, history: &History) -> Verdict {
         let mut parts = Vec::from_iter(parts.into_iter().map(|part| deadline::name_in(part, history)));
         if history.is_of_run() {
             parts.push(UnhandledErrors.check(history));
         }
+        parts.extend(own_rules::judge(history));
+        parts.extend(own_rules::judge_test(history));
         parts.extend(crashes::judge(history));
         parts.extend(recovery(history));
         parts.extend(availability::judge(history));
         parts.extend(messages::summarize(history));
-        match coverage::judge(history) {
-            None if history.is_of_run() && history.excerpt_ns().is_none() => {
+        let by_rules =
+            parts.iter().find(|part| self.only_counts() && own_rules::has_evaluated(part)).cloned();
+        match coverage::judge(history, by_rules.is_some()) {
+            None if history.is_of_run() && history.excerpt_ns().is_none() && !self.only_counts() => {
                 parts.extend(summarize_profile(history, &parts))
             }
             too_few => parts.extend(too_few),
         }
-        Verdict::compose(history.origin().map_or("history", |origin| &origin.workload), parts)
+        let verdict = Verdict::compose(history.origin().map_or("history", |origin| &origin.workload), parts);
+        match by_rules.filter(|_| verdict.valid == Valid::True) {
+            Some(rules) => Verdict { summary: rules.summary, ..verdict },
+            None => verdict,
+        }
+    }
+
+    /// Whether no checker looks at the results of operations, so that only the user's rules can find a wrong one.
+    fn only_counts(&self) -> bool {
+        self.checkers.iter().all(|checker| models::only_counts(checker.as_ref()))
     }
 
     /// Returns the sub-verdict that decides the overall result: the first one with the worst result.
@@ -127,7 +144,7 @@ impl Judge {
         let parts =
             run(&self.checkers, history, budget).into_iter().chain(rules(history).flat_map(|(_, part)| part));
         let worst = parts.min_by_key(|part| std::cmp::Reverse(part.valid));
-        worst.expect("a judge of the library has a checker")
+        worst.unwrap_or_else(|| Verdict::of(RuleTotals::PART, Vec::new()))
     }
 
     /// Checks all models of the history's object. Returns the profile and a verdict that is valid if some model holds.
@@ -168,6 +185,12 @@ impl Judge {
         record(messages::NAME, json!({ "between_servers": count }))
     }
 
+    /// The event that records a failure of the user's test program.
+    #[doc(hidden)]
+    pub fn test_error_event(error: &str) -> Op {
+        record(own_rules::TEST_ERROR, json!({ "error": error }))
+    }
+
     /// Whether any of the checkers depends on real-time order.
     #[doc(hidden)]
     pub fn needs_real_time(&self) -> bool {
@@ -203,8 +226,9 @@ impl Judge {
 
     /// Whether every model that is checked needs the final reads, so that a longer run only delays the verdict.
     pub fn judges_only_the_end(&self) -> bool {
-        let mut checkers = self.checkers.iter().map(Box::as_ref);
-        checkers.all(|checker| models::properties(checker).final_reads || models::only_counts(checker))
+        let waits =
+            |checker: &dyn Checker| models::properties(checker).final_reads || models::only_counts(checker);
+        !self.only_counts() && self.checkers.iter().map(Box::as_ref).all(waits)
     }
 }
 
@@ -256,10 +280,12 @@ fn recovery(history: &History) -> Option<Verdict> {
 /// The name of each rule that is independent of the checkers, with its verdict if the rule applies.
 fn rules(history: &History) -> impl Iterator<Item = (&'static str, Option<Verdict>)> {
     [
+        (RuleTotals::PART, own_rules::judge(history)),
+        (own_rules::TEST_ERROR, own_rules::judge_test(history)),
         ("crashes", crashes::judge(history)),
         ("recovered", recovery(history)),
         (availability::NAME, availability::judge(history)),
-        ("coverage", coverage::judge(history)),
+        ("coverage", coverage::judge(history, false)),
     ]
     .into_iter()
 }

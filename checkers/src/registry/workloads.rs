@@ -46,6 +46,9 @@ pub fn of_workload(workload: &str) -> Option<Vec<Box<dyn Checker>>> {
             checkers.insert(0, Box::new(Linearizable::new("linearizable", Register).independent()));
             checkers
         }
+        "actions" => Vec::new(),
+        // A command may run until it is killed, so it need not ever succeed.
+        "commands" => return Some(Vec::new()),
         _ => return None,
     };
     checkers.push(Box::new(Stats));

@@ -52,6 +52,10 @@ pub struct TestSpec {
     pub(crate) running: Option<String>,
     pub(crate) allow: Vec<String>,
     pub(crate) workload: Option<String>,
+    /// The user's test program, as a file or a command.
+    pub(crate) test: Option<String>,
+    /// The actions of the test program that clients perform, with their weights, or [`SWARM`].
+    pub(crate) actions: Option<String>,
     pub(crate) faults: Faults,
     pub(crate) environment: EnvironmentSpec,
     /// A number, or a multiple of the number of nodes such as `2n`.
@@ -68,6 +72,8 @@ pub struct TestSpec {
     /// Options of the target, each as `KEY=VALUE`.
     pub(crate) options: Vec<String>,
     pub(crate) model: Option<String>,
+    /// The user's checkers, each as a file or a command.
+    pub(crate) checkers: Vec<String>,
     /// Isolation levels with the meaning that Maelstrom gives their names, separated by commas.
     pub(crate) consistency_models: Option<String>,
     /// The share of operations that must succeed.
@@ -169,6 +175,8 @@ impl Default for TestSpec {
             running: None,
             allow: Vec::new(),
             workload: None,
+            test: None,
+            actions: None,
             faults: Faults::List("none".to_owned()),
             environment: EnvironmentSpec::default(),
             concurrency: "2n".to_owned(),
@@ -182,6 +190,7 @@ impl Default for TestSpec {
             bugs: Vec::new(),
             options: Vec::new(),
             model: None,
+            checkers: Vec::new(),
             consistency_models: None,
             availability: None,
             keep_going: false,

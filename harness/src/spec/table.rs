@@ -88,6 +88,10 @@ pub(crate) static FLAGS: &[Flag] = &[
     Flag::new(Clients, "workload", "NAME", field!(workload, TEXT)).short('w').help(
         "Operations that clients run: see `squall list workloads`. By default the one that shows the bug of --bug, \
          else `register`, else the first that the target can serve"),
+    Flag::new(Clients, "test", "PROGRAM", field!(test, TEXT)).help(
+        "Test program with your own actions and rules, as a file or a command: see `squall new test`"),
+    Flag::new(Clients, "actions", "NAME[=WEIGHT],..", field!(actions, TEXT)).help(
+        "Actions of the test program that clients perform, instead of all. `swarm` lets the seed choose the mix"),
     Flag::new(Group::Faults, "nemesis", "NAME[:SPEC],..", faults!(List, TEXT)).short('n').help(
         "Faults to inject, separated by commas: see `squall list nemeses`. `swarm` lets the seed choose, `recipe` \
          triggers the bug of --bug"),
@@ -162,6 +166,8 @@ pub(crate) static FLAGS: &[Flag] = &[
     Flag::new(Verdict, "model", "NAME", field!(model, TEXT)).help(
         "Model to judge the run by, such as `snapshot-isolation`, instead of what the target promises: see `squall \
          list models`"),
+    Flag::new(Verdict, "checker", "PROGRAM", field!(checkers, TEXT)).repeated().help(
+        "Program of your own that reads the history and names anomalies, in addition to the workload's checkers"),
     Flag::new(Maelstrom, "consistency-models", "NAME,..", field!(consistency_models, TEXT)).without_variable().help(
         "Isolation levels to judge transactions by, with the meaning that their names have in Maelstrom"),
     Flag::new(Verdict, "availability", "SHARE", field!(availability, SHARE)).help(

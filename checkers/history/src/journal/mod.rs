@@ -6,4 +6,5 @@ pub(crate) mod event;
 pub mod fault_names;
 pub(crate) mod faults;
 pub(crate) mod recovery;
+pub(crate) mod rule;
 mod run;

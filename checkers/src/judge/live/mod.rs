@@ -4,7 +4,7 @@ mod window;
 
 use self::window::Window;
 use super::Judge;
-use crate::history::OpRef;
+use crate::history::{Evaluation, OpRef};
 use crate::{Budget, History, Op};
 
 /// The default size at which the window of retained events is trimmed: about 30,000 register events.
@@ -28,6 +28,7 @@ pub struct LiveJudge<'a> {
     /// The size of the window after it was last cut down.
     kept_bytes: usize,
     has_new_events: bool,
+    has_broken_rule: bool,
     overruns: u32,
 }
 
@@ -53,6 +54,7 @@ impl<'a> LiveJudge<'a> {
             window_bytes: WINDOW_BYTES,
             kept_bytes: 0,
             has_new_events: false,
+            has_broken_rule: false,
             overruns: 0,
         }
     }
@@ -70,6 +72,7 @@ impl<'a> LiveJudge<'a> {
     /// Like [`push`](LiveJudge::push), for an event of a history.
     #[doc(hidden)]
     pub fn push_event(&mut self, event: OpRef<'_>) {
+        self.has_broken_rule |= Evaluation::of(event).is_some_and(|evaluation| evaluation.breaks_rule());
         if let Some(window) = &mut self.window {
             window.push(event);
             self.has_new_events = true;
@@ -88,6 +91,9 @@ impl<'a> LiveJudge<'a> {
 
     /// Checks the retained events, and then drops the old ones.
     pub fn check(&mut self, budget: &Budget) -> LiveVerdict {
+        if self.has_broken_rule {
+            return LiveVerdict::Violation;
+        }
         let is_full = self.is_full();
         let Some(window) = self.window.as_mut().filter(|_| self.has_new_events) else {
             return LiveVerdict::NothingFound;

@@ -78,6 +78,9 @@ impl Judge {
         stored: &StoredRun<'_>,
         budget: &Budget,
     ) -> Result<Option<(Verdict, History)>, ReadError> {
+        if self.only_counts() && matches!(stored.recorded_by, RecordedBy::Squall(_)) {
+            return self.count_long_run(stored, budget);
+        }
         let division = match stored.recorded_by {
             RecordedBy::Squall(_) => stored.first_events().map(|first| self.division(&first, false)),
             RecordedBy::Other(beginning) => {
@@ -122,7 +125,21 @@ impl Judge {
                 false => excerpt.with_positions(verdict),
             }
         });
-        Ok(Some((Judge::with_rules(verdicts.collect(), &excerpt), excerpt)))
+        Ok(Some((self.with_rules(verdicts.collect(), &excerpt), excerpt)))
+    }
+
+    /// Judges a long run by its excerpt alone, which has all evaluations of rules and counts the operations.
+    fn count_long_run(
+        &self,
+        stored: &StoredRun<'_>,
+        budget: &Budget,
+    ) -> Result<Option<(Verdict, History)>, ReadError> {
+        let survey = Survey::of(stored, Division::Whole, budget).filter(|it| it.bytes > stored.bytes_max);
+        let Some(survey) = survey else { return Ok(None) };
+        let stored = &StoredRun { is_cut_off: stored.is_cut_off || survey.is_cut_off, ..stored.clone() };
+        let excerpt = excerpt::read(stored, &survey, &[])?;
+        let counts = self.checkers.iter().map(|checker| checker.check(&excerpt)).collect();
+        Ok(Some((self.with_rules(counts, &excerpt), excerpt)))
     }
 }
 

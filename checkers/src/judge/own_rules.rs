@@ -1,0 +1,139 @@
+//! Judges the user's own rules, by the evaluations that a history records.
+
+use std::collections::BTreeMap;
+
+use serde_json::json;
+
+use crate::history::sentence::Mark::Detail;
+use crate::history::sentence::{Meaning, Part};
+use crate::history::text::{count, printable, shortened};
+use crate::history::{Evaluation, OpRef, RuleKind, RuleTotals, Standing, Truth};
+use crate::{Anomaly, History, Type, Valid, Verdict};
+
+/// The `f` of the event that records a failure of the test itself, and the name of the verdict on it.
+pub(super) const TEST_ERROR: &str = "test-error";
+
+/// The number of operations that a witness shows for the values in a rule's details.
+const MENTIONS_MAX: usize = 6;
+
+/// The number of broken rules for which the history is searched for such operations.
+const EXPLAINED_MAX: usize = 10;
+
+/// The length at which details are cut in a sentence. The event has all of them.
+const DETAILS_CHARS: usize = 400;
+
+/// The verdict on the rules; `None` if the history records none.
+pub(super) fn judge(history: &History) -> Option<Verdict> {
+    let evaluations = Evaluation::all(history);
+    evaluations.first()?;
+    let totals = RuleTotals::merged(evaluations.iter().map(|(_, evaluation)| RuleTotals::of(evaluation)));
+    let (mut parts, mut by_rule) = (Vec::new(), BTreeMap::<_, Vec<_>>::new());
+    for (event, evaluation) in &evaluations {
+        let earlier = by_rule.entry(evaluation.rule.id()).or_default();
+        if evaluation.breaks_rule() && !earlier.iter().copied().any(Evaluation::breaks_rule) {
+            let anomaly = anomaly(history, *event, evaluation, parts.len() < EXPLAINED_MAX);
+            parts.push(Verdict::of(&evaluation.rule.name, vec![anomaly]).rendered());
+        }
+        earlier.push(evaluation);
+    }
+    for ((name, _), results) in by_rule {
+        parts.extend(doubt(&results, history.is_cut_off()).map(|why| Verdict::unknown(name, why)));
+    }
+    let mut verdict = Verdict::compose(RuleTotals::PART, parts);
+    if verdict.valid == Valid::True {
+        verdict.summary = summary(&totals);
+    }
+    Some(verdict.stat(RuleTotals::PART, json!(totals)))
+}
+
+/// An unknown verdict if the test itself failed.
+pub(super) fn judge_test(history: &History) -> Option<Verdict> {
+    let error = super::recorded(history, TEST_ERROR, "error")?;
+    Some(Verdict::unknown(TEST_ERROR, printable(error.as_str()?)))
+}
+
+/// Whether this is the verdict on the rules, and at least one of them was evaluated.
+pub(super) fn has_evaluated(part: &Verdict) -> bool {
+    let listed = part.stats.get(RuleTotals::PART).and_then(|listed| listed.as_array());
+    listed.is_some_and(|listed| listed.iter().any(|it| it["true_count"] != 0 || it["false_count"] != 0))
+}
+
+/// Why the events of one rule leave open whether it holds, if they do.
+fn doubt(results: &[&Evaluation], is_cut_off: bool) -> Option<String> {
+    let last = results.iter().rfind(|it| it.result != Truth::Declared)?;
+    let (name, error) = (printable(&last.rule.name), details(last));
+    if results.iter().all(|it| matches!(it.result, Truth::Declared | Truth::Unknown)) {
+        return Some(format!("the rule \"{name}\" could not be evaluated even once: {error}"));
+    }
+    match (last.rule.kind, last.result, last.deadline_s) {
+        (RuleKind::Eventually, Truth::Unknown, Some(_)) => {
+            Some(format!("the rule \"{name}\" could not be evaluated at its deadline: {error}"))
+        }
+        (RuleKind::Eventually, Truth::False | Truth::Unknown, None) if is_cut_off => {
+            Some(format!("the run was cut off before the rule \"{name}\" held"))
+        }
+        _ => None,
+    }
+}
+
+fn summary(totals: &[RuleTotals]) -> String {
+    let held = totals.iter().filter(|rule| rule.standing() == Standing::Held).count();
+    let evaluations = totals
+        .iter()
+        .fold(0, |sum: u64, it| sum.saturating_add(it.true_count).saturating_add(it.false_count));
+    let mut summary = format!("{} held in {}", count(held, "rule"), count(evaluations, "evaluation"));
+    for standing in [Standing::NeverTrue, Standing::NeverReached] {
+        match totals.iter().filter(|rule| rule.is_gap() && rule.standing() == standing).count() {
+            0 => {}
+            gaps => summary += &format!(", {gaps} {}", standing.words()),
+        }
+    }
+    summary
+}
+
+/// The details on one line.
+fn details(evaluation: &Evaluation) -> String {
+    let line = evaluation.details_text().split_whitespace().collect::<Vec<_>>().join(" ");
+    printable(&shortened(&line, DETAILS_CHARS)).into_owned()
+}
+
+fn anomaly(history: &History, event: usize, evaluation: &Evaluation, with_mentions: bool) -> Anomaly {
+    let Evaluation { rule, time_ns, node, .. } = evaluation;
+    let time = Part::new(format!("{:.3} s", *time_ns as f64 / 1e9), Some(Meaning::TimeNs(*time_ns)));
+    let happened = match (rule.kind, evaluation.deadline_s) {
+        (RuleKind::Eventually, Some(within_s)) => {
+            format!("was still false at {time}, {within_s} s after healing")
+        }
+        (RuleKind::Never, _) => format!("must never be reached, and was at {time}"),
+        _ => format!("was broken at {time}"),
+    };
+    let mut sentence = format!("the rule \"{}\" {happened}", printable(&rule.name));
+    sentence.extend(node.iter().map(|node| format!(" on {node}")));
+    sentence.extend(rule.source.iter().map(|source| format!(" ({})", printable(source))));
+    let details = details(evaluation);
+    if !details.is_empty() {
+        sentence += &format!("{Detail}{details}");
+    }
+    let pairs = history.pairs();
+    let is_last = |event: &OpRef<'_>| event.kind() != Type::Invoke || pairs.of(event.index()).is_none();
+    let has_begun = |last: &OpRef<'_>| pairs.of(last.index()).unwrap_or(last.index()) < event;
+    let operations = history.iter().filter(|event| event.is_client()).filter(is_last).filter(has_begun);
+    let texts = operations
+        .map(|last| (last.index(), format!("{} {}", last.value(), last.error().unwrap_or_default())));
+    let mentions = if with_mentions { evaluation.mentions(texts, MENTIONS_MAX) } else { Vec::new() };
+    let events = mentions.iter().flat_map(|&last| pairs.of(last).into_iter().chain([last]));
+    let mut anomaly = Anomaly::new(RuleTotals::ANOMALY, sentence, [event].into_iter().chain(events));
+    anomaly.steps = mentions.iter().map(|&last| step(history.get(last))).collect();
+    anomaly
+}
+
+/// Describes an operation by its last event.
+fn step(last: OpRef<'_>) -> String {
+    let time_ns = last.time_ns();
+    let time = Part::new(format!("{:.3} s", time_ns as f64 / 1e9), Some(Meaning::TimeNs(time_ns)));
+    let outcome = if last.kind() == Type::Invoke { "began" } else { &format!("was {}", last.kind().name()) };
+    let text =
+        format!("{}{}", last.value(), last.error().map(|error| format!(" ({error})")).unwrap_or_default());
+    let (f, process) = (printable(last.f()), Part::process(last.process()));
+    format!("{f} by {process} {outcome} at {time}: {}", printable(&shortened(&text, DETAILS_CHARS)))
+}

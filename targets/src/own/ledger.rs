@@ -1,0 +1,187 @@
+//! Collects the evaluations of rules from all their sources, and keeps their share of the history small.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use std::time::Instant;
+
+use serde_json::Value;
+use squall_history::parallel::Locked as _;
+use squall_history::text::{shortened, thousands};
+use squall_history::{Evaluation, RuleKind, Truth};
+
+/// The number of different rules in a run. As many again are admitted if they are broken.
+const RULES_MAX: usize = 5000;
+
+/// The length at which the name and the source of a rule are cut.
+const NAME_CHARS: usize = 300;
+
+/// The length at which details are cut, and so become text.
+const DETAILS_CHARS: usize = 4000;
+
+/// A fact for the history.
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub enum Entry {
+    /// One or several evaluations of a rule.
+    Evaluation(Evaluation),
+    /// The test itself has failed, so that the run can be neither valid nor blamed on the system.
+    TestError(String),
+}
+
+/// The evaluations of one run. Clones share them.
+///
+/// Of the evaluations of a rule with one result, the first, second, fourth, eighth and so on become entries, and each
+/// entry counts those since the last. A million evaluations thus make about twenty events, with exact totals.
+#[derive(Clone, Default)]
+pub struct Ledger(Arc<Mutex<State>>);
+
+#[derive(Default)]
+struct State {
+    rules: BTreeMap<(String, RuleKind), BTreeMap<Truth, Series>>,
+    /// The start of the history's clock and the receiver of the entries, once the history has begun.
+    history: Option<(Instant, Box<dyn Fn(Entry) + Send>)>,
+    /// The entries from before that.
+    early: Vec<Entry>,
+    has_test_error: bool,
+    dropped: u64,
+}
+
+/// The evaluations of one rule with one result.
+#[derive(Default)]
+struct Series {
+    entered: u64,
+    /// The latest evaluation that is not yet entered, with the count of all such.
+    pending: Option<Evaluation>,
+}
+
+impl Ledger {
+    /// Passes all entries to `receive`, the earlier ones too. Those have the time 0.
+    pub fn begin(&self, start: Instant, receive: impl Fn(Entry) + Send + 'static) {
+        let mut state = self.0.locked();
+        state.early.drain(..).for_each(&receive);
+        state.history = Some((start, Box::new(receive)));
+    }
+
+    /// Records an evaluation that has just been made, and sets its time.
+    pub fn record(&self, mut evaluation: Evaluation) {
+        let state = &mut *self.0.locked();
+        evaluation.time_ns = state.history.as_ref().map_or(0, |(start, _)| start.elapsed().as_nanos() as u64);
+        for text in [Some(&mut evaluation.rule.name), evaluation.rule.source.as_mut()].into_iter().flatten() {
+            if text.len() > NAME_CHARS {
+                *text = shortened(text, NAME_CHARS).to_string();
+            }
+        }
+        let (id, room) = (evaluation.rule.id(), RULES_MAX * (1 + usize::from(evaluation.breaks_rule())));
+        if state.rules.len() >= room && !state.rules.contains_key(&id) {
+            state.dropped += 1;
+            return;
+        }
+        let series = state.rules.entry(id).or_default().entry(evaluation.result).or_default();
+        if evaluation.result == Truth::Declared && series.entered > 0 {
+            return;
+        }
+        // The order of the results of such a rule matters, and squall itself limits their number.
+        let is_awaited = evaluation.rule.kind == RuleKind::Eventually;
+        evaluation.details = match series.entered == 0 || is_awaited {
+            true => cut(evaluation.details),
+            false if evaluation.result == Truth::Unknown => cut(evaluation.details),
+            false => Value::Null,
+        };
+        evaluation.count = evaluation.count.saturating_add(series.pending.take().map_or(0, |it| it.count));
+        if is_awaited || evaluation.count >= series.entered {
+            series.entered = series.entered.saturating_add(evaluation.count);
+            state.enter(Entry::Evaluation(evaluation));
+        } else {
+            series.pending = Some(evaluation);
+        }
+    }
+
+    /// Records that the test itself has failed. Only the first error is kept.
+    pub fn test_error(&self, error: impl AsRef<str>) {
+        let mut state = self.0.locked();
+        if !std::mem::replace(&mut state.has_test_error, true) {
+            state.enter(Entry::TestError(shortened(error.as_ref(), DETAILS_CHARS).to_string()));
+        }
+    }
+
+    /// Enters the evaluations that were held back. Returns a warning if some were dropped.
+    pub fn finish(&self) -> Option<String> {
+        let mut state = self.0.locked();
+        let all = state.rules.values_mut().flat_map(BTreeMap::values_mut);
+        let mut pending = Vec::from_iter(all.filter_map(|series| series.pending.take()));
+        pending.sort_by_key(|evaluation| evaluation.time_ns);
+        pending.into_iter().for_each(|evaluation| state.enter(Entry::Evaluation(evaluation)));
+        (state.dropped > 0).then(|| {
+            format!(
+                "The run has more than {} rules, so {} evaluations were dropped. Put values that change into a \
+                 rule's details instead of its name.",
+                thousands(RULES_MAX),
+                thousands(state.dropped)
+            )
+        })
+    }
+}
+
+impl State {
+    fn enter(&mut self, entry: Entry) {
+        match &self.history {
+            Some((_, receive)) => receive(entry),
+            None => self.early.push(entry),
+        }
+    }
+}
+
+fn cut(details: Value) -> Value {
+    let text = if let Value::String(text) = &details { text } else { &details.to_string() };
+    if text.len() > DETAILS_CHARS { shortened(text, DETAILS_CHARS).to_string().into() } else { details }
+}
+
+#[cfg(test)]
+mod tests {
+    use squall_history::{Rule, RuleTotals};
+
+    use super::*;
+
+    fn entered(record: impl FnOnce(&Ledger)) -> (Vec<Evaluation>, Option<String>) {
+        let (ledger, (sender, entries)) = (Ledger::default(), std::sync::mpsc::channel());
+        record(&ledger);
+        ledger.begin(Instant::now(), move |entry| sender.send(entry).unwrap());
+        let warning = ledger.finish();
+        let evaluation =
+            |entry| if let Entry::Evaluation(evaluation) = entry { Some(evaluation) } else { None };
+        (entries.try_iter().filter_map(evaluation).collect(), warning)
+    }
+
+    fn always(name: impl Into<String>, result: Truth) -> Evaluation {
+        Evaluation::new(Rule::new(name, RuleKind::Always), result)
+    }
+
+    #[test]
+    fn a_million_evaluations_make_few_events_with_exact_totals() {
+        let result = |n: u32| if n % 1000 == 999 { Truth::False } else { Truth::True };
+        let (events, warning) =
+            entered(|ledger| (0..1_000_000).for_each(|n| ledger.record(always("a", result(n)))));
+        assert!(events.len() < 40 && warning.is_none(), "{}", events.len());
+        let totals = RuleTotals::merged(events.iter().map(RuleTotals::of));
+        assert_eq!((totals[0].true_count, totals[0].false_count), (999_000, 1000));
+    }
+
+    #[test]
+    fn the_limit_on_rules_does_not_hide_a_broken_one() {
+        let (events, warning) = entered(|ledger| {
+            (0..RULES_MAX + 3).for_each(|n| ledger.record(always(n.to_string(), Truth::True)));
+            ledger.record(always("late", Truth::False));
+        });
+        assert_eq!((events.len(), events[RULES_MAX].rule.name.as_str()), (RULES_MAX + 1, "late"));
+        assert!(warning.unwrap().contains("3 evaluations were dropped"));
+    }
+
+    #[test]
+    fn long_names_and_details_are_cut() {
+        let mut long = always("é".repeat(10_000), Truth::False);
+        long.details = serde_json::json!({ "rows": "é".repeat(1 << 20) });
+        let (events, _) = entered(|ledger| ledger.record(long));
+        assert!(events[0].rule.name.chars().count() <= NAME_CHARS + 1);
+        assert!(events[0].details_text().chars().count() <= DETAILS_CHARS + 1);
+    }
+}

@@ -1,0 +1,7 @@
+//! The user's own tests: actions and rules that are not built in.
+
+mod command_line;
+mod ledger;
+
+pub use command_line::command_line;
+pub use ledger::{Entry, Ledger};
