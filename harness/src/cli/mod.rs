@@ -154,6 +154,7 @@ fn dispatch(squall: &Squall, cli: Cli) -> Result<Ended> {
             let workload = squall.find_workload(&args.workload);
             new::client(&args, workload.map_err(BadArgument::of)?.op_set)?
         }
+        Command::New(new::NewCommand::Test(args)) => new::test(&args)?,
         Command::Client(args) => return try_client(squall, &args, &cli.results, cli.json),
         Command::Check(args) => check::check(squall, &args, &store, cli.json)?,
         Command::Export(args) => export::export(&args, &store)?,

@@ -1,4 +1,5 @@
-//! `squall new client`: generates a client in the user's language. It comes with a toy store, so it works at once.
+//! `squall new`: generates a client or a test program in the user's language. Either works at once, against a toy store
+//! or the reference KV.
 
 use std::fs::{self, OpenOptions};
 use std::io::Write as _;
@@ -18,6 +19,22 @@ pub(crate) enum NewCommand {
   squall new client --lang python
   squall new client --lang go -w append")]
     Client(NewClientArgs),
+    /// Generate a test program with actions and rules that works against the built-in store; then replace them with
+    /// your own.
+    #[command(after_help = "Example:
+  squall new test --lang python")]
+    Test(NewTestArgs),
+}
+
+/// `squall new test`.
+#[derive(Debug, Args)]
+pub(crate) struct NewTestArgs {
+    /// Language of the test program.
+    #[arg(long, short)]
+    lang: Language,
+    /// Folder to write to.
+    #[arg(long, value_name = "DIR", default_value = ".")]
+    folder: PathBuf,
 }
 
 /// `squall new client`.
@@ -70,6 +87,16 @@ const PARTS: [(&str, &[&str]); 5] = [
 ];
 
 impl Language {
+    /// The name and the text of the test program.
+    fn test_program(self) -> (&'static str, &'static str) {
+        match self {
+            Language::Python => ("test.py", include_str!("../../templates/test.py")),
+            Language::Go => ("test.go", include_str!("../../templates/test.go")),
+            Language::Java => ("Test.java", include_str!("../../templates/Test.java")),
+            Language::Javascript => ("test.js", include_str!("../../templates/test.js")),
+        }
+    }
+
     fn template(self) -> Template {
         match self {
             Language::Python => Template {
@@ -117,32 +144,43 @@ pub(super) fn client(args: &NewClientArgs, op_set: &str) -> Result<Exit> {
         )));
     };
     let template = args.lang.template();
-    let is_here = args.folder == Path::new(".");
-    let paths =
-        [template.file, TARGET].map(|name| if is_here { name.into() } else { args.folder.join(name) });
-    if let Some(path) = paths.iter().find(|path| path.exists()) {
-        bail!(BadArgument(format!("{} already exists: choose another folder with --folder", path.display())));
-    }
-    fs::create_dir_all(&args.folder).with_context(|| format!("making {}", args.folder.display()))?;
     let list = |words: &[&str]| words.iter().map(|word| format!("{word:?}")).collect::<Vec<_>>().join(", ");
     let target = TARGET_TEXT
         .replace("{file}", template.file)
         .replace("{toy}", &list(template.toy))
         .replace("{client}", &list(template.client))
         .replace("{op_sets}", &list(op_sets));
-    write(&paths[0], &part_of(template.text, part))?;
-    write(&paths[1], &target)?;
-    println!(
-        "written  {}",
-        paths.iter().map(|path| path.display().to_string()).collect::<Vec<_>>().join(", ")
-    );
-    if !is_here {
-        println!("next     cd {}", args.folder.display());
-    }
+    write_all(&args.folder, &[(template.file, &part_of(template.text, part)), (TARGET, &target)])?;
     template.build.iter().for_each(|build| println!("next     {build}"));
     println!("next     squall client {TARGET}");
     println!("next     squall test -t {TARGET} -w {} --time-limit 5s", args.workload);
     Ok(Exit::Valid)
+}
+
+/// Writes a test program, and prints the next steps.
+pub(super) fn test(args: &NewTestArgs) -> Result<Exit> {
+    let (file, text) = args.lang.test_program();
+    write_all(&args.folder, &[(file, text)])?;
+    println!("next     squall test --test {file} -n partition,kill --time-limit 10s");
+    println!("next     squall hunt --test {file} -t compose.yaml, once the file describes your own system");
+    Ok(Exit::Valid)
+}
+
+/// Writes files, given by their names and texts, unless one of them exists.
+fn write_all(folder: &Path, files: &[(&str, &str)]) -> Result<()> {
+    let is_here = folder == Path::new(".");
+    let paths =
+        Vec::from_iter(files.iter().map(|(name, _)| if is_here { name.into() } else { folder.join(name) }));
+    if let Some(path) = paths.iter().find(|path| path.exists()) {
+        bail!(BadArgument(format!("{} already exists: choose another folder with --folder", path.display())));
+    }
+    fs::create_dir_all(folder).with_context(|| format!("making {}", folder.display()))?;
+    paths.iter().zip(files).try_for_each(|(path, (_, text))| write(path, text))?;
+    println!("written  {}", Vec::from_iter(paths.iter().map(|path| path.display().to_string())).join(", "));
+    if !is_here {
+        println!("next     cd {}", folder.display());
+    }
+    Ok(())
 }
 
 fn write(path: &Path, text: &str) -> Result<()> {

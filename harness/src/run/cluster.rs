@@ -6,6 +6,7 @@ use anyhow::Result;
 use squall_nemeses::{Chaos, network};
 use squall_targets::Cluster;
 use squall_targets::agent::LogStamps;
+use squall_targets::systems::test_program::{ACTIONS, Session};
 use squall_workloads::Client;
 
 use super::{Context, Record};
@@ -25,6 +26,8 @@ pub(super) struct OpenCluster<'a> {
     pub(super) unhealed: Option<(Chaos, RecoveryWait)>,
     pub(super) display: Display,
     pub(super) keys_file: Option<KeysFile>,
+    /// The running test program.
+    pub(super) program: Option<Session>,
     stamps: Option<LogStamps>,
     /// `None` once the cluster is closed.
     log_watch: Option<LogWatch>,
@@ -43,8 +46,8 @@ impl<'a> OpenCluster<'a> {
         let log_watch = Some(LogWatch::start(&logs));
         let cluster = environment.start(run.folder.id(), &logs, &run.prepared).await?;
         display.event(Event::Phase(starting));
-        let (unhealed, keys_file, stamps, log) = Default::default();
-        Ok(OpenCluster { run, cluster, unhealed, display, keys_file, stamps, log_watch, log })
+        let (unhealed, keys_file, program, stamps, log) = Default::default();
+        Ok(OpenCluster { run, cluster, unhealed, display, keys_file, program, stamps, log_watch, log })
     }
 
     /// Starts timestamping the logs and counting packets. Failures are returned as warnings: a run works without
@@ -86,6 +89,9 @@ impl<'a> OpenCluster<'a> {
     /// An unconnected client for the keys of this run.
     pub(super) fn client(&self) -> Result<Box<dyn Client>> {
         let Context { system, op_set, folder, config, .. } = self.run;
+        if let Some(program) = self.program.as_ref().filter(|_| op_set == ACTIONS) {
+            return Ok(Box::new(program.clone()));
+        }
         system.target.client_of_run(op_set, &supervised::name_for_keys(folder, config), &self.run.logs())
     }
 
@@ -101,6 +107,7 @@ impl<'a> OpenCluster<'a> {
     pub(super) async fn close(&mut self, record: &mut Record) {
         let Some(log_watch) = self.log_watch.take() else { return };
         let environment = &self.run.system.environment;
+        self.program = None;
         self.heal(record).await;
         if let Some(file) = self.keys_file.take() {
             self.display.event(Event::Phase("removing the keys of the run"));

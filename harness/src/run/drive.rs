@@ -15,6 +15,7 @@ use super::start::{Connected, Ready};
 use super::{Context, Record};
 use crate::controller::ending::Ending;
 use crate::controller::readiness::{NemesisClient, RecoveryWait};
+use crate::controller::rules::Rules;
 use crate::controller::write_probe::Operations;
 use crate::controller::{overtime, secrets};
 use crate::event::{Event, Sink};
@@ -32,6 +33,7 @@ pub(super) struct Driver<'a> {
     pub(super) nemesis: NemesisClient,
     pub(super) has_faults: bool,
     pub(super) monitors: Monitors,
+    pub(super) rules: Rules,
     storing_config: Option<JoinHandle<Result<()>>>,
 }
 
@@ -52,7 +54,7 @@ impl<'a> Driver<'a> {
         sink: &'a mut dyn Sink,
         record: &'a mut Record,
     ) -> Result<(Driver<'a>, Generators)> {
-        let Ready { mut config, workload, schedule, overtime, clients: connected } = ready;
+        let Ready { mut config, workload, schedule, overtime, clients: connected, rules } = ready;
         let (spec, target, seed) = (&run.system.spec, &run.system.target, config.seed);
         let mut monitors = Monitors::arm(run, cluster, &schedule).await?;
         let Composition { nemeses, generator: faults, final_generator: heal } = schedule.compose(seed);
@@ -96,6 +98,7 @@ impl<'a> Driver<'a> {
             interpreter = interpreter.sticky();
         }
         monitors.start(run, &nemesis, ending, has_faults);
+        monitors.watch_rules(run, &nemesis, ending, &rules);
         let main = nemesis.operations.clone().rate(run.config.rate_hz.unwrap_or(0.0)).boxed();
         let [main, faults] = overtime::limited(main, faults, nemesis.time_limit, overtime && has_faults);
         let main = match has_faults {
@@ -115,6 +118,7 @@ impl<'a> Driver<'a> {
                 nemesis,
                 has_faults,
                 monitors,
+                rules,
                 storing_config,
             },
             Generators { main, final_reads: workload.final_generator },
@@ -137,7 +141,7 @@ impl<'a> Driver<'a> {
     /// Ends the monitors, and records their last events.
     pub(super) async fn finish(mut self) -> Result<()> {
         let warnings = self.monitors.finish(&self.run.folder, &self.record.faults).await?;
-        self.record.notes.extend(warnings);
+        self.record.notes.extend(warnings.into_iter().chain(self.run.ledger.finish()));
         self.interpreter.record_observed(self.sink);
         Ok(())
     }

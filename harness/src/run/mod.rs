@@ -1,5 +1,6 @@
 //! One run, from its plan to its stored verdict, as a list of phases.
 
+mod actions;
 mod cluster;
 mod drive;
 mod examine;
@@ -24,6 +25,7 @@ use squall_checkers::{FaultEvent, History, Judge};
 use squall_nemeses::Effects;
 use squall_results::{Run, RunConfig, RunData, Store};
 use squall_targets::Unavailable;
+use squall_targets::own::Ledger;
 
 pub(crate) use self::judge::BROKEN;
 pub(crate) use self::plan::{Plan, UnsupportedWorkload, plan};
@@ -113,6 +115,8 @@ struct Context {
     config: RunConfig,
     judge: Arc<Judge>,
     op_set: String,
+    /// Takes the evaluations of the user's rules.
+    ledger: Ledger,
     /// The kinds of fault in the run, with their effects.
     faults: Vec<(String, Effects)>,
     /// The kinds of fault for which the nodes are prepared.
@@ -159,6 +163,7 @@ impl Context {
             system: plan.system.clone(),
             judge: plan.judge.clone(),
             op_set: plan.workload.op_set.clone(),
+            ledger: Ledger::default(),
             faults: plan.schedule.effects(config.seed),
             prepared: plan.schedule.preparations(config.seed),
             config,

@@ -15,6 +15,7 @@ use crate::controller::crashes::CrashWatch;
 use crate::controller::ending::Ending;
 use crate::controller::points::Points;
 use crate::controller::readiness::NemesisClient;
+use crate::controller::rules::{self, Rules};
 use crate::controller::watcher::Watcher;
 use crate::environment::Feature;
 use crate::interpreter::Interpreter;
@@ -101,6 +102,21 @@ impl Monitors {
         }
         if let Some(points) = self.points.clone() {
             self.of_whole_run.spawn(points.watch(start, nemesis.time_limit));
+        }
+    }
+
+    /// Records the evaluations of rules from now on, and starts those that squall makes itself.
+    pub(super) fn watch_rules(
+        &mut self,
+        run: &Context,
+        nemesis: &NemesisClient,
+        ending: &Ending,
+        polled: &Rules,
+    ) {
+        let (events, end) = (self.events.clone(), ending.now.clone());
+        rules::record(&run.ledger, nemesis.start, events, end, run.system.spec.keep_going);
+        if !polled.is_empty() {
+            self.of_whole_run.spawn(polled.clone().poll(nemesis.chaos.clone()));
         }
     }
 

@@ -89,12 +89,13 @@ impl Plan {
     pub(crate) fn duration_max(&self) -> Duration {
         // Allow twice the clients' run time, because the time to store and report a history grows with its length.
         let clients = 2.0 * self.config.time_limit_s + 10.0 * self.system.spec.op_timeout.as_secs_f64();
-        // Nodes are awaited one by one at the start, and then all together while they form a cluster, heal and recover.
-        let nodes = (self.config.nodes.len() + 4) as f64 * self.system.target.ready_within().as_secs_f64();
+        // Nodes are awaited one by one at the start, and then all together while they form a cluster, heal and recover,
+        // and while a test program sets up.
+        let nodes = (self.config.nodes.len() + 5) as f64 * self.system.target.ready_within().as_secs_f64();
         // The final healing, the wait for the nodes to answer and the wait for them to settle may each take
         // `recover_within`.
         let recovery = 3.0 * self.system.recover_within().as_secs_f64();
-        let rereads = self.system.eventually_within().as_secs_f64();
+        let rereads = self.system.eventually_within().as_secs_f64() + self.system.rules_max().as_secs_f64();
         let seconds = clients + nodes + recovery + rereads + (JUDGE_MAX + OVERHEAD_MAX).as_secs_f64();
         Duration::try_from_secs_f64(seconds).unwrap_or(Duration::MAX)
     }
@@ -194,12 +195,16 @@ fn lowered_rate(spec: &TestSpec, op_set: &str) -> Option<f64> {
 /// The spec is invalid, as far as can be determined without a cluster.
 pub(crate) fn plan(squall: &Squall, spec: &TestSpec, store: &Store, seed: u64) -> Result<Plan> {
     let mut system = system(squall, spec)?;
+    let of_actions = super::actions::workload(&mut system, seed)?;
     let (target, nodes) = (system.target.clone(), system.environment.names());
     let usual = || usual_workload(squall, &spec.bugs, target.op_sets());
     let wanted = system.spec.workload.get_or_insert_with(usual).clone();
     let concurrency = parse_concurrency(&spec.concurrency, nodes.len()).map_err(BadArgument)?;
     let options = Options { concurrency, nodes: nodes.clone(), ops_per_key: spec.ops_per_key as usize };
-    let (mut workload, promise) = workload(squall, &system, &wanted, &options)?;
+    let (mut workload, promise) = match of_actions {
+        Some(workload) => (workload, system.spec.model_for(&wanted).map_err(BadArgument)?.map(str::to_owned)),
+        None => workload(squall, &system, &wanted, &options)?,
+    };
     let judge = Judge::new(std::mem::take(&mut workload.checkers)).promised(promise.as_deref());
     let judge = Arc::new(judge.map_err(BadArgument::of)?);
     require_op_set(squall, &system, &workload)?;
@@ -261,7 +266,7 @@ fn workload(
 
 /// Checks that the target's clients can perform the operations of the workload.
 fn require_op_set(squall: &Squall, system: &System, workload: &Workload) -> Result<(), UnsupportedWorkload> {
-    let op_sets = system.target.op_sets();
+    let op_sets = &system.op_sets()[..];
     if op_sets.contains(&workload.op_set.as_str()) {
         return Ok(());
     }

@@ -5,8 +5,9 @@ use std::time::Duration;
 use anyhow::{Error, Result};
 use squall_checkers::{Judge, Op, Type};
 use squall_nemeses::{Chaos, RECOVER, forgotten};
+use squall_targets::systems::test_program::ACTIONS;
 use squall_workloads::Generator;
-use squall_workloads::generator::{nemesis, once};
+use squall_workloads::generator::{clients, nemesis, once, sleep};
 
 use super::cluster::not_healed;
 use super::drive::Driver;
@@ -15,6 +16,12 @@ use crate::controller::event_queue::Flusher;
 use crate::controller::readiness::{NemesisClient, RecoveryWait};
 use crate::controller::secrets;
 use crate::event::Event;
+
+/// The error of an operation that got no answer from its client in time.
+const TIMEOUT: &str = "timeout";
+
+const SILENT: &str = "the test program did not answer after the faults were healed, so either it or the system \
+    hangs: give its requests a time-out";
 
 /// Leaves the faults in force for a hold. Returns the means to heal them later.
 pub(super) async fn leave_faults(driver: &mut Driver<'_>) -> (Chaos, RecoveryWait) {
@@ -27,7 +34,8 @@ pub(super) async fn leave_faults(driver: &mut Driver<'_>) -> (Chaos, RecoveryWai
 /// could not be healed.
 pub(super) async fn heal(driver: &mut Driver<'_>, is_intact: bool) -> Vec<(String, Error)> {
     let is_violated = driver.ending.is_violated();
-    driver.sink.event(Event::Phase(if is_violated { "violation found, healing" } else { "healing" }));
+    let is_found = is_violated && !driver.run.ledger.has_test_error();
+    driver.sink.event(Event::Phase(if is_found { "violation found, healing" } else { "healing" }));
     let NemesisClient { chaos, recovery_wait, .. } = &mut driver.nemesis;
     let unhealed = recovery_wait.heal(chaos, is_intact && !is_violated).await;
     driver.record.notes.extend(unhealed.iter().map(not_healed));
@@ -55,15 +63,31 @@ pub(super) async fn recover(
     if let Some(reads) = reads {
         final_reads::perform(driver, reads, recorder).await?;
     }
+    conclude_rules(driver).await?;
     if let Some(count) = driver.run.system.target.messages_between_servers().await {
         driver.monitors.observe(Judge::messages_event(count));
     }
     Ok(())
 }
 
+/// Evaluates the user's rules in the recovered system, unless the run is ended meanwhile.
+async fn conclude_rules(driver: &mut Driver<'_>) -> Result<()> {
+    if driver.rules.is_empty() {
+        return Ok(());
+    }
+    driver.sink.event(Event::Phase("checking the rules"));
+    // The interpreter records the evaluations and keeps the display going.
+    let mut idle = clients(sleep(2 * driver.run.system.rules_max()));
+    tokio::select! {
+        biased;
+        ended = driver.interpreter.run(&mut idle, driver.sink) => ended,
+        () = driver.rules.conclude(driver.run.system.eventually_within()) => Ok(()),
+    }
+}
+
 /// Waits until every node answers and a write succeeds, and records the result in the history.
 async fn await_recovery(driver: &mut Driver<'_>, unhealed: &[(String, Error)]) -> Result<()> {
-    let Driver { sink, record, interpreter, has_faults, .. } = driver;
+    let Driver { run, sink, record, interpreter, has_faults, .. } = driver;
     let NemesisClient { recovery_wait, operations, .. } = &mut driver.nemesis;
     sink.event(Event::Phase("waiting for recovery"));
     let mut probe = operations.probe(if *has_faults { recovery_wait.within } else { Duration::ZERO });
@@ -80,6 +104,9 @@ async fn await_recovery(driver: &mut Driver<'_>, unhealed: &[(String, Error)]) -
     }
     if let Some(expected) = &mut last.expected {
         expected.write_error = operations.write_error();
+        if run.op_set == ACTIONS && expected.write_error.take_if(|error| error == TIMEOUT).is_some() {
+            run.ledger.test_error(SILENT);
+        }
     }
     last.recovery.silent.values_mut().for_each(|error| *error = secrets::hidden(error.clone()));
     let line = Op::new(RECOVER).kind(Type::Info).value(serde_json::to_value(&last)?);

@@ -3,10 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Context as _, Error, Result, bail};
 use squall_nemeses::{Scene, Schedule};
 use squall_results::RunConfig;
 use squall_targets::Unavailable;
+use squall_targets::systems::test_program::ACTIONS;
 use squall_workloads::client::{MovingClient, TimeoutClient, ValidatedClient};
 use squall_workloads::op_set::{Clients, OpSet};
 use squall_workloads::{Client, Node, Workload};
@@ -17,6 +18,7 @@ use crate::controller::preopened::PreopenedClients;
 use crate::controller::readiness::{
     print_warnings, record_version, start_target, still_runs, why_not_started,
 };
+use crate::controller::rules::Rules;
 use crate::controller::{crashes, hold, port_owner, secrets};
 use crate::environment::supervised;
 use crate::event::{Event, Sink as _};
@@ -32,6 +34,7 @@ pub(super) struct Ready {
     /// Whether the run goes past its time limit until the schedule is over.
     pub(super) overtime: bool,
     pub(super) clients: Connected,
+    pub(super) rules: Rules,
 }
 
 /// The open clients of a run.
@@ -56,6 +59,7 @@ pub(super) async fn start<'a>(
     supervised::record(&run.folder)?;
     let mut open = OpenCluster::start(run).await?;
     target.seed(config.seed);
+    target.report_to(&run.ledger);
     let started = async {
         if run.options.hold {
             hold::prepare(&open.cluster, &run.system.environment).await;
@@ -64,13 +68,14 @@ pub(super) async fn start<'a>(
         record.notes.extend(schedule.probe(config.seed, &Scene { cluster: &exposed, target }).await?);
         record.notes.extend(open.start_recording().await?);
         start_system(run, &open).await?;
-        start_clients(run, &mut open).await
+        let rules = start_rules(run, &mut open).await?;
+        anyhow::Ok((start_clients(run, &mut open).await?, rules))
     };
     match started.await {
-        Ok(clients) => {
+        Ok((clients, rules)) => {
             record.notes.extend(record_version(target, &open.cluster, &mut config).await);
             let config = config.with_client_nodes(|position| target.serves_clients(position));
-            Ok((open, Ready { config, workload, schedule, overtime, clients }))
+            Ok((open, Ready { config, workload, schedule, overtime, clients, rules }))
         }
         Err(error) => {
             // Turn off the progress display, so that no further phases are printed before the error.
@@ -127,11 +132,41 @@ async fn start_system(run: &Context, open: &OpenCluster<'_>) -> Result<()> {
     }
 }
 
+/// Starts the test program, if there is one. Returns its rules and those of the target.
+async fn start_rules(run: &Context, open: &mut OpenCluster<'_>) -> Result<Rules> {
+    let (system, failed) = (&run.system, |error: Error| NothingRan(secrets::hidden(format!("{error:#}"))));
+    let mut rules = system.target.rules(&open.cluster).map_err(failed)?;
+    if let Some(program) = &system.program {
+        let all = Vec::from_iter(open.cluster.nodes.iter().map(|handle| handle.node.clone()));
+        let first = open.serving().nodes.first().context("no node serves clients")?.node.clone();
+        let session = program.start(
+            (&all, &first),
+            run.config.seed,
+            system.spec.op_timeout,
+            &run.logs(),
+            &run.ledger,
+        )?;
+        tokio::select! {
+            done = session.set_up(system.target.ready_within()) => {
+                done.context("the set-up of the test program failed").map_err(failed)?;
+            }
+            () = run.stop.requested() => bail!("interrupted during the set-up of the test program"),
+        }
+        rules.extend(session.rules());
+        open.program = Some(session);
+    }
+    Ok(Rules::new(rules, run.ledger.clone()))
+}
+
 /// Sets up the workload's data, and opens a client for each thread.
 async fn start_clients(run: &Context, open: &mut OpenCluster<'_>) -> Result<Connected> {
     let system = &run.system;
-    let client = ValidatedClient::of(open.client()?, &run.op_set);
-    let client = TimeoutClient::new(Box::new(client), system.spec.op_timeout);
+    let mut client = open.client()?;
+    // An action may have the name of a built-in operation, and any value.
+    if run.op_set != ACTIONS {
+        client = Box::new(ValidatedClient::of(client, &run.op_set));
+    }
+    let client = TimeoutClient::new(client, system.spec.op_timeout);
     let nodes = Vec::from_iter(open.serving().nodes.into_iter().map(|handle| handle.node));
     let placement = OpSet::find(&run.op_set).map_or(Clients::Leave, |op_set| op_set.clients);
     let client: Arc<dyn Client> = match placement {

@@ -1,6 +1,6 @@
 //! The system that a test names: its target, the target's options, and the environment of its nodes.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,12 +11,14 @@ use squall_results::Tested;
 use squall_targets::Target;
 use squall_targets::systems::file::{IN_PLACE, file_of, is_compose};
 use squall_targets::systems::maelstrom;
+use squall_targets::systems::test_program::{ACTIONS, TestProgram};
 use squall_targets::target::{Contents, TargetOptions};
 
 use crate::Squall;
 use crate::controller::key_cleanup::OwnKeys;
+use crate::controller::rules::RETRY_MAX;
 use crate::environment::Environment;
-use crate::exit::BadArgument;
+use crate::exit::{BadArgument, NothingRan};
 use crate::spec::TestSpec;
 
 /// The system of a test, and its nodes.
@@ -26,6 +28,8 @@ pub(crate) struct System {
     pub(crate) target: Arc<dyn Target>,
     pub(crate) environment: Environment,
     pub(super) options: TargetOptions,
+    /// The user's test program, from the flag or the target file.
+    pub(crate) program: Option<TestProgram>,
     /// The test, with the target and the number of nodes filled in.
     pub(crate) spec: TestSpec,
 }
@@ -73,6 +77,28 @@ impl System {
         secrets
     }
 
+    /// The op sets that the target's clients and the test program support.
+    pub(crate) fn op_sets(&self) -> Vec<&str> {
+        self.has_actions()
+            .then_some(ACTIONS)
+            .into_iter()
+            .chain(self.target.op_sets().iter().copied())
+            .collect()
+    }
+
+    pub(crate) fn has_actions(&self) -> bool {
+        self.program.as_ref().is_some_and(TestProgram::has_actions)
+    }
+
+    /// The longest that the evaluation of the user's rules may take after the recovery.
+    pub(super) fn rules_max(&self) -> Duration {
+        let timings =
+            self.program.iter().flat_map(TestProgram::rule_timings).chain(self.target.rule_timings());
+        let waits =
+            timings.map(|it| it.within.unwrap_or(self.eventually_within()) + 4 * it.timeout + RETRY_MAX);
+        waits.max().unwrap_or_default()
+    }
+
     /// How long the cluster may take to recover after the last fault.
     pub(super) fn recover_within(&self) -> Duration {
         self.spec.recover_within.unwrap_or_else(|| self.target.ready_within() / 2)
@@ -91,7 +117,7 @@ impl System {
 
     /// Where the keys of a run are, if the cluster outlives the run.
     pub(super) fn own_keys(&self, op_set: &str) -> Option<OwnKeys> {
-        let running = self.environment.running()?;
+        let running = self.environment.running().filter(|_| op_set != ACTIONS)?;
         let mut options = self.stored_spec().options;
         options.extend(self.options.last(IN_PLACE).map(|value| format!("{IN_PLACE}={value}")));
         let (addresses, hosts) = (self.of_serving(running.addresses()), self.of_serving(&running.hosts()));
@@ -116,14 +142,17 @@ pub(crate) fn system(squall: &Squall, spec: &TestSpec) -> Result<System> {
     if let Some(running) = environment.running() {
         spec.target = running.target_of(&spec.target)?;
     }
-    if let Some(workload) = &spec.workload {
+    if let Some(workload) = spec.workload.as_ref().filter(|name| *name != ACTIONS) {
         squall.find_workload(workload).map_err(BadArgument::of)?;
     }
     let options = target_options(&spec, &environment)?;
     let (name, target) = squall.make_target(&spec.target, &options).map_err(BadArgument::of)?;
     let (environment, target) = environment.with_target(target, &mut spec.environment)?;
     target.set_op_timeout(spec.op_timeout);
-    Ok(System { name, target, environment, options, spec })
+    let program = spec.test.as_deref().map(|program| (program, Path::new("."))).or(target.test_program());
+    let program = program.map(|(program, folder)| TestProgram::open(program, folder)).transpose();
+    let program = program.map_err(|error| NothingRan(format!("{error:#}")))?;
+    Ok(System { name, target, environment, options, program, spec })
 }
 
 /// The options that the user gave, and those that the bugs and the environment imply.

@@ -24,6 +24,7 @@ pub use secrets::Secret;
 
 use crate::cluster::local::NodeLayout;
 use crate::cluster::{Cluster, CrashRules, NodeHandle};
+use crate::own::{Ledger, Polled, Timing};
 
 /// The default of [`Target::eventually_within`]. Many queues redeliver after 30 s.
 pub(crate) const EVENTUALLY_WITHIN: Duration = Duration::from_secs(60);
@@ -107,6 +108,31 @@ pub trait Target: Send + Sync {
     /// Tells the target that no workload will run. Called before the target is started.
     #[doc(hidden)]
     fn without_workload(&self) {}
+
+    /// Receives the ledger for the rules that the target's processes evaluate. Called before the target is started.
+    #[doc(hidden)]
+    fn report_to(&self, _ledger: &Ledger) {}
+
+    /// The rules that squall evaluates. Called after the target has started.
+    ///
+    /// # Errors
+    /// A rule does not fit the cluster.
+    #[doc(hidden)]
+    fn rules(&self, _cluster: &Cluster) -> anyhow::Result<Vec<Polled>> {
+        Ok(Vec::new())
+    }
+
+    /// The times of the rules that [`rules`](Target::rules) will return.
+    #[doc(hidden)]
+    fn rule_timings(&self) -> Vec<Timing> {
+        Vec::new()
+    }
+
+    /// The test program that the target names, and the folder in which it starts.
+    #[doc(hidden)]
+    fn test_program(&self) -> Option<(&str, &Path)> {
+        None
+    }
 
     /// For a target without op sets, how the user can give it a client.
     #[doc(hidden)]

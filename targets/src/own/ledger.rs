@@ -20,7 +20,6 @@ const DETAILS_CHARS: usize = 4000;
 
 /// A fact for the history.
 #[derive(Clone, Debug, PartialEq)]
-#[non_exhaustive]
 pub enum Entry {
     /// One or several evaluations of a rule.
     Evaluation(Evaluation),
@@ -68,7 +67,7 @@ impl Ledger {
         evaluation.time_ns = state.history.as_ref().map_or(0, |(start, _)| start.elapsed().as_nanos() as u64);
         for text in [Some(&mut evaluation.rule.name), evaluation.rule.source.as_mut()].into_iter().flatten() {
             if text.len() > NAME_CHARS {
-                *text = shortened(text, NAME_CHARS).to_string();
+                *text = shortened(text, NAME_CHARS);
             }
         }
         let (id, room) = (evaluation.rule.id(), RULES_MAX * (1 + usize::from(evaluation.breaks_rule())));
@@ -100,8 +99,13 @@ impl Ledger {
     pub fn test_error(&self, error: impl AsRef<str>) {
         let mut state = self.0.locked();
         if !std::mem::replace(&mut state.has_test_error, true) {
-            state.enter(Entry::TestError(shortened(error.as_ref(), DETAILS_CHARS).to_string()));
+            state.enter(Entry::TestError(shortened(error.as_ref(), DETAILS_CHARS)));
         }
+    }
+
+    /// Whether the test itself has failed.
+    pub fn has_test_error(&self) -> bool {
+        self.0.locked().has_test_error
     }
 
     /// Enters the evaluations that were held back. Returns a warning if some were dropped.
@@ -133,7 +137,7 @@ impl State {
 
 fn cut(details: Value) -> Value {
     let text = if let Value::String(text) = &details { text } else { &details.to_string() };
-    if text.len() > DETAILS_CHARS { shortened(text, DETAILS_CHARS).to_string().into() } else { details }
+    if text.len() > DETAILS_CHARS { shortened(text, DETAILS_CHARS).into() } else { details }
 }
 
 #[cfg(test)]

@@ -2,6 +2,9 @@
 
 mod command_line;
 mod ledger;
+mod polled;
 
 pub use command_line::command_line;
 pub use ledger::{Entry, Ledger};
+pub(crate) use polled::duration;
+pub use polled::{Polled, Timing};

@@ -11,9 +11,12 @@ mod lines;
 mod login;
 pub mod maelstrom;
 mod misspelt;
+mod program;
 pub mod refkv;
 pub mod running;
 mod stream;
+#[doc(hidden)]
+pub mod test_program;
 mod timeouts;
 mod tls;
 

@@ -163,10 +163,11 @@ A step of a schedule with when = \"point:KEY\" injects its faults exactly there.
   squall compare raft etcd nats -n partition --time-limit 30s
 Each system runs twice: once with reads and writes of registers, once with a set whose elements must stay.")]
     Compare(CompareArgs),
-    /// Generate starter code for your own client.
+    /// Generate starter code for your own test program or client.
     #[command(
         subcommand,
-        after_help = "Example:
+        after_help = "Examples:
+  squall new test --lang python      your own actions and rules
   squall new client --lang python    a working client, and a target file"
     )]
     New(NewCommand),

@@ -35,6 +35,7 @@ use squall_nemeses::registry::items;
 use squall_nemeses::{Effects, FaultSpec, Setting};
 use squall_results::{Coverage, Store};
 use squall_targets::Target;
+use squall_targets::systems::test_program::ACTIONS;
 use squall_targets::target::HuntHints;
 
 use self::calibration::Calibration;
@@ -190,11 +191,18 @@ impl<'a> Space<'a> {
             base.options.extend(quick);
             first = tried(&base)?;
         }
+        // With actions of their own, users want those tested, and not the servers behind their application.
+        if first.workload.op_set == ACTIONS {
+            base.actions.get_or_insert_with(|| SWARM.to_owned());
+        }
+        let has_actions = base.actions.is_some();
         let (target, name, nodes) = (first.system.target, first.config.target, first.config.nodes.len());
         // From here on, `nodes` counts only those on which faults act.
         let nodes = nodes - target.spared_nodes();
         base.workload = Some(first.config.workload);
-        let hints = target.hunt_hints();
+        let mut hints = target.hunt_hints();
+        // Each call takes a thread of the test program.
+        hints.clients_are_processes |= has_actions;
         base.environment = first.system.spec.environment;
         // Keep the cluster size if the user gave the faults: they may name nodes that a smaller cluster lacks.
         let has_fixed_size = is_running
@@ -204,7 +212,7 @@ impl<'a> Space<'a> {
             || tried(&base.clone().nodes(3)).is_err();
         let (sizes, single_node) = cluster_sizes(has_fixed_size.then_some(nodes));
         given.extend(has_fixed_size.then(|| "nodes".to_owned()));
-        given.extend(target.serves_one_workload().then(|| "workload".to_owned()));
+        given.extend((target.serves_one_workload() || has_actions).then(|| "workload".to_owned()));
         let exclusions = Exclusions::new(without, &hints, squall, first.config.nodes[..nodes].to_vec())?;
         let mut space = Space {
             workloads: served_workloads(squall, target.as_ref(), &base, &exclusions),

@@ -124,24 +124,32 @@ struct Cache {
     _lock: File,
 }
 
+/// The user's cache folder for things of this name, which is created if necessary. Nodes can see it.
+///
+/// # Errors
+/// No such folder can be created.
+pub fn cache_folder(name: &str) -> Result<PathBuf, Unavailable> {
+    let own = std::env::var_os("XDG_CACHE_HOME").map(PathBuf::from);
+    let own = own.or_else(|| std::env::home_dir().map(|home| home.join(".cache")));
+    // Nodes have a private /tmp and /run, and would not see files stored there.
+    let own = own.filter(|own| own.is_absolute() && !own.starts_with("/tmp") && !own.starts_with("/run"));
+    let is_usable = |folder: &PathBuf| {
+        DirBuilder::new().recursive(true).mode(0o700).create(folder).is_ok()
+            && fs::symlink_metadata(folder).is_ok_and(|it| it.is_dir() && it.uid() == geteuid().as_raw())
+    };
+    let shared = PathBuf::from(format!("/var/tmp/squall-{name}-{}", outer_uid()));
+    let mut folders = own.map(|own| own.join("squall").join(name)).into_iter().chain([shared]);
+    folders.find(is_usable).ok_or_else(|| {
+        Unavailable::new(
+            format!("there is no folder for {name}"),
+            "set XDG_CACHE_HOME to a folder outside of /tmp",
+        )
+    })
+}
+
 impl Cache {
     fn open() -> Result<Cache> {
-        let own = std::env::var_os("XDG_CACHE_HOME").map(PathBuf::from);
-        let own = own.or_else(|| std::env::home_dir().map(|home| home.join(".cache")));
-        // Nodes have a private /tmp and /run, and would not see images stored there.
-        let own = own.filter(|own| own.is_absolute() && !own.starts_with("/tmp") && !own.starts_with("/run"));
-        let is_usable = |folder: &PathBuf| {
-            DirBuilder::new().recursive(true).mode(0o700).create(folder).is_ok()
-                && fs::symlink_metadata(folder).is_ok_and(|it| it.is_dir() && it.uid() == geteuid().as_raw())
-        };
-        let shared = PathBuf::from(format!("/var/tmp/squall-images-{}", outer_uid()));
-        let mut folders = own.map(|own| own.join("squall/images")).into_iter().chain([shared]);
-        let folder = folders.find(is_usable).ok_or_else(|| {
-            Unavailable::new(
-                "there is no folder for images",
-                "set XDG_CACHE_HOME to a folder outside of /tmp",
-            )
-        })?;
+        let folder = cache_folder("images")?;
         let lock = File::open(&folder)?;
         lock.lock()?;
         Ok(Cache { folder, _lock: lock })

@@ -23,7 +23,7 @@ pub use self::archive::Download;
 #[doc(hidden)]
 pub use self::build::Build;
 pub use self::engine::{Engine, Replica};
-pub use self::image::Image;
+pub use self::image::{Image, cache_folder};
 pub(crate) use self::managed::ManagedContainer;
 pub(crate) use self::paths::remove;
 pub use self::process::ProcessSettings;

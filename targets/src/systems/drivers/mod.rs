@@ -25,6 +25,7 @@ use serde_json::Value;
 use squall_history::Unknown;
 use squall_workloads::{Client, Node};
 
+pub(super) use self::sql::QUERY;
 use super::endpoints::Endpoints;
 use super::login::Login;
 use super::stream::{self, Stream};
@@ -101,6 +102,13 @@ pub(super) struct Driver {
     pub(super) op_sets: &'static [&'static str],
     /// Builds an unconnected client prototype for one of the op sets.
     pub(super) client: fn(Purpose) -> Result<Box<dyn Client>>,
+}
+
+impl Driver {
+    /// Whether its clients perform [`QUERY`].
+    pub(super) fn speaks_sql(&self) -> bool {
+        self.op_sets == sql::OP_SETS
+    }
 }
 
 static ALL: &[Driver] = &[

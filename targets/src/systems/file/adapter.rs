@@ -29,9 +29,8 @@ use squall_workloads::{Client, Completion, Node, OpSet};
 use tokio::process::Command;
 
 use super::places::host_name;
-use super::program::{Answer, Outcome, Program};
-use super::shared::{Seat, SharedPrograms};
 use crate::systems::endpoints::Endpoints;
+use crate::systems::program::{Answer, Outcome, Program, Seat, SharedPrograms};
 
 pub(super) struct Adapter {
     argv: Vec<String>,

@@ -21,7 +21,7 @@ struct Table {
     schema: (&'static str, &'static str),
 }
 
-const TABLES: [Table; 12] = [
+const TABLES: [Table; 13] = [
     Table { title: "Top level", intro: "", header: Some(""), schema: ("systems/file/spec.rs", "Spec") },
     Table {
         title: "`[[process]]`",
@@ -71,6 +71,12 @@ const TABLES: [Table; 12] = [
         intro: "The keys of each operation under [`[client.http]`](../guide/HTTP-SQL.md).",
         header: Some("[client.http.register.read]"),
         schema: ("systems/drivers/declared/http.rs", "Request"),
+    },
+    Table {
+        title: "`[[rule]]`",
+        intro: "A [rule](../guide/RULES.md#rules-without-a-program) has either `sql` or `run`.",
+        header: Some("[[rule]]"),
+        schema: ("systems/file/rules.rs", "RuleSpec"),
     },
     Table {
         title: "`[maintenance.NAME]`",

@@ -7,9 +7,9 @@ use anyhow::{Context as _, Result, bail, ensure};
 use serde::Deserialize;
 use squall_history::Unknown;
 
-use super::probe::duration;
 use super::promise::Promise;
 use crate::interface::HuntHints;
+use crate::own::duration;
 
 /// Each option of a file with its allowed values; `None` for an option that takes any string.
 pub(super) type Options<'a> = BTreeMap<&'a str, Option<&'a [String]>>;

@@ -13,8 +13,9 @@ use squall_workloads::Node;
 use tokio::time::timeout;
 
 use super::FileTarget;
-use super::probe::{Probe, duration, quote};
+use super::probe::{Probe, quote};
 use crate::interface::{Maintenance, MaintenanceJob};
+use crate::own::duration;
 use crate::systems::drivers;
 
 /// The time limit of an operation that has no `within`.

@@ -2,7 +2,6 @@
 //! any language. This lets a system be tested without writing Rust. Some target files are built in.
 
 mod adapter;
-mod complaints;
 mod containers;
 #[cfg(test)]
 mod documented;
@@ -12,12 +11,11 @@ mod layout;
 mod maintenance;
 mod places;
 mod probe;
-mod program;
 mod promise;
+mod rules;
 mod service;
 mod settled;
 mod setup;
-mod shared;
 mod shipped;
 mod spec;
 mod target;

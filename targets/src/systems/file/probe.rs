@@ -19,6 +19,7 @@ use tokio::process::Command;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::places::Places;
+use crate::own::duration;
 use crate::systems::drivers::{mongodb, resp};
 use crate::systems::endpoints::Endpoints;
 use crate::systems::host;
@@ -33,9 +34,6 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The most characters of a server's answer that an error quotes.
 const QUOTE_MAX: usize = 200;
-
-/// The maximum value of `within`.
-const WITHIN_MAX: Duration = Duration::from_secs(24 * 3600);
 
 /// The schema of a probe in a target file.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
@@ -358,14 +356,6 @@ pub(super) fn quote(text: String, secrets: &[String]) -> String {
     let text = without_secrets(text, secrets);
     let words = text.split(|c: char| c.is_whitespace() || c.is_control()).filter(|word| !word.is_empty());
     words.flat_map(|word| word.chars().chain([' '])).take(QUOTE_MAX).collect::<String>().trim_end().to_owned()
-}
-
-/// Parses a duration such as `500ms`, `90s`, `2m` or `1h`.
-pub(super) fn duration(text: &str) -> Result<Duration> {
-    let time = text.parse().map(Duration::from_secs).or_else(|_| humantime::parse_duration(text)).ok();
-    let time = time.with_context(|| format!("a time is written as 1h, 90s or 2m, not {text:?}"))?;
-    ensure!(time <= WITHIN_MAX, "a time is at most 24h, not {text:?}");
-    Ok(time)
 }
 
 /// Replaces the port `usual` with `port` in a command argument or a URL.

@@ -13,9 +13,11 @@ use super::maintenance::Operation;
 use super::places::{self, Listing};
 use super::probe::Probe;
 use super::promise::Promise;
+use super::rules::RuleSpec;
 use super::service::Service;
 use crate::cluster::{CrashRules, NodeHandle};
 use crate::interface::TargetOptions;
+use crate::own::duration;
 use crate::systems::drivers::declared::{Declared, Request, Statements, Tables};
 use crate::systems::login::LoginSpec;
 use crate::systems::misspelt::with_nearest;
@@ -75,6 +77,13 @@ pub(super) struct Spec {
     /// The client that performs operations.
     #[serde(default)]
     pub(super) client: Option<ClientSpec>,
+    /// A [test program](../guide/RULES.md) with your own actions and rules, as a file or a command. It starts in the
+    /// folder of this file. `--test` replaces it.
+    #[serde(default)]
+    pub(super) test: Option<String>,
+    /// Rules of your own, as SQL queries or commands.
+    #[serde(default)]
+    pub(super) rule: Vec<RuleSpec>,
     /// Commands that an operator runs on the live system, by name.
     #[serde(default)]
     pub(super) maintenance: BTreeMap<String, Operation>,
@@ -285,7 +294,7 @@ impl ClientSpec {
     }
 
     pub(super) fn eventually_within(&self) -> Result<Option<Duration>> {
-        self.eventually_within.as_deref().map(super::probe::duration).transpose().context("eventually-within")
+        self.eventually_within.as_deref().map(duration).transpose().context("eventually-within")
     }
 
     fn checked(&self, options: &[&str]) -> Result<()> {
@@ -402,6 +411,14 @@ impl Spec {
         self.hunt.check(&allowed, self.client.as_ref().and_then(|client| client.promises.as_ref()))?;
         for (name, operation) in &self.maintenance {
             operation.check(name).with_context(|| format!("maintenance.{name}"))?;
+        }
+        for (at, rule) in self.rule.iter().enumerate() {
+            ensure!(
+                self.rule[..at].iter().all(|other| other.name != rule.name),
+                "two rules are called {:?}",
+                rule.name
+            );
+            rule.check().with_context(|| format!("rule {:?}", rule.name))?;
         }
         if let Some(settled) = &self.settled {
             ensure!(

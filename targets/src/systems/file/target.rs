@@ -17,6 +17,7 @@ use crate::agent::Spawn;
 use crate::cluster::local::NodeLayout;
 use crate::cluster::{Cluster, CrashRules, NodeHandle};
 use crate::interface::{Contents, EVENTUALLY_WITHIN, HuntHints, Maintenance, Primaries, Settling, Target};
+use crate::own::{Polled, Timing};
 use crate::systems::timeouts::Timeouts;
 
 #[async_trait]
@@ -181,6 +182,21 @@ impl Target for FileTarget {
 
     fn without_workload(&self) {
         self.containers.set_idle();
+    }
+
+    fn rules(&self, cluster: &Cluster) -> Result<Vec<Polled>> {
+        let rules = self.spec.rule.iter();
+        rules
+            .map(|rule| self.polled(rule, cluster).with_context(|| format!("rule {:?}", rule.name)))
+            .collect()
+    }
+
+    fn rule_timings(&self) -> Vec<Timing> {
+        self.spec.rule.iter().filter_map(|rule| rule.timing().ok()).collect()
+    }
+
+    fn test_program(&self) -> Option<(&str, &Path)> {
+        Some((self.spec.test.as_ref()?, &self.folder))
     }
 
     fn why_no_client(&self) -> Option<String> {

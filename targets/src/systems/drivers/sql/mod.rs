@@ -28,6 +28,9 @@ pub(super) const OP_SETS: &[&str] = &[
     "monotonic",
 ];
 
+/// The operation whose value is a query, and which returns its rows. No workload has it.
+pub(in crate::systems) const QUERY: &str = "query";
+
 /// The number of bank accounts, and the initial balance of each.
 const ACCOUNTS: i64 = 8;
 const BALANCE: i64 = 10;
@@ -184,6 +187,9 @@ pub(super) async fn perform<S: Session>(session: &mut S, purpose: &Purpose, op: 
 }
 
 async fn statements<S: Session>(session: &mut S, purpose: &Purpose, op: &Op) -> Result<Completion, Failure> {
+    if let (QUERY, Value::String(query)) = (&*op.f, &op.value) {
+        return Ok(Completion::value(json!(session.query(query).await?.rows)));
+    }
     if let Some(table) = from_file::table(purpose) {
         return from_file::perform(session, &table, op).await;
     }

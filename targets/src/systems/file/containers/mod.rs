@@ -129,6 +129,17 @@ impl Containers {
         self.stack.as_ref()?.login.clone()
     }
 
+    /// The driver of the server that a node of the stack is recognized as, and the login that its settings create.
+    pub(super) fn server_on(&self, node: &str) -> Option<(&'static str, Option<Login>)> {
+        self.replicas().filter(|it| it.node.name == node).find_map(|Replica { process, .. }| {
+            let image = self.images.locked().get(process.image.as_ref()?).cloned();
+            let Service { entrypoint, command, .. } = service_of(process);
+            let kind =
+                servers::recognize(process, &argv(entrypoint.clone(), command.clone(), image.as_deref()))?;
+            Some((kind.driver, kind.login(process)))
+        })
+    }
+
     pub(super) fn no_client(&self) -> Option<String> {
         self.stack.as_ref()?.no_client.clone()
     }

@@ -23,8 +23,19 @@ use crate::systems::file::spec::{Choice, Process, Spec};
 use crate::systems::file::{READY_MAX, shipped};
 
 /// The tables of a target file that `x-squall` may have.
-const TABLES: [&str; 9] =
-    ["client", "crashes", "hunt", "maintenance", "options", "primaries", "ready", "settled", "setup"];
+const TABLES: [&str; 11] = [
+    "client",
+    "crashes",
+    "hunt",
+    "maintenance",
+    "options",
+    "primaries",
+    "ready",
+    "rule",
+    "settled",
+    "setup",
+    "test",
+];
 
 /// The keys of `x-squall` that a target file does not have.
 const LISTS: [&str; 5] = ["clients", "spared", "once", "ignore", "driver"];

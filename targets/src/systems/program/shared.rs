@@ -1,7 +1,7 @@
 //! A client program that serves all clients of a node concurrently. Requests do not wait for each other, and responses
 //! may arrive in any order.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, VecDeque};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
@@ -15,27 +15,31 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
-use super::program::{Answer, Probe, Program};
+use super::{Answer, Probe, Program};
 
 /// The request that is sent when a client closes. No response is expected.
 const CLOSE: &str = "close";
 
 /// The programs of a run, by node.
 #[derive(Default)]
-pub(super) struct SharedPrograms {
+pub(in crate::systems) struct SharedPrograms {
     programs: Mutex<HashMap<String, Arc<SharedProgram>>>,
     clients: AtomicU64,
 }
 
 impl SharedPrograms {
     /// Adds a client to the node's program, and starts the program if it is not running.
-    pub(super) fn open(&self, node: &Node, start: impl FnOnce() -> Result<Program>) -> Result<Seat> {
+    pub(in crate::systems) fn open(
+        &self,
+        node: &Node,
+        start: impl FnOnce() -> Result<Program>,
+    ) -> Result<Seat> {
         let mut programs = self.programs.locked();
         let running =
             programs.get(&node.name).filter(|program| program.state.locked().ended.is_none()).cloned();
         let program = match running {
             Some(program) => program,
-            None => Arc::new(SharedProgram::new(start()?)),
+            None => Arc::new(SharedProgram::new(start()?, OnlyAnswers)),
         };
         programs.insert(node.name.clone(), program.clone());
         Ok(Seat { program, client: self.clients.fetch_add(1, Ordering::Relaxed) + 1 })
@@ -43,29 +47,43 @@ impl SharedPrograms {
 }
 
 /// One of the clients that share a program.
-pub(super) struct Seat {
+pub(in crate::systems) struct Seat {
     program: Arc<SharedProgram>,
     client: u64,
 }
 
 impl Seat {
     /// Sends an operation and waits for the response.
-    pub(super) async fn ask(&self, op: &Op) -> Result<Answer> {
-        let answer = self.program.send(self.client, &op.f, &op.value)?;
-        match answer.await {
-            Ok(answer) => Ok(answer),
-            Err(_) => Err(self.program.state.locked().why_ended()),
-        }
+    pub(in crate::systems) async fn ask(&self, op: &Op) -> Result<Answer> {
+        self.program.ask(Some(self.client), &op.f, &op.value).await
     }
 }
 
 impl Drop for Seat {
     fn drop(&mut self) {
-        let _ = self.program.send(self.client, CLOSE, &Value::Null);
+        let _ = self.program.send(Some(self.client), CLOSE, &Value::Null);
     }
 }
 
-struct SharedProgram {
+/// Reads the lines of a program.
+pub(in crate::systems) trait Listener: Send + 'static {
+    /// The response in a line; `None` if the line has another meaning.
+    fn line(&mut self, line: &str) -> Result<Option<Answer>>;
+
+    /// Called when the program has exited or has printed an invalid line.
+    fn ended(&mut self, _why: &str) {}
+}
+
+struct OnlyAnswers;
+
+impl Listener for OnlyAnswers {
+    fn line(&mut self, line: &str) -> Result<Option<Answer>> {
+        Answer::parse(line).map(Some)
+    }
+}
+
+/// A running program that answers several requests at a time. Dropping this kills it.
+pub(in crate::systems) struct SharedProgram {
     lines: UnboundedSender<String>,
     asked: AtomicU64,
     state: Arc<Mutex<State>>,
@@ -87,22 +105,36 @@ impl State {
 }
 
 impl SharedProgram {
-    fn new(program: Program) -> SharedProgram {
+    pub(in crate::systems) fn new(program: Program, listener: impl Listener) -> SharedProgram {
         let (lines, queue) = unbounded_channel();
         let state: Arc<Mutex<State>> = Arc::default();
-        let attendant = tokio::spawn(forward_requests(program, queue, state.clone()));
+        let attendant = tokio::spawn(forward_requests(program, listener, queue, state.clone()));
         SharedProgram { lines, asked: AtomicU64::new(0), state, attendant }
     }
 
-    fn send(&self, client: u64, f: &str, value: &Value) -> Result<oneshot::Receiver<Answer>> {
+    /// Sends a request and waits for the response.
+    pub(in crate::systems) async fn ask(
+        &self,
+        client: Option<u64>,
+        f: &str,
+        value: &Value,
+    ) -> Result<Answer> {
+        self.send(client, f, value)?.await.map_err(|_| self.state.locked().why_ended())
+    }
+
+    fn send(&self, client: Option<u64>, f: &str, value: &Value) -> Result<oneshot::Receiver<Answer>> {
         let id = self.asked.fetch_add(1, Ordering::Relaxed) + 1;
-        let line = Probe { id, f, value, client: Some(client) }.line()?;
+        let line = Probe { id, f, value, client }.line()?;
         let (answered, answer) = oneshot::channel();
         let mut state = self.state.locked();
         if state.ended.is_some() {
             return Err(state.why_ended());
         }
         if f != CLOSE {
+            // Forget the requests that have timed out, now and then.
+            if id.is_multiple_of(1024) {
+                state.waiting.retain(|_, waiting| !waiting.is_closed());
+            }
             state.waiting.insert(id, answered);
         }
         let _ = self.lines.send(line);
@@ -119,27 +151,37 @@ impl Drop for SharedProgram {
 /// Forwards requests and responses until the program exits or prints an invalid response.
 async fn forward_requests(
     mut program: Program,
+    mut listener: impl Listener,
     mut queue: UnboundedReceiver<String>,
     state: Arc<Mutex<State>>,
 ) {
+    // Keep reading while a request is being written: a program may not read on until its output has been taken.
+    let mut unsent = VecDeque::new();
     let why = loop {
         tokio::select! {
-            line = queue.recv() => match line {
+            biased;
+            written = program.input.write(unsent.as_slices().0), if !unsent.is_empty() => {
                 // Ignore a broken pipe: the program's last output makes a better error message.
-                Some(line) => drop(program.input.write_all(line.as_bytes()).await),
+                unsent.drain(..written.unwrap_or(unsent.len()));
+            }
+            line = queue.recv() => match line {
+                Some(line) => unsent.extend(line.as_bytes()),
                 None => return,
             },
-            line = program.output.next_line() => match line.map(|line| line.map(|line| Answer::parse(&line))) {
-                Ok(Some(Ok(answer))) => {
+            line = program.output.next_line() => match line.map(|line| line.map(|line| listener.line(&line))) {
+                Ok(Some(Ok(Some(answer)))) => {
                     let waiting = state.locked().waiting.remove(&answer.id);
                     waiting.map(|waiting| waiting.send(answer));
                 }
+                Ok(Some(Ok(None))) => {}
                 Ok(Some(Err(error))) | Err(error) => break error,
                 Ok(None) => break program.ended().await,
             },
         }
     };
+    let why = format!("{why:#}");
+    listener.ended(&why);
     let mut state = state.locked();
-    state.ended = Some(format!("{why:#}"));
+    state.ended = Some(why);
     state.waiting.clear();
 }

@@ -1,4 +1,7 @@
-//! A client program, and the lines that it reads and writes.
+//! A client program or a test program, and the lines that it reads and writes.
+
+mod complaints;
+mod shared;
 
 use std::process::Stdio;
 use std::time::Duration;
@@ -11,7 +14,8 @@ use tokio::io::{AsyncWriteExt as _, BufReader};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 use tokio::time::timeout;
 
-use super::complaints::Complaints;
+use self::complaints::Complaints;
+pub(super) use self::shared::{Listener, Seat, SharedProgram, SharedPrograms};
 use crate::cluster::Unavailable;
 use crate::systems::lines;
 
@@ -21,6 +25,8 @@ const EXIT_GRACE: Duration = Duration::from_millis(200);
 /// A running client program.
 pub(super) struct Program {
     pub(super) child: Child,
+    /// The word for it in messages.
+    noun: &'static str,
     complaints: Complaints,
     pub(super) input: ChildStdin,
     pub(super) output: Output,
@@ -63,7 +69,7 @@ pub(super) struct Answer {
     #[serde(rename = "type")]
     pub(super) outcome: Outcome,
     #[serde(default, deserialize_with = "given")]
-    value: Option<Value>,
+    pub(super) value: Option<Value>,
     #[serde(default)]
     pub(super) error: Option<String>,
     #[serde(default)]
@@ -78,7 +84,7 @@ impl Answer {
     pub(super) fn parse(line: &str) -> Result<Answer> {
         serde_json::from_str(line).with_context(|| {
             format!(
-                "the client must answer with a line of JSON, not {:?}",
+                "the program must answer with a line of JSON, not {:?}",
                 String::from_iter(line.chars().take(500).chain(line.chars().nth(500).map(|_| '…')))
             )
         })
@@ -148,7 +154,12 @@ impl Program {
             Output(BufReader::new(child.stdout.take().context("the client has no output")?), Vec::new());
         let complaints =
             Complaints::read(child.stderr.take().context("the client has no standard error")?, log);
-        Ok(Program { child, complaints, input, output, asked: 0 })
+        Ok(Program { child, noun: "client", complaints, input, output, asked: 0 })
+    }
+
+    /// Sets the word for the program in messages.
+    pub(super) fn called(self, noun: &'static str) -> Program {
+        Program { noun, ..self }
     }
 
     /// Sends an operation and waits for the response.
@@ -179,6 +190,6 @@ impl Program {
             Ok(Ok(status)) => status.to_string(),
             _ => "its output is closed".to_owned(),
         };
-        anyhow!("the client ended ({status}): {last}")
+        anyhow!("the {} ended ({status}): {last}", self.noun)
     }
 }

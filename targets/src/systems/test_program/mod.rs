@@ -1,0 +1,95 @@
+//! A test program: the user's own actions and rules, in any language. One process serves a whole run, and answers
+//! several requests at a time. The manual has the protocol (`guide/RULES.md`).
+
+mod catalog;
+mod mix;
+mod session;
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::{Context as _, Result};
+use squall_node::containers::cache_folder;
+
+use self::catalog::Catalog;
+pub use self::mix::{ACTIONS, Mix};
+pub use self::session::Session;
+use crate::own::{Timing, command_line};
+
+/// The module that test programs in Python import.
+const PYTHON_MODULE: &str = include_str!("squall.py");
+
+/// A test program that has described itself.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct TestProgram {
+    launch: Launch,
+    catalog: Catalog,
+}
+
+/// The way to start a program.
+#[derive(Clone, Debug, PartialEq)]
+struct Launch {
+    /// The file or the command, as the user gave it.
+    name: String,
+    folder: PathBuf,
+}
+
+impl TestProgram {
+    /// Asks a program, given as a file or a command, for its actions and rules. Starts no thread.
+    ///
+    /// # Errors
+    /// The program does not start, or gives no valid description.
+    pub fn open(program: &str, folder: &Path) -> Result<TestProgram> {
+        let launch = Launch { name: program.to_owned(), folder: std::path::absolute(folder)? };
+        let catalog = Catalog::of(&launch).with_context(|| format!("the test program {program}"))?;
+        Ok(TestProgram { launch, catalog })
+    }
+
+    /// Whether the program has actions, and not only rules.
+    pub fn has_actions(&self) -> bool {
+        !self.catalog.actions.is_empty()
+    }
+
+    /// The times of the program's rules.
+    pub fn rule_timings(&self) -> Vec<Timing> {
+        self.catalog.rules.iter().filter_map(|rule| rule.timing().ok()).collect()
+    }
+}
+
+impl Launch {
+    /// The words of the command, and the command.
+    fn command(&self) -> Result<(Vec<String>, Command)> {
+        let argv = command_line(&self.name, &self.folder)?;
+        let others = std::env::var_os("PYTHONPATH")
+            .into_iter()
+            .flat_map(|it| Vec::from_iter(std::env::split_paths(&it)));
+        let modules = std::env::join_paths([python_folder()?].into_iter().chain(others))?;
+        let mut command = Command::new(&argv[0]);
+        // Hashes of strings decide the order of Python's sets, which must not differ between runs with one seed.
+        command
+            .args(&argv[1..])
+            .current_dir(&self.folder)
+            .env("PYTHONPATH", modules)
+            .env("PYTHONHASHSEED", "0");
+        Ok((argv, command))
+    }
+}
+
+/// A folder with [`PYTHON_MODULE`]. Each version of the module has its own.
+fn python_folder() -> Result<PathBuf> {
+    let digest = ring::digest::digest(&ring::digest::SHA256, PYTHON_MODULE.as_bytes());
+    let version = String::from_iter(digest.as_ref()[..8].iter().map(|byte| format!("{byte:02x}")));
+    let folder = cache_folder("python")?.join(version);
+    let module = folder.join("squall.py");
+    if !module.exists() {
+        // Other runs may be importing the module, so it must appear whole.
+        let unfinished = folder.join(std::process::id().to_string());
+        fs::create_dir_all(&folder)
+            .and_then(|()| fs::write(&unfinished, PYTHON_MODULE))
+            .and_then(|()| fs::rename(&unfinished, &module))
+            .with_context(|| format!("writing {}", module.display()))?;
+    }
+    Ok(folder)
+}

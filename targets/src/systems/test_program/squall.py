@@ -1,0 +1,240 @@
+"""Actions and rules for a test program. squall puts this module on the path of the program, and calls it."""
+
+from __future__ import annotations
+
+import builtins
+import contextlib
+import http.client
+import json
+import os
+import random
+import re
+import sys
+import threading
+import time
+import traceback
+from concurrent.futures import ThreadPoolExecutor
+from types import FrameType
+from typing import Any, Callable, NamedTuple, TypeVar, overload
+
+__all__ = ["Failed", "Reply", "Test", "action", "always", "eventually", "run", "setup", "sometimes"]
+
+# Answers get the real standard output, so that the program can print.
+_output = os.fdopen(os.dup(1), "w", encoding="utf-8")
+os.dup2(2, 1)
+sys.stdout = sys.stderr
+_writing = threading.Lock()
+
+# If the test's own code raises one of these, the test is wrong, and not the system.
+_MISTAKES = (ArithmeticError, AttributeError, ImportError, LookupError, NameError, NotImplementedError, TypeError)
+_NODES: dict[str, list[str]] = json.loads(os.environ.get("SQUALL_NODES", "{}"))
+
+
+class Failed(Exception):
+    """Raise this in an action that has certainly had no effect. After any other error the effect is unknown."""
+
+
+class Reply(NamedTuple):
+    """An HTTP response. The body is decoded if it is JSON, and else text."""
+
+    status: int
+    body: Any
+    headers: http.client.HTTPMessage
+
+
+class Test(random.Random):
+    """One call of an action or a rule. Its random numbers come from the seed of the run."""
+
+    def __new__(cls, *_: Any) -> Any:
+        return super().__new__(cls)
+
+    def __init__(self, call: dict[str, Any]) -> None:
+        super().__init__(call["seed"])
+        self._ip: str = call["ip"]
+        self._next: int = call["number"]
+        self._deadline: float = time.monotonic() + call["timeout_s"]
+
+    @property
+    def timeout(self) -> float:
+        """The seconds that are left until squall gives up on this call."""
+        return max(self._deadline - time.monotonic(), 0.001)
+
+    def unique(self) -> int:
+        """A number that no other action of the run gets. The first one is the value of the operation."""
+        self._next += 10**9
+        return self._next - 10**9
+
+    def address(self, name: str = "") -> str:
+        """The IP address of a node, or of one replica of a service. By default that of this client's node."""
+        if name and name not in _NODES:
+            raise NameError(f"there is no service or node {name!r}, only {', '.join(_NODES)}")
+        return self._ip if not name or self._ip in _NODES[name] else self.choice(_NODES[name])
+
+    def addresses(self, name: str) -> list[str]:
+        """The IP addresses of all replicas of a service."""
+        self.address(name)
+        return list(_NODES[name])
+
+    def http(self, method: str, url: str, body: Any = None, headers: dict[str, str] | None = None) -> Reply:
+        """Sends a request to `[NAME]:PORT/PATH`, with a body in JSON. A status from 500 on raises an error."""
+        place, _, path = url.replace("http://", "", 1).partition("/")
+        name, _, port = place.partition(":")
+        host = name if name in sum(_NODES.values(), []) else self.address(name)
+        headers = dict(headers or {})
+        if body is not None and not isinstance(body, bytes):
+            body, headers = json.dumps(body).encode(), {"Content-Type": "application/json", **headers}
+        with contextlib.closing(http.client.HTTPConnection(host, int(port or 80), self.timeout)) as connection:
+            connection.request(method, "/" + path, body, headers)
+            response = connection.getresponse()
+            content = response.read().decode(errors="replace")
+        if response.status >= 500:
+            raise OSError(f"{response.status} {content[:100]}")
+        try:
+            return Reply(response.status, json.loads(content), response.headers)
+        except ValueError:
+            return Reply(response.status, content, response.headers)
+
+    def always(self, condition: object, name: str, details: Any = None) -> None:
+        """States a rule that is broken if the condition is ever false here."""
+        _report("always", name, condition, details)
+
+    def sometimes(self, condition: object, name: str, details: Any = None) -> None:
+        """States that the condition is true here in some run, if the test reaches what it is meant to."""
+        _report("sometimes", name, condition, details)
+
+    def never(self, name: str, details: Any = None) -> None:
+        """States a rule that is broken if this line is reached."""
+        _report("never", name, False, details)
+
+
+_Function = Callable[[Test], Any]
+_F = TypeVar("_F", bound=_Function)
+_functions: dict[tuple[str, str], _Function] = {}
+_catalog: dict[str, list[dict[str, Any]]] = {"action": [], "rule": [], "setup": []}
+
+
+class _Decorator:
+    """Registers a function, as `@action` or with settings, as `@action(weight=3)`."""
+
+    def __init__(self, f: str, *settings: str, **fixed: str) -> None:
+        self.f, self.settings, self.fixed = f, ("name", *settings), fixed
+
+    @overload
+    def __call__(self, function: _F) -> _F: ...
+    @overload
+    def __call__(self, **settings: Any) -> Callable[[_F], _F]: ...
+    def __call__(self, function: Any = None, **settings: Any) -> Any:
+        if not set(settings) <= set(self.settings) or not (function is None or callable(function)):
+            raise TypeError(f"this decorator takes only the keyword arguments {', '.join(self.settings)}")
+        if function is None:
+            return lambda function: self(function, **settings)
+        code = function.__code__
+        name = function.__name__.replace("_", " ") if self.f == "rule" else function.__name__
+        entry = {"name": name, "source": _place(code.co_filename, code.co_firstlineno), **self.fixed, **settings}
+        for key in {"every", "within", "timeout"} & set(entry):
+            entry[key] = entry[key] if isinstance(entry[key], str) else f"{round(entry[key] * 1000)}ms"
+        _catalog[self.f].append(entry)
+        _functions[self.f, entry["name"]] = function
+        return function
+
+
+action = _Decorator("action", "weight")
+always = _Decorator("rule", "every", "timeout", kind="always")
+sometimes = _Decorator("rule", "every", "timeout", kind="sometimes")
+eventually = _Decorator("rule", "within", "timeout", kind="eventually")
+setup = _Decorator("setup")
+
+
+def _place(file: str, line: int | None) -> str:
+    return f"{os.path.relpath(file)}:{line}"
+
+
+def _encode(value: Any) -> Any:
+    return sorted(value, key=repr) if isinstance(value, (set, frozenset)) else str(value)
+
+
+def _send(message: dict[str, Any]) -> None:
+    try:
+        line = json.dumps(message, default=_encode, allow_nan=False)
+    except (TypeError, ValueError):
+        line = json.dumps({key: repr(it) if key in ("value", "details") else it for key, it in message.items()})
+    with _writing:
+        print(line, file=_output, flush=True)
+
+
+def _report(kind: str, name: str, condition: object, details: Any) -> None:
+    caller = sys._getframe(2)
+    source = _place(caller.f_code.co_filename, caller.f_lineno)
+    _send({"rule": str(name), "kind": kind, "holds": bool(condition), "details": details, "source": source})
+
+
+def _explain(error: AssertionError, frame: FrameType, line: str) -> Any:
+    """The message of a failed assertion, or else its line with the variables in it."""
+    if error.args:
+        return json.loads(json.dumps(error.args[0], default=_encode, skipkeys=True), parse_constant=str)
+    names = [name for name in dict.fromkeys(re.findall(r"\w+", line)) if name in frame.f_locals]
+    values = [f"{name} = {frame.f_locals[name]!r}" for name in names if not isinstance(frame.f_locals[name], Test)]
+    return "; ".join([line, *values])
+
+
+def _call(f: str, call: dict[str, Any]) -> Any:
+    test = Test(call)
+    if f == "setup":
+        for entry in _catalog[f]:
+            _functions[f, entry["name"]](test)
+        return None
+    result = _functions[f, call["name"]](test)
+    if f == "rule" and result is not None and not isinstance(result, bool):
+        raise SystemExit(f"the rule {call['name']!r} must use assert, or return True or False")
+    return {"holds": result is not False} if f == "rule" else result
+
+
+def _outcome(f: str, call: dict[str, Any]) -> dict[str, Any]:
+    try:
+        return {"type": "ok", "value": _call(f, call)}
+    except Failed as error:
+        return {"type": "fail", "error": str(error)}
+    except BaseException as error:
+        frames = list(zip(traceback.walk_tb(error.__traceback__), traceback.extract_tb(error.__traceback__)))
+        own = [it for it in frames if it[1].filename != __file__ and not _is_library(it[1].filename)] or frames
+        (frame, _), last = own[-1]
+        source, text = _place(last.filename, last.lineno), f"{type(error).__name__}: {error}"
+        is_own = own[-1] is frames[-1] or frames[-1][1].filename == __file__
+        if isinstance(error, AssertionError) and is_own and f != "setup":
+            broken = {"holds": False, "details": _explain(error, frame, last.line or ""), "source": source}
+            if f == "rule":
+                return {"type": "ok", "value": broken}
+            _send({"rule": f"the assertions of {call['name']} hold", "kind": "always", **broken})
+        elif not isinstance(error, Exception) or is_own and _is_mistake(error):
+            traceback.print_exc()
+            _send({"bug": f"{text} ({source})"})
+        return {"type": "info", "error": f"{text} ({source})"}
+
+
+def _is_library(file: str) -> bool:
+    return file.startswith((os.path.dirname(os.__file__), "<")) or "-packages" + os.sep in file
+
+
+def _is_mistake(error: BaseException) -> bool:
+    return isinstance(error, _MISTAKES) and hasattr(builtins, type(error).__name__)
+
+
+def _answer(request: dict[str, Any]) -> None:
+    try:
+        _send({"id": request["id"], **_outcome(request["f"], request["value"])})
+    except Exception as error:
+        _send({"bug": f"{type(error).__name__}: {error}"})
+
+
+def run() -> None:
+    """Answers squall's requests until the run ends. Call this in the last line of the program."""
+    # Threads start only when all others are busy. A call that has timed out keeps its thread.
+    threads = ThreadPoolExecutor(max_workers=4096)
+    for line in sys.stdin:
+        request = json.loads(line)
+        if request["f"] == "describe":
+            value = {"actions": _catalog["action"], "rules": _catalog["rule"]}
+            _send({"id": request["id"], "type": "ok", "value": value})
+        else:
+            threads.submit(_answer, request)
+    os._exit(0)
