@@ -6,7 +6,7 @@
 #
 # With `--heavy` it also installs the large servers whose built-in clients are tested at night: ZooKeeper, RabbitMQ, MariaDB
 # with Galera, and Mosquitto. Their services stay off, too. Go, a JDK and JUnit come with them, for the recipes of CI.md,
-# and so does Podman.
+# and so does Podman. Where micromamba is installed, Consul from conda-forge goes into the user's cache.
 #
 # With `--qemu` it also installs qemu (some 150 MB with what it needs) and puts Debian's cloud kernel (27 MB, unpacked 120 MB)
 # into the user's cache, not into /boot: some tests need a kernel with netem, and boot one in a virtual machine. They take
@@ -20,6 +20,7 @@ set -eu
 programs="ip:iproute2 nft:nftables iptables:iptables"
 kernel=${XDG_CACHE_HOME:-$HOME/.cache}/squall/kernel
 compose=""
+consul=""
 need=""
 unpack=""
 sudo="sudo"
@@ -39,6 +40,7 @@ for option in "$@"; do
     --heavy)
         programs="$programs java:default-jre-headless rabbitmq-server:rabbitmq-server mariadbd:mariadb-server"
         programs="$programs mosquitto:mosquitto rsync:rsync go:golang-go javac:default-jdk-headless podman:podman"
+        ! command -v micromamba >/dev/null 2>&1 || consul=${XDG_CACHE_HOME:-$HOME/.cache}/squall/consul
         [ -e /usr/share/java/junit-jupiter-api.jar ] || need="$need junit5"
         [ -e /usr/share/java/jackson-databind.jar ] || need="$need libjackson2-databind-java"
         [ -e /usr/share/java/zookeeper.jar ] || need="$need zookeeper"
@@ -68,6 +70,11 @@ if [ -n "$compose" ] && [ ! -x "$compose/bin/docker-compose" ]; then
     else
         echo "setup: could not install Docker Compose; the tests that need it are skipped" >&2
     fi
+fi
+if [ -n "$consul" ] && [ ! -x "$consul/bin/consul" ]; then
+    rm -rf "$consul"
+    micromamba create -q -y -p "$consul" --override-channels -c conda-forge consul ||
+        echo "setup: could not install Consul; the test that needs it is skipped" >&2
 fi
 for pair in $programs; do
     PATH="$PATH:/usr/sbin:/sbin" command -v "${pair%%:*}" >/dev/null 2>&1 || need="$need ${pair##*:}"

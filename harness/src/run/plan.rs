@@ -10,6 +10,7 @@ use squall_nemeses::{Forecast, NodeNames, Remainder, Schedule, Setting, journal}
 use squall_refkv::catalog::BUGS;
 use squall_results::{Run, RunConfig, Store};
 use squall_workloads::Workload;
+use squall_workloads::generator::GeneratorExt as _;
 use squall_workloads::workload::Options;
 
 use super::JUDGE_MAX;
@@ -259,7 +260,9 @@ fn workload(
         // Checkers of weaker models identify writes by their values, so use the workload's variant without deletes.
         entry = squall.find_workload(name).map_err(BadArgument::of)?;
     }
-    let workload = (entry.build)(options);
+    let mut workload = (entry.build)(options);
+    let (target, op_set) = (system.target.clone(), workload.op_set.clone());
+    workload.generator = Box::new(workload.generator.filter(move |op| !target.lacks(&op_set, op)));
     let promise = promised(&workload.op_set);
     Ok((workload, promise))
 }

@@ -12,7 +12,7 @@ use std::pin::Pin;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use squall_workloads::{Client, Node};
+use squall_workloads::{Client, Node, Op};
 
 pub use bring_up::{BroughtUp, bring_up};
 #[doc(hidden)]
@@ -37,6 +37,12 @@ pub(crate) const EVENTUALLY_WITHIN: Duration = Duration::from_secs(60);
 pub trait Target: Send + Sync {
     /// The op sets (named sets of operations) that the target's clients support: see [`squall_workloads::Workload`].
     fn op_sets(&self) -> &[&str];
+
+    /// Whether the clients lack this optional operation of an op set, so that a workload leaves it out.
+    #[doc(hidden)]
+    fn lacks(&self, _op_set: &str, _op: &Op) -> bool {
+        false
+    }
 
     /// The guarantee that runs of an op set are checked against: a consistency model from `squall list models`, or a
     /// checker name if no model fits. `None` selects the workload's default: linearizability or strict serializability.

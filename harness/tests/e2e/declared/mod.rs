@@ -3,6 +3,7 @@
 mod http;
 mod setup;
 mod sql;
+mod steps;
 
 use crate::squall::Folder;
 

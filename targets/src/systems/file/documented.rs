@@ -68,9 +68,9 @@ const TABLES: [Table; 13] = [
     },
     Table {
         title: "HTTP requests",
-        intro: "The keys of each operation under [`[client.http]`](../guide/HTTP-SQL.md).",
+        intro: "The keys of each request under [`[client.http]`](../guide/HTTP-SQL.md).",
         header: Some("[client.http.register.read]"),
-        schema: ("systems/drivers/declared/http.rs", "Request"),
+        schema: ("systems/drivers/declared/request.rs", "Request"),
     },
     Table {
         title: "`[[rule]]`",

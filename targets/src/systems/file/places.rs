@@ -44,6 +44,7 @@ pub(super) fn check(file: &toml::Table, options: &[&str], driver: bool) -> Resul
         let Some(mut usable) = of_declared_operation(key) else { continue };
         if !usable.is_empty() {
             usable.extend(options);
+            usable.extend(texts.iter().filter_map(|(other, _)| kept_for(key, other)));
         }
         if let Some(name) = names_in(text).find(|name| !usable.contains(name)) {
             return Err(no_value(name, key, usable.into_iter()));
@@ -88,11 +89,24 @@ fn no_value<'a>(name: &str, key: &str, usable: impl Iterator<Item = &'a str>) ->
 /// The placeholders, besides options, of a text in a declared request or statement; `None` for any other key.
 fn of_declared_operation<'a>(key: &str) -> Option<Vec<&'a str>> {
     match Vec::from_iter(key.split('.')).as_slice() {
-        ["client", "http", _, _, "ok" | "fail" | "mismatch" | "absent" | "value", ..] => Some(Vec::new()),
+        [
+            "client",
+            "http",
+            _,
+            _,
+            "ok" | "fail" | "mismatch" | "conflict" | "absent" | "value" | "keep",
+            ..,
+        ] => Some(Vec::new()),
         ["client", "http" | "sql", table, operation, ..] => Some(declared::placeholders(table, operation)),
         ["client", "headers", ..] => Some(vec![declared::RUN]),
         _ => None,
     }
+}
+
+/// The placeholder that the key `other` defines, if it is under `keep` in the same HTTP operation as `key`.
+fn kept_for<'a>(key: &str, other: &'a str) -> Option<&'a str> {
+    let (operation, name) = other.rsplit_once(".keep.")?;
+    key.strip_prefix(operation)?.starts_with('.').then_some(name)
 }
 
 /// Whether a placeholder is replaced in the texts under this key, such as `process.argv`.

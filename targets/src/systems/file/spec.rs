@@ -18,7 +18,7 @@ use super::service::Service;
 use crate::cluster::{CrashRules, NodeHandle};
 use crate::interface::TargetOptions;
 use crate::own::duration;
-use crate::systems::drivers::declared::{Declared, Request, Statements, Tables};
+use crate::systems::drivers::declared::{Declared, Requests, Statements, Tables, lacks};
 use crate::systems::login::LoginSpec;
 use crate::systems::misspelt::with_nearest;
 use crate::systems::{drivers, running};
@@ -264,7 +264,7 @@ pub(super) struct ClientSpec {
     eventually_within: Option<String>,
     /// The requests of the driver `http`, by op set and operation.
     #[serde(default)]
-    http: Tables<Request>,
+    http: Tables<Requests>,
     /// HTTP headers that are sent with every request.
     #[serde(default)]
     headers: BTreeMap<String, String>,
@@ -282,6 +282,11 @@ impl ClientSpec {
             http: self.http.clone(),
             sql: self.sql.clone(),
         }
+    }
+
+    /// Whether the file declares the requests or statements of an op set, but not those of this operation.
+    pub(super) fn lacks(&self, op_set: &str, op: &squall_workloads::Op) -> bool {
+        lacks(&self.http, op_set, op) || lacks(&self.sql, op_set, op)
     }
 
     /// The op sets that the client supports.

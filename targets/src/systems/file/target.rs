@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, bail, ensure};
 use async_trait::async_trait;
 use squall_history::parallel::Locked;
-use squall_workloads::{Client, Node};
+use squall_workloads::{Client, Node, Op};
 use tokio::time::sleep;
 
 use super::probe::Probe;
@@ -24,6 +24,10 @@ use crate::systems::timeouts::Timeouts;
 impl Target for FileTarget {
     fn op_sets(&self) -> &[&str] {
         &self.op_sets
+    }
+
+    fn lacks(&self, op_set: &str, op: &Op) -> bool {
+        self.spec.client.as_ref().is_some_and(|client| client.lacks(op_set, op))
     }
 
     fn promises(&self, op_set: &str) -> Option<&str> {

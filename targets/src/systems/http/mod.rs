@@ -141,6 +141,19 @@ impl Http {
         headers: HeaderMap,
         body: Option<String>,
     ) -> Result<(u16, Vec<u8>), Failure> {
+        let (status, _, body) = self.exchange_with_headers(method, node, path, headers, body).await?;
+        Ok((status, body))
+    }
+
+    /// Like `exchange`, and also returns the headers of the answer.
+    pub(super) async fn exchange_with_headers(
+        &self,
+        method: Method,
+        node: &Node,
+        path: &str,
+        headers: HeaderMap,
+        body: Option<String>,
+    ) -> Result<(u16, HeaderMap, Vec<u8>), Failure> {
         let url = format!("http://{}{path}", self.endpoints.of(node, self.port));
         let mut request = self.client.request(method.clone(), url).headers(headers);
         match body {
@@ -152,11 +165,11 @@ impl Http {
             None => {}
         }
         let response = self.dispatch(request, node).await?;
-        let status = response.status().as_u16();
+        let (status, headers) = (response.status().as_u16(), response.headers().clone());
         let unknown = |error| Failure { definite: false, status: Some(status), error };
         let body =
             timeout(self.timeout, body_of(response)).await.map_err(|_| unknown("timeout".to_owned()))?;
-        Ok((status, body.map_err(unknown)?))
+        Ok((status, headers, body.map_err(unknown)?))
     }
 
     async fn dispatch(&self, mut request: RequestBuilder, node: &Node) -> Result<Response, Failure> {

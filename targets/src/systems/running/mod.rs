@@ -14,7 +14,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 use async_trait::async_trait;
 use futures_util::future::join_all;
 use squall_history::parallel::Locked;
-use squall_workloads::{Client, Node};
+use squall_workloads::{Client, Node, Op};
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
@@ -165,6 +165,10 @@ fn present_address(node: &Node, first: &[SocketAddr], containers: &Containers) -
 impl Target for Running {
     fn op_sets(&self) -> &[&str] {
         self.target.op_sets()
+    }
+
+    fn lacks(&self, op_set: &str, op: &Op) -> bool {
+        self.target.lacks(op_set, op)
     }
 
     fn promises(&self, op_set: &str) -> Option<&str> {

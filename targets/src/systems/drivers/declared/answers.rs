@@ -1,12 +1,14 @@
 //! Patterns for HTTP answers, and the extraction of values from their bodies.
 
 use anyhow::{Context as _, Result, bail, ensure};
+use reqwest::header::{HeaderMap, HeaderName};
 use serde::Deserialize;
 use serde_json::Value;
 
 /// An HTTP answer.
 pub(super) struct Answer {
     pub(super) status: u16,
+    pub(super) headers: HeaderMap,
     /// The JSON of the body. Any other body is one string, without surrounding white space.
     pub(super) body: Value,
 }
@@ -16,7 +18,16 @@ impl Answer {
         let text = || Value::from(String::from_utf8_lossy(body).trim());
         // Keep a body that parses as a floating-point number as text, because a long numeric id would lose digits.
         let json = serde_json::from_slice::<Value>(body).ok().filter(|json| !json.is_f64());
-        Answer { status, body: json.unwrap_or_else(text) }
+        Answer { status, headers: HeaderMap::new(), body: json.unwrap_or_else(text) }
+    }
+
+    /// The value at a place: a JSON pointer, `status`, or the name of a header.
+    pub(super) fn at(&self, place: &str) -> Option<Value> {
+        match place {
+            "status" => Some(self.status.into()),
+            _ if is_pointer(place) => self.body.pointer(place).cloned(),
+            name => Some(self.headers.get(name)?.to_str().ok()?.into()),
+        }
     }
 
     /// The status and the start of the body, for an error message.
@@ -24,6 +35,15 @@ impl Answer {
         let body = self.body.as_str().map_or_else(|| self.body.to_string(), |text| text.replace('\n', " "));
         format!("HTTP {} {}", self.status, shortened(&body)).trim_end().to_owned()
     }
+}
+
+/// Checks a place for [`Answer::at`].
+pub(super) fn check_place(place: &str) -> Result<()> {
+    ensure!(
+        is_pointer(place) || place.parse::<HeaderName>().is_ok(),
+        "{place:?} is neither a JSON pointer such as \"/version\" nor the name of a header"
+    );
+    Ok(())
 }
 
 /// Truncates a text to a length that is suitable for a history.

@@ -5,6 +5,7 @@
 mod answers;
 mod escaping;
 pub(super) mod http;
+mod request;
 
 use std::collections::BTreeMap;
 
@@ -15,7 +16,7 @@ use squall_history::Unknown;
 use squall_workloads::{Completion, Op};
 
 pub(super) use self::escaping::Syntax;
-pub(in crate::systems) use self::http::Request;
+pub(in crate::systems) use self::request::Requests;
 
 /// The placeholder for the name of the run.
 pub(in crate::systems) const RUN: &str = "run.name";
@@ -140,13 +141,13 @@ pub(in crate::systems) fn placeholders(table: &str, operation: &str) -> Vec<&'st
     found.iter().flat_map(|found| found.arguments).copied().chain([RUN]).collect()
 }
 
-/// The template of one operation: an HTTP request or SQL statements, with placeholders.
+/// The template of one operation: HTTP requests or SQL statements, with placeholders.
 pub(super) trait Template {
     /// The texts in which placeholders are replaced.
     fn texts(&self) -> Vec<&str>;
 
-    /// Checks that the template is valid for an operation with this kind of result.
-    fn check(&self, returns: Returns) -> Result<()>;
+    /// Checks that the template is valid for this operation.
+    fn check(&self, operation: &Operation) -> Result<()>;
 
     fn uses(&self, placeholder: &str) -> bool {
         self.texts().iter().any(|text| text.contains(&format!("{{{placeholder}}}")))
@@ -172,7 +173,7 @@ impl Template for Statements {
         }
     }
 
-    fn check(&self, _: Returns) -> Result<()> {
+    fn check(&self, _: &Operation) -> Result<()> {
         let texts = self.texts();
         ensure!(!texts.is_empty() && texts.iter().all(|text| !text.trim().is_empty()), "empty statement");
         for text in texts {
@@ -192,7 +193,7 @@ pub(in crate::systems) struct Declared {
     pub(in crate::systems) port: Option<u16>,
     /// Headers of every HTTP request.
     pub(in crate::systems) headers: BTreeMap<String, String>,
-    pub(in crate::systems) http: Tables<Request>,
+    pub(in crate::systems) http: Tables<Requests>,
     pub(in crate::systems) sql: Tables<Statements>,
 }
 
@@ -213,7 +214,7 @@ impl Declared {
                 self.port.is_some(),
                 "the driver http needs the port of the nodes: set `port` in [client]"
             );
-            http::check_headers(&self.headers).context("client.headers")?;
+            request::check_headers(&self.headers).context("client.headers")?;
         } else {
             ensure!(self.http.is_empty(), "[client.http] needs driver = \"http\"");
             ensure!(self.headers.is_empty(), "client.headers needs driver = \"http\"");
@@ -227,6 +228,18 @@ impl Declared {
         check_tables("client.http", &self.http, names.clone().filter(|name| !name.starts_with("txn")))?;
         check_tables("client.sql", &self.sql, names)
     }
+}
+
+/// Whether a workload's operation is an optional one that the table of its op set leaves out.
+pub(in crate::systems) fn lacks<T>(tables: &Tables<T>, op_set: &str, op: &Op) -> bool {
+    let (table, name) = (table_of(op_set), declared_name(op));
+    tables.get(table).is_some_and(|templates| !templates.contains_key(name))
+        && operations_of(table).any(|operation| operation.name == name)
+}
+
+/// The name under which a file declares an operation of a workload.
+fn declared_name(op: &Op) -> &str {
+    if op.f == "cas" && op.value[1][0].is_null() { "create" } else { &op.f }
 }
 
 fn op_sets<T>(tables: &Tables<T>) -> Vec<&'static str> {
@@ -254,7 +267,7 @@ fn check_tables<T: Template>(
                 let names = operations.map(|operation| operation.name);
                 bail!("[{path}.{table}]: {}", Unknown::new("operation", name, names));
             };
-            template.check(operation.returns).with_context(|| format!("{path}.{table}.{name}"))?;
+            template.check(operation).with_context(|| format!("{path}.{table}.{name}"))?;
             if let Some(unused) = operation.arguments.iter().find(|argument| !template.uses(argument)) {
                 bail!("{path}.{table}.{name} must use {{{unused}}}");
             }
@@ -385,8 +398,7 @@ impl<T> Call<'_, T> {
 
 /// The completion of an operation that the file does not declare, and that was therefore not sent.
 pub(super) fn undeclared(op: &Op) -> Completion {
-    let name = if op.f == "cas" && op.value[1][0].is_null() { "create" } else { &op.f };
-    Completion::fail(format!("the target file does not declare `{name}`"))
+    Completion::fail(format!("the target file does not declare `{}`", declared_name(op)))
 }
 
 /// Normalizes a single value. Many stores return integers as text.
