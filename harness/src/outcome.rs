@@ -1,11 +1,13 @@
 //! The document that `--json` prints for a judged history, as a typed value.
 
+use std::path::Path;
+
 use anyhow::{Context as _, Result};
 use serde::{Deserialize, Serialize};
 use squall_checkers::history::FinalRecovery;
 use squall_checkers::{Anomaly, History, Type, Verdict};
 use squall_nemeses::CannotRun;
-use squall_results::{Determinism, PointHit, Report, RunData, Tested, seed_hex};
+use squall_results::{Determinism, PointHit, Report, Run, RunData, Tested, broken_evaluation, seed_hex};
 
 /// The result of a test. Its JSON form is the document that `squall test`, `demo` and `check` print with `--json`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -47,6 +49,9 @@ pub struct TestOutcome {
     /// good: no node has element 7`. Only a live run can provide this; a stored history cannot.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after_healing: Option<String>,
+    /// If the worst anomaly is a broken rule: the log lines that mention the values in its details.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub log_mentions: Vec<String>,
     /// The schedule of a run with `--deterministic`, and whether a second run had the same.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub determinism: Option<Determinism>,
@@ -86,7 +91,9 @@ impl TestOutcome {
         let worst = verdict.all_anomalies().first().copied();
         let points = worst.map(|worst| PointHit::before(worst, data));
         let determinism = data.config.determinism();
+        let folder = report.as_deref().filter(|_| is_ours).and_then(|report| Path::new(report).parent());
         Ok(TestOutcome {
+            log_mentions: folder.map(|folder| Run::at(folder).log_mentions(data)).unwrap_or_default(),
             hold_at_s: worst
                 .filter(|_| determinism.is_some())
                 .and_then(|worst| last_invocation_s(worst, &data.history)),
@@ -113,8 +120,11 @@ impl TestOutcome {
     }
 }
 
-/// The time at which the last operation of an anomaly began, rounded down to a millisecond.
+/// The time at which the last operation of an anomaly began, or its rule was broken, rounded down to a millisecond.
 fn last_invocation_s(anomaly: &Anomaly, history: &History) -> Option<f64> {
+    if let Some(evaluation) = broken_evaluation(history, anomaly) {
+        return Some((evaluation.time_ns / 1_000_000).max(1) as f64 / 1e3);
+    }
     let last = anomaly.witness.iter().copied().filter(|&at| at < history.len()).max()?;
     let earlier = (0..=last).rev().map(|at| history.get(at));
     let mut own = earlier.filter(|event| event.is_client() && event.process() == history.get(last).process());

@@ -26,6 +26,8 @@ pub use coverage::{Coverage, Reach};
 pub use report::context::listing::{Around, Entry, Listing, Selection};
 #[doc(hidden)]
 pub use report::context::reread::Reread;
+#[doc(hidden)]
+pub use report::rules::{broken_evaluation, one_line, table::standings};
 pub use report::{Availability, Losses, Outline, Report, halves};
 pub use serve::{router, serve};
 pub use stats::activity::Activity;

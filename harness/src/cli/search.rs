@@ -19,7 +19,7 @@ use crate::exit::Exit;
 use crate::output::{ci, summary};
 use crate::run::plan;
 use crate::search::outputs::Outputs;
-use crate::search::{self, Candidate, Capacity, Plan, Shrink, Space, Table, Tally, Trials, Until};
+use crate::search::{self, Candidate, Capacity, Plan, Shrink, Sought, Space, Table, Tally, Trials, Until};
 use crate::spec::{Faults, TestSpec};
 use crate::{Squall, seed, shard};
 
@@ -64,6 +64,7 @@ pub(super) fn hunt(squall: &Squall, args: HuntArgs, store: &Store, json: bool, q
         job: shard::job(),
         keep_per_finding: (!keep_runs).then_some(stored.keep_per_finding as usize),
         known,
+        fail_on_gaps: stored.fail_on_gaps,
         ..Header::default()
     };
     create_results_dir(store)?;
@@ -160,8 +161,10 @@ pub(super) fn rerun(
     quiet: bool,
 ) -> Result<Exit> {
     let run = store.find(&args.run)?;
-    let was_invalid =
-        run.load_without_history()?.verdict.is_some_and(|verdict| verdict.valid == Valid::False);
+    let verdict = run.load_without_history()?.verdict;
+    let was_invalid = verdict.as_ref().is_some_and(|verdict| verdict.valid == Valid::False);
+    // One defect shows as anomalies of several checkers, but each rule is a finding of its own.
+    let rule = verdict.as_ref().and_then(Sought::of).filter(|sought| matches!(sought, Sought::Rule(_)));
     let mut test = spec_of(&run)?;
     if let Some(at) = args.hold_at {
         return deterministic::hold(&run, &test, at, store);
@@ -189,7 +192,7 @@ pub(super) fn rerun(
             eprintln!("invalid in {} of {}", trials.hits.len(), count(trials.runs, "run"));
         }
     };
-    let trials = search::trials(&test, None, until, &mut rng, squall, store, progress);
+    let trials = search::trials(&test, rule.as_ref(), until, &mut rng, squall, store, progress);
     let trials = exact.map_or_else(|| super::runtime()?.block_on(trials), Ok)?;
     if was_invalid && trials.runs > 0 {
         // The run's folder may be read-only.
@@ -233,7 +236,7 @@ pub(super) fn shrink(
 ) -> Result<Exit> {
     let run = store.find(&args.run)?;
     let verdict = run.load_without_history()?.verdict;
-    let Some(judge) = verdict.as_ref().and_then(search::judge) else {
+    let Some(judge) = verdict.as_ref().and_then(Sought::of) else {
         return Err(BadArgument(format!("{} is not invalid: there is nothing to shrink", run.id())).into());
     };
     let mut before = Candidate::new(spec_of(&run)?)?;

@@ -6,10 +6,11 @@ use std::path::Path;
 
 use anyhow::Result;
 use squall_checkers::Valid;
+use squall_checkers::history::RuleTotals;
 use squall_checkers::history::sentence::{Sentence, Sentences};
-use squall_checkers::history::text::{count, printable, thousands};
+use squall_checkers::history::text::{count, printable, shortened, thousands};
 use squall_results::hunt::Ordinary;
-use squall_results::{Determinism, Run, RunData};
+use squall_results::{Determinism, Run, RunData, one_line, standings};
 
 use crate::explain;
 use crate::outcome::{Document, TestOutcome};
@@ -23,6 +24,13 @@ const FAULTS_MAX: usize = 2;
 /// The maximum numbers of crash points listed, and of stack frames shown for each.
 const POINTS_MAX: usize = 2;
 const FRAMES_MAX: usize = 8;
+
+/// The maximum numbers of actions, and of log lines, that are listed for a broken rule, and the length of each.
+const MENTIONS_MAX: usize = 4;
+const MENTION_CHARS: usize = 200;
+
+/// The maximum number of gaps that are named.
+const GAPS_MAX: usize = 3;
 
 /// Prints the summary of a judged run, as text or as one JSON document.
 pub(crate) fn tell(
@@ -96,6 +104,7 @@ impl TestOutcome {
             }
         }
         text.push('\n');
+        self.rules(&mut text);
         self.figures(&mut text);
         for warning in &self.warnings {
             let _ = writeln!(text, "warning  {warning}");
@@ -141,6 +150,32 @@ impl TestOutcome {
         text
     }
 
+    /// Appends the standing of the user's rules, and names the gaps.
+    fn rules(&self, text: &mut String) {
+        let mut rules = RuleTotals::in_verdict(&self.verdict);
+        rules.sort_by_key(RuleTotals::standing);
+        if !rules.is_empty() {
+            let _ = writeln!(text, "rules    {}", standings(&rules));
+        }
+        let gaps = Vec::from_iter(rules.iter().filter(|rule| rule.is_gap()));
+        let named =
+            |gap: &&RuleTotals| format!("\"{}\" {}", one_line(&gap.rule.name), gap.standing().words());
+        let mut names = Vec::from_iter(gaps.iter().take(GAPS_MAX).map(named));
+        names.extend((gaps.len() > GAPS_MAX).then(|| format!("and {} more", gaps.len() - GAPS_MAX)));
+        if !names.is_empty() {
+            let _ = writeln!(text, "gaps     {}", names.join("; "));
+        }
+    }
+
+    /// Appends the last actions and log lines that mention the values of a broken rule.
+    fn mentions(&self, text: &mut String, actions: &[String]) {
+        for (label, lines) in [("action", actions), ("log   ", &self.log_mentions)] {
+            for line in &lines[lines.len().saturating_sub(MENTIONS_MAX)..] {
+                let _ = write!(text, "\n  {label} {}", one_line(&shortened(line, MENTION_CHARS)));
+            }
+        }
+    }
+
     /// Appends the messages per operation and the stable latencies, if the run's target counts messages.
     fn figures(&self, text: &mut String) {
         let part = |stat: &str| self.verdict.parts.iter().find(|part| part.stats.contains_key(stat));
@@ -162,9 +197,13 @@ impl TestOutcome {
 
     fn invalid(&self, text: &mut String, worst: &Sentence, anomalies: usize) {
         let (what, how) = worst.halves();
-        text.push_str(&what);
+        let rule = self.verdict.all_anomalies().first().copied().filter(|it| it.kind == RuleTotals::ANOMALY);
+        text.push_str(&if rule.is_some() { one_line(&what) } else { what });
         if !how.is_empty() {
             let _ = write!(text, "\n  {how}");
+        }
+        if let Some(rule) = rule {
+            self.mentions(text, &rule.steps);
         }
         if let Some(near) = &self.near {
             let _ = write!(text, "\n  {near}");

@@ -20,5 +20,5 @@ pub(crate) use shrink::Shrink;
 pub(crate) use space::Space;
 pub(crate) use table::Table;
 pub(crate) use tally::Tally;
-pub(crate) use trials::{Trials, Until, judge, trials};
+pub(crate) use trials::{Sought, Trials, Until, trials};
 pub(crate) use under_way::settle_abandoned;

@@ -5,15 +5,20 @@ use std::path::Path;
 
 use anyhow::Result;
 use serde_json::{Value, json};
-use squall_checkers::history::text::{count, markdown, printable};
-use squall_results::hunt::{Finding, Hunt, HuntRun, HuntWriter, Outcome, State, Status};
-use squall_results::{Run, Store, TestRecord, shell_quoted};
+use squall_checkers::history::text::{count, markdown, printable, thousands};
+use squall_checkers::history::{RuleTotals, Standing};
+use squall_results::hunt::{Finding, Hunt, HuntRule, HuntRun, HuntWriter, Outcome, State, Status};
+use squall_results::{Run, Store, TestRecord, one_line, shell_quoted, standings};
 
 use crate::exit::Exit;
 use crate::output::{ci, summary};
 
 /// The most runs without a verdict that are listed as text.
 const ERRORS_MAX: usize = 10;
+
+/// The most rules that are listed as text, and in Markdown.
+const RULES_MAX: usize = 20;
+const MARKDOWN_RULES_MAX: usize = 200;
 
 /// Where the result of a hunt goes.
 pub(crate) struct Outputs<'a> {
@@ -109,6 +114,7 @@ impl Outputs<'_> {
         for run in hunt.runs_with(Outcome::Error).take(ERRORS_MAX) {
             let _ = writeln!(text, "error    a run without a verdict: {}\n  {}", run.reason, run.again);
         }
+        text += &rules_text(hunt);
         warnings(hunt).iter().for_each(|warning| text += &format!("warning  {warning}\n"));
         if let Some(calibration) = &hunt.header.calibration {
             let _ = writeln!(text, "system   {calibration}");
@@ -151,6 +157,7 @@ impl Outputs<'_> {
             let _ =
                 writeln!(text, "accept it as known:\n\n{}{}", code(&run.again), code(&self.accept(finding)));
         }
+        text += &rules_markdown(hunt);
         let errors = hunt.runs_with(Outcome::Error).take(ERRORS_MAX);
         let errors = errors.map(|run| format!("a run without a verdict: {}", run.reason));
         for (heading, lines) in [
@@ -163,6 +170,61 @@ impl Outputs<'_> {
             }
         }
         text
+    }
+}
+
+/// The runs in which a rule had its standing, or the evaluations behind a gap.
+fn evidence(rule: &HuntRule) -> String {
+    match rule.totals.standing() {
+        Standing::Broken => format!("in {}", count(rule.broken_runs, "run")),
+        Standing::Held => format!("in {}", count(rule.held_runs, "run")),
+        Standing::NeverTrue => format!("in {}", count(rule.totals.false_count, "evaluation")),
+        Standing::NotEvaluated => format!("in {}", count(rule.totals.unknown_count, "attempt")),
+        _ => String::new(),
+    }
+}
+
+fn rules_text(hunt: &Hunt) -> String {
+    let rules = hunt.rules();
+    if rules.is_empty() {
+        return String::new();
+    }
+    let mut text = format!("rules    {}\n", standings(rules.iter().map(|rule| &rule.totals)));
+    let shown = &rules[..rules.len().min(RULES_MAX)];
+    let result = |rule: &HuntRule| format!("{} {}", rule.totals.standing().words(), evidence(rule));
+    let width = shown.iter().map(|rule| result(rule).len()).max().unwrap_or(0);
+    for rule in shown {
+        let (kind, name) = (rule.totals.rule.kind.name(), one_line(&rule.totals.rule.name));
+        let _ = writeln!(text, "  {:<width$}  {kind:<10}  {name}", result(rule));
+    }
+    if let Some(more @ 1..) = rules.len().checked_sub(RULES_MAX) {
+        let _ = writeln!(text, "  and {} more on the hunt's page", thousands(more));
+    }
+    if let gaps @ 1.. = hunt.gaps().len() {
+        let consequence = match (hunt.fails_on_gaps(), hunt.header.fail_on_gaps) {
+            (true, _) => "so the hunt fails",
+            (false, true) => "`squall merge` fails unless another shard does",
+            (false, false) => "--fail-on-gaps makes such a hunt fail",
+        };
+        let rules = count(gaps, "rule");
+        let _ = writeln!(text, "gaps     the test does not reach the case of {rules}; {consequence}");
+    }
+    text
+}
+
+fn rules_markdown(hunt: &Hunt) -> String {
+    let row = |rule: &&HuntRule| {
+        let (totals, gap) = (&rule.totals, if rule.totals.is_gap() { "**gap**: " } else { "" });
+        let (standing, kind) = (totals.standing().words(), totals.rule.kind.name());
+        format!("| {gap}{standing} {} | {} | {kind} |\n", evidence(rule), markdown(&totals.rule.name))
+    };
+    let rules = hunt.rules();
+    let rows = String::from_iter(rules.iter().take(MARKDOWN_RULES_MAX).map(row));
+    let all = standings(rules.iter().map(|rule| &rule.totals));
+    if rows.is_empty() {
+        rows
+    } else {
+        format!("### Rules: {all}\n\n| result | rule | kind |\n|---|---|---|\n{rows}\n")
     }
 }
 
@@ -198,6 +260,9 @@ fn document(hunt: &Hunt, findings: &[Finding], behaviour: Option<usize>) -> Valu
             "reason": finding.reason,
             "signature": finding.signature,
         });
+        if let Some(rule) = finding.signature.rule() {
+            document["rule"] = rule.into();
+        }
         let Some((example, cause)) = finding.example(hunt) else { return document };
         let (runs, kept) = (finding.runs(hunt), hunt.kept(example));
         let details = json!({
@@ -222,7 +287,7 @@ fn document(hunt: &Hunt, findings: &[Finding], behaviour: Option<usize>) -> Valu
     };
     let (gone, seen): (Vec<_>, Vec<_>) = findings.iter().partition(|finding| finding.status == Status::Gone);
     let trouble = |run: &HuntRun| json!({"again": run.again, "why": run.reason});
-    json!({
+    let mut document = json!({
         "id": hunt.id(),
         "report": hunt.page_path().to_string_lossy(),
         "seed": hunt.header.seed,
@@ -239,11 +304,21 @@ fn document(hunt: &Hunt, findings: &[Finding], behaviour: Option<usize>) -> Valu
         "calibration": hunt.header.calibration,
         "coverage": hunt.header.coverage,
         "gaps": hunt.header.coverage.gaps(),
-    })
+    });
+    let rule = |rule: &HuntRule| {
+        let mut document = json!(rule);
+        (document["result"], document["gap"]) =
+            (rule.totals.standing().words().into(), rule.totals.is_gap().into());
+        document
+    };
+    if !hunt.header.rules.is_empty() {
+        document["rules"] = hunt.rules().into_iter().map(rule).collect();
+    }
+    document
 }
 
 /// The hunt as CI test results: a new finding is a failed test, a known finding is skipped, and a known finding that no
-/// longer appears passes. One more test says whether the hunt itself worked.
+/// longer appears passes. A gap is skipped unless it fails the hunt. One more test says whether the hunt itself worked.
 fn tests(hunt: &Hunt, findings: &[Finding], signalled: Option<Exit>) -> Vec<ci::Test> {
     let test = |finding: &Finding| {
         let example = finding.example(hunt);
@@ -264,7 +339,7 @@ fn tests(hunt: &Hunt, findings: &[Finding], signalled: Option<Exit>) -> Vec<ci::
     let error = hunt.runs_with(Outcome::Error).next();
     let itself = TestRecord {
         name: "the hunt completes its runs".to_owned(),
-        right: exit(hunt, &[], signalled) == Exit::Valid,
+        right: exit_of_runs(hunt, &[], signalled) == Exit::Valid,
         unable: true,
         verdicts: error.iter().map(|run| run.reason.clone()).chain(warnings(hunt)).collect(),
         took_s: hunt.header.elapsed_s,
@@ -274,10 +349,30 @@ fn tests(hunt: &Hunt, findings: &[Finding], signalled: Option<Exit>) -> Vec<ci::
     };
     let itself =
         ci::Test { record: itself, sentence: None, report: Some(hunt.page_path().display().to_string()) };
-    findings.iter().map(test).chain([itself]).collect()
+    let fails = hunt.fails_on_gaps();
+    let gap = |gap: &RuleTotals| {
+        let standing = gap.standing().words();
+        let record = TestRecord {
+            name: format!("the test reaches the rule \"{}\"", one_line(&gap.rule.name)),
+            skipped: (!fails).then(|| format!("a gap in the test: {standing}")),
+            verdicts: vec!["a gap in the test".to_owned()],
+            again: hunt.header.command.clone(),
+            ..TestRecord::default()
+        };
+        let sentence = Some(format!("{standing} in {}", count(hunt.runs.len(), "run")));
+        ci::Test { record, sentence, report: Some(format!("{}#rules", hunt.page_path().display())) }
+    };
+    findings.iter().map(test).chain(hunt.gaps().into_iter().map(gap)).chain([itself]).collect()
 }
 
 fn exit(hunt: &Hunt, findings: &[Finding], signalled: Option<Exit>) -> Exit {
+    match exit_of_runs(hunt, findings, signalled) {
+        Exit::Valid if hunt.fails_on_gaps() => Exit::Unknown,
+        exit => exit,
+    }
+}
+
+fn exit_of_runs(hunt: &Hunt, findings: &[Finding], signalled: Option<Exit>) -> Exit {
     let [errors, unknown] = [Outcome::Error, Outcome::Unknown].map(|outcome| hunt.runs_with(outcome).count());
     match signalled {
         _ if findings.iter().any(|finding| finding.status == Status::New) => Exit::Invalid,

@@ -12,7 +12,7 @@ use squall_checkers::history::text::count;
 use squall_results::{Run, Store};
 
 use super::candidate::{Candidate, Part};
-use super::trials::{Trials, Until, trials};
+use super::trials::{Sought, Trials, Until, trials};
 use crate::Squall;
 use crate::exit::NothingRan;
 use crate::output::summary;
@@ -78,7 +78,7 @@ impl Shrink<'_> {
     ///
     /// # Errors
     /// If the violation does not reproduce.
-    pub(crate) async fn run(mut self, before: Candidate, judge: &str) -> Result<Shrunk> {
+    pub(crate) async fn run(mut self, before: Candidate, judge: &Sought) -> Result<Shrunk> {
         (self.progress)("repeating the run");
         let scratch = self.scratch.clone();
         let end = self.deadline;
@@ -142,7 +142,7 @@ impl Shrink<'_> {
     async fn reduce(
         &mut self,
         best: &mut Candidate,
-        judge: &str,
+        judge: &Sought,
         (hits, runs): (usize, usize),
     ) -> Result<Option<Trials>> {
         let (scratch, mut signalled) = (self.scratch.clone(), None);
@@ -183,7 +183,7 @@ impl Shrink<'_> {
     async fn trials(
         &mut self,
         candidate: &Candidate,
-        judge: &str,
+        judge: &Sought,
         (hits, runs): (usize, usize),
         schedule: &Path,
     ) -> Result<Trials> {
@@ -279,7 +279,7 @@ impl Shrunk {
             false => writeln!(text, "INVALID  in {} of {}", hits.len(), count(self.trials.runs, "run")),
         };
         if let Some(shortest) = hits.iter().min_by_key(|hit| hit.totals.duration_ns) {
-            let _ = writeln!(text, "  {}", shortest.anomaly().expect("an invalid run").sentence);
+            let _ = writeln!(text, "  {}", self.trials.anomaly(shortest).sentence);
             if let Some(likely) = likely_from(hits) {
                 let _ = writeln!(text, "  {likely}");
             }

@@ -49,7 +49,7 @@ impl Tally {
         // Another job may have begun the same hunt in this store since.
         let is_own = |other: &Header| is_same(other) && (header.job.is_none() || other.job == header.job);
         let Some(mut hunt) = store.hunts(is_own).next() else { return Ok(None) };
-        let Header { known, shard, keep_per_finding, .. } = header.clone();
+        let Header { known, shard, keep_per_finding, fail_on_gaps, .. } = header.clone();
         hunt.header.known = known;
         let has_failed = hunt.runs_with(Outcome::Error).next().is_some()
             || (!keep_going && hunt.findings().iter().any(|finding| finding.status == Status::New));
@@ -59,7 +59,7 @@ impl Tally {
         }
         let mut hunt = hunt.reread()?;
         let (resumed, state) = (hunt.header.resumed + 1, State::Running);
-        hunt.header = Header { shard, keep_per_finding, resumed, state, ..hunt.header };
+        hunt.header = Header { shard, keep_per_finding, fail_on_gaps, resumed, state, ..hunt.header };
         Ok(Some(Tally::of(HuntWriter::open(hunt)?)))
     }
 
@@ -77,6 +77,9 @@ impl Tally {
     pub(super) fn adopt(&mut self, run: &Run) -> Result<()> {
         let data = run.load().or_else(|_| run.load_without_history())?;
         let totals = run.totals().unwrap_or_default();
+        if let Some(verdict) = &data.verdict {
+            self.stored.hunt.header.count_rules(verdict);
+        }
         self.stored.add([HuntRun {
             id: run.id().to_owned(),
             outcome: Outcome::Invalid,
@@ -120,7 +123,11 @@ impl Tally {
         if matches!(record.outcome, Outcome::Valid | Outcome::Unknown) && !keep {
             child.forget();
         }
-        self.stored.add([record])
+        let header = &mut self.stored.hunt.header;
+        let broke_new_rule = child.outcome.as_ref().is_ok_and(|outcome| header.count_rules(&outcome.verdict));
+        self.stored.add([record])?;
+        // The table of a hunt that is killed must not say that a rule of one of its findings held.
+        if broke_new_rule { self.stored.save() } else { Ok(()) }
     }
 }
 

@@ -9,9 +9,10 @@ use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use rand::Rng as _;
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
+use squall_checkers::history::RuleTotals;
 use squall_checkers::history::text::{count, thousands};
-use squall_checkers::{Valid, Verdict};
-use squall_results::{Run, Store, seed_hex};
+use squall_checkers::{Anomaly, Valid, Verdict};
+use squall_results::{Run, Store, one_line, seed_hex};
 
 use crate::exit::Exit;
 use crate::run::Shortcuts;
@@ -43,6 +44,10 @@ pub(crate) struct Trials {
     pub(crate) runs: usize,
     /// The runs that show the violation.
     pub(crate) hits: Vec<ChildRun>,
+    /// The name of the rule that the hits break, if only that rule counts.
+    pub(crate) rule: Option<String>,
+    /// The worst anomaly and the command of each run that was invalid without breaking that rule.
+    pub(crate) others: Vec<(String, String)>,
     /// Why runs came to no verdict.
     pub(crate) trouble: Vec<String>,
     /// The exit code of the signal that ended the series, if any.
@@ -51,13 +56,13 @@ pub(crate) struct Trials {
     pub(crate) exact_steps: Option<u64>,
 }
 
-/// Repeats a run with fresh seeds. Counts the violations that the checker `judge` finds, or all if it is `None`.
+/// Repeats a run with fresh seeds. Counts the violations that are `sought`, or all if it is `None`.
 ///
 /// Runs count in the order in which they began: an invalid run ends early, and would otherwise count more often than a
 /// valid one that began with it.
 pub(crate) async fn trials(
     spec: &TestSpec,
-    judge: Option<&str>,
+    sought: Option<&Sought>,
     until: Until,
     rng: &mut ChaCha8Rng,
     squall: &Squall,
@@ -93,7 +98,7 @@ pub(crate) async fn trials(
             counted += 1;
             let is_stopped = matches!(child.outcome, Err(RunError::Stopped));
             if trials.hits.len() < until.hits && trials.signalled.is_none() && !is_stopped {
-                trials.add(child, judge);
+                trials.add(child, sought);
                 progress(&trials);
             } else {
                 child.forget();
@@ -103,8 +108,8 @@ pub(crate) async fn trials(
 }
 
 impl Trials {
-    /// Counts a run. It is a hit if the checker `judge` found a violation, or if any checker did and `judge` is `None`.
-    pub(crate) fn add(&mut self, child: ChildRun, judge: Option<&str>) {
+    /// Counts a run. It is a hit if it has the `sought` violation, or any violation if `sought` is `None`.
+    pub(crate) fn add(&mut self, child: ChildRun, sought: Option<&Sought>) {
         if let Err(why) = &child.outcome {
             self.trouble.push(why.to_string());
             return;
@@ -114,17 +119,29 @@ impl Trials {
             return child.forget();
         }
         self.runs += 1;
-        match child.verdict(Valid::False).and_then(self::judge) {
-            Some(found) if judge.is_none_or(|judge| judge == found) => self.hits.push(child),
+        self.rule = if let Some(Sought::Rule(name)) = sought { Some(name.clone()) } else { None };
+        match child.verdict(Valid::False) {
+            Some(verdict) if sought.is_none_or(|sought| sought.is_in(verdict)) => self.hits.push(child),
+            Some(verdict) if self.rule.is_some() => {
+                self.others.push((one_line(&verdict.summary), child.again().to_owned()));
+                child.forget();
+            }
             _ => child.forget(),
         }
     }
 
-    /// The verdict on all runs together. It is unknown if there was none, or if one had no verdict.
+    /// The anomaly for which a hit was counted.
+    pub(crate) fn anomaly<'a>(&self, hit: &'a ChildRun) -> &'a Anomaly {
+        let of_rule = self.rule.as_ref().and_then(|name| broken_rule(hit.verdict(Valid::False)?, name));
+        of_rule.or(hit.anomaly()).expect("an invalid run")
+    }
+
+    /// The verdict on all runs together. It is unknown if there was none, or if one had no verdict or ended at
+    /// another violation.
     pub(crate) fn valid(&self) -> Valid {
         match self.hits.is_empty() {
             false => Valid::False,
-            true if self.trouble.is_empty() && self.runs > 0 => Valid::True,
+            true if self.trouble.is_empty() && self.others.is_empty() && self.runs > 0 => Valid::True,
             true => Valid::Unknown,
         }
     }
@@ -139,7 +156,7 @@ impl Trials {
             .map(|steps| format!("exact    the same {} steps and the same history\n", thousands(steps)));
         match self.hits.iter().min_by_key(|child| child.totals.duration_ns) {
             Some(shortest) => {
-                let anomaly = shortest.anomaly().expect("an invalid run");
+                let anomaly = self.anomaly(shortest);
                 let _ = writeln!(text, "INVALID  {again}in {hits} of {runs}: {}", anomaly.kind);
                 let _ = writeln!(text, "  {}", anomaly.sentence);
                 if let Some(run) = &shortest.run {
@@ -158,7 +175,8 @@ impl Trials {
                 };
             }
             None => {
-                let _ = writeln!(text, "{}  not invalid {again}in {runs}", self.valid().word());
+                let what = if self.others.is_empty() { "not invalid" } else { "the rule was not broken" };
+                let _ = writeln!(text, "{}  {what} {again}in {runs}", self.valid().word());
                 text.extend(
                     exactly
                         .is_some()
@@ -167,6 +185,11 @@ impl Trials {
             }
         }
         text.extend(exactly);
+        if let Some((sentence, again)) = self.others.first() {
+            let runs = count(self.others.len(), "run");
+            let _ =
+                writeln!(text, "other    {runs} with another violation; the first: {sentence}\n  {again}");
+        }
         for why in &self.trouble {
             let _ = writeln!(text, "error    a run without a verdict: {why}");
         }
@@ -176,7 +199,7 @@ impl Trials {
     /// The final summary as JSON.
     pub(crate) fn document(&self) -> Value {
         let hit = |child: &ChildRun| {
-            let anomaly = child.anomaly().expect("an invalid run");
+            let anomaly = self.anomaly(child);
             json!({
                 "run": child.run.as_ref().map(Run::id),
                 "seed": child.spec.seed.map(seed_hex),
@@ -190,6 +213,11 @@ impl Trials {
             "clean_runs_needed": (!self.hits.is_empty()).then(|| clean_runs_needed(self.hits.len(), self.runs)),
             "trouble": self.trouble,
         });
+        if !self.others.is_empty() {
+            let others =
+                self.others.iter().map(|(sentence, again)| json!({"sentence": sentence, "again": again}));
+            document["others"] = others.collect();
+        }
         if let Some(steps) = self.exact_steps {
             (document["exact_steps"], document["clean_runs_needed"]) = (steps.into(), Value::Null);
         }
@@ -197,10 +225,39 @@ impl Trials {
     }
 }
 
-/// The name of the checker that found the worst anomaly of an invalid run.
-pub(crate) fn judge(verdict: &Verdict) -> Option<String> {
-    let mut parts = verdict.parts.iter().filter(|part| !part.all_anomalies().is_empty());
-    (verdict.valid == Valid::False).then(|| parts.next().unwrap_or(verdict).checker.clone())
+/// The violation that a series of runs looks for.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Sought {
+    /// A worst anomaly that the checker with this name finds.
+    Checker(String),
+    /// The user's rule with this name, whatever else is broken.
+    Rule(String),
+}
+
+impl Sought {
+    /// The worst violation of an invalid run.
+    pub(crate) fn of(verdict: &Verdict) -> Option<Sought> {
+        let has_anomaly = |part: &&Verdict| !part.all_anomalies().is_empty();
+        let worst = verdict.parts.iter().find(has_anomaly).unwrap_or(verdict);
+        let rule = worst.parts.iter().find(has_anomaly).filter(|_| worst.checker == RuleTotals::PART);
+        (verdict.valid == Valid::False).then(|| match rule {
+            Some(rule) => Sought::Rule(rule.checker.clone()),
+            None => Sought::Checker(worst.checker.clone()),
+        })
+    }
+
+    fn is_in(&self, verdict: &Verdict) -> bool {
+        match self {
+            Sought::Checker(_) => Sought::of(verdict).as_ref() == Some(self),
+            Sought::Rule(name) => broken_rule(verdict, name).is_some(),
+        }
+    }
+}
+
+/// The anomaly of the rule with this name, if the verdict says that it is broken.
+fn broken_rule<'v>(verdict: &'v Verdict, name: &str) -> Option<&'v Anomaly> {
+    let rules = verdict.parts.iter().filter(|part| part.checker == RuleTotals::PART).flat_map(|it| &it.parts);
+    rules.filter(|rule| rule.checker == name).find_map(|rule| rule.anomalies.first())
 }
 
 /// The number of clean runs needed to conclude, with 95 % confidence, that a violation seen in `hits` of `runs` is

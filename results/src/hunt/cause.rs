@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 use squall_history::{
-    Anomaly, Crash, Effects, Fault, FinalRecovery, History, JournalEffects, Type, Valid, Verdict,
+    Anomaly, Crash, Effects, Fault, FinalRecovery, History, JournalEffects, RuleTotals, Type, Valid, Verdict,
     fault_names, faults,
 };
 
 use super::signature::{LOST_WRITE, Signature, codes, family, log_matches, without_numbers};
 use crate::report::{Witnesses, lost_data, with_parts};
-use crate::{PointHit, RunData};
+use crate::{PointHit, RunData, broken_evaluation, one_line};
 
 /// A fault that ended up to this long before an anomaly's first operation may still have contributed to it.
 const FAULT_WINDOW_NS: u64 = 2_000_000_000;
@@ -70,8 +70,9 @@ pub struct Cause {
 }
 
 impl Cause {
-    /// The violations of a run: each anomaly that clients saw, unless a worse one explains it; each distinct crash; and
-    /// a failed recovery that no crash explains. They are separate so that a known one cannot hide the others.
+    /// The violations of a run: each anomaly that clients saw, unless a worse one explains it; each broken rule; each
+    /// distinct crash; and a failed recovery that no crash explains. They are separate so that a known one cannot hide
+    /// the others.
     pub fn of_run(data: &RunData) -> Vec<Cause> {
         let Some(verdict) = &data.verdict else { return Vec::new() };
         let (witnesses, crashes) = (Witnesses::of(data), Crash::all(&data.history));
@@ -95,6 +96,19 @@ impl Cause {
         // Each cause with the start of the first fault that is blamed for it.
         let mut causes: Vec<(Cause, u64)> = Vec::new();
         for (at, (checker, anomaly)) in anomalies.enumerate() {
+            if anomaly.kind == RuleTotals::ANOMALY {
+                let time_ns = broken_evaluation(&data.history, anomaly).map_or(u64::MAX, |it| it.time_ns);
+                let cause = Cause {
+                    signature: Signature::of_rule(checker),
+                    checker: RuleTotals::PART.to_owned(),
+                    sentence: one_line(&anomaly.sentence),
+                    nth: at + 1,
+                    lost_data: lost_data(data, anomaly),
+                    ..Blame::of_state(time_ns, &injected, effects).into_cause(anomaly, data)
+                };
+                causes.push((cause, u64::MAX));
+                continue;
+            }
             let crash = crashes.iter().find(|(event, _)| anomaly.witness == [*event]).map(|(_, crash)| crash);
             let is_witnessed = crash.is_none() && anomaly.kind != "not-recovered";
             let end_ns = witnesses.extent(anomaly).map_or(u64::MAX, |(_, end_ns, _)| end_ns);

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, ensure};
 use serde::{Deserialize, Serialize};
-use squall_history::fault_names;
+use squall_history::{RuleTotals, fault_names};
 
 use super::signature::{Signature, log_pattern};
 use crate::store::files;
@@ -27,6 +27,9 @@ pub struct Known {
     pub target: String,
     /// An anomaly, or a family of anomalies.
     pub anomaly: String,
+    /// With the anomaly `broken-rule`: the exact name of the rule.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rule: Option<String>,
     /// Kinds or classes of fault, all of which must have come before the anomaly.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub faults: Vec<String>,
@@ -45,15 +48,28 @@ impl Known {
     /// The entry for a finding in this target. It has no crash point, because the next hunt may reach the same bug at
     /// a neighbouring point, or with a fault at a random time.
     pub fn new(target: &str, signature: Signature, reason: &str) -> Known {
+        let rule = signature.rule().map(str::to_owned);
         let Signature { anomaly, faults, point, log } = Signature { point: String::new(), ..signature };
-        Known { target: target.to_owned(), anomaly, faults, point, log, reason: reason.trim().to_owned() }
+        let anomaly = if rule.is_some() { RuleTotals::ANOMALY.to_owned() } else { anomaly };
+        Known {
+            target: target.to_owned(),
+            anomaly,
+            rule,
+            faults,
+            point,
+            log,
+            reason: reason.trim().to_owned(),
+        }
     }
 
     /// The signature that the entry describes.
     pub fn signature(&self) -> Signature {
         let classes: BTreeSet<&str> = self.faults.iter().map(|kind| fault_names::class(kind)).collect();
         Signature {
-            anomaly: self.anomaly.clone(),
+            anomaly: self
+                .rule
+                .as_ref()
+                .map_or_else(|| self.anomaly.clone(), |name| Signature::of_rule(name).anomaly),
             faults: classes.into_iter().map(str::to_owned).collect(),
             point: self.point.clone(),
             log: log_pattern(&self.log),
@@ -115,6 +131,11 @@ fn parse(text: &str) -> Result<Vec<Known>> {
     let Entries { known } = toml::from_str(text)?;
     for (entry, nth) in known.iter().zip(1..) {
         ensure!(!entry.anomaly.trim().is_empty(), "entry {nth} has an empty anomaly");
+        ensure!(
+            entry.rule.is_none() || entry.anomaly == RuleTotals::ANOMALY,
+            "entry {nth} names a rule, so its anomaly must be \"{}\"",
+            RuleTotals::ANOMALY
+        );
         ensure!(!entry.reason.trim().is_empty(), "entry {nth} has an empty reason: say why it is accepted");
     }
     Ok(known)

@@ -97,6 +97,8 @@ fn merged_header(parts: &[Hunt], known: Option<Vec<Known>>) -> Result<Header> {
         ensure!(own.target == first.target, "{id} tested the target {}, not {}", own.target, first.target);
         header.elapsed_s = header.elapsed_s.max(own.elapsed_s);
         header.coverage.merge(&own.coverage);
+        header.add_rules(own.rules.iter().cloned());
+        header.fail_on_gaps |= own.fail_on_gaps;
         header.warnings.extend(own.warnings.iter().cloned());
         let is_retry = |other: &Hunt| other.header.shard == own.shard && other.header.started > own.started;
         if own.shard.is_none() || !parts.iter().any(is_retry) {

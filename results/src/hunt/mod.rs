@@ -10,6 +10,7 @@ mod known;
 mod merge;
 mod ordinary;
 mod page;
+mod rules;
 mod signature;
 mod store;
 #[cfg(test)]
@@ -29,6 +30,7 @@ pub use self::merge::{files_below, newest_job};
 pub use self::ordinary::Ordinary;
 pub use self::page::suite_page;
 pub(crate) use self::page::{Links, list_page};
+pub use self::rules::HuntRule;
 pub use self::signature::{Signature, fault_classes};
 pub use self::store::HuntWriter;
 use crate::{Coverage, Run, Timestamp};
@@ -89,6 +91,12 @@ pub struct Header {
     pub known: Vec<Known>,
     /// The findings of the previous hunt of the target.
     pub previous: Vec<Signature>,
+    /// The user's rules, with their evaluations in all runs.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub rules: Vec<HuntRule>,
+    /// Whether a rule that no run has reached makes the hunt fail.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub fail_on_gaps: bool,
 }
 
 /// How a hunt ended.

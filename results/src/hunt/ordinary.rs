@@ -84,6 +84,7 @@ impl Run {
         own.first().is_some_and(|Cause { signature, kind, .. }| {
             let is_same = |other: &Cause| {
                 (other.signature.anomaly == signature.anomaly || other.kind == *kind)
+                    && other.signature.rule() == signature.rule()
                     && other.signature.log == signature.log
             };
             others.iter().any(is_same)

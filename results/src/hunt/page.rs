@@ -7,6 +7,7 @@ use maud::{DOCTYPE, Markup, PreEscaped, html};
 use squall_history::text::{count, printable, shortened, thousands};
 
 use super::{Finding, Hunt, HuntRun, Outcome, State, Status};
+use crate::report::rules::table;
 use crate::report::{percent_encoded, prose};
 use crate::{Coverage, TestRecord, layout};
 
@@ -62,6 +63,9 @@ impl Hunt {
         for status in [Status::Known, Status::Gone].into_iter().filter(|&status| number(status) > 0) {
             text += &format!(", {} {status}", number(status));
         }
+        if let gaps @ 1.. = self.gaps().len() {
+            text += &format!(", {} in the test", count(gaps, "gap"));
+        }
         text
     }
 
@@ -72,7 +76,7 @@ impl Hunt {
         match () {
             () if findings.iter().any(|finding| finding.status == Status::New) => "invalid",
             () if self.header.state != State::Finished => "incomplete",
-            () if is_whole && self.runs.iter().any(is_decided) => "valid",
+            () if is_whole && !self.fails_on_gaps() && self.runs.iter().any(is_decided) => "valid",
             () => "unknown",
         }
     }
@@ -92,6 +96,7 @@ impl Hunt {
                     @for finding in findings { (self.finding(finding, links)) }
                 }
             }
+            (self.rules_table(findings))
             @if !self.runs.is_empty() { section.card #runs { h2 { "Runs over time" } (self.chart(findings)) } }
             (coverage(&self.header.coverage))
             (self.errors())
@@ -196,6 +201,46 @@ impl Hunt {
                                 td.n { (format!("{:.1} s", run.duration_s)) }
                             } } }
                         } }
+                    }
+                }
+            }
+        }
+    }
+
+    fn rules_table(&self, findings: &[Finding]) -> Markup {
+        let all = self.rules();
+        let link = |name: &str| {
+            let finding = findings.iter().find(|finding| finding.signature.rule() == Some(name))?;
+            Some(format!("#finding-{}", finding.signature.id()))
+        };
+        html! {
+            @if !all.is_empty() {
+                section.card #rules {
+                    h2 { "Rules " small { (table::standings(all.iter().map(|rule| &rule.totals))) } }
+                    @if !self.gaps().is_empty() {
+                        p.quiet {
+                            "A rule that was never true or never reached is a gap in the test: no run did what the \
+                             rule was written for. "
+                            @if self.fails_on_gaps() { "Gaps make this hunt fail." }
+                            @else if !self.header.fail_on_gaps { code { "--fail-on-gaps" } " makes such a hunt fail." }
+                        }
+                    }
+                    div.scroll.tall tabindex="0" { table {
+                        thead { tr {
+                            th { "result" } th { "rule" } th { "kind" } th.n { "runs held" } th.n { "runs broken" }
+                            th.n { "true" } th.n { "false" } th.n { "errors" }
+                        } }
+                        tbody { @for rule in all.iter().take(table::ROWS_MAX) { tr {
+                            @let it = &rule.totals;
+                            (table::cells(it, link(&it.rule.name).filter(|_| it.broken)))
+                            @let runs = [rule.held_runs, rule.broken_runs];
+                            @for n in runs.into_iter().chain([it.true_count, it.false_count, it.unknown_count]) {
+                                td.n { (thousands(n)) }
+                            }
+                        } } }
+                    } }
+                    @if let Some(more @ 1..) = all.len().checked_sub(table::ROWS_MAX) {
+                        p.quiet { "and " (thousands(more)) " more, in hunt.json" }
                     }
                 }
             }

@@ -1,8 +1,11 @@
 //! The signature of a finding: the facts that all its runs have in common, and by which known findings are matched.
 
 use serde::{Deserialize, Serialize};
+use squall_history::RuleTotals;
 use squall_history::fault_names::classes;
 use squall_history::text::{list, shortened};
+
+use crate::one_line;
 
 /// The family of all anomalies that show a loss of acknowledged data.
 pub(super) const LOST_WRITE: &str = "lost-write";
@@ -50,7 +53,7 @@ const TITLE_LOG_CHARS: usize = 100;
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Signature {
-    /// The family of the anomaly.
+    /// The family of the anomaly; `broken-rule:NAME` for one of the user's rules.
     pub anomaly: String,
     /// The classes of the faults that are blamed, sorted.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -64,6 +67,16 @@ pub struct Signature {
 }
 
 impl Signature {
+    /// The signature of every violation of a rule, whichever faults came before.
+    pub(super) fn of_rule(name: &str) -> Signature {
+        Signature { anomaly: format!("{}:{name}", RuleTotals::ANOMALY), ..Signature::default() }
+    }
+
+    /// The name of the rule, if this is the signature of one.
+    pub fn rule(&self) -> Option<&str> {
+        self.anomaly.strip_prefix(RuleTotals::ANOMALY)?.strip_prefix(':')
+    }
+
     /// Eight hexadecimal digits that are the same in every hunt.
     pub fn id(&self) -> String {
         // FNV-1a. The hasher of the standard library may change between releases.
@@ -85,10 +98,11 @@ impl Signature {
             Some((_, words)) => words.to_owned(),
             None => format!("the fault {class}"),
         };
-        let mut title = self.anomaly.clone();
+        let rule = self.rule().map(|name| format!("broken rule \"{}\"", one_line(name)));
+        let mut title = rule.unwrap_or_else(|| self.anomaly.clone());
         if !self.faults.is_empty() {
             title += &format!(" after {}", list(self.faults.iter().map(words)));
-        } else if self.log.is_empty() && self.point.is_empty() {
+        } else if self.log.is_empty() && self.point.is_empty() && self.rule().is_none() {
             title += " with or without faults";
         }
         if !self.point.is_empty() {

@@ -2,16 +2,20 @@
 
 use serde_json::Value;
 use squall_history::sentence::{Mark, Meaning, Sentences};
-use squall_history::{Anomaly, Crash, Fault, JournalEffects, Verdict};
+use squall_history::{Anomaly, Crash, Evaluation, Fault, JournalEffects, Verdict};
 
 use super::blame::{self, Near};
 use super::html::capitalized;
 use super::ops::{OpRow, Ops};
+use super::rules::broken_evaluation;
 use crate::RunData;
 
 /// The maximum number of anomaly cards; more would slow the page down. The rest are still marked on the timeline and
 /// listed in the verdict.
 pub(crate) const CARDS: usize = 100;
+
+/// The time that is shown before an event without a duration, such as a crash.
+const MARGIN_NS: u64 = 500_000_000;
 
 /// An anomaly with the details that the report page needs.
 pub(crate) struct Found<'a> {
@@ -27,6 +31,8 @@ pub(crate) struct Found<'a> {
     pub(crate) faults: Vec<Near<'a>>,
     /// The crash that the anomaly reports, if any.
     pub(crate) crash: Option<Crash>,
+    /// The evaluation that the anomaly reports, if it is a broken rule. `rows` then mention its values.
+    pub(crate) rule: Option<Evaluation>,
     /// The names of the run's nodes.
     pub(crate) nodes: &'a [String],
 }
@@ -56,7 +62,8 @@ impl Found<'_> {
         let begins_with_name =
             |text: &str| self.crash.is_some() || text.split([' ', ',']).next().is_some_and(is_node);
         let headed = |text: String| if begins_with_name(&text) { text } else { capitalized(&text) };
-        (headed(first), headed(then))
+        // The details of a rule are the user's words.
+        (headed(first), if self.rule.is_some() { then } else { headed(then) })
     }
 
     /// The steps of the proof, without those that only repeat an operation.
@@ -70,9 +77,12 @@ impl Found<'_> {
 
     /// The time span of the witness, from its earliest start to its latest end.
     pub(crate) fn extent(&self) -> Option<(u64, u64)> {
+        if let Some(Evaluation { time_ns, .. }) = self.rule {
+            let starts = self.rows.iter().map(|row| row.start_ns);
+            return Some((starts.fold(time_ns.saturating_sub(MARGIN_NS), u64::min), time_ns));
+        }
         let start = self.rows.iter().map(|row| row.start_ns).min()?;
-        // An event such as a crash has no duration, so the half second before it is shown.
-        let margin = if self.rows.iter().any(|row| row.client) { 0 } else { 500_000_000 };
+        let margin = if self.rows.iter().any(|row| row.client) { 0 } else { MARGIN_NS };
         Some((start.saturating_sub(margin), self.rows.iter().map(|row| row.end_ns).max()?))
     }
 }
@@ -97,7 +107,8 @@ pub(crate) fn find<'a>(
             let crash =
                 crashes.iter().find(|(event, _)| anomaly.witness == [*event]).map(|(_, it)| it.clone());
             let (checker, nodes) = (&verdict.checker, &data.config.nodes);
-            found.push(Found { checker, anomaly, sentences, rows, edges, faults, crash, nodes });
+            let rule = broken_evaluation(history, anomaly);
+            found.push(Found { checker, anomaly, sentences, rows, edges, faults, crash, rule, nodes });
         }
     }
     found

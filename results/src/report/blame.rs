@@ -3,6 +3,7 @@
 use squall_history::{Anomaly, Effects, Fault, History, JournalEffects, OpRef, Process, Type, Value};
 
 use super::ops::{OpRow, Ops, Outcome, split};
+use super::rules::broken_evaluation;
 use super::units;
 use crate::RunData;
 
@@ -91,6 +92,9 @@ pub(crate) fn faults<'a>(
     rows: &[OpRow],
     bands: &'a [Fault],
 ) -> Vec<Near<'a>> {
+    if let Some(evaluation) = broken_evaluation(history, anomaly) {
+        return before(evaluation.time_ns, rows, bands);
+    }
     let mut faults = met_or_nearest(history, rows, bands);
     let cause = Loss::of(history, effects, anomaly, rows, bands).map(|loss| loss.cause);
     if let Some(cause) =
@@ -99,6 +103,20 @@ pub(crate) fn faults<'a>(
         faults.retain(|near| near.when == When::During);
         faults.insert(0, cause);
     }
+    faults
+}
+
+/// The faults that began before a rule was broken: the active ones, then those that overlap the operations that
+/// mention its values, then the others from the latest. A rule may look at damage of any age.
+fn before<'a>(time_ns: u64, rows: &[OpRow], bands: &'a [Fault]) -> Vec<Near<'a>> {
+    let when = |fault: &Fault| match time_ns.checked_sub(fault.end_ns) {
+        Some(ns @ 1..) if fault.healed => When::Healed(ns),
+        _ => When::During,
+    };
+    let earlier = bands.iter().filter(|fault| !fault.failed && fault.start_ns <= time_ns);
+    let mut faults = Vec::from_iter(earlier.map(|fault| Near { fault, when: when(fault) }));
+    let is_met = |fault: &Fault| rows.iter().any(|row| fault.overlaps(row.start_ns, end(row)));
+    faults.sort_by_key(|near| (near.when != When::During, !is_met(near.fault), distance(near.when)));
     faults
 }
 

@@ -10,7 +10,7 @@ use super::context::Context;
 use super::html::{percent_encoded, prose};
 use super::ops::Ops;
 use super::words::Words;
-use super::{graph, sketch, units};
+use super::{graph, rules, sketch, units};
 use crate::{PointHit, RunData};
 
 /// The number of anomalies that are listed before the "N more" toggle.
@@ -62,6 +62,8 @@ fn card(
     let words = Words::of(&data.history, found, keyed);
     let (first, then) = found.headline();
     let crash = &found.crash;
+    // Only the operations of other anomalies are a proof, which can be replayed and drawn.
+    let is_proof = crash.is_none() && found.rule.is_none();
     let graph = graph::draw(&data.config, &data.history, ops, &anomaly.edges, &words);
     html! {
         details.card.anomaly id=(format!("anomaly-{nth}")) name="anomaly" open[nth == 1] data-anomaly=(nth) {
@@ -69,17 +71,19 @@ fn card(
                 span.nth { (nth) } " "
                 b { (kind(&anomaly.kind)) } " "
                 @if let Some(key) = &anomaly.key { span.tag { "key " (shortened(&key.to_string(), 40)) } " " }
-                span.said {
+                @if let Some(broken) = &found.rule { span.tag { (rules::one_line(&broken.rule.name)) } " " }
+                span.said.repeats[found.rule.is_some()] {
                     (prose(&first))
                     @if !then.is_empty() { ". " (prose(&then)) }
                 }
             }
             @if let Some(crash) = crash { (log_of(crash)) }
-            div hidden[crash.is_some()] { div.replay {} }
+            @if let Some(evaluation) = &found.rule { (rules::facts(evaluation)) }
+            div hidden[!is_proof] { div.replay {} }
             @if let Some(graph) = &graph {
                 figure { div.scroll tabindex="0" { (graph) } }
             }
-            @if !found.rows.is_empty() && graph.is_none() && crash.is_none() { (in_order(data, found, &words)) }
+            @if !found.rows.is_empty() && graph.is_none() && is_proof { (in_order(data, found, &words)) }
             (proof(found))
             // The faults of an imported history are unknown.
             @if !data.faults.is_empty() || !data.config.argv.is_empty() { (active_faults(found)) }
@@ -124,7 +128,7 @@ fn proof(found: &Found<'_>) -> Markup {
     let steps = found.reasons();
     html! {
         @if !steps.is_empty() {
-            h4 { "Why this is wrong" }
+            h4 { @if found.rule.is_some() { "Actions that mention its values" } @else { "Why this is wrong" } }
             ol.steps { @for step in steps { li { (prose(step)) } } }
         }
     }
@@ -133,8 +137,12 @@ fn proof(found: &Found<'_>) -> Markup {
 fn active_faults(found: &Found<'_>) -> Markup {
     html! {
         @if found.faults.is_empty() {
-            p.quiet { "No fault was in force, nor had one just ended." }
+            p.quiet {
+                @if found.rule.is_some() { "No fault came before it." }
+                @else { "No fault was in force, nor had one just ended." }
+            }
         } @else {
+            @if found.rule.is_some() { h4 { "Faults before it" } }
             ul.chips aria-label="Faults" {
                 @for near in found.faults.iter().take(FAULTS) {
                     @let fault = near.fault;
@@ -178,8 +186,8 @@ fn operations(data: &RunData, found: &Found<'_>, words: &Words<'_>, sketched: bo
         @if !found.rows.is_empty() {
             details.operations {
                 summary {
-                    "The " (count(found.rows.len() as u64, "operation")) " of the witness, found by "
-                    (found.checker)
+                    "The " (count(found.rows.len() as u64, "operation")) " of the witness"
+                    @if found.rule.is_none() { ", found by " (found.checker) }
                 }
                 @if sketched { (in_order(data, found, words)) }
                 div.scroll tabindex="0" {

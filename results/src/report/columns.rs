@@ -11,6 +11,7 @@ use squall_history::text::shortened;
 use squall_history::{History, OpRef, Process, Type};
 
 use super::ops::{OpRow, Ops, split};
+use super::rules::has_own_operations;
 
 /// Values with longer JSON are truncated to keep the report readable. The history has the full values.
 const TEXT_CHARS: usize = 2_000;
@@ -60,7 +61,8 @@ pub(crate) struct Columns {
 }
 
 pub(crate) fn encode(history: &History, ops: &Ops) -> Columns {
-    let mut encoder = Encoder { keyed: history.is_keyed(), ..Encoder::default() };
+    let mut encoder =
+        Encoder { keyed: history.is_keyed() && !has_own_operations(history), ..Encoder::default() };
     for row in &ops.rows {
         encoder.push(history, row);
     }

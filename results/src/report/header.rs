@@ -2,11 +2,14 @@
 
 use maud::{Markup, html};
 use squall_history::text::{count, thousands};
-use squall_history::{Fault, FaultSummary, FinalRecovery, History, Verdict, node_names, oks_by_key};
+use squall_history::{
+    Evaluation, Fault, FaultSummary, FinalRecovery, History, Verdict, node_names, oks_by_key,
+};
 
 use super::anomaly::Found;
 
 use super::html::{capitalized, prose};
+use super::rules::has_own_operations;
 use super::units;
 use crate::{Evidence, RunConfig, RunData, RunStatus, Timestamp, Totals};
 
@@ -25,20 +28,18 @@ pub(crate) fn status(data: &RunData) -> RunStatus {
 /// One line on what a run covered: `2,391 ops: 2,301 ok, 60 fail, 30 info; 6 partitions, 4 kills, all confirmed`.
 pub(crate) fn coverage(data: &RunData, bands: &[Fault], keyed: bool) -> String {
     let totals = Totals::of(&data.history, &data.faults);
-    if totals.ops == 0 {
+    if totals.ops == 0 && Evaluation::all(&data.history).is_empty() {
         return "No client operation was recorded.".to_owned();
     }
     let lasted = match data.history.is_timed() {
         true => format!(" in {}", units::span(totals.duration_ns)),
         false => String::new(),
     };
-    let mut line = format!(
-        "{}{lasted}: {} ok, {} fail, {} info",
-        count(totals.ops, "op"),
-        thousands(totals.ok),
-        thousands(totals.fail),
-        thousands(totals.info)
-    );
+    let [ok, fail, info] = [totals.ok, totals.fail, totals.info].map(thousands);
+    let mut line = match totals.ops {
+        0 => format!("no client operations{lasted}"),
+        ops => format!("{}{lasted}: {ok} ok, {fail} fail, {info} info", count(ops, "op")),
+    };
     // The faults of an imported history are unknown.
     if !bands.is_empty() || !data.config.argv.is_empty() {
         line += &format!("; {}", FaultSummary::of(bands));
@@ -50,6 +51,7 @@ pub(crate) fn coverage(data: &RunData, bands: &[Fault], keyed: bool) -> String {
             false => "; not recovered".to_owned(),
         };
     }
+    let keyed = keyed && !has_own_operations(&data.history);
     let few = if keyed && data.history.excerpt_ns().is_none() { keys_with_few_ok(&data.history) } else { 0 };
     if few > 0 {
         line += &format!("; {} had fewer than {FEW} ok ops", count(few, "key"));

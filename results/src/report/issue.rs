@@ -7,11 +7,11 @@ use squall_history::text::{count, markdown, printable, shortened};
 use squall_history::{faults, node_names};
 
 use super::anomaly::{self, Found};
-use super::context::{Context, Window, changes, moment};
+use super::context::{Context, Window, changes, mentions, moment};
 use super::html::capitalized;
 use super::ops::Ops;
 use super::words::Words;
-use super::{header, sketch, units};
+use super::{header, rules, sketch, units};
 use crate::{PointHit, Reruns, Run, RunData, Timestamp};
 
 /// The maximum number of operations, and of faults, that are listed.
@@ -136,8 +136,12 @@ fn write_witness(text: &mut String, data: &RunData, found: &Found<'_>) -> std::f
     }
     let (history, digits) = (&data.history, sketch::digits(&data.history, &found.rows));
     let words = Words::of(history, found, history.is_keyed());
+    if let Some(details) = found.rule.as_ref().map(rules::details).filter(|details| !details.is_empty()) {
+        writeln!(text, "\n## The details of the rule\n\n{}", fenced("text", &[details]))?;
+    }
     if found.rows.iter().any(|row| row.client) {
-        writeln!(text, "\n## The operations that show it\n")?;
+        let what = if found.rule.is_some() { "mention its values" } else { "show it" };
+        writeln!(text, "\n## The operations that {what}\n")?;
         writeln!(text, "| process | node | operation | outcome | from | to |\n|---|---|---|---|---|---|")?;
     }
     for row in found.rows.iter().filter(|row| row.client).take(ROWS) {
@@ -164,6 +168,11 @@ fn write_logs(
     context: &Context<'_>,
 ) -> std::fmt::Result {
     let Some(window) = Window::of(data, found, &context.roles) else { return Ok(()) };
+    let mentioned = found.rule.iter().flat_map(|evaluation| mentions::lines(evaluation, &context.logs));
+    let mentioned = Vec::from_iter(mentioned.map(|line| mentions::text(line, &data.config.nodes)));
+    if !mentioned.is_empty() {
+        writeln!(text, "\n## The log lines that mention its values\n\n{}", fenced("text", &mentioned))?;
+    }
     let mut clues = context.clues(&window);
     clues.sort_by_key(|clue| clue.position);
     let lines = clues

@@ -4,6 +4,7 @@ use squall_history::{Anomaly, Crash, Fault, FaultEvent, faults};
 
 use super::blame::{self, When};
 use super::ops::Ops;
+use super::rules::broken_evaluation;
 use super::units::span;
 use crate::RunData;
 
@@ -24,6 +25,7 @@ pub(crate) fn lost_data(data: &RunData, anomaly: &Anomaly) -> Option<String> {
     // The state that a crash, a failed recovery or a single operation shows may stem from any earlier time.
     let from_ns = rows.iter().filter(|_| rows.len() > 1).map(|row| row.start_ns).min().unwrap_or(0);
     let to_ns = rows.iter().map(|row| row.end_ns).max().unwrap_or(u64::MAX);
+    let to_ns = broken_evaluation(&data.history, anomaly).map_or(to_ns, |evaluation| evaluation.time_ns);
     let oldest = |fault: &Fault| {
         let ages = data.faults.iter().filter(|event| event.id == fault.id).flat_map(ages);
         ages.filter(|(_, node)| crash.is_none_or(|crash| crash.node == **node)).max()

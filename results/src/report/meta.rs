@@ -13,7 +13,7 @@ use super::context::Context;
 use super::context::lanes::{Span, lanes};
 use super::ops::{OpRow, Ops};
 use super::words::{Words, brief};
-use super::{columns, sketch};
+use super::{columns, rules, sketch};
 use crate::{ClockSample, RunConfig, RunData};
 
 /// The maximum number of operations of an anomaly that the replay shows.
@@ -29,6 +29,8 @@ pub(crate) struct Meta<'a> {
     end_ns: u64,
     /// Whether events have timestamps. If not, their indices serve as times.
     timed: bool,
+    /// Whether the user has named the operations, so that they are shown as they are.
+    own: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     excerpt: Option<Excerpt>,
     layout: &'a columns::Layout,
@@ -114,6 +116,7 @@ impl<'a> Meta<'a> {
             end_ns,
             states: lanes(data, faults, &context.roles, end_ns),
             timed: data.history.is_timed(),
+            own: rules::has_own_operations(&data.history),
             excerpt: Excerpt::of(&data.history),
             layout,
             bands: bands(faults, &data.faults, &data.config.nodes),
@@ -161,7 +164,7 @@ impl<'a> AnomalyMeta<'a> {
                 .filter(|&first| found.is_outside_cycle(first))
                 .collect(),
             digits: sketch::digits(&data.history, &found.rows),
-            told: found.rows.iter().take(REPLAYED).map(told).collect(),
+            told: found.rows.iter().take(if found.rule.is_some() { 0 } else { REPLAYED }).map(told).collect(),
             seen: seen(data, ops, found, &words),
         }
     }
@@ -170,7 +173,7 @@ impl<'a> AnomalyMeta<'a> {
 /// The results of reads of the anomaly's object while the anomaly lasted. A result that repeats the previous one on the
 /// same node is omitted.
 fn seen(data: &RunData, ops: &Ops, found: &Found<'_>, words: &Words<'_>) -> Vec<(usize, u64, String)> {
-    let Some((start_ns, end_ns)) = found.extent() else { return Vec::new() };
+    let Some((start_ns, end_ns)) = found.extent().filter(|_| found.rule.is_none()) else { return Vec::new() };
     let from = ops.rows.partition_point(|row| row.start_ns < start_ns);
     let to = ops.rows.partition_point(|row| row.start_ns <= end_ns);
     let mut bytes = SEEN_BYTES;

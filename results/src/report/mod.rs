@@ -20,6 +20,7 @@ mod lost_data;
 mod meta;
 pub(crate) mod nodes;
 mod ops;
+pub(crate) mod rules;
 mod score;
 mod sections;
 mod sketch;
@@ -31,7 +32,7 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use serde::Serialize;
-use squall_history::{Fault, FinalRecovery, JournalEffects, faults};
+use squall_history::{Evaluation, Fault, FinalRecovery, JournalEffects, RuleTotals, faults};
 
 pub use crate::compat::halves;
 use crate::store::files;
@@ -256,6 +257,16 @@ impl<'a> Report<'a> {
                     let counted = verdict.map_or(0, anomaly::counted);
                     write!(out, "{}", card::section(data, &ops, &found, &context, keyed, counted).0)?;
                 }
+                "rules" => {
+                    let card = |totals: &RuleTotals| {
+                        let is_same = |rule: &Evaluation| rule.rule.id() == totals.rule.id();
+                        let mut cards = found.iter().take(anomaly::CARDS);
+                        cards.position(|found| found.rule.as_ref().is_some_and(is_same)).map(|at| at + 1)
+                    };
+                    if let Some(verdict) = verdict {
+                        write!(out, "{}", rules::table::section(verdict, card).0)?;
+                    }
+                }
                 "logs" => write!(out, "{}", sections::logs(&context.logs, &data.config.nodes).0)?,
                 "log-lines" => {
                     out.write_all(
@@ -267,6 +278,7 @@ impl<'a> Report<'a> {
                 "scorecard" if !data.history.is_timed() => {}
                 // The gaps of an excerpt would count as outages.
                 "scorecard" if data.history.excerpt_ns().is_some() => {}
+                "scorecard" if ops.clients().next().is_none() => {}
                 "scorecard" => {
                     let card = Scorecard::of(data, &ops, &bands);
                     write!(out, "{}", tables::scorecard(&card).0)?;

@@ -1,7 +1,7 @@
 //! Pairs the invocations and completions of a history into operations.
 
 use crate::stats::operations::{Operation, operations};
-use squall_history::{Anomaly, History, OpRef, Process, Type, Value};
+use squall_history::{Anomaly, Evaluation, History, OpRef, Process, Type, Value};
 
 /// How an operation ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,7 +30,7 @@ pub(crate) struct OpRow {
     pub(crate) client: bool,
 }
 
-/// All operations of a history, sorted by start time.
+/// All operations of a history, sorted by start time. The evaluations of rules are not operations.
 #[derive(Debug, Default)]
 pub(crate) struct Ops {
     pub(crate) rows: Vec<OpRow>,
@@ -47,6 +47,9 @@ impl Ops {
         let end_ns = if timed { history.end_ns() } else { history.len().saturating_sub(1) as u64 };
         let mut rows = Vec::with_capacity(history.len() / 2 + 1);
         for Operation { begun: event, ended, .. } in operations(history) {
+            if Evaluation::of(event).is_some() {
+                continue;
+            }
             let last = ended.unwrap_or(event);
             let outcome = match last.kind() {
                 Type::Invoke => Outcome::Open,
@@ -67,7 +70,7 @@ impl Ops {
             });
         }
         rows.sort_by_key(|row| (row.start_ns, row.first));
-        let mut row_of_event = vec![0; history.len()];
+        let mut row_of_event = vec![u32::MAX; history.len()];
         for (at, row) in rows.iter().enumerate() {
             row_of_event[row.first as usize] = at as u32;
             row_of_event[row.last as usize] = at as u32;
@@ -84,7 +87,7 @@ impl Ops {
         rows
     }
 
-    /// The operation that an event belongs to; `None` for an index beyond the history.
+    /// The operation that an event belongs to; `None` for an evaluation, and for an index beyond the history.
     pub(crate) fn of_event(&self, index: usize) -> Option<&OpRow> {
         self.rows.get(*self.row_of_event.get(index)? as usize)
     }

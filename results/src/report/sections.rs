@@ -6,9 +6,10 @@ use maud::{Markup, html};
 use serde::Deserialize as _;
 use squall_history::node_names::{FEW, order, ranges};
 use squall_history::text::{count, shortened};
-use squall_history::{Fault, Phase, Verdict};
+use squall_history::{Fault, Phase, RuleTotals, Verdict};
 
 use super::html::prose;
+use super::rules::one_line;
 use super::{percent_encoded, units};
 use crate::store::evidence::logs::Logs;
 use crate::{Evidence, RunData, RunFile, RunStatus};
@@ -87,12 +88,13 @@ fn checker(verdict: &Verdict, depth: usize) -> Markup {
     };
     let stats = || {
         verdict.stats.iter().filter(|(name, _)| {
-            ![Verdict::ALSO_AT, Verdict::SENTENCES].contains(&name.as_str()) && !is_repeated(name)
+            ![Verdict::ALSO_AT, Verdict::SENTENCES, RuleTotals::PART].contains(&name.as_str())
+                && !is_repeated(name)
         })
     };
     html! {
         tr {
-            th scope="row" style=(format!("padding-left:{indent}em")) { (verdict.checker) }
+            th scope="row" style=(format!("padding-left:{indent}em")) { (one_line(&verdict.checker)) }
             td { span class=(format!("word {status}")) { (status) } }
             td {
                 (prose(&verdict.summary))

@@ -10,6 +10,7 @@ use squall_history::text::shortened;
 
 use super::anomaly::Found;
 use super::ops::{OpRow, Outcome, split};
+use super::rules::has_own_operations;
 
 /// A list with more elements than this is abbreviated to its last two.
 const LIST: usize = 6;
@@ -120,6 +121,12 @@ impl<'a> Words<'a> {
     pub(crate) fn lines(&self, row: &OpRow) -> Vec<String> {
         let f = self.history.get(row.first as usize).f();
         let (argument, result) = (self.value(row.first), self.value(row.last));
+        if self.proof.rule.is_some() || has_own_operations(self.history) {
+            let mut line = f.to_owned();
+            line.extend((!argument.is_null()).then(|| format!(" {}", brief(&argument))));
+            line.extend((!result.is_null() && result != argument).then(|| format!(" → {}", brief(&result))));
+            return vec![line];
+        }
         let (key, argument) = self.split(&argument);
         let (same, inner) = self.split(&result);
         let result = if key.is_some() && same != key { &result } else { inner };
@@ -302,6 +309,7 @@ mod tests {
         let sentences = &sentences;
         let found = Found {
             crash: None,
+            rule: None,
             nodes: &[],
             checker: "",
             anomaly,

@@ -73,6 +73,10 @@ impl PointHit {
     pub fn before(anomaly: &Anomaly, data: &RunData) -> Vec<PointHit> {
         let witness = anomaly.witness.iter().filter(|&&at| at < data.history.len());
         let seen_ns = witness.map(|&at| data.history.get(at).time_ns()).max().unwrap_or(u64::MAX);
+        // An evaluation may be recorded some time after it was made.
+        let first = anomaly.witness.first().filter(|&&at| at < data.history.len());
+        let evaluation = first.and_then(|&at| squall_history::Evaluation::of(data.history.get(at)));
+        let seen_ns = evaluation.map_or(seen_ns, |evaluation| evaluation.time_ns);
         // A fault takes effect before its receipt is written, so use the time of its intent.
         let intents =
             data.faults.iter().filter(|event| event.phase == Phase::Intent && event.time_ns <= seen_ns);

@@ -3,6 +3,7 @@
 
 mod evidence;
 mod reader;
+mod rules;
 mod runs;
 mod site;
 

@@ -44,6 +44,9 @@ pub(crate) struct StoredHuntArgs {
     /// File of known findings, which neither stop nor fail the hunt; by default squall-known.toml, if it exists.
     #[arg(long, env = "SQUALL_KNOWN", value_name = "FILE")]
     pub(crate) known: Option<PathBuf>,
+    /// Exit with 2 if the test has a gap: a rule that was never true or never reached in any run.
+    #[arg(long)]
+    pub(crate) fail_on_gaps: bool,
     /// Write the findings as JUnit XML to this file.
     #[arg(long, value_name = "FILE")]
     pub(crate) junit: Option<PathBuf>,

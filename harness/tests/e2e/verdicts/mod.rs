@@ -9,6 +9,7 @@ mod long_runs;
 mod outcomes;
 mod patience;
 mod proxy;
+mod rule_results;
 mod set_up;
 
 use crate::squall::Folder;

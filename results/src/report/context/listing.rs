@@ -180,6 +180,7 @@ impl<'a> Listing<'a> {
             edges,
             faults,
             crash,
+            rule: None,
             nodes: &[],
         };
         let words = Words::of(history, &on_key, history.is_keyed()).about(self.key.as_ref());

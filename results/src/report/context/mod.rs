@@ -7,6 +7,7 @@ pub(super) mod lamport;
 pub(super) mod lanes;
 pub(super) mod links;
 pub(crate) mod listing;
+pub(super) mod mentions;
 pub(crate) mod reread;
 
 use std::collections::BTreeSet;
@@ -74,6 +75,7 @@ impl Window {
         let small = found.faults.iter().filter(|near| near.fault.nodes.len() <= FEW);
         names.extend(small.flat_map(|near| &near.fault.nodes).map(String::as_str));
         names.extend(found.crash.iter().map(|crash| crash.node.as_str()));
+        names.extend(found.rule.iter().filter_map(|evaluation| evaluation.node.as_deref()));
         let has_led = |node: &&String| {
             lanes::terms(roles, node, u64::MAX >> 1)
                 .any(|(_, from, to)| from as i64 <= times[1] && times[0] <= to as i64)
@@ -119,6 +121,9 @@ impl<'a> Context<'a> {
                 p.after-healing { (prose(&capitalized(&after.sentence))) "." }
             }
             (changes::render(&changes::before(&data.faults, found.extent().map_or(0, |(_, end_ns)| end_ns as i64))))
+            @if let Some(evaluation) = &found.rule {
+                (mentions::render(&mentions::lines(evaluation, &self.logs), &data.config.nodes))
+            }
             @if !self.logs.lines.is_empty() {
                 (clues::render(&self.clues(&window), &self.logs, &window, &data.config.nodes))
             }
@@ -136,7 +141,8 @@ impl<'a> Context<'a> {
 fn moments(found: &Found<'_>) -> Vec<i64> {
     let rows = found.rows.iter().take(8).chain(found.rows.iter().skip(8).rev().take(8));
     let faults = found.faults.iter().take(2).map(|near| near.fault.start_ns);
-    rows.flat_map(|row| [row.start_ns, row.end_ns]).chain(faults).map(|ns| ns as i64).collect()
+    let broken = found.rule.iter().map(|evaluation| evaluation.time_ns);
+    rows.flat_map(|row| [row.start_ns, row.end_ns]).chain(broken).chain(faults).map(|ns| ns as i64).collect()
 }
 
 /// A time on the clock of the history, which is negative during start-up: `-0.250 s`.

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use serde_json::{Value, json};
 use squall_history::text::{count, list, shortened};
-use squall_history::{Anomaly, History, Op, OpRef, Type, node_names};
+use squall_history::{Anomaly, History, Op, OpRef, RuleTotals, Type, node_names};
 
 use super::accesses::{Access, Kind, accesses};
 use crate::RunConfig;
@@ -41,6 +41,10 @@ impl Reread {
     /// Builds the read from `probe`, a read-only operation of the workload. Returns `None` if such an operation cannot
     /// read the anomaly's keys.
     pub fn of(config: &RunConfig, history: &History, anomaly: &Anomaly, probe: &Op) -> Option<Reread> {
+        // The operations in the witness of a rule only mention its values.
+        if anomaly.kind == RuleTotals::ANOMALY {
+            return None;
+        }
         let (ops, keyed) = (Ops::of(history), history.is_keyed());
         let witness: Vec<OpRow> = ops.witness(anomaly).into_iter().filter(|row| row.client).collect();
         let events: Vec<(OpRef<'_>, Value)> = witness.iter().map(|row| last_event(history, row)).collect();

@@ -27,12 +27,12 @@ class App {
     document.querySelector(".tools").hidden = document.querySelector(".hint").hidden = !this.run.n;
     if (!this.run.n) this.stack.setAttribute("aria-label", "No operation was recorded.");
     const some = (there, ...tracks) => there ? tracks.map(track => new track(this)) : [];
-    const { n, meta } = this.run;
+    const { n, meta } = this.run, hasClients = this.run.process.some(Boolean), hasAxis = n || this.bands.length || this.anomalyOps.length;
     this.timeline = new Timeline(this);
     this.tracks = [
-      ...some(n, Overview), ...some(n || this.bands.length, Ruler), ...some(this.anomalyOps.length, Marks), ...some(this.bands.length, Faults),
-      ...some(meta.nodes.length && (n || this.bands.length), NodeLanes), ...some(n && meta.nodes.length && meta.concurrency, ClientsHeading),
-      this.timeline, ...some(n && clock.timed, Throughput, Latency), ...some(meta.clocks.length, Clocks),
+      ...some(n, Overview), ...some(hasAxis, Ruler), ...some(this.anomalyOps.length, Marks), ...some(this.bands.length, Faults),
+      ...some(meta.nodes.length && hasAxis, NodeLanes), ...some(hasClients && meta.nodes.length && meta.concurrency, ClientsHeading),
+      this.timeline, ...some(hasClients && clock.timed, Throughput, Latency), ...some(meta.clocks.length, Clocks),
     ];
     for (const track of this.tracks) this.stack.append(track.element);
     this.axis.onDraw(() => this.paint());
@@ -139,7 +139,7 @@ class App {
     card.open = true;
     this.opened(nth);
     const { start_ns, end_ns } = this.run.meta.anomalies[nth];
-    if (this.anomalyOps[nth].length) this.axis.frameAround(start_ns, end_ns);
+    if (this.anomalyOps[nth].length || end_ns) this.axis.frameAround(start_ns, end_ns);
     if (this.anomalyOps[nth].length) this.reveal(this.anomalyOps[nth][0]);
   }
 
@@ -274,7 +274,7 @@ function listenToTheme(redraw) {
 }
 
 function fillNavigation() {
-  const sections = [["anomalies", "Anomalies"], ["run", "Timeline"], ["logs", "Logs"], ["settings", "Run again"], ["scorecard", "Scorecard"], ["checkers", "Checkers"], ["faults", "Faults"], ["traffic", "Packets"], ["files", "Files"]];
+  const sections = [["anomalies", "Anomalies"], ["run", "Timeline"], ["rules", "Rules"], ["logs", "Logs"], ["settings", "Run again"], ["scorecard", "Scorecard"], ["checkers", "Checkers"], ["faults", "Faults"], ["traffic", "Packets"], ["files", "Files"]];
   const nav = document.querySelector(".bar nav");
   for (const [id, name] of sections) {
     if (document.getElementById(id)) nav.append(Object.assign(document.createElement("a"), { href: `#${id}`, textContent: name }));

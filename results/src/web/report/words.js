@@ -53,6 +53,11 @@ const isTransaction = (run, tag, value) => tag === TEXT && wordsOfText(run, run.
 function label(run, op) {
   const tag = run.resTag[op], f = run.functions[run.f[op]], ok = run.outcome[op] === 0;
   const [resultTag, result] = tag === SAME ? [run.argTag[op], run.arg[op]] : [tag, run.res[op]];
+  if (run.meta.own) {
+    const plain = (tag, value) => clip(valueText(run, tag, value), 60);
+    const argument = run.argTag[op] === NULL ? "" : ` ${plain(run.argTag[op], run.arg[op])}`;
+    return f + argument + ([NONE, SAME, NULL].includes(tag) ? "" : ` → ${plain(tag, result)}`);
+  }
   if (ok && isTransaction(run, resultTag, result)) return wordsOfText(run, run.keyCount + result).done;
   if (isTransaction(run, run.argTag[op], run.arg[op])) return valueWords(run, run.argTag[op], run.arg[op]);
   let text = f;

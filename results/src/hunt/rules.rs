@@ -1,0 +1,65 @@
+//! The user's own rules over all runs of a hunt.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use squall_history::{RuleTotals, Standing, Verdict};
+
+use super::{Header, Hunt};
+
+/// The evaluations of one rule in the runs of a hunt.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct HuntRule {
+    #[serde(flatten)]
+    pub totals: RuleTotals,
+    /// The number of runs in which the rule held.
+    pub held_runs: u64,
+    /// The number of runs in which it was broken.
+    pub broken_runs: u64,
+}
+
+impl Header {
+    /// Counts the rules of a run. Returns whether it broke one that no earlier run did.
+    pub fn count_rules(&mut self, verdict: &Verdict) -> bool {
+        let broken = |header: &Header| header.rules.iter().filter(|rule| rule.totals.broken).count();
+        let before = broken(self);
+        self.add_rules(RuleTotals::in_verdict(verdict).into_iter().map(|totals| HuntRule {
+            held_runs: (totals.standing() == Standing::Held).into(),
+            broken_runs: totals.broken.into(),
+            totals,
+        }));
+        broken(self) > before
+    }
+
+    pub(super) fn add_rules(&mut self, more: impl IntoIterator<Item = HuntRule>) {
+        let mut runs: BTreeMap<_, (u64, u64)> = BTreeMap::new();
+        let totals = RuleTotals::merged(self.rules.drain(..).chain(more).map(|rule| {
+            let (held, broken) = runs.entry(rule.totals.rule.id()).or_default();
+            (*held, *broken) = (held.saturating_add(rule.held_runs), broken.saturating_add(rule.broken_runs));
+            rule.totals
+        }));
+        // Both are ordered by the rules' ids.
+        let rule = |(totals, (held_runs, broken_runs))| HuntRule { totals, held_runs, broken_runs };
+        self.rules = totals.into_iter().zip(runs.into_values()).map(rule).collect();
+    }
+}
+
+impl Hunt {
+    /// The rules: the broken ones first, then the gaps, and last those that held.
+    pub fn rules(&self) -> Vec<&HuntRule> {
+        let mut rules = Vec::from_iter(&self.header.rules);
+        rules.sort_by_key(|rule| rule.totals.standing());
+        rules
+    }
+
+    /// The rules for which no run reached what they were written for.
+    pub fn gaps(&self) -> Vec<&RuleTotals> {
+        self.rules().into_iter().map(|rule| &rule.totals).filter(|totals| totals.is_gap()).collect()
+    }
+
+    /// Whether gaps make this hunt fail. Those of a shard do not, because another shard may close them.
+    pub fn fails_on_gaps(&self) -> bool {
+        self.header.fail_on_gaps && self.header.shard.is_none() && !self.gaps().is_empty()
+    }
+}

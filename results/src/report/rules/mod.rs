@@ -1,0 +1,48 @@
+//! The user's own rules in a report: the evaluation behind a broken rule, and its facts.
+
+pub(crate) mod table;
+
+use maud::{Markup, html};
+use squall_history::text::printable;
+use squall_history::{Anomaly, Evaluation, History, RuleTotals};
+
+use super::units;
+
+/// The evaluation that an anomaly reports, if it is a broken rule.
+pub fn broken_evaluation(history: &History, anomaly: &Anomaly) -> Option<Evaluation> {
+    let event =
+        anomaly.witness.first().filter(|&&at| anomaly.kind == RuleTotals::ANOMALY && at < history.len());
+    Evaluation::of(history.get(*event?))
+}
+
+/// Whether the user has named the operations, so that a name such as `read` or the shape of a value means nothing.
+pub(crate) fn has_own_operations(history: &History) -> bool {
+    history.origin().is_some_and(|origin| ["actions", "commands"].contains(&origin.workload.as_str()))
+}
+
+/// A user's text on one line, with its control characters made visible.
+pub fn one_line(text: &str) -> String {
+    printable(&text.replace(['\n', '\t'], " ")).into_owned()
+}
+
+/// The details of an evaluation, with their line breaks. JSON is indented.
+pub(super) fn details(evaluation: &Evaluation) -> String {
+    let text = evaluation.details_text();
+    let is_plain = text.is_empty() || evaluation.details.is_string();
+    printable(&if is_plain { text } else { format!("{:#}", evaluation.details) }).into_owned()
+}
+
+/// The facts of a broken rule, for its card.
+pub(super) fn facts(evaluation: &Evaluation) -> Markup {
+    let Evaluation { rule, node, time_ns, .. } = evaluation;
+    let details = details(evaluation);
+    html! {
+        dl.stats {
+            div { dt { "kind" } dd { (rule.kind.name()) } }
+            div { dt { "time" } dd { (units::moment(*time_ns)) } }
+            @if let Some(node) = node { div { dt { "node" } dd { (one_line(node)) } } }
+            @if let Some(source) = &rule.source { div { dt { "source" } dd { code { (one_line(source)) } } } }
+        }
+        @if !details.is_empty() { pre.details tabindex="0" { (details) } }
+    }
+}
