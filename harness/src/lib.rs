@@ -79,6 +79,7 @@ pub mod interpreter;
 mod long_run;
 mod outcome;
 mod output;
+mod programs;
 mod run;
 mod runner;
 mod search;

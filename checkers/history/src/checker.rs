@@ -73,6 +73,9 @@ pub struct Properties {
     /// Whether the result is a duration, and so depends on the unit of the history's times.
     #[doc(hidden)]
     pub measures_time: bool,
+    /// Whether the checker gets the events as they were recorded, instead of [`History::canonical`].
+    #[doc(hidden)]
+    pub as_recorded: bool,
 }
 
 /// How a history divides into parts that a [`Checker`] can judge separately. With a division, the live checker forgets
@@ -148,6 +151,11 @@ impl Properties {
     #[doc(hidden)]
     pub fn measuring_time(self) -> Properties {
         Properties { measures_time: true, ..self }
+    }
+
+    #[doc(hidden)]
+    pub fn reading_as_recorded(self) -> Properties {
+        Properties { as_recorded: true, ..self }
     }
 }
 

@@ -241,7 +241,12 @@ impl fmt::Debug for Judge {
 /// Runs each checker. A verdict becomes unknown if the history lacks something that the checker needs.
 fn run(checkers: &[Box<dyn Checker>], history: &History, budget: &Budget) -> Vec<Verdict> {
     let (is_cut_off, facts) = (history.is_cut_off(), LazyCell::new(|| Facts::of(history)));
-    let parts = check_all("", checkers, history.canonical(), budget).parts;
+    let as_recorded = |checker: &dyn Checker| checker.properties().as_recorded;
+    let groups = checkers.chunk_by(|one, other| as_recorded(&**one) == as_recorded(&**other));
+    let parts = groups.flat_map(|group| {
+        check_all("", group, if as_recorded(&*group[0]) { history } else { history.canonical() }, budget)
+            .parts
+    });
     let limited = |(checker, part): (&dyn Checker, Verdict)| {
         let needs = models::properties(checker);
         match part.valid {

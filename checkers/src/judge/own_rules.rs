@@ -60,16 +60,17 @@ pub(super) fn has_evaluated(part: &Verdict) -> bool {
 
 /// Why the events of one rule leave open whether it holds, if they do.
 fn doubt(results: &[&Evaluation], is_cut_off: bool) -> Option<String> {
-    let last = results.iter().rfind(|it| it.result != Truth::Declared)?;
+    let last = results.iter().rfind(|it| it.result != Truth::Declared).or(results.last())?;
     let (name, error) = (printable(&last.rule.name), details(last));
-    if results.iter().all(|it| matches!(it.result, Truth::Declared | Truth::Unknown)) {
+    let is_undecided = |it: &&Evaluation| matches!(it.result, Truth::Declared | Truth::Unknown);
+    if last.result == Truth::Unknown && results.iter().all(is_undecided) {
         return Some(format!("the rule \"{name}\" could not be evaluated even once: {error}"));
     }
     match (last.rule.kind, last.result, last.deadline_s) {
         (RuleKind::Eventually, Truth::Unknown, Some(_)) => {
             Some(format!("the rule \"{name}\" could not be evaluated at its deadline: {error}"))
         }
-        (RuleKind::Eventually, Truth::False | Truth::Unknown, None) if is_cut_off => {
+        (RuleKind::Eventually, Truth::Declared | Truth::False | Truth::Unknown, None) if is_cut_off => {
             Some(format!("the run was cut off before the rule \"{name}\" held"))
         }
         _ => None,
@@ -108,7 +109,7 @@ fn anomaly(history: &History, event: usize, evaluation: &Evaluation, with_mentio
         _ => format!("was broken at {time}"),
     };
     let mut sentence = format!("the rule \"{}\" {happened}", printable(&rule.name));
-    sentence.extend(node.iter().map(|node| format!(" on {node}")));
+    sentence.extend(node.iter().map(|node| format!(" on {}", printable(node))));
     sentence.extend(rule.source.iter().map(|source| format!(" ({})", printable(source))));
     let details = details(evaluation);
     if !details.is_empty() {

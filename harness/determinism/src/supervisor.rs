@@ -273,10 +273,16 @@ impl Supervisor {
                 }
                 None if process == self.world.controller => {}
                 None => {
-                    if let Some(what) = watchdog.check(*running) {
-                        let what = format!("{} {what}", self.world.name(*running));
-                        bail!(Unavailable::new(what, "run this system without --deterministic"));
+                    let Some(what) = watchdog.check(*running) else { continue };
+                    if self.world.phase == Phase::Judging
+                        && self.world.process_of(*running).host == CONTROLLER
+                    {
+                        // This is the user's model or checker. Without it the run still gets a verdict.
+                        let _ = kill(process.pid(), Signal::SIGKILL);
+                        continue;
                     }
+                    let what = format!("{} {what}", self.world.name(*running));
+                    bail!(Unavailable::new(what, "run this system without --deterministic"));
                 }
             }
         }

@@ -54,9 +54,9 @@ fn understand(squall: &Squall, named: &pages::Named) -> Result<()> {
             bail!("there is nothing to explain about {name}")
         }
         Command::Check(args) => {
-            args.checker.iter().try_for_each(|name| squall.find_checker(name).map(drop))?;
-            let models = args.model.iter().filter(|name| !is_placeholder(name));
-            models.into_iter().try_for_each(|name| find_model(name).map(drop))?;
+            args.checkers().try_for_each(|name| or_program(squall.find_checker(name)))?;
+            let mut models = args.models().filter(|name| !is_placeholder(name));
+            models.try_for_each(|name| or_program(find_model(name)))?;
             Ok(args.workload.iter().try_for_each(|name| squall.find_workload(name).map(drop))?)
         }
         Command::Compare(args) => {
@@ -73,6 +73,11 @@ fn understand(squall: &Squall, named: &pages::Named) -> Result<()> {
     }
 }
 
+/// Accepts a built-in name, and the reader's own program.
+fn or_program<T>(found: Result<T, squall_checkers::Unknown>) -> Result<(), squall_checkers::Unknown> {
+    found.err().filter(|unknown| !crate::programs::is_program(unknown)).map_or(Ok(()), Err)
+}
+
 fn bug(name: &str) -> Result<()> {
     let known = is_placeholder(name) || BUGS.iter().any(|bug| bug.name == name);
     if known { Ok(()) } else { bail!("there is no bug {name}") }
@@ -83,7 +88,7 @@ fn bug(name: &str) -> Result<()> {
 fn test(squall: &Squall, spec: &TestSpec) -> Result<()> {
     spec.bugs.iter().try_for_each(|name| bug(name))?;
     if let Some(model) = spec.model.as_ref().filter(|model| !is_placeholder(model)) {
-        squall_checkers::Judge::new(Vec::new()).promised(Some(model))?;
+        or_program(squall_checkers::Judge::new(Vec::new()).promised(Some(model)))?;
     }
     // The reader's own target files and running systems cannot be looked up.
     let target = match is_file(&spec.target) || spec.running.is_some() || is_placeholder(&spec.target) {

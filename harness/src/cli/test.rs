@@ -105,6 +105,7 @@ pub(super) fn test(squall: &Squall, spec: &TestSpec, store: &Store, mode: Mode) 
         return deterministic::test(squall, spec.clone().seed(plan.config.seed), store, mode.json)
             .map(Ended::Exit);
     }
+    plan.programs.try_out()?;
     if let Some(code) = plan.enter()? {
         return Ok(Ended::Code(code));
     }

@@ -4,6 +4,7 @@
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::os::unix::process::CommandExt as _;
 use std::process::Command;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
@@ -15,6 +16,9 @@ use tokio::sync::oneshot;
 
 /// The variable that gives the supervised controller the real time of its start, in milliseconds since 1970.
 const STARTED: &str = "SQUALL_STARTED_MS";
+
+/// Whether [`finish`] has ended the recording.
+static IS_RECORDED: AtomicBool = AtomicBool::new(false);
 
 /// Runs this program's command line again under the supervisor, and returns its exit code. Under the supervisor,
 /// returns `None`. Call it in the cell.
@@ -53,6 +57,11 @@ pub(crate) fn record(run: &Run) -> Result<()> {
     supervision::tell(&Request::Record(run.steps_path()))
 }
 
+/// Whether this is a deterministic run whose history could still change.
+pub(crate) fn is_recording() -> bool {
+    supervision::is_active() && !IS_RECORDED.load(Ordering::Relaxed)
+}
+
 /// Ends the recording of a deterministic run, and stores its hash. Returns warnings.
 pub(crate) fn finish(run: &Run, history: &History) -> Result<Vec<String>> {
     if !supervision::is_active() {
@@ -64,6 +73,7 @@ pub(crate) fn finish(run: &Run, history: &History) -> Result<Vec<String>> {
     }
     let last_step = format!("history: {} events, hash {:016x}", history.len(), hasher.finish());
     let Recorded { steps, hash, warnings } = supervision::ask(&Request::Finish { last_step })?;
+    IS_RECORDED.store(true, Ordering::Relaxed);
     let (mut config, mut determinism) = (run.config()?, Determinism::default());
     (determinism.steps, determinism.hash) = (steps, format!("{hash:016x}"));
     config.set_determinism(&determinism);

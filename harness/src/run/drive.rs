@@ -94,6 +94,10 @@ impl<'a> Driver<'a> {
             monitors.observe(Judge::availability_event(share));
             interpreter.record_observed(sink);
         }
+        for program in &spec.checkers {
+            monitors.observe(crate::programs::checker_event(program));
+            interpreter.record_observed(sink);
+        }
         if spec.sticky || connected.are_pinned {
             interpreter = interpreter.sticky();
         }

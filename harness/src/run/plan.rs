@@ -18,6 +18,7 @@ use super::system::{System, find_bug, system};
 use crate::Squall;
 use crate::environment::{Feature, supervised};
 use crate::exit::BadArgument;
+use crate::programs::{Names, Programs};
 use crate::spec::values::parse_concurrency;
 use crate::spec::{Faults, RECIPE, SWARM, TestSpec};
 
@@ -52,6 +53,8 @@ pub(crate) struct Plan {
     pub(crate) workload: Workload,
     /// The checkers of the workload, adapted to the model that the target promises.
     pub(crate) judge: Arc<Judge>,
+    /// The user's model and checkers, which the judge includes.
+    pub(crate) programs: Programs,
     /// The faults and their timing.
     pub(crate) schedule: Schedule,
     /// Whether the run goes past its time limit until the schedule is over, as a replay does.
@@ -206,7 +209,9 @@ pub(crate) fn plan(squall: &Squall, spec: &TestSpec, store: &Store, seed: u64) -
         Some(workload) => (workload, system.spec.model_for(&wanted).map_err(BadArgument)?.map(str::to_owned)),
         None => workload(squall, &system, &wanted, &options)?,
     };
-    let judge = Judge::new(std::mem::take(&mut workload.checkers)).promised(promise.as_deref());
+    let programs = Programs::new(Names::of_test(spec)?, None)?;
+    let checkers = std::mem::take(&mut workload.checkers);
+    let judge = programs.names.judge(checkers, promise.as_deref(), programs.checkers());
     let judge = Arc::new(judge.map_err(BadArgument::of)?);
     require_op_set(squall, &system, &workload)?;
     let setting = Setting::of(Some(target.as_ref()), nodes.len(), spec.interval);
@@ -243,7 +248,7 @@ pub(crate) fn plan(squall: &Squall, spec: &TestSpec, store: &Store, seed: u64) -
     let config = config.with_moving_clients().with_client_nodes(|position| target.serves_clients(position));
     // No overtime if the schedule waits for triggers: a crash point may never be reached again.
     let overtime = replays_whole_run(spec, store) && schedule.triggers().is_empty();
-    Ok(Plan { system, config, workload, judge, schedule, overtime })
+    Ok(Plan { system, config, workload, judge, programs, schedule, overtime })
 }
 
 /// Builds the variant of a workload that suits the target. Also returns the model that the run is checked against.

@@ -26,11 +26,12 @@ pub(crate) struct CheckArgs {
     #[arg(value_name = "RUN|FILE|-", required = true)]
     pub(crate) histories: Vec<String>,
     /// Checkers to run, separated by commas: see `squall list checkers`. By default those of the run's workload, or the
-    /// one that fits the operations.
-    #[arg(help_heading = JUDGING, long, short, value_name = "NAME,..", value_delimiter = ',')]
+    /// one that fits the operations. A file or a command is your own checker, which reads the history and names anomalies.
+    #[arg(help_heading = JUDGING, long, short, value_name = "NAME,..")]
     pub(crate) checker: Vec<String>,
-    /// Models to check, separated by commas: `register`, `queue`, `serializable`, `causal` … (`squall list models`).
-    #[arg(help_heading = JUDGING, long, short, value_name = "NAME,..", value_delimiter = ',')]
+    /// Models to check, separated by commas: `register`, `queue`, `serializable`, `causal` … (`squall list models`). A
+    /// file or a command is your own sequential specification, against which linearizability is checked.
+    #[arg(help_heading = JUDGING, long, short, value_name = "NAME,..")]
     pub(crate) model: Vec<String>,
     /// Run the checkers of this workload: see `squall list workloads`.
     #[arg(help_heading = JUDGING, long, short, value_name = "NAME")]
@@ -75,6 +76,23 @@ pub(crate) struct CheckArgs {
     /// verdict to standard error.
     #[arg(help_heading = OUTPUT, long, value_name = "FILE")]
     pub(crate) witness: Option<PathBuf>,
+}
+
+impl CheckArgs {
+    /// The values of `--checker`.
+    pub(crate) fn checkers(&self) -> impl Iterator<Item = &str> {
+        items(&self.checker)
+    }
+
+    /// The values of `--model`.
+    pub(crate) fn models(&self) -> impl Iterator<Item = &str> {
+        items(&self.model)
+    }
+}
+
+/// Splits lists at their commas. A value with a space is a command, whose arguments may have commas.
+fn items(values: &[String]) -> impl Iterator<Item = &str> {
+    values.iter().flat_map(|value| value.splitn(if value.contains(' ') { 1 } else { usize::MAX }, ','))
 }
 
 /// The unit of the times in a history file, with its length in nanoseconds.

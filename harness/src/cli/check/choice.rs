@@ -10,6 +10,7 @@ use super::sources::Named;
 use crate::Squall;
 use crate::cli::BadArgument;
 use crate::cli::args::CheckArgs;
+use crate::programs::{Names, Programs, is_program};
 
 /// The checkers, models and workloads named on the command line.
 pub(super) struct Choice<'a> {
@@ -17,6 +18,7 @@ pub(super) struct Choice<'a> {
     checkers: Vec<&'a CheckerEntry>,
     models: Vec<ModelName>,
     workloads: Vec<&'a str>,
+    pub(super) programs: Programs,
 }
 
 /// The judge of one history, and how its checkers were chosen if the user did not name them.
@@ -29,14 +31,21 @@ impl<'a> Choice<'a> {
     /// Resolves the names in the arguments. An unknown name is an error.
     pub(super) fn new(squall: &'a Squall, args: &'a CheckArgs) -> Result<Choice<'a>, BadArgument> {
         let bad = |error: squall_checkers::Unknown| BadArgument(error.to_string());
-        let checkers = args.checker.iter().map(|name| squall.find_checker(name).map_err(bad));
-        let mut checkers: Vec<_> = checkers.collect::<Result<_, _>>()?;
+        let (mut checkers, mut programs) = (Vec::new(), Names::default());
+        for name in args.checkers() {
+            match squall.find_checker(name) {
+                Ok(checker) => checkers.push(checker),
+                Err(unknown) if is_program(&unknown) => programs.checkers.push(name.to_owned()),
+                Err(unknown) => return Err(bad(unknown)),
+            }
+        }
         let (mut models, mut workloads) = (Vec::new(), Vec::new());
-        for name in &args.model {
+        for name in args.models() {
             match (ModelName::find(name), squall.find_checker(name)) {
                 (Ok(model), _) => models.push(model),
                 (_, Ok(checker)) => checkers.push(checker),
-                _ if squall.find_workload(name).is_ok() => workloads.push(name.as_str()),
+                _ if squall.find_workload(name).is_ok() => workloads.push(name),
+                (Err(unknown), _) if is_program(&unknown) => programs.models.push(name.to_owned()),
                 (Err(unknown), _) => return Err(bad(unknown)),
             }
         }
@@ -44,21 +53,38 @@ impl<'a> Choice<'a> {
             squall.find_workload(name).map_err(bad)?;
             workloads.push(name);
         }
-        Ok(Choice { squall, checkers, models, workloads })
+        Ok(Choice { squall, checkers, models, workloads, programs: Programs::new(programs, args.key)? })
     }
 
     /// Whether the user named no checker, model or workload.
     pub(super) fn is_open(&self) -> bool {
-        self.checkers.is_empty() && self.models.is_empty() && self.workloads.is_empty()
+        !self.has_built_in() && self.programs.names.is_empty()
+    }
+
+    /// Whether the user named a checker, a model or a workload that is not a program.
+    pub(super) fn has_built_in(&self) -> bool {
+        !(self.checkers.is_empty() && self.models.is_empty() && self.workloads.is_empty())
+    }
+
+    /// Whether a run with these programs gets its own judge: the user has named nothing, or exactly those programs.
+    pub(super) fn keeps_judge(&self, of_run: &Names) -> bool {
+        self.is_open() || !self.has_built_in() && self.programs.names == *of_run
     }
 
     /// The judge of the run that recorded the history. Unlike [`Judge::of`], this supports the workloads of a user's
-    /// crate.
-    pub(super) fn of_run(&self, origin: &Origin, config: Option<&RunConfig>) -> Result<Chosen, BadArgument> {
+    /// crate. The run's `programs` are run only if the user has named them.
+    pub(super) fn of_run(
+        &self,
+        origin: &Origin,
+        config: Option<&RunConfig>,
+        programs: &Names,
+    ) -> Result<Chosen, BadArgument> {
         let entry = self.squall.find_workload(&origin.workload).map_err(|error| {
             BadArgument(format!("the run's workload is not available, so choose checkers with -c: {error}"))
         })?;
-        let judge = Judge::new((entry.build)(&options(config)).checkers).promised(origin.model.as_deref());
+        let own =
+            if self.programs.names == *programs { self.programs.checkers() } else { programs.not_run() };
+        let judge = programs.judge((entry.build)(&options(config)).checkers, origin.model.as_deref(), own);
         let why = format!("from workload {}, named in the header", origin.workload);
         Ok(Chosen { judge: judge.map_err(|error| BadArgument(error.to_string()))?, why: Some(why) })
     }
@@ -100,6 +126,7 @@ impl<'a> Choice<'a> {
             let entry = self.squall.find_workload(name).map_err(|error| BadArgument(error.to_string()))?;
             checkers.extend((entry.build)(&options(None)).checkers);
         }
+        checkers.extend(self.programs.checkers());
         Ok(Chosen { judge: Judge::new(checkers), why })
     }
 }

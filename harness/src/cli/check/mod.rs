@@ -39,6 +39,7 @@ use super::{BadArgument, NothingRan};
 use crate::Squall;
 use crate::exit::Exit;
 use crate::output::try_to_write;
+use crate::programs::Names;
 
 /// How often to check for a signal while waiting for input.
 const LISTEN: Duration = Duration::from_millis(50);
@@ -61,6 +62,13 @@ pub(super) fn check(squall: &Squall, args: &CheckArgs, store: &Store, json: bool
     };
     let witness = Place::of(args, store, json)?;
     check_report(args, store)?;
+    if !checking.choice.programs.names.is_empty() {
+        let started = checking.choice.programs.start(&checking.budget(Instant::now()));
+        if let Some(exit) = checking.interrupt.received() {
+            return Ok(exit);
+        }
+        started?;
+    }
     let mut judged = in_parallel(&args.histories, |name| checking.history(name));
     if let (Some(path), [Ok(judged)]) = (&args.report, &mut judged[..]) {
         // A report that cannot be written changes no verdict.
@@ -172,7 +180,10 @@ impl Judged {
         let why = why.map(|why| format!("{}, {why}", names.join(", ")));
         let mut data = RunData { id: name.to_owned(), history, notes: warnings, ..RunData::default() };
         if profile.is_none() {
-            data.notes.extend(hints::hints(&data.history, format, &judge, &verdict));
+            // The hints are about the way in which built-in checkers read a history.
+            if judge.checkers().iter().any(|checker| !checker.properties().as_recorded) {
+                data.notes.extend(hints::hints(&data.history, format, &judge, &verdict));
+            }
             verdict.checker = name.to_owned();
         }
         data.verdict = Some(verdict);
@@ -337,13 +348,19 @@ impl Checking<'_> {
         if let Some(keyed) = self.args.key {
             history.set_keyed(keyed);
         }
-        if !history.habits().is_empty() {
+        // The user's programs read the events as they were recorded.
+        let has_programs = !self.choice.programs.names.is_empty();
+        if !has_programs || self.choice.has_built_in() {
             parsed.warnings.extend(history.habits().iter().map(|&habit| habit.to_owned()));
+        }
+        if !has_programs && !history.habits().is_empty() {
             *history = history.canonical().clone();
         }
         let facts = Facts::of(history);
-        let chosen = match history.origin().filter(|_| is_as_recorded && self.choice.is_open()) {
-            Some(origin) => self.choice.of_run(origin, config.as_ref())?,
+        let run = history.origin().map(|origin| (origin, Names::of_run(origin, config.as_ref(), history)));
+        let keeps_judge = |it: &Names| (is_as_recorded || !it.is_empty()) && self.choice.keeps_judge(it);
+        let chosen = match run.filter(|(_, programs)| keeps_judge(programs)) {
+            Some((origin, programs)) => self.choice.of_run(origin, config.as_ref(), &programs)?,
             None => match self.choice.of_folder(named, &facts) {
                 Some(chosen) => chosen,
                 None => self.choice.of_operations(history, &facts)?,
@@ -382,6 +399,10 @@ impl Checking<'_> {
 
     fn begin_with_initial(&self, judge: &Judge, history: &mut History) -> Result<(), BadArgument> {
         let Some(initial) = &self.args.initial else { return Ok(()) };
+        if !self.choice.programs.names.models.is_empty() && !self.choice.has_built_in() {
+            history.set_initial(initial.clone());
+            return Ok(());
+        }
         registry::begin_with(history, &Facts::of(history), judge.checkers(), initial).map_err(BadArgument)
     }
 

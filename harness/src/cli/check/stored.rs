@@ -8,12 +8,13 @@ use anyhow::{Result, bail};
 use squall_checkers::history::ReadOptions;
 use squall_checkers::registry::Facts;
 use squall_checkers::{Budget, History, Spent, Valid, Verdict};
-use squall_results::{Run, RunConfig, RunData, Store, Totals};
+use squall_results::{Run, RunData, Store, Totals};
 
 use super::choice::Chosen;
 use super::{Checking, Judged};
 use crate::exit::{BadArgument, NothingRan};
 use crate::long_run;
+use crate::programs::Names;
 use crate::run::BROKEN;
 
 /// A history whose file is no larger than this is read even if the time is up, so that the verdict has its totals.
@@ -38,8 +39,9 @@ impl Checking<'_> {
         if !run.history_path().exists() {
             bail!(NothingRan(format!("{} has no history: it ended before its clients began", run.id())));
         }
-        let (own, budget) = (self.choice.is_open() && !self.args.profile, self.budget(begun));
-        let (mut verdict, profile, damage) = match self.long_run(&run, &data.config, own, &budget)? {
+        let own = self.choice.keeps_judge(&programs(&data)) && !self.args.profile;
+        let budget = self.budget(begun);
+        let (mut verdict, profile, damage) = match self.long_run(&run, &data, own, &budget)? {
             Some((verdict, excerpt)) => {
                 data.history = excerpt;
                 (verdict, None, None)
@@ -76,6 +78,7 @@ impl Checking<'_> {
         // Overwrite the stored verdict only if the run's own checkers finished, on the history as it was recorded.
         let mut keeps =
             own && damage.is_none() && self.args.initial.is_none() && self.interrupt.received().is_none();
+        keeps &= self.choice.programs.names == programs(&data);
         let undecided = verdict.parts.iter().any(|part| part.valid == Valid::Unknown);
         let capped = budget.ask().is_err() || self.args.memory_cap.is_some() && undecided;
         if let Some(stored) = stored.filter(|_| keeps)
@@ -95,14 +98,15 @@ impl Checking<'_> {
     fn long_run(
         &self,
         run: &Run,
-        config: &RunConfig,
+        data: &RunData,
         has_own_checkers: bool,
         budget: &Budget,
     ) -> Result<Option<(Verdict, History)>> {
         if !has_own_checkers || self.args.key.is_some() || self.args.initial.is_some() {
             return Ok(None);
         }
-        let chosen = self.choice.of_run(&config.origin(), Some(config))?;
+        let config = &data.config;
+        let chosen = self.choice.of_run(&config.origin(), Some(config), &programs(data))?;
         let judged = long_run::judge(&chosen.judge, run, config, run.is_cut_off(config), budget)?;
         Ok(judged.filter(|(_, excerpt)| damage(run, excerpt).is_none()))
     }
@@ -136,10 +140,15 @@ impl Checking<'_> {
             data.history.set_keyed(keyed);
         }
         Ok(match has_own_checkers {
-            true => self.choice.of_run(&data.config.origin(), Some(&data.config))?,
+            true => self.choice.of_run(&data.config.origin(), Some(&data.config), &programs(data))?,
             false => self.choice.of_operations(&data.history, &Facts::of(&data.history))?,
         })
     }
+}
+
+/// The programs that judged a run.
+fn programs(data: &RunData) -> Names {
+    Names::of_run(&data.config.origin(), Some(&data.config), &data.history)
 }
 
 /// A description of the damage, if a run's history is shorter than the totals stored with its verdict say.

@@ -7,7 +7,8 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result};
-use squall_checkers::history::write_jsonl;
+use squall_checkers::history::{shell_quoted, write_jsonl};
+use squall_checkers::registry::ModelName;
 use squall_checkers::{Anomaly, Verdict};
 use squall_results::Store;
 
@@ -84,9 +85,11 @@ impl Place {
         let events = format!("{} of {} events", witness.len(), judged.data.history.len_of_run());
         let of = if args.histories.len() > 1 { format!(" of {name}") } else { String::new() };
         let initial = if args.initial.is_some() { " with the same --initial" } else { "" };
+        let is_program = args.models().any(|name| name == part.checker && ModelName::find(name).is_err());
         eprintln!(
-            "witness  {shown}: {events}{of}, which squall check -c {}{initial} can check without the rest",
-            part.checker
+            "witness  {shown}: {events}{of}, which squall check {} {}{initial} can check without the rest",
+            if is_program { "--model" } else { "-c" },
+            shell_quoted(&part.checker)
         );
         Ok(())
     }

@@ -196,6 +196,9 @@ impl<'a> Space<'a> {
             base.actions.get_or_insert_with(|| SWARM.to_owned());
         }
         let has_actions = base.actions.is_some();
+        first.programs.try_out()?;
+        // A model or a checker of the user's is written for the operations of one workload.
+        let has_programs = !first.programs.names.is_empty();
         let (target, name, nodes) = (first.system.target, first.config.target, first.config.nodes.len());
         // From here on, `nodes` counts only those on which faults act.
         let nodes = nodes - target.spared_nodes();
@@ -212,7 +215,7 @@ impl<'a> Space<'a> {
             || tried(&base.clone().nodes(3)).is_err();
         let (sizes, single_node) = cluster_sizes(has_fixed_size.then_some(nodes));
         given.extend(has_fixed_size.then(|| "nodes".to_owned()));
-        given.extend((target.serves_one_workload() || has_actions).then(|| "workload".to_owned()));
+        given.extend((target.serves_one_workload() || has_actions || has_programs).then(|| "workload".to_owned()));
         let exclusions = Exclusions::new(without, &hints, squall, first.config.nodes[..nodes].to_vec())?;
         let mut space = Space {
             workloads: served_workloads(squall, target.as_ref(), &base, &exclusions),

@@ -1,0 +1,217 @@
+//! A checker that is a command: it reads the history as JSON lines, and prints the anomalies that it finds.
+
+use std::fs::File;
+use std::io::{self, BufWriter, Seek as _, Write as _};
+use std::time::Duration;
+
+use serde::Deserialize;
+use squall_checkers::history::sentence::{Mark, Part};
+use squall_checkers::history::text::{count, printable, shortened, thousands};
+use squall_checkers::history::{OpRef, Pairs};
+use squall_checkers::{Anomaly, Budget, Checker, History, Process, Properties, Type, Value, Verdict};
+
+use super::process::{Failure, Program, Wait};
+
+/// The number of anomalies that a verdict keeps. Further ones are only counted.
+const ANOMALIES_MAX: usize = 100;
+
+/// The number of events that a witness keeps, and the number of its operations that the proof lists.
+const WITNESS_MAX: usize = 1000;
+const STEPS_MAX: usize = 20;
+
+/// The lengths at which texts are cut.
+const MESSAGE_CHARS: usize = 1000;
+const VALUE_CHARS: usize = 200;
+
+/// The longest name of an anomaly.
+const NAME_CHARS: usize = 64;
+
+/// The time that a checker gets for each event, in addition to its time-out.
+const PER_EVENT: Duration = Duration::from_micros(100);
+
+const FORM: &str = r#"{"anomaly": NAME, "message": TEXT, "witness": [INDEX, ..]} or {"checked": COUNT}"#;
+
+/// A line that a checker prints: an anomaly, or its conclusion.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Line {
+    anomaly: Option<String>,
+    message: Option<String>,
+    #[serde(default)]
+    witness: Vec<usize>,
+    key: Option<Value>,
+    /// Whether no later event could undo the anomaly.
+    #[serde(default)]
+    safety: bool,
+    /// The number of operations that were examined.
+    checked: Option<u64>,
+    /// Why the checker cannot decide.
+    unknown: Option<String>,
+}
+
+/// What a checker has printed so far.
+#[derive(Default)]
+struct Findings {
+    anomalies: Vec<Anomaly>,
+    anomaly_count: usize,
+    doubt: Option<String>,
+    checked: Option<u64>,
+}
+
+/// The checker that runs a checker program once for each history.
+#[derive(Clone)]
+pub(super) struct CommandChecker(pub(super) Program);
+
+impl Checker for CommandChecker {
+    fn name(&self) -> &str {
+        &self.0.name
+    }
+
+    fn properties(&self) -> Properties {
+        Properties::default().reading_as_recorded()
+    }
+
+    fn check_within(&self, history: &History, budget: &Budget) -> Verdict {
+        match self.run(history, budget) {
+            Ok(findings) => findings.verdict(self.name()).rendered(),
+            Err(failure) => self.0.unknown(&failure),
+        }
+    }
+}
+
+impl CommandChecker {
+    fn run(&self, history: &History, budget: &Budget) -> Result<Findings, Failure> {
+        let input = events(history, budget).map_err(|why| Failure::new(format!("got no history: {why}")))?;
+        let mut process = self.0.start(input.into())?;
+        let allowance = Duration::from_secs(PER_EVENT.mul_f64(history.len() as f64).as_secs());
+        let wait = Wait::new(self.0.timeout.saturating_add(allowance), budget);
+        let (mut findings, pairs, is_cut_off) = (Findings::default(), history.pairs(), history.is_cut_off());
+        while let Some(line) = process.next::<Line>(b"", FORM, &wait)? {
+            findings.add(line, history, &pairs, is_cut_off).map_err(|what| process.failure(what))?;
+        }
+        process.exit(&wait)?;
+        if findings.checked.is_none() && findings.doubt.is_none() && findings.anomalies.is_empty() {
+            return Err(process.failure(r#"ended without printing {"checked": COUNT}"#));
+        }
+        Ok(findings)
+    }
+}
+
+/// A temporary file without a name that holds the events, one per line.
+fn events(history: &History, budget: &Budget) -> io::Result<File> {
+    let mut out = BufWriter::new(tempfile::tempfile()?);
+    for event in history.iter() {
+        let (index, time, kind) = (event.index(), event.time_ns(), event.kind().name());
+        if index % 1024 == 0 {
+            budget.ask().map_err(io::Error::other)?;
+        }
+        let process =
+            if let Process::Client(id) = event.process() { id.into() } else { Value::from("nemesis") };
+        let (f, value, error) = (Value::from(event.f()), event.value(), Value::from(event.error()));
+        write!(out, r#"{{"index":{index},"time":{time},"process":{process},"type":"{kind}","#)?;
+        writeln!(out, r#""f":{f},"value":{value},"error":{error}}}"#)?;
+    }
+    let mut file = out.into_inner()?;
+    file.rewind().map(|()| file)
+}
+
+impl Findings {
+    fn add(&mut self, line: Line, history: &History, pairs: &Pairs, is_cut_off: bool) -> Result<(), String> {
+        match (&line.anomaly, line.checked, &line.unknown) {
+            (Some(name), None, None) => {
+                validate(name, &line.witness, history.len())?;
+                let message = one_line(line.message.as_deref().unwrap_or_default(), MESSAGE_CHARS);
+                let sentence = if message.is_empty() { name.clone() } else { message };
+                if is_cut_off && !line.safety {
+                    let doubt = format!("the run was cut off before its final reads; until then: {sentence}");
+                    self.doubt.get_or_insert(doubt);
+                    return Ok(());
+                }
+                self.anomaly_count += 1;
+                if self.anomalies.len() < ANOMALIES_MAX {
+                    let key = line.key.filter(|key| key.to_string().len() <= VALUE_CHARS);
+                    self.anomalies
+                        .push(Anomaly { key, ..anomaly(name, sentence, &line.witness, history, pairs) });
+                }
+            }
+            (None, Some(checked), None) => self.checked = Some(checked),
+            (None, None, Some(why)) => {
+                let why = one_line(why, MESSAGE_CHARS);
+                self.doubt.get_or_insert(format!("the checker could not decide: {why}"));
+            }
+            _ => return Err("printed a line without exactly one of anomaly, checked and unknown".to_owned()),
+        }
+        Ok(())
+    }
+
+    fn verdict(self, name: &str) -> Verdict {
+        match (self.doubt, self.checked) {
+            _ if self.anomaly_count > 0 => {
+                Verdict::of(name, self.anomalies).stat("anomalies", self.anomaly_count)
+            }
+            (Some(doubt), _) => Verdict::unknown(name, doubt),
+            (None, Some(checked @ 1..)) => {
+                Verdict::valid(name, format!("no anomaly in {}", count(checked, "operation")))
+                    .stat("ops", checked)
+            }
+            (None, _) => Verdict::unknown(name, format!("the checker {name} examined no operation")),
+        }
+    }
+}
+
+fn validate(name: &str, witness: &[usize], events: usize) -> Result<(), String> {
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_');
+    if name.is_empty() || name.len() > NAME_CHARS || !name.chars().all(is_plain) {
+        return Err(format!(
+            "named an anomaly `{}`: use up to {NAME_CHARS} letters, digits, `-` and `_`, and put the rest into \
+             its message",
+            one_line(name, VALUE_CHARS)
+        ));
+    }
+    match witness.iter().max() {
+        None => {
+            Err(format!("reported {name} without a witness: list the index of each event that proves it"))
+        }
+        Some(index) if *index >= events => Err(format!(
+            "named event {index} as a witness of {name}, but the history has {} events",
+            thousands(events)
+        )),
+        Some(_) => Ok(()),
+    }
+}
+
+/// An anomaly whose witness has both events of each operation that the checker has named.
+fn anomaly(name: &str, sentence: String, named: &[usize], history: &History, pairs: &Pairs) -> Anomaly {
+    let both = |&at: &usize| [at].into_iter().chain(pairs.of(at));
+    let mut witness = Vec::from_iter(named.iter().take(WITNESS_MAX).flat_map(both));
+    witness.sort_unstable();
+    witness.dedup();
+    let firsts = witness.iter().filter(|&&at| pairs.of(at).is_none_or(|other| other > at));
+    let step = |&at: &usize| step(history.get(at), pairs.of(at).map(|end| history.get(end)));
+    Anomaly { steps: firsts.take(STEPS_MAX).map(step).collect(), ..Anomaly::new(name, sentence, witness) }
+}
+
+/// Describes an operation of a witness.
+fn step(first: OpRef<'_>, completion: Option<OpRef<'_>>) -> String {
+    let (history, mut text) = (first.history(), first.f().to_owned());
+    let argument = first.value();
+    text.extend((!argument.is_null()).then(|| format!(" {}", shortened(&argument.to_string(), VALUE_CHARS))));
+    text += &match completion.map(|end| (end.kind(), end.value(), end.error().unwrap_or("no reason"))) {
+        Some((Type::Ok, result, _)) if result != argument => format!(" -> {result}"),
+        Some((Type::Ok, ..)) => String::new(),
+        Some((Type::Fail, _, error)) => format!(" (failed: {error})"),
+        _ if first.is_client() => " (outcome unknown)".to_owned(),
+        _ => String::new(),
+    };
+    let when = match completion.map(|end| history.moments(first.index(), end.index())) {
+        Some([from, to]) => format!("from {from} to {to}"),
+        None => format!("at {}", history.moment(first.index())),
+    };
+    let (text, process) = (one_line(&text, 2 * VALUE_CHARS), Part::process(first.process()));
+    format!("{}{text} by {process} {when}.", Mark::Operation)
+}
+
+/// The text on one line, without control characters, which could be taken for the markup of sentences.
+fn one_line(text: &str, chars: usize) -> String {
+    printable(&shortened(&Vec::from_iter(text.split_whitespace()).join(" "), chars)).into_owned()
+}
