@@ -15,6 +15,7 @@ mod large_collections;
 mod linear;
 mod live;
 mod mixed;
+mod own_rules;
 mod planted;
 mod planted_domain;
 mod polygraph;

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::{Arc, Mutex, OnceLock};
+use std::time::Duration;
 
 use serde_json::{Value, json};
 use squall_checkers::history::text::{printable, shortened, thousands};
@@ -17,6 +18,9 @@ use crate::environment::supervised;
 
 /// The number of states in which a nondeterministic object may be at once.
 const STATES_MAX: usize = 10_000;
+
+/// The time to make a witness smaller. Without a limit that takes minutes for a model with many states, like a counter.
+const SHRINKING_MAX: Duration = Duration::from_secs(10);
 
 /// The length at which an operation is cut in a sentence.
 const CALL_CHARS: usize = 300;
@@ -77,7 +81,7 @@ impl ModelChecker {
         loop {
             let (may_branch, shared) = (session.has_branched, Mutex::new(Ok(session)));
             let model = Asked { session: &shared, declaration: &declaration, may_branch, budget };
-            let checker = Linearizable::new(&self.program.name, model);
+            let checker = Linearizable::new(&self.program.name, model).shrinking_max(SHRINKING_MAX);
             let checker = if has_pairs { checker.independent() } else { checker };
             let verdict = catch_unwind(AssertUnwindSafe(|| checker.check_within(history, budget)));
             session = shared.into_inner().unwrap_or_else(|poisoned| poisoned.into_inner())?;

@@ -34,6 +34,7 @@ mod witness;
 mod zones;
 
 use std::fmt;
+use std::time::Duration;
 
 use begun::Begun;
 use explain::Explainer;
@@ -147,6 +148,7 @@ pub struct Linearizable<M> {
     pub(super) keys: Keys,
     pub(super) steps_max: u64,
     explains: bool,
+    shrinking_max: Option<Duration>,
     pub(super) initial: Option<Value>,
 }
 
@@ -154,7 +156,15 @@ impl<M: Model> Linearizable<M> {
     /// Creates a checker for one object, or for the objects into which the model partitions a history.
     pub fn new(name: impl Into<String>, model: M) -> Linearizable<M> {
         let (keys, steps_max) = (Keys::Model, STEPS_MAX);
-        Linearizable { name: name.into(), model, keys, steps_max, explains: true, initial: None }
+        Linearizable {
+            name: name.into(),
+            model,
+            keys,
+            steps_max,
+            explains: true,
+            shrinking_max: None,
+            initial: None,
+        }
     }
 
     /// The same checker for independent objects: every value is `[key, value]`, and the model sees `value` only.
@@ -175,6 +185,12 @@ impl<M: Model> Linearizable<M> {
     /// Gives up on a key after this many configurations.
     pub fn steps_max(self, steps_max: u64) -> Linearizable<M> {
         Linearizable { steps_max, ..self }
+    }
+
+    /// Stops shrinking witnesses after this time, for a specification whose steps are slow.
+    #[doc(hidden)]
+    pub fn shrinking_max(self, time: Duration) -> Linearizable<M> {
+        Linearizable { shrinking_max: Some(time), ..self }
     }
 
     /// Reports `unknown` for a non-linearizable history, to save the time needed to explain the violation.
@@ -255,6 +271,9 @@ impl<M: Model> Linearizable<M> {
             return nothing(&"no memory is left to explain the result");
         };
         let (pairs, losses) = (history.pairs(), history.data_losses());
+        let shrinking_max = self.shrinking_max.filter(|_| budget.ask().is_ok());
+        let short = shrinking_max.map(|time| Budget::default().memory_bytes(budget.memory_left()).time(time));
+        let budget = short.as_ref().unwrap_or(budget);
         let explainer = Explainer {
             model: &model,
             keys: self.keys,
