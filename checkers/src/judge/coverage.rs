@@ -15,8 +15,8 @@ const MISTAKES_ONE_IN: usize = 10;
 /// A period without successes at the end of a run casts doubt on the run only if it lasts at least this long.
 const SILENCE_MIN_NS: u64 = 3_000_000_000;
 
-/// An unknown verdict, with the reason, if the history holds too little to have shown a violation. A history that is judged
-/// `by_rules` alone needs no minimum of operations: its load may be a single command, or part of the system.
+/// An unknown verdict, with the reason, if the history holds too little to have shown a violation. A history that is
+/// judged `by_rules` alone needs no minimum of operations: its load may be a single command, or part of the system.
 pub(super) fn judge(history: &History, by_rules: bool) -> Option<Verdict> {
     let reason = Tally::of(history).shortfall(history, by_rules).or_else(|| super::recording::doubt(history));
     reason.map(|reason| Verdict::unknown("coverage", reason))

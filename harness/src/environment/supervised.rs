@@ -57,6 +57,11 @@ pub(crate) fn record(run: &Run) -> Result<()> {
     supervision::tell(&Request::Record(run.steps_path()))
 }
 
+/// Whether this process is the controller of a deterministic run.
+pub(crate) fn is_active() -> bool {
+    supervision::is_active()
+}
+
 /// Whether this is a deterministic run whose history could still change.
 pub(crate) fn is_recording() -> bool {
     supervision::is_active() && !IS_RECORDED.load(Ordering::Relaxed)

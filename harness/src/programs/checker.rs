@@ -49,7 +49,7 @@ struct Line {
     unknown: Option<String>,
 }
 
-/// What a checker has printed so far.
+/// The results that a checker has printed so far.
 #[derive(Default)]
 struct Findings {
     anomalies: Vec<Anomaly>,

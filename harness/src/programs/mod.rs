@@ -19,6 +19,7 @@ use squall_results::RunConfig;
 use self::checker::CommandChecker;
 use self::model::ModelChecker;
 use self::process::Program;
+use crate::environment::supervised;
 use crate::exit::{BadArgument, NothingRan};
 use crate::spec::TestSpec;
 
@@ -146,7 +147,7 @@ impl Programs {
     /// Like [`start`](Programs::start), but leaves no process, so that a run can enter its cell afterwards.
     pub(crate) fn try_out(&self) -> Result<(), NothingRan> {
         // The supervised controller of a deterministic run repeats a command that has done this.
-        if squall_targets::supervision::is_active() {
+        if supervised::is_active() {
             return Ok(());
         }
         self.start(&Budget::default()).map(|()| self.models.iter().for_each(ModelChecker::stop))

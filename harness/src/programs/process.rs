@@ -19,6 +19,7 @@ use squall_checkers::history::text::{printable, shortened};
 use squall_checkers::{Budget, Verdict};
 use squall_targets::own::command_line;
 
+use crate::environment::supervised;
 use crate::exit::BadArgument;
 use crate::spec::values::parse_duration;
 
@@ -152,12 +153,14 @@ impl Wait<'_> {
         Wait { began: Instant::now(), timeout, budget }
     }
 
-    /// A prompt answer is awaited even if the budget is spent, so that the search can end by itself and keep its result.
+    /// A prompt answer is awaited even if the budget is spent, so that the search can end with its result.
     fn check(&self) -> Result<(), String> {
         let waited = self.began.elapsed();
         if waited > self.timeout {
             let timeout = self.timeout;
-            return Err(format!("did not answer within {timeout:?} (if it needs longer, set {TIMEOUT})"));
+            return Err(format!(
+                "did not answer within {timeout:?} (flush each line; if it needs longer, set {TIMEOUT})"
+            ));
         }
         let spent = self.budget.ask().err().filter(|_| waited.as_millis() > TICK_MS.into());
         spent.map_or(Ok(()), |spent| Err(format!("had not answered when {spent}")))
@@ -300,7 +303,7 @@ fn read_some(pipe: &mut Option<impl io::Read>, text: &mut Vec<u8>) {
 
 fn ending(status: ExitStatus) -> String {
     match status.signal().map(Signal::try_from) {
-        Some(Ok(Signal::SIGKILL)) if squall_targets::supervision::is_active() => {
+        Some(Ok(Signal::SIGKILL)) if supervised::is_active() => {
             "was killed: in a deterministic run it may compute for only 5 s at a time, so use squall check"
                 .to_owned()
         }

@@ -1,6 +1,7 @@
 //! Models and checkers that are programs: their verdicts, their failures, and runs that use them.
 
 use std::fs;
+use std::path::PathBuf;
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
@@ -15,7 +16,7 @@ use squall_testkit::{Random, has};
 use crate::squall::{Folder, SQUALL, Said, ended, said, until};
 
 /// A folder with the examples as `model.py` and `checker.py`. `None` without Python.
-fn examples() -> Option<Folder> {
+fn examples_or_skip() -> Option<Folder> {
     let folder = has(&["python3"]).then(Folder::new)?;
     folder.write("model.py", include_str!("../../examples/register_model.py"));
     folder.write("checker.py", include_str!("../../examples/charges_checker.py"));
@@ -64,13 +65,16 @@ fn says(said: &Said, text: &str) {
     assert!(said.stdout.contains(text) || said.stderr.contains(text), "{text:?} is not in {said:#?}");
 }
 
+/// The rows of Porcupine's etcd histories. `None` without the recorded histories.
+fn etcd_histories_or_skip() -> Option<Vec<(PathBuf, [String; 5])>> {
+    let mut rows = Some(foreign::rows()).filter(|rows| !rows.is_empty())?;
+    rows.retain(|(_, [file, ..])| file.starts_with("porcupine/jepsen/etcd_"));
+    Some(rows)
+}
+
 #[test]
 fn the_register_model_gives_porcupines_verdicts_on_its_etcd_histories() {
-    let (Some(folder), mut rows) = (examples(), foreign::rows()) else { return };
-    if rows.is_empty() {
-        return;
-    }
-    rows.retain(|(_, [file, ..])| file.starts_with("porcupine/jepsen/etcd_"));
+    let Some((folder, rows)) = examples_or_skip().zip(etcd_histories_or_skip()) else { return };
     let mut check = folder.command(SQUALL);
     check.args(["check", "--json", "--model", "model.py"]).args(rows.iter().map(|(path, _)| path));
     let expected = rows.iter().map(|(_, [.., holds])| if holds == "true" { "VALID" } else { "INVALID" });
@@ -79,7 +83,7 @@ fn the_register_model_gives_porcupines_verdicts_on_its_etcd_histories() {
 
 #[test]
 fn the_register_model_agrees_with_the_built_in_one_on_random_histories() {
-    let Some(folder) = examples() else { return };
+    let Some(folder) = examples_or_skip() else { return };
     let mut names = String::new();
     for seed in 0..120 {
         let (mut random, values) = (Random::of(seed), 3 * (seed as usize % 2));
@@ -111,7 +115,7 @@ fn the_register_model_agrees_with_the_built_in_one_on_random_histories() {
 
 #[test]
 fn a_model_judges_its_own_functions_by_key_and_has_a_witness() {
-    let Some(folder) = examples() else { return };
+    let Some(folder) = examples_or_skip() else { return };
     // The built-in checkers would rename `set`, and take these maps for `[key, value]`.
     let states = "[op['input']['value']] if op['f'] == 'set' else [state] * (op['output'] == state)";
     folder.write("map.py", model("{'initial': 0, 'reads': ['get'], 'keys': 'ask'}", states));
@@ -132,7 +136,7 @@ fn a_model_judges_its_own_functions_by_key_and_has_a_witness() {
 
 #[test]
 fn a_read_narrows_the_states_of_a_nondeterministic_model() {
-    let Some(folder) = examples() else { return };
+    let Some(folder) = examples_or_skip() else { return };
     // The states are too large for a machine word, and must come back unchanged.
     let states = "[state, state + 1] if op['f'] == 'bump' else [state] * (op['output'] == state - 2**80)";
     folder.write("lossy.py", model("{'initial': 2**80, 'reads': ['look']}", states));
@@ -145,7 +149,7 @@ fn a_read_narrows_the_states_of_a_nondeterministic_model() {
 
 #[test]
 fn equal_requests_are_answered_from_the_cache() {
-    let Some(folder) = examples() else { return };
+    let Some(folder) = examples_or_skip() else { return };
     let writes = Vec::from_iter((0..100).map(|key| ("write", json!([key, 1]), json!([key, 1]))));
     write_operations(&folder, "h.jsonl", &writes);
     let said = folder.squall_once("check h.jsonl --model model.py --json").code(0).json();
@@ -160,7 +164,7 @@ fn write_charges(folder: &Folder, orders: &[u32]) {
 
 #[test]
 fn a_checker_names_anomalies_with_their_operations() {
-    let Some(folder) = examples() else { return };
+    let Some(folder) = examples_or_skip() else { return };
     write_charges(&folder, &[12, 13]);
     says(&folder.squall_once("check h.jsonl --checker checker.py").code(0), "no anomaly in 2 operations");
     write_charges(&folder, &[13, 12, 13]);
@@ -171,7 +175,7 @@ fn a_checker_names_anomalies_with_their_operations() {
 
 #[test]
 fn the_text_of_a_checker_stays_text_and_is_limited() {
-    let Some(folder) = examples() else { return };
+    let Some(folder) = examples_or_skip() else { return };
     write_charges(&folder, &[1]);
     let anomaly =
         r"{'anomaly': 'odd', 'message': '\x1b[2J<script>alert(1)</script>' + 'x' * 9999, 'witness': [0]}";
@@ -271,7 +275,7 @@ const ACCEPTS: &str = r#"touch ran; echo "{\"checked\": $(grep -c '"type":"ok"')
 
 #[test]
 fn the_programs_of_a_run_are_run_again_only_if_they_are_named() {
-    let Some(folder) = examples() else { return };
+    let Some(folder) = examples_or_skip() else { return };
     folder.write("accepts.sh", ACCEPTS);
     let flags = "--model model.py --checker accepts.sh";
     folder.squall(&format!("test -q --nodes 1 -c 3 --time-limit 1s {flags}")).code(0);
@@ -290,7 +294,7 @@ fn the_programs_of_a_run_are_run_again_only_if_they_are_named() {
 
 #[test]
 fn a_model_ends_a_run_at_its_violation_and_judges_a_long_run_in_parts() {
-    let Some(folder) = examples() else { return };
+    let Some(folder) = examples_or_skip() else { return };
     folder.write("frozen.py", model("{'initial': None, 'keys': 'pairs'}", "[state] * (op['f'] != 'write')"));
     folder.squall_once("test -q --nodes 1 -c 3 --time-limit 10m --model frozen.py").code(1);
     let args = "test -q --nodes 1 -c 3 --rate 1000 --ops-per-key 20 --time-limit 2s --model model.py";
@@ -317,7 +321,7 @@ fn a_hunt_finds_the_anomaly_of_a_checker_and_can_know_it() {
 #[cfg(target_arch = "x86_64")]
 #[test]
 fn a_model_does_not_change_a_deterministic_run() {
-    let Some(folder) = examples() else { return };
+    let Some(folder) = examples_or_skip() else { return };
     let test = "test -q --deterministic --seed 1 --nodes 1 -c 3 --rate 30 --time-limit 2s";
     let history = |model: &str| {
         folder.squall_once(&format!("{test} --model {model}")).code(0);

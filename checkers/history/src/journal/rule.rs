@@ -19,7 +19,7 @@ fn words(text: &str) -> impl Iterator<Item = &str> {
     pieces.map(|piece| piece.trim_matches(['-', '.']))
 }
 
-/// What a rule demands of its evaluations.
+/// The demand that a rule makes of its evaluations.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
@@ -48,7 +48,7 @@ impl RuleKind {
 pub struct Rule {
     /// The user's name for the rule, which may be a sentence.
     pub name: String,
-    /// What the rule demands.
+    /// The demand that the rule makes.
     pub kind: RuleKind,
     /// Whether a test may leave the rule unevaluated without having a gap.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -193,7 +193,7 @@ impl Evaluation {
     }
 }
 
-/// What the evaluations of a rule amount to.
+/// The conclusion from all evaluations of a rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum Standing {
@@ -274,7 +274,7 @@ impl RuleTotals {
         listed.and_then(|listed| Vec::deserialize(listed).ok()).unwrap_or_default()
     }
 
-    /// What the evaluations amount to.
+    /// The conclusion from the evaluations.
     pub fn standing(&self) -> Standing {
         match self {
             RuleTotals { broken: true, .. } => Standing::Broken,

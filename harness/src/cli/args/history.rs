@@ -26,7 +26,8 @@ pub(crate) struct CheckArgs {
     #[arg(value_name = "RUN|FILE|-", required = true)]
     pub(crate) histories: Vec<String>,
     /// Checkers to run, separated by commas: see `squall list checkers`. By default those of the run's workload, or the
-    /// one that fits the operations. A file or a command is your own checker, which reads the history and names anomalies.
+    /// one that fits the operations. A file or a command is your own checker, which reads the history and names
+    /// anomalies.
     #[arg(help_heading = JUDGING, long, short, value_name = "NAME,..")]
     pub(crate) checker: Vec<String>,
     /// Models to check, separated by commas: `register`, `queue`, `serializable`, `causal` … (`squall list models`). A
