@@ -305,6 +305,30 @@ fn a_model_ends_a_run_at_its_violation_and_judges_a_long_run_in_parts() {
 }
 
 #[test]
+fn a_model_and_a_checker_judge_the_actions_of_a_test_program() {
+    let Some(folder) = examples_or_skip() else { return };
+    let actions = "import itertools
+from squall import action, run
+orders = itertools.count()
+@action
+def charge(t):
+    return {'order': next(orders) % 5}
+run()";
+    folder.write("test.py", actions);
+    let states = "[state + 1] * (op['type'] != 'ok' or op['output']['order'] == state % 5)";
+    folder.write("cycle.py", model("{'initial': 0}", states));
+    let flags = "--model cycle.py --checker checker.py";
+    folder.squall_finds(&format!("test -q --nodes 1 -c 2 --time-limit 1s --test test.py {flags}"));
+    let parts = &folder.run().verdict()["parts"];
+    assert_eq!(
+        (&parts[0]["valid"], &parts[1]["anomalies"][0]["kind"]),
+        (&json!(true), &json!("double-charge"))
+    );
+    says(&folder.squall_once("check latest").code(2), flags);
+    says(&folder.squall_once(&format!("check latest {flags}")).code(1), "order 0 was charged");
+}
+
+#[test]
 fn a_hunt_finds_the_anomaly_of_a_checker_and_can_know_it() {
     let folder = Folder::new();
     let first_ok = r#"sed -n 's/^{"index":\([0-9]*\).*"type":"ok".*/\1/p' | head -1"#;

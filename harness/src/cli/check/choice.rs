@@ -79,12 +79,18 @@ impl<'a> Choice<'a> {
         config: Option<&RunConfig>,
         programs: &Names,
     ) -> Result<Chosen, BadArgument> {
-        let entry = self.squall.find_workload(&origin.workload).map_err(|error| {
-            BadArgument(format!("the run's workload is not available, so choose checkers with -c: {error}"))
-        })?;
+        let checkers = match self.squall.find_workload(&origin.workload) {
+            Ok(entry) => (entry.build)(&options(config)).checkers,
+            // The workload of the user's own actions has checkers, but no entry.
+            Err(error) => registry::of_workload(&origin.workload).ok_or_else(|| {
+                BadArgument(format!(
+                    "the run's workload is not available, so choose checkers with -c: {error}"
+                ))
+            })?,
+        };
         let own =
             if self.programs.names == *programs { self.programs.checkers() } else { programs.not_run() };
-        let judge = programs.judge((entry.build)(&options(config)).checkers, origin.model.as_deref(), own);
+        let judge = programs.judge(checkers, origin.model.as_deref(), own);
         let why = format!("from workload {}, named in the header", origin.workload);
         Ok(Chosen { judge: judge.map_err(|error| BadArgument(error.to_string()))?, why: Some(why) })
     }

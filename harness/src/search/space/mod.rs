@@ -215,7 +215,9 @@ impl<'a> Space<'a> {
             || tried(&base.clone().nodes(3)).is_err();
         let (sizes, single_node) = cluster_sizes(has_fixed_size.then_some(nodes));
         given.extend(has_fixed_size.then(|| "nodes".to_owned()));
-        given.extend((target.serves_one_workload() || has_actions || has_programs).then(|| "workload".to_owned()));
+        given.extend(
+            (target.serves_one_workload() || has_actions || has_programs).then(|| "workload".to_owned()),
+        );
         let exclusions = Exclusions::new(without, &hints, squall, first.config.nodes[..nodes].to_vec())?;
         let mut space = Space {
             workloads: served_workloads(squall, target.as_ref(), &base, &exclusions),
