@@ -20,8 +20,10 @@ use crate::event::Event;
 /// The error of an operation that got no answer from its client in time.
 const TIMEOUT: &str = "timeout";
 
-const SILENT: &str = "the test program did not answer after the faults were healed, so either it or the system \
-    hangs: give its requests a time-out";
+/// How long a test program may take for an action that has timed out, in a run without faults.
+const ANSWER_MAX: Duration = Duration::from_secs(10);
+
+const HANGS: &str = "so either it or the system hangs: give its requests a time-out";
 
 /// Leaves the faults in force for a hold. Returns the means to heal them later.
 pub(super) async fn leave_faults(driver: &mut Driver<'_>) -> (Chaos, RecoveryWait) {
@@ -63,25 +65,36 @@ pub(super) async fn recover(
     if let Some(reads) = reads {
         final_reads::perform(driver, reads, recorder).await?;
     }
-    conclude_rules(driver).await?;
+    if let Some(program) = driver.clients.program.clone().filter(|_| !driver.has_faults) {
+        // After a fault, a call may wait for ever on a connection that the other side has forgotten.
+        let limit = driver.run.system.spec.op_timeout.max(ANSWER_MAX);
+        if !record_during(driver, program.all_answered(), limit).await? && !*driver.ending.now.borrow() {
+            driver.run.ledger.test_error(format!("an action of the test program never returned, {HANGS}"));
+        }
+    }
+    if !driver.rules.is_empty() {
+        driver.sink.event(Event::Phase("checking the rules"));
+        let (rules, system) = (driver.rules.clone(), &driver.run.system);
+        record_during(driver, rules.conclude(system.eventually_within()), 2 * system.rules_max()).await?;
+    }
     if let Some(count) = driver.run.system.target.messages_between_servers().await {
         driver.monitors.observe(Judge::messages_event(count));
     }
     Ok(())
 }
 
-/// Evaluates the user's rules in the recovered system, unless the run is ended meanwhile.
-async fn conclude_rules(driver: &mut Driver<'_>) -> Result<()> {
-    if driver.rules.is_empty() {
-        return Ok(());
-    }
-    driver.sink.event(Event::Phase("checking the rules"));
-    // The interpreter records the evaluations and keeps the display going.
-    let mut idle = clients(sleep(2 * driver.run.system.rules_max()));
+/// Keeps the history and the display going while waiting for `work`. Returns whether it was done before the `limit`
+/// and before the run was ended.
+async fn record_during(
+    driver: &mut Driver<'_>,
+    work: impl Future<Output = ()>,
+    limit: Duration,
+) -> Result<bool> {
+    let mut idle = clients(sleep(limit));
     tokio::select! {
         biased;
-        ended = driver.interpreter.run(&mut idle, driver.sink) => ended,
-        () = driver.rules.conclude(driver.run.system.eventually_within()) => Ok(()),
+        ended = driver.interpreter.run(&mut idle, driver.sink) => ended.map(|()| false),
+        () = work => Ok(true),
     }
 }
 
@@ -104,8 +117,9 @@ async fn await_recovery(driver: &mut Driver<'_>, unhealed: &[(String, Error)]) -
     }
     if let Some(expected) = &mut last.expected {
         expected.write_error = operations.write_error();
-        if run.op_set == ACTIONS && expected.write_error.take_if(|error| error == TIMEOUT).is_some() {
-            run.ledger.test_error(SILENT);
+        if run.op_set == ACTIONS && expected.write_error.as_deref() == Some(TIMEOUT) {
+            run.ledger
+                .test_error(format!("the test program did not answer after the faults were healed, {HANGS}"));
         }
     }
     last.recovery.silent.values_mut().for_each(|error| *error = secrets::hidden(error.clone()));

@@ -7,7 +7,7 @@ use anyhow::{Context as _, Error, Result, bail};
 use squall_nemeses::{Scene, Schedule};
 use squall_results::RunConfig;
 use squall_targets::Unavailable;
-use squall_targets::systems::test_program::ACTIONS;
+use squall_targets::systems::test_program::{ACTIONS, Session};
 use squall_workloads::client::{MovingClient, TimeoutClient, ValidatedClient};
 use squall_workloads::op_set::{Clients, OpSet};
 use squall_workloads::{Client, Node, Workload};
@@ -44,6 +44,8 @@ pub(super) struct Connected {
     pub(super) nodes: Vec<Node>,
     /// Whether each client is pinned to its node, because its operations depend on its earlier ones.
     pub(super) are_pinned: bool,
+    /// The running test program.
+    pub(super) program: Option<Session>,
 }
 
 /// Starts everything that the workload needs. After an error, nothing is left running.
@@ -188,7 +190,7 @@ async fn start_clients(run: &Context, open: &mut OpenCluster<'_>) -> Result<Conn
     };
     still_runs(&open.cluster, &run.logs()).await?;
     port_owner::refuse(&open.cluster, &run.faults, &system.environment, system.target.as_ref()).await?;
-    Ok(Connected { pool, nodes, are_pinned: placement == Clients::Stay })
+    Ok(Connected { pool, nodes, are_pinned: placement == Clients::Stay, program: open.program.clone() })
 }
 
 /// Removes the keys of an interrupted set-up. A server that has not answered the set-up may not answer this either.

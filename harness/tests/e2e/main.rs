@@ -22,6 +22,7 @@ mod names;
 mod nemeses;
 mod network;
 mod output;
+mod own;
 mod own_models;
 mod points;
 mod recovery;

@@ -5,6 +5,7 @@ mod setup;
 mod sql;
 mod steps;
 
+pub(crate) use self::sql::has_postgres;
 use crate::squall::Folder;
 
 /// The error for a target file in which `right` is replaced by `wrong`.

@@ -13,7 +13,7 @@ fn postgres() -> String {
     format!("{}\n{}", shipped("postgres").unwrap(), example("toml", "[client.sql.register]"))
 }
 
-fn has_postgres() -> bool {
+pub(crate) fn has_postgres() -> bool {
     let mut versions = fs::read_dir("/usr/lib/postgresql").into_iter().flatten().flatten();
     let is_installed = versions.any(|version| version.path().join("bin/postgres").exists());
     if !is_installed {

@@ -14,6 +14,7 @@ use serde_json::{Value, json};
 use squall_history::text::shortened;
 use squall_history::{Evaluation, Op, Rule, RuleKind, Truth, node_names};
 use squall_workloads::{Client, Completion, Node};
+use tokio::sync::RwLock;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::TestProgram;
@@ -50,6 +51,8 @@ struct Shared {
     test: TestProgram,
     seed: u64,
     op_timeout: Duration,
+    /// Each action holds this for reading until it is answered, even if its operation has timed out.
+    unanswered: Arc<RwLock<()>>,
 }
 
 impl TestProgram {
@@ -70,7 +73,8 @@ impl TestProgram {
         command.env("SQUALL_NODES", json!(addresses(nodes)).to_string()).process_group(0);
         let program = Program::start(&argv, &mut command.into(), Some(logs.join(&first.name).join(LOG)))?;
         let program = SharedProgram::new(program.called("test program"), Reports(ledger.clone()));
-        let shared = Arc::new(Shared { program, test: self.clone(), seed, op_timeout });
+        let shared =
+            Arc::new(Shared { program, test: self.clone(), seed, op_timeout, unanswered: Arc::default() });
         Ok(Session { shared, node: first.clone(), lost_node: false })
     }
 }
@@ -102,6 +106,11 @@ impl Session {
             sleep(RETRY).await;
         }
         Err(last.context(format!("it did not succeed within {} s", within.as_secs())))
+    }
+
+    /// Waits until the program has answered all actions, also those that have timed out.
+    pub async fn all_answered(&self) {
+        drop(self.shared.unanswered.write().await);
     }
 
     /// The rules that the program has announced.
@@ -146,7 +155,13 @@ impl Client for Session {
 
     async fn invoke(&mut self, op: &Op) -> Result<Completion> {
         let number = op.value.as_u64().context("a test program performs only its own actions")?;
-        let answer = self.ask("action", &op.f, number, self.shared.op_timeout).await?;
+        let (session, name, open) =
+            (self.clone(), op.f.clone(), self.shared.unanswered.clone().read_owned().await);
+        let answer = tokio::spawn(async move {
+            let _open = open;
+            session.ask("action", &name, number, session.shared.op_timeout).await
+        });
+        let answer = answer.await??;
         self.lost_node = answer.lost_node();
         let value = answer.value(op).map(|value| match value.to_string() {
             text if text.len() > VALUE_CHARS => shortened(&text, VALUE_CHARS).into(),
