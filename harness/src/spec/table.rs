@@ -165,7 +165,7 @@ pub(crate) static FLAGS: &[Flag] = &[
         "Neighbours that `broadcast` suggests: grid (the default), line, total, tree2, tree3 or tree4"),
     Flag::new(Verdict, "model", "NAME", field!(model, TEXT)).help(
         "Model to judge the run by, such as `snapshot-isolation`, instead of what the target promises: see `squall \
-         list models`"),
+         list models`. Or a program of your own that specifies the object"),
     Flag::new(Verdict, "checker", "PROGRAM", field!(checkers, TEXT)).repeated().help(
         "Program of your own that reads the history and names anomalies, in addition to the workload's checkers"),
     Flag::new(Maelstrom, "consistency-models", "NAME,..", field!(consistency_models, TEXT)).without_variable().help(

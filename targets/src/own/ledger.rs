@@ -66,8 +66,8 @@ impl Ledger {
         let state = &mut *self.0.locked();
         evaluation.time_ns = state.history.as_ref().map_or(0, |(start, _)| start.elapsed().as_nanos() as u64);
         for text in [Some(&mut evaluation.rule.name), evaluation.rule.source.as_mut()].into_iter().flatten() {
-            if text.len() > NAME_CHARS {
-                *text = shortened(text, NAME_CHARS);
+            if text.len() > NAME_CHARS || text.contains('\n') {
+                *text = shortened(text, NAME_CHARS).replace('\n', " ");
             }
         }
         let (id, room) = (evaluation.rule.id(), RULES_MAX * (1 + usize::from(evaluation.breaks_rule())));
