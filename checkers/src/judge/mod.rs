@@ -113,23 +113,21 @@ impl Judge {
         if history.is_of_run() {
             parts.push(UnhandledErrors.check(history));
         }
-        parts.extend(own_rules::judge(history));
-        parts.extend(own_rules::judge_test(history));
-        parts.extend(crashes::judge(history));
-        parts.extend(recovery(history));
-        parts.extend(availability::judge(history));
+        parts.extend(demands(history).flat_map(|(_, part)| part));
         parts.extend(messages::summarize(history));
-        let by_rules =
-            parts.iter().find(|part| self.only_counts() && own_rules::has_evaluated(part)).cloned();
-        match coverage::judge(history, by_rules.is_some()) {
+        let by_rules = self.only_counts() && parts.iter().any(own_rules::has_evaluated);
+        match coverage::judge(history, by_rules) {
             None if history.is_of_run() && history.excerpt_ns().is_none() && !self.only_counts() => {
                 parts.extend(summarize_profile(history, &parts))
             }
             too_few => parts.extend(too_few),
         }
         let verdict = Verdict::compose(history.origin().map_or("history", |origin| &origin.workload), parts);
-        match by_rules.filter(|_| verdict.valid == Valid::True) {
-            Some(rules) => Verdict { summary: rules.summary, ..verdict },
+        // A failure of the test explains the other doubts, and counts of operations say less than the rules.
+        let leading =
+            if verdict.valid == Valid::True && by_rules { RuleTotals::PART } else { own_rules::TEST_ERROR };
+        match verdict.parts.iter().find(|part| part.checker == leading && part.valid == verdict.valid) {
+            Some(part) => Verdict { summary: part.summary.clone(), reason: part.reason.clone(), ..verdict },
             None => verdict,
         }
     }
@@ -284,13 +282,19 @@ fn recovery(history: &History) -> Option<Verdict> {
 
 /// The name of each rule that is independent of the checkers, with its verdict if the rule applies.
 fn rules(history: &History) -> impl Iterator<Item = (&'static str, Option<Verdict>)> {
+    demands(history).chain([("coverage", coverage::judge(history, false))])
+}
+
+/// The [`rules`] that the system must satisfy. If the test has failed, operations that did not succeed prove nothing.
+fn demands(history: &History) -> impl Iterator<Item = (&'static str, Option<Verdict>)> {
+    let test_error = own_rules::judge_test(history);
+    let is_tested = test_error.is_none();
     [
         (RuleTotals::PART, own_rules::judge(history)),
-        (own_rules::TEST_ERROR, own_rules::judge_test(history)),
+        (own_rules::TEST_ERROR, test_error),
         ("crashes", crashes::judge(history)),
-        ("recovered", recovery(history)),
-        (availability::NAME, availability::judge(history)),
-        ("coverage", coverage::judge(history, false)),
+        ("recovered", recovery(history).filter(|_| is_tested)),
+        (availability::NAME, availability::judge(history).filter(|_| is_tested)),
     ]
     .into_iter()
 }
