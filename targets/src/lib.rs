@@ -13,7 +13,7 @@ pub mod target {
         TargetOptions, Transfer, bring_up,
     };
     #[doc(hidden)]
-    pub use crate::interface::{Contents, Secret};
+    pub use crate::interface::{Commands, Contents, Secret};
     pub use crate::registry::{ALL, Entry, find};
 }
 

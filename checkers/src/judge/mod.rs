@@ -121,6 +121,10 @@ impl Judge {
         parts.extend(messages::summarize(history));
         let by_rules =
             parts.iter().find(|part| self.only_counts() && own_rules::has_evaluated(part)).cloned();
+        // The list of errors is unknown if no operation was ok, as when a load runs until it is killed.
+        parts.retain(|part| {
+            by_rules.is_none() || part.checker != UnhandledErrors.name() || part.valid == Valid::True
+        });
         match coverage::judge(history, by_rules.is_some()) {
             None if history.is_of_run() && history.excerpt_ns().is_none() && !self.only_counts() => {
                 parts.extend(summarize_profile(history, &parts))

@@ -50,6 +50,7 @@ pub(super) fn hunt(squall: &Squall, args: HuntArgs, store: &Store, json: bool, q
     let grows = jobs.is_none() && environment.has(Feature::ParallelRuns);
     let capacity = Capacity::new(least..=if grows { GROWTH * least } else { least });
     let command = hunt_command(&base, &given, &without);
+    crate::run::fetch_to_plan(squall, &base)?;
     // Report invalid arguments once, before the first run.
     let space = Space::new(squall, store, base, given, &without)?;
     let target = space.target_name().to_owned();

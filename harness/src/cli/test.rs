@@ -99,6 +99,7 @@ pub(super) fn plan(squall: &Squall, spec: &TestSpec, store: &Store, hold: bool) 
 
 /// `squall test`.
 pub(super) fn test(squall: &Squall, spec: &TestSpec, store: &Store, mode: Mode) -> Result<Ended> {
+    run::fetch_to_plan(squall, spec)?;
     let plan = plan(squall, spec, store, mode.run.hold)?;
     create_results_dir(store)?;
     if spec.deterministic && !mode.is_child {

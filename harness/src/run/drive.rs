@@ -4,6 +4,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::Result;
 use squall_checkers::Judge;
+use squall_checkers::history::faults;
 use squall_nemeses::{Chaos, Composition, Journal};
 use squall_targets::Cluster;
 use squall_workloads::generator::{GeneratorExt as _, clients, clients_and_nemesis, seq};
@@ -101,6 +102,7 @@ impl<'a> Driver<'a> {
         monitors.watch_rules(run, &nemesis, ending, &rules);
         let main = nemesis.operations.clone().rate(run.config.rate_hz.unwrap_or(0.0)).boxed();
         let [main, faults] = overtime::limited(main, faults, nemesis.time_limit, overtime && has_faults);
+        let main = connected.commands.iter().fold(main, |main, commands| commands.ending_with(main));
         let main = match has_faults {
             // In-flight operations may block for as long as the faults last, so healing does not wait for them.
             true => clients_and_nemesis(main, seq([faults, heal])).boxed(),
@@ -140,6 +142,10 @@ impl<'a> Driver<'a> {
 
     /// Ends the monitors, and records their last events.
     pub(super) async fn finish(mut self) -> Result<()> {
+        if let Some(commands) = self.clients.commands.as_ref().filter(|_| !self.ending.is_stopped()) {
+            commands.finish(&faults(&self.record.faults, self.interpreter.now_ns()), self.nemesis.start);
+        }
+        self.record.notes.extend(self.run.system.target.commands().iter().flat_map(|it| it.sdk().drain()));
         let warnings = self.monitors.finish(&self.run.folder, &self.record.faults).await?;
         self.record.notes.extend(warnings.into_iter().chain(self.run.ledger.finish()));
         self.interpreter.record_observed(self.sink);

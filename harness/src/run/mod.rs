@@ -2,6 +2,7 @@
 
 mod actions;
 mod cluster;
+mod commands;
 mod drive;
 mod examine;
 mod final_reads;
@@ -27,6 +28,7 @@ use squall_results::{Run, RunConfig, RunData, Store};
 use squall_targets::Unavailable;
 use squall_targets::own::Ledger;
 
+pub(crate) use self::commands::fetch_to_plan;
 pub(crate) use self::judge::BROKEN;
 pub(crate) use self::plan::{Plan, UnsupportedWorkload, plan};
 pub(crate) use self::system::{System, find_bug, system};

@@ -9,7 +9,7 @@ use squall_targets::Cluster;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::{JoinHandle, JoinSet};
 
-use super::Context;
+use super::{Context, commands};
 use crate::controller::clocks;
 use crate::controller::crashes::CrashWatch;
 use crate::controller::ending::Ending;
@@ -84,6 +84,10 @@ impl Monitors {
             let leaders = (cluster.nodes.len() > 1).then(|| run.folder.clone());
             let watcher = Watcher { triggers, target, cluster, logs: run.logs(), leaders, start };
             self.of_main_phase.spawn(watcher.watch());
+        }
+        if let Some(commands) = target.commands().filter(|_| has_faults) {
+            let (requests, chaos) = (commands.sdk().quiet_until(), nemesis.chaos.clone());
+            self.of_whole_run.spawn(commands::stop_faults(requests, chaos, self.events.clone()));
         }
         if run.system.environment.has(Feature::CrashDetection) {
             let crashes = CrashWatch {

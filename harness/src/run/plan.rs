@@ -9,6 +9,7 @@ use squall_checkers::Judge;
 use squall_nemeses::{Forecast, NodeNames, Remainder, Schedule, Setting, journal};
 use squall_refkv::catalog::BUGS;
 use squall_results::{Run, RunConfig, Store};
+use squall_targets::own::commands::COMMANDS;
 use squall_workloads::Workload;
 use squall_workloads::generator::GeneratorExt as _;
 use squall_workloads::workload::Options;
@@ -197,12 +198,18 @@ fn lowered_rate(spec: &TestSpec, op_set: &str) -> Option<f64> {
 pub(crate) fn plan(squall: &Squall, spec: &TestSpec, store: &Store, seed: u64) -> Result<Plan> {
     let mut system = system(squall, spec)?;
     let of_actions = super::actions::workload(&mut system, seed)?;
+    let own = match of_actions {
+        None => super::commands::workload(&mut system)?,
+        of_actions => of_actions,
+    };
     let (target, nodes) = (system.target.clone(), system.environment.names());
     let usual = || usual_workload(squall, &spec.bugs, target.op_sets());
     let wanted = system.spec.workload.get_or_insert_with(usual).clone();
     let concurrency = parse_concurrency(&spec.concurrency, nodes.len()).map_err(BadArgument)?;
+    let commands = target.commands().filter(|_| wanted == COMMANDS);
+    let concurrency = concurrency.max(commands.map_or(0, |commands| commands.threads_min()));
     let options = Options { concurrency, nodes: nodes.clone(), ops_per_key: spec.ops_per_key as usize };
-    let (mut workload, promise) = match of_actions {
+    let (mut workload, promise) = match own {
         Some(workload) => (workload, system.spec.model_for(&wanted).map_err(BadArgument)?.map(str::to_owned)),
         None => workload(squall, &system, &wanted, &options)?,
     };
@@ -270,7 +277,7 @@ fn workload(
 /// Checks that the target's clients can perform the operations of the workload.
 fn require_op_set(squall: &Squall, system: &System, workload: &Workload) -> Result<(), UnsupportedWorkload> {
     let op_sets = &system.op_sets()[..];
-    if op_sets.contains(&workload.op_set.as_str()) {
+    if op_sets.contains(&workload.op_set.as_str()) || workload.name == COMMANDS {
         return Ok(());
     }
     if let Some(why) = system.target.why_no_client() {

@@ -7,13 +7,14 @@ use anyhow::{Context as _, Error, Result, bail};
 use squall_nemeses::{Scene, Schedule};
 use squall_results::RunConfig;
 use squall_targets::Unavailable;
+use squall_targets::own::commands::{COMMANDS, Session};
 use squall_targets::systems::test_program::ACTIONS;
 use squall_workloads::client::{MovingClient, TimeoutClient, ValidatedClient};
 use squall_workloads::op_set::{Clients, OpSet};
 use squall_workloads::{Client, Node, Workload};
 
 use super::cluster::OpenCluster;
-use super::{Context, Plan, Record};
+use super::{Context, Plan, Record, commands};
 use crate::controller::preopened::PreopenedClients;
 use crate::controller::readiness::{
     print_warnings, record_version, start_target, still_runs, why_not_started,
@@ -44,6 +45,8 @@ pub(super) struct Connected {
     pub(super) nodes: Vec<Node>,
     /// Whether each client is pinned to its node, because its operations depend on its earlier ones.
     pub(super) are_pinned: bool,
+    /// The commands, in a run of that workload.
+    pub(super) commands: Option<Session>,
 }
 
 /// Starts everything that the workload needs. After an error, nothing is left running.
@@ -60,6 +63,9 @@ pub(super) async fn start<'a>(
     let mut open = OpenCluster::start(run).await?;
     target.seed(config.seed);
     target.report_to(&run.ledger);
+    if run.op_set == COMMANDS {
+        target.without_workload();
+    }
     let started = async {
         if run.options.hold {
             hold::prepare(&open.cluster, &run.system.environment).await;
@@ -68,13 +74,21 @@ pub(super) async fn start<'a>(
         record.notes.extend(schedule.probe(config.seed, &Scene { cluster: &exposed, target }).await?);
         record.notes.extend(open.start_recording().await?);
         start_system(run, &open).await?;
+        let commands = commands::begin(run, &open.cluster).await?;
         let rules = start_rules(run, &mut open).await?;
-        anyhow::Ok((start_clients(run, &mut open).await?, rules))
+        let clients = match commands {
+            Some(commands) => clients_of_commands(run, &open, commands).await?,
+            None => start_clients(run, &mut open).await?,
+        };
+        anyhow::Ok((clients, rules))
     };
     match started.await {
         Ok((clients, rules)) => {
             record.notes.extend(record_version(target, &open.cluster, &mut config).await);
-            let config = config.with_client_nodes(|position| target.serves_clients(position));
+            let config = config
+                .with_client_nodes(|position| clients.nodes.contains(&open.cluster.nodes[position].node));
+            let workload =
+                clients.commands.as_ref().map_or(workload, |it| it.workload(config.concurrency as usize));
             Ok((open, Ready { config, workload, schedule, overtime, clients, rules }))
         }
         Err(error) => {
@@ -188,7 +202,15 @@ async fn start_clients(run: &Context, open: &mut OpenCluster<'_>) -> Result<Conn
     };
     still_runs(&open.cluster, &run.logs()).await?;
     port_owner::refuse(&open.cluster, &run.faults, &system.environment, system.target.as_ref()).await?;
-    Ok(Connected { pool, nodes, are_pinned: placement == Clients::Stay })
+    Ok(Connected { pool, nodes, are_pinned: placement == Clients::Stay, commands: None })
+}
+
+/// The clients that run commands. They have no time-out, since a command may last for the whole run.
+async fn clients_of_commands(run: &Context, open: &OpenCluster<'_>, commands: Session) -> Result<Connected> {
+    let mut nodes = Vec::from_iter(open.cluster.nodes.iter().map(|handle| handle.node.clone()));
+    nodes.retain(|node| commands.nodes().contains(&node.name));
+    let pool = PreopenedClients::open(Arc::new(commands.clone()), &nodes, run.config.concurrency).await?;
+    Ok(Connected { pool: Arc::new(pool), nodes, are_pinned: true, commands: Some(commands) })
 }
 
 /// Removes the keys of an interrupted set-up. A server that has not answered the set-up may not answer this either.

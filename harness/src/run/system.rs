@@ -9,6 +9,7 @@ use squall_checkers::Unknown;
 use squall_refkv::catalog::BUGS;
 use squall_results::Tested;
 use squall_targets::Target;
+use squall_targets::own::commands::COMMANDS;
 use squall_targets::systems::file::{IN_PLACE, file_of, is_compose};
 use squall_targets::systems::maelstrom;
 use squall_targets::systems::test_program::{ACTIONS, TestProgram};
@@ -117,7 +118,7 @@ impl System {
 
     /// Where the keys of a run are, if the cluster outlives the run.
     pub(super) fn own_keys(&self, op_set: &str) -> Option<OwnKeys> {
-        let running = self.environment.running().filter(|_| op_set != ACTIONS)?;
+        let running = self.environment.running().filter(|_| ![ACTIONS, COMMANDS].contains(&op_set))?;
         let mut options = self.stored_spec().options;
         options.extend(self.options.last(IN_PLACE).map(|value| format!("{IN_PLACE}={value}")));
         let (addresses, hosts) = (self.of_serving(running.addresses()), self.of_serving(&running.hosts()));
@@ -142,7 +143,9 @@ pub(crate) fn system(squall: &Squall, spec: &TestSpec) -> Result<System> {
     if let Some(running) = environment.running() {
         spec.target = running.target_of(&spec.target)?;
     }
-    if let Some(workload) = spec.workload.as_ref().filter(|name| *name != ACTIONS) {
+    if let Some(workload) =
+        spec.workload.as_ref().filter(|name| ![ACTIONS, COMMANDS].contains(&name.as_str()))
+    {
         squall.find_workload(workload).map_err(BadArgument::of)?;
     }
     let options = target_options(&spec, &environment)?;

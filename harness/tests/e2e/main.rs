@@ -17,6 +17,7 @@ mod images;
 mod interrupt;
 mod large;
 mod leftovers;
+mod loads;
 mod maelstrom;
 mod names;
 mod nemeses;

@@ -15,6 +15,8 @@ pub mod programs;
 #[doc(hidden)]
 pub mod resolver;
 #[doc(hidden)]
+pub mod sdk;
+#[doc(hidden)]
 pub mod supervision;
 mod sys;
 mod unavailable;

@@ -24,7 +24,8 @@ pub use secrets::Secret;
 
 use crate::cluster::local::NodeLayout;
 use crate::cluster::{Cluster, CrashRules, NodeHandle};
-use crate::own::{Ledger, Polled, Timing};
+use crate::own::commands::Session;
+use crate::own::{Ledger, Polled, Sdk, Timing};
 
 /// The default of [`Target::eventually_within`]. Many queues redeliver after 30 s.
 pub(crate) const EVENTUALLY_WITHIN: Duration = Duration::from_secs(60);
@@ -295,10 +296,39 @@ pub trait Target: Send + Sync {
         None
     }
 
+    /// The capability to run the workload `commands`, if the target has it.
+    #[doc(hidden)]
+    fn commands(&self) -> Option<&dyn Commands> {
+        None
+    }
+
     /// The target's maintenance operations, if it has any.
     fn maintenance(&self) -> Option<&dyn Maintenance> {
         None
     }
+}
+
+/// The capability to run test commands and loads, and to receive the assertions of the target's processes.
+#[doc(hidden)]
+#[async_trait]
+pub trait Commands: Send + Sync {
+    /// The receiver of the assertions, in any workload.
+    fn sdk(&self) -> &Sdk;
+
+    /// Whether `commands` is the workload of a test that names none.
+    fn are_usual(&self) -> bool;
+
+    /// Whether the target was written for Antithesis, and so may have met only network faults and pauses.
+    fn are_for_antithesis(&self) -> bool;
+
+    /// Whether [`are_usual`](Commands::are_usual) may change when the images have been fetched.
+    fn depend_on_missing_images(&self) -> bool;
+
+    /// The number of client threads that the commands need.
+    fn threads_min(&self) -> usize;
+
+    /// Waits until the started target is set up, chooses the commands, and runs the one that comes first.
+    async fn begin(&self, cluster: &Cluster, seed: u64, logs: &Path) -> anyhow::Result<Session>;
 }
 
 /// A maintenance operation on one node. The operation runs when the future is polled, and ends within a time limit.

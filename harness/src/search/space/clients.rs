@@ -142,6 +142,12 @@ pub(super) struct Conditions<'a> {
 }
 
 impl Clients {
+    /// Chooses the most commands that run at a time. The run's seed then chooses their number and their pauses.
+    pub(super) fn of_commands(op_timeout: Duration, rng: &mut ChaCha8Rng) -> Clients {
+        let concurrency = [2, 3, 3, 5, 5, 9, 17].choose(rng).expect("not empty").to_string();
+        Clients { concurrency, rate: 0.0, op_timeout, sticky: false }
+    }
+
     /// Chooses client settings for this load. `None` means as many operations as the system can handle.
     pub(super) fn draw(load: Option<Load>, fit: &Conditions<'_>, rng: &mut ChaCha8Rng) -> Clients {
         // An operation that times out has an unknown outcome, and most checkers can handle only a few of those.

@@ -32,6 +32,9 @@ const RUN_MIN: Duration = Duration::from_secs(4);
 /// The length of the run that measures latency and rate.
 const SPEED_TIME: Duration = Duration::from_secs(3);
 
+/// The minimum lengths of runs of commands. Each command is a process, so a run gets far fewer of them than operations.
+const COMMAND_SECONDS: [u64; 3] = [6, 12, 30];
+
 /// The faults of a run.
 pub(super) enum Faults {
     /// The faults that the flags name.
@@ -367,6 +370,10 @@ impl Space<'_> {
             let time_limit = outline.time_limit.max((2 * start_up).min(Duration::from_secs(30)));
             spec.time_limit = Duration::from_secs(time_limit.as_secs_f64().round() as u64);
         }
+        if !self.is_given("time_limit") && self.has_commands() {
+            let seconds = self.dealer.deal_evenly("seconds of commands", COMMAND_SECONDS, rng);
+            spec.time_limit = spec.time_limit.max(Duration::from_secs(seconds.unwrap_or_default()));
+        }
         if !self.is_given("ops_per_key") && load.is_none() && !is_plain {
             spec.ops_per_key =
                 self.dealer.deal_evenly("operations per key", OPS_PER_KEY, rng).unwrap_or(spec.ops_per_key);
@@ -380,7 +387,10 @@ impl Space<'_> {
             time_limit: spec.time_limit,
             are_processes,
         };
-        let clients = Clients::draw(load, &fit, rng);
+        let clients = match self.has_commands() {
+            true => Clients::of_commands(self.base.op_timeout, rng),
+            false => Clients::draw(load, &fit, rng),
+        };
         if !self.is_given("concurrency") {
             spec.concurrency = clients.concurrency;
         }

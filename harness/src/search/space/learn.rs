@@ -81,7 +81,9 @@ impl Space<'_> {
         if let Some(run) = child.run.as_ref().filter(|_| child.outcome.is_ok())
             && let Ok(data) = run.load_without_history()
         {
-            if let Some(figures) = run.figures().filter(|_| drawn.kind == Kind::FullLoad) {
+            if let Some(figures) =
+                run.figures().filter(|_| drawn.kind == Kind::FullLoad && !self.has_commands())
+            {
                 self.calibration.add_speed(&figures, child.spec.time_limit, drawn.began.elapsed());
             }
             self.count_faults(&data, drawn);

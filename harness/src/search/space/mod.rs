@@ -35,6 +35,7 @@ use squall_nemeses::registry::items;
 use squall_nemeses::{Effects, FaultSpec, Setting};
 use squall_results::{Coverage, Store};
 use squall_targets::Target;
+use squall_targets::own::commands::COMMANDS;
 use squall_targets::systems::test_program::ACTIONS;
 use squall_targets::target::HuntHints;
 
@@ -48,7 +49,7 @@ use self::points::Points;
 use crate::Squall;
 use crate::environment::Environment;
 use crate::exit::BadArgument;
-use crate::run::plan;
+use crate::run::{Plan, plan};
 use crate::spec::{SWARM, TestSpec};
 
 /// The sizes of the replicated clusters that a hunt chooses from. A repeated size is chosen more often.
@@ -179,15 +180,8 @@ impl<'a> Space<'a> {
         let variations =
             Variations::new(first.system.target.as_ref(), &first.system.target.hunt_hints(), &base.options);
         let is_given = |flag: &str| given.iter().any(|given| given == flag);
-        // Decide whether the target's time-outs may be shortened. The user's own faults are timed for the default
-        // time-outs. Over a real network, or among many nodes on one machine, short time-outs would expire without any
-        // fault.
-        let has_own_times =
-            is_given("interval") || (!is_swarm && (is_given("nemesis") || is_given("schedule")));
-        let is_close = first.system.environment.is_local() && first.config.nodes.len() <= FEW;
-        let may_shorten_timeouts = is_close && !has_own_times;
         let quick = options::quick(&first.system.target.hunt_hints(), &base.options);
-        if may_shorten_timeouts && !quick.is_empty() {
+        if may_shorten_timeouts(&first, is_swarm, is_given) && !quick.is_empty() {
             base.options.extend(quick);
             first = tried(&base)?;
         }
@@ -196,13 +190,12 @@ impl<'a> Space<'a> {
             base.actions.get_or_insert_with(|| SWARM.to_owned());
         }
         let has_actions = base.actions.is_some();
+        let has_one_workload = has_actions || first.workload.op_set == COMMANDS;
         let (target, name, nodes) = (first.system.target, first.config.target, first.config.nodes.len());
         // From here on, `nodes` counts only those on which faults act.
         let nodes = nodes - target.spared_nodes();
         base.workload = Some(first.config.workload);
-        let mut hints = target.hunt_hints();
-        // Each call takes a thread of the test program.
-        hints.clients_are_processes |= has_actions;
+        let hints = hints_of(squall, target.as_ref(), has_actions);
         base.environment = first.system.spec.environment;
         // Keep the cluster size if the user gave the faults: they may name nodes that a smaller cluster lacks.
         let has_fixed_size = is_running
@@ -212,7 +205,7 @@ impl<'a> Space<'a> {
             || tried(&base.clone().nodes(3)).is_err();
         let (sizes, single_node) = cluster_sizes(has_fixed_size.then_some(nodes));
         given.extend(has_fixed_size.then(|| "nodes".to_owned()));
-        given.extend((target.serves_one_workload() || has_actions).then(|| "workload".to_owned()));
+        given.extend((target.serves_one_workload() || has_one_workload).then(|| "workload".to_owned()));
         let exclusions = Exclusions::new(without, &hints, squall, first.config.nodes[..nodes].to_vec())?;
         let mut space = Space {
             workloads: served_workloads(squall, target.as_ref(), &base, &exclusions),
@@ -287,7 +280,12 @@ impl<'a> Space<'a> {
             self.has_maintenance = !self.hints.maintenance.is_empty() && self.allows(nodes, "maintenance");
             self.shuffle_cards();
         }
-        if self.is_given("interval") || self.fault_for_failover().is_none() {
+        if self.has_commands() {
+            // The duration of a command says nothing about latency or failovers.
+            self.awaits_speed = false;
+            self.has_points &= self.allows(self.sizes.first().copied().unwrap_or(1), "kill@n1");
+        }
+        if self.is_given("interval") || self.has_commands() || self.fault_for_failover().is_none() {
             self.calibration.give_up_failover();
         }
         for (kind, _) in self.kinds() {
@@ -345,6 +343,11 @@ impl<'a> Space<'a> {
 
     fn is_given(&self, flag: &str) -> bool {
         self.given.iter().any(|given| given == flag)
+    }
+
+    /// Whether the runs have test commands or loads in place of clients.
+    fn has_commands(&self) -> bool {
+        self.base.workload.as_deref() == Some(COMMANDS)
     }
 
     /// Whether the user has named the faults of all runs.
@@ -417,6 +420,26 @@ impl<'a> Space<'a> {
         ];
         shares.into_iter().filter(|(_, is_made, _)| *is_made).map(|(kind, _, share)| (kind, share)).collect()
     }
+}
+
+/// Whether the target's time-outs may be shortened. The user's own faults are timed for the default time-outs. Over a
+/// real network, or among many nodes on one machine, short time-outs would expire without any fault.
+fn may_shorten_timeouts(plan: &Plan, is_swarm: bool, is_given: impl Fn(&str) -> bool) -> bool {
+    let has_own_times = is_given("interval") || (!is_swarm && (is_given("nemesis") || is_given("schedule")));
+    plan.system.environment.is_local() && plan.config.nodes.len() <= FEW && !has_own_times
+}
+
+/// The target's hints, with those that follow from the kind of test.
+fn hints_of(squall: &Squall, target: &dyn Target, has_actions: bool) -> HuntHints {
+    let mut hints = target.hunt_hints();
+    // Each call takes a thread of the test program.
+    hints.clients_are_processes |= has_actions;
+    if hints.survives.is_none() && target.commands().is_some_and(|commands| commands.are_for_antithesis()) {
+        let mild = [Effects::CUTS_NETWORK, Effects::DEGRADES_NETWORK, Effects::PAUSES];
+        let mild = squall.nemeses.iter().filter(|entry| mild.contains(&entry.effects()));
+        hints.survives = Some(mild.map(|entry| entry.name.to_owned()).collect());
+    }
+    hints
 }
 
 /// The sizes of the replicated clusters, and whether single nodes are tried, if the size is `fixed` or not.

@@ -1,5 +1,6 @@
 //! Images as nodes, and compose files. The images are made of this machine's programs.
 
+mod antithesis;
 mod applications;
 pub(crate) mod builder;
 mod builds;

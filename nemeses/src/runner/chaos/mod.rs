@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, anyhow, ensure};
 use async_trait::async_trait;
@@ -57,6 +57,8 @@ struct State {
     delayed: Vec<(NodeHandle, u64)>,
     /// Hides the secrets in the name of a crash point's file.
     hide: fn(String) -> String,
+    /// No fault is injected before this time.
+    quiet_until: Option<Instant>,
 }
 
 /// A nemesis, its random number generator, and its unhealed faults.
@@ -148,6 +150,7 @@ impl Chaos {
             injected: Effects::empty(),
             delayed: Vec::new(),
             hide: std::convert::identity,
+            quiet_until: None,
         }))))
     }
 
@@ -183,6 +186,13 @@ impl Chaos {
             }
         }
         healed
+    }
+
+    /// Heals all faults, and skips the injections before this time.
+    #[doc(hidden)]
+    pub async fn keep_quiet(&self, until: Instant) -> Vec<(String, Result<Receipt>)> {
+        self.0.lock().await.quiet_until = Some(until);
+        self.heal_all().await
     }
 
     /// The intents of the faults that are, or may be, in force.
@@ -256,6 +266,10 @@ impl State {
     }
 
     async fn dispatch(&mut self, op: &Op) -> Result<Value> {
+        let injects = op.f == TOGETHER || self.drivers.iter().any(|driver| op.f == driver.ops.inject);
+        if injects && self.quiet_until.is_some_and(|until| Instant::now() < until) {
+            return Ok(json!("skipped, because the test has stopped the faults"));
+        }
         if op.f == TOGETHER {
             return self.together(&op.value).await;
         }

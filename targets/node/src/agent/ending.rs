@@ -35,6 +35,11 @@ impl Node {
                 Ok(WaitStatus::Signaled(_, signal, _)) => ExitStatus::from_raw(signal as i32),
                 _ => continue,
             };
+            if self.commands.reaped(&entry, status, !matches!(cause, Cause::Itself)) {
+                // A stop waits for this entry. Otherwise the entries of many short commands would only pile up.
+                self.ended.extend((!matches!(cause, Cause::Itself)).then_some((entry.pid, status)));
+                continue;
+            }
             let name = self.spawned.remove(&entry.pid);
             name.iter().for_each(|name| eprintln!("{name} (pid {}) ended: {status}", entry.pid));
             let is_crash = match cause {

@@ -6,6 +6,7 @@
 
 mod adopted;
 pub mod calls;
+mod commands;
 mod control;
 pub(crate) mod crashes;
 mod ending;
@@ -28,6 +29,8 @@ mod start;
 mod tracee;
 mod watchdog;
 
+#[doc(hidden)]
+pub use self::{commands::CommandEnd, protocol::CommandRequest};
 #[doc(hidden)]
 pub use crate::containers::Container;
 pub(crate) use adopted::UNWATCHED;

@@ -12,10 +12,12 @@ use anyhow::{Context, Result, bail};
 use nix::sys::prctl;
 use nix::sys::signal::Signal;
 use nix::unistd::{dup2_stderr, dup2_stdout, getpid, setsid};
+use serde_json::{Value, json};
 use squall_history::Unknown;
 
 use super::adopted::{self, Adopted};
 use super::calls::{Calls, Observer};
+use super::commands::Commands;
 use super::crashes::{Cause, Crashes};
 use super::logs::stamps::{LogStamps, unix_ns};
 use super::logs::{self, cores, data, log, reopen};
@@ -24,11 +26,12 @@ use super::prepare::{SpawnSettings, check, output, prepare};
 use super::process_table;
 use super::protocol::DATA_DIR;
 use super::start::{BeforeFirst, Start};
-use super::{Message, NodeFault, Reply, Request, Service, Setup, Spawn};
+use super::{CommandRequest, Message, NodeFault, Reply, Request, Service, Setup, Spawn};
 use crate::containers::{ManagedContainer, Prepared, Root, remove};
 use crate::isolation::rights::{MachineDevices, Rights};
 use crate::isolation::routes;
-use crate::sys;
+use crate::procfs::Process;
+use crate::{sdk, sys};
 
 pub(super) struct Node {
     name: String,
@@ -42,6 +45,7 @@ pub(super) struct Node {
     /// The exit statuses of the processes reaped since the last `kill` or `terminate` began.
     pub(super) ended: BTreeMap<i32, ExitStatus>,
     pub(super) crashes: Crashes,
+    pub(super) commands: Commands,
     manners: Manners,
     /// `None` unless the node is local.
     devices: Option<MachineDevices>,
@@ -120,6 +124,7 @@ impl Node {
             spawned,
             ended,
             crashes,
+            commands: Commands::default(),
             manners: Manners { by_name, capabilities },
             devices,
             faults,
@@ -132,8 +137,11 @@ impl Node {
     }
 
     pub(super) fn perform(&mut self, message: Message) -> Result<Reply> {
-        // Skip reaping for the frequent polls for crashes and crash points: the main loop has just reaped.
-        if !matches!(message, Message::Crashes { .. } | Message::Points(_)) {
+        // Skip reaping for the frequent polls for crashes, crash points and commands: the main loop has just reaped.
+        if !matches!(
+            message,
+            Message::Crashes { .. } | Message::Points(_) | Message::Command(CommandRequest::Poll { .. })
+        ) {
             self.reap(Cause::Itself);
         }
         let request = match message {
@@ -217,6 +225,8 @@ impl Node {
                 let points = self.points.as_ref().context("this run does not record crash points")?;
                 return Ok(Reply::Observed { what: points.perform(request)? });
             }
+            Message::Command(request) => return Ok(Reply::Observed { what: self.command(request)? }),
+            Message::Library { file } => return sdk::install(&file).map(|()| Reply::Done),
             Message::Adopt { setup, .. } => Request::Setup(setup),
             Message::Request(request) => request,
         };
@@ -319,17 +329,29 @@ impl Node {
             }
             bail!("{} is already running as pid {pid}", spawn.name);
         }
-        let data = self.data.to_string_lossy();
-        let argv: Vec<String> = spawn.argv.iter().map(|arg| arg.replace(DATA_DIR, &data)).collect();
-        let [program, arguments @ ..] = argv.as_slice() else { bail!("{}: no program", spawn.name) };
+        let is_spared = manner.spared;
+        let program = spawn.argv.first().with_context(|| format!("{}: no program", spawn.name))?;
         let output = log(&self.logs, &spawn.name)?;
         self.crashes.starts(&spawn.name, reopen(&output)?);
-        if !manner.spared {
+        if !is_spared {
             let io_errors = io_errors(&mut self.faults);
             if io_errors > std::mem::replace(&mut self.io_errors_at_start, io_errors) {
                 self.crashes.waiting().for_each(|crash| crash.after_io_error = true);
             }
         }
+        let pid = self.start(spawn, &output, false)?;
+        // The arguments are not logged, because they may contain a secret.
+        eprintln!("{} started as pid {pid}: {program}", spawn.name);
+        self.crashes.leads(pid, &spawn.name);
+        self.spawned.insert(pid, spawn.name.clone());
+        Ok(pid)
+    }
+
+    /// Starts a process, or a command beside the process of that name.
+    fn start(&mut self, spawn: &Spawn, output: &File, is_command: bool) -> Result<i32> {
+        let (manner, data) = (self.manners.of(&spawn.name), self.data.to_string_lossy());
+        let argv: Vec<String> = spawn.argv.iter().map(|arg| arg.replace(DATA_DIR, &data)).collect();
+        let [program, arguments @ ..] = argv.as_slice() else { bail!("{}: no program", spawn.name) };
         let mut command = manner.command(program);
         command
             .arg0(program)
@@ -346,25 +368,54 @@ impl Node {
             command.env(logs::FOLDER_VARIABLE, folder);
         }
         let mut start = Start::new(command)?;
-        manner.root.as_ref().map(|root| root.process().connect(start.command(), &output)).transpose()?;
-        let calls = if manner.spared { &self.calls } else { &self.observed_calls };
+        if let Some(root) = manner.root.as_ref().filter(|_| !is_command) {
+            root.process().connect(start.command(), output)?;
+        }
+        let calls = if manner.spared || is_command { &self.calls } else { &self.observed_calls };
         if !calls.is_empty() {
             calls.watch(start.command())?;
         }
-        self.points.iter().for_each(|points| points.starting());
+        self.points.iter().filter(|_| !is_command).for_each(|points| points.starting());
         manner.apply(start.command());
         let watched = self.faults.iter().any(|fault| fault.watches_starts());
         let faults = &mut self.faults;
         let started = start.run(watched.then(|| Box::new(|pid| show(pid, faults)) as BeforeFirst<'_>));
         let pid = started.map_err(|error| manner.not_started(program, error))?;
-        // The arguments are not logged, because they may contain a secret.
-        eprintln!("{} started as pid {pid}: {program}", spawn.name);
-        self.crashes.leads(pid, &spawn.name);
-        self.spawned.insert(pid, spawn.name.clone());
         if manner.spared {
             process_table::spare(pid);
         }
         Ok(pid)
+    }
+
+    fn command(&mut self, request: CommandRequest) -> Result<Value> {
+        Ok(match request {
+            CommandRequest::Start { spawn, output } => {
+                // A server that has daemonized has no named process, so any process of the node may stand for it.
+                let named = self.spawned.iter().find(|(_, name)| **name == spawn.name).map(|(&pid, _)| pid);
+                let beside = named.or_else(|| process_table::target_pids().first().copied());
+                if beside.and_then(|pid| Process::of(pid).stat()).is_none_or(|stat| stat.state == 'T') {
+                    return Ok(Value::Null);
+                }
+                let pid = self.start(&spawn, &File::options().append(true).open(output)?, true)?;
+                self.commands.started(pid);
+                pid.into()
+            }
+            CommandRequest::Poll { pid } => json!(self.commands.poll(pid)),
+            CommandRequest::Kill { pid } => {
+                self.commands.kill(pid);
+                Value::Null
+            }
+            CommandRequest::List { process, folder } => {
+                json!(
+                    self.manners
+                        .of(&process)
+                        .root
+                        .as_ref()
+                        .map(|root| root.list(&folder))
+                        .unwrap_or_default()
+                )
+            }
+        })
     }
 
     /// Empties the data directory, which may be a mount point.

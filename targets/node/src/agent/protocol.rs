@@ -272,9 +272,39 @@ pub enum Message {
     /// Arm, claim or list crash points. Reply: `Observed`.
     #[doc(hidden)]
     Points(PointsRequest),
+    /// Start, poll, kill or list test commands. Reply: `Observed`.
+    #[doc(hidden)]
+    Command(CommandRequest),
+    /// From now on, show this file as the library of the SDKs to the processes that have no image. Reply: `Done`.
+    #[doc(hidden)]
+    Library {
+        /// The library.
+        file: PathBuf,
+    },
     /// Any other request.
     #[serde(untagged)]
     Request(Request),
+}
+
+/// A request about commands.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(tag = "command", rename_all = "kebab-case")]
+pub enum CommandRequest {
+    /// Start a command beside the process that has its name. Reply: its pid, or null if that process is not running
+    /// or is paused.
+    Start {
+        spawn: Spawn,
+        /// The existing file to which its output is appended.
+        output: PathBuf,
+    },
+    /// Reply: a `CommandEnd`, once, or null while the command runs.
+    Poll { pid: i32 },
+    /// Kill the command and its descendants. Reply: null.
+    Kill { pid: i32 },
+    /// Reply: the files in the subfolders of a folder in the image of a process, each as its subfolder, its name, and
+    /// whether it is executable.
+    List { process: String, folder: PathBuf },
 }
 
 /// An agent's reply to a request.

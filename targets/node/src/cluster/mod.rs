@@ -28,7 +28,7 @@ use wanted::Wanted;
 
 use crate::agent::points::PointsRequest;
 pub use crate::agent::protocol::DATA_DIR;
-use crate::agent::{Message, Prepare, Reply, Request, Spawn};
+use crate::agent::{CommandRequest, Message, Prepare, Reply, Request, Spawn};
 use crate::containers::{Container, Prepared};
 use crate::resolver::Names;
 use crate::wiring::{NodeLayout, Wiring, numbered};
@@ -343,6 +343,18 @@ impl NodeHandle {
     #[doc(hidden)]
     pub async fn points<T: serde::de::DeserializeOwned>(&self, request: PointsRequest) -> Result<T> {
         self.observed("points", Message::Points(request)).await
+    }
+
+    /// Sends a request about test commands, and parses the reply.
+    #[doc(hidden)]
+    pub async fn command<T: serde::de::DeserializeOwned>(&self, request: CommandRequest) -> Result<T> {
+        self.observed("command", Message::Command(request)).await
+    }
+
+    /// Shows this file as the library of the SDKs to the processes of a local node that have no image.
+    #[doc(hidden)]
+    pub async fn install_library(&self, file: PathBuf) -> Result<()> {
+        self.accepted(self.agent.send_message(Message::Library { file }).await?).map(drop)
     }
 
     /// Sends a message whose reply is `Observed`, and parses the reply.

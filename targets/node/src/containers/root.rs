@@ -140,6 +140,26 @@ impl Root {
         paths.any(|path| self.real_path(&path).is_ok_and(|file| file.is_file()))
     }
 
+    /// The files in the subfolders of a folder that the process sees: the subfolder, the name, and whether the file is
+    /// executable. They are sorted.
+    pub(crate) fn list(&self, folder: &Path) -> Vec<(String, String, bool)> {
+        let names = |folder: &Path| {
+            let entries = self.real_path(folder).ok().and_then(|folder| fs::read_dir(folder).ok());
+            entries.into_iter().flatten().flatten().filter_map(|entry| entry.file_name().into_string().ok())
+        };
+        let mut files = Vec::new();
+        for subfolder in names(folder) {
+            let path = folder.join(&subfolder);
+            for name in names(&path) {
+                let found = self.real_path(&path.join(&name)).ok().and_then(|file| fs::metadata(file).ok());
+                let mode = found.filter(|found| found.is_file()).map(|found| found.permissions().mode());
+                files.extend(mode.map(|mode| (subfolder.clone(), name, mode & 0o111 != 0)));
+            }
+        }
+        files.sort();
+        files
+    }
+
     pub(crate) fn process(&self) -> &ProcessSettings {
         &self.container.process
     }

@@ -21,7 +21,7 @@ struct Table {
     schema: (&'static str, &'static str),
 }
 
-const TABLES: [Table; 13] = [
+const TABLES: [Table; 15] = [
     Table { title: "Top level", intro: "", header: Some(""), schema: ("systems/file/spec.rs", "Spec") },
     Table {
         title: "`[[process]]`",
@@ -79,6 +79,18 @@ const TABLES: [Table; 13] = [
         schema: ("systems/file/rules.rs", "RuleSpec"),
     },
     Table {
+        title: "`[[load]]`",
+        intro: "See [Any command as the load](../guide/LOAD.md).",
+        header: Some("[[load]]"),
+        schema: ("systems/file/load.rs", "LoadSpec"),
+    },
+    Table {
+        title: "`[sdk]`",
+        intro: "See [Set-ups written for Antithesis](../guide/ANTITHESIS.md).",
+        header: Some("[sdk]"),
+        schema: ("systems/file/sdk_spec.rs", "SdkSpec"),
+    },
+    Table {
         title: "`[maintenance.NAME]`",
         intro: "An operation is either built in, or a request with the keys of a [probe](#probes).",
         header: None,
@@ -119,7 +131,7 @@ fn documented_keys((file, name): (&str, &str)) -> Vec<(String, String)> {
             let field = line.split(':').next().and_then(|left| left.split(' ').next_back()).expect("a field");
             if is_key {
                 assert!(!comment.is_empty(), "{file}: `{field}` of {name} needs a doc comment");
-                keys.push((field.replace('_', "-"), comment.join(" ")));
+                keys.push((field.trim_start_matches("r#").replace('_', "-"), comment.join(" ")));
             }
             (comment, is_key) = (Vec::new(), true);
         }

@@ -8,11 +8,14 @@ mod documented;
 mod hunt;
 mod installation;
 mod layout;
+mod load;
 mod maintenance;
 mod places;
 mod probe;
 mod promise;
 mod rules;
+mod sdk;
+mod sdk_spec;
 mod service;
 mod settled;
 mod setup;
@@ -52,6 +55,7 @@ use super::timeouts::Timeouts;
 use crate::agent::Prepare;
 use crate::cluster::Unavailable;
 use crate::interface::{Target as _, TargetOptions};
+use crate::own::Sdk;
 
 /// The default time limit for nodes to become ready and to form a cluster.
 const READY_MAX: Duration = Duration::from_secs(60);
@@ -94,6 +98,7 @@ pub struct FileTarget {
     /// The values of the secret options and the password, which errors must not quote.
     secrets: Vec<String>,
     containers: Containers,
+    sdk: Sdk,
 }
 
 /// Whether a path is treated as a compose file, judging by its extension.
@@ -174,6 +179,7 @@ impl FileTarget {
             timeouts: Mutex::default(),
             secrets: Vec::new(),
             containers: Containers::default(),
+            sdk: Sdk::default(),
         })
     }
 

@@ -131,6 +131,7 @@ fn is_filled(name: &str, key: &str) -> bool {
             "url" | "body" | "say" | "mongodb" | "redis" | "run" | "contains" | "same",
         ] => off_node,
         ["rule", "run" | "sql"] => off_node,
+        ["load", "run" | "env", ..] => off_node,
         ["running", ..] => ["node", "id"].contains(&name),
         // A hint is plain text.
         ["needs", ..] => true,

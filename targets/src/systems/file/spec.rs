@@ -9,11 +9,13 @@ use squall_history::Unknown;
 use squall_node::Rights;
 
 use super::hunt::HuntSpec;
+use super::load::{self, LoadSpec};
 use super::maintenance::Operation;
 use super::places::{self, Listing};
 use super::probe::Probe;
 use super::promise::Promise;
 use super::rules::RuleSpec;
+use super::sdk_spec::SdkSpec;
 use super::service::Service;
 use crate::cluster::{CrashRules, NodeHandle};
 use crate::interface::TargetOptions;
@@ -84,6 +86,12 @@ pub(super) struct Spec {
     /// Rules of your own, as SQL queries or commands.
     #[serde(default)]
     pub(super) rule: Vec<RuleSpec>,
+    /// Commands that put load on the system, in the workload `commands`.
+    #[serde(default)]
+    pub(super) load: Vec<LoadSpec>,
+    /// Settings for programs that were written for Antithesis.
+    #[serde(default)]
+    pub(super) sdk: SdkSpec,
     /// Commands that an operator runs on the live system, by name.
     #[serde(default)]
     pub(super) maintenance: BTreeMap<String, Operation>,
@@ -184,6 +192,11 @@ pub(super) fn includes(on: &[usize], id: usize) -> bool {
 }
 
 impl Process {
+    /// The name in the user's file.
+    pub(super) fn given_name(&self) -> &str {
+        self.service.as_ref().map_or(&self.name, |service| &service.name)
+    }
+
     pub(super) fn check(&self) -> Result<()> {
         if self.image.is_some() {
             ensure!(self.init.is_empty() && self.path.is_empty(), "an image takes no init and no path");
@@ -425,6 +438,9 @@ impl Spec {
             );
             rule.check().with_context(|| format!("rule {:?}", rule.name))?;
         }
+        let names = Vec::from_iter(self.process.iter().map(Process::given_name));
+        load::check(&self.load, &names)?;
+        self.sdk.check(&names)?;
         if let Some(settled) = &self.settled {
             ensure!(
                 settled.primaries.is_none() || self.primaries.is_some(),

@@ -16,8 +16,10 @@ use super::{FileTarget, READY_MAX, StartTimeout, TRY_EVERY};
 use crate::agent::Spawn;
 use crate::cluster::local::NodeLayout;
 use crate::cluster::{Cluster, CrashRules, NodeHandle};
-use crate::interface::{Contents, EVENTUALLY_WITHIN, HuntHints, Maintenance, Primaries, Settling, Target};
-use crate::own::{Polled, Timing};
+use crate::interface::{
+    Commands, Contents, EVENTUALLY_WITHIN, HuntHints, Maintenance, Primaries, Settling, Target,
+};
+use crate::own::{Ledger, Polled, Timing};
 use crate::systems::timeouts::Timeouts;
 
 #[async_trait]
@@ -80,7 +82,9 @@ impl Target for FileTarget {
                 continue;
             }
             let argv = [self.command(&process.argv, &node.node), more].concat();
-            let env = process.env.iter().map(|(name, value)| (name.clone(), places.fill(value))).collect();
+            let own = process.env.iter().map(|(name, value)| (name.clone(), places.fill(value)));
+            let of_sdk = self.connect_process(process, node, is_new).await?;
+            let env = own.chain(of_sdk).collect();
             let spawned = node.spawn(Spawn { name: process.name.clone(), argv, env }).await;
             spawned.map_err(|error| self.cannot_start(node.name(), &process.argv, error))?;
         }
@@ -201,6 +205,14 @@ impl Target for FileTarget {
 
     fn test_program(&self) -> Option<(&str, &Path)> {
         Some((self.spec.test.as_ref()?, &self.folder))
+    }
+
+    fn report_to(&self, ledger: &Ledger) {
+        self.sdk.report_to(ledger);
+    }
+
+    fn commands(&self) -> Option<&dyn Commands> {
+        Some(self)
     }
 
     fn why_no_client(&self) -> Option<String> {

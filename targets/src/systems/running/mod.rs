@@ -24,7 +24,8 @@ use self::following::Following;
 pub use self::spec::Spec;
 use crate::agent::Spawn;
 use crate::cluster::{Cluster, NodeHandle};
-use crate::interface::{HuntHints, Primaries, Settling, Target};
+use crate::interface::{Commands, HuntHints, Primaries, Settling, Target};
+use crate::own::Ledger;
 
 /// How long a node may take to accept a connection.
 const ACCEPTS: Duration = Duration::from_secs(1);
@@ -224,6 +225,14 @@ impl Target for Running {
 
     fn spared_nodes(&self) -> usize {
         self.roles.spared.max(self.target.spared_nodes())
+    }
+
+    fn report_to(&self, ledger: &Ledger) {
+        self.target.report_to(ledger);
+    }
+
+    fn commands(&self) -> Option<&dyn Commands> {
+        self.target.commands()
     }
 
     fn redirects_clients(&self) -> bool {

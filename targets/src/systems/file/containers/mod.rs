@@ -144,6 +144,22 @@ impl Containers {
         self.stack.as_ref()?.no_client.clone()
     }
 
+    /// Whether this is a stack whose client, if it has one, the user has not chosen.
+    pub(super) fn is_guessed(&self) -> bool {
+        self.stack.as_ref().is_some_and(|stack| stack.is_guessed)
+    }
+
+    /// Whether a label, a variable, an image or another setting of a service names Antithesis.
+    pub(super) fn mentions_antithesis(&self) -> bool {
+        let mut services = self.stack.iter().flat_map(|stack| &stack.project.services);
+        // Other keys hold paths of this machine.
+        let keys = ["annotations", "command", "entrypoint", "environment", "image", "labels"];
+        services.any(|(_, service)| {
+            let mut values = keys.iter().filter_map(|key| service.get(*key));
+            values.any(|value| value.to_string().to_lowercase().contains("antithesis"))
+        })
+    }
+
     pub(super) fn set_idle(&self) {
         self.is_idle.store(true, Ordering::Relaxed);
     }
@@ -237,6 +253,7 @@ impl FileTarget {
         }
         let is_lasting = |it: &&Volume| !it.is_read_only && !matches!(it.storage, Storage::Temporary { .. });
         let lasting = Vec::from_iter(container.volumes.iter().filter(is_lasting).cloned());
+        self.connect_container(process, node, &mut container)?;
         process.grant_rights(node).await?;
         let prepared = node.prepare_container(container).await?;
         for key in prepared.unmet {
@@ -292,6 +309,12 @@ impl FileTarget {
         self.containers.image(&reference, &self.folder, registry)
     }
 
+    /// The image of a process, if it has one that is on this machine already.
+    pub(super) fn local_image_of(&self, process: &Process) -> Option<Arc<Image>> {
+        self.containers
+            .local_image(&filled(process.image.as_ref()?, process, &self.common_places()), &self.folder)
+    }
+
     /// Runs the health check of a process, if it has one.
     async fn check_health(&self, process: &Process, node: &NodeHandle) -> Result<()> {
         let image = self.image_of(process, &self.places(&node.node))?;
@@ -318,8 +341,8 @@ impl FileTarget {
 
     /// Whether clients will connect. Without a workload, a client that squall has only guessed does not count.
     pub(super) fn has_clients(&self) -> bool {
-        let is_guessed = self.containers.stack.as_ref().is_some_and(|stack| stack.is_guessed);
-        self.spec.client.is_some() && !(is_guessed && self.containers.is_idle.load(Ordering::Relaxed))
+        self.spec.client.is_some()
+            && !(self.containers.is_guessed() && self.containers.is_idle.load(Ordering::Relaxed))
     }
 
     /// The port by which a built-in client finds its services, unless the file lists them.

@@ -23,15 +23,17 @@ use crate::systems::file::spec::{Choice, Process, Spec};
 use crate::systems::file::{READY_MAX, shipped};
 
 /// The tables of a target file that `x-squall` may have.
-const TABLES: [&str; 11] = [
+const TABLES: [&str; 13] = [
     "client",
     "crashes",
     "hunt",
+    "load",
     "maintenance",
     "options",
     "primaries",
     "ready",
     "rule",
+    "sdk",
     "settled",
     "setup",
     "test",
@@ -39,6 +41,9 @@ const TABLES: [&str; 11] = [
 
 /// The keys of `x-squall` that a target file does not have.
 const LISTS: [&str; 5] = ["clients", "spared", "once", "ignore", "driver"];
+
+/// The labels that list the faults from which a service is exempt.
+const EXEMPTIONS: [&str; 2] = ["com.antithesis.exclude_from_faults", "com.antithesis.exclude.faults"];
 
 /// The longest that the health checks of a file can extend the time for its start.
 const PATIENCE_MAX: Duration = Duration::from_secs(600);
@@ -60,7 +65,7 @@ pub(in crate::systems::file) struct ComposeFile {
 impl ComposeFile {
     /// Whether an option is for the compose file rather than for its client.
     pub(in crate::systems::file) fn takes(option: &str) -> bool {
-        ["driver", "port", IN_PLACE].contains(&option) || Project::takes(option)
+        ["driver", "port", "template", IN_PLACE].contains(&option) || Project::takes(option)
     }
 
     pub(in crate::systems::file) fn read(path: &Path, options: &TargetOptions) -> Result<ComposeFile> {
@@ -70,8 +75,19 @@ impl ComposeFile {
 
     fn of(project: Project, options: &TargetOptions) -> Result<ComposeFile> {
         let mut own = into_map(project.top.get("x-squall").cloned().unwrap_or_default());
-        let [clients, spared, once, ignored, of_file] =
+        let [clients, mut spared, once, ignored, of_file] =
             LISTS.map(|key| texts(own.remove(key).unwrap_or_default()));
+        let exempt =
+            Vec::from_iter(project.services.iter().filter(|(_, keys)| is_exempt(keys)).map(|it| &it.0));
+        // Faults need some service to act on.
+        if project.services.iter().any(|(name, _)| !exempt.contains(&name) && !spared.contains(name)) {
+            spared.extend(exempt.into_iter().cloned());
+        }
+        if let Some(template) = options.last("template")
+            && let Value::Object(sdk) = own.entry("sdk").or_insert(json!({}))
+        {
+            sdk.insert("templates".to_owned(), json!([template]));
+        }
         let driver = options.last("driver").map(str::to_owned).or(of_file.into_iter().next());
         let port = options.last("port").map(str::parse).transpose().context("option port is not a port")?;
         let mut file = ComposeFile { project, clients, spared, once, ignored, own, driver, port };
@@ -206,6 +222,13 @@ impl ComposeFile {
     }
 }
 
+/// Whether a service has a label or an annotation by which set-ups for Antithesis exempt it from some faults.
+fn is_exempt(service: &Map<String, Value>) -> bool {
+    let tables = ["labels", "annotations"].iter().filter_map(|table| service.get(*table));
+    let mut values = tables.flat_map(|table| EXEMPTIONS.iter().filter_map(|label| table[label].as_str()));
+    values.any(|value| !["", "none", "false"].contains(&value.trim()))
+}
+
 /// Gives each replica a node, and lists the nodes. Services that must finish get temporary ones.
 fn place(processes: &mut [Process]) -> Result<Vec<NodeLayout>> {
     let (mut nodes, mut counts) = (Vec::<NodeLayout>::new(), [0, 0]);
@@ -281,7 +304,7 @@ fn no_client(drivers: &BTreeSet<&str>) -> String {
             text::list(drivers)
         ),
         None => "squall needs a client for this system: name a built-in one, such as --driver etcd, or describe one \
-                 in x-squall"
+                 in x-squall. If its programs have assertions of their own, give -w commands"
             .to_owned(),
     }
 }

@@ -1,5 +1,8 @@
 //! The crate's only unsafe code: operations for which neither the standard library nor `nix` has a safe interface.
 
+#[cfg(target_arch = "x86_64")]
+pub(crate) mod sdk_code;
+
 use std::ffi::{CStr, CString};
 use std::fs::File;
 use std::io;

@@ -1,0 +1,86 @@
+//! The workload `commands` in a run: test commands and loads, and their requests to stop the faults.
+
+use std::time::Instant;
+
+use anyhow::{Result, bail};
+use serde_json::json;
+use squall_checkers::{Op, Process, Type};
+use squall_nemeses::Chaos;
+use squall_targets::Cluster;
+use squall_targets::own::commands::{COMMANDS, Session};
+use squall_workloads::Workload;
+use squall_workloads::generator::nothing;
+use tokio::sync::{mpsc, watch};
+
+use super::Context;
+use super::system::{System, system};
+use crate::Squall;
+use crate::controller::secrets;
+use crate::exit::{BadArgument, NothingRan};
+use crate::spec::TestSpec;
+
+/// Fetches the images of a test now, if its workload depends on their content. The process must be single-threaded.
+pub(crate) fn fetch_to_plan(squall: &Squall, spec: &TestSpec) -> Result<()> {
+    let may_depend =
+        spec.workload.is_none() && squall_targets::systems::file::is_compose(spec.target.as_ref());
+    // Planning reports the errors.
+    let Some(System { target, program: None, .. }) = may_depend.then(|| system(squall, spec).ok()).flatten()
+    else {
+        return Ok(());
+    };
+    if !target.commands().is_some_and(|commands| commands.depend_on_missing_images()) {
+        return Ok(());
+    }
+    // Without a client, the advice on how to get one is the more useful error.
+    target.fetch().or_else(|error| if target.op_sets().is_empty() { Ok(()) } else { Err(error) })
+}
+
+/// If the test runs commands, returns their workload. Its operations are known only once the target has started.
+pub(super) fn workload(system: &mut System) -> Result<Option<Workload>, BadArgument> {
+    let (commands, wanted) = (system.target.commands(), &mut system.spec.workload);
+    let has_only_rules = system.program.is_some() && system.target.op_sets().is_empty();
+    if wanted.is_none() && commands.is_some_and(|commands| has_only_rules || commands.are_usual()) {
+        *wanted = Some(COMMANDS.to_owned());
+    }
+    match (wanted.as_deref() == Some(COMMANDS), commands) {
+        (false, _) => Ok(None),
+        (true, Some(_)) => Ok(Some(Workload::new(COMMANDS, nothing()))),
+        (true, None) => {
+            Err(BadArgument(format!("the workload {COMMANDS} needs a compose file or a target file")))
+        }
+    }
+}
+
+/// Waits until the target is set up and runs its `first_` command, if the run has this workload.
+pub(super) async fn begin(run: &Context, cluster: &Cluster) -> Result<Option<Session>> {
+    let Some(commands) = run.system.target.commands().filter(|_| run.op_set == COMMANDS) else {
+        return Ok(None);
+    };
+    let logs = run.logs();
+    tokio::select! {
+        session = commands.begin(cluster, run.config.seed, &logs) => {
+            Ok(Some(session.map_err(|error| NothingRan(secrets::hidden(format!("{error:#}"))))?))
+        }
+        () = run.stop.requested() => bail!("interrupted while the test commands waited for the set-up"),
+    }
+}
+
+/// Heals all faults and keeps new ones away, whenever a process asks for that.
+pub(super) async fn stop_faults(
+    mut requests: watch::Receiver<Option<Instant>>,
+    chaos: Chaos,
+    events: mpsc::UnboundedSender<Op>,
+) {
+    requests.mark_changed();
+    while requests.changed().await.is_ok() {
+        let Some(until) = *requests.borrow_and_update() else { continue };
+        let for_s = until.saturating_duration_since(Instant::now()).as_millis() as f64 / 1e3;
+        // A fault that cannot be healed now is healed again, and reported, at the end of the run.
+        let healed = Vec::from_iter(
+            chaos.keep_quiet(until).await.into_iter().filter(|it| it.1.is_ok()).map(|it| it.0),
+        );
+        let event = Op::new("stop-faults").value(json!({ "for_s": for_s, "kinds": healed }));
+        // The receiver lives as long as the interpreter.
+        let _ = events.send(event.process(Process::Nemesis).kind(Type::Info));
+    }
+}

@@ -1,0 +1,59 @@
+//! `[[load]]`: any command as the load of a run.
+
+use squall_checkers::Type;
+
+use crate::squall::Folder;
+
+/// A folder with a target whose nodes only sleep, and which has this load.
+fn with_load(keys: &str) -> Folder {
+    let folder = Folder::new();
+    let process =
+        "nodes = 2\nprocess = [{ name = 'db', argv = ['sleep', '600'], env = { OWN = 'of-{node}' } }]";
+    let rule = "rule = [{ name = 'holds', run = ['true'] }]";
+    folder.write("db.toml", format!("{process}\n{rule}\n[[load]]\nname = 'bench'\n{keys}"));
+    folder
+}
+
+const TEST: &str = "test -t db.toml --time-limit 3s --deterministic --seed 1";
+
+#[test]
+fn a_load_is_repeated_with_the_addresses_of_the_nodes() {
+    let folder = with_load("run = 'echo {ip} $SQUALL_IP_N1; sleep 0.1'\ncopies = 3");
+    folder.squall(TEST).code(0);
+    let run = folder.latest();
+    assert!(run.history().iter().filter(|it| it.f() == "bench" && it.kind() == Type::Ok).count() > 30);
+    assert!(run.holds("nodes/n2/client-load.log", "bench: 10.92.0.2 10.92.0.1"));
+}
+
+#[test]
+fn a_load_inside_a_node_is_killed_at_the_end() {
+    let folder = with_load("run = 'echo $OWN in $PWD; sleep 600'\nin = 'db'\nmust-succeed = true");
+    folder.squall(TEST).code(0);
+    let run = folder.latest();
+    let ends = Vec::from_iter(run.history().iter().filter_map(|it| Some(it.error()?.to_owned())));
+    assert_eq!(ends, ["killed at the end of the run"]);
+    assert!(["n1", "n2"].iter().any(|node| {
+        run.holds(&format!("nodes/{node}/test-commands.log"), &format!("bench: of-{node} in /run/data"))
+    }));
+}
+
+#[test]
+fn a_failing_load_is_a_finding_only_if_it_must_succeed() {
+    let fails_later = "run = 'sleep 0.1; mkdir $SQUALL_DATA/once'\nin = 'db'";
+    with_load(fails_later).squall(TEST).code(0);
+    let said = with_load(&format!("{fails_later}\nmust-succeed = true")).squall(TEST).code(1);
+    assert!(said.stdout.contains("bench exits with 0") && said.stdout.contains("File exists"), "{said:?}");
+}
+
+#[test]
+fn a_load_that_never_works_is_the_fault_of_the_test() {
+    for (run, why) in [
+        ("['no-such-program']", "cannot be started"),
+        ("'no-such-program --flag'", "cannot be started"),
+        ("'echo wrong password; exit 3'", "never succeeded"),
+    ] {
+        let folder = with_load(&format!("run = {run}"));
+        folder.squall(TEST).code(2);
+        assert!(folder.latest().verdict().to_string().contains(why), "{run}");
+    }
+}
