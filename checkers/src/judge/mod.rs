@@ -116,6 +116,8 @@ impl Judge {
         parts.extend(demands(history).flat_map(|(_, part)| part));
         parts.extend(messages::summarize(history));
         let by_rules = self.only_counts() && parts.iter().any(own_rules::has_evaluated);
+        // The list of errors is unknown if no operation was ok, as when a load runs until it is killed.
+        parts.retain(|part| !by_rules || part.checker != UnhandledErrors.name() || part.valid == Valid::True);
         match coverage::judge(history, by_rules) {
             None if history.is_of_run() && history.excerpt_ns().is_none() && !self.only_counts() => {
                 parts.extend(summarize_profile(history, &parts))
