@@ -151,7 +151,7 @@ async fn start_system(run: &Context, open: &OpenCluster<'_>) -> Result<()> {
 /// Starts the test program, if there is one. Returns its rules and those of the target.
 async fn start_rules(run: &Context, open: &mut OpenCluster<'_>) -> Result<Rules> {
     let (system, failed) = (&run.system, |error: Error| NothingRan(secrets::hidden(format!("{error:#}"))));
-    let mut rules = system.target.rules(&open.cluster).map_err(failed)?;
+    let mut rules = system.target.rules(&open.cluster, &run.logs()).map_err(failed)?;
     if let Some(program) = &system.program {
         let all = Vec::from_iter(open.cluster.nodes.iter().map(|handle| handle.node.clone()));
         let first = open.serving().nodes.first().context("no node serves clients")?.node.clone();

@@ -125,7 +125,7 @@ pub trait Target: Send + Sync {
     /// # Errors
     /// A rule does not fit the cluster.
     #[doc(hidden)]
-    fn rules(&self, _cluster: &Cluster) -> anyhow::Result<Vec<Polled>> {
+    fn rules(&self, _cluster: &Cluster, _logs: &Path) -> anyhow::Result<Vec<Polled>> {
         Ok(Vec::new())
     }
 

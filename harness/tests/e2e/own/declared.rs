@@ -48,7 +48,9 @@ fn a_command_must_succeed_except_while_faults_keep_it_from_that() {
     assert!(folder.run().holds("verdict.json", "ConnectionRefusedError"));
 
     let third = "run = 'echo >> tries; test $(wc -l < tries) = 3'\nwithin = '1m'";
-    let folder = super::till(&(rule("the third try", third) + &rule("missing", "run = 'no-such-program'")));
+    let folder = super::till(
+        &(rule("the third try", third) + &rule("missing", "run = 'no-such-program'\nin = 'till'")),
+    );
     folder.squall("test -t system.toml --time-limit 1s").code(2);
     let tries = totals(&folder.run(), "the third try");
     assert_eq!((&tries["false_count"], &tries["true_count"]), (&2.into(), &1.into()));

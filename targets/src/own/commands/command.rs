@@ -80,7 +80,7 @@ pub(crate) struct Command {
     pub(crate) rule: Option<Rule>,
 }
 
-pub(super) enum Outcome {
+pub(crate) enum Outcome {
     /// Its process is down or paused, so it was not started.
     NodeIsDown,
     KilledByFault,
@@ -118,7 +118,7 @@ impl Command {
     ///
     /// # Errors
     /// The command cannot be started, or its agent does not answer.
-    pub(super) async fn run(
+    pub(crate) async fn run(
         &self,
         sdk: &Sdk,
         logs: &Path,

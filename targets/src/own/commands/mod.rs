@@ -20,8 +20,7 @@ use squall_workloads::{Client, Completion, Generator, Node, Workload};
 use tokio::sync::watch;
 use tokio::time::{sleep, sleep_until};
 
-use self::command::Outcome;
-pub(crate) use self::command::{Command, Place, Role};
+pub(crate) use self::command::{Command, Outcome, Place, Role};
 use self::generator::{Ending, Last, Main};
 pub(crate) use self::templates::{TEMPLATES, Templates};
 use super::sdk::Sdk;

@@ -42,9 +42,26 @@ pub(super) struct LoadSpec {
 
 #[derive(Clone, Debug, Deserialize)]
 #[serde(untagged, expecting = "a command, or a list of a program and its arguments")]
-enum Words {
+pub(super) enum Words {
     Line(String),
     List(Vec<String>),
+}
+
+impl Words {
+    pub(super) fn is_empty(&self) -> bool {
+        match self {
+            Words::Line(line) => line.trim().is_empty(),
+            Words::List(words) => words.is_empty(),
+        }
+    }
+}
+
+impl LoadSpec {
+    /// A command that is run like a load, but for another purpose.
+    pub(super) fn plain(name: &str, run: &Words, inside: &Option<String>) -> LoadSpec {
+        let (name, run, r#in) = (name.to_owned(), run.clone(), inside.clone());
+        LoadSpec { name, run, r#in, env: BTreeMap::new(), copies: None, must_succeed: false }
+    }
 }
 
 /// Checks that one of the processes has this name.
@@ -68,11 +85,7 @@ pub(super) fn check(loads: &[LoadSpec], processes: &[&str]) -> Result<()> {
             "a load's name has only letters, digits and . _ -"
         );
         ensure!(loads[..at].iter().all(|other| other.name != *name), "two loads are called {name}");
-        let is_empty = match run {
-            Words::Line(line) => line.trim().is_empty(),
-            Words::List(words) => words.is_empty(),
-        };
-        ensure!(!is_empty, "load {name}: run is empty");
+        ensure!(!run.is_empty(), "load {name}: run is empty");
         ensure!(*copies != Some(0), "load {name}: copies is at least 1");
         inside
             .iter()
@@ -85,23 +98,33 @@ pub(super) fn check(loads: &[LoadSpec], processes: &[&str]) -> Result<()> {
 impl FileTarget {
     /// A command for each load and each node on which it runs, or to which it is pointed.
     pub(super) fn loads(&self, cluster: &Cluster) -> Result<Vec<Command>> {
+        let of = |load: &LoadSpec| {
+            self.commands_of(load, cluster, &|at| self.serves_clients(at))
+                .with_context(|| format!("load {}", load.name))
+        };
+        Ok(self.spec.load.iter().map(of).collect::<Result<Vec<_>>>()?.concat())
+    }
+
+    /// The commands of one load. On the controller, it is pointed to each node whose position `is_chosen`.
+    pub(super) fn commands_of(
+        &self,
+        load: &LoadSpec,
+        cluster: &Cluster,
+        is_chosen: &dyn Fn(usize) -> bool,
+    ) -> Result<Vec<Command>> {
         let mut commands = Vec::new();
-        for load in &self.spec.load {
-            let (before, name) = (commands.len(), &load.name);
-            for (at, node) in cluster.nodes.iter().enumerate() {
-                let place = match &load.r#in {
-                    None => self.serves_clients(at).then(|| Place::Controller(self.folder.clone())),
-                    Some(inside) => {
-                        ensure!(self.is_local(), "load {name}: `in` needs local nodes");
-                        let process = self.processes(&node.node).find(|it| it.given_name() == inside);
-                        process.map(|process| Place::Beside(process.name.clone()))
-                    }
-                };
-                let command = place.map(|place| self.load_command(load, place, node, cluster)).transpose();
-                commands.extend(command.with_context(|| format!("load {name}"))?);
-            }
-            ensure!(commands.len() > before, "load {name} has no node that is running");
+        for (at, node) in cluster.nodes.iter().enumerate() {
+            let place = match &load.r#in {
+                None => is_chosen(at).then(|| Place::Controller(self.folder.clone())),
+                Some(inside) => {
+                    ensure!(self.is_local(), "`in` needs local nodes");
+                    let process = self.processes(&node.node).find(|it| it.given_name() == inside);
+                    process.map(|process| Place::Beside(process.name.clone()))
+                }
+            };
+            commands.extend(place.map(|place| self.load_command(load, place, node, cluster)).transpose()?);
         }
+        ensure!(!commands.is_empty(), "it has no node that is running");
         Ok(commands)
     }
 
@@ -134,6 +157,9 @@ impl FileTarget {
         }
         env.insert("SQUALL_IP".to_owned(), ip(node));
         env.insert("SQUALL_IPS".to_owned(), Vec::from_iter(cluster.nodes.iter().map(ip)).join(","));
+        if matches!(place, Place::Controller(_)) {
+            env.extend(self.login.env().into_iter().map(|(name, value)| (name.to_owned(), value)));
+        }
         env.extend(load.env.iter().map(|(name, value)| (name.clone(), places.fill(value))));
         let rule =
             load.must_succeed.then(|| Rule::new(format!("{} exits with 0", load.name), RuleKind::Always));

@@ -1,7 +1,6 @@
 //! `[[rule]]`: rules without a program, as an SQL query that must return no rows or a command that must succeed.
 
-use std::path::PathBuf;
-use std::process::Stdio;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result, bail, ensure};
@@ -10,12 +9,14 @@ use serde_json::Value;
 use squall_history::text::count;
 use squall_history::{Evaluation, Op, Rule, RuleKind, Truth, Type, node_names};
 use squall_workloads::{Client, Node};
-use tokio::process::Command;
+use tokio::time::sleep;
 
 use super::FileTarget;
+use super::load::{LoadSpec, Words, check_process};
 use crate::cluster::Cluster;
 use crate::interface::Target as _;
-use crate::own::{Polled, Timing};
+use crate::own::commands::{Command, Outcome};
+use crate::own::{Polled, Sdk, Timing};
 use crate::systems::drivers::{self, Purpose};
 use crate::systems::login::Login;
 use crate::systems::timeouts::Timeouts;
@@ -36,10 +37,13 @@ pub(super) struct RuleSpec {
     /// A query for PostgreSQL or MySQL. The rule is true if it returns no rows; the rows are its details.
     #[serde(default)]
     sql: Option<String>,
-    /// A command, as a list of words or a line for the shell. The rule is true if it exits with 0; its output is the
-    /// details.
+    /// A command, in the form of a load's. The rule is true if it exits with 0; its last lines are the details.
     #[serde(default)]
     run: Option<Words>,
+    /// The service or process beside which the command runs, in its image and as its user. By default it runs on the
+    /// controller, in the folder of this file.
+    #[serde(default)]
+    r#in: Option<String>,
     /// `always`, `eventually` or `sometimes`. By default `always`, or `eventually` if `within` is given.
     #[serde(default)]
     kind: Option<RuleKind>,
@@ -71,21 +75,15 @@ pub(super) struct RuleSpec {
     database: Option<String>,
 }
 
-#[derive(Clone, Debug, Deserialize)]
-#[serde(untagged, expecting = "expected a string or a list of strings")]
-enum Words {
-    Line(String),
-    List(Vec<String>),
-}
-
 impl RuleSpec {
-    pub(super) fn check(&self) -> Result<()> {
+    pub(super) fn check(&self, processes: &[&str]) -> Result<()> {
         ensure!(!self.name.trim().is_empty(), "the name is empty");
         ensure!(self.sql.is_some() != self.run.is_some(), "a rule has either sql or run");
-        ensure!(
-            self.sql.is_some() || self.argv().last().is_some_and(|it| !it.trim().is_empty()),
-            "run is empty"
-        );
+        ensure!(!self.run.as_ref().is_some_and(Words::is_empty), "run is empty");
+        if let Some(inside) = &self.r#in {
+            ensure!(self.run.is_some() && self.on.is_none(), "`in` needs run, and replaces `on`");
+            check_process(processes, inside)?;
+        }
         ensure!(
             self.sql.is_some() || (self.driver.is_none() && self.port.is_none() && self.database.is_none()),
             "driver, port and database are for sql"
@@ -106,20 +104,12 @@ impl RuleSpec {
         let is_harmless = self.sql.is_some() || self.rule().kind == RuleKind::Sometimes;
         Ok(Timing { during_faults: self.during_faults.unwrap_or(is_harmless), ..timing })
     }
-
-    fn argv(&self) -> Vec<String> {
-        match self.run.clone() {
-            Some(Words::Line(line)) => vec!["sh".to_owned(), "-c".to_owned(), line],
-            Some(Words::List(words)) => words,
-            None => Vec::new(),
-        }
-    }
 }
 
 /// The means to evaluate a rule on one node.
 enum Way {
     Query { client: Box<dyn Client>, node: Node, sql: String },
-    Command { argv: Vec<String>, env: Vec<(String, String)>, folder: PathBuf },
+    Command { command: Box<Command>, sdk: Sdk, logs: PathBuf },
 }
 
 impl FileTarget {
@@ -127,7 +117,7 @@ impl FileTarget {
     ///
     /// # Errors
     /// The rule names no node of the cluster, or there is no SQL server for its query.
-    pub(super) fn polled(&self, spec: &RuleSpec, cluster: &Cluster) -> Result<Polled> {
+    pub(super) fn polled(&self, spec: &RuleSpec, cluster: &Cluster, logs: &Path) -> Result<Polled> {
         let (rule, timing) = (spec.rule(), spec.timing()?);
         let all = Vec::from_iter(cluster.nodes.iter().map(|handle| &handle.node));
         let is_sql = |node: &Node| self.containers.server_on(&node.name).is_some_and(|it| speaks_sql(it.0));
@@ -138,22 +128,27 @@ impl FileTarget {
             }
             None => (0..all.len()).filter(|&at| self.serves_clients(at)).collect(),
         };
-        let ways =
-            chosen.iter().map(|&at| self.way(spec, timing, all[at])).collect::<Result<Arc<[Way]>>>()?;
+        let ways: Arc<[Way]> = match &spec.run {
+            Some(run) => {
+                let load = LoadSpec::plain(&spec.name, run, &spec.r#in);
+                let way = |command| Way::Command {
+                    command: Box::new(command),
+                    sdk: self.sdk.clone(),
+                    logs: logs.into(),
+                };
+                self.commands_of(&load, cluster, &|at| chosen.contains(&at))?.into_iter().map(way).collect()
+            }
+            None => chosen.iter().map(|&at| self.query_on(all[at], spec, timing)).collect::<Result<_>>()?,
+        };
         ensure!(!ways.is_empty(), "no node serves clients");
         Ok(Polled::new(rule.clone(), timing, move |number| {
             let (ways, rule) = (ways.clone(), rule.clone());
-            async move { ways[number as usize % ways.len()].evaluate(rule).await }
+            async move { ways[number as usize % ways.len()].evaluate(rule, timing).await }
         }))
     }
 
-    fn way(&self, spec: &RuleSpec, timing: Timing, node: &Node) -> Result<Way> {
-        let places = self.places(node);
-        let Some(sql) = &spec.sql else {
-            let argv = spec.argv().iter().map(|word| places.fill_probe(word)).collect();
-            let env = self.login.env().into_iter().map(|(name, value)| (name.to_string(), value.to_string()));
-            return Ok(Way::Command { argv, env: env.collect(), folder: self.folder.clone() });
-        };
+    fn query_on(&self, node: &Node, spec: &RuleSpec, timing: Timing) -> Result<Way> {
+        let sql = self.places(node).fill_probe(spec.sql.as_deref().unwrap_or_default());
         let (of_server, login) = self.containers.server_on(&node.name).filter(|it| speaks_sql(it.0)).unzip();
         let of_client = self.driver().filter(|driver| speaks_sql(driver));
         let driver = spec.driver.as_deref().or(of_server).or(of_client).with_context(|| {
@@ -171,7 +166,7 @@ impl FileTarget {
         let declared = Arc::make_mut(&mut purpose.declared);
         declared.port = spec.port.or(declared.port);
         let client = (drivers::find(driver)?.client)(purpose)?;
-        Ok(Way::Query { client, node: node.clone(), sql: places.fill_probe(sql) })
+        Ok(Way::Query { client, node: node.clone(), sql })
     }
 }
 
@@ -180,22 +175,23 @@ fn speaks_sql(driver: &str) -> bool {
 }
 
 impl Way {
-    async fn evaluate(&self, rule: Rule) -> Result<Evaluation> {
+    async fn evaluate(&self, rule: Rule, timing: Timing) -> Result<Evaluation> {
         let (fault, node) = match self {
             Way::Query { client, node, sql } => (query(client.as_ref(), node, sql).await?, Some(&node.name)),
-            Way::Command { argv, env, folder } => {
-                let mut command = Command::new(&argv[0]);
-                command.args(&argv[1..]).envs(env.iter().cloned()).current_dir(folder);
-                let output = command.stdin(Stdio::null()).kill_on_drop(true).output().await;
-                let output = output.with_context(|| format!("{} cannot be started", argv[0]))?;
-                let said =
-                    String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).trim().to_owned();
-                match output.status.code() {
-                    Some(0) => (None, None),
-                    Some(code) if !NO_RESULT.contains(&code) => {
-                        (Some(if said.is_empty() { format!("exit code {code}") } else { said }), None)
+            // Stop before the evaluation as a whole is given up, so that there is time to kill the command.
+            Way::Command { command, sdk, logs } => {
+                match command.run(sdk, logs, sleep(timing.timeout * 9 / 10)).await? {
+                    Outcome::Ended(status, last) => match status.code() {
+                        Some(0) => (None, None),
+                        Some(code) if !NO_RESULT.contains(&code) => {
+                            (Some(if last.is_empty() { format!("exit code {code}") } else { last }), None)
+                        }
+                        _ => bail!("the command ended with {status}: {last}"),
+                    },
+                    Outcome::Stopped => bail!("the command did not end in time"),
+                    Outcome::NodeIsDown | Outcome::KilledByFault => {
+                        bail!("{} is down or paused", command.node.name())
                     }
-                    _ => bail!("{} ended with {}: {said}", argv[0], output.status),
                 }
             }
         };
@@ -227,11 +223,12 @@ mod tests {
     fn a_rule_that_cannot_work_is_refused() {
         let error = |keys: &str| {
             let spec: RuleSpec = toml::from_str(&format!("name = 'a'\n{keys}")).unwrap();
-            spec.check().err().map(|error| format!("{error:#}")).unwrap_or_default()
+            spec.check(&["db"]).err().map(|error| format!("{error:#}")).unwrap_or_default()
         };
         assert_eq!(error("sql = 'SELECT 1'\nwithin = '1m'"), "");
         assert_eq!(error("run = ['true']\nkind = 'sometimes'\nevery = '100ms'"), "");
         assert_eq!(error(""), "a rule has either sql or run");
+        assert!(error("run = 'true'\nin = 'bd'").starts_with("there is no service or process `bd`"));
         assert_eq!(error("run = []"), "run is empty");
         assert_eq!(error("run = 'true'\nport = 1"), "driver, port and database are for sql");
         assert_eq!(error("sql = 'a'\ndriver = 'redis'"), "the driver redis does not speak SQL");

@@ -430,15 +430,15 @@ impl Spec {
         for (name, operation) in &self.maintenance {
             operation.check(name).with_context(|| format!("maintenance.{name}"))?;
         }
+        let names = Vec::from_iter(self.process.iter().map(Process::given_name));
         for (at, rule) in self.rule.iter().enumerate() {
             ensure!(
                 self.rule[..at].iter().all(|other| other.name != rule.name),
                 "two rules are called {:?}",
                 rule.name
             );
-            rule.check().with_context(|| format!("rule {:?}", rule.name))?;
+            rule.check(&names).with_context(|| format!("rule {:?}", rule.name))?;
         }
-        let names = Vec::from_iter(self.process.iter().map(Process::given_name));
         load::check(&self.load, &names)?;
         self.sdk.check(&names)?;
         if let Some(settled) = &self.settled {

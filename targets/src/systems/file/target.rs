@@ -192,10 +192,10 @@ impl Target for FileTarget {
         self.containers.set_idle();
     }
 
-    fn rules(&self, cluster: &Cluster) -> Result<Vec<Polled>> {
+    fn rules(&self, cluster: &Cluster, logs: &Path) -> Result<Vec<Polled>> {
         let rules = self.spec.rule.iter();
         rules
-            .map(|rule| self.polled(rule, cluster).with_context(|| format!("rule {:?}", rule.name)))
+            .map(|rule| self.polled(rule, cluster, logs).with_context(|| format!("rule {:?}", rule.name)))
             .collect()
     }
 
