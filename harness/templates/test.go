@@ -1,1 +1,340 @@
+// Your actions and rules. As it is, this books seats in squall's built-in store; change it to fit your system.
+package main
 
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"runtime"
+	"runtime/debug"
+	"strings"
+	"sync"
+	"time"
+)
+
+type booking struct{ seat, guest int }
+
+// One process serves all clients, with a goroutine for each call. This is what the guests were told.
+var (
+	mutex     sync.Mutex
+	confirmed []booking
+	guests    sync.Map
+)
+
+func main() {
+	// Clients call the actions at random. Any result counts as success, and an error as an unknown outcome.
+	Action("book", 3, book)
+	Action("look", 1, func(t *T) (any, error) {
+		reply, err := t.HTTP("GET", fmt.Sprint(":8080/v1/kv/seat-", t.Intn(5000)), nil)
+		return reply.Body, err
+	})
+	// squall evaluates this during the faults and after them. An error makes it neither true nor false.
+	Always("the last booking is stored", Times{Every: "100ms"}, func(t *T) error { return check(t, 1) })
+	// This must become true after the faults are healed.
+	Eventually("no booking is lost", Times{Within: "10s"}, func(t *T) error { return check(t, 200) })
+	Run()
+}
+
+func book(t *T) (any, error) {
+	seat, guest := t.Intn(5000), t.Unique()
+	// ":8080" is this client's node. "api:8080" would be a replica of the service api.
+	reply, err := t.HTTP("POST", fmt.Sprintf(":8080/v1/kv/seat-%d/cas", seat), Object{"old": nil, "new": guest})
+	if err != nil {
+		return nil, err
+	}
+	t.Sometimes(reply.Status == 409, "two guests want one seat")
+	if reply.Status != 200 {
+		return Object{"seat": seat, "refused": reply.Status}, nil
+	}
+	first, _ := guests.LoadOrStore(seat, guest)
+	t.Always(first == guest, "no seat is sold twice", fmt.Sprintf("seat %d was sold to %d and to %d", seat, first, guest))
+	mutex.Lock()
+	defer mutex.Unlock()
+	confirmed = append(confirmed, booking{seat, guest})
+	return Object{"seat": seat}, nil
+}
+
+func check(t *T, last int) error {
+	mutex.Lock()
+	bookings := confirmed
+	mutex.Unlock()
+	if len(bookings) > last {
+		bookings = bookings[len(bookings)-last:]
+	}
+	for _, it := range bookings {
+		reply, err := t.HTTP("GET", fmt.Sprint(":8080/v1/kv/seat-", it.seat), nil)
+		if err != nil {
+			return err
+		}
+		stored := reply.Body.(Object)["value"]
+		t.Assert(stored == float64(it.guest), "seat %d was sold to %d, but the store has %v", it.seat, it.guest, stored)
+	}
+	return nil
+}
+
+// ---------------------------------------------------------------------------------------------------------------------
+// The rest of the file talks to squall, and needs no changes.
+// ---------------------------------------------------------------------------------------------------------------------
+
+// Object is an object in JSON.
+type Object = map[string]any
+
+// ErrFailed, also if it is wrapped, says that an action has certainly had no effect.
+var ErrFailed = errors.New("failed")
+
+// Times are the settings of a rule, such as "100ms". Each may be left out.
+type Times struct {
+	Every   string `json:"every,omitempty"`
+	Within  string `json:"within,omitempty"`
+	Timeout string `json:"timeout,omitempty"`
+}
+
+// Action adds an action, which clients draw by its weight.
+func Action(name string, weight int, body func(*T) (any, error)) {
+	catalog["action"] = append(catalog["action"], entry{Name: name, Weight: weight, body: body})
+}
+
+// Always adds a rule that must never be false. A rule is false if t.Assert fails in it.
+func Always(name string, times Times, body func(*T) error) { add("rule", "always", name, times, body) }
+
+// Sometimes adds a rule that some run should make true.
+func Sometimes(name string, times Times, body func(*T) error) {
+	add("rule", "sometimes", name, times, body)
+}
+
+// Eventually adds a rule that must become true after the recovery.
+func Eventually(name string, times Times, body func(*T) error) {
+	add("rule", "eventually", name, times, body)
+}
+
+// Setup adds a function that runs before the first action, and again until it returns no error.
+func Setup(body func(*T) error) { add("setup", "", "", Times{}, body) }
+
+// T is one call of an action or a rule. Its random numbers come from the seed of the run, and its context ends when
+// squall gives up on the call.
+type T struct {
+	*rand.Rand
+	context.Context
+	call call
+}
+
+// Unique returns a number that no other action of the run gets. The first one is the value of the operation.
+func (t *T) Unique() int {
+	t.call.Number += 1e9
+	return t.call.Number - 1e9
+}
+
+// Address returns the IP address of a node, or of one replica of a service. For "" it is that of this client's node.
+func (t *T) Address(name string) string {
+	if name == "" {
+		return t.call.IP
+	}
+	all := t.Addresses(name)
+	for _, address := range all {
+		if address == t.call.IP {
+			return address
+		}
+	}
+	return all[t.Intn(len(all))]
+}
+
+// Addresses returns the IP addresses of all replicas of a service.
+func (t *T) Addresses(name string) []string {
+	if nodes[name] == nil {
+		panic(fmt.Sprintf("there is no service or node %q in %v", name, nodes))
+	}
+	return append([]string{}, nodes[name]...)
+}
+
+// Reply is an HTTP response. Body is decoded if it is JSON, and else a string.
+type Reply struct {
+	Status int
+	Body   any
+	Header http.Header
+}
+
+// HTTP sends a request to "[NAME]:PORT/PATH", with a body in JSON and with headers such as "If-Match: 7". A status from
+// 500 on is an error.
+func (t *T) HTTP(method, url string, body any, headers ...string) (Reply, error) {
+	place, path, _ := strings.Cut(strings.TrimPrefix(url, "http://"), "/")
+	host, port, _ := strings.Cut(place, ":")
+	if net.ParseIP(host) == nil {
+		host = t.Address(host)
+	}
+	content, isRaw := body.([]byte)
+	if body != nil && !isRaw {
+		content, headers = must(json.Marshal(body)), append([]string{"Content-Type: application/json"}, headers...)
+	}
+	request := must(http.NewRequestWithContext(t, method, "http://"+host+":"+port+"/"+path, bytes.NewReader(content)))
+	for _, header := range headers {
+		name, value, _ := strings.Cut(header, ":")
+		request.Header.Set(name, strings.TrimSpace(value))
+	}
+	response, err := transport.RoundTrip(request)
+	if err != nil {
+		return Reply{}, err
+	}
+	defer response.Body.Close()
+	content, err = io.ReadAll(response.Body)
+	reply := Reply{response.StatusCode, nil, response.Header}
+	if json.Unmarshal(content, &reply.Body) != nil {
+		reply.Body = string(content)
+	}
+	if reply.Status >= 500 {
+		err = fmt.Errorf("%d %.100s", reply.Status, content)
+	}
+	return reply, err
+}
+
+// Assert ends this call, and makes its rule false, unless the condition is true.
+func (t *T) Assert(condition bool, format string, values ...any) {
+	if !condition {
+		panic(broken{"holds": false, "details": fmt.Sprintf(format, values...), "source": caller(2)})
+	}
+}
+
+// Always states a rule that is broken if the condition is ever false here.
+func (t *T) Always(holds bool, name string, details ...any) { report("always", holds, name, details) }
+
+// Sometimes states that the condition is true here in some run, if the test reaches what it is meant to.
+func (t *T) Sometimes(holds bool, name string, details ...any) {
+	report("sometimes", holds, name, details)
+}
+
+// Never states a rule that is broken if this line is reached.
+func (t *T) Never(name string, details ...any) { report("never", false, name, details) }
+
+type broken Object
+
+type call struct {
+	Name, IP string
+	Number   int
+	Seed     int64
+	Timeout  float64 `json:"timeout_s"`
+}
+
+type entry struct {
+	Name   string `json:"name"`
+	Kind   string `json:"kind,omitempty"`
+	Weight int    `json:"weight,omitempty"`
+	Source string `json:"source,omitempty"`
+	Times
+	body func(*T) (any, error)
+}
+
+var (
+	catalog = map[string][]entry{"action": {}, "rule": {}}
+	nodes   map[string][]string
+	writing sync.Mutex
+	// A reused connection would let Go repeat a request unasked.
+	transport = &http.Transport{DisableKeepAlives: true}
+	// Answers get the real standard output, so that the program can print.
+	output = func() (real *os.File) { real, os.Stdout = os.Stdout, os.Stderr; return }()
+)
+
+func must[V any](value V, err error) V {
+	if err != nil {
+		panic(err)
+	}
+	return value
+}
+
+func caller(depth int) string {
+	_, file, line, _ := runtime.Caller(depth)
+	return fmt.Sprint(filepath.Base(file), ":", line)
+}
+
+func add(f, kind, name string, times Times, body func(*T) error) {
+	holds := func(t *T) (any, error) { return Object{"holds": true}, body(t) }
+	catalog[f] = append(catalog[f], entry{name, kind, 0, caller(3), times, holds})
+}
+
+func send(message Object) {
+	line := append(must(json.Marshal(message)), '\n')
+	writing.Lock()
+	defer writing.Unlock()
+	must(output.Write(line))
+}
+
+func report(kind string, holds bool, name string, details []any) {
+	message := Object{"rule": name, "kind": kind, "holds": holds, "details": details, "source": caller(3)}
+	if len(details) == 1 {
+		message["details"] = details[0]
+	}
+	send(message)
+}
+
+// panicked returns the place of the current panic. The deferred function must call it directly.
+func panicked() string {
+	for depth := 2; ; depth++ {
+		if at, _, _, ok := runtime.Caller(depth); !ok || strings.HasPrefix(runtime.FuncForPC(at).Name(), "main.") {
+			return caller(depth + 1)
+		}
+	}
+}
+
+func answer(id int, f string, call call) {
+	defer func() {
+		switch problem := recover().(type) {
+		case nil:
+		case broken:
+			if f == "rule" {
+				send(Object{"id": id, "type": "ok", "value": problem})
+				return
+			}
+			if f == "action" {
+				problem["rule"], problem["kind"] = "the assertions of "+call.Name+" hold", "always"
+				send(problem)
+			}
+			send(Object{"id": id, "type": "info", "error": problem["details"]})
+		default:
+			debug.PrintStack()
+			send(Object{"bug": fmt.Sprintf("panic: %v (%s)", problem, panicked())})
+		}
+	}()
+	limited, cancel := context.WithTimeout(context.Background(), time.Duration(call.Timeout*float64(time.Second)))
+	defer cancel()
+	t := &T{rand.New(rand.NewSource(call.Seed)), limited, call}
+	var value any
+	var err error
+	for _, it := range catalog[f] {
+		if err == nil && (f == "setup" || it.Name == call.Name) {
+			value, err = it.body(t)
+		}
+	}
+	switch {
+	case err == nil:
+		send(Object{"id": id, "type": "ok", "value": value})
+	case errors.Is(err, ErrFailed):
+		send(Object{"id": id, "type": "fail", "error": err.Error()})
+	default:
+		send(Object{"id": id, "type": "info", "error": err.Error()})
+	}
+}
+
+// Run answers squall's requests until the run ends.
+func Run() {
+	_ = json.Unmarshal([]byte(os.Getenv("SQUALL_NODES")), &nodes)
+	for requests := json.NewDecoder(os.Stdin); requests.More(); {
+		var request struct {
+			ID    int
+			F     string
+			Value call
+		}
+		must(0, requests.Decode(&request))
+		if request.F == "describe" {
+			value := Object{"actions": catalog["action"], "rules": catalog["rule"]}
+			send(Object{"id": request.ID, "type": "ok", "value": value})
+		} else {
+			go answer(request.ID, request.F, request.Value)
+		}
+	}
+}

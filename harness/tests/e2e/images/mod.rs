@@ -8,6 +8,7 @@ mod limits;
 mod project;
 mod records;
 mod servers;
+mod shop;
 mod sources;
 mod stacks;
 mod up;

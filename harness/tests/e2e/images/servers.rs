@@ -42,7 +42,9 @@ impl Images {
 
     pub(crate) fn build_redis_or_skip(&self) -> Option<()> {
         let programs = ["redis-server", "redis-cli"];
-        let config = json!({"Cmd": ["redis-server"], "WorkingDir": "/data", "Volumes": {"/data": {}}});
+        // The official image is compiled without the protected mode, which refuses other hosts.
+        let command = ["redis-server", "--protected-mode", "no"];
+        let config = json!({"Cmd": command, "WorkingDir": "/data", "Volumes": {"/data": {}}});
         has(&programs).then(|| self.build("redis", &programs, &[], &config))
     }
 

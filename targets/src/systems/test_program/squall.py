@@ -5,6 +5,7 @@ from __future__ import annotations
 import builtins
 import contextlib
 import http.client
+import inspect
 import json
 import os
 import random
@@ -15,7 +16,7 @@ import time
 import traceback
 from concurrent.futures import ThreadPoolExecutor
 from types import FrameType
-from typing import Any, Callable, NamedTuple, TypeVar, overload
+from typing import Any, Callable, NamedTuple, TypeVar, overload  # noqa: UP035 (Python 3.8 needs this Callable)
 
 __all__ = ["Failed", "Reply", "Test", "action", "always", "eventually", "run", "setup", "sometimes"]
 
@@ -79,7 +80,7 @@ class Test(random.Random):
         """Sends a request to `[NAME]:PORT/PATH`, with a body in JSON. A status from 500 on raises an error."""
         place, _, path = url.replace("http://", "", 1).partition("/")
         name, _, port = place.partition(":")
-        host = name if name in sum(_NODES.values(), []) else self.address(name)
+        host = name if any(name in addresses for addresses in _NODES.values()) else self.address(name)
         headers = dict(headers or {})
         if body is not None and not isinstance(body, bytes):
             body, headers = json.dumps(body).encode(), {"Content-Type": "application/json", **headers}
@@ -128,6 +129,8 @@ class _Decorator:
             raise TypeError(f"this decorator takes only the keyword arguments {', '.join(self.settings)}")
         if function is None:
             return lambda function: self(function, **settings)
+        if inspect.iscoroutinefunction(function) or inspect.isgeneratorfunction(function):
+            raise TypeError(f"{function.__name__} would never run: use a plain function, with asyncio.run() inside")
         code = function.__code__
         name = function.__name__.replace("_", " ") if self.f == "rule" else function.__name__
         entry = {"name": name, "source": _place(code.co_filename, code.co_firstlineno), **self.fixed, **settings}
@@ -194,7 +197,7 @@ def _outcome(f: str, call: dict[str, Any]) -> dict[str, Any]:
         return {"type": "ok", "value": _call(f, call)}
     except Failed as error:
         return {"type": "fail", "error": str(error)}
-    except BaseException as error:
+    except BaseException as error:  # noqa: BLE001 (every error is an outcome)
         frames = list(zip(traceback.walk_tb(error.__traceback__), traceback.extract_tb(error.__traceback__)))
         own = [it for it in frames if it[1].filename != __file__ and not _is_library(it[1].filename)] or frames
         (frame, _), last = own[-1]
@@ -222,15 +225,20 @@ def _is_mistake(error: BaseException) -> bool:
 def _answer(request: dict[str, Any]) -> None:
     try:
         _send({"id": request["id"], **_outcome(request["f"], request["value"])})
-    except Exception as error:
+    except Exception as error:  # noqa: BLE001 (the thread pool would hide it)
         _send({"bug": f"{type(error).__name__}: {error}"})
 
 
 def run() -> None:
     """Answers squall's requests until the run ends. Call this in the last line of the program."""
+    if not __debug__:
+        raise SystemExit("-O and PYTHONOPTIMIZE remove assert statements, so no rule could be false")
+    # A command that an action starts must not read squall's requests.
+    requests = os.fdopen(os.dup(0), encoding="utf-8")
+    os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
     # Threads start only when all others are busy. A call that has timed out keeps its thread.
     threads = ThreadPoolExecutor(max_workers=4096)
-    for line in sys.stdin:
+    for line in requests:
         request = json.loads(line)
         if request["f"] == "describe":
             value = {"actions": _catalog["action"], "rules": _catalog["rule"]}

@@ -1,0 +1,82 @@
+//! The example in `examples/shop`: each of its bugs breaks a rule, and the correct shop breaks none.
+
+use squall_testkit::{has_fuse, runs_long_tests};
+
+use super::builder::Images;
+use crate::squall::Said;
+
+const VARIABLES: &str = "POSTGRES_IMAGE=./postgres.tar\nREDIS_IMAGE=./redis.tar\nNATS_IMAGE=./nats.tar
+PYTHON_IMAGE=./python.tar\n";
+
+fn shop_or_skip() -> Option<Images> {
+    let images = Images::new();
+    images.build_postgres_or_skip()?;
+    images.build_redis_or_skip()?;
+    images.build_nats_or_skip()?;
+    images.build_python_or_skip()?;
+    let example = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/shop");
+    images.shell(&format!("cp -R '{example}/app' '{example}/compose.yaml' '{example}/test.py' ."));
+    images.folder.write(".env", VARIABLES);
+    Some(images)
+}
+
+/// Tests the shop, with one fault every 3 s.
+fn test(images: &Images, args: &str, faults: &[&str], enough: impl Fn(&Said) -> bool) -> Said {
+    let steps = faults.iter().zip((2..).step_by(3));
+    let steps = steps.map(|(fault, at)| format!("[[step]]\nat = '{at}s'\nfor = '2s'\nfault = '{fault}'\n"));
+    images.folder.write("faults.toml", String::from_iter(steps));
+    let schedule = if faults.is_empty() { "" } else { " --schedule faults.toml" };
+    let args = format!("test -t compose.yaml{schedule} {args} --time-limit {}s", 3 + 3 * faults.len());
+    images.folder.repeated(&args, enough, |args| images.squall(args))
+}
+
+#[track_caller]
+fn assert_found(images: &Images, bug: &str, faults: &[&str], details: &[&str]) {
+    let said = test(images, &format!("--rate 0 -o var.BUG={bug}"), faults, |_| false).code(1);
+    let words = Vec::from_iter(said.stdout.split_whitespace()).join(" ");
+    assert!(details.iter().any(|it| words.contains(it)) && words.contains("(test.py:"), "{bug}: {said:#?}");
+}
+
+#[test]
+fn the_shop_is_valid_until_it_charges_twice() {
+    let Some(images) = shop_or_skip() else { return };
+    let has_shipped = |_: &Said| images.folder.latest().holds("nodes/worker/worker.log", "is charged");
+    let said = test(&images, "-o var.BUG=none", &[], has_shipped).code(0);
+    assert!(has_shipped(&said), "{said:#?}");
+    assert_found(&images, "double-charge", &[], &["\"nobody is charged twice\" was broken"]);
+}
+
+#[test]
+fn the_other_bugs_of_the_shop_are_found() {
+    if !runs_long_tests() {
+        return;
+    }
+    let Some(images) = shop_or_skip() else { return };
+    assert_found(&images, "oversell", &[], &["\"no item is oversold\" was broken"]);
+    assert_found(&images, "stale-cache", &[], &["is charged, but its page says otherwise"]);
+    assert_found(&images, "dual-write", &["kill:queue"], &["was never charged"]);
+    let lost = ["was never charged", "has the status 404", "its page says otherwise"];
+    assert_found(&images, "early-ack", &["kill:db"; 6], &lost);
+}
+
+#[test]
+fn the_correct_shop_survives_kills_pauses_partitions_and_power_failures() {
+    if !runs_long_tests() || !has_fuse() {
+        return;
+    }
+    let Some(images) = shop_or_skip() else { return };
+    let faults = [
+        "kill:queue",
+        "kill:worker",
+        "pause:db",
+        "partition:db",
+        "kill:api",
+        "partition:queue",
+        "kill:db",
+        "pause:cache",
+        "power:lost@all",
+    ];
+    let kinds = ["kill", "pause", "partition", "power"];
+    test(&images, "-o var.BUG=none", &faults, |_| images.folder.latest().confirms(&kinds)).code(0);
+    assert!(images.folder.latest().confirms(&kinds));
+}
