@@ -21,6 +21,7 @@ use crate::controller::write_probe::Operations;
 use crate::controller::{overtime, secrets};
 use crate::event::{Event, Sink};
 use crate::interpreter::{Crew, Interpreter};
+use crate::programs::checker_event;
 
 /// The clients, the nemesis and the monitors of a run, from its first operation to its final reads.
 pub(super) struct Driver<'a> {
@@ -90,15 +91,12 @@ impl<'a> Driver<'a> {
         };
         let interpreter = Interpreter::new(crew, start, seed, ending.now.subscribe())?;
         let mut interpreter = monitors.report_to(interpreter.with_errors_as(secrets::hidden));
-        if let Some(share) = spec.availability {
-            // Record this first in the history, so that a run that is killed has it too.
-            monitors.observe(Judge::availability_event(share));
-            interpreter.record_observed(sink);
+        // Record these first in the history, so that a run that is killed has them too.
+        let checkers = spec.checkers.iter().map(|program| checker_event(program));
+        for event in spec.availability.map(Judge::availability_event).into_iter().chain(checkers) {
+            monitors.observe(event);
         }
-        for program in &spec.checkers {
-            monitors.observe(crate::programs::checker_event(program));
-            interpreter.record_observed(sink);
-        }
+        interpreter.record_observed(sink);
         if spec.sticky || connected.are_pinned {
             interpreter = interpreter.sticky();
         }
@@ -112,7 +110,6 @@ impl<'a> Driver<'a> {
             true => clients_and_nemesis(main, seq([faults, heal])).boxed(),
             false => clients(main).boxed(),
         };
-        let clients = connected;
         Ok((
             Driver {
                 run,
@@ -120,7 +117,7 @@ impl<'a> Driver<'a> {
                 sink,
                 record,
                 interpreter,
-                clients,
+                clients: connected,
                 nemesis,
                 has_faults,
                 monitors,

@@ -189,16 +189,15 @@ impl<'a> Space<'a> {
         if first.workload.op_set == ACTIONS {
             base.actions.get_or_insert_with(|| SWARM.to_owned());
         }
-        let has_actions = base.actions.is_some();
         first.programs.try_out()?;
         // A model or a checker of the user's is written for the operations of one workload.
         let has_one_workload =
-            has_actions || first.workload.op_set == COMMANDS || !first.programs.names.is_empty();
+            [ACTIONS, COMMANDS].contains(&&*first.workload.op_set) || !first.programs.names.is_empty();
         let (target, name, nodes) = (first.system.target, first.config.target, first.config.nodes.len());
         // From here on, `nodes` counts only those on which faults act.
         let nodes = nodes - target.spared_nodes();
         base.workload = Some(first.config.workload);
-        let hints = hints_of(squall, target.as_ref(), has_actions);
+        let hints = hints_of(squall, target.as_ref(), base.actions.is_some());
         base.environment = first.system.spec.environment;
         // Keep the cluster size if the user gave the faults: they may name nodes that a smaller cluster lacks.
         let has_fixed_size = is_running
