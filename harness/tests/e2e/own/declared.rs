@@ -33,7 +33,7 @@ fn a_query_must_return_no_rows() {
 
 #[test]
 fn a_command_must_succeed_except_while_faults_keep_it_from_that() {
-    if !has("python3") {
+    if !has(&["python3"]) {
         return;
     }
     let connects = "run = ['python3', '-c', 'import socket; socket.create_connection((\"{ip}\", 8080))']";

@@ -52,7 +52,7 @@ fn words(said: &Said) -> String {
 
 #[test]
 fn a_broken_rule_ends_the_run_and_is_told_in_the_users_words() {
-    if !has("python3") {
+    if !has(&["python3"]) {
         return;
     }
     let folder = with_program(SHOP);
@@ -70,7 +70,7 @@ fn a_broken_rule_ends_the_run_and_is_told_in_the_users_words() {
 
 #[test]
 fn rules_that_hold_are_counted_and_an_eventual_rule_gets_its_time() {
-    if !has("python3") {
+    if !has(&["python3"]) {
         return;
     }
     let folder = with_program(SHOP);
@@ -93,7 +93,7 @@ fn rules_that_hold_are_counted_and_an_eventual_rule_gets_its_time() {
 
 #[test]
 fn rules_are_checked_beside_a_built_in_workload() {
-    if !has("python3") {
+    if !has(&["python3"]) {
         return;
     }
     let folder =
@@ -107,7 +107,7 @@ fn rules_are_checked_beside_a_built_in_workload() {
 
 #[test]
 fn actions_may_have_the_names_of_built_in_operations() {
-    if !has("python3") {
+    if !has(&["python3"]) {
         return;
     }
     let names = "['read', 'write', 'cas', 'txn', 'transfer', 'add', 'get', 'dequeue', 'poll']";
@@ -119,7 +119,7 @@ fn actions_may_have_the_names_of_built_in_operations() {
 
 #[test]
 fn a_wrong_test_is_neither_valid_nor_invalid() {
-    if !has("python3") {
+    if !has(&["python3"]) {
         return;
     }
     let action = |body: &str| {
@@ -161,7 +161,7 @@ fn a_wrong_test_is_neither_valid_nor_invalid() {
 
 #[test]
 fn a_hunt_varies_the_mix_and_its_finding_can_be_shrunk() {
-    if !has("python3") {
+    if !has(&["python3"]) {
         return;
     }
     let folder = with_program(SHOP);
@@ -179,7 +179,7 @@ fn a_hunt_varies_the_mix_and_its_finding_can_be_shrunk() {
 #[test]
 #[cfg(target_arch = "x86_64")]
 fn a_deterministic_run_repeats_the_actions_and_their_random_numbers() {
-    if !has("python3") {
+    if !has(&["python3"]) {
         return;
     }
     let folder = with_program(SHOP);
@@ -196,7 +196,7 @@ fn a_deterministic_run_repeats_the_actions_and_their_random_numbers() {
 
 #[test]
 fn many_evaluations_leave_the_history_small() {
-    if !has("python3") {
+    if !has(&["python3"]) {
         return;
     }
     let each = if std::env::var_os("SQUALL_LONG").is_some() { 100_000 } else { 2000 };

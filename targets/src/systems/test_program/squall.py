@@ -203,7 +203,9 @@ def _outcome(f: str, call: dict[str, Any]) -> dict[str, Any]:
         (frame, _), last = own[-1]
         source, text = _place(last.filename, last.lineno), f"{type(error).__name__}: {error}"
         is_own = own[-1] is frames[-1] or frames[-1][1].filename == __file__
-        if isinstance(error, AssertionError) and is_own and f != "setup":
+        # An assertion inside a library is the user's only if that library is for tests.
+        is_asserted = is_own or re.search(r"/(unittest|_?testing|_pytest)/", frames[-1][1].filename)
+        if isinstance(error, AssertionError) and is_asserted and f != "setup":
             broken = {"holds": False, "details": _explain(error, frame, last.line or ""), "source": source}
             if f == "rule":
                 return {"type": "ok", "value": broken}
