@@ -9,7 +9,8 @@ const ALL_FLAGS: &str = "--running db1:1,db2:1 --env ssh --nodes db1,db2 --netwo
     --sudo --keep \
     --ssh-option Port=23 --ssh-option User=me --ssh-config config --ssh-dir /srv --agent bin/squall --concurrency 3n \
     --rate 0.5 --time-limit 1m30s --interval 1s500ms --op-timeout 100ms --ops-per-key 7 --bug a,b --allow kill,pause \
-    --sticky -o design=raft -o flag=--a=b,c --model causal --consistency-models serializable --availability 0.9 \
+    --sticky -o design=raft -o flag=--a=b,c --model causal --checker c.py --consistency-models serializable \
+    --availability 0.9 \
     --keep-going --recover-within 8s --eventually-within 0s \
     --allow-unrecovered --points --pcap --data-cap 3GiB --deterministic \
     --seed 7f3a91c2";
@@ -21,7 +22,7 @@ pub(crate) const MAELSTROM_FLAGS: &str = "-w broadcast --bin ./node --node-count
 /// Command lines that together use every flag.
 pub(crate) fn command_lines() -> Vec<Vec<String>> {
     let faults = ["-n partition:halves,kill", "--schedule storm.toml", "--replay 7f3a"];
-    let all = faults.map(|faults| format!("-t etcd -w set {faults} {ALL_FLAGS}"));
+    let all = faults.map(|faults| format!("-t etcd -w set --test t.py --actions a=2,b {faults} {ALL_FLAGS}"));
     let few = ["-t refkv -n none", "-t refkv -n none --nodes 5", "-t refkv -n none --running db1:1"]
         .map(String::from);
     all.iter().chain(&few).map(|line| line.split(' ').map(String::from).collect()).collect()

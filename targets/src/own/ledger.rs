@@ -34,11 +34,13 @@ pub enum Entry {
 #[derive(Clone, Default)]
 pub struct Ledger(Arc<Mutex<State>>);
 
+type Receiver = Box<dyn Fn(Entry) + Send>;
+
 #[derive(Default)]
 struct State {
     rules: BTreeMap<(String, RuleKind), BTreeMap<Truth, Series>>,
     /// The start of the history's clock and the receiver of the entries, once the history has begun.
-    history: Option<(Instant, Box<dyn Fn(Entry) + Send>)>,
+    history: Option<(Instant, Receiver)>,
     /// The entries from before that.
     early: Vec<Entry>,
     has_test_error: bool,

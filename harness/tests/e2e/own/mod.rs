@@ -1,6 +1,8 @@
 //! The user's own actions and rules.
 
 mod declared;
+mod loads;
+mod models;
 mod programs;
 mod templates;
 

@@ -18,8 +18,8 @@ use crate::squall::{Folder, SQUALL, Said, ended, said, until};
 /// A folder with the examples as `model.py` and `checker.py`. `None` without Python.
 fn examples_or_skip() -> Option<Folder> {
     let folder = has(&["python3"]).then(Folder::new)?;
-    folder.write("model.py", include_str!("../../examples/register_model.py"));
-    folder.write("checker.py", include_str!("../../examples/charges_checker.py"));
+    folder.write("model.py", include_str!("../../../examples/register_model.py"));
+    folder.write("checker.py", include_str!("../../../examples/charges_checker.py"));
     Some(folder)
 }
 
