@@ -39,6 +39,9 @@ pub(super) fn judge(history: &History) -> Option<Verdict> {
     for ((name, _), results) in by_rule {
         parts.extend(doubt(&results, history.is_cut_off()).map(|why| Verdict::unknown(name, why)));
     }
+    if history.is_cut_off() && evaluations.iter().all(|(_, it)| it.result == Truth::Declared) {
+        parts.push(Verdict::unknown(RuleTotals::PART, "the run was cut off before any rule was evaluated"));
+    }
     let mut verdict = Verdict::compose(RuleTotals::PART, parts);
     if verdict.valid == Valid::True {
         verdict.summary = summary(&totals);
@@ -66,10 +69,12 @@ fn doubt(results: &[&Evaluation], is_cut_off: bool) -> Option<String> {
     if last.result == Truth::Unknown && results.iter().all(is_undecided) {
         return Some(format!("the rule \"{name}\" could not be evaluated even once: {error}"));
     }
+    if let Some(end) = results.iter().find(|it| it.result == Truth::Unknown && it.deadline_s.is_some()) {
+        let when =
+            if end.rule.kind == RuleKind::Eventually { "at its deadline" } else { "after the recovery" };
+        return Some(format!("the rule \"{name}\" could not be evaluated {when}: {}", details(end)));
+    }
     match (last.rule.kind, last.result, last.deadline_s) {
-        (RuleKind::Eventually, Truth::Unknown, Some(_)) => {
-            Some(format!("the rule \"{name}\" could not be evaluated at its deadline: {error}"))
-        }
         (RuleKind::Eventually, Truth::Declared | Truth::False | Truth::Unknown, None) if is_cut_off => {
             Some(format!("the run was cut off before the rule \"{name}\" held"))
         }

@@ -83,7 +83,8 @@ fn a_run_that_is_cut_off_leaves_an_awaited_rule_open() {
     assert_eq!(cut_off(Eventually, &[Declared]), Valid::Unknown);
     assert_eq!(cut_off(Eventually, &[Declared, False]), Valid::Unknown);
     assert_eq!(cut_off(Eventually, &[False, True]), Valid::True);
-    assert_eq!(cut_off(Always, &[Declared]), Valid::True);
+    assert_eq!(cut_off(Always, &[Declared]), Valid::Unknown);
+    assert_eq!(cut_off(Always, &[Declared, True]), Valid::True);
     assert_eq!(cut_off(Always, &[True, False]), Valid::False);
 }
 

@@ -116,7 +116,7 @@ impl Rules {
             let is_last = began.elapsed() >= within;
             let mut evaluation = evaluate(rule).await;
             let is_over = is_last || is_final(evaluation.result);
-            let has_deadline = is_last && evaluation.rule.kind == RuleKind::Eventually;
+            let has_deadline = is_last && evaluation.rule.kind != RuleKind::Sometimes;
             evaluation.deadline_s = has_deadline.then_some(within.as_secs_f64());
             self.ledger.record(evaluation);
             if is_over {

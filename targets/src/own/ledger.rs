@@ -82,7 +82,7 @@ impl Ledger {
             return;
         }
         // The order of the results of such a rule matters, and squall itself limits their number.
-        let is_awaited = evaluation.rule.kind == RuleKind::Eventually;
+        let is_awaited = evaluation.rule.kind == RuleKind::Eventually || evaluation.deadline_s.is_some();
         evaluation.details = match series.entered == 0 || is_awaited {
             true => cut(evaluation.details),
             false if evaluation.result == Truth::Unknown => cut(evaluation.details),

@@ -123,11 +123,10 @@ fn a_wrong_test_is_neither_valid_nor_invalid() {
         return;
     }
     let action = |body: &str| {
-        format!("import os, time\n@action\ndef act(t):\n    if t.unique() > 100020:\n        {body}")
+        format!("import os, time\n@action\ndef act(t):\n    if t.unique() > 100003:\n        {body}")
     };
-    let rule = |body: &str| {
-        format!("import time\n@action\ndef act(t): pass\n@always(timeout=0.2)\ndef r(t): {body}")
-    };
+    let rule =
+        |body: &str| format!("import time\n@action\ndef act(t): pass\n@always(timeout=3)\ndef r(t): {body}");
     let cases = [
         ("def broken(:".to_owned(), 4, "SyntaxError"),
         (String::new(), 4, "neither actions nor rules"),
@@ -138,11 +137,17 @@ fn a_wrong_test_is_neither_valid_nor_invalid() {
         (action("t.address('nowhere')"), 2, "there is no service or node 'nowhere'"),
         (action("time.sleep(1000)"), 2, "the test program did not answer after the faults were healed"),
         (rule("raise OSError('down')"), 2, "\"r\" could not be evaluated even once: OSError: down"),
-        (rule("time.sleep(1000)"), 2, "\"r\" could not be evaluated even once: no result within 200ms"),
+        (rule("time.sleep(1000)"), 2, "\"r\" could not be evaluated even once: no result within 3s"),
+        (action("t.always('swapped', False)"), 2, "the name of a rule is a string"),
+        (
+            action("import threading; threading.Thread(target=lambda: {}[1]).start()"),
+            2,
+            "KeyError in a thread",
+        ),
+        (rule("t.unique() == 0 or int('x')"), 2, "ValueError"),
         (rule("return []"), 2, "must use assert, or return True or False"),
     ];
-    let flags =
-        "-n pause --interval 200ms --time-limit 2s --op-timeout 1s --recover-within 5s --availability total";
+    let flags = "-n pause --interval 500ms --time-limit 4s --op-timeout 3s --recover-within 10s";
     std::thread::scope(|scope| {
         scope.spawn(|| {
             let folder =
@@ -152,7 +157,9 @@ fn a_wrong_test_is_neither_valid_nor_invalid() {
         });
         for (text, code, error) in &cases {
             scope.spawn(move || {
-                let said = with_program(text).squall_once(&format!("{TEST} {flags}"));
+                // Operations that a failed program leaves undone must not count against the system.
+                let demand = if text.contains("@always") { "" } else { "--availability total" };
+                let said = with_program(text).squall_once(&format!("{TEST} {flags} {demand}"));
                 assert!(said.code == *code && words(&said).contains(error), "{text}: {said:#?}");
             });
         }
@@ -160,7 +167,7 @@ fn a_wrong_test_is_neither_valid_nor_invalid() {
 }
 
 #[test]
-fn a_hunt_varies_the_mix_and_its_finding_can_be_shrunk() {
+fn a_hunt_varies_the_mix_and_its_finding_can_be_repeated() {
     if !has(&["python3"]) {
         return;
     }
@@ -173,7 +180,7 @@ fn a_hunt_varies_the_mix_and_its_finding_can_be_shrunk() {
         "{}",
         run.text("run.toml")
     );
-    folder.squall(&format!("rerun {} --times 1", run.id())).code(1);
+    folder.squall(&format!("rerun {} --hits 1 -j 1", run.id())).code(1);
 }
 
 #[test]
@@ -199,10 +206,10 @@ fn many_evaluations_leave_the_history_small() {
     if !has(&["python3"]) {
         return;
     }
-    let each = if std::env::var_os("SQUALL_LONG").is_some() { 100_000 } else { 2000 };
-    let action = format!("if t.unique() <= 100010:\n        for n in range({each}): t.always(True, 'a', n)");
+    let count = if std::env::var_os("SQUALL_LONG").is_some() { 1_000_000 } else { 10_000 };
+    let action = format!("for n in range({count} * (t.unique() == 100001)): t.always(True, 'a', n)");
     let folder = with_program(&format!("@action\ndef act(t):\n    {action}"));
     folder.squall(&format!("{TEST} --time-limit 1s --op-timeout 2m")).code(0);
-    assert_eq!(totals(&folder.run(), "a")["true_count"], 10 * each);
+    assert_eq!(totals(&folder.run(), "a")["true_count"], count);
     assert!(folder.run().history().iter().filter(|event| !event.is_client()).count() < 30);
 }

@@ -24,9 +24,9 @@ use crate::systems::timeouts::Timeouts;
 /// The number of rows that the details of a broken rule show.
 const ROWS_SHOWN: usize = 5;
 
-/// The exit codes with which a command says that it has no result: `EX_TEMPFAIL`, and those of a shell that cannot
-/// start a program.
-const NO_RESULT: [i32; 3] = [75, 126, 127];
+/// The exit codes with which a command says that it has no result: the usual one for a syntax error or a missing
+/// file, `EX_TEMPFAIL`, and those of a shell that cannot start a program.
+const NO_RESULT: [i32; 4] = [2, 75, 126, 127];
 
 /// The schema of a rule in a target file.
 #[derive(Clone, Debug, Deserialize)]

@@ -3,11 +3,14 @@
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
+use std::os::unix::process::CommandExt as _;
 use std::process::Stdio;
 use std::sync::Mutex;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
+use nix::sys::signal::{Signal, killpg};
+use nix::unistd::Pid;
 use serde::Deserialize;
 use serde_json::Value;
 use squall_history::Rule;
@@ -32,7 +35,7 @@ pub(super) const WEIGHT_MAX: u32 = 1_000_000;
 
 /// The answer to the request `describe`.
 #[derive(Clone, Debug, Default, Deserialize)]
-#[serde(default)]
+#[serde(default, deny_unknown_fields)]
 pub(super) struct Catalog {
     pub(super) actions: Vec<Action>,
     pub(super) rules: Vec<Announced>,
@@ -112,7 +115,8 @@ fn describe(launch: &Launch) -> Result<Value> {
     let (argv, mut command) = launch.command()?;
     let ((output, to_output), (errors, to_errors)) = (UnixStream::pair()?, UnixStream::pair()?);
     command.stdin(Stdio::piped()).stdout(OwnedFd::from(to_output)).stderr(OwnedFd::from(to_errors));
-    let mut child = command.spawn().with_context(|| format!("{} cannot be started", argv[0]))?;
+    let mut child =
+        command.process_group(0).spawn().with_context(|| format!("{} cannot be started", argv[0]))?;
     // The command holds the other ends of the sockets.
     drop(command);
     let request = Probe { id: 1, f: "describe", value: &Value::Null, client: None }.line()?;
@@ -121,7 +125,8 @@ fn describe(launch: &Launch) -> Result<Value> {
     output.set_read_timeout(Some(LOAD_MAX))?;
     let mut line = Vec::new();
     let read = BufReader::new(output.take(BYTES_MAX)).read_until(b'\n', &mut line);
-    let _ = child.kill();
+    // The program is not reaped yet, so its id still names its group.
+    let _ = killpg(Pid::from_raw(child.id().cast_signed()), Signal::SIGKILL);
     child.wait()?;
     if line.is_empty() {
         let mut said = Vec::new();

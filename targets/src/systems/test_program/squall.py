@@ -166,9 +166,11 @@ def _send(message: dict[str, Any]) -> None:
 
 
 def _report(kind: str, name: str, condition: object, details: Any) -> None:
+    if not isinstance(name, str):
+        raise TypeError(f"the name of a rule is a string, not {name!r}")
     caller = sys._getframe(2)
     source = _place(caller.f_code.co_filename, caller.f_lineno)
-    _send({"rule": str(name), "kind": kind, "holds": bool(condition), "details": details, "source": source})
+    _send({"rule": name, "kind": kind, "holds": bool(condition), "details": details, "source": source})
 
 
 def _explain(error: AssertionError, frame: FrameType, line: str) -> Any:
@@ -231,6 +233,13 @@ def _answer(request: dict[str, Any]) -> None:
         _send({"bug": f"{type(error).__name__}: {error}"})
 
 
+def _thread_failed(end: threading.ExceptHookArgs) -> None:
+    """Nothing waits for a thread of the program, so its failed assertion would otherwise pass unnoticed."""
+    traceback.print_exception(end.exc_type, end.exc_value, end.exc_traceback)
+    if isinstance(end.exc_value, (AssertionError, *_MISTAKES)):
+        _send({"bug": f"{end.exc_type.__name__} in a thread, where only t.always states a rule: {end.exc_value}"})
+
+
 def run() -> None:
     """Answers squall's requests until the run ends. Call this in the last line of the program."""
     if not __debug__:
@@ -238,6 +247,7 @@ def run() -> None:
     # A command that an action starts must not read squall's requests.
     requests = os.fdopen(os.dup(0), encoding="utf-8")
     os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
+    threading.excepthook = _thread_failed
     # Threads start only when all others are busy. A call that has timed out keeps its thread.
     threads = ThreadPoolExecutor(max_workers=4096)
     for line in requests:
