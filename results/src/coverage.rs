@@ -58,6 +58,9 @@ impl Coverage {
     pub const LEADER: &str = "leader changes";
     /// The group for crash points, by key. An item is reached if a fault was injected at that point.
     pub const POINTS: &str = "crash points";
+    /// The group for faults at calls between services, as in `lose-reply@api>db COMMIT`. An item is reached if that
+    /// fault was injected at that call.
+    pub const CALLS: &str = "faults at calls";
     /// Faults that the hunt must not or cannot inject, each with the reason. They have no counts.
     pub const LEFT_OUT: &str = "left out";
 

@@ -121,7 +121,7 @@ impl Points {
         for (key, _) in hits {
             points.entry(key).and_modify(|point| point.hits += 1);
         }
-        errors.extend(run.write_points(points.into_values().collect()).err());
+        errors.extend(run.write_points(points.into_values().collect(), Vec::new()).err());
         errors.iter().map(|error| format!("Crash points are missing from points.json: {error:#}.")).collect()
     }
 }

@@ -21,7 +21,8 @@ pub struct CrashPoint {
     /// Identifies the point across runs and nodes: `fsync:wal/N-N.wal:3fa9c2`. A schedule waits for it with
     /// `when = "point:KEY"`.
     pub key: String,
-    /// `write`, `fsync`, `rename`, `unlink`, `create`, `truncate`, `mkdir` or `send`.
+    /// `write`, `fsync`, `rename`, `unlink`, `create`, `truncate`, `mkdir` or `send`. For a call to a service,
+    /// `request`, or `reply` in a [`PointHit`] at its reply.
     pub call: String,
     /// The path below the data directory, with `N` for numbers and random parts. For `send`, the service port.
     pub file: String,
@@ -37,6 +38,51 @@ pub struct CrashPoint {
     pub at_restart: u64,
     /// How often a step of the fault schedule suspended a system call at this point.
     pub hits: u64,
+    /// The call to a service, if the point is one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub remote: Option<RemoteCall>,
+}
+
+/// A kind of call from one service to another. Its crash point has the key `FROM>TO NAME`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct RemoteCall {
+    /// The calling service, without the number of its replica: `api`.
+    pub from: String,
+    /// The called service: `payments`.
+    pub to: String,
+    /// The request, without ids and literals: `POST /charges`.
+    pub name: String,
+    /// `http`, `http2`, `postgres`, `mysql`, `redis`, `amqp`, `nats`, `kafka`, `mongodb`, `tls` or `unknown`.
+    pub protocol: String,
+    /// Whether the server replies to this request.
+    pub has_reply: bool,
+    /// Whether the protocol says that the request changes nothing, or only sets up or checks its connection.
+    pub is_read_only: bool,
+    /// The longest expiry time that such a request has set, as for a lock, in milliseconds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub lease_ms: Option<u64>,
+}
+
+/// A call from one node to another, close in time to a fault at a call.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+#[doc(hidden)]
+pub struct CallRecord {
+    /// When the request was sent, in nanoseconds since the start of the run.
+    pub time_ns: u64,
+    /// The calling node: `api-2`.
+    pub from: String,
+    /// The called node.
+    pub to: String,
+    /// See [`RemoteCall::name`].
+    pub name: String,
+    /// The calling thread. Ids of different nodes are unrelated.
+    pub thread: i32,
+    /// The [`PointHit::arm`] of the faults that were injected at this call or at its reply.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub arm: Option<u64>,
 }
 
 impl CrashPoint {
@@ -61,6 +107,16 @@ pub struct PointHit {
     pub stack: Vec<String>,
     /// The node whose system call was suspended at the point.
     pub node: String,
+    /// See [`CrashPoint::remote`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub remote: Option<RemoteCall>,
+    /// For a call to a service, the node that was called.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub peer: Option<String>,
+    /// Identifies the suspended call within its run.
+    #[serde(default, skip_serializing)]
+    #[doc(hidden)]
+    pub arm: u64,
 }
 
 impl PointHit {
@@ -104,9 +160,11 @@ impl fmt::Display for PointHit {
 }
 
 /// The contents of `points.json`.
-#[derive(Serialize, Deserialize)]
+#[derive(Default, Serialize, Deserialize)]
 struct PointsFile {
     points: Vec<CrashPoint>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    calls: Vec<CallRecord>,
 }
 
 impl Run {
@@ -120,10 +178,23 @@ impl Run {
     /// # Errors
     /// `points.json` exists, and cannot be read or parsed.
     pub fn points(&self) -> Result<Vec<CrashPoint>> {
+        Ok(self.points_file()?.points)
+    }
+
+    /// The calls between nodes before and after each fault at a call, ordered by time.
+    ///
+    /// # Errors
+    /// As for [`points`](Run::points).
+    #[doc(hidden)]
+    pub fn calls(&self) -> Result<Vec<CallRecord>> {
+        Ok(self.points_file()?.calls)
+    }
+
+    fn points_file(&self) -> Result<PointsFile> {
         let path = self.points_path();
         let read = || match fs::read(&path) {
-            Err(error) if error.kind() == ErrorKind::NotFound => anyhow::Ok(Vec::new()),
-            bytes => Ok(serde_json::from_slice::<PointsFile>(&bytes?)?.points),
+            Err(error) if error.kind() == ErrorKind::NotFound => anyhow::Ok(PointsFile::default()),
+            bytes => Ok(serde_json::from_slice(&bytes?)?),
         };
         read().with_context(|| format!("cannot read {}", path.display()))
     }
@@ -133,7 +204,7 @@ impl Run {
     /// # Errors
     /// The file cannot be written.
     #[doc(hidden)]
-    pub fn write_points(&self, points: Vec<CrashPoint>) -> Result<()> {
-        files::replace_json(&self.points_path(), &PointsFile { points })
+    pub fn write_points(&self, points: Vec<CrashPoint>, calls: Vec<CallRecord>) -> Result<()> {
+        files::replace_json(&self.points_path(), &PointsFile { points, calls })
     }
 }
