@@ -64,7 +64,7 @@ fn component(name: &str) -> String {
 }
 
 /// Whether a run of letters and digits looks like a hexadecimal number or a random name.
-fn is_random(word: &str) -> bool {
+pub(super) fn is_random(word: &str) -> bool {
     let bytes = word.as_bytes();
     let has_digit = bytes.iter().any(u8::is_ascii_digit);
     if has_digit && bytes.iter().all(u8::is_ascii_hexdigit) {

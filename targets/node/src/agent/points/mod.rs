@@ -9,6 +9,7 @@ mod golang;
 mod holds;
 mod key;
 mod module;
+mod protocols;
 mod request;
 mod site;
 mod stack;
