@@ -217,6 +217,8 @@ pub(crate) struct Call {
     pub(crate) is_woken: bool,
     /// Whether it is a crash point that the agent has yet to see.
     pub(crate) awaits_agent: bool,
+    /// The value with which the agent has answered it.
+    pub(crate) returns: Option<i64>,
 }
 
 impl Call {

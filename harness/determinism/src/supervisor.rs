@@ -13,7 +13,7 @@ use nix::sys::ptrace::{self, Options};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use nix::sys::signal::{Signal, kill};
 use squall_node::Unavailable;
-use squall_node::agent::points;
+use squall_node::agent::points::Recording;
 use squall_node::procfs;
 
 use crate::calls::{self, Next};
@@ -42,23 +42,23 @@ struct Supervisor {
 }
 
 /// Runs `command` and all its descendants deterministically, and returns its exit code. Call it in a cell, from a
-/// process with one thread and no children. SIGINT, SIGTERM and SIGHUP are passed on to the command. `has_points` says
-/// whether the agents will ask for crash points.
+/// process with one thread and no children. SIGINT, SIGTERM and SIGHUP are passed on to the command. `points` says
+/// which crash points the agents will ask for.
 ///
 /// # Errors
 /// [`Unavailable`] if processes cannot be traced here, or if a program does not end its turn.
-pub fn supervise(command: Command, seed: u64, has_points: bool) -> Result<i32> {
+pub fn supervise(command: Command, seed: u64, points: Option<Recording>) -> Result<i32> {
     sys::forbid_time_stamps(true).context("intercepting the time stamp counter")?;
-    let code = start(command, seed, has_points).and_then(|mut supervisor| supervisor.run());
+    let code = start(command, seed, points).and_then(|mut supervisor| supervisor.run());
     sys::tick_every(Duration::ZERO)?;
     sys::forbid_time_stamps(false)?;
     code
 }
 
-fn start(mut command: Command, seed: u64, has_points: bool) -> Result<Supervisor> {
+fn start(mut command: Command, seed: u64, points: Option<Recording>) -> Result<Supervisor> {
     let processor = Processor::bind().context("choosing a processor")?;
     Processor::hide_others();
-    let points = if has_points { points::watched() } else { Vec::new() };
+    let points = points.map(Recording::watched).unwrap_or_default();
     let (mut world, mut vdso) = (World::new(points)?, VirtualVdso::new()?);
     sys::be_traced(&mut command, calls::filter(&world.points));
     let child = command.spawn().map_err(|error| {

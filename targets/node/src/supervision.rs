@@ -75,8 +75,16 @@ pub enum Request {
     ResetCutConnections,
     /// Waits until a process of the caller's node is at a crash point, and returns an [`ObservedCall`].
     NextCall,
-    /// Lets the call with this id continue.
-    ReleaseCall(u64),
+    /// Lets a call continue.
+    ReleaseCall {
+        /// See [`ObservedCall::id`].
+        id: u64,
+        /// The value that the call returns instead of being executed.
+        returns: Option<i64>,
+    },
+    /// Acts on the TCP socket with this inode number. Returns how much it has withheld so far, which only grows, or
+    /// null if the socket is not connected.
+    Socket(u64, SocketAct),
     /// Starts recording the scheduler's steps in this file.
     Record(PathBuf),
     /// Ends the recording, and returns a [`Recorded`].
@@ -86,6 +94,19 @@ pub enum Request {
     },
     /// Stops the target permanently, so that a debugger can attach, and lets virtual time follow real time.
     Hold,
+}
+
+/// An act on the calling end of a TCP connection.
+#[derive(Debug, Serialize, Deserialize)]
+pub enum SocketAct {
+    /// Changes nothing.
+    Look,
+    /// Sets whether the bytes that arrive are withheld from the program. It gets them when this is switched off.
+    Withhold(bool),
+    /// Resets both ends.
+    Reset,
+    /// The program receives this text instead of the withheld bytes, and then the end of the stream.
+    Answer(String),
 }
 
 /// A system call that waits until its agent releases it.

@@ -191,9 +191,17 @@ pub(crate) fn enter(world: &mut World, id: Tid) -> Next {
         return execute_first(id, inserted, registers);
     }
     let (since_ns, progress) = (world.now_ns, world.thread(id).continued.take());
-    let (has_waited, is_woken, awaits_agent) = (false, false, false);
-    let mut call =
-        Box::new(Call { thread: id, registers, since_ns, progress, has_waited, is_woken, awaits_agent });
+    let (has_waited, is_woken, awaits_agent, returns) = Default::default();
+    let mut call = Box::new(Call {
+        thread: id,
+        registers,
+        since_ns,
+        progress,
+        has_waited,
+        is_woken,
+        awaits_agent,
+        returns,
+    });
     // The number of these calls depends on caches such as Python's, so they must not take virtual time.
     if let Some(next) = files::stat(world, &call) {
         return next;
@@ -262,6 +270,9 @@ pub(crate) fn evaluate(world: &mut World, call: Box<Call>) -> Next {
     if call.awaits_agent {
         requests::forward(world, call);
         return Next::Yield;
+    }
+    if let Some(value) = call.returns {
+        return skip(&call, value);
     }
     let entry = match entry(&call) {
         Some(entry) => entry,

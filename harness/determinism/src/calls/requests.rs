@@ -76,7 +76,8 @@ fn perform(world: &mut World, thread: Tid, request: Request) -> Result<Option<Va
             return Ok(Some(json!(Recorded { steps: world.steps.count, hash: world.steps.hash, warnings })));
         }
         Request::NextCall => return Ok(next_call(world, thread).map(|call| json!(call))),
-        Request::ReleaseCall(id) => release_call(world, Tid(id as i32)),
+        Request::ReleaseCall { id, returns } => release_call(world, Tid(id as i32), returns),
+        Request::Socket(inode, act) => return Ok(Some(json!(world.network.perform(inode, act)))),
         Request::Hold => hold(world),
     }
     Ok(Some(Value::Null))
@@ -107,11 +108,11 @@ fn next_call(world: &mut World, agent: Tid) -> Option<ObservedCall> {
     None
 }
 
-fn release_call(world: &mut World, id: Tid) {
+fn release_call(world: &mut World, id: Tid, returns: Option<i64>) {
     let Some(thread) = world.threads.get_mut(&id) else { return };
     thread.state = match std::mem::replace(&mut thread.state, State::Runnable) {
         State::Observed(call) => {
-            State::InCall(Box::new(Call { awaits_agent: false, since_ns: world.now_ns, ..*call }))
+            State::InCall(Box::new(Call { awaits_agent: false, returns, since_ns: world.now_ns, ..*call }))
         }
         other => return thread.state = other,
     };

@@ -7,6 +7,7 @@ use nix::errno::Errno;
 use nix::libc::{self, user_regs_struct};
 use nix::poll::PollFlags;
 use nix::sys::socket::{getsockopt, sockopt};
+use squall_node::agent::points::socket_address;
 
 use super::descriptors::{
     CREATION_FLAGS, blocks, copy, create_stand_in, drain, is_detached, kind_of, progress_of, ready,
@@ -69,13 +70,9 @@ fn socket(world: &mut World, call: &Call) -> Handled {
 fn read_address(call: &Call) -> nix::Result<SocketAddr> {
     let [_, address, length, ..] = call.args();
     let bytes = call.thread.read(address, (length as u32).min(24) as usize)?;
-    let (&[low, high, port @ ..], rest) = bytes.split_first_chunk::<4>().ok_or(Errno::EINVAL)?;
-    let ip = match i32::from(u16::from_ne_bytes([low, high])) {
-        libc::AF_INET => rest.first_chunk::<4>().map(|&ip| IpAddr::from(ip)),
-        libc::AF_INET6 => rest.get(4..).and_then(<[u8]>::first_chunk::<16>).map(|&ip| IpAddr::from(ip)),
-        _ => return Err(Errno::EAFNOSUPPORT),
-    };
-    Ok(SocketAddr::new(ip.ok_or(Errno::EINVAL)?.to_canonical(), u16::from_be_bytes(port)))
+    let &[low, high, ..] = bytes.first_chunk::<4>().ok_or(Errno::EINVAL)?;
+    let is_internet = [libc::AF_INET, libc::AF_INET6].contains(&u16::from_ne_bytes([low, high]).into());
+    socket_address(&bytes).ok_or(if is_internet { Errno::EINVAL } else { Errno::EAFNOSUPPORT })
 }
 
 /// Writes a value and its length to the program's memory, truncating the value to the buffer as socket calls do.

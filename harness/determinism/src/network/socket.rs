@@ -59,6 +59,10 @@ pub(crate) struct Socket {
     /// Received bytes that do not yet fit into the buffer of the program's socket.
     pub(super) inbox: VecDeque<u8>,
     pub(crate) has_received_fin: bool,
+    /// Whether a crash point or a fault keeps the inbox from the program.
+    pub(super) withholds: bool,
+    /// The number of bytes that have arrived while it did.
+    pub(super) withheld: u64,
     /// The end of the state TIME_WAIT, in which a closed socket keeps its port.
     pub(super) keeps_port_until_ns: u64,
 }
@@ -98,6 +102,8 @@ impl Socket {
             sending: Sending::default(),
             inbox: VecDeque::new(),
             has_received_fin: false,
+            withholds: false,
+            withheld: 0,
             keeps_port_until_ns: 0,
         }
     }

@@ -21,7 +21,7 @@ use super::commands::Commands;
 use super::crashes::{Cause, Crashes};
 use super::logs::stamps::{LogStamps, unix_ns};
 use super::logs::{self, cores, data, log, reopen};
-use super::points::{POINTS, Points};
+use super::points::{Points, Recording};
 use super::prepare::{SpawnSettings, check, output, prepare};
 use super::process_table;
 use super::protocol::DATA_DIR;
@@ -102,8 +102,8 @@ impl Node {
         eprintln!("agent of {} up as pid {}", setup.node, getpid());
         settle(&setup, &mut faults)?;
         let calls = Calls::new(faults.iter().filter_map(|fault| fault.calls()))?;
-        let points =
-            setup.prepare.iter().any(|kind| kind == POINTS).then(|| Arc::new(Points::new(&setup.data)));
+        let recording = setup.prepare.iter().find_map(|kind| Recording::named(kind));
+        let points = recording.map(|recording| Arc::new(Points::new(&setup.data, recording)));
         if points.is_some() && !crate::supervision::is_active() {
             Calls::probe().context("crash points cannot be recorded")?;
         }
@@ -455,7 +455,7 @@ fn show(pid: i32, faults: &mut [Box<dyn NodeFault>]) {
 fn settle(setup: &Setup, faults: &mut [Box<dyn NodeFault>]) -> Result<()> {
     let known: Vec<&str> = faults.iter().map(|fault| fault.kind()).collect();
     if let Some(unknown) =
-        setup.prepare.iter().find(|kind| *kind != POINTS && !known.contains(&kind.as_str()))
+        setup.prepare.iter().find(|kind| Recording::named(kind).is_none() && !known.contains(&kind.as_str()))
     {
         bail!(Unknown::new("fault", unknown, known));
     }

@@ -6,7 +6,7 @@ use std::thread;
 
 use anyhow::{Context as _, Result};
 
-use super::{Answer, Call, Table};
+use super::{Answer, Call, Release, Table};
 use crate::supervision::{self, ObservedCall, Request};
 
 /// Starts the thread, which lasts as long as the agent.
@@ -21,20 +21,23 @@ pub(super) fn start(table: Arc<Table>) -> Result<()> {
     thread.map(drop).context("starting a thread for system calls")
 }
 
-/// The kernel executes every forwarded call, so a handler can only act before it.
+/// A handler can only act before a forwarded call, and cannot answer it.
 fn observe_next(table: &Table) -> Result<()> {
     let ObservedCall { id, thread, number, args } = supervision::ask(&Request::NextCall)?;
-    let release = move || supervision::tell(&Request::ReleaseCall(id));
+    let release = move |how| {
+        // The supervisor runs no thread of a paused process, so no call has to be restarted.
+        let returns = if let Release::Return(value) = how { Some(value) } else { None };
+        supervision::tell(&Request::ReleaseCall { id, returns })
+    };
     let call = Call { number, args, thread, id, listener: None };
     if let Some(Answer::PassAfter(act)) = table.answers.get(&number).map(|handler| handler.answer(&call)) {
         act();
     }
     let Some(wait) = table.observer.as_ref().and_then(|observer| observer.observe(&call)) else {
-        return release();
+        return release(Release::Pass);
     };
     let held = move || {
-        wait();
-        release().unwrap_or_else(|error| eprintln!("releasing a held system call: {error:#}"));
+        release(wait()).unwrap_or_else(|error| eprintln!("releasing a held system call: {error:#}"));
     };
-    thread::Builder::new().name("held".into()).spawn(held).map_or_else(|_| release(), |_| Ok(()))
+    thread::Builder::new().name("held".into()).spawn(held).map_or_else(|_| release(Release::Pass), |_| Ok(()))
 }

@@ -23,6 +23,7 @@ use nix::sys::socket::{AddressFamily, SockFlag, SockType, socketpair};
 use nix::sys::uio::{RemoteIoVec, process_vm_readv, process_vm_writev};
 use nix::unistd::Pid;
 
+pub(super) use self::filter::data_dropping_filter;
 pub(crate) use self::filter::one_user_filter;
 #[doc(hidden)]
 pub use self::filter::tracing_filter;
@@ -53,14 +54,24 @@ impl Call<'_> {
         if read == N { Ok(bytes) } else { Err(Errno::EFAULT) }
     }
 
+    /// The first `most` bytes of these buffers in the caller's memory, or fewer if a mapping ends before.
+    pub(super) fn read_buffers(&self, from: &[RemoteIoVec], most: usize) -> Option<Vec<u8>> {
+        let mut bytes = vec![0; most];
+        let read =
+            process_vm_readv(Pid::from_raw(self.thread), &mut [IoSliceMut::new(&mut bytes)], from).ok()?;
+        bytes.truncate(read);
+        Some(bytes)
+    }
+
+    /// The first `most` bytes at this address of the caller's memory, or fewer if its mapping ends before.
+    pub(super) fn read_bytes(&self, address: u64, most: usize) -> Option<Vec<u8>> {
+        self.read_buffers(&[RemoteIoVec { base: address as usize, len: most }], most)
+    }
+
     /// The NUL-terminated path at this address of the caller's memory.
     pub(super) fn read_string(&self, address: u64) -> Option<Vec<u8>> {
-        let mut bytes = vec![0; libc::PATH_MAX as usize];
-        // The read is partial if the string is near the end of its mapping.
-        let from = [RemoteIoVec { base: address as usize, len: bytes.len() }];
-        let read =
-            process_vm_readv(Pid::from_raw(self.thread), &mut [IoSliceMut::new(&mut bytes)], &from).ok()?;
-        bytes.truncate(memchr::memchr(0, &bytes[..read])?);
+        let mut bytes = self.read_bytes(address, libc::PATH_MAX as usize)?;
+        bytes.truncate(memchr::memchr(0, &bytes)?);
         Some(bytes)
     }
 
@@ -104,8 +115,19 @@ pub trait Answers: Send + Sync {
     fn answer(&self, call: &Call<'_>) -> Answer;
 }
 
-/// A closure that delays an intercepted call: the call continues when the closure returns.
-pub(super) type Wait = Box<dyn FnOnce() + Send>;
+/// A closure that delays an intercepted call, and then says how the call continues.
+pub(super) type Wait = Box<dyn FnOnce() -> Release + Send>;
+
+/// The way in which a delayed call continues.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Release {
+    /// As if it had not been delayed.
+    Pass,
+    /// The call returns this value, without the kernel executing it.
+    Return(i64),
+    /// The thread stops with its process, which is being paused, and makes the call again afterwards.
+    Restart,
+}
 
 /// Sees calls before they are answered, and may hold them.
 pub(super) trait Observer: Send + Sync {

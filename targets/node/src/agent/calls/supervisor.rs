@@ -9,7 +9,7 @@ use nix::errno::Errno;
 use nix::libc::seccomp_notif;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 
-use super::{Answer, Call, Table};
+use super::{Answer, Call, Release, Table};
 use crate::sys::{self, Reply};
 
 /// Starts the thread, which first receives the seccomp listener descriptor over `socket`.
@@ -47,8 +47,7 @@ fn serve(listener: Arc<OwnedFd>, answers: &Arc<Table>) -> std::io::Result<()> {
         if let Some(wait) = wait {
             let (listener, answers) = (listener.clone(), answers.clone());
             let held = move || {
-                wait();
-                if let Err(error) = answer(&listener, &answers, &waiting) {
+                if let Err(error) = release(&listener, &answers, &waiting, wait()) {
                     eprintln!("answering a held system call: {error}");
                 }
             };
@@ -66,6 +65,24 @@ fn call<'a>(listener: &'a OwnedFd, waiting: &seccomp_notif) -> Call<'a> {
         thread: waiting.pid as i32,
         id: waiting.id,
         listener: Some(listener.as_fd()),
+    }
+}
+
+fn release(
+    listener: &Arc<OwnedFd>,
+    table: &Table,
+    held: &seccomp_notif,
+    how: Release,
+) -> std::io::Result<()> {
+    /// The kernel's internal error that repeats a call after a signal has been handled.
+    const ERESTARTNOINTR: i32 = 513;
+    match how {
+        Release::Return(value) => reply(listener, held.id, Answer::Return(value)),
+        // Without a signal for this very thread, the program would see the error.
+        Release::Restart if sys::stop_thread(held.pid as i32).is_ok() => {
+            sys::answer_call(listener.as_fd(), held.id, Reply::Error(ERESTARTNOINTR))
+        }
+        Release::Pass | Release::Restart => answer(listener, table, held),
     }
 }
 

@@ -7,6 +7,8 @@ use anyhow::{Context as _, Error, Result, ensure};
 use squall_history::Unknown;
 use squall_history::text::glob;
 
+use super::remote::CallPattern;
+
 /// The kinds of system call that can be crash points.
 const CALLS: [&str; 8] = ["write", "fsync", "rename", "unlink", "create", "truncate", "mkdir", "send"];
 
@@ -82,14 +84,26 @@ pub(super) fn is_random(word: &str) -> bool {
     bytes.len() >= 6 && (follows(u8::is_ascii_digit, u8::is_ascii_alphabetic) || has_random_case)
 }
 
-/// A pattern that selects a system call: `CALL[:FILE[:HASH]][#N]`. The key of any crash point is a valid pattern.
+/// A pattern that selects a call: `CALL[:FILE[:HASH]]` for a system call, or `[reply:]FROM>TO [NAME]` for a call to a
+/// service, with an optional `#N`. The key of any crash point is a valid pattern.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Pattern {
+    pub(super) selects: Selects,
+    nth: u64,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Selects {
+    System(SystemPattern),
+    Remote(CallPattern),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct SystemPattern {
     call: &'static str,
     /// The file pattern, both as written and normalized.
     file: Option<[String; 2]>,
     hash: Option<u32>,
-    nth: u64,
 }
 
 impl Pattern {
@@ -98,6 +112,18 @@ impl Pattern {
         self.nth
     }
 
+    /// The pattern of calls to a service, if it is one.
+    pub fn remote(&self) -> Option<&CallPattern> {
+        if let Selects::Remote(pattern) = &self.selects { Some(pattern) } else { None }
+    }
+
+    /// The pattern of calls to a service, for a change.
+    pub fn remote_mut(&mut self) -> Option<&mut CallPattern> {
+        if let Selects::Remote(pattern) = &mut self.selects { Some(pattern) } else { None }
+    }
+}
+
+impl SystemPattern {
     /// Whether a call matches the pattern. `file` must be normalized. A pattern may contain `*`, and a pattern without
     /// a hash may omit leading directories.
     pub(super) fn matches(&self, call: &str, file: &str, hash: Option<u32>) -> bool {
@@ -120,6 +146,17 @@ impl FromStr for Pattern {
         let (text, nth) = text.split_once('#').unwrap_or((text, "1"));
         let nth = nth.parse().ok().filter(|&nth| nth > 0);
         let nth = nth.context("in a crash point, # is followed by a number from 1, such as fsync:wal#3")?;
+        let is_remote =
+            text.contains('>') && text.split(':').next().is_none_or(|call| !CALLS.contains(&call));
+        let selects = if is_remote { Selects::Remote(text.parse()?) } else { Selects::System(text.parse()?) };
+        Ok(Pattern { selects, nth })
+    }
+}
+
+impl FromStr for SystemPattern {
+    type Err = Error;
+
+    fn from_str(text: &str) -> Result<SystemPattern> {
         let mut parts = text.splitn(3, ':');
         let call = parts.next().unwrap_or_default();
         let call = CALLS
@@ -138,15 +175,20 @@ impl FromStr for Pattern {
             )
         });
         let file = file.map(|file| [file.to_owned(), normalized(file)]);
-        Ok(Pattern { call, file, hash: hash.transpose()?, nth })
+        Ok(SystemPattern { call, file, hash: hash.transpose()? })
     }
 }
 
 impl fmt::Display for Pattern {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.call)?;
-        self.file.iter().try_for_each(|[file, _]| write!(f, ":{file}"))?;
-        self.hash.iter().try_for_each(|hash| write!(f, ":{hash:06x}"))?;
+        match &self.selects {
+            Selects::System(SystemPattern { call, file, hash }) => {
+                f.write_str(call)?;
+                file.iter().try_for_each(|[file, _]| write!(f, ":{file}"))?;
+                hash.iter().try_for_each(|hash| write!(f, ":{hash:06x}"))?;
+            }
+            Selects::Remote(pattern) => pattern.fmt(f)?,
+        }
         if self.nth > 1 { write!(f, "#{}", self.nth) } else { Ok(()) }
     }
 }
@@ -190,7 +232,8 @@ mod tests {
             ("fsync:*.snap", false),
         ] {
             let pattern: Pattern = text.parse().unwrap();
-            assert_eq!((pattern.matches("fsync", file, hash), &*pattern.to_string()), (expected, text));
+            let Selects::System(system) = &pattern.selects else { panic!("{text}") };
+            assert_eq!((system.matches("fsync", file, hash), &*pattern.to_string()), (expected, text));
         }
     }
 

@@ -2,11 +2,15 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::remote::{Peers, RemoteCall};
+
 /// A request about crash points. The reply is `Observed`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "step", rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum PointsRequest {
+    /// Tells the agent the names of the nodes, for the keys of calls between them.
+    Introduce(Peers),
     /// Replaces the armed points, and releases the unclaimed calls of points that are no longer listed. The first such
     /// request ends the node's start-up stage. Reply: a [`Status`].
     Arm {
@@ -18,6 +22,13 @@ pub enum PointsRequest {
         /// See [`Arm::id`].
         arm: u64,
     },
+    /// Breaks the connection of the call to a service that was claimed last. Reply: a `Receipt`.
+    Break {
+        /// The kind of break.
+        how: Break,
+    },
+    /// Ends all breaks. Reply: a `Receipt`.
+    Mend,
     /// Lets a claimed call continue.
     Release {
         /// See [`Arm::id`].
@@ -31,6 +42,40 @@ pub enum PointsRequest {
     Disarm,
     /// Reply: a [`PointCount`] for each point that was reached.
     List,
+    /// Reply: a [`LoggedCall`] for each of the node's calls to services that is close to one of these times.
+    Calls {
+        /// Nanoseconds since 1970.
+        around: Vec<i64>,
+    },
+}
+
+/// A way to break a call to a service. At its request, the request is lost. At its reply, the call has taken effect.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Break {
+    /// Resets the connection.
+    Reset,
+    /// The caller hears nothing more. Mending resets the connection.
+    Silence,
+    /// The caller hears nothing until the connection is mended.
+    Delay,
+    /// The caller gets an HTTP response with this status, and then the end of the stream.
+    Status(u16),
+}
+
+/// A call that a node has made to a service.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LoggedCall {
+    /// Nanoseconds since 1970.
+    pub unix_ns: i64,
+    /// The called node.
+    pub to: String,
+    /// See [`RemoteCall::name`].
+    pub name: String,
+    /// The calling thread.
+    pub thread: i32,
+    /// The [`Arm::id`] under which the call was claimed.
+    pub arm: Option<u64>,
 }
 
 /// An armed crash point: the agent holds (blocks) one system call that matches it.
@@ -54,14 +99,20 @@ pub struct Status {
 /// A crash point.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Point {
-    /// `CALL:FILE:HASH`, or `CALL:FILE` without a stack.
+    /// `CALL:FILE:HASH`, or `CALL:FILE` without a stack. For a call to a service, `[reply:]FROM>TO NAME`.
     pub key: String,
-    /// The kind of system call.
+    /// The kind of system call. For a call to a service, `request` or `reply`.
     pub call: String,
     /// The normalized path below the data directory, or the port of a socket.
     pub file: String,
     /// Function names, innermost first.
     pub stack: Vec<String>,
+    /// The call to a service, if the point is one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub remote: Option<RemoteCall>,
+    /// For a call to a service, the called node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub peer: Option<String>,
 }
 
 /// How often a node reached a point.
@@ -75,4 +126,23 @@ pub struct PointCount {
     pub while_running: u64,
     /// Calls between a restart and the node's first answer.
     pub at_restart: u64,
+}
+
+impl PointCount {
+    pub(super) fn add(&mut self, stage: Stage) {
+        *match stage {
+            Stage::Startup => &mut self.at_startup,
+            Stage::Running => &mut self.while_running,
+            Stage::Restart => &mut self.at_restart,
+        } += 1;
+    }
+}
+
+/// The periods by which a node counts its calls.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Stage {
+    #[default]
+    Startup,
+    Running,
+    Restart,
 }

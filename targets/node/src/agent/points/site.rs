@@ -20,7 +20,7 @@ use crate::sys;
 const NAMES_MAX: usize = 4096;
 
 /// Linux gives outgoing connections ports from this number upwards, so such ports differ from run to run.
-const EPHEMERAL: u16 = 32_768;
+pub(super) const EPHEMERAL: u16 = 32_768;
 
 /// The kind of a call and its normalized file.
 pub(super) struct Site {
@@ -94,7 +94,7 @@ fn open_flags(number: i64) -> Option<usize> {
 }
 
 /// The system calls that can be crash points.
-pub fn watched() -> Vec<Watched> {
+pub(super) fn watched() -> Vec<Watched> {
     let [create, truncate] = [libc::O_CREAT as u32, libc::O_TRUNC as u32];
     let watched = |&(number, ..): &(i64, &str, Operand)| {
         let changes = open_flags(number).map(|argument| Test::OneOf {
@@ -122,16 +122,8 @@ impl Sites {
         Sites { data, volumes: BTreeMap::new(), names: HashMap::new() }
     }
 
-    /// Decodes a call. `None` unless the call acts on the data directory or on an internet socket.
-    pub(super) fn of(&mut self, call: &Call<'_>) -> Option<Site> {
-        let &(_, mut kind, operand) = CALLS.iter().find(|(number, ..)| *number == call.number)?;
-        let path = match operand {
-            Operand::Descriptor => descriptor(call, call.args[0] as i32)?,
-            Operand::FirstPath => path(call, libc::AT_FDCWD, call.args[0])?,
-            #[cfg(target_arch = "x86_64")]
-            Operand::Path(at) => path(call, libc::AT_FDCWD, call.args[at])?,
-            Operand::At(at) => path(call, call.args[at] as i32, call.args[at + 1])?,
-        };
+    /// Decodes a call on this [`operand`]. `None` unless that is in the data directory, or is an internet socket.
+    pub(super) fn of(&mut self, call: &Call<'_>, mut kind: &'static str, path: PathBuf) -> Option<Site> {
         let is_socket = path.as_os_str().as_bytes().starts_with(b"socket:");
         if is_socket {
             kind = "send";
@@ -159,7 +151,20 @@ impl Sites {
     }
 }
 
-fn descriptor(call: &Call<'_>, descriptor: i32) -> Option<PathBuf> {
+/// The kind of a watched call, and the path of the file or socket that it acts on.
+pub(super) fn operand(call: &Call<'_>) -> Option<(&'static str, PathBuf)> {
+    let &(_, kind, operand) = CALLS.iter().find(|(number, ..)| *number == call.number)?;
+    let path = match operand {
+        Operand::Descriptor => descriptor(call, call.args[0] as i32)?,
+        Operand::FirstPath => path(call, libc::AT_FDCWD, call.args[0])?,
+        #[cfg(target_arch = "x86_64")]
+        Operand::Path(at) => path(call, libc::AT_FDCWD, call.args[at])?,
+        Operand::At(at) => path(call, call.args[at] as i32, call.args[at + 1])?,
+    };
+    Some((kind, path))
+}
+
+pub(super) fn descriptor(call: &Call<'_>, descriptor: i32) -> Option<PathBuf> {
     let link = match descriptor {
         libc::AT_FDCWD => Process::of(call.thread).path("cwd"),
         _ => Process::of(call.thread).path(format_args!("fd/{descriptor}")),
@@ -182,10 +187,14 @@ fn path(call: &Call<'_>, directory: i32, address: u64) -> Option<PathBuf> {
     Some(path)
 }
 
+/// The process that a thread belongs to.
+pub(super) fn process_of(thread: i32) -> Option<i32> {
+    Process::of(thread).status()?.numbers("Tgid").first().copied()
+}
+
 /// Names a socket after its server-side port, such as `port-2380`. `None` if it is not an internet socket.
 fn socket_name(call: &Call<'_>) -> Option<String> {
-    let process = *Process::of(call.thread).status()?.numbers("Tgid").first()?;
-    let Ok(socket) = sys::copy_descriptor(process, call.args[0] as i32) else {
+    let Ok(socket) = sys::copy_descriptor(process_of(call.thread)?, call.args[0] as i32) else {
         return Some("socket".to_owned());
     };
     Some(match service_port(socket)? {
