@@ -67,6 +67,7 @@ pub use squall_faults as faults;
 pub use squall_history::{Effects, FaultEvent, Phase, Receipt};
 #[doc(hidden)]
 pub use {
+    kinds::call::CallAct,
     kinds::maintenance::maintenance_errors,
     names::NodeNames,
     schedule::CannotRun,

@@ -1,6 +1,6 @@
 //! Crash points during a run: passes the armed points to the agents, reports held calls, and writes `points.json`.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -10,9 +10,13 @@ use futures_util::future::{join_all, try_join_all};
 use squall_checkers::FaultEvent;
 use squall_checkers::history::node_names;
 use squall_nemeses::Triggers;
-use squall_results::{CrashPoint, PointHit, Run};
-use squall_targets::agent::points::{Arm, Point, PointCount, PointsRequest, Status};
+use squall_results::{CallRecord, CrashPoint, PointHit, RemoteCall, Run};
+use squall_targets::agent::logs::stamps::unix_ns;
+use squall_targets::agent::points::{
+    self, Arm, LoggedCall, Peer, Peers, Point, PointCount, PointsRequest, Status,
+};
 use squall_targets::{Cluster, NodeHandle, Target};
+use squall_workloads::Node;
 use tokio::time::{sleep, timeout};
 
 use super::secrets::hidden;
@@ -31,26 +35,36 @@ const READY_MAX: Duration = Duration::from_secs(1);
 pub(crate) struct Points {
     pub(crate) triggers: Triggers,
     pub(crate) target: Arc<dyn Target>,
+    /// The nodes on which faults act.
     pub(crate) cluster: Cluster,
+    /// The time at which the clients began.
+    pub(crate) start: Instant,
 }
 
 impl Points {
-    /// Marks the end of the nodes' start-up, and arms the points that a client's first operation may reach.
-    pub(crate) async fn begin(&self) -> Result<()> {
+    /// Marks the end of the nodes' start-up, and arms the points that a client's first operation may reach. `all`
+    /// includes the nodes that faults spare, since they may be called too.
+    pub(crate) async fn begin(&self, all: &Cluster) -> Result<()> {
+        let peer = |node: &NodeHandle| {
+            let Node { name, ip, other_ips } = node.node.clone();
+            Peer { name, ips: [vec![ip], other_ips].concat() }
+        };
         let arm = async |node: &NodeHandle| {
+            let peers = Peers { own: node.name().to_owned(), nodes: all.nodes.iter().map(peer).collect() };
+            node.points::<()>(PointsRequest::Introduce(peers)).await?;
             node.points::<Status>(PointsRequest::Arm { arms: self.triggers.arms(node.name()) }).await
         };
         try_join_all(self.cluster.nodes.iter().map(arm)).await.map(drop).context("arming crash points")
     }
 
     /// Polls the agents until the future is dropped. Disarms all points at the time limit, before the final healing.
-    pub(crate) async fn watch(self, start: Instant, time_limit: Duration) {
+    pub(crate) async fn watch(self, time_limit: Duration) {
         let nodes = self.cluster.nodes.iter().map(async |node| {
             let is_restarting = AtomicBool::new(false);
-            tokio::join!(self.poll(node, start, &is_restarting), self.end_restarts(node, &is_restarting));
+            tokio::join!(self.poll(node, &is_restarting), self.end_restarts(node, &is_restarting));
         });
         let disarm = async {
-            sleep(time_limit.saturating_sub(start.elapsed())).await;
+            sleep(time_limit.saturating_sub(self.start.elapsed())).await;
             self.disarm().await;
         };
         tokio::join!(join_all(nodes.collect::<Vec<_>>()), disarm);
@@ -58,7 +72,7 @@ impl Points {
 
     /// Polls one agent. Errors are ignored here: the faults and [`store`](Points::store) report an agent that does not
     /// answer.
-    async fn poll(&self, node: &NodeHandle, start: Instant, is_restarting: &AtomicBool) {
+    async fn poll(&self, node: &NodeHandle, is_restarting: &AtomicBool) {
         let scale = self.cluster.nodes.len().div_ceil(node_names::FEW) as u32;
         let (mut sent, mut sent_at): (Vec<Arm>, _) = (Vec::new(), Instant::now());
         loop {
@@ -68,7 +82,12 @@ impl Points {
                 let status: Status = node.points(PointsRequest::Arm { arms }).await.unwrap_or_default();
                 is_restarting.store(status.is_restarting, Ordering::Relaxed);
                 for (arm, key) in status.held {
-                    self.triggers.reached(start.elapsed().as_nanos() as u64, node.name(), arm, &hidden(key));
+                    self.triggers.reached(
+                        self.start.elapsed().as_nanos() as u64,
+                        node.name(),
+                        arm,
+                        &hidden(key),
+                    );
                 }
             }
             sleep(ARMED_EVERY * scale).await;
@@ -101,27 +120,62 @@ impl Points {
         let (mut points, mut errors) = (BTreeMap::<String, CrashPoint>::new(), Vec::new());
         for (node, list) in nodes.iter().zip(lists) {
             for count in list.map_err(|error| errors.push(error)).unwrap_or_default() {
-                let Point { key, call, file, stack } = count.point;
+                let Point { key, call, file, stack, remote, .. } = count.point;
                 let (key, file) = (hidden(key), hidden(file));
                 let point = points.entry(key.clone()).or_default();
                 (point.key, point.call, point.file, point.stack) = (key, call, file, stack);
-                point.calls.insert(
-                    node.name().to_owned(),
-                    count.at_startup + count.while_running + count.at_restart,
-                );
+                remote.into_iter().for_each(|call| merge(point.remote.get_or_insert_with(read_only), call));
+                *point.calls.entry(node.name().to_owned()).or_default() +=
+                    count.at_startup + count.while_running + count.at_restart;
                 point.at_startup += count.at_startup;
                 point.while_running += count.while_running;
                 point.at_restart += count.at_restart;
             }
         }
         // All faults of one step are triggered by the same call, so count that call once.
-        let arm = |event: &FaultEvent| event.receipt.as_ref()?.measured["point"]["arm"].as_u64();
-        let hits: BTreeSet<_> =
-            faults.iter().filter_map(|it| Some((PointHit::of(it)?.key, arm(it)))).collect();
-        for (key, _) in hits {
-            points.entry(key).and_modify(|point| point.hits += 1);
+        let hits = faults.iter().filter_map(|event| Some((PointHit::of(event)?, event.time_ns)));
+        let hits = BTreeMap::from_iter(hits.map(|(hit, time_ns)| (hit.arm, (hit, time_ns))));
+        for (hit, _) in hits.values() {
+            // A call has one entry for its request and its reply.
+            let key = if hit.remote.is_some() { &hit.file } else { &hit.key };
+            points.entry(key.clone()).and_modify(|point| point.hits += 1);
         }
-        errors.extend(run.write_points(points.into_values().collect(), Vec::new()).err());
+        let times = hits.values().filter(|(hit, _)| hit.remote.is_some()).map(|(_, time_ns)| *time_ns);
+        let calls = self.calls_around(times).await.map_err(|error| errors.push(error)).unwrap_or_default();
+        errors.extend(run.write_points(points.into_values().collect(), calls).err());
         errors.iter().map(|error| format!("Crash points are missing from points.json: {error:#}.")).collect()
     }
+
+    /// The calls between nodes that are close to these times of the run, in order.
+    async fn calls_around(&self, times: impl Iterator<Item = u64>) -> Result<Vec<CallRecord>> {
+        let start_ns = unix_ns() - self.start.elapsed().as_nanos() as i64;
+        let (around, mut records) = (Vec::from_iter(times.map(|it| start_ns + it as i64)), Vec::new());
+        for node in self.cluster.nodes.iter().filter(|_| !around.is_empty()) {
+            let calls: Vec<LoggedCall> = node.points(PointsRequest::Calls { around: around.clone() }).await?;
+            for LoggedCall { unix_ns, to, name, thread, arm } in calls {
+                let Ok(time_ns) = u64::try_from(unix_ns - start_ns) else { continue };
+                let mut record = CallRecord::default();
+                (record.time_ns, record.from, record.to) = (time_ns, node.name().to_owned(), to);
+                (record.name, record.thread, record.arm) = (hidden(name), thread, arm);
+                records.push(record);
+            }
+        }
+        records.sort_by_key(|record| record.time_ns);
+        Ok(records)
+    }
+}
+
+/// A call of which nothing is known yet.
+fn read_only() -> RemoteCall {
+    let mut call = RemoteCall::default();
+    call.is_read_only = true;
+    call
+}
+
+/// Adds an agent's view of a call to that of the others.
+fn merge(all: &mut RemoteCall, one: points::RemoteCall) {
+    (all.from, all.to, all.name, all.protocol) = (one.from, one.to, hidden(one.name), one.protocol);
+    all.has_reply |= one.has_reply;
+    all.is_read_only &= one.is_read_only;
+    all.lease_ms = all.lease_ms.max(one.lease_ms);
 }

@@ -11,6 +11,7 @@ use anyhow::{Context as _, Result};
 use squall_checkers::History;
 use squall_node::containers::Image;
 use squall_results::{Determinism, Run, RunConfig, Timestamp, seed_hex};
+use squall_targets::agent::points::Recording;
 use squall_targets::supervision::{self, Recorded, Request};
 use tokio::sync::oneshot;
 
@@ -22,7 +23,7 @@ static IS_RECORDED: AtomicBool = AtomicBool::new(false);
 
 /// Runs this program's command line again under the supervisor, and returns its exit code. Under the supervisor,
 /// returns `None`. Call it in the cell.
-pub(crate) fn supervise(config: &RunConfig, has_points: bool) -> Result<Option<u8>> {
+pub(crate) fn supervise(config: &RunConfig, points: Option<Recording>) -> Result<Option<u8>> {
     if supervision::is_active() {
         return Ok(None);
     }
@@ -30,7 +31,7 @@ pub(crate) fn supervise(config: &RunConfig, has_points: bool) -> Result<Option<u
     command.arg0("squall").args(std::env::args_os().skip(1)).env(STARTED, config.started.unix_ms.to_string());
     command.envs(Image::handover());
     #[cfg(target_arch = "x86_64")]
-    return squall_determinism::supervise(command, config.seed, has_points)
+    return squall_determinism::supervise(command, config.seed, points)
         .map(crate::exit::code_of_child)
         .map(Some);
     #[cfg(not(target_arch = "x86_64"))]

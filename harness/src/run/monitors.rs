@@ -1,6 +1,8 @@
 //! The tasks that watch a cluster beside its clients: for crashes, crash points, clocks, the events that the schedule
 //! waits for, and an early end of the run.
 
+use std::time::Instant;
+
 use anyhow::Result;
 use squall_checkers::{FaultEvent, Op};
 use squall_nemeses::{Chaos, Effects, Schedule, Triggers};
@@ -39,13 +41,14 @@ impl Monitors {
     /// Arms the crash points that the first operation of a client may reach.
     pub(super) async fn arm(run: &Context, cluster: &Cluster, schedule: &Schedule) -> Result<Monitors> {
         let (triggers, target) = (schedule.triggers(), &run.system.target);
-        let points = schedule.records_points().then(|| Points {
+        let points = schedule.recording().map(|_| Points {
             triggers: triggers.clone(),
             target: target.clone(),
             cluster: cluster.without_last(target.spared_nodes()),
+            start: Instant::now(),
         });
         if let Some(points) = &points {
-            points.begin().await?;
+            points.begin(cluster).await?;
         }
         let (events, healed) = (mpsc::unbounded_channel().0, watch::Sender::new(false));
         let (of_main_phase, of_whole_run) = (JoinSet::new(), JoinSet::new());
@@ -104,8 +107,9 @@ impl Monitors {
             let (end, ends) = oneshot::channel();
             self.crashes = Some((tokio::spawn(crashes.watch(ends)), end));
         }
-        if let Some(points) = self.points.clone() {
-            self.of_whole_run.spawn(points.watch(start, nemesis.time_limit));
+        if let Some(points) = &mut self.points {
+            points.start = start;
+            self.of_whole_run.spawn(points.clone().watch(nemesis.time_limit));
         }
     }
 

@@ -69,7 +69,7 @@ impl Plan {
         let System { environment, target, .. } = &self.system;
         match environment.enter(Some(target.as_ref()))? {
             None if self.system.spec.deterministic => {
-                supervised::supervise(&self.config, self.schedule.records_points())
+                supervised::supervise(&self.config, self.schedule.recording())
             }
             entered => Ok(entered),
         }
@@ -227,7 +227,7 @@ pub(crate) fn plan(squall: &Squall, spec: &TestSpec, store: &Store, seed: u64) -
     if spec.points {
         schedule.record_points();
     }
-    if schedule.records_points() {
+    if schedule.recording().is_some() {
         system.environment.require(Feature::CrashPoints)?;
     }
     system.environment.admit_faults(&schedule.effects(seed))?;

@@ -1,5 +1,6 @@
 //! The built-in nemeses, one file each. `registry.rs` lists them.
 
+pub(crate) mod call;
 pub(crate) mod clock;
 pub(crate) mod disk;
 pub(crate) mod files;

@@ -1,6 +1,7 @@
 //! Collects the faults that a schedule names and builds their nemeses.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,11 +10,13 @@ use rand_chacha::ChaCha8Rng;
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 use squall_history::Effects;
+use squall_targets::agent::points::{Pattern, Recording};
 
 use super::trigger::{EVENT, Seen, Trigger, Triggers};
-use super::{Kind, Phase, Schedule, ScheduleData};
+use super::{Kind, Phase, Schedule, ScheduleData, Step};
 use crate::entry::{Draw, Entry, Package, Setting, constant};
 use crate::injection;
+use crate::kinds::call::{self, AtCall};
 use crate::names::NodeNames;
 use crate::nemesis::{Nemesis, Plan};
 use crate::nodes::names;
@@ -42,6 +45,8 @@ pub(super) struct Fault {
     pub(super) interval: Duration,
     /// Whether the fault lasts for the whole run, if the schedule gives no times.
     pub(super) lasts: bool,
+    /// For a fault at a call, the crash point that its step waits for.
+    point: Option<Pattern>,
 }
 
 impl Fault {
@@ -71,8 +76,8 @@ pub(super) struct Builder<'a> {
     nemeses: Vec<Box<dyn Nemesis>>,
     /// Whether unavailable faults are skipped.
     pub(super) skips: bool,
-    /// Whether crash points are recorded even if no step waits for one.
-    pub(super) points: bool,
+    /// The crash points that are recorded even if no step waits for one.
+    pub(super) points: Option<Recording>,
     /// The events that steps wait for, each with the text of the step's faults.
     triggers: Vec<(Trigger, String)>,
 }
@@ -86,7 +91,7 @@ impl<'a> Builder<'a> {
             kinds: Vec::new(),
             faults: Vec::new(),
             skips: false,
-            points: false,
+            points: None,
             triggers: Vec::new(),
         }
     }
@@ -100,7 +105,47 @@ impl<'a> Builder<'a> {
         interval: Duration,
     ) -> Result<Option<usize>> {
         let (settings, package) = self.package(text, nodes, interval)?;
-        package.map(|package| self.add(text, &settings, package)).transpose()
+        let Some(package) = package else { return Ok(None) };
+        if !is_at_call(text) {
+            return self.add(text, &settings, package).map(Some);
+        }
+        let AtCall { act, point } = settings.parse()?;
+        let fault = if act.is_on_caller() {
+            let on_caller = self.fault_after_event(&format!("{}@{EVENT}", act.kind()), None, interval)?;
+            on_caller.with_context(|| format!("{act} injects no fault"))?
+        } else {
+            let fault = self.add(text, &settings, package)?;
+            self.on_the_holding_node(fault, act);
+            fault
+        };
+        (self.faults[fault].text, self.faults[fault].point) = (text.to_owned(), Some(point));
+        Ok(Some(fault))
+    }
+
+    /// The crash point of a fault at a call.
+    pub(super) fn point(&self, fault: usize) -> Option<&Pattern> {
+        self.faults[fault].point.as_ref()
+    }
+
+    /// Whether two faults of one list would be the same nemesis twice. Faults at calls may share one.
+    pub(super) fn is_repeated(&self, fault: usize, others: &[usize]) -> bool {
+        let kind = |fault: usize| self.point(fault).is_none().then(|| self.kind(fault));
+        kind(fault).is_some() && others.iter().any(|&other| kind(other) == kind(fault))
+    }
+
+    /// Turns the faults at calls in a phase's mix into steps, since they must wait for their calls. Like the others,
+    /// they last for one interval, and come again after another.
+    fn await_calls(&mut self, phase: &mut Phase) {
+        for fault in std::mem::take(&mut phase.mix) {
+            let Some(point) = self.point(fault).cloned() else {
+                phase.mix.push(fault);
+                continue;
+            };
+            let (at, when) =
+                (self.faults[fault].interval, Some(self.trigger(Trigger::Point(point), &[fault])));
+            let (lasts, every) = (Some(at), Some(at.saturating_mul(2)));
+            phase.steps.push(Step { at, lasts, every, when, ..Step::to_the_end(fault) });
+        }
     }
 
     /// Like `fault`, for a step that waits for an event. The fault may target the node that the event came from.
@@ -140,10 +185,15 @@ impl<'a> Builder<'a> {
         let time = humantime::format_duration(time);
         let fault =
             self.add(Hold::KIND, "", Package::new(Hold, self.setting.interval, constant(Value::Null)))?;
+        self.on_the_holding_node(fault, time);
+        Ok(fault)
+    }
+
+    /// Gives a fault the value `SETTINGS@NODE`, with the node that holds a call.
+    fn on_the_holding_node(&mut self, fault: usize, settings: impl Display) {
         let nodes = names(self.setting.nodes).into_iter().chain([EVENT.to_owned()]);
         self.faults[fault].at_event =
-            nodes.map(|node| (node.clone(), constant(format!("{time}@{node}")))).collect();
-        Ok(fault)
+            nodes.map(|node| (node.clone(), constant(format!("{settings}@{node}")))).collect();
     }
 
     /// Notes that these replayed faults were injected when this node reached a crash point.
@@ -201,8 +251,8 @@ impl<'a> Builder<'a> {
             }
         };
         let (text, settings) = (text.to_owned(), settings.to_owned());
-        let at_event = BTreeMap::new();
-        self.faults.push(Fault { text, kind, draw, at_event, origin: None, settings, interval, lasts });
+        let (at_event, origin, point) = Default::default();
+        self.faults.push(Fault { text, kind, draw, at_event, origin, settings, interval, lasts, point });
         self.nemeses.push(nemesis);
         Ok(self.faults.len() - 1)
     }
@@ -241,7 +291,8 @@ impl<'a> Builder<'a> {
     }
 
     /// Adds a fault for every nemesis that suits the target and the cluster, except those that last a whole run.
-    /// `maintenance` is left out, because a [`Setting`] does not say whether the target has such operations.
+    /// `maintenance` is left out, because a [`Setting`] does not say whether the target has such operations, and
+    /// so is `call`, because a swarm cannot wait for a call.
     pub(super) fn all(&mut self, interval: Duration) -> Vec<usize> {
         // A package that fails to build does not suit this setting.
         let comes_and_goes =
@@ -250,7 +301,7 @@ impl<'a> Builder<'a> {
             .known
             .iter()
             .filter(comes_and_goes)
-            .filter(|entry| !entry.effects().contains(Effects::MAINTAINS))
+            .filter(|entry| !entry.effects().contains(Effects::MAINTAINS) && !is_at_call(entry.name))
             .collect();
         known.into_iter().filter_map(|entry| self.fault(entry.name, None, interval).ok().flatten()).collect()
     }
@@ -265,7 +316,8 @@ impl<'a> Builder<'a> {
         &self.kinds[self.faults[fault].kind].name
     }
 
-    pub(super) fn finish(mut self, phases: Vec<Phase>, rounds: Option<u32>) -> Schedule {
+    pub(super) fn finish(mut self, mut phases: Vec<Phase>, rounds: Option<u32>) -> Schedule {
+        phases.iter_mut().for_each(|phase| self.await_calls(phase));
         // Heal membership faults last: nodes can rejoin only when nothing else is broken.
         let mut order: Vec<usize> = (0..self.kinds.len()).collect();
         order.sort_by_key(|&at| changes_members(&self.kinds[at]));
@@ -285,9 +337,14 @@ impl<'a> Builder<'a> {
     }
 }
 
+/// Whether a fault is one at a call to a service.
+pub(super) fn is_at_call(text: &str) -> bool {
+    FaultSpec::kind_of(text) == call::ENTRY.name
+}
+
 /// Whether a fault targets the node that an event came from.
 pub(super) fn names_event(text: &str) -> bool {
-    text.strip_suffix(EVENT).is_some_and(|before| before.ends_with(['@', ':']))
+    !is_at_call(text) && text.strip_suffix(EVENT).is_some_and(|before| before.ends_with(['@', ':']))
 }
 
 fn changes_members(kind: &Kind) -> bool {

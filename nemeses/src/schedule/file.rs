@@ -3,13 +3,15 @@
 use std::time::Duration;
 
 use anyhow::Result;
+use squall_targets::agent::points::Recording;
 
-use super::builder::{Builder, names_event};
+use super::builder::{Builder, is_at_call, names_event};
 use super::swarm::Swarm;
 use super::tables::{At, Source, Table};
 use super::trigger::{EVENT, Trigger};
 use super::{Length, Phase, Schedule, Step};
 use crate::entry::{Entry, Setting};
+use crate::kinds::call::check_names;
 use crate::nodes::{NodeChoice, known, names};
 
 /// The default time-out of a phase that waits for recovery.
@@ -44,7 +46,7 @@ impl Schedule {
         let file = source.table(&parsed);
         let mut reader = Reader { builder: Builder::new(setting, known), setting, swarm: Vec::new() };
         reader.builder.skips = skips(&file)?;
-        reader.builder.points = file.switch("points")?;
+        reader.builder.points = points(&file)?;
         let phases = file.tables("phase")?;
         if phases.is_empty() {
             file.only(&[&ACTS[..], &["phase", "unavailable", "points"]].concat())?;
@@ -53,7 +55,7 @@ impl Schedule {
             if phase.mix.is_empty()
                 && phase.swarm.is_none()
                 && phase.steps.is_empty()
-                && !reader.builder.points
+                && reader.builder.points.is_none()
             {
                 return Err(
                     file.error("the schedule is empty: it needs a mix, a swarm, a [[step]] or a [[phase]]")
@@ -87,6 +89,15 @@ fn skips(file: &Table<'_>) -> Result<bool> {
         None | Some(At { value: "error", .. }) => Ok(false),
         Some(At { value: "skip", .. }) => Ok(true),
         Some(At { span, .. }) => Err(file.error_at(span, "unavailable is \"skip\" or \"error\"")),
+    }
+}
+
+/// The crash points that a run records even if no step waits for one.
+fn points(file: &Table<'_>) -> Result<Option<Recording>> {
+    match file.text("points") {
+        Ok(Some(At { value: "calls", .. })) => Ok(Some(Recording::Calls)),
+        Ok(Some(At { span, .. })) => Err(file.error_at(span, "points is true, false or \"calls\"")),
+        _ => Ok(file.switch("points")?.then_some(Recording::All)),
     }
 }
 
@@ -172,12 +183,15 @@ impl Reader<'_> {
                 faults.extend(self.builder.all(interval));
                 continue;
             }
+            if key == "swarm" && is_at_call(value) {
+                return Err(table.error_at(span, "a swarm cannot wait for a call: put this fault in mix"));
+            }
             let fault = self
                 .builder
                 .fault(value, None, interval)
                 .map_err(|error| table.error_at(span.clone(), format_args!("{error:#}")))?;
             let Some(fault) = fault else { continue };
-            if faults.iter().any(|&other| self.builder.kind(other) == self.builder.kind(fault)) {
+            if self.builder.is_repeated(fault, &faults) {
                 return Err(table.error_at(span, format_args!("{} is given twice", self.builder.kind(fault))));
             }
             faults.push(fault);
@@ -192,7 +206,22 @@ impl Reader<'_> {
         if trigger == Trigger::Leader && !self.setting.primaries {
             return Err(table.error_at(span, NO_LEADER));
         }
+        if let Trigger::Point(point) = &trigger {
+            check_names(point).map_err(|error| table.error_at(span, error))?;
+        }
         Ok(Some(trigger))
+    }
+
+    /// The crash point that a step waits for because one of its faults is at a call.
+    fn awaited_call(&self, table: &Table<'_>, faults: &[usize]) -> Result<Option<Trigger>> {
+        let mut points = faults.iter().filter_map(|&fault| self.builder.point(fault));
+        let Some(point) = points.next() else { return Ok(None) };
+        table
+            .without(&["when", "pick"], "cannot be used with a fault at a call, which waits for that call")?;
+        if points.next().is_some() {
+            return Err(table.error("a step waits for one call: give each fault at a call a step of its own"));
+        }
+        Ok(Some(Trigger::Point(point.clone())))
     }
 
     fn step(&mut self, table: &Table<'_>, within: Length) -> Result<Step> {
@@ -225,6 +254,7 @@ impl Reader<'_> {
             };
             faults.extend(fault.map_err(|error| table.error_at(span, format_args!("{error:#}")))?);
         }
+        let when = self.awaited_call(table, &faults)?.or(when);
         let only_holds = hold.clone().filter(|_| faults.is_empty());
         if let Some(hold) = &only_holds {
             table.without(&["for", "nodes"], "applies to faults, and this step only holds a call")?;

@@ -27,7 +27,7 @@ use std::time::Duration;
 
 use anyhow::{Result, bail};
 use squall_history::{Effects, Op};
-use squall_targets::agent::points::POINTS;
+use squall_targets::agent::points::Recording;
 use squall_targets::{Target, Unavailable};
 use squall_workloads::Generator;
 use squall_workloads::generator::{nemesis, ops};
@@ -51,8 +51,8 @@ pub struct Schedule {
     /// One nemesis per fault, built for that fault's parameter. Each is probed, but only the first of a kind injects.
     nemeses: Vec<Box<dyn Nemesis>>,
     plot: Arc<ScheduleData>,
-    /// Whether crash points are recorded even if no step waits for one.
-    points: bool,
+    /// The crash points that are recorded even if no step waits for one.
+    points: Option<Recording>,
 }
 
 /// The contents of a schedule (its phases, faults and triggers), without the nemeses.
@@ -188,7 +188,7 @@ impl Schedule {
                 );
             }
             let Some(fault) = builder.fault(item, None, setting.interval)? else { continue };
-            if faults.iter().any(|&other| builder.kind(other) == builder.kind(fault)) {
+            if builder.is_repeated(fault, &faults) {
                 bail!("{} is given twice", builder.kind(fault));
             }
             faults.push(fault);
@@ -252,19 +252,19 @@ impl Schedule {
         let used = self.plot.used(seed).into_iter();
         let needs: BTreeSet<&str> =
             used.flat_map(|kind| self.plot.kinds[kind].prepare.iter().copied()).collect();
-        needs.into_iter().chain(self.records_points().then_some(POINTS)).map(str::to_owned).collect()
+        needs.into_iter().chain(self.recording().map(Recording::name)).map(str::to_owned).collect()
     }
 
     /// Makes a run record crash points, as `points = true` in a file does.
     #[doc(hidden)]
     pub fn record_points(&mut self) {
-        self.points = true;
+        self.points = Some(Recording::All);
     }
 
-    /// Whether a run records crash points.
+    /// The crash points that a run records, if any.
     #[doc(hidden)]
-    pub fn records_points(&self) -> bool {
-        self.points || self.plot.triggers.needs_points()
+    pub fn recording(&self) -> Option<Recording> {
+        self.points.max(self.plot.triggers.recording())
     }
 
     /// Checks that each fault of a run with this seed is available here. An unavailable fault is left out if only

@@ -7,7 +7,7 @@ use crate::text::count;
 use crate::{Effects, Effects as E};
 
 /// Each kind of fault: its name, the operation that injects it, the noun by which it is counted, and its effects.
-const KINDS: [(&str, &str, &str, &[Effects]); 22] = [
+const KINDS: [(&str, &str, &str, &[Effects]); 23] = [
     ("partition", "start-partition", "partition", &[E::CUTS_NETWORK]),
     ("packets", "start-packets", "packet fault", &[E::DEGRADES_NETWORK]),
     ("regions", "start-regions", "region map", &[E::DEGRADES_NETWORK, E::BACKGROUND]),
@@ -29,6 +29,7 @@ const KINDS: [(&str, &str, &str, &[Effects]); 22] = [
     ("membership", "leave", "membership change", &[E::CHANGES_MEMBERS, E::MAY_EXIT]),
     ("replace", "replace", "replacement", &[E::CHANGES_MEMBERS, E::MAY_EXIT, E::RESTARTS, E::WIPES]),
     ("maintenance", "start-maintenance", "maintenance operation", &[E::MAINTAINS]),
+    ("call", "start-call", "failed call", &[E::CUTS_NETWORK, E::DELAYS_CALL]),
     ("hold", "start-hold", "delayed call", &[E::DELAYS_CALL]),
 ];
 

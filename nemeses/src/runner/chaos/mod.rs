@@ -256,6 +256,7 @@ impl State {
             return Ok(json!({ MISSED: "the call had continued, so the step waits for its point again" }));
         };
         (point.key, point.file) = ((self.hide)(point.key), (self.hide)(point.file));
+        point.remote.iter_mut().for_each(|call| call.name = (self.hide)(std::mem::take(&mut call.name)));
         self.hit = Some(Hit { point, call });
         if f == Hold.ops().inject {
             self.delayed.push((node.clone(), arm));

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use squall_history::parallel::Locked;
-use squall_targets::agent::points::{Arm, Pattern};
+use squall_targets::agent::points::{Arm, Pattern, Recording};
 
 use super::{Seen, Trigger, Triggers};
 
@@ -42,9 +42,10 @@ impl Triggers {
         }
     }
 
-    /// Whether a step waits for a crash point.
-    pub(in crate::schedule) fn needs_points(&self) -> bool {
-        (0..self.0.triggers.len()).any(|at| self.is_point(at))
+    /// The crash points that agents must see for the steps that wait for one.
+    pub(in crate::schedule) fn recording(&self) -> Option<Recording> {
+        let patterns = (0..self.0.triggers.len()).filter_map(|at| self.pattern(at));
+        patterns.map(|it| if it.remote().is_some() { Recording::Calls } else { Recording::All }).max()
     }
 
     pub(in crate::schedule) fn is_point(&self, at: usize) -> bool {

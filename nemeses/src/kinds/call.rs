@@ -1,0 +1,275 @@
+//! Faults at one call to a service: `call:lose-reply@api>db COMMIT`.
+//!
+//! Each is a short form for a crash point and a fault there. A schedule waits for the point, and then injects a kill, a
+//! pause, or this nemesis, which has the caller's agent break the call that it holds.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::str::FromStr;
+
+use anyhow::{Context as _, Error, Result, ensure};
+use async_trait::async_trait;
+use rand_chacha::ChaCha8Rng;
+use serde_json::Value;
+use squall_history::{Effects, FaultEvent, Receipt, Unknown, node_names};
+use squall_targets::agent::points::{Break, Pattern, PointsRequest};
+
+use crate::entry::{Entry, Named, Package, Setting, constant};
+use crate::names::NodeNames;
+use crate::nemesis::{Nemesis, Plan, Scene};
+use crate::runner::at_point::Hit;
+use crate::variants::Variants;
+
+const NAME: &str = "call";
+
+/// The entry in the registry.
+pub(crate) const ENTRY: Entry = Entry {
+    name: NAME,
+    about: "Makes one call from a node to a service fail: call:lose-reply@api>db COMMIT. Without @, any call.",
+    ops: ("start-call", "stop-call"),
+    parameters: &PARAMETERS,
+    receipt: "the call, and whether its reply had arrived; after healing, when the caller gave up",
+    mechanism: "the caller's agent discards the `send`, or filters the reply out of the caller's socket",
+    heals: "a delayed reply arrives, and a silent connection is reset",
+    build,
+};
+
+const PARAMETERS: [Named; 11] = [
+    (
+        "lose-reply",
+        "the call takes effect, and the connection is reset before the reply arrives; the default",
+    ),
+    ("lose-reply+silent", "the call takes effect, and the caller hears nothing more"),
+    ("lose-request", "the request seems to be sent but is not, and the connection is reset"),
+    ("lose-request+silent", "the request seems to be sent but is not, and the caller hears nothing more"),
+    ("delay-reply", "the call takes effect, and its reply arrives when the fault is healed"),
+    ("error", "an HTTP/1 request is not sent, and gets the status 503; error=500 chooses another"),
+    ("error-after", "an HTTP/1 request takes effect, and gets the status 503; also with =STATUS"),
+    ("kill-before", "the caller is killed just before it sends the request"),
+    ("kill-after", "the caller is killed when the reply has arrived, before it acts on it"),
+    ("pause-before", "the caller is paused just before it sends the request"),
+    ("pause-after", "the caller is paused when the reply has arrived, before it acts on it"),
+];
+
+const STATUS: u16 = 503;
+
+/// For each of the [`PARAMETERS`], whether it waits for the reply, and its deed.
+const ACTS: [(bool, Deed); 11] = [
+    (true, Deed::Break(Break::Reset)),
+    (true, Deed::Break(Break::Silence)),
+    (false, Deed::Break(Break::Reset)),
+    (false, Deed::Break(Break::Silence)),
+    (true, Deed::Break(Break::Delay)),
+    (false, Deed::Break(Break::Status(STATUS))),
+    (true, Deed::Break(Break::Status(STATUS))),
+    (false, Deed::Kill),
+    (true, Deed::Kill),
+    (false, Deed::Pause),
+    (true, Deed::Pause),
+];
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Deed {
+    Break(Break),
+    Kill,
+    Pause,
+}
+
+/// A way to make a call fail, such as `lose-reply`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[doc(hidden)]
+pub struct CallAct {
+    name: &'static str,
+    is_at_reply: bool,
+    deed: Deed,
+}
+
+impl CallAct {
+    /// All acts, beginning with the default.
+    pub fn all() -> impl Iterator<Item = CallAct> {
+        let acts = PARAMETERS.iter().zip(ACTS);
+        acts.map(|(&(name, _), (is_at_reply, deed))| CallAct { name, is_at_reply, deed })
+    }
+
+    /// The act that a journal's line records, if the line says that a fault was injected at a call.
+    pub fn of(event: &FaultEvent) -> Option<CallAct> {
+        let point = Hit::of(event)?.point;
+        let is_meant = |act: &CallAct| act.kind() == event.fault && act.is_at_reply == point.is_reply();
+        let act = CallAct::all().find(is_meant).filter(|_| point.remote.is_some())?;
+        if act.is_on_caller() { Some(act) } else { event.args.as_str()?.parse().ok() }
+    }
+
+    /// Whether it waits for the reply, so that the call takes effect.
+    pub fn is_at_reply(self) -> bool {
+        self.is_at_reply
+    }
+
+    /// Whether it works only for HTTP/1.
+    pub fn needs_http(self) -> bool {
+        matches!(self.deed, Deed::Break(Break::Status(_)))
+    }
+
+    /// Whether its effect depends on how long it lasts.
+    pub fn takes_time(self) -> bool {
+        matches!(self.deed, Deed::Pause | Deed::Break(Break::Silence | Break::Delay))
+    }
+
+    /// The kind of fault that is injected at the call.
+    pub fn kind(self) -> &'static str {
+        match self.deed {
+            Deed::Break(_) => NAME,
+            Deed::Kill => "kill",
+            Deed::Pause => "pause",
+        }
+    }
+
+    /// Whether it acts on the caller's processes, and not on the connection.
+    pub fn is_on_caller(self) -> bool {
+        !matches!(self.deed, Deed::Break(_))
+    }
+
+    /// The fault with this act at the calls of a pattern, as lists and schedules write it.
+    pub fn at(self, pattern: &str) -> String {
+        format!("{NAME}:{self}@{pattern}")
+    }
+}
+
+impl FromStr for CallAct {
+    type Err = Error;
+
+    fn from_str(text: &str) -> Result<CallAct> {
+        let (name, status) = text.split_once('=').map_or((text, None), |(name, status)| (name, Some(status)));
+        let act = CallAct::all().find(|act| act.name == name || name.is_empty());
+        let act =
+            act.ok_or_else(|| Unknown::new("fault at a call", name, PARAMETERS.map(|(name, _)| name)))?;
+        let Some(status) = status else { return Ok(act) };
+        ensure!(act.needs_http(), "{act} takes no value");
+        let status = status.parse().ok().filter(|status| (400..600).contains(status));
+        let status =
+            status.with_context(|| format!("{act} takes a status from 400 to 599, as in {act}=500"))?;
+        Ok(CallAct { deed: Deed::Break(Break::Status(status)), ..act })
+    }
+}
+
+impl fmt::Display for CallAct {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.deed {
+            Deed::Break(Break::Status(status)) if status != STATUS => write!(f, "{}={status}", self.name),
+            _ => f.write_str(self.name),
+        }
+    }
+}
+
+/// The parameter of the nemesis: an act, and the crash point at which it is injected.
+pub(crate) struct AtCall {
+    pub(crate) act: CallAct,
+    pub(crate) point: Pattern,
+}
+
+impl FromStr for AtCall {
+    type Err = Error;
+
+    fn from_str(text: &str) -> Result<AtCall> {
+        let (act, calls) = text.split_once('@').unwrap_or((text, "*>*"));
+        let (act, point): (CallAct, _) =
+            (act.parse()?, calls.contains('>').then(|| calls.parse::<Pattern>()));
+        let wrong = || format!("`{calls}` is no call: write FROM>TO NAME, as in {}", act.at("api>db COMMIT"));
+        let mut point = point.transpose()?.with_context(wrong)?;
+        let pattern = point.remote_mut().with_context(wrong)?;
+        ensure!(act.is_at_reply || !pattern.is_reply, "{act} happens before the reply: leave out reply:");
+        (pattern.is_reply, pattern.is_http) = (act.is_at_reply, pattern.is_http || act.needs_http());
+        check_names(&point)?;
+        Ok(AtCall { act, point })
+    }
+}
+
+/// Checks that the caller and the callee in a pattern exist.
+pub(crate) fn check_names(point: &Pattern) -> Result<()> {
+    let names = NodeNames::current();
+    let named = point.remote().into_iter().flat_map(|pattern| pattern.nodes());
+    for word in named.filter(|_| !names.all().is_empty()) {
+        let known = node_names::with_groups(names.all());
+        ensure!(known.contains(&word), Unknown::new("service", word, known));
+    }
+    Ok(())
+}
+
+fn build(text: Option<&str>, setting: &Setting) -> Result<Option<Package>> {
+    let AtCall { act, .. } = text.unwrap_or_default().parse()?;
+    Ok(Some(Package::new(Call::default(), setting.interval, constant(act.to_string()))))
+}
+
+/// Breaks the call that a node holds at a crash point.
+#[derive(Default)]
+struct Call {
+    broken: BTreeSet<String>,
+}
+
+#[async_trait]
+impl Nemesis for Call {
+    fn fault(&self) -> &str {
+        NAME
+    }
+
+    fn effects(&self) -> Effects {
+        Effects::CUTS_NETWORK | Effects::DELAYS_CALL
+    }
+
+    /// A hunt has runs of their own for these faults.
+    fn variants(&self) -> Variants {
+        Variants::on(&[])
+    }
+
+    fn stacks(&self) -> bool {
+        true
+    }
+
+    /// The value gives the act and the node that holds the call, as in `lose-reply@api-2`.
+    async fn plan(&mut self, value: &Value, _: &Scene<'_>, _: &mut ChaCha8Rng) -> Result<Plan> {
+        let parts = value.as_str().and_then(|text| text.split_once('@'));
+        let (act, node) = parts.context("a call can be broken only by a step that waits for it")?;
+        Ok(Plan { what: format!("{act} on {node}"), nodes: vec![node.to_owned()], args: act.into() })
+    }
+
+    async fn inject(&mut self, plan: &Plan, on: &Scene<'_>) -> Result<Receipt> {
+        let act: CallAct = plan.args.as_str().unwrap_or_default().parse()?;
+        let Deed::Break(how) = act.deed else { anyhow::bail!("{act} is a fault of the kind {}", act.kind()) };
+        self.broken.extend(plan.nodes.iter().cloned());
+        on.each(&plan.nodes, |node| node.points(PointsRequest::Break { how })).await
+    }
+
+    async fn heal(&mut self, on: &Scene<'_>) -> Result<Receipt> {
+        let broken = Vec::from_iter(self.broken.iter().cloned());
+        let receipt = on.each(&broken, |node| node.points(PointsRequest::Mend)).await?;
+        self.broken.clear();
+        Ok(receipt)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_short_form_stands_for_a_point_and_a_fault() {
+        let names = NodeNames::new(["api-1", "api-2", "db"].map(str::to_owned).into());
+        let meaning = |text: &str| match names.scope(|| text.parse()) {
+            Ok(AtCall { act, point }) => format!("{act}: {} at {point}", act.kind()),
+            Err(error) => error.to_string(),
+        };
+        for (text, expected) in [
+            ("", "lose-reply: call at reply:*>*"),
+            ("lose-request@api>db COMMIT#3", "lose-request: call at api>db COMMIT#3"),
+            ("kill-after@api-2>db", "kill-after: kill at reply:api-2>db"),
+            ("error-after=500@api>*", "error-after=500: call at reply:http:api>*"),
+            ("lose-repl", "there is no fault at a call `lose-repl`, did you mean `lose-reply`?"),
+            ("error=200", "error takes a status from 400 to 599"),
+            ("delay-reply=2s", "delay-reply takes no value"),
+            ("error@db", "`db` is no call: write FROM>TO NAME"),
+            ("error@reply:api>db", "error happens before the reply"),
+            ("error@apy>db", "there is no service `apy`, did you mean `api`?"),
+        ] {
+            assert!(meaning(text).starts_with(expected), "{text}: {}", meaning(text));
+        }
+    }
+}
