@@ -81,6 +81,12 @@ impl Coverage {
         reach.reached += u64::from(is_reached);
     }
 
+    /// Removes the items that were expected, but that no run has tried.
+    pub fn forget_untried(&mut self) {
+        self.0.values_mut().for_each(|items| items.retain(|_, reach| reach.tried > 0));
+        self.0.retain(|_, items| !items.is_empty());
+    }
+
     /// Adds the counts of another hunt.
     pub fn merge(&mut self, other: &Coverage) {
         for (group, items) in other.groups() {

@@ -140,12 +140,16 @@ impl Candidate {
     }
 }
 
-/// The paths to all removable list items. A path is a sequence of list names and indices.
+/// The paths to all removable list items, and to the counted repetitions of steps. A path is a sequence of keys and
+/// indices.
 fn places(table: &Table) -> Vec<Vec<(String, usize)>> {
     let mut found = Vec::new();
     for list in LISTS {
         for (at, item) in table.get(list).and_then(Value::as_array).into_iter().flatten().enumerate() {
             let here = (list.to_owned(), at);
+            if item.get("times").is_some() {
+                found.push(vec![here.clone(), ("times".to_owned(), 0)]);
+            }
             found.push(vec![here.clone()]);
             let inner = item.as_table().map(places).unwrap_or_default();
             found.extend(inner.into_iter().map(|rest| std::iter::once(here.clone()).chain(rest).collect()));
@@ -156,6 +160,9 @@ fn places(table: &Table) -> Vec<Vec<(String, usize)>> {
 
 fn remove(table: &mut Table, place: &[(String, usize)]) {
     let Some(((list, at), rest)) = place.split_first() else { return };
+    if list == "times" {
+        return table.retain(|key, _| !["every", "times"].contains(&key));
+    }
     let Some(items) = table.get_mut(list).and_then(Value::as_array_mut) else { return };
     match items.get_mut(*at).and_then(Value::as_table_mut).filter(|_| !rest.is_empty()) {
         Some(inner) => remove(inner, rest),

@@ -73,7 +73,7 @@ pub(crate) async fn hunt(
     // After an error the runs under way still heal their faults.
     let mut result = Ok(());
     loop {
-        let is_found = !plan.keep_going && tally.seen().any(|finding| finding.status == Status::New);
+        let is_found = !plan.keep_going && new_findings(tally) > 0 && !plan.space.is_narrowing();
         if is_found || elapsed() >= plan.max || troubled >= ERRORS_IN_A_ROW_MAX || result.is_err() {
             runner.stop.request();
         }
@@ -92,7 +92,11 @@ pub(crate) async fn hunt(
                 Some(Ok(child)) if plan.space.learn(&child) => {
                     troubled = if child.outcome.is_err() { troubled + 1 } else { 0 };
                     // A run that cannot be recorded stays under way, so that a resumed hunt finds it.
+                    let before = new_findings(tally);
                     let added = tally.add(&child, elapsed(), plan.keep_runs);
+                    if new_findings(tally) > before {
+                        plan.space.narrow();
+                    }
                     result = result.and(added.map(|()| under_way::end(&tally.stored.hunt, &child.spec)));
                 }
                 Some(Ok(child)) => {
@@ -116,6 +120,10 @@ pub(crate) async fn hunt(
         tally.warn_if_nothing_began();
     }
     result.and(save(tally, &plan.space, elapsed(), state)).map(|()| signalled)
+}
+
+fn new_findings(tally: &Tally) -> usize {
+    tally.seen().filter(|finding| finding.status == Status::New).count()
 }
 
 fn save(tally: &mut Tally, space: &Space<'_>, elapsed: Duration, state: State) -> Result<()> {

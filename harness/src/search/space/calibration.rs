@@ -139,6 +139,11 @@ impl Calibration {
         self.interval().as_secs_f64().min(1.0)
     }
 
+    /// The least length of a run that does not consist mostly of start-up.
+    pub(super) fn shortest_run(&self) -> Duration {
+        (2 * self.start_up.unwrap_or_default()).min(Duration::from_secs(30))
+    }
+
     /// The known figures in one line.
     pub(super) fn describe(&self) -> Option<String> {
         let figures = [

@@ -10,7 +10,10 @@ use squall_nemeses::{Load, Symptom, Theme};
 use squall_results::{Coverage, seed_hex};
 use toml::Table;
 
+use super::application::Shape;
+use super::calls::CallFault;
 use super::clients::{Clients, Conditions};
+use super::narrowing::Narrowing;
 use super::pairs::Card;
 use super::script::{Script, Step, mix_in};
 use super::{Kind, Pending, SingleNode, Space, absence, damage, points};
@@ -35,6 +38,9 @@ const SPEED_TIME: Duration = Duration::from_secs(3);
 /// The minimum lengths of runs of commands. Each command is a process, so a run gets far fewer of them than operations.
 const COMMAND_SECONDS: [u64; 3] = [6, 12, 30];
 
+/// The most operations per second in a run at calls.
+const CALLS_RATE_MAX: f64 = 40.0;
+
 /// The faults of a run.
 pub(super) enum Faults {
     /// The faults that the flags name.
@@ -52,6 +58,7 @@ pub(super) struct Outline {
     pub(super) seed: u64,
     pub(super) faults: Faults,
     pub(super) cards: Vec<Card>,
+    pub(super) calls: Vec<CallFault>,
     pub(super) interval: Duration,
     pub(super) time_limit: Duration,
     /// The client load; `None` means as many operations as the system can handle.
@@ -66,27 +73,37 @@ pub(super) struct Outline {
 }
 
 impl Space<'_> {
-    /// The next run; `None` if an active run must end first.
+    /// The next run; `None` if an active run must end first. While a finding is narrowed down, only its trials are
+    /// drawn.
     ///
     /// # Errors
     /// The schedule of the run cannot be written.
     pub(crate) fn draw(&mut self, rng: &mut ChaCha8Rng) -> Result<Option<TestSpec>> {
         let rng = &mut ChaCha8Rng::seed_from_u64(rng.random());
         rng.set_stream(self.shard.0 as u64);
-        let Some(outline) = self.measurement(rng).or_else(|| self.search(rng)) else { return Ok(None) };
-        self.complete(outline, rng).map(Some)
+        let outline = if self.is_narrowing() {
+            let faults = self.narrowing.as_mut().and_then(Narrowing::next);
+            faults.map(|faults| self.at_calls(Kind::Narrowing, faults, rng))
+        } else {
+            self.measurement(rng).or_else(|| self.search(rng))
+        };
+        outline.map(|outline| self.complete(outline, rng)).transpose()
     }
 
-    fn is_under_way(&self, is_meant: impl Fn(&Pending) -> bool) -> bool {
+    pub(super) fn is_under_way(&self, is_meant: impl Fn(&Pending) -> bool) -> bool {
         self.pending.values().any(is_meant)
     }
 
     /// A run that measures the system, if one is due.
     fn measurement(&mut self, rng: &mut ChaCha8Rng) -> Option<Outline> {
-        let nodes = self.sizes.first().copied().unwrap_or(1);
+        let nodes = self.usual_size();
         if self.awaits_speed && !self.is_under_way(|run| run.kind == Kind::FullLoad) {
             let outline = self.outline(Kind::FullLoad, nodes, rng);
             return Some(Outline { load: None, time_limit: SPEED_TIME, is_plain: true, ..outline });
+        }
+        if self.shape == Shape::Unknown {
+            let is_due = !self.is_under_way(|run| run.kind == Kind::Survey);
+            return is_due.then(|| self.at_calls(Kind::Survey, Vec::new(), rng));
         }
         if let Some(cut) = self.calibration.next_cut()
             && !self.is_under_way(|run| run.kind == Kind::Failover)
@@ -124,7 +141,7 @@ impl Space<'_> {
 
     /// A run of the kind that is furthest behind its share, among those that can be made now.
     fn search(&mut self, rng: &mut ChaCha8Rng) -> Option<Outline> {
-        if self.awaits_speed {
+        if self.awaits_speed || self.shape == Shape::Unknown {
             return None;
         }
         let awaits_failover = self.calibration.is_first_attempt();
@@ -133,7 +150,7 @@ impl Space<'_> {
             Kind::Given | Kind::Scenario | Kind::Pair | Kind::Absence | Kind::Damage => !awaits_failover,
             Kind::SingleNode => self.single_node == SingleNode::Works,
             Kind::FullLoad => self.has_room_for_full_load(),
-            Kind::Points | Kind::Maintenance | Kind::Failover => true,
+            _ => true,
         });
         if self.is_on_first_pass()
             && kinds.iter().any(|(kind, _)| *kind == Kind::Scenario)
@@ -154,7 +171,9 @@ impl Space<'_> {
                 Kind::SingleNode => self.pair(kind, 1, rng),
                 Kind::Points => self.at_points(rng),
                 Kind::FullLoad => Some(self.full_load(rng)),
-                Kind::Given | Kind::Failover => {
+                Kind::Calls => self.sweep(rng),
+                Kind::Outage => self.outages(rng),
+                Kind::Given | Kind::Failover | Kind::Survey | Kind::Narrowing => {
                     Some(Outline { faults: Faults::Given, ..self.outline(kind, nodes, rng) })
                 }
             };
@@ -197,6 +216,7 @@ impl Space<'_> {
             seed: self.seed(Theme::of(rng.random()), rng),
             faults: Faults::None,
             cards: Vec::new(),
+            calls: Vec::new(),
             interval,
             time_limit: interval.saturating_mul(intervals).max(RUN_MIN),
             load: LOADS.choose(rng).copied(),
@@ -312,7 +332,7 @@ impl Space<'_> {
     }
 
     fn full_load(&mut self, rng: &mut ChaCha8Rng) -> Outline {
-        let nodes = self.sizes.first().copied().unwrap_or(1);
+        let nodes = self.usual_size();
         let time_limit = Duration::from_secs(if nodes == 1 { 10 } else { 4 });
         Outline { load: None, time_limit, ..self.outline(Kind::FullLoad, nodes, rng) }
     }
@@ -344,7 +364,8 @@ impl Space<'_> {
     /// Chooses the clients of a run, and sets every flag that was not given.
     fn complete(&mut self, mut outline: Outline, rng: &mut ChaCha8Rng) -> Result<TestSpec> {
         self.add_maintenance(&mut outline, rng);
-        let Outline { kind, nodes, seed, faults, cards, interval, load, symptom, is_plain, .. } = outline;
+        let Outline { kind, nodes, seed, faults, cards, calls, interval, load, symptom, is_plain, .. } =
+            outline;
         let mut spec = self.base.clone().seed(seed);
         let workload = match outline.workload {
             None if is_plain => self.workloads.usual().map(str::to_owned),
@@ -366,8 +387,8 @@ impl Space<'_> {
         spec.interval = interval;
         if !self.is_given("time_limit") || kind == Kind::Failover {
             // A run on a cluster that is slow to start should not consist mostly of start-up.
-            let start_up = self.calibration.start_up.filter(|_| !is_plain).unwrap_or_default();
-            let time_limit = outline.time_limit.max((2 * start_up).min(Duration::from_secs(30)));
+            let shortest = if is_plain { Duration::ZERO } else { self.calibration.shortest_run() };
+            let time_limit = outline.time_limit.max(shortest);
             spec.time_limit = Duration::from_secs(time_limit.as_secs_f64().round() as u64);
         }
         if !self.is_given("time_limit") && self.has_commands() {
@@ -378,32 +399,7 @@ impl Space<'_> {
             spec.ops_per_key =
                 self.dealer.deal_evenly("operations per key", OPS_PER_KEY, rng).unwrap_or(spec.ops_per_key);
         }
-        let workload = spec.workload.clone().unwrap_or_default();
-        let (calibration, are_processes) = (&self.calibration, self.hints.clients_are_processes);
-        let fit = Conditions {
-            calibration,
-            workload: &workload,
-            nodes,
-            time_limit: spec.time_limit,
-            are_processes,
-        };
-        let clients = match self.has_commands() {
-            true => Clients::of_commands(self.base.op_timeout, rng),
-            false => Clients::draw(load, &fit, rng),
-        };
-        if !self.is_given("concurrency") {
-            spec.concurrency = clients.concurrency;
-        }
-        if !self.is_given("rate") {
-            spec.rate = Some(clients.rate);
-        }
-        // `overload` treats a time-out at the end of the run as a violation.
-        if !self.is_given("op_timeout") && workload != "overload" {
-            spec.op_timeout = clients.op_timeout;
-        }
-        if !self.is_given("sticky") {
-            spec.sticky = clients.sticky;
-        }
+        self.choose_clients(&mut spec, (kind, nodes, load), rng);
         let mut schedule = None;
         spec = match faults {
             Faults::Given => spec,
@@ -418,7 +414,48 @@ impl Space<'_> {
             }
         };
         let (is_full_load, began) = (load.is_none(), Instant::now());
-        self.pending.insert(seed, Pending { kind, nodes, is_full_load, cards, options, schedule, began });
+        self.pending
+            .insert(seed, Pending { kind, nodes, is_full_load, cards, calls, options, schedule, began });
         Ok(spec)
+    }
+
+    /// Sets the flags for the clients that were not given.
+    fn choose_clients(
+        &self,
+        spec: &mut TestSpec,
+        (kind, nodes, load): (Kind, usize, Option<Load>),
+        rng: &mut ChaCha8Rng,
+    ) {
+        let workload = spec.workload.clone().unwrap_or_default();
+        let (calibration, are_processes) = (&self.calibration, self.hints.clients_are_processes);
+        let fit = Conditions {
+            calibration,
+            workload: &workload,
+            nodes,
+            time_limit: spec.time_limit,
+            are_processes,
+        };
+        let mut clients = match self.has_commands() {
+            true => Clients::of_commands(self.base.op_timeout, rng),
+            false => Clients::draw(load, &fit, rng),
+        };
+        if matches!(kind, Kind::Survey | Kind::Calls | Kind::Narrowing) {
+            // A call has to be made, but not often, and whichever actions the seed would have left out.
+            clients.rate = clients.rate.min(CALLS_RATE_MAX);
+            spec.actions = spec.actions.take().filter(|actions| actions != SWARM);
+        }
+        if !self.is_given("concurrency") {
+            spec.concurrency = clients.concurrency;
+        }
+        if !self.is_given("rate") {
+            spec.rate = Some(clients.rate);
+        }
+        // `overload` treats a time-out at the end of the run as a violation.
+        if !self.is_given("op_timeout") && workload != "overload" {
+            spec.op_timeout = clients.op_timeout;
+        }
+        if !self.is_given("sticky") {
+            spec.sticky = clients.sticky;
+        }
     }
 }

@@ -3,9 +3,11 @@
 use std::collections::BTreeMap;
 
 use squall_checkers::Valid;
+use squall_checkers::history::node_names::with_groups;
 use squall_checkers::history::{FaultSummary, faults};
-use squall_results::{Coverage, Run, RunData};
+use squall_results::{Coverage, CrashPoint, Run, RunData};
 
+use super::application::Shape;
 use super::failovers::{Loss, longest_outage, lost_leaders};
 use super::pairs::pair;
 use super::{Kind, Pending, SingleNode, Space};
@@ -18,6 +20,7 @@ impl Space<'_> {
     pub(crate) fn learn(&mut self, child: &ChildRun) -> bool {
         let Some(drawn) = child.spec.seed.and_then(|seed| self.pending.remove(&seed)) else { return true };
         let is_invalid = child.verdict(Valid::False).is_some();
+        self.suspects.clear();
         let counts = match &child.outcome {
             Err(RunError::Stopped) => true,
             _ if self.is_impossible(child, &drawn) => false,
@@ -58,6 +61,7 @@ impl Space<'_> {
                 self.exclusions.add(kind, "not available here");
                 self.shuffle_cards();
             }
+            None if drawn.kind == Kind::Survey => self.end_survey(),
             // Until a point is known, such a run needs only one thing that other runs do not: to record points.
             None if drawn.kind == Kind::Points && self.points.is_empty(drawn.nodes) => {
                 self.has_points = false;
@@ -86,12 +90,19 @@ impl Space<'_> {
             {
                 self.calibration.add_speed(&figures, child.spec.time_limit, drawn.began.elapsed());
             }
+            // Points that cannot be read are found again by a later run.
+            let points = run.points().unwrap_or_default();
+            if self.shape != Shape::Store {
+                self.count_calls((&points, &data.faults), drawn, child.verdict(Valid::False).is_some());
+            }
+            self.count_points(points, drawn);
             self.count_faults(&data, drawn);
             self.count_failovers(run, data, child.totals.duration_ns, drawn);
-            self.count_points(run, drawn);
         }
         match drawn.kind {
             Kind::FullLoad => self.awaits_speed = false,
+            // A run that did not start has shown nothing, so the survey is repeated.
+            Kind::Survey if child.outcome.is_ok() => self.end_survey(),
             Kind::Failover => self.calibration.end_attempt(),
             _ => {}
         }
@@ -143,9 +154,11 @@ impl Space<'_> {
         }
     }
 
-    fn count_points(&mut self, run: &Run, drawn: &Pending) {
-        // Points that cannot be read are found again by a later run.
-        let points = run.points().unwrap_or_default();
+    fn count_points(&mut self, mut points: Vec<CrashPoint>, drawn: &Pending) {
+        let is_own = |node: &String| !self.calls.is_stock(with_groups(&[node])[0]);
+        points.retain(|point| {
+            point.remote.is_none() && (self.shape != Shape::Application || point.calls.keys().any(is_own))
+        });
         self.points.add(drawn.nodes, &drawn.options, &points);
         for point in points.iter().filter(|point| point.is_reachable()) {
             self.coverage.expect(Coverage::POINTS, &point.key);

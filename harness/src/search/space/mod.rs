@@ -1,13 +1,16 @@
 //! The search space of a hunt: every flag of `squall test` that the user did not give is chosen here.
 //!
-//! The first runs measure the system ([`calibration`]). After that the kinds of run take turns in fixed proportions
+//! The first runs measure the system ([`calibration`]), and show whether it is an [`application`].
+//! After that the kinds of run take turns in fixed proportions
 //! ([`draw`], [`scenarios`]), and each finished run updates the coverage ([`learn`]).
 //!
 //! To *deal* is to choose in turn, so that every item gets its share ([`dealer`]). A [`Card`] is a fault that can be
 //! chosen this way, with its setting and its target nodes.
 
 mod absence;
+mod application;
 mod calibration;
+mod calls;
 mod clients;
 mod damage;
 mod dealer;
@@ -15,6 +18,7 @@ mod draw;
 mod exclusions;
 mod failovers;
 mod learn;
+mod narrowing;
 mod options;
 mod pairs;
 mod points;
@@ -39,10 +43,13 @@ use squall_targets::own::commands::COMMANDS;
 use squall_targets::systems::test_program::ACTIONS;
 use squall_targets::target::HuntHints;
 
+use self::application::Shape;
 use self::calibration::Calibration;
+use self::calls::{CallFault, Calls};
 use self::clients::Workloads;
 use self::dealer::Dealer;
 use self::exclusions::Exclusions;
+use self::narrowing::Narrowing;
 use self::options::Variations;
 use self::pairs::{Card, Cards};
 use self::points::Points;
@@ -78,6 +85,14 @@ enum Kind {
     Points,
     /// A run with no faults, and as many operations as the system can handle.
     FullLoad,
+    /// A run without faults that lists the calls between services.
+    Survey,
+    /// A run with faults at single calls between services.
+    Calls,
+    /// A run with some of the faults at calls of a run that failed.
+    Narrowing,
+    /// A run that takes away one service of an application after another.
+    Outage,
 }
 
 impl Kind {
@@ -93,6 +108,10 @@ impl Kind {
             Kind::SingleNode => "single node",
             Kind::Points => "crash points",
             Kind::FullLoad => "full load",
+            Kind::Survey => "survey of calls",
+            Kind::Calls => "single calls",
+            Kind::Narrowing => "narrowing down",
+            Kind::Outage => "outages of services",
         }
     }
 }
@@ -103,6 +122,7 @@ struct Pending {
     nodes: usize,
     is_full_load: bool,
     cards: Vec<Card>,
+    calls: Vec<CallFault>,
     /// The options that were drawn.
     options: Vec<String>,
     /// The file of its schedule, if one was written.
@@ -144,6 +164,11 @@ pub(crate) struct Space<'a> {
     /// The available faults, by cluster size.
     cards: BTreeMap<usize, Cards>,
     points: Points,
+    shape: Shape,
+    calls: Calls,
+    /// The faults at calls of the run that was learnt last, if it failed.
+    suspects: Vec<CallFault>,
+    narrowing: Option<Narrowing<CallFault>>,
     calibration: Calibration,
     /// Whether the run that measures latency and rate has not finished yet.
     awaits_speed: bool,
@@ -209,6 +234,7 @@ impl<'a> Space<'a> {
         given.extend(has_fixed_size.then(|| "nodes".to_owned()));
         given.extend((target.serves_one_workload() || has_one_workload).then(|| "workload".to_owned()));
         let exclusions = Exclusions::new(without, &hints, squall, first.config.nodes[..nodes].to_vec())?;
+        let (cards, points, calls, suspects, narrowing, dealer, coverage, pending) = Default::default();
         let mut space = Space {
             workloads: served_workloads(squall, target.as_ref(), &base, &exclusions),
             variations,
@@ -216,11 +242,7 @@ impl<'a> Space<'a> {
             awaits_speed: false,
             has_points: !is_running,
             has_maintenance: false,
-            cards: BTreeMap::new(),
-            points: Points::default(),
-            dealer: Dealer::default(),
-            coverage: Coverage::default(),
-            pending: HashMap::new(),
+            shape: Shape::Store,
             schedules: store.dir().join("schedules"),
             keeps_schedules: false,
             shard: (0, 1),
@@ -235,6 +257,14 @@ impl<'a> Space<'a> {
             sizes,
             single_node,
             exclusions,
+            cards,
+            points,
+            calls,
+            suspects,
+            narrowing,
+            dealer,
+            coverage,
+            pending,
         };
         space.check_without(without)?;
         space.check_maintenance()?;
@@ -278,18 +308,29 @@ impl<'a> Space<'a> {
             }
         } else {
             self.awaits_speed = self.calibration.lacks_speed();
-            let nodes = self.sizes.first().copied().unwrap_or(1);
+            let nodes = self.usual_size();
             self.has_maintenance = !self.hints.maintenance.is_empty() && self.allows(nodes, "maintenance");
             self.shuffle_cards();
         }
         if self.has_commands() {
             // The duration of a command says nothing about latency or failovers.
             self.awaits_speed = false;
-            self.has_points &= self.allows(self.sizes.first().copied().unwrap_or(1), "kill@n1");
+            self.has_points &= self.allows(self.usual_size(), "kill@n1");
         }
         if self.is_given("interval") || self.has_commands() || self.fault_for_failover().is_none() {
             self.calibration.give_up_failover();
         }
+        // The built-in targets are stores, and so is any that has a leader.
+        let is_store =
+            self.squall.find_target(&self.base.target).is_ok() || self.target.primaries().is_some();
+        if !is_store && !self.is_running && !self.has_given_faults() && !self.is_given("nemesis") {
+            self.shape = Shape::Unknown;
+        }
+        self.expect_runs();
+    }
+
+    /// Registers the kinds of run, the workloads and the options with the coverage.
+    fn expect_runs(&mut self) {
         for (kind, _) in self.kinds() {
             self.coverage.expect(Coverage::RUNS, kind.name());
         }
@@ -341,6 +382,11 @@ impl<'a> Space<'a> {
     /// The figures of the system that are known by now: `start-up 1.2 s, latency 9 ms, …`.
     pub(crate) fn calibration(&self) -> Option<String> {
         self.calibration.describe()
+    }
+
+    /// The smallest cluster size, apart from that of single-node runs.
+    fn usual_size(&self) -> usize {
+        self.sizes.first().copied().unwrap_or(1)
     }
 
     fn is_given(&self, flag: &str) -> bool {
@@ -401,6 +447,10 @@ impl<'a> Space<'a> {
         } else if self.is_given("nemesis") {
             return vec![(Kind::Scenario, 1.0)];
         }
+        if self.shape == Shape::Application {
+            let is_made = |(kind, _): &(Kind, f64)| *kind != Kind::Points || self.has_points;
+            return application::SHARES.into_iter().filter(is_made).collect();
+        }
         let has_cards =
             |nodes: &usize| self.cards.get(nodes).is_some_and(|cards| cards.kinds().next().is_some());
         let is_replicated = self.sizes.iter().any(has_cards);
@@ -408,7 +458,7 @@ impl<'a> Space<'a> {
         let interval = self.calibration.interval().as_secs_f64();
         let slowness = interval.min(interval.sqrt());
         let has_transactions = self.workloads.names().any(|name| name == "append");
-        let nodes = self.sizes.first().copied().unwrap_or(1);
+        let nodes = self.usual_size();
         let can_damage = self.cards.get(&nodes).and_then(Cards::damage).is_some();
         let shares = [
             (Kind::Scenario, is_replicated, 10.0 / slowness),
@@ -418,6 +468,7 @@ impl<'a> Space<'a> {
             (Kind::Maintenance, self.has_maintenance, 2.0),
             (Kind::SingleNode, self.single_node != SingleNode::Never && has_cards(&1), 2.5),
             (Kind::Points, self.has_points, 2.5),
+            (Kind::Calls, self.shape == Shape::Replicated, 8.0),
             (Kind::FullLoad, true, if has_transactions && !is_replicated { 5.0 } else { 1.0 }),
         ];
         shares.into_iter().filter(|(_, is_made, _)| *is_made).map(|(kind, _, share)| (kind, share)).collect()

@@ -6,6 +6,7 @@ use rand::Rng as _;
 use rand::seq::IndexedRandom as _;
 use rand_chacha::ChaCha8Rng;
 use squall_results::CrashPoint;
+use squall_targets::agent::points::Recording;
 
 use super::dealer::Dealer;
 use super::script::{Script, Step};
@@ -128,7 +129,7 @@ pub(super) fn script(mut steps: Vec<Step>, length: f64, allowed: &dyn Fn(&str) -
     if let Some(fault) = restart.filter(|_| partition_lasts(&steps).is_none()) {
         steps.push(Step::new(length * 0.6, 0.05, fault));
     }
-    Script { name: "crash points".to_owned(), steps, lists_points: true, ..Script::default() }
+    Script { name: "crash points".to_owned(), steps, points: Some(Recording::All), ..Script::default() }
 }
 
 #[cfg(test)]

@@ -57,7 +57,7 @@ impl Cards {
             recovery: 3.0 * interval,
             // File damage is permanent, so it must hit the same node in every round instead of following the leader.
             follows_leader: self.nodes > 1 && !cards.iter().any(Card::causes_latent_damage),
-            lists_points: false,
+            points: None,
         }
     }
 

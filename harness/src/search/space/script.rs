@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use squall_targets::agent::points::Recording;
 use toml::{Table, Value};
 
 /// Faults that start together in a round. Times are in seconds.
@@ -14,6 +15,8 @@ pub(super) struct Step {
     pub(super) when: Option<String>,
     /// How long the call at a crash point is held.
     pub(super) hold: Option<f64>,
+    /// The interval at which the step repeats, and how often it comes at most.
+    pub(super) repeats: Option<(f64, u32)>,
     pub(super) faults: Vec<String>,
 }
 
@@ -27,9 +30,11 @@ impl Step {
     }
 
     fn table(&self) -> Value {
-        let times = [("at", Some(self.at)), ("for", self.lasts), ("hold", self.hold)];
+        let (every, most) = self.repeats.unzip();
+        let times = [("at", Some(self.at)), ("for", self.lasts), ("hold", self.hold), ("every", every)];
         let mut table: Table =
             times.into_iter().filter_map(|(key, seconds)| Some((key.to_owned(), time(seconds?)))).collect();
+        table.extend(most.map(|most| ("times".to_owned(), most.into())));
         table.extend(self.when.clone().map(|when| ("when".to_owned(), when.into())));
         table.extend((!self.faults.is_empty()).then(|| ("faults".to_owned(), self.faults.clone().into())));
         table.into()
@@ -52,8 +57,8 @@ pub(super) struct Script {
     pub(super) recovery: f64,
     /// Whether `n1` stands for the node that leads when a round begins.
     pub(super) follows_leader: bool,
-    /// Whether the run records its crash points.
-    pub(super) lists_points: bool,
+    /// The crash points that the run records.
+    pub(super) points: Option<Recording>,
 }
 
 impl Script {
@@ -71,7 +76,11 @@ impl Script {
             Some(_) => repeating(vec![self.round()], "recovered", self.recovery),
             None => of_phases(vec![self.round()]),
         };
-        schedule.extend(self.lists_points.then(|| ("points".to_owned(), true.into())));
+        let points = |recording: Recording| match recording {
+            Recording::All => true.into(),
+            Recording::Calls => recording.name().into(),
+        };
+        schedule.extend(self.points.map(|recording| ("points".to_owned(), points(recording))));
         schedule
     }
 }
