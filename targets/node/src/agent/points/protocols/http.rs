@@ -36,7 +36,7 @@ pub(super) fn call(method: &[u8], target: &[u8]) -> Call {
     Call::new(effect, String::from_utf8_lossy(method)).on(path)
 }
 
-fn is_method(word: &[u8]) -> bool {
+pub(super) fn is_method(word: &[u8]) -> bool {
     word.len() <= 16 && word.iter().all(u8::is_ascii_uppercase)
 }
 

@@ -72,7 +72,7 @@ impl Http2 {
         }
         let (mut method, mut path, mut is_grpc) = (b"request".to_vec(), Vec::new(), false);
         let decoded = self.hpack.as_mut()?.decode_with_cb(&block.bytes, |name, value| match &*name {
-            b":method" => method = value.into_owned(),
+            b":method" if !value.is_empty() && http::is_method(&value) => method = value.into_owned(),
             b":path" => path = value.into_owned(),
             b"content-type" => is_grpc = value.starts_with(b"application/grpc"),
             _ => {}
@@ -82,7 +82,7 @@ impl Http2 {
         }
         let is_identifier = |byte: &u8| byte.is_ascii_alphanumeric() || b"._/".contains(byte);
         is_new.then(|| match path.strip_prefix(b"/") {
-            Some(name) if is_grpc && name.iter().all(is_identifier) => {
+            Some(name) if is_grpc && !name.is_empty() && name.iter().all(is_identifier) => {
                 let is_check = name.starts_with(b"grpc.health.") || name.starts_with(b"grpc.reflection.");
                 Call::new(if is_check { Effect::Setup } else { Effect::Write }, String::from_utf8_lossy(name))
             }

@@ -1,9 +1,10 @@
 //! The requests of Kafka.
 
 use super::Effect::{Read, Setup, Write};
-use super::{Call, Effect, Found, Input, MESSAGE_MAX, Parsed, Parser, valid};
+use super::{Call, Effect, Found, Input, MESSAGE_MAX, Parsed, Parser, hash, valid};
 
 const PRODUCE: usize = 0;
+const API_VERSIONS: usize = 18;
 
 /// The length of a null string.
 const NULL: usize = 0xffff;
@@ -24,7 +25,7 @@ const APIS: [(usize, &str, Effect); 31] = [
     (15, "DescribeGroups", Read),
     (16, "ListGroups", Read),
     (17, "AUTH", Setup),
-    (18, "ApiVersions", Setup),
+    (API_VERSIONS, "ApiVersions", Setup),
     (19, "CreateTopics", Write),
     (20, "DeleteTopics", Write),
     (21, "DeleteRecords", Write),
@@ -46,6 +47,8 @@ const APIS: [(usize, &str, Effect); 31] = [
 #[derive(Default)]
 pub(super) struct Kafka {
     has_started: bool,
+    /// The hash of the client id, which is the same in all requests. It tells a request from the middle of one.
+    client: Option<u64>,
 }
 
 /// The string at offset `at`, and the offset after it. A compact string must be shorter than 16 KiB.
@@ -83,8 +86,9 @@ impl Parser for Kafka {
         let (client, at) = string(input, 12, false)?;
         let api = APIS.iter().find(|api| api.0 == key);
         // Many protocols start with a length and some zeros.
-        let is_distinct = api.is_some_and(|api| !client.is_empty() || api.1 == "ApiVersions");
-        valid(!client.iter().any(u8::is_ascii_control) && (self.has_started || is_distinct))?;
+        let is_distinct = key == API_VERSIONS || api.is_some() && (self.has_started || !client.is_empty());
+        let is_first = is_distinct && !client.iter().any(u8::is_ascii_control);
+        valid(self.client.map_or(is_first, |known| known == hash(client)))?;
         let call =
             api.map_or_else(|| Call::new(Write, format!("request {key}")), |api| Call::new(api.2, api.1));
         found.add(if key == PRODUCE {
@@ -93,6 +97,8 @@ impl Parser for Kafka {
             call
         });
         self.has_started = true;
+        // Some clients leave the id out of their first request.
+        self.client = self.client.or((key != API_VERSIONS).then(|| hash(client)));
         Ok(end)
     }
 }

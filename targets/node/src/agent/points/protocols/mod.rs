@@ -16,6 +16,8 @@ mod nats;
 mod postgres;
 mod redis;
 mod sql;
+#[cfg(test)]
+mod tests;
 mod tls;
 
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher, Hash};
@@ -53,6 +55,8 @@ pub(super) struct Decoder {
     is_unsure: bool,
     /// The hash of the previous send, if it began a message and left it incomplete.
     unfinished: Option<u64>,
+    /// The length and the last bytes of the previous send.
+    previous: (usize, [u8; 8]),
     /// The number of sends that were named by position.
     position: u8,
 }
@@ -68,10 +72,11 @@ impl Decoder {
         let mut found = Found::default();
         let (mut joined, skip) = (take(&mut self.pending), take(&mut self.skip));
         let continues = !joined.is_empty() || skip > 0;
+        self.is_unsure |= self.repeats_end(bytes) && !continues;
         let prefers_restart = self.is_unsure && self.parser.is_some();
         if !continues {
             self.scan(bytes, 0, omitted, &mut found);
-        } else if !(prefers_restart && self.scan(bytes, 0, omitted, &mut found) == Scan::Parsed) {
+        } else if !(prefers_restart && self.restart(bytes, omitted, &mut found)) {
             joined.extend_from_slice(bytes);
             if self.scan(&joined, skip, omitted, &mut found) == Scan::Rejected && !prefers_restart {
                 self.scan(bytes, 0, omitted, &mut found);
@@ -95,6 +100,23 @@ impl Decoder {
             is_read_only: effect != Effect::Write,
             lease_ms: found.lease_ms,
         })
+    }
+
+    /// Parses a send as if it began a message. Returns whether the result is convincing.
+    fn restart(&mut self, bytes: &[u8], omitted: usize, found: &mut Found) -> bool {
+        self.scan(bytes, 0, omitted, found) == Scan::Parsed && (found.best.is_some() || !self.is_unsure)
+    }
+
+    /// Whether a send looks like the rest of the previous one after a partial write. Remembers the send.
+    fn repeats_end(&mut self, bytes: &[u8]) -> bool {
+        let (length, end) = &mut self.previous;
+        let kept = bytes.len().min(end.len());
+        let new_end = &bytes[bytes.len() - kept..];
+        let is_suffix = bytes.len() < *length && end.ends_with(new_end);
+        *length = bytes.len();
+        end[8 - kept..].copy_from_slice(new_end);
+        // Some clients send the empty line before a body separately.
+        is_suffix && !bytes.trim_ascii().is_empty()
     }
 
     /// Parses the messages in `bytes`, starting at offset `at`.
@@ -160,7 +182,7 @@ impl Decoder {
         for mut parser in parsers {
             let parsed = found.parse(&mut *parser, input);
             if parsed.is_ok() {
-                self.parser = Some(parser);
+                (self.parser, self.position) = (Some(parser), 0);
                 return parsed;
             }
             is_undecided |= parsed == Err(Stop::Incomplete) && !input.is_cut;
