@@ -7,7 +7,9 @@ use serde::{Deserialize, Serialize};
 use squall_checkers::history::FinalRecovery;
 use squall_checkers::{Anomaly, History, Type, Verdict};
 use squall_nemeses::CannotRun;
-use squall_results::{Determinism, PointHit, Report, Run, RunData, Tested, broken_evaluation, seed_hex};
+use squall_results::{
+    CallStory, Determinism, PointHit, Report, Run, RunData, Tested, broken_evaluation, seed_hex,
+};
 
 /// The result of a test. Its JSON form is the document that `squall test`, `demo` and `check` print with `--json`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -45,6 +47,10 @@ pub struct TestOutcome {
     /// The crash points at which faults were injected before the worst anomaly, the latest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub points: Vec<PointHit>,
+    /// The faults at calls between services before the worst anomaly.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "CallStory::is_empty")]
+    pub calls: CallStory,
     /// The result of reading the worst anomaly's keys from every node after all faults were healed, such as `lost for
     /// good: no node has element 7`. Only a live run can provide this; a stored history cannot.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -111,6 +117,7 @@ impl TestOutcome {
             near,
             lost_data: Report::new(data).lost_data(),
             points: points.unwrap_or_default(),
+            calls: worst.map(|worst| CallStory::before(worst, data)).unwrap_or_default(),
             after_healing: None,
             recovery: FinalRecovery::last(&data.history),
             warnings: outline.warnings,

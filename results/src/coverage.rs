@@ -6,6 +6,8 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use squall_history::text::count;
 
+use crate::calls::parts;
+
 /// A sentence names at most this many items.
 const NAMED_MAX: usize = 8;
 
@@ -14,6 +16,12 @@ const NAMED_MAX: usize = 8;
 #[serde(transparent)]
 #[doc(hidden)]
 pub struct Coverage(BTreeMap<String, BTreeMap<String, Reach>>);
+
+/// The faults at the calls on one link, by the name of the call and then by act.
+pub(crate) type LinkCalls<'a> = BTreeMap<&'a str, BTreeMap<&'a str, Reach>>;
+
+/// The links, by their calling and called service.
+pub(crate) type CallLinks<'a> = BTreeMap<[&'a str; 2], LinkCalls<'a>>;
 
 /// How often the runs of a hunt tried an item, and how often it had an effect.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -118,6 +126,7 @@ impl Coverage {
         let untried = |reach: Reach| reach.tried == 0;
         let in_vain = |reach: Reach| reach.tried > 0 && reach.reached == 0;
         let sentences = [
+            self.calls(),
             self.leader_changes(),
             self.names(Self::FAULTS, in_vain, " or ").map(|names| format!("no {names} fault took effect")),
             self.names(Self::FAULTS, untried, ", ").map(|names| format!("faults not tried: {names}")),
@@ -131,6 +140,32 @@ impl Coverage {
             self.names(Self::LEFT_OUT, |_| true, ", ").map(|names| format!("left out: {names}")),
         ];
         sentences.into_iter().flatten().collect()
+    }
+
+    /// The items of [`CALLS`](Self::CALLS), by link.
+    pub(crate) fn links(&self) -> CallLinks<'_> {
+        let mut links = CallLinks::new();
+        for (item, reach) in self.items(Self::CALLS) {
+            if let Some((act, call)) = item.split_once('@')
+                && let Some([from, to, name]) = parts(call)
+            {
+                links.entry([from, to]).or_default().entry(name).or_default().insert(act, reach);
+            }
+        }
+        links
+    }
+
+    /// For example `61 of 90 faults at 14 calls on 5 links were injected`. `None` if no call was seen.
+    pub(crate) fn calls(&self) -> Option<String> {
+        let links = self.links();
+        let calls = links.values().flat_map(BTreeMap::values);
+        let faults = calls.clone().flat_map(BTreeMap::values);
+        let injected = faults.clone().filter(|reach| reach.reached > 0).count();
+        let (faults, calls) = (count(faults.count(), "fault"), count(calls.count(), "call"));
+        let verb = if injected == 1 { "was" } else { "were" };
+        (!links.is_empty()).then(|| {
+            format!("{injected} of {faults} at {calls} on {} {verb} injected", count(links.len(), "link"))
+        })
     }
 
     fn leader_changes(&self) -> Option<String> {

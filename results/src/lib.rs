@@ -4,6 +4,7 @@
 //! `faults.jsonl`, `verdict.json`, `report.html` and the nodes' logs. This crate checks no histories: a failure to
 //! record or to report is an `Err` for the caller to print, and never changes a verdict.
 
+mod calls;
 mod comparison;
 mod compat;
 mod coverage;
@@ -17,6 +18,7 @@ mod stats;
 mod store;
 mod trend;
 
+pub use calls::{CallFault, CallStory};
 pub use comparison::{Comparison, Row};
 #[doc(hidden)]
 #[expect(deprecated)]

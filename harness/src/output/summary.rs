@@ -25,6 +25,9 @@ const FAULTS_MAX: usize = 2;
 const POINTS_MAX: usize = 2;
 const FRAMES_MAX: usize = 8;
 
+/// The maximum number of faults at calls that are listed.
+pub(crate) const CALLS_MAX: usize = 15;
+
 /// The maximum numbers of actions, and of log lines, that are listed for a broken rule, and the length of each.
 const MENTIONS_MAX: usize = 4;
 const MENTION_CHARS: usize = 200;
@@ -199,9 +202,12 @@ impl TestOutcome {
         let (what, how) = worst.halves();
         let rule = self.verdict.all_anomalies().first().copied().filter(|it| it.kind == RuleTotals::ANOMALY);
         text.push_str(&if rule.is_some() { one_line(&what) } else { what });
+        let how =
+            if how.is_empty() { self.calls.clause().unwrap_or_default() } else { self.calls.told(&how) };
         if !how.is_empty() {
             let _ = write!(text, "\n  {how}");
         }
+        text.extend(self.calls.lines(CALLS_MAX).iter().map(|line| format!("\n    {line}")));
         if let Some(rule) = rule {
             self.mentions(text, &rule.steps);
         }
@@ -218,13 +224,14 @@ impl TestOutcome {
         if let Some(sentence) = &self.lost_data {
             let _ = write!(text, "\n  {}", printable(sentence));
         }
-        for point in self.points.iter().take(POINTS_MAX) {
+        let points = Vec::from_iter(self.points.iter().filter(|point| point.remote.is_none()));
+        for point in points.iter().take(POINTS_MAX) {
             let _ = write!(text, "\n  {}", printable(&format!("crash point {}: {point}", point.key)));
             for frame in point.stack.iter().take(FRAMES_MAX) {
                 let _ = write!(text, "\n    {}", printable(frame));
             }
         }
-        if let Some(more @ 1..) = self.points.len().checked_sub(POINTS_MAX) {
+        if let Some(more @ 1..) = points.len().checked_sub(POINTS_MAX) {
             let _ = write!(text, "\n  and {}", count(more, "earlier crash point"));
         }
         if let Some(sentence) = &self.after_healing {

@@ -68,7 +68,7 @@ impl Outputs<'_> {
     fn text(&self, hunt: &Hunt, findings: &[Finding]) -> String {
         let mut text = String::new();
         for finding in findings {
-            let name = format!("{} [{}]", finding.signature.title(), finding.signature.id());
+            let name = format!("{} [{}]", finding.title(hunt), finding.signature.id());
             let runs = finding.runs(hunt);
             let Some((example, cause)) = finding.example(hunt) else {
                 let before = if finding.reason.is_some() { "known" } else { "in the previous hunt" };
@@ -79,7 +79,11 @@ impl Outputs<'_> {
                 let _ = writeln!(text, "known    {name}, in {}: {reason}", count(runs.len(), "run"));
                 continue;
             }
-            let _ = writeln!(text, "INVALID  {name}\n  {}", cause.sentence);
+            let story = finding.story(hunt);
+            let _ = writeln!(text, "INVALID  {name}\n  {}", story.told(&cause.sentence));
+            text.extend(story.lines(summary::CALLS_MAX).iter().map(|line| format!("    {line}\n")));
+            let others = finding.other_causes(hunt).into_iter().take(summary::CALLS_MAX);
+            text.extend(others.map(|fault| format!("  also after {fault}\n")));
             text.extend(cause.lost_data.iter().map(|sentence| format!("  {}\n", printable(sentence))));
             if let Some(point) = &cause.point {
                 let stack =
@@ -92,7 +96,7 @@ impl Outputs<'_> {
                 finding.after_s(hunt),
                 count(runs.len(), "run"),
                 Vec::from_iter(finding.workloads(hunt)).join(", "),
-                example.duration_s
+                runs.iter().map(|(run, _)| run.duration_s).fold(example.duration_s, f64::min)
             );
             if let Some(run) = hunt.kept(example) {
                 let determinism = run.config().ok().and_then(|config| config.determinism());
@@ -142,7 +146,7 @@ impl Outputs<'_> {
             text += "| | finding | id | runs | reason |\n|---|---|---|---|---|\n";
             for finding @ Finding { signature, status, reason, .. } in findings {
                 let [title, reason] =
-                    [signature.title(), reason.clone().unwrap_or_default()].map(|it| markdown(&it));
+                    [finding.title(hunt), reason.clone().unwrap_or_default()].map(|it| markdown(&it));
                 let mark = if *status == Status::New { "**NEW**".to_owned() } else { status.to_string() };
                 let (id, runs) = (signature.id(), finding.runs(hunt).len());
                 let _ = writeln!(text, "| {mark} | {title} | `{id}` | {runs} | {reason} |");
@@ -151,7 +155,8 @@ impl Outputs<'_> {
         }
         for finding in findings.iter().filter(|finding| finding.status == Status::New) {
             let Some((run, cause)) = finding.example(hunt) else { continue };
-            let (title, sentence) = (markdown(&finding.signature.title()), markdown(&cause.sentence));
+            let (title, sentence) =
+                (markdown(&finding.title(hunt)), markdown(&finding.story(hunt).told(&cause.sentence)));
             let _ =
                 write!(text, "### {title}\n\n{sentence}\n\nRun {}. To repeat it, or to ", markdown(&run.id));
             let _ =
@@ -255,7 +260,7 @@ fn document(hunt: &Hunt, findings: &[Finding], behaviour: Option<usize>) -> Valu
     let finding = |finding: &Finding| {
         let mut document = json!({
             "id": finding.signature.id(),
-            "title": finding.signature.title(),
+            "title": finding.title(hunt),
             "status": finding.status,
             "reason": finding.reason,
             "signature": finding.signature,
@@ -265,12 +270,16 @@ fn document(hunt: &Hunt, findings: &[Finding], behaviour: Option<usize>) -> Valu
         }
         let Some((example, cause)) = finding.example(hunt) else { return document };
         let (runs, kept) = (finding.runs(hunt), hunt.kept(example));
+        let story = finding.story(hunt);
+        if !story.is_empty() {
+            document["calls"] = json!(story);
+        }
         let details = json!({
             "workload": example.workload,
             "workloads": finding.workloads(hunt),
             "checker": cause.checker,
             "kinds": finding.kinds(hunt),
-            "sentence": cause.sentence,
+            "sentence": story.told(&cause.sentence),
             "point": cause.point,
             "after_s": finding.after_s(hunt),
             "runs": runs.len(),
@@ -334,7 +343,8 @@ fn tests(hunt: &Hunt, findings: &[Finding], signalled: Option<Exit>) -> Vec<ci::
         let report = example.and_then(|(run, cause)| {
             Some(format!("{}#anomaly-{}", hunt.kept(run)?.report_path().display(), cause.nth))
         });
-        ci::Test { record, sentence: example.map(|(_, cause)| cause.sentence.clone()), report }
+        let sentence = example.map(|(_, cause)| finding.story(hunt).told(&cause.sentence));
+        ci::Test { record, sentence, report }
     };
     let error = hunt.runs_with(Outcome::Error).next();
     let itself = TestRecord {

@@ -52,7 +52,7 @@ impl Table {
         ];
         let line = |finding: &Finding| {
             let runs = count(finding.runs(hunt).len(), "run");
-            format!("    {:<5}  {} ({runs})", finding.status, finding.signature.title())
+            format!("    {:<5}  {} ({runs})", finding.status, finding.title(hunt))
         };
         lines.extend(tally.seen().map(line));
         self.bar.set_message(printable(&lines.join("\n")).into_owned());

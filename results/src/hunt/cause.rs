@@ -11,7 +11,7 @@ use squall_history::{
 
 use super::signature::{LOST_WRITE, Signature, codes, family, log_matches, without_numbers};
 use crate::report::{Witnesses, lost_data, with_parts};
-use crate::{PointHit, RunData, broken_evaluation, one_line};
+use crate::{CallFault, CallStory, PointHit, RunData, broken_evaluation, one_line};
 
 /// A fault that ended up to this long before an anomaly's first operation may still have contributed to it.
 const FAULT_WINDOW_NS: u64 = 2_000_000_000;
@@ -58,9 +58,12 @@ pub struct Cause {
     /// The keys of the crash points at which the suspect faults were injected.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub points: Vec<String>,
-    /// The crash point of the blamed fault, with its stack.
+    /// The crash point of the blamed fault, with its stack, unless it is a call to a service.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub point: Option<PointHit>,
+    /// The faults at calls between services that came before the violation, in order of time.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub calls: Vec<CallFault>,
     /// The log line of a crash, with its numbers. Older hunts have it only in the sentence.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub line: String,
@@ -104,7 +107,7 @@ impl Cause {
                     sentence: one_line(&anomaly.sentence),
                     nth: at + 1,
                     lost_data: lost_data(data, anomaly),
-                    ..Blame::of_state(time_ns, &injected, effects).into_cause(anomaly, data)
+                    ..Blame::of_state(time_ns, &injected, effects).into_cause(anomaly, data, &injected)
                 };
                 causes.push((cause, u64::MAX));
                 continue;
@@ -124,7 +127,8 @@ impl Cause {
                 None => Blame::of_outage(&data.history, &injected, effects),
             };
             let since_ns = blame.blamed.iter().map(|fault| fault.start_ns).min().unwrap_or(0);
-            let cause = Cause { checker: checker.clone(), nth: at + 1, ..blame.into_cause(anomaly, data) };
+            let cause =
+                Cause { checker: checker.clone(), nth: at + 1, ..blame.into_cause(anomaly, data, &injected) };
             if !earlier.any(|(earlier, _)| earlier.explains(&cause))
                 && !causes.iter().any(|(earlier, _)| earlier.is_same_as(&cause))
             {
@@ -286,15 +290,19 @@ impl<'a> Blame<'a> {
         Blame { log, line, ..Blame::of_state(crash.time_ns, faults, effects) }
     }
 
-    fn into_cause(self, anomaly: &Anomaly, data: &RunData) -> Cause {
+    fn into_cause(self, anomaly: &Anomaly, data: &RunData, faults: &'a [Fault]) -> Cause {
         let classes = |faults: &[&Fault]| {
             let classes = faults.iter().map(|fault| fault_names::class(&fault.fault).to_owned());
             Vec::from_iter(classes.collect::<BTreeSet<_>>())
         };
         let point_of =
             |fault: &&Fault| data.faults.iter().filter(|event| event.id == fault.id).find_map(PointHit::of);
-        let suspects = [self.blamed.as_slice(), &self.others].concat();
-        let point = self.blamed.iter().rev().find_map(point_of);
+        // The damage of a fault at a call may show at any later time. So all of them are suspects, and only the runs
+        // of a finding together can single one out.
+        let calls = CallStory::before(anomaly, data).faults;
+        let at_calls = Vec::from_iter(faults.iter().filter(|fault| calls.iter().any(|it| it.id == fault.id)));
+        let suspects = [self.blamed.as_slice(), &self.others, &at_calls].concat();
+        let point = self.blamed.iter().rev().filter_map(point_of).find(|point| point.remote.is_none());
         let family = if self.is_loss { LOST_WRITE } else { family(&anomaly.kind) };
         let mut signature = Signature { anomaly: family.to_owned(), log: self.log, ..Signature::default() };
         // A crash's log line identifies the defect, whichever fault triggered it.
@@ -315,6 +323,7 @@ impl<'a> Blame<'a> {
             losses: classes(&self.losses),
             points: Vec::from_iter(points.collect::<BTreeSet<_>>()),
             point,
+            calls,
             line: self.line,
             ..Cause::default()
         }

@@ -4,9 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use serde::Serialize;
+use squall_history::fault_names::class;
 
 use super::signature::LOST_WRITE;
 use super::{Cause, Hunt, HuntRun, Signature};
+use crate::calls::only;
+use crate::{CallFault, CallStory};
 
 /// How a finding relates to the known findings and to the previous hunt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -33,20 +36,46 @@ pub struct Finding {
     pub status: Status,
     /// The reason in the file of known findings, if the finding is listed there.
     pub reason: Option<String>,
-    /// Pairs of (index of a run in the hunt, index of a cause in that run), shortest run first.
+    /// Pairs of (index of a run in the hunt, index of a cause in that run), simplest run first.
     pub(super) hits: Vec<(usize, usize)>,
 }
 
 impl Finding {
-    /// The runs that show the finding, shortest first, each with its violation.
+    /// The runs that show the finding, each with its violation. The simplest comes first: the shortest, or the one with
+    /// the fewest faults if any run had faults at calls.
     pub fn runs<'a>(&self, hunt: &'a Hunt) -> Vec<(&'a HuntRun, &'a Cause)> {
         self.hits.iter().map(|&(run, cause)| (&hunt.runs[run], &hunt.runs[run].causes[cause])).collect()
     }
 
-    /// The shortest run whose folder exists, or else the shortest. `None` for a finding that is gone.
+    /// The simplest run whose folder exists, or else the simplest. `None` for a finding that is gone.
     pub fn example<'a>(&self, hunt: &'a Hunt) -> Option<(&'a HuntRun, &'a Cause)> {
         let runs = self.runs(hunt);
         runs.iter().find(|(run, _)| hunt.kept(run).is_some()).or(runs.first()).copied()
+    }
+
+    /// The faults at calls in the [`example`](Self::example), and the cause among them that all runs together show.
+    pub fn story(&self, hunt: &Hunt) -> CallStory {
+        let Some((_, example)) = self.example(hunt) else { return CallStory::default() };
+        let runs = Vec::from_iter(self.runs(hunt).into_iter().map(|(_, cause)| cause.calls.as_slice()));
+        CallStory::of(example.calls.clone(), &runs)
+    }
+
+    /// The title of the signature, with the faults at calls in words unless the signature blames other faults.
+    pub fn title(&self, hunt: &Hunt) -> String {
+        let (story, signature) = (self.story(hunt), &self.signature);
+        let named = story.cause.as_ref().map_or(story.faults.as_slice(), std::slice::from_ref);
+        let is_named = |blamed: &String| named.iter().any(|fault| class(&fault.kind) == blamed);
+        let fits = signature.point.is_empty() && signature.faults.iter().all(is_named);
+        signature.title_with(story.clause_with(CallFault::between_services).filter(|_| fits))
+    }
+
+    /// The faults besides the cause that were the only fault at a call in one of the runs, in words. They may be
+    /// other ways to trigger the same bug, or show other bugs that break the same rule.
+    pub fn other_causes(&self, hunt: &Hunt) -> BTreeSet<String> {
+        let named = self.story(hunt).cause;
+        let alone = self.runs(hunt).into_iter().filter_map(|(_, cause)| only(&cause.calls));
+        let is_other = |fault: &&CallFault| named.as_ref().is_none_or(|named| !named.is_like(fault));
+        alone.filter(is_other).map(CallFault::between_services).collect()
     }
 
     /// The anomalies as the checkers named them, each with its number of runs.
@@ -126,10 +155,17 @@ impl Hunt {
             }
         }
         for finding in &mut findings {
+            let has_calls = finding.hits.iter().any(|hit| !cause(hit).calls.is_empty());
+            let faults = |hit: &(usize, usize)| {
+                let calls = cause(hit).calls.len() as u64;
+                has_calls.then_some((self.runs[hit.0].faults.max(calls), calls))
+            };
             finding.hits.sort_by(|a, b| {
-                self.runs[a.0].duration_s.total_cmp(&self.runs[b.0].duration_s).then(a.cmp(b))
+                let by_length = self.runs[a.0].duration_s.total_cmp(&self.runs[b.0].duration_s);
+                faults(a).cmp(&faults(b)).then(by_length).then(a.cmp(b))
             });
-            finding.hits.dedup_by_key(|hit| hit.0);
+            let mut seen = BTreeSet::new();
+            finding.hits.retain(|hit| seen.insert(hit.0));
             if finding.hits.is_empty() {
                 finding.status = Status::Gone;
             }

@@ -4,6 +4,7 @@
 //! line. Findings are not stored: [`Hunt::findings`] computes them from the causes of the runs, so that a resumed or a
 //! merged hunt groups its runs as a single hunt would.
 
+mod call_map;
 mod cause;
 mod findings;
 mod known;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 use squall_history::text::{count, printable, shortened, thousands};
 
-use super::{Finding, Hunt, HuntRun, Outcome, State, Status};
+use super::{Finding, Hunt, HuntRun, Outcome, State, Status, call_map};
 use crate::report::rules::table;
 use crate::report::{percent_encoded, prose};
 use crate::{Coverage, TestRecord, layout};
@@ -23,6 +23,8 @@ const THEME: &str =
 
 /// The maximum number of runs without a verdict that the page lists.
 const ERRORS_MAX: usize = 20;
+/// The maximum number of faults at calls that a finding lists.
+const CALLS_MAX: usize = 20;
 /// A coverage group with more items than this starts collapsed.
 const OPEN_ITEMS_MAX: usize = 24;
 /// The maximum number of bars in the chart.
@@ -98,6 +100,7 @@ impl Hunt {
             }
             (self.rules_table(findings))
             @if !self.runs.is_empty() { section.card #runs { h2 { "Runs over time" } (self.chart(findings)) } }
+            (call_map::section(&self.header.coverage))
             (coverage(&self.header.coverage))
             (self.errors())
         };
@@ -148,14 +151,19 @@ impl Hunt {
             article.finding id=(format!("finding-{id}")) {
                 h3 {
                     span.word.(finding.status.to_string()) { (finding.status.to_string()) } " "
-                    (printable(&finding.signature.title())) " " code { (id) }
+                    (prose(&printable(&finding.title(self)))) " " code.id { (id) }
                 }
                 @if let Some(reason) = &finding.reason { p { b { "Accepted because: " } (reason) } }
                 @if let Some((example, cause)) = finding.example(self) {
+                    @let story = finding.story(self);
                     p {
-                        (prose(&printable(&cause.sentence)))
+                        (prose(&printable(&story.told(&cause.sentence))))
                         @if !kept.is_empty() { " " a href=(links.report(example, cause.nth)) { "Report" } }
                     }
+                    (lines(story.lines(CALLS_MAX)))
+                    @let others = Vec::from_iter(finding.other_causes(self).into_iter().take(CALLS_MAX));
+                    @if !others.is_empty() { p.quiet { "Other runs show it with a single fault at a call:" } }
+                    (lines(others))
                     p.quiet {
                         "In " (thousands(runs.len())) " of " (count(self.runs.len(), "run")) ", first after "
                         (duration(finding.after_s(self) as u64)) ". Anomalies: " (Vec::from_iter(kinds).join(", "))
@@ -197,7 +205,10 @@ impl Hunt {
                             tbody { @for (run, cause) in kept { tr {
                                 td { a href=(links.report(run, cause.nth)) { (run.id) } }
                                 td { (cause.kind) }
-                                td { (cause.suspects.join(", ")) }
+                                td {
+                                    (cause.suspects.join(", "))
+                                    @if !cause.calls.is_empty() { " (" (cause.calls.len()) " at calls)" }
+                                }
                                 td.n { (format!("{:.1} s", run.duration_s)) }
                             } } }
                         } }
@@ -322,7 +333,8 @@ impl Hunt {
 }
 
 fn coverage(coverage: &Coverage) -> Markup {
-    let groups = Vec::from_iter(coverage.groups().filter(|(group, _)| *group != Coverage::LEFT_OUT));
+    let is_listed = |group: &str| ![Coverage::LEFT_OUT, Coverage::CALLS].contains(&group);
+    let groups = Vec::from_iter(coverage.groups().filter(|(group, _)| is_listed(group)));
     html! {
         @if !groups.is_empty() {
             section.card #coverage {
@@ -421,6 +433,10 @@ fn frame(title: &str, id: &str, links: Links, body: &Markup) -> String {
         }
     };
     page.into_string()
+}
+
+fn lines(lines: Vec<String>) -> Markup {
+    html! { @if !lines.is_empty() { ul { @for line in &lines { li { (prose(line)) } } } } }
 }
 
 fn command(text: &str) -> Markup {

@@ -94,13 +94,20 @@ impl Signature {
 
     /// For example `lost-write after a power failure at fsync:wal/N.log`.
     pub fn title(&self) -> String {
+        self.title_with(None)
+    }
+
+    /// The title, in which a `clause` that begins with "after" replaces the classes of the faults.
+    pub(super) fn title_with(&self, clause: Option<String>) -> String {
         let words = |class: &String| match classes().find(|(name, _)| name == class) {
             Some((_, words)) => words.to_owned(),
             None => format!("the fault {class}"),
         };
         let rule = self.rule().map(|name| format!("broken rule \"{}\"", one_line(name)));
         let mut title = rule.unwrap_or_else(|| self.anomaly.clone());
-        if !self.faults.is_empty() {
+        if let Some(clause) = clause {
+            title += &format!(" {clause}");
+        } else if !self.faults.is_empty() {
             title += &format!(" after {}", list(self.faults.iter().map(words)));
         } else if self.log.is_empty() && self.point.is_empty() && self.rule().is_none() {
             title += " with or without faults";

@@ -8,7 +8,7 @@ use super::blame::{self, Near};
 use super::html::capitalized;
 use super::ops::{OpRow, Ops};
 use super::rules::broken_evaluation;
-use crate::RunData;
+use crate::{CallStory, RunData};
 
 /// The maximum number of anomaly cards; more would slow the page down. The rest are still marked on the timeline and
 /// listed in the verdict.
@@ -29,6 +29,8 @@ pub(crate) struct Found<'a> {
     pub(crate) edges: Vec<(u32, u32)>,
     /// The faults that overlap the witness' operations, or else the nearest fault.
     pub(crate) faults: Vec<Near<'a>>,
+    /// The faults at calls between services that came before the anomaly.
+    pub(crate) calls: CallStory,
     /// The crash that the anomaly reports, if any.
     pub(crate) crash: Option<Crash>,
     /// The evaluation that the anomaly reports, if it is a broken rule. `rows` then mention its values.
@@ -64,6 +66,22 @@ impl Found<'_> {
         let headed = |text: String| if begins_with_name(&text) { text } else { capitalized(&text) };
         // The details of a rule are the user's words.
         (headed(first), if self.rule.is_some() { then } else { headed(then) })
+    }
+
+    /// The faults to name beside the anomaly. Several faults at calls are listed together instead, because the one
+    /// nearest in time is no likelier to be the cause.
+    pub(crate) fn named_faults(&self) -> Vec<&Near<'_>> {
+        self.faults.iter().filter(|near| !self.calls.lists(near.fault.id)).collect()
+    }
+
+    /// The second half of the [`headline`](Self::headline) in two parts: its own words, and the faults at calls.
+    pub(crate) fn lead(&self) -> [String; 2] {
+        let (_, then) = self.headline();
+        match self.calls.clause() {
+            None => [then, String::new()],
+            Some(clause) if then.is_empty() => [then, capitalized(&clause)],
+            Some(_) => [then.trim_end_matches(['.', ' ']).to_owned(), self.calls.told("")],
+        }
     }
 
     /// The steps of the proof, without those that only repeat an operation.
@@ -108,7 +126,8 @@ pub(crate) fn find<'a>(
                 crashes.iter().find(|(event, _)| anomaly.witness == [*event]).map(|(_, it)| it.clone());
             let (checker, nodes) = (&verdict.checker, &data.config.nodes);
             let rule = broken_evaluation(history, anomaly);
-            found.push(Found { checker, anomaly, sentences, rows, edges, faults, crash, rule, nodes });
+            let calls = CallStory::before(anomaly, data);
+            found.push(Found { checker, anomaly, sentences, rows, edges, faults, calls, crash, rule, nodes });
         }
     }
     found

@@ -87,7 +87,8 @@ fn card(
             (proof(found))
             // The faults of an imported history are unknown.
             @if !data.faults.is_empty() || !data.config.argv.is_empty() { (active_faults(found)) }
-            (crash_points(&PointHit::before(anomaly, data)))
+            (context.calls(found, nth))
+            (crash_points(PointHit::before(anomaly, data)))
             (context.card(data, found, nth))
             @if crash.is_none() { (operations(data, found, &words, graph.is_some())) }
         }
@@ -135,16 +136,17 @@ fn proof(found: &Found<'_>) -> Markup {
 }
 
 fn active_faults(found: &Found<'_>) -> Markup {
+    let faults = found.named_faults();
     html! {
-        @if found.faults.is_empty() {
+        @if faults.is_empty() && found.calls.is_empty() {
             p.quiet {
                 @if found.rule.is_some() { "No fault came before it." }
                 @else { "No fault was in force, nor had one just ended." }
             }
-        } @else {
+        } @else if !faults.is_empty() {
             @if found.rule.is_some() { h4 { "Faults before it" } }
             ul.chips aria-label="Faults" {
-                @for near in found.faults.iter().take(FAULTS) {
+                @for near in faults.iter().take(FAULTS) {
                     @let fault = near.fault;
                     li.chip.unconfirmed[!fault.confirmed] data-fault=(fault.fault) {
                         b { (fault.fault) } " " (fault.what) " "
@@ -158,14 +160,15 @@ fn active_faults(found: &Found<'_>) -> Markup {
                         }
                     }
                 }
-                @if found.faults.len() > FAULTS { li.chip { "and " (found.faults.len() - FAULTS) " more" } }
+                @if faults.len() > FAULTS { li.chip { "and " (faults.len() - FAULTS) " more" } }
             }
         }
     }
 }
 
-/// The crash points before an anomaly, latest first. The stack of the latest is expanded.
-fn crash_points(hits: &[PointHit]) -> Markup {
+/// The crash points before an anomaly, latest first, except calls to services. The stack of the latest is expanded.
+fn crash_points(mut hits: Vec<PointHit>) -> Markup {
+    hits.retain(|hit| hit.remote.is_none());
     html! {
         @for (nth, hit) in hits.iter().take(FAULTS).enumerate() {
             details.crash-point open[nth == 0] {

@@ -78,15 +78,16 @@ pub(crate) fn render(
     // If the summary ends with the anomaly's sentence, which is already the headline, keep only the part before it.
     let sentence = worst.map_or("", |worst| worst.anomaly.sentence.as_str());
     let found = summary.strip_suffix(sentence).map_or(summary.as_str(), |found| found.trim_end_matches(": "));
-    let (first, then) = worst.map_or_else(|| (capitalized(&summary), String::new()), Found::headline);
+    let first = worst.map_or_else(|| capitalized(&summary), |worst| worst.headline().0);
+    let lead = worst.map(Found::lead).filter(|lead| lead.iter().any(|part| !part.is_empty()));
     let told = |line: &&String| !line.is_empty() && capitalized(line) != first && *line != sentence;
     let coverage = coverage(data, bands, keyed);
-    let faults = worst.map_or(&[][..], |worst| &worst.faults);
+    let faults = worst.map(Found::named_faults).unwrap_or_default();
     html! {
         section class=(format!("hero {status}")) {
             p.verdict { (status) }
             h1.long[first.chars().count() > LONG] { (prose(&first)) }
-            @if !then.is_empty() { p.lead { (prose(&then)) } }
+            @if let Some([then, calls]) = &lead { p.lead { (prose(then)) (prose(calls)) } }
             @for line in leads(data, verdict, status).iter().filter(told) { p.lead { (prose(line)) } }
             @for near in faults.iter().take(FAULTS) {
                 @let [before, after] = near.around();

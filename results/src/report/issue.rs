@@ -7,6 +7,7 @@ use squall_history::text::{count, markdown, printable, shortened};
 use squall_history::{faults, node_names};
 
 use super::anomaly::{self, Found};
+use super::context::sequence::Sequence;
 use super::context::{Context, Window, changes, mentions, moment};
 use super::html::capitalized;
 use super::ops::Ops;
@@ -34,10 +35,10 @@ impl Run {
         let found = found.unwrap_or_default();
         let worst = found.first().with_context(|| format!("{} has no anomaly to report", data.id))?;
         let context = Context::of(Some(self), data, Some(worst));
-        let (headline, rest) = worst.headline();
+        let ((headline, _), [rest, calls]) = (worst.headline(), worst.lead());
         let mut text = format!("# {}: {}\n\n", markdown(&data.config.target), markdown(&headline));
-        if !rest.is_empty() {
-            writeln!(text, "{}.\n", markdown(&rest))?;
+        if !rest.is_empty() || !calls.is_empty() {
+            writeln!(text, "{}{}.\n", markdown(&rest), with_code(&calls))?;
         }
         if let Some(after) = context.evidence.after_healing_of(worst.anomaly) {
             let sentence = markdown(&capitalized(&after.sentence));
@@ -68,7 +69,7 @@ impl Run {
             let what = markdown(&format!("{} {} (receipt: {})", fault.fault, fault.what, fault.evidence()));
             writeln!(text, "- {from} to {to}: {what}")?;
         }
-        if let Some(hit) = PointHit::before(worst.anomaly, data).first() {
+        if let Some(hit) = PointHit::before(worst.anomaly, data).iter().find(|hit| hit.remote.is_none()) {
             writeln!(
                 text,
                 "\nCrash point: {}\n\n{}",
@@ -88,6 +89,7 @@ impl Run {
                 fenced("text", &lines)
             )?;
         }
+        write_calls(&mut text, worst, &context)?;
         write_logs(&mut text, data, worst, &context)?;
         write_reproduction(&mut text, self, data, context.evidence.reruns)?;
         Ok(text)
@@ -159,6 +161,30 @@ fn write_witness(text: &mut String, data: &RunData, found: &Found<'_>) -> std::f
         writeln!(text, "{}{nth}. {}", if nth == 1 { "\n" } else { "" }, markdown(step))?;
     }
     Ok(())
+}
+
+fn write_calls(text: &mut String, found: &Found<'_>, context: &Context<'_>) -> std::fmt::Result {
+    let lines = found.calls.lines(ROWS);
+    if !lines.is_empty() {
+        writeln!(text, "\n## The faults at calls\n\nThis run does not show which is the cause.\n")?;
+        lines.iter().try_for_each(|line| writeln!(text, "- {}", with_code(line)))?;
+    }
+    match found.calls.cause.as_ref().and_then(|fault| Sequence::around(fault, &context.calls)) {
+        Some(calls) => {
+            writeln!(text, "\n## The calls around the fault\n\n{}", fenced("text", &calls.lines()))
+        }
+        None => Ok(()),
+    }
+}
+
+/// Escapes a line for Markdown, except for its code spans.
+fn with_code(line: &str) -> String {
+    let parts = Vec::from_iter(line.split('`'));
+    let part = |(nth, part): (usize, &&str)| match nth % 2 {
+        1 if nth + 1 < parts.len() => format!(" `{part}` "),
+        _ => markdown(part),
+    };
+    parts.iter().enumerate().map(part).collect()
 }
 
 fn write_logs(

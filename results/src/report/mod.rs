@@ -36,7 +36,7 @@ use squall_history::{Evaluation, Fault, FinalRecovery, JournalEffects, RuleTotal
 
 pub use crate::compat::halves;
 use crate::store::files;
-use crate::{Run, RunData};
+use crate::{CallStory, Run, RunData};
 pub(crate) use anomaly::{counted as anomalies_counted, with_parts};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 pub(crate) use blame::Witnesses;
@@ -160,13 +160,16 @@ impl<'a> Report<'a> {
         faults(&self.data.faults, self.data.history.end_ns())
     }
 
-    /// The faults to show with the worst anomaly.
+    /// The faults to show with the worst anomaly, except those that its [`CallStory`] lists.
     fn worst<'b>(&self, bands: &'b [Fault]) -> Vec<Near<'b>> {
         let Some(verdict) = &self.data.verdict else { return Vec::new() };
         let anomalies = verdict.all_anomalies();
         let Some(worst) = anomalies.first() else { return Vec::new() };
         let effects = JournalEffects::new(&self.data.faults);
-        blame::faults(&self.data.history, &effects, worst, &Ops::of(&self.data.history).witness(worst), bands)
+        let (history, calls) = (&self.data.history, CallStory::before(worst, self.data));
+        let mut faults = blame::faults(history, &effects, worst, &Ops::of(history).witness(worst), bands);
+        faults.retain(|near| !calls.lists(near.fault.id));
+        faults
     }
 
     /// The stale reads and lost writes of the whole run.

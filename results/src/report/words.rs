@@ -308,6 +308,7 @@ mod tests {
         sentences.insert(crate::compat::parse_sentence(sentence));
         let sentences = &sentences;
         let found = Found {
+            calls: crate::CallStory::default(),
             crash: None,
             rule: None,
             nodes: &[],

@@ -120,6 +120,9 @@ pub struct PointHit {
 }
 
 impl PointHit {
+    /// The [`call`](Self::call) of a hit at the reply of a service.
+    pub(crate) const REPLY: &str = "reply";
+
     /// The crash point in a fault journal entry: `receipt.measured.point`. Only `injected` entries have one.
     pub fn of(event: &FaultEvent) -> Option<PointHit> {
         PointHit::deserialize(event.receipt.as_ref()?.measured.get("point")?).ok()
@@ -127,6 +130,20 @@ impl PointHit {
 
     /// The distinct points at which faults were injected before an anomaly of this run was complete, the latest first.
     pub fn before(anomaly: &Anomaly, data: &RunData) -> Vec<PointHit> {
+        let mut hits: Vec<PointHit> = Vec::new();
+        for (_, hit) in PointHit::entries_before(anomaly, data) {
+            if hits.iter().all(|later| later.key != hit.key) {
+                hits.push(hit);
+            }
+        }
+        hits
+    }
+
+    /// The journal's entries with a crash point before an anomaly was complete, the latest first.
+    pub(crate) fn entries_before<'a>(
+        anomaly: &Anomaly,
+        data: &'a RunData,
+    ) -> impl Iterator<Item = (&'a FaultEvent, PointHit)> + use<'a> {
         let witness = anomaly.witness.iter().filter(|&&at| at < data.history.len());
         let seen_ns = witness.map(|&at| data.history.get(at).time_ns()).max().unwrap_or(u64::MAX);
         // An evaluation may be recorded some time after it was made.
@@ -137,19 +154,21 @@ impl PointHit {
         let intents =
             data.faults.iter().filter(|event| event.phase == Phase::Intent && event.time_ns <= seen_ns);
         let last_id = intents.map(|event| event.id).max().unwrap_or_default();
-        let mut hits: Vec<PointHit> = Vec::new();
-        for hit in data.faults.iter().rev().filter(|event| event.id <= last_id).filter_map(PointHit::of) {
-            if hits.iter().all(|later| later.key != hit.key) {
-                hits.push(hit);
-            }
-        }
-        hits
+        let earlier = data.faults.iter().rev().filter(move |event| event.id <= last_id);
+        earlier.filter_map(|event| Some((event, PointHit::of(event)?)))
     }
 }
 
 /// Formats the hit as in `n1 was about to fsync member/wal/N-N.wal`.
 impl fmt::Display for PointHit {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(RemoteCall { name, to, .. }) = &self.remote {
+            let (node, peer) = (&self.node, self.peer.as_ref().unwrap_or(to));
+            return match self.call.as_str() {
+                PointHit::REPLY => write!(f, "{node} was about to read the reply to `{name}` from {peer}"),
+                _ => write!(f, "{node} was about to send `{name}` to {peer}"),
+            };
+        }
         let preposition = match self.call.as_str() {
             "rename" => "a file to ",
             "send" => "on ",

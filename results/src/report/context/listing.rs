@@ -171,7 +171,7 @@ impl<'a> Listing<'a> {
         let RunData { config, history, .. } = self.data;
         let (anomaly, sentences) =
             (Anomaly { key: self.key.clone(), ..Anomaly::new("", "", []) }, Sentences::default());
-        let (rows, edges, faults, crash) = Default::default();
+        let (rows, edges, faults, calls, crash) = Default::default();
         let on_key = Found {
             checker: "",
             anomaly: &anomaly,
@@ -179,6 +179,7 @@ impl<'a> Listing<'a> {
             rows,
             edges,
             faults,
+            calls,
             crash,
             rule: None,
             nodes: &[],

@@ -9,6 +9,7 @@ pub(super) mod links;
 pub(crate) mod listing;
 pub(super) mod mentions;
 pub(crate) mod reread;
+pub(super) mod sequence;
 
 use std::collections::BTreeSet;
 
@@ -21,7 +22,7 @@ use super::html::{capitalized, prose};
 use crate::store::evidence::Evidence;
 use crate::store::evidence::logs::Logs;
 use crate::store::evidence::traffic::Traffic;
-use crate::{RoleChange, Run, RunData};
+use crate::{CallRecord, RoleChange, Run, RunData};
 
 /// How far the context of an anomaly extends before and after its operations.
 const BEFORE_NS: i64 = 1_000_000_000;
@@ -42,6 +43,8 @@ pub(super) struct Context<'a> {
     pub(super) logs: Logs,
     pub(super) roles: Vec<RoleChange>,
     pub(super) traffic: Option<Traffic>,
+    /// The calls around the faults at calls.
+    pub(super) calls: Vec<CallRecord>,
     clues: Clues,
 }
 
@@ -102,6 +105,7 @@ impl<'a> Context<'a> {
             logs,
             roles: run.roles(),
             traffic: run.traffic(&data.config),
+            calls: worst.and_then(|_| run.calls().ok()).unwrap_or_default(),
             clues,
         }
     }
@@ -109,6 +113,12 @@ impl<'a> Context<'a> {
     /// The log lines around an anomaly that are most likely to name its cause.
     pub(super) fn clues(&self, window: &Window) -> Vec<clues::Clue<'_>> {
         self.clues.around(&self.logs.lines, window)
+    }
+
+    /// The faults at calls in the card of the `nth` anomaly, from 1.
+    pub(super) fn calls(&self, found: &Found<'_>, nth: usize) -> Markup {
+        let cards = if found.calls.faults.len() == 1 { CARDS_WITH_CONTEXT } else { CARDS_WITH_DIAGRAM };
+        sequence::render(found, if nth <= cards { &self.calls } else { &[] })
     }
 
     /// The context in the card of the `nth` anomaly, from 1.

@@ -1,0 +1,277 @@
+//! Faults at calls between services: their wording, and the choice of the one that explains an anomaly.
+
+#[cfg(test)]
+mod tests;
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+use squall_history::text::{count, list, printable, shortened};
+use squall_history::{Anomaly, FaultEvent};
+
+use crate::{PointHit, RunData};
+
+/// The maximum length of a call's name in a sentence.
+const NAME_CHARS: usize = 80;
+
+/// The HTTP status of an injected error, unless the fault names another.
+const STATUS: &str = "503";
+
+/// The effect of a fault on a call.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Act {
+    LoseRequest,
+    LoseReply,
+    DelayReply,
+    Error,
+    ErrorAfter,
+    Kill,
+    Pause,
+    /// Any other fault that a schedule injected at the call.
+    Other,
+}
+
+/// The names of the acts, in the order in which tables list them.
+pub(crate) const ACTS: [(&str, Act); 11] = [
+    ("lose-request", Act::LoseRequest),
+    ("lose-request+silent", Act::LoseRequest),
+    ("lose-reply", Act::LoseReply),
+    ("lose-reply+silent", Act::LoseReply),
+    ("delay-reply", Act::DelayReply),
+    ("error", Act::Error),
+    ("error-after", Act::ErrorAfter),
+    ("kill-before", Act::Kill),
+    ("kill-after", Act::Kill),
+    ("pause-before", Act::Pause),
+    ("pause-after", Act::Pause),
+];
+
+impl Act {
+    /// Parses an act with or without a value: `error`, `error=500`.
+    fn of(text: &str) -> Act {
+        let name = text.split('=').next().unwrap_or_default();
+        ACTS.iter().find(|(known, _)| *known == name).map_or(Act::Other, |&(_, act)| act)
+    }
+}
+
+/// Splits `FROM>TO NAME` into its three parts.
+pub(crate) fn parts(call: &str) -> Option<[&str; 3]> {
+    let (link, name) = call.split_once(' ').unwrap_or((call, ""));
+    link.split_once('>').map(|(from, to)| [from, to, name])
+}
+
+/// The name of a call on one line, shortened, and without the backquotes that would end a code span.
+pub(crate) fn shown(name: &str) -> String {
+    let words = Vec::from_iter(name.split_whitespace()).join(" ").replace('`', "");
+    printable(&shortened(&words, NAME_CHARS)).into_owned()
+}
+
+/// A fault that was injected at a call between services.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+#[doc(hidden)]
+pub struct CallFault {
+    /// As in a fault's short form: `lose-reply`, `error=500`. Other faults have `KIND-before` or `KIND-after`.
+    pub act: String,
+    /// The call, as `FROM>TO NAME`.
+    pub call: String,
+    /// The calling node.
+    pub caller: String,
+    /// The called node.
+    pub callee: String,
+    /// The kind of the fault in the journal.
+    pub kind: String,
+    /// The nodes of the fault.
+    pub nodes: Vec<String>,
+    /// When the request or its reply was held, in nanoseconds since the start of the run.
+    pub time_ns: u64,
+    /// The fault's number in the journal.
+    #[serde(skip)]
+    pub(crate) id: u64,
+    /// See [`PointHit::arm`].
+    #[serde(skip)]
+    pub(crate) arm: u64,
+}
+
+impl CallFault {
+    /// The fault of an `injected` entry of the journal, if its crash point is a call.
+    fn of(event: &FaultEvent, hit: PointHit, journal: &[FaultEvent]) -> Option<CallFault> {
+        let remote = hit.remote?;
+        let mut entries = journal.iter().filter(|entry| entry.id == event.id);
+        let time_ns = entries.clone().map(|entry| entry.time_ns).min()?;
+        let named = entries.find_map(|entry| entry.args.as_str().filter(|it| Act::of(it) != Act::Other));
+        let side = if hit.call == PointHit::REPLY { "after" } else { "before" };
+        Some(CallFault {
+            act: named.map_or_else(|| format!("{}-{side}", event.fault), str::to_owned),
+            call: hit.file,
+            caller: hit.node,
+            callee: hit.peer.unwrap_or(remote.to),
+            kind: event.fault.clone(),
+            nodes: event.nodes.clone(),
+            time_ns,
+            id: event.id,
+            arm: hit.arm,
+        })
+    }
+
+    pub(crate) fn effect(&self) -> Act {
+        Act::of(&self.act)
+    }
+
+    /// Whether the fault came after the called service had replied.
+    pub(crate) fn is_at_reply(&self) -> bool {
+        matches!(self.effect(), Act::LoseReply | Act::DelayReply | Act::ErrorAfter)
+            || self.act.ends_with("-after")
+    }
+
+    /// Whether both are the same act at the same call, on whichever nodes.
+    pub(crate) fn is_like(&self, other: &CallFault) -> bool {
+        self.act == other.act && self.call == other.call
+    }
+
+    /// The nodes of the fault, as a list in words.
+    pub(crate) fn victims(&self) -> String {
+        if self.nodes.is_empty() { self.caller.clone() } else { list(&self.nodes) }
+    }
+
+    /// The effect as a participle, which follows "was": `lost`, `killed`.
+    pub(crate) fn participle(&self) -> String {
+        let status = self.act.split_once('=').map_or(STATUS, |(_, status)| status);
+        match self.effect() {
+            Act::LoseRequest | Act::LoseReply if self.act.ends_with("+silent") => "lost silently".to_owned(),
+            Act::LoseRequest | Act::LoseReply => "lost".to_owned(),
+            Act::DelayReply => "delayed".to_owned(),
+            Act::Error => format!("answered with {status} without taking effect"),
+            Act::ErrorAfter => format!("answered with {status} after it had taken effect"),
+            Act::Kill => "killed".to_owned(),
+            Act::Pause => "paused".to_owned(),
+            Act::Other => format!("given the fault {}", self.kind),
+        }
+    }
+
+    /// The fault in words, with these names for the caller and the callee.
+    fn words(&self, caller: &str, callee: &str) -> String {
+        let name = shown(parts(&self.call).map_or(self.call.as_str(), |[.., name]| name));
+        let request = format!("the call `{name}` from {caller} to {callee}");
+        let reply = format!("the reply to `{name}` from {callee} to {caller}");
+        let (done, victims) = (self.participle(), self.victims());
+        let verb = if self.nodes.len() > 1 { "were" } else { "was" };
+        let text = match (self.effect(), victims == self.caller, self.is_at_reply()) {
+            (Act::LoseRequest | Act::Error | Act::ErrorAfter, ..) => format!("{request} was {done}"),
+            (Act::LoseReply | Act::DelayReply, ..) => format!("{reply} was {done}"),
+            (_, true, false) => format!("{caller} was {done} just before its call `{name}` to {callee}"),
+            (_, true, true) => format!("{caller} was {done} just after the reply to `{name}` from {callee}"),
+            (_, false, false) => format!("{victims} {verb} {done} just before {request}"),
+            (_, false, true) => format!("{victims} {verb} {done} just after {reply}"),
+        };
+        printable(&text).into_owned()
+    }
+
+    /// The fault in words, with the names of services instead of nodes.
+    pub(crate) fn between_services(&self) -> String {
+        parts(&self.call).map_or_else(|| self.to_string(), |[from, to, _]| self.words(from, to))
+    }
+}
+
+/// Formats the fault as in ``the reply to `POST /charges` from payments to api-2 was lost``.
+impl fmt::Display for CallFault {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.words(&self.caller, &self.callee))
+    }
+}
+
+/// The faults at calls before an anomaly, and the one that explains it if the evidence singles one out.
+///
+/// The latest fault is not blamed for being the latest: a rule is often evaluated long after the damage was done.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+#[doc(hidden)]
+pub struct CallStory {
+    /// The faults in order of time.
+    pub faults: Vec<CallFault>,
+    /// The fault that explains the anomaly.
+    pub cause: Option<CallFault>,
+}
+
+impl CallStory {
+    /// The story of an anomaly, from its run alone.
+    pub fn before(anomaly: &Anomaly, data: &RunData) -> CallStory {
+        let hits = PointHit::entries_before(anomaly, data);
+        let mut faults =
+            Vec::from_iter(hits.filter_map(|(event, hit)| CallFault::of(event, hit, &data.faults)));
+        faults.sort_by_key(|fault| (fault.time_ns, fault.id));
+        CallStory::of(faults, &[])
+    }
+
+    /// The story of a run with these faults. `others` holds the faults of other runs with the same violation.
+    ///
+    /// The cause is the only fault that all runs have in common, or else the only one that some run had alone.
+    pub(crate) fn of(faults: Vec<CallFault>, others: &[&[CallFault]]) -> CallStory {
+        let is_common = |it: &&CallFault| others.iter().all(|run| run.iter().any(|other| other.is_like(it)));
+        let suffices =
+            |it: &&CallFault| others.iter().any(|run| only(*run).is_some_and(|one| one.is_like(it)));
+        let cause = only(&faults)
+            .or_else(|| only(faults.iter().filter(is_common)))
+            .or_else(|| only(faults.iter().filter(suffices)));
+        CallStory { cause: cause.cloned(), faults }
+    }
+
+    /// Whether no fault at a call came before the anomaly.
+    pub fn is_empty(&self) -> bool {
+        self.faults.is_empty()
+    }
+
+    /// The faults that are to be listed, because none of them is known to be the cause.
+    pub fn candidates(&self) -> &[CallFault] {
+        if self.cause.is_some() { &[] } else { &self.faults }
+    }
+
+    /// Whether the fault with this number is one of the [`candidates`](Self::candidates).
+    pub(crate) fn lists(&self, id: u64) -> bool {
+        self.candidates().iter().any(|fault| fault.id == id)
+    }
+
+    /// `after` and the cause in these `words`, or else `after 7 faults at calls`.
+    pub(crate) fn clause_with(&self, words: fn(&CallFault) -> String) -> Option<String> {
+        let all = || format!("{} at calls", count(self.faults.len(), "fault"));
+        (!self.is_empty()).then(|| format!("after {}", self.cause.as_ref().map_or_else(all, words)))
+    }
+
+    /// For example ``after api-1 was killed just before its call `COMMIT` to db``. `None` without faults.
+    pub fn clause(&self) -> Option<String> {
+        let clause = self.clause_with(CallFault::to_string)?;
+        Some(match self.faults.len() {
+            all @ 2.. if self.cause.is_some() => {
+                format!("{clause} (one of {all} faults at calls in this run)")
+            }
+            _ => clause,
+        })
+    }
+
+    /// The sentence of an anomaly, continued with the [`clause`](Self::clause).
+    pub fn told(&self, sentence: &str) -> String {
+        let continued = |clause| format!("{}, {clause}", sentence.trim_end_matches(['.', ' ']));
+        self.clause().map_or_else(|| sentence.to_owned(), continued)
+    }
+
+    /// One line for each of the first `max` [`candidates`](Self::candidates), and one that counts the rest.
+    pub fn lines(&self, max: usize) -> Vec<String> {
+        let line = |fault: &CallFault| format!("at {:.3} s, {fault}", fault.time_ns as f64 / 1e9);
+        let more = self.candidates().len().checked_sub(max).filter(|&more| more > 0);
+        self.candidates()
+            .iter()
+            .take(max)
+            .map(line)
+            .chain(more.map(|more| format!("and {more} more")))
+            .collect()
+    }
+}
+
+/// The last of these faults, if all are alike.
+pub(crate) fn only<'a>(faults: impl IntoIterator<Item = &'a CallFault>) -> Option<&'a CallFault> {
+    let mut faults = faults.into_iter();
+    let first = faults.next()?;
+    faults.try_fold(first, |earlier, fault| fault.is_like(earlier).then_some(fault))
+}
