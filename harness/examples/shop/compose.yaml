@@ -23,14 +23,18 @@ services:
     depends_on:
       cache:
         condition: service_started
+      payments:
+        condition: service_healthy
       worker:
         condition: service_healthy
   worker:
     <<: *app
     command: python3 worker.py
     restart: unless-stopped
-    healthcheck:
-      test: test -e /tmp/subscribed
+    deploy:
+      replicas: 2
+    healthcheck: &ready
+      test: test -e /tmp/ready
       interval: 1s
       retries: 120
     depends_on:
@@ -38,6 +42,11 @@ services:
         condition: service_started
       migrate:
         condition: service_completed_successfully
+  payments:
+    <<: *app
+    command: python3 payments.py
+    restart: unless-stopped
+    healthcheck: *ready
   migrate:
     <<: *app
     command: python3 migrate.py

@@ -2,7 +2,10 @@
 
 import os
 
-KNOWN = ["none", "oversell", "double-charge", "stale-cache", "early-ack", "dual-write"]
+KNOWN = [
+    *["none", "oversell", "double-charge", "stale-cache", "early-ack", "dual-write", "new-key", "retry-commit"],
+    *["ack-first", "expired-lock", "cancel-on-error", "ignore-status", "lost-invalidation"],
+]
 BUG = os.environ.get("BUG", "none")
 
 if BUG not in KNOWN:

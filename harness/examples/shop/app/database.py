@@ -3,12 +3,18 @@
 import contextlib
 import ctypes
 import functools
+import json
 import os
+import select
 import threading
 from collections.abc import Callable, Iterator
 
+from bugs import BUG
+
 # Both sides give up on a peer that has vanished. Otherwise it would hold its locks and its connection for hours.
 SERVER = "idle_in_transaction_session_timeout=3s statement_timeout=3s tcp_keepalives_idle=3 tcp_user_timeout=5s"
+if BUG == "early-ack":
+    SERVER += " synchronous_commit=off"
 SETTINGS = {
     "dbname": os.environ["DATABASE_URL"],
     "connect_timeout": "3",
@@ -19,24 +25,45 @@ SETTINGS = {
 }
 
 libpq = ctypes.CDLL("libpq.so.5")
-libpq.PQconnectdbParams.restype = libpq.PQexecParams.restype = ctypes.c_void_p
+libpq.PQconnectdbParams.restype = libpq.PQgetResult.restype = ctypes.c_void_p
 libpq.PQerrorMessage.restype = libpq.PQgetvalue.restype = ctypes.c_char_p
 COMMAND_OK, TUPLES_OK = 1, 2
+Rows = list[list[str]]
 
 idle: list[ctypes.c_void_p] = []
 slots = threading.Semaphore(8)
 
 
 def strings(*values: object) -> object:
-    return (ctypes.c_char_p * (len(values) + 1))(*(str(value).encode() for value in values), None)
+    """A list of numbers becomes an array of PostgreSQL."""
+    texts = ("{" + ",".join(map(str, it)) + "}" if isinstance(it, list) else str(it) for it in values)
+    return (ctypes.c_char_p * (len(values) + 1))(*(text.encode() for text in texts), None)
 
 
-def execute(connection: ctypes.c_void_p, statement: str, *values: object) -> list[list[str]]:
-    parameters = (len(values), None, strings(*values), None, None, 0)
-    result = ctypes.c_void_p(libpq.PQexecParams(connection, statement.encode(), *parameters))
+def last_error(connection: ctypes.c_void_p) -> OSError:
+    return OSError(" ".join(libpq.PQerrorMessage(connection).decode().split()))
+
+
+def next_result(connection: ctypes.c_void_p) -> ctypes.c_void_p:
+    """libpq has no time-out for a reply, so this waits on its socket."""
+    while libpq.PQisBusy(connection):
+        poll = select.poll()
+        poll.register(libpq.PQsocket(connection), select.POLLIN)
+        if not poll.poll(4000):
+            raise TimeoutError("the database does not answer")
+        if not libpq.PQconsumeInput(connection):
+            raise last_error(connection)
+    return ctypes.c_void_p(libpq.PQgetResult(connection))
+
+
+def execute(connection: ctypes.c_void_p, statement: str, *values: object) -> Rows:
+    if not libpq.PQsendQueryParams(connection, statement.encode(), len(values), None, strings(*values), None, None, 0):
+        raise last_error(connection)
+    result = next_result(connection)
     try:
-        if libpq.PQresultStatus(result) not in (COMMAND_OK, TUPLES_OK):
-            raise OSError(" ".join(libpq.PQerrorMessage(connection).decode().split()))
+        # Outside of a transaction, a second result can report that the commit has failed.
+        if libpq.PQresultStatus(result) not in (COMMAND_OK, TUPLES_OK) or next_result(connection):
+            raise last_error(connection)
         rows, columns = range(libpq.PQntuples(result)), range(libpq.PQnfields(result))
         return [[libpq.PQgetvalue(result, row, column).decode() for column in columns] for row in rows]
     finally:
@@ -48,26 +75,52 @@ def connect() -> ctypes.c_void_p:
         return idle.pop()
     connection = ctypes.c_void_p(libpq.PQconnectdbParams(strings(*SETTINGS), strings(*SETTINGS.values()), 1))
     if libpq.PQstatus(connection) != 0:
-        error = " ".join(libpq.PQerrorMessage(connection).decode().split())
+        error = last_error(connection)
         libpq.PQfinish(connection)
-        raise OSError(error)
+        raise error
     return connection
 
 
 @contextlib.contextmanager
-def transaction() -> Iterator[Callable[..., list[list[str]]]]:
-    """Yields a function that runs a statement and returns its rows. Commits unless there is an error."""
+def session() -> Iterator[Callable[..., Rows]]:
+    """Yields a function that runs a statement and returns its rows."""
     if not slots.acquire(timeout=2):
         raise TimeoutError("all connections to the database are busy")
     try:
         connection = connect()
         try:
-            execute(connection, "BEGIN")
             yield functools.partial(execute, connection)
-            execute(connection, "COMMIT")
         except BaseException:
             libpq.PQfinish(connection)
+            # The other connections are probably broken too.
+            with contextlib.suppress(IndexError):
+                while True:
+                    libpq.PQfinish(idle.pop())
             raise
         idle.append(connection)
     finally:
         slots.release()
+
+
+@contextlib.contextmanager
+def transaction() -> Iterator[Callable[..., Rows]]:
+    """A session that commits unless there is an error. If the commit raises one, its outcome is unknown."""
+    with session() as sql:
+        sql("BEGIN")
+        yield sql
+        sql("COMMIT")
+
+
+def query(statement: str, *values: object) -> Rows:
+    with session() as sql:
+        return sql(statement, *values)
+
+
+def numbers(rows: Rows) -> list[int]:
+    return [int(number) for (number,) in rows]
+
+
+def count_rows(table: str, by: str) -> object:
+    """The number of rows for each value of a column."""
+    counts = f"SELECT {by}, count(*) FROM {table} GROUP BY {by}"
+    return json.loads(query(f"SELECT json_object_agg({by}, count) FROM ({counts}) AS counts")[0][0] or "{}")

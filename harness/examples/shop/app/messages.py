@@ -2,7 +2,6 @@
 
 import re
 import socket
-from collections.abc import Iterable
 
 
 class Queue:
@@ -17,8 +16,8 @@ class Queue:
     def subscribe(self) -> None:
         self.server.sendall(b"SUB orders workers 1\r\n")
 
-    def publish(self, orders: Iterable[int]) -> None:
-        self.server.sendall("".join(f"PUB orders {len(str(it))}\r\n{it}\r\n" for it in orders).encode())
+    def publish(self, order: int) -> None:
+        self.server.sendall(f"PUB orders {len(str(order))}\r\n{order}\r\n".encode())
 
     def receive(self) -> list[int]:
         """Returns the orders that have arrived. It waits for the server's answer, so it notices a dead connection."""

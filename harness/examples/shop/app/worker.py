@@ -1,39 +1,86 @@
-"""Charges and ships the orders from the queue, and sends those again whose messages were lost."""
+"""Charges and ships the orders from the queue, and those in the outbox whose messages were lost."""
 
 import contextlib
+import http.client
+import json
 import pathlib
+import random
 import time
 
+import cache
 import database
 from bugs import BUG
 from messages import Queue
 
+BATCH = 20
+
+
+def post_charge(order: int, key: str | None) -> None:
+    """After an error it is unknown whether the order was charged."""
+    headers = {"Content-Type": "application/json"} | ({"Idempotency-Key": key} if key else {})
+    try:
+        with contextlib.closing(http.client.HTTPConnection("payments", 8080, timeout=2)) as payments:
+            payments.request("POST", "/charges", json.dumps({"order": order}), headers)
+            response = payments.getresponse()
+            response.read()
+    except http.client.HTTPException as error:
+        raise ConnectionError(repr(error)) from error
+    if response.status != 201 and BUG != "ignore-status":
+        raise OSError(f"payments answered {response.status} for order {order}")
+
+
+def charge(order: int) -> None:
+    """Every attempt has the same key, so the order can stay in the outbox until one succeeds."""
+    try:
+        post_charge(order, None if BUG == "double-charge" else f"order-{order}")
+    except OSError:
+        if BUG == "new-key":
+            post_charge(order, f"order-{order}-retry")
+        elif BUG == "cancel-on-error":
+            database.query("UPDATE orders SET state = 'cancelled' WHERE id = $1 AND state = 'placed'", order)
+            print(f"order {order} is cancelled, because its payment failed")
+        else:
+            raise
+
 
 def ship(orders: list[int]) -> None:
-    """A message can arrive twice, so only an order that changes its state is charged."""
+    """Both workers can have the same order at once, so only the one that changes its state ships it."""
+    if BUG == "ack-first":
+        database.query("DELETE FROM outbox WHERE order_id = ANY($1)", orders)
+    placed = database.numbers(database.query("SELECT id FROM orders WHERE id = ANY($1) AND state = 'placed'", orders))
+    for order in orders if BUG == "double-charge" else placed:
+        charge(order)
     with database.transaction() as sql:
-        numbers = "{" + ",".join(map(str, orders)) + "}"
-        rows = sql("UPDATE orders SET state = 'shipped' WHERE id = ANY($1) AND state = 'placed' RETURNING id", numbers)
-        due = orders if BUG == "double-charge" else [int(order) for (order,) in rows]
-        sql("INSERT INTO charges SELECT unnest($1::bigint[])", "{" + ",".join(map(str, due)) + "}")
-        sql("DELETE FROM outbox WHERE order_id = ANY($1)", numbers)
-    for order in due:
+        rows = sql("UPDATE orders SET state = 'shipped' WHERE id = ANY($1) AND state = 'placed' RETURNING id", placed)
+        shipped = placed if BUG == "expired-lock" else database.numbers(rows)
+        sql("INSERT INTO shipments SELECT unnest($1::bigint[])", shipped)
+        sql("DELETE FROM outbox WHERE order_id = ANY($1)", orders)
+    if BUG == "lost-invalidation":
+        cache.put(dict.fromkeys(shipped, "shipped"), replace=True)
+    for order in shipped:
         print(f"order {order} is charged and shipped")
+
+
+def ship_all(orders: list[int]) -> None:
+    for start in range(0, len(orders), BATCH):
+        with cache.lock("shipping") if BUG == "expired-lock" else contextlib.nullcontext():
+            ship(orders[start : start + BATCH])
 
 
 def work(queue: Queue) -> None:
     queue.subscribe()
-    ship(queue.receive())
-    pathlib.Path("/tmp/subscribed").touch()
+    ship_all(queue.receive())
+    pathlib.Path("/tmp/ready").touch()
     waiting: set[int] = set()
     while True:
-        for _ in range(20):
+        for _ in range(10):
             time.sleep(0.05)
-            if orders := queue.receive():
-                ship(orders)
-        with database.transaction() as sql:
-            outbox = {int(order) for (order,) in sql("SELECT order_id FROM outbox ORDER BY order_id LIMIT 5000")}
-        queue.publish(sorted(outbox & waiting))
+            ship_all(queue.receive())
+        outbox = set(database.numbers(database.query("SELECT order_id FROM outbox")))
+        overdue = list(outbox & waiting)
+        # In random order, the workers share a backlog.
+        random.shuffle(overdue)
+        ship_all(overdue)
         waiting = outbox
 
 

@@ -40,7 +40,7 @@ fn assert_found(images: &Images, bug: &str, faults: &[&str], details: &[&str]) {
 #[test]
 fn the_shop_is_valid_until_it_charges_twice() {
     let Some(images) = shop_or_skip() else { return };
-    let has_shipped = |_: &Said| images.folder.latest().holds("nodes/worker/worker.log", "is charged");
+    let has_shipped = |_: &Said| images.folder.latest().holds("nodes/worker-1/worker.log", "is charged");
     let said = test(&images, "-o var.BUG=none", &[], has_shipped).code(0);
     assert!(has_shipped(&said), "{said:#?}");
     assert_found(&images, "double-charge", &[], &["\"nobody is charged twice\" was broken"]);
@@ -53,9 +53,9 @@ fn the_other_bugs_of_the_shop_are_found() {
     }
     let Some(images) = shop_or_skip() else { return };
     assert_found(&images, "oversell", &[], &["\"no item is oversold\" was broken"]);
-    assert_found(&images, "stale-cache", &[], &["is charged, but its page says otherwise"]);
+    assert_found(&images, "stale-cache", &[], &["is charged, but its page says placed"]);
     assert_found(&images, "dual-write", &["kill:queue"], &["was never charged"]);
-    let lost = ["was never charged", "has the status 404", "its page says otherwise"];
+    let lost = ["was never charged", "has the status 404", "its page says placed"];
     assert_found(&images, "early-ack", &["kill:db"; 6], &lost);
 }
 
