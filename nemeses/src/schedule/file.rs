@@ -96,7 +96,7 @@ fn skips(file: &Table<'_>) -> Result<bool> {
 fn points(file: &Table<'_>) -> Result<Option<Recording>> {
     match file.text("points") {
         Ok(Some(At { value: "calls", .. })) => Ok(Some(Recording::Calls)),
-        Ok(Some(At { span, .. })) => Err(file.error_at(span, "points is true, false or \"calls\"")),
+        Ok(Some(At { span, .. })) => Err(file.error_at(span, "points must be true or false, or \"calls\"")),
         _ => Ok(file.switch("points")?.then_some(Recording::All)),
     }
 }

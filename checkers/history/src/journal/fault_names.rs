@@ -7,7 +7,7 @@ use crate::text::count;
 use crate::{Effects, Effects as E};
 
 /// Each kind of fault: its name, the operation that injects it, the noun by which it is counted, and its effects.
-const KINDS: [(&str, &str, &str, &[Effects]); 23] = [
+const KINDS: [(&str, &str, &str, &[Effects]); 24] = [
     ("partition", "start-partition", "partition", &[E::CUTS_NETWORK]),
     ("packets", "start-packets", "packet fault", &[E::DEGRADES_NETWORK]),
     ("regions", "start-regions", "region map", &[E::DEGRADES_NETWORK, E::BACKGROUND]),
@@ -30,6 +30,7 @@ const KINDS: [(&str, &str, &str, &[Effects]); 23] = [
     ("replace", "replace", "replacement", &[E::CHANGES_MEMBERS, E::MAY_EXIT, E::RESTARTS, E::WIPES]),
     ("maintenance", "start-maintenance", "maintenance operation", &[E::MAINTAINS]),
     ("call", "start-call", "failed call", &[E::CUTS_NETWORK, E::DELAYS_CALL]),
+    ("dns", "start-dns", "DNS fault", &[E::DEGRADES_NETWORK]),
     ("hold", "start-hold", "delayed call", &[E::DELAYS_CALL]),
 ];
 

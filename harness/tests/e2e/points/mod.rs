@@ -1,5 +1,7 @@
 //! Crash points of real programs: recording them, and injecting faults at them.
 
+mod calls;
+
 use squall_checkers::Phase;
 use squall_results::{CrashPoint, PointHit, Run};
 use squall_testkit::{has, has_fuse};

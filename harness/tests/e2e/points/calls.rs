@@ -1,0 +1,158 @@
+//! Faults at single calls between real processes, and the hunt that finds them.
+
+use serde_json::Value;
+use squall_nemeses::CallAct;
+use squall_results::Run;
+use squall_testkit::has;
+
+use super::{hits, points};
+use crate::squall::{Folder, RunDir, ended};
+
+const TEST: &str = r#"
+from squall import action, always, run
+
+@action
+def pay(t):
+    t.http("POST", "CALLED:7000/pay", t.unique())
+
+@always(every="300ms")
+def nobody_is_charged_twice(t):
+    for order, times in t.http("GET", "ledger:7000/charges").body.items():
+        assert times == 1, f"order {order} was charged twice"
+
+run()
+"#;
+
+/// For each act, the outcome that the caller sees, and whether the request takes effect.
+const EXPECTED: [(&str, &str, bool); 11] = [
+    ("lose-reply", "reset", true),
+    ("lose-reply+silent", "time-out", true),
+    ("lose-request", "reset", false),
+    ("lose-request+silent", "time-out", false),
+    ("delay-reply", "late reply", true),
+    ("error", "503", false),
+    ("error-after", "503", true),
+    ("kill-before", "none", false),
+    ("kill-after", "none", true),
+    ("pause-before", "late request", true),
+    ("pause-after", "late reply", true),
+];
+
+/// A folder with a target of two nodes: `ledger`, and one that runs this program of `services.py`.
+fn services(caller: &[&str], called_by_clients: &str) -> Folder {
+    let folder = Folder::new();
+    folder.write("services.py", include_str!("services.py"));
+    folder.write("test.py", TEST.replace("CALLED", called_by_clients));
+    let process = |node: usize, words: &[&str]| {
+        let argv = [&["python3", "{folder}/services.py"], words].concat();
+        format!("[[process]]\nname = '{}'\non = [{node}]\nargv = {argv:?}\n", words[0])
+    };
+    let main = "nodes = 2\ntest = 'test.py'\nready = { tcp = 7000 }\n";
+    folder.write("app.toml", format!("{main}{}{}", process(1, &["ledger"]), process(2, caller)));
+    folder
+}
+
+fn path(act: &str) -> String {
+    act.replace('+', "-")
+}
+
+/// A folder whose schedule has each act at a call of its own.
+fn every_act() -> Folder {
+    assert!(CallAct::all().map(|act| act.to_string()).eq(EXPECTED.map(|(act, ..)| act)));
+    let paths = EXPECTED.map(|(act, ..)| path(act));
+    let folder = services(&Vec::from_iter(["probe"].into_iter().chain(paths.iter().map(|it| &**it))), "ledger");
+    let step = |(act, ..): (&str, _, _)| {
+        format!("[[step]]\nfault = 'call:{act}@probe>ledger POST /{}'\nfor = '700ms'\n", path(act))
+    };
+    folder.write("acts.toml", EXPECTED.map(step).concat());
+    folder
+}
+
+#[track_caller]
+fn assert_every_act_had_its_effect(run: &RunDir) {
+    let lines = |log: &str| -> Vec<Value> {
+        run.text(log).lines().filter_map(|line| serde_json::from_str(line).ok()).collect()
+    };
+    let (probe, ledger) = (lines("nodes/probe/probe.log"), lines("nodes/ledger/ledger.log"));
+    for (act, outcome, takes_effect) in EXPECTED {
+        let names = probe.iter().filter_map(|line| line["began"].as_str());
+        let seen = names.filter(|name| name.starts_with(&format!("{} ", path(act)))).map(|name| {
+            let end = probe.iter().find(|line| line["ended"] == name);
+            let is_applied = ledger.iter().any(|line| line["applied"] == name);
+            (end.and_then(|line| line["outcome"].as_str()).unwrap_or("none"), is_applied)
+        });
+        let seen = Vec::from_iter(seen);
+        assert!(seen.contains(&(outcome, takes_effect)) && seen.contains(&("200", true)), "{act}: {seen:?}");
+    }
+    assert!(run.confirms(&["call", "kill", "pause"]) && run.open_faults().is_empty());
+    assert!(run.holds("faults.jsonl", "a caller gave up after"), "{:#?}", run.faults());
+}
+
+const EVERY_ACT: &str = "test -t app.toml --rate 5 --time-limit 9s --schedule acts.toml";
+
+#[test]
+fn each_fault_at_a_call_has_its_effect_also_for_an_ordinary_user() {
+    if !has(&["python3"]) {
+        return;
+    }
+    let folder = every_act();
+    let (squall, has_all) = (folder.own_squall(), |_: &_| hits(&folder.latest()).len() == EXPECTED.len());
+    folder.repeated(EVERY_ACT, has_all, |args| ended(folder.unprivileged(&squall).args(args.split(' ')))).code(0);
+    let run = folder.latest();
+    assert_every_act_had_its_effect(&run);
+    let points = points(&run);
+    assert!(points.len() == EXPECTED.len() && points.iter().all(|point| point.hits == 1), "{points:#?}");
+    let calls = Run::at(run.path("")).calls().unwrap();
+    for (_, hit) in hits(&run) {
+        let call = calls.iter().find(|call| call.arm == Some(hit.arm)).unwrap();
+        assert_eq!(format!("{}>{} {}", call.from, call.to, call.name), hit.file);
+    }
+}
+
+#[test]
+#[cfg(target_arch = "x86_64")]
+fn a_deterministic_run_has_the_same_effects_and_repeats_them() {
+    if !has(&["python3"]) {
+        return;
+    }
+    let folder = every_act();
+    let hashes = [(); 2].map(|()| {
+        let _ = std::fs::remove_dir_all(folder.results());
+        folder.squall_once(&format!("{EVERY_ACT} --deterministic --seed 1")).code(0);
+        assert_every_act_had_its_effect(&folder.run());
+        folder.run().config()["deterministic"]["hash"].to_string()
+    });
+    assert_eq!(hashes[0], hashes[1]);
+}
+
+#[test]
+fn a_lost_reply_in_a_list_finds_a_retry_and_a_replay_finds_it_again() {
+    if !has(&["python3"]) {
+        return;
+    }
+    let folder = services(&["front"], "front");
+    let test = "test -t app.toml --rate 20 --time-limit 2s --interval 200ms";
+    folder.squall_with_faults(&format!("{test} -n call:lose-request@front>ledger"), &["call"]).code(0);
+    let found = folder.squall_finds(&format!("{test} -n call:lose-reply@front>ledger"));
+    let words = Vec::from_iter(found.stdout.split_whitespace()).join(" ");
+    assert!(words.contains("after the reply to `POST /charges` from ledger to front was lost"), "{found:#?}");
+    folder.squall_finds("test --replay latest --time-limit 2s");
+    assert_eq!(hits(&folder.latest())[0].1.key, "reply:front>ledger POST /charges");
+    let said = folder.squall(&format!("{test} -n call@front>leger")).code(254);
+    assert!(said.stderr.contains("did you mean `ledger`?"), "{said:#?}");
+}
+
+#[test]
+fn a_hunt_sweeps_the_calls_and_names_the_one_fault() {
+    if !has(&["python3"]) {
+        return;
+    }
+    let folder = services(&["front"], "front");
+    // The ledger keeps its charges only in memory, and a reset of any connection makes the front retry.
+    let said = folder.squall_once("hunt -t app.toml --for 8m --without kill,partition,packets --json").code(1);
+    let hunt = said.json();
+    let title = hunt["findings"][0]["title"].as_str().unwrap_or_default();
+    assert!(title.contains("the reply to `POST /charges` from ledger to front was lost"), "{hunt:#}");
+    let kinds = &hunt["coverage"]["kinds of run"];
+    assert!(kinds["single calls"]["tried"].as_u64() > Some(0) && kinds["calibration"].is_null(), "{hunt:#}");
+}
