@@ -5,11 +5,16 @@
 
 use std::fs::read_to_string;
 use std::ops::RangeInclusive;
+use std::time::{Duration, Instant};
 
 use squall_node::procfs;
 
 /// The minimum share of processor time that must be idle for a run to be added.
 const IDLE_MIN: f64 = 0.2;
+
+/// The number of heavy runs that are active whatever the load, and the length of a sample of the load for more.
+const HEAVY_MIN: usize = 2;
+const HEAVY_SAMPLE: Duration = Duration::from_secs(4);
 
 /// Decides whether another run may start.
 pub(crate) struct Capacity {
@@ -18,16 +23,30 @@ pub(crate) struct Capacity {
     ticks: Option<(u64, u64)>,
     /// Whether the last sample showed spare capacity that no run has taken yet.
     has_room: bool,
+    /// The time of the last sample, if runs are heavy.
+    heavy_at: Option<Instant>,
 }
 
 impl Capacity {
     /// `jobs` is the minimum and maximum number of concurrent runs.
     pub(crate) fn new(jobs: RangeInclusive<usize>) -> Capacity {
-        Capacity { jobs, ticks: None, has_room: false }
+        Capacity { jobs, ticks: None, has_room: false, heavy_at: None }
+    }
+
+    /// Notes that each run starts many services. Such runs are added one by one as the load allows, unless their number
+    /// is fixed: a start is idle for a while before it takes the processors.
+    pub(super) fn expect_heavy_runs(&mut self) {
+        if self.heavy_at.is_none() && self.jobs.start() < self.jobs.end() {
+            (self.jobs, self.heavy_at) = (HEAVY_MIN..=*self.jobs.end(), Some(Instant::now()));
+        }
     }
 
     /// Samples the machine's load since the previous sample. Without `/proc`, assumes no spare capacity.
     pub(super) fn look(&mut self) {
+        if self.heavy_at.is_some_and(|at| at.elapsed() < HEAVY_SAMPLE) {
+            return;
+        }
+        self.heavy_at = self.heavy_at.map(|_| Instant::now());
         let (processors, memory) = (procfs::processors(), procfs::memory());
         let ticks =
             processors.iter().fold((0, 0), |sum, (_, ticks)| (sum.0 + ticks.idle, sum.1 + ticks.total));

@@ -77,6 +77,9 @@ pub(crate) async fn hunt(
         if is_found || elapsed() >= plan.max || troubled >= ERRORS_IN_A_ROW_MAX || result.is_err() {
             runner.stop.request();
         }
+        if plan.space.is_application() {
+            plan.capacity.expect_heavy_runs();
+        }
         while !runner.stop.is_requested() && result.is_ok() && plan.capacity.admits(children.len()) {
             match plan.space.draw(&mut rng) {
                 Ok(Some(spec)) => {

@@ -91,12 +91,13 @@ impl CallAct {
         acts.map(|(&(name, _), (is_at_reply, deed))| CallAct { name, is_at_reply, deed })
     }
 
-    /// The act that a journal's line records, if the line says that a fault was injected at a call.
-    pub fn of(event: &FaultEvent) -> Option<CallAct> {
+    /// The act that a line of a journal records, if the line says that a fault was injected at a call.
+    pub fn of(event: &FaultEvent, journal: &[FaultEvent]) -> Option<CallAct> {
         let point = Hit::of(event)?.point;
         let is_meant = |act: &CallAct| act.kind() == event.fault && act.is_at_reply == point.is_reply();
         let act = CallAct::all().find(is_meant).filter(|_| point.remote.is_some())?;
-        if act.is_on_caller() { Some(act) } else { event.args.as_str()?.parse().ok() }
+        let intent = journal.iter().find(|line| line.id == event.id)?;
+        if act.is_on_caller() { Some(act) } else { intent.args.as_str()?.parse().ok() }
     }
 
     /// Whether it waits for the reply, so that the call takes effect.
@@ -202,6 +203,7 @@ fn build(text: Option<&str>, setting: &Setting) -> Result<Option<Package>> {
 /// Breaks the call that a node holds at a crash point.
 #[derive(Default)]
 struct Call {
+    /// The nodes that have a break to mend.
     broken: BTreeSet<String>,
 }
 
@@ -234,11 +236,14 @@ impl Nemesis for Call {
     async fn inject(&mut self, plan: &Plan, on: &Scene<'_>) -> Result<Receipt> {
         let act: CallAct = plan.args.as_str().unwrap_or_default().parse()?;
         let Deed::Break(how) = act.deed else { anyhow::bail!("{act} is a fault of the kind {}", act.kind()) };
-        self.broken.extend(plan.nodes.iter().cloned());
+        self.broken.extend(plan.nodes.iter().filter(|_| act.takes_time()).cloned());
         on.each(&plan.nodes, |node| node.points(PointsRequest::Break { how })).await
     }
 
     async fn heal(&mut self, on: &Scene<'_>) -> Result<Receipt> {
+        if self.broken.is_empty() {
+            return Ok(Receipt::confirmed("nothing had to be undone"));
+        }
         let broken = Vec::from_iter(self.broken.iter().cloned());
         let receipt = on.each(&broken, |node| node.points(PointsRequest::Mend)).await?;
         self.broken.clear();

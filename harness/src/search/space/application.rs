@@ -144,6 +144,11 @@ impl Space<'_> {
         self.calls.expect(&self.acts(), &mut self.coverage);
     }
 
+    /// Whether the system is known to be an application.
+    pub(crate) fn is_application(&self) -> bool {
+        matches!(self.shape, Shape::Application | Shape::Replicated)
+    }
+
     /// Begins to narrow down the faults at calls of the run that was learnt last, which has shown a new finding.
     pub(crate) fn narrow(&mut self) {
         if !self.is_narrowing() {

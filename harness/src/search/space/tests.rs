@@ -215,7 +215,16 @@ fn a_hunt_stops_drawing_only_what_a_run_was_refused() {
         let (cards, options, began) = (vec![power.clone()], Vec::new(), Instant::now());
         space.pending.insert(
             1,
-            Pending { kind, nodes: 3, is_full_load: false, cards, options, schedule: None, began },
+            Pending {
+                kind,
+                nodes: 3,
+                is_full_load: false,
+                cards,
+                calls: Vec::new(),
+                options,
+                schedule: None,
+                began,
+            },
         );
         let counts = space.learn(&ChildRun {
             spec: TestSpec::new("refkv").seed(1),

@@ -60,7 +60,8 @@ fn path(act: &str) -> String {
 fn every_act() -> Folder {
     assert!(CallAct::all().map(|act| act.to_string()).eq(EXPECTED.map(|(act, ..)| act)));
     let paths = EXPECTED.map(|(act, ..)| path(act));
-    let folder = services(&Vec::from_iter(["probe"].into_iter().chain(paths.iter().map(|it| &**it))), "ledger");
+    let folder =
+        services(&Vec::from_iter(["probe"].into_iter().chain(paths.iter().map(|it| &**it))), "ledger");
     let step = |(act, ..): (&str, _, _)| {
         format!("[[step]]\nfault = 'call:{act}@probe>ledger POST /{}'\nfor = '700ms'\n", path(act))
     };
@@ -97,7 +98,9 @@ fn each_fault_at_a_call_has_its_effect_also_for_an_ordinary_user() {
     }
     let folder = every_act();
     let (squall, has_all) = (folder.own_squall(), |_: &_| hits(&folder.latest()).len() == EXPECTED.len());
-    folder.repeated(EVERY_ACT, has_all, |args| ended(folder.unprivileged(&squall).args(args.split(' ')))).code(0);
+    folder
+        .repeated(EVERY_ACT, has_all, |args| ended(folder.unprivileged(&squall).args(args.split(' '))))
+        .code(0);
     let run = folder.latest();
     assert_every_act_had_its_effect(&run);
     let points = points(&run);
@@ -149,7 +152,8 @@ fn a_hunt_sweeps_the_calls_and_names_the_one_fault() {
     }
     let folder = services(&["front"], "front");
     // The ledger keeps its charges only in memory, and a reset of any connection makes the front retry.
-    let said = folder.squall_once("hunt -t app.toml --for 8m --without kill,partition,packets --json").code(1);
+    let said =
+        folder.squall_once("hunt -t app.toml --for 8m --without kill,partition,packets --json").code(1);
     let hunt = said.json();
     let title = hunt["findings"][0]["title"].as_str().unwrap_or_default();
     assert!(title.contains("the reply to `POST /charges` from ledger to front was lost"), "{hunt:#}");

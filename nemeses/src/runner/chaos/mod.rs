@@ -476,7 +476,10 @@ impl State {
         if kills(on.cluster) > kills_before {
             driver.note_restart();
         }
-        let receipt = noting(receipt, Receipt::DOWN_AFTER, on.down(&paused).await);
+        // A fault at one call takes no node down, and the probe would delay the faults at the next calls.
+        let is_at_call = driver.effects.contains(Effects::DELAYS_CALL);
+        let down = if is_at_call { Map::new() } else { on.down(&paused).await };
+        let receipt = noting(receipt, Receipt::DOWN_AFTER, down);
         for Open { intent, failed, down } in driver.open.drain(..) {
             let (phase, receipt) = match failed {
                 None => (Phase::Healed, receipt.clone()),

@@ -65,7 +65,7 @@ impl CallFault {
     pub(super) fn injected(drawn: &[CallFault], journal: &[FaultEvent]) -> Vec<CallFault> {
         let mut injected: Vec<CallFault> = Vec::new();
         for (event, hit) in journal.iter().filter_map(|event| Some((event, PointHit::of(event)?))) {
-            let Some(act) = CallAct::of(event) else { continue };
+            let Some(act) = CallAct::of(event, journal) else { continue };
             // A key of one word also selects the calls with longer names.
             let is_meant = |fault: &&CallFault| fault.act == act && hit.file.starts_with(&fault.key);
             let fault = drawn.iter().filter(is_meant).max_by_key(|fault| fault.key.len());
