@@ -19,7 +19,8 @@ pub(super) fn reset(pairs: &[Pair], ports: &[u16]) -> Result<usize> {
     let sides: Vec<String> = sides.collect();
     let mut count = 0;
     for peer in peers {
-        let mut filter = format!("dst {peer}");
+        // Without brackets, `ss` takes the end of an IPv6 address for a port.
+        let mut filter = format!("dst [{peer}]");
         if !sides.is_empty() {
             filter += &format!(" and ( {} )", sides.join(" or "));
         }

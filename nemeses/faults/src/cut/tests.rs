@@ -229,7 +229,10 @@ fn connections_are_reset_and_none_is_made(by: By) {
         };
         let cuts: Vec<_> = pairs.iter().take(if by == By::Switch { 1 } else { 2 }).map(inject).collect();
         let reset = cuts[0].2.measured.get("connections_reset").cloned();
+        // `ss` cannot reset connections in every kernel, but it must understand the request.
         assert!(by == By::Kernel || reset == Some(2.into()), "{:?}", cuts[0].2);
+        let left = cuts[0].2.measured.get("connections_left").and_then(Value::as_str);
+        assert!(left.is_none_or(|error| !error.contains("Cannot parse")), "{left:?}");
 
         let is_reset = |stream: &mut TcpStream, sends: &[u8]| {
             stream.set_read_timeout(Some(PATIENCE)).unwrap();
