@@ -70,6 +70,13 @@ impl Entry {
         self.nemesis().map_or(Effects::UNDECLARED, |nemesis| nemesis.effects())
     }
 
+    /// Whether the nemesis works only on a compose stack that squall starts.
+    #[doc(hidden)]
+    pub fn needs_stack(&self) -> bool {
+        let variants = self.nemesis().map(|nemesis| nemesis.variants());
+        variants.is_some_and(|it| it.settings.is_empty() && !it.stack_settings.is_empty())
+    }
+
     /// The entry's row in a Markdown table of faults, without a trailing newline: name, mechanism, receipt, healing.
     pub fn row(&self) -> String {
         format!("| `{}` | {} | {} | {} |", self.name, self.mechanism, self.receipt, self.heals)

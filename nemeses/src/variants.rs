@@ -51,13 +51,15 @@ pub struct Variants {
     pub settings: Vec<&'static str>,
     /// A repeated target is tried more often. Without any target, the fault is not paired with others.
     pub aims: &'static [Aim],
+    /// Further settings, which are tried only on a compose stack. The nemesis chooses their nodes.
+    pub stack_settings: &'static [&'static str],
     /// The smallest cluster on which the fault is tried.
     pub nodes_min: usize,
 }
 
 impl Variants {
     pub(crate) fn new(settings: impl IntoIterator<Item = &'static str>, aims: &'static [Aim]) -> Variants {
-        Variants { settings: settings.into_iter().collect(), aims, nodes_min: 1 }
+        Variants { settings: settings.into_iter().collect(), aims, stack_settings: &[], nodes_min: 1 }
     }
 
     /// A fault without settings.

@@ -7,6 +7,7 @@ mod chain;
 mod clock;
 mod cut;
 mod disk;
+mod dns;
 mod files;
 mod listening;
 mod memory;
@@ -31,10 +32,12 @@ pub use cut::{At, Cut, CutArgs, CutOptions, CutOptions as How, Flap};
 #[doc(hidden)]
 pub use disk::ANNOUNCE_POWER_FAILURE;
 pub use disk::{DISK, Disk, DiskArgs, DiskProfile, FUSE};
+#[doc(hidden)]
+pub use dns::{DNS, DnsArgs};
 pub use files::{Act, Damage, FILES, Files, FilesArgs};
 pub use memory::{Headroom, Memory};
 #[doc(hidden)]
-pub use packets::CORRUPT;
+pub use packets::{CORRUPT, PORTS};
 pub use packets::{Flow, Gilbert, PacketArgs, Packets, Profile, Spread};
 pub use signal::Signal;
 use squall_node::agent::NodeFault;
@@ -62,6 +65,7 @@ pub fn all() -> Vec<Box<dyn NodeFault>> {
         Box::new(Throttle::slow()),
         Box::new(Throttle::cpu()),
         Box::new(Memory::default()),
+        Box::new(dns::Dns),
         Box::new(switch_packets),
         Box::new(switch_regions),
         Box::new(switch::Tracing(switch.clone())),

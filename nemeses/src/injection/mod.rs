@@ -6,7 +6,16 @@ use std::str::FromStr;
 use anyhow::{Error, Result, bail};
 use serde_json::Value;
 
+use crate::names::NodeNames;
 use crate::nodes::{NodeChoice, SPECS, is_list, is_spec, unknown};
+
+/// The settings that move a network fault to the links of the clients: both ways, from them, and to them.
+pub(crate) const FOR_CLIENTS: [&str; 3] = ["clients", "from-clients", "to-clients"];
+
+/// Whether a word is a setting for clients, and names no node.
+fn is_only_for_clients(word: &str) -> bool {
+    FOR_CLIENTS.contains(&word) && NodeNames::current().resolve(word).is_none()
+}
 
 /// The settings and the nodes of an injection. Its text form, such as `loss=5%@one`, follows the name of a nemesis in a
 /// list or a schedule, and is the value of the injecting operation. Without settings, the `@` is optional: `one`.
@@ -26,8 +35,8 @@ impl<S, N: FromStr<Err = Error>> Injection<S, N> {
         }
         match (settings(text), text.parse()) {
             (Ok(settings), _) => Ok(Injection { settings: Some(settings), nodes: None }),
-            // Node names contain no `=`, so text with a `=` is a mistake in the settings.
-            (Err(_), Ok(nodes)) if !text.contains('=') => {
+            // Text with a `=`, or with a setting for clients that is no node's name, is a mistake in the settings.
+            (Err(_), Ok(nodes)) if !text.contains('=') && !text.split('+').any(is_only_for_clients) => {
                 Ok(Injection { settings: None, nodes: Some(nodes) })
             }
             (Err(error), _) => Err(error),

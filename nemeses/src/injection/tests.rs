@@ -45,6 +45,20 @@ async fn named_plan(text: &str) -> anyhow::Result<Plan> {
 }
 
 #[tokio::test]
+async fn mistakes_in_faults_on_clients_and_ports_are_explained() {
+    for (text, part) in [
+        ("partition:clients+one-way@db", "write from-clients or to-clients"),
+        ("partition:clients+to-clients", "use only one of"),
+        ("partition:clients@nobody-1", "there is no node nobody-1"),
+        ("packets:loss+clients@api>db", "takes nodes, not directions"),
+        ("packets:loss+port=http", "http is not a valid port"),
+    ] {
+        let error = format!("{:#}", named_plan(text).await.unwrap_err());
+        assert!(error.contains(part), "{text}: {error}");
+    }
+}
+
+#[tokio::test]
 async fn an_item_names_nodes_and_groups_of_replicas() {
     for (text, what) in [
         ("kill@db", "db"),
@@ -62,6 +76,11 @@ async fn an_item_names_nodes_and_groups_of_replicas() {
         ("partition:api-1+slow>db+port=80", "{db} cannot hear {api-1,slow} (port=80)"),
         ("partition:api<>api", "{api-1} | {api-2}"),
         ("partition:{api|n3}", "{db} | {api-1,api-2}"),
+        ("partition:clients@api", "clients<>{api-1,api-2}"),
+        ("partition:to-clients+port=80+reset@db", "{db}>clients (port=80+reset)"),
+        ("packets:loss+from-clients@db", "loss=20%, clients>{db}"),
+        ("packets:clients+delay=5ms+port=80@primaries", "delay=5ms, clients<>{all} (port=80)"),
+        ("packets:loss+port=80+port=81@api>db", "loss=20%, {api-1,api-2}>{db} (port=80+port=81)"),
         ("packets:loss@api>db", "loss=20%, {api-1,api-2}>{db}"),
         ("packets:slow@slow", "rate=256kbit around slow"),
         ("regions:us=api/db+eu=n4/slow", "us {api-1,api-2,db}, eu {all,slow}; eu-us 90 ms"),

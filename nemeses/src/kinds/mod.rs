@@ -3,6 +3,7 @@
 pub(crate) mod call;
 pub(crate) mod clock;
 pub(crate) mod disk;
+pub(crate) mod dns;
 pub(crate) mod files;
 pub(crate) mod flags;
 pub(crate) mod kill;

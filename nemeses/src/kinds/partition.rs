@@ -1,4 +1,4 @@
-//! Partitions of the network between nodes.
+//! Partitions of the network between nodes, or between clients and nodes.
 
 use std::net::IpAddr;
 
@@ -12,23 +12,25 @@ use squall_history::text::count;
 use squall_history::{Effects, Receipt};
 use squall_targets::{Cluster, NodeHandle};
 
-use crate::entry::{Entry, Package, Setting, given_or};
+use crate::entry::{Entry, Package, Setting, constant, given_or};
 use crate::faults::{At, CutArgs, CutOptions, LOST};
 use crate::grudge::{Grudge, SHAPES, Shape};
 use crate::injection::Injection;
 use crate::nemesis::{Nemesis, Plan, Scene, joined};
 use crate::network;
+use crate::network::clients::{self, CLIENTS, Clients};
 use crate::nodes::with_remark;
 use crate::variants::{Aim, Variants};
 
 /// The entry in the registry.
 pub(crate) const ENTRY: Entry = Entry {
     name: "partition",
-    about: "Drops packets between nodes, in one direction or both, until healed. Clients still reach every node. Takes \
-            one of these shapes, nodes such as n1+n3, or a grudge such as {n1,n2|n3} or {n1>n2;n2<>n3}. Options follow \
-            a +: port=2380 (only that port), reset (resets connections instead of dropping silently), flap=500ms/2s \
-            (alternately cuts and restores). The nodes to cut off follow an @: partition:reset@primaries, \
-            partition:one-way@n1.",
+    about: "Drops packets between nodes, in one direction or both, until healed. Takes one of these shapes, nodes \
+            such as n1+n3, or a grudge such as {n1,n2|n3} or {n1>n2;n2<>n3}. Options follow a +: port=2380 (only that \
+            port), reset (resets connections instead of dropping silently), flap=500ms/2s (alternately cuts and \
+            restores). The nodes to cut off follow an @: partition:reset@primaries, partition:one-way@n1. Clients \
+            still reach every node, unless clients, from-clients or to-clients takes the place of the shape: \
+            partition:clients@n1 cuts n1 off from the clients only.",
     ops: ("start-partition", "stop-partition"),
     parameters: &SHAPES,
     receipt: "the cut directions as the mechanism lists them, and the connections that were reset; after \
@@ -41,9 +43,14 @@ pub(crate) const ENTRY: Entry = Entry {
 
 fn build(text: Option<&str>, setting: &Setting) -> Result<Option<Package>> {
     let Setting { nodes: n, primaries, interval, .. } = *setting;
+    let asked = Injection::checked(text, n, Settings::parse);
+    if let Ok(Injection { settings: Some(Settings { clients: Some(_), .. }), .. }) = asked {
+        let nemesis = Partition { needs_clients: true, ..Partition::default() };
+        return Ok(Some(Package::new(nemesis, interval, constant(text))));
+    }
     ensure!(n > 1, "{n} node cannot be partitioned");
-    let Injection { settings, nodes } = Injection::checked(text, n, shape_and_how)?;
-    let shape = settings.and_then(|(shape, _)| shape);
+    let Injection { settings, nodes } = asked?;
+    let shape = settings.and_then(|settings| settings.shape);
     Shape::check(shape.as_ref(), nodes.as_ref(), n)?;
     let (is_chosen, how) = (shape.is_some() || nodes.is_some(), text.map(|how| format!("+{how}")));
     let random = move |rng: &mut ChaCha8Rng| {
@@ -53,18 +60,35 @@ fn build(text: Option<&str>, setting: &Setting) -> Result<Option<Package>> {
     Ok(Some(Package::new(Partition::default(), interval, draw)))
 }
 
-/// Parses `halves`, `port=2380+reset`, or both with a `+` between them.
-fn shape_and_how(text: &str) -> Result<(Option<Shape>, CutOptions)> {
-    let (shape, how) = CutOptions::split(text)?;
-    ensure!(!shape.is_empty() || !how.is_plain(), "an empty partition");
-    Ok((if shape.is_empty() { None } else { Some(shape.parse()?) }, how))
+/// The text of a partition before the `@`.
+#[derive(Default)]
+struct Settings {
+    shape: Option<Shape>,
+    clients: Option<Clients>,
+    how: CutOptions,
+}
+
+impl Settings {
+    /// Parses `halves` or `clients`, `port=2380+reset`, or both with a `+` between them.
+    fn parse(text: &str) -> Result<Settings> {
+        let (rest, clients) = Clients::split(text)?;
+        let (shape, how) = CutOptions::split(&rest)?;
+        ensure!(!shape.is_empty() || clients.is_some() || !how.is_plain(), "an empty partition");
+        ensure!(
+            shape.is_empty() || clients.is_none(),
+            "a partition from the clients has no shape such as {shape}: name its nodes after an @, and write \
+             from-clients or to-clients for one direction"
+        );
+        Ok(Settings { shape: if shape.is_empty() { None } else { Some(shape.parse()?) }, clients, how })
+    }
 }
 
 /// Cuts nodes off from each other: on the switch if there is one, else on each receiver. With netfilter, resets are
 /// always made on the receivers.
 ///
 /// `start-partition` takes a [`Shape`] and [`CutOptions`] as text, such as `halves+port=2380+reset`, or a [`Grudge`] as
-/// an object. The default is a random shape. Traffic from clients and the controller is never cut.
+/// an object. The default is a random shape. Traffic from clients and the controller is cut only if `clients`,
+/// `from-clients` or `to-clients` takes the place of the shape.
 ///
 /// The fault is confirmed if every direction was cut both at injection and at healing, and at least one dropped
 /// packets or had a connection reset. An idle direction has nothing to drop, but would not have let anything pass.
@@ -74,6 +98,10 @@ pub struct Partition {
     on_nodes: bool,
     /// The number of open connections that the current injection has reset.
     connections_reset: u64,
+    /// Whether the probe must check that the clients can be cut off.
+    needs_clients: bool,
+    /// Whether the current injection cuts off the clients.
+    cuts_clients: bool,
 }
 
 /// The arguments in the plan of a partition.
@@ -81,6 +109,19 @@ pub struct Partition {
 struct Planned {
     grudge: Grudge,
     how: CutOptions,
+}
+
+/// The arguments in the plan of a partition between the clients and the plan's nodes. It has no grudge, from which
+/// reports and hunts would conclude that nodes cannot reach each other.
+#[derive(Serialize, Deserialize)]
+struct PlannedForClients {
+    clients: Clients,
+    how: CutOptions,
+}
+
+/// The description of a partition with its options.
+fn with_options(what: String, how: &CutOptions) -> String {
+    if how.is_plain() { what } else { format!("{what} ({how})") }
 }
 
 #[async_trait]
@@ -94,13 +135,16 @@ impl Nemesis for Partition {
     }
 
     fn variants(&self) -> Variants {
-        Variants::new(
+        let between_nodes = Variants::new(
             ["", "reset", "one-way", "flap=300ms/300ms"],
             &[Aim::Leader, Aim::Leader, Aim::Follower, Aim::Minority],
-        )
+        );
+        Variants { stack_settings: &["to-clients", "clients+reset"], ..between_nodes }
     }
 
     async fn probe(&mut self, on: &Scene<'_>) -> Result<()> {
+        let with_clients = self.needs_clients.then(|| clients::as_node(on.cluster)).transpose()?;
+        let on = Scene { cluster: with_clients.as_ref().unwrap_or(on.cluster), ..*on };
         match &on.cluster.switch {
             Some(switch) => switch.probe("cut", cut(At::Switch, Vec::new(), &CutOptions::default())).await,
             None => on.probe("cut", &cut(At::Node, Vec::new(), &CutOptions::default())).await,
@@ -109,13 +153,18 @@ impl Nemesis for Partition {
 
     async fn plan(&mut self, value: &Value, on: &Scene<'_>, rng: &mut ChaCha8Rng) -> Result<Plan> {
         let names = on.cluster.names();
-        let (grudge, mut what, how) = if value.is_object() {
+        let (grudge, what, how) = if value.is_object() {
             let grudge = Grudge::deserialize(value).context("a grudge: {\"n1\": [\"n2\"]}")?;
             let grudge = grudge.resolved(&names)?;
             (grudge.clone(), grudge.to_string(), CutOptions::default())
         } else {
-            let Injection { settings, nodes } = Injection::of(value, shape_and_how)?;
-            let (shape, how) = settings.unwrap_or_default();
+            let Injection { settings, nodes } = Injection::of(value, Settings::parse)?;
+            let Settings { shape, clients, how } = settings.unwrap_or_default();
+            if let Some(clients) = clients {
+                let Plan { what, nodes, .. } = clients.plan(nodes, on, rng).await?;
+                let what = with_options(what, &how);
+                return Ok(Plan { what, nodes, args: json!(PlannedForClients { clients, how }) });
+            }
             let (grudge, what) = match nodes {
                 Some(nodes) => {
                     let (nodes, remark) = on.pick(Some(nodes), &[], rng).await?;
@@ -131,19 +180,27 @@ impl Nemesis for Partition {
             };
             (grudge, what, how)
         };
-        if !how.is_plain() {
-            what += &format!(" ({how})");
-        }
         let touched = grudge.nodes();
         Ok(Plan {
-            what,
+            what: with_options(what, &how),
             nodes: names.into_iter().filter(|name| touched.contains(name.as_str())).collect(),
             args: serde_json::to_value(Planned { grudge, how })?,
         })
     }
 
+    fn parameter(&self, plan: &Plan) -> Option<String> {
+        plan.args.get(CLIENTS).map(|_| CLIENTS.to_owned())
+    }
+
     async fn inject(&mut self, plan: &Plan, on: &Scene<'_>) -> Result<Receipt> {
-        let receipt = self.cut_off(plan, on).await?;
+        let receipt =
+            if let Ok(PlannedForClients { clients, how }) = PlannedForClients::deserialize(&plan.args) {
+                let on = Scene { cluster: &clients::as_node(on.cluster)?, ..*on };
+                self.cuts_clients = true;
+                Partition::default().cut_off(Planned { grudge: clients.links(&plan.nodes), how }, &on).await?
+            } else {
+                self.cut_off(Planned::deserialize(&plan.args)?, on).await?
+            };
         self.connections_reset =
             receipt.measured.get("connections_reset").and_then(Value::as_u64).unwrap_or(0);
         Ok(receipt)
@@ -151,7 +208,12 @@ impl Nemesis for Partition {
 
     async fn heal(&mut self, on: &Scene<'_>) -> Result<Receipt> {
         let reset = std::mem::take(&mut self.connections_reset);
-        let mut receipt = self.restore(on).await?;
+        let mut receipt = if self.cuts_clients {
+            Partition::default().restore(&Scene { cluster: &clients::as_node(on.cluster)?, ..*on }).await?
+        } else {
+            self.restore(on).await?
+        };
+        self.cuts_clients = false;
         // A reset connection is an effect, even if its ends send nothing more until the partition heals.
         if !receipt.confirmed
             && reset > 0
@@ -166,8 +228,7 @@ impl Nemesis for Partition {
 }
 
 impl Partition {
-    async fn cut_off(&mut self, plan: &Plan, on: &Scene<'_>) -> Result<Receipt> {
-        let Planned { grudge, how } = Planned::deserialize(&plan.args)?;
+    async fn cut_off(&mut self, Planned { grudge, how }: Planned, on: &Scene<'_>) -> Result<Receipt> {
         let pairs = addresses(&grudge, on.cluster)?;
         ensure!(!pairs.is_empty(), "the grudge cuts nothing");
         let switch = if how.reset { network::switch(on.cluster).await } else { on.cluster.switch.as_ref() };
@@ -187,8 +248,8 @@ impl Partition {
         let reset = sum(&receipts, "connections_reset");
         let mut receipt = joined(receipts);
         if receipt.confirmed {
-            let nodes = count(receivers.len() as u64, "node");
-            receipt.evidence = format!("{} cut on {nodes}", count(directions, "direction"));
+            receipt.evidence =
+                format!("{} cut on {}", count(directions, "direction"), clients::counted(&receivers));
         }
         if how.reset {
             receipt.evidence += &format!(", {} reset", count(reset, "connection"));

@@ -284,14 +284,16 @@ impl<'a> Builder<'a> {
 
     /// The nemesis of a kind of fault, and its package without a parameter.
     fn package_of(&self, kind: &str) -> Result<(&'a Entry, Package)> {
+        // A network fault without a parameter needs two nodes, but one between clients and a node does not.
+        let setting = Setting { nodes: self.setting.nodes.max(2), ..*self.setting };
         let mut known =
-            self.known.iter().filter_map(|entry| Some((entry, (entry.build)(None, self.setting).ok()??)));
+            self.known.iter().filter_map(|entry| Some((entry, (entry.build)(None, &setting).ok()??)));
         let found = known.find(|(_, package)| package.name == kind);
         found.with_context(|| format!("no nemesis is available for the recorded fault {kind}"))
     }
 
     /// Adds a fault for every nemesis that suits the target and the cluster, except those that last a whole run.
-    /// `maintenance` is left out, because a [`Setting`] does not say whether the target has such operations, and
+    /// `maintenance` and `dns` are left out, because a [`Setting`] does not say whether the target supports them, and
     /// so is `call`, because a swarm cannot wait for a call.
     pub(super) fn all(&mut self, interval: Duration) -> Vec<usize> {
         // A package that fails to build does not suit this setting.
@@ -301,7 +303,8 @@ impl<'a> Builder<'a> {
             .known
             .iter()
             .filter(comes_and_goes)
-            .filter(|entry| !entry.effects().contains(Effects::MAINTAINS) && !is_at_call(entry.name))
+            .filter(|entry| !entry.effects().contains(Effects::MAINTAINS) && !entry.needs_stack())
+            .filter(|entry| !is_at_call(entry.name))
             .collect();
         known.into_iter().filter_map(|entry| self.fault(entry.name, None, interval).ok().flatten()).collect()
     }

@@ -62,6 +62,12 @@ pub trait Target: Send + Sync {
         None
     }
 
+    /// Whether the target is a compose stack that squall starts, whose names squall's resolver serves.
+    #[doc(hidden)]
+    fn is_stack(&self) -> bool {
+        false
+    }
+
     /// Receives the run's seed for the target's own random choices. Called before the target is started.
     fn seed(&self, _seed: u64) {}
 

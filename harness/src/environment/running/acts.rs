@@ -66,14 +66,16 @@ const KILLED: &str = "kill -KILL $({pids}) and their children; {stop}";
 static ACTS: LazyLock<Vec<FaultMethod>> = LazyLock::new(|| {
     let faults = |(effects, brief, done, undone): Method| {
         let effects: Effects = effects.iter().copied().collect();
-        built_in().filter(move |entry| entry.effects() == effects).map(move |entry| FaultMethod {
-            kind: entry.name,
-            brief,
-            on_processes: !effects.is_on_network(),
-            ends: effects.contains(Effects::RESTARTS),
-            by_mesh: effects.is_on_network() && !effects.contains(Effects::BACKGROUND),
-            done,
-            undone,
+        built_in().filter(move |entry| entry.effects() == effects && !entry.needs_stack()).map(move |entry| {
+            FaultMethod {
+                kind: entry.name,
+                brief,
+                on_processes: !effects.is_on_network(),
+                ends: effects.contains(Effects::RESTARTS),
+                by_mesh: effects.is_on_network() && !effects.contains(Effects::BACKGROUND),
+                done,
+                undone,
+            }
         })
     };
     METHODS.into_iter().flat_map(faults).collect()

@@ -5,11 +5,12 @@ use std::collections::BTreeMap;
 use squall_checkers::Valid;
 use squall_checkers::history::node_names::with_groups;
 use squall_checkers::history::{FaultSummary, faults};
+use squall_nemeses::Aim;
 use squall_results::{Coverage, CrashPoint, Run, RunData};
 
 use super::application::Shape;
 use super::failovers::{Loss, longest_outage, lost_leaders};
-use super::pairs::pair;
+use super::pairs::{Card, pair};
 use super::{Kind, Pending, SingleNode, Space};
 use crate::exit::Exit;
 use crate::runner::{ChildRun, RunError};
@@ -58,7 +59,11 @@ impl Space<'_> {
         match &child.refused_fault {
             // A schedule skips the faults that this machine cannot inject, and fails only if none remain.
             Some(kind) if drawn.cards.iter().any(|card| card.kind == kind) => {
-                self.exclusions.add(kind, "not available here");
+                // A setting for stacks, such as `clients`, may need programs that the rest of its kind does not.
+                let for_stack =
+                    drawn.cards.iter().filter(|card| card.kind == kind && card.aim == Aim::Default);
+                let refused = for_stack.filter(|card| card.effects.is_on_network()).find_map(Card::setting);
+                self.exclusions.add(refused.as_ref().unwrap_or(kind), "not available here");
                 self.shuffle_cards();
             }
             None if drawn.kind == Kind::Survey => self.end_survey(),

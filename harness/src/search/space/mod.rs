@@ -343,8 +343,10 @@ impl<'a> Space<'a> {
     /// Rebuilds the lists of faults that are currently allowed.
     fn shuffle_cards(&mut self) {
         let single = (self.single_node != SingleNode::Never).then_some(1);
-        let cards =
-            |nodes| (nodes, Cards::new(nodes, &self.squall.nemeses, &|fault| self.allows(nodes, fault)));
+        let is_stack = self.target.is_stack();
+        let cards = |nodes| {
+            (nodes, Cards::new(nodes, is_stack, &self.squall.nemeses, &|fault| self.allows(nodes, fault)))
+        };
         self.cards = self.sizes.iter().copied().chain(single).map(cards).collect();
         self.cards.values().for_each(|cards| cards.expect(&mut self.coverage));
         self.exclusions.described().for_each(|fault| _ = self.coverage.expect(Coverage::LEFT_OUT, &fault));
@@ -489,7 +491,8 @@ fn hints_of(squall: &Squall, target: &dyn Target, has_actions: bool) -> HuntHint
     hints.clients_are_processes |= has_actions;
     if hints.survives.is_none() && target.commands().is_some_and(|commands| commands.are_for_antithesis()) {
         let mild = [Effects::CUTS_NETWORK, Effects::DEGRADES_NETWORK, Effects::PAUSES];
-        let mild = squall.nemeses.iter().filter(|entry| mild.contains(&entry.effects()));
+        let mild =
+            squall.nemeses.iter().filter(|entry| mild.contains(&entry.effects()) && !entry.needs_stack());
         hints.survives = Some(mild.map(|entry| entry.name.to_owned()).collect());
     }
     hints

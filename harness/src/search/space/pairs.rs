@@ -66,8 +66,13 @@ pub(super) struct Cards {
 }
 
 impl Cards {
-    /// Collects the `allowed` variants of the `known` nemeses.
-    pub(super) fn new(nodes: usize, known: &[Entry], allowed: &dyn Fn(&str) -> bool) -> Cards {
+    /// Collects the `allowed` variants of the `known` nemeses, for a compose stack or another target.
+    pub(super) fn new(
+        nodes: usize,
+        is_stack: bool,
+        known: &[Entry],
+        allowed: &dyn Fn(&str) -> bool,
+    ) -> Cards {
         let mut cards = Vec::new();
         for (kind, nemesis) in known.iter().filter_map(|entry| Some((entry.name, entry.nemesis()?))) {
             let (effects, variants) = (nemesis.effects(), nemesis.variants());
@@ -79,6 +84,8 @@ impl Cards {
             for setting in variants.settings {
                 cards.extend(aims.iter().map(|&aim| Card { kind, effects, setting, aim }));
             }
+            let on_stack = variants.stack_settings.iter().filter(|_| is_stack);
+            cards.extend(on_stack.map(|&setting| Card { kind, effects, setting, aim: Aim::Default }));
         }
         cards.retain(|card| allowed(&card.text(nodes)));
         Cards { nodes, cards }

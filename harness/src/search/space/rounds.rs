@@ -164,7 +164,7 @@ mod tests {
     #[test]
     fn an_isolated_leader_stays_so_for_an_interval_after_other_nodes_are_back() {
         let cut_lasts = |other: &'static str| {
-            let deck = Cards::new(3, &crate::Squall::new().nemeses, &|_| true);
+            let deck = Cards::new(3, false, &crate::Squall::new().nemeses, &|_| true);
             let card = |kind| deck.kinds().find(|card| card.kind == kind).unwrap().clone();
             let cards = [card("partition"), card(other)];
             let mut steps = [Step::new(1.0, 4.0, "partition@n1"), Step::new(2.0, 2.5, format!("{other}@n2"))];

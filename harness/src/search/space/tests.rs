@@ -64,7 +64,7 @@ fn kinds(runs: &[Drawn]) -> BTreeSet<&str> {
 #[test]
 fn two_hundred_runs_have_every_kind_of_fault_and_of_run() {
     let runs = runs("", &[], &[], 0, 200);
-    let dealt = |name: &&str| !["none", "regions", "maintenance"].contains(name);
+    let dealt = |name: &&str| !["none", "regions", "maintenance", "dns"].contains(name);
     let all: BTreeSet<&str> =
         squall_nemeses::registry::built_in().map(|entry| entry.name).filter(dealt).collect();
     assert_eq!(kinds(&runs), all);
@@ -203,6 +203,21 @@ fn a_target_with_maintenance_operations_gets_runs_with_nothing_else() {
     };
     let runs = runs_after(calibrate, "-t etcd", &["target"], &[], 0, 120);
     assert!(runs.iter().any(|run| kinds(std::slice::from_ref(run)) == ["maintenance"].into()));
+}
+
+#[test]
+fn only_a_stack_gets_faults_on_names_and_on_the_links_of_clients() {
+    let settings = |is_stack| {
+        let mut coverage = Coverage::default();
+        Cards::new(3, is_stack, &Squall::new().nemeses, &|_| true).expect(&mut coverage);
+        let settings = coverage.groups().filter(|(group, _)| *group == Coverage::SETTINGS);
+        BTreeSet::from_iter(settings.flat_map(|(_, items)| items.iter().map(|(item, _)| item.to_string())))
+    };
+    assert_eq!(
+        Vec::from_iter(settings(true).difference(&settings(false)).cloned()).join(" "),
+        "dns:nxdomain dns:stale dns:timeout packets:delay=200ms+clients packets:loss+clients partition:clients+reset \
+         partition:to-clients"
+    );
 }
 
 #[test]

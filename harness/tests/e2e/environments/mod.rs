@@ -4,6 +4,7 @@ mod abilities;
 mod agent;
 mod forbidden;
 mod guest;
+mod links;
 mod login;
 mod own_keys;
 mod processes;

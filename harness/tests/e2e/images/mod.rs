@@ -6,6 +6,7 @@ pub(crate) mod builder;
 mod builds;
 mod differential;
 mod limits;
+mod lookups;
 mod project;
 mod records;
 mod servers;

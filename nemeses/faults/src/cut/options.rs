@@ -44,7 +44,7 @@ impl CutOptions {
 
     /// Whether the cut applies to a packet with these two ports, or with none.
     pub(crate) fn covers(&self, ports: Option<[u16; 2]>) -> bool {
-        self.ports.is_empty() || ports.iter().flatten().any(|port| self.ports.contains(port))
+        crate::addresses::has_port(&self.ports, ports)
     }
 
     /// Splits `halves+port=2380+reset` into the remaining text, `halves`, and the cut options.

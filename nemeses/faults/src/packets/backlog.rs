@@ -7,11 +7,12 @@ use std::time::{Duration, Instant};
 use super::counts::BySender;
 use super::lines::{Entry, Line, Lines};
 use super::shaper::{Fate, Shaper};
-use super::{Flow, Profile};
+use super::{Flow, Packet, Profile, Scope, Selector};
 
 /// Decides the fate of each sender's packets, and holds the delayed ones. `P` is the packet type.
 pub(crate) struct Backlog<P> {
     lines: Lines,
+    selector: Selector,
     /// Ordered by due time and then by arrival. Times are relative to the creation of `lines`.
     held: BTreeMap<(Duration, u64), Held<P>>,
     serial: u64,
@@ -53,7 +54,7 @@ impl Delay {
 
 impl<P> Backlog<P> {
     pub(crate) fn new() -> Backlog<P> {
-        Backlog { lines: Lines::new(), held: BTreeMap::new(), serial: 0 }
+        Backlog { lines: Lines::new(), selector: Selector::default(), held: BTreeMap::new(), serial: 0 }
     }
 
     fn now(&self) -> Duration {
@@ -76,6 +77,11 @@ impl<P> Backlog<P> {
         before
     }
 
+    /// Selects the packets to which the flows apply.
+    pub(crate) fn set_scope(&mut self, scope: &Scope) {
+        self.selector = Selector::new(scope);
+    }
+
     pub(crate) fn counts(&self) -> BySender {
         self.lines.counts(self.now())
     }
@@ -89,7 +95,11 @@ impl<P> Backlog<P> {
     /// place.
     pub(crate) fn decide(&mut self, from: IpAddr, packet: &mut [u8], header: usize) -> Decision {
         let (came, bytes) = (self.now(), packet.len());
-        let Some(Line { shaper, counts, .. }) = self.lines.get_mut(from) else {
+        let ports = Packet::parse(packet).and_then(|ip| ip.ports(packet));
+        let selected = self.lines.get_mut(from).and_then(|Line { shaper, counts, .. }| {
+            Some((self.selector.shaper(from, ports, shaper)?, counts))
+        });
+        let Some((shaper, counts)) = selected else {
             return Decision::Arrives { corrupted: false, twice: false, delay: None };
         };
         counts.seen += 1;

@@ -9,12 +9,12 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result};
 use squall_history::parallel::Locked;
 
-use super::Flow;
 use super::backlog::{Backlog, Decision};
 use super::copies::Copies;
 use super::counts::BySender;
 use super::packet::Packet;
 use super::queue::{Queue, QueuedPacket};
+use super::{Flow, Scope};
 
 /// How long the thread may sleep before it looks for changed flows or a request to stop.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -45,6 +45,11 @@ impl Engine {
     /// See [`Backlog::set`].
     pub(super) fn set(&self, flows: &[Flow], seed: u64) -> BySender {
         self.shared.backlog.locked().set(flows, seed)
+    }
+
+    /// See [`Backlog::set_scope`].
+    pub(super) fn set_scope(&self, scope: &Scope) {
+        self.shared.backlog.locked().set_scope(scope);
     }
 
     /// The packet counters of each sender.

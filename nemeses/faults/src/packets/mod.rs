@@ -12,6 +12,7 @@ mod packet;
 mod profile;
 mod queue;
 mod rules;
+mod scope;
 mod shaper;
 #[cfg(test)]
 mod tests;
@@ -26,9 +27,10 @@ pub(super) use backlog::{Backlog, Decision};
 pub(super) use counts::{BySender, Counts};
 pub(super) use mechanism::Mechanism;
 use netem::Netem;
-pub(super) use packet::Packet;
+pub(super) use packet::{Packet, TCP, UDP, be16};
 pub use profile::{Gilbert, Profile, Spread};
 use rules::Rules;
+pub(super) use scope::{Scope, Selector};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 pub(super) use shaper::{Fate, Shaper};
@@ -36,10 +38,13 @@ use squall_history::Receipt;
 use squall_history::parallel::Locked;
 use squall_history::text::{count, thousands};
 use squall_node::agent::NodeFault;
-use wire::Wire;
+use wire::{Layer, Wire};
 
-/// The probe argument that requires support for bit flips. Without it, any mechanism is accepted.
+/// The probe argument that requires support for bit flips and for ports. Without it, any mechanism is accepted.
 pub const CORRUPT: &str = "corrupt";
+
+/// The key, beside those of [`PacketArgs`], for the list of ports to which a fault is limited.
+pub const PORTS: &str = "ports";
 
 /// The arguments of [`Packets`]. JSON: `{"seed": 7, "flows": [{"from": "10.0.0.1", "profile": {"delay_ms": 50}}]}`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -60,7 +65,7 @@ pub struct Flow {
 }
 
 /// Delays, drops, duplicates, reorders, corrupts or rate-limits the packets that a node receives. Uses `tc netem` if
-/// the kernel has it. Otherwise, and always for corruption, uses a netfilter queue.
+/// the kernel has it. Otherwise, and always for corruption or ports, uses a netfilter queue.
 ///
 /// A node has two instances, which can be active at once: `packets`, and `regions` for latencies that last a whole run.
 pub struct Packets {
@@ -109,11 +114,12 @@ impl NodeFault for Packets {
             PacketArgs::deserialize(args).context("the arguments of a packet fault")?;
         ensure!(!flows.is_empty(), "no flow was given");
         let sources: Vec<IpAddr> = flows.iter().map(|flow| flow.from).collect();
-        let kind = self.kind;
+        let ports = Option::deserialize(&args[PORTS]).context("the ports of a packet fault")?;
+        let (kind, layer) = (self.kind, Layer { flows, ports: ports.unwrap_or_default() });
         let (before, by, there) = self
             .wire
             .locked()
-            .at_target(|wire| Ok((wire.set(kind, flows, seed)?, wire.name(), wire.read()?)))?;
+            .at_target(|wire| Ok((wire.set(kind, layer, seed)?, wire.name(), wire.read()?)))?;
         self.before = before;
         let asked = sources.len();
         let there = there.keys().filter(|from| sources.contains(from)).count();

@@ -2,11 +2,11 @@
 
 use anyhow::{Result, ensure};
 
-use super::Flow;
 use super::counts::BySender;
 use super::engine::Engine;
 use super::mechanism::Mechanism;
 use super::rules::Rules;
+use super::{Flow, Scope};
 
 /// The netfilter queue number. Each network namespace has separate queues.
 const QUEUE: u16 = 9218;
@@ -42,6 +42,11 @@ impl Mechanism for NfQueue {
         let before = self.engine.set(flows, seed);
         self.rules.set(QUEUE, &flows.iter().map(|flow| flow.from).collect::<Vec<_>>())?;
         Ok(before)
+    }
+
+    fn set_scope(&mut self, scope: &Scope) -> Result<()> {
+        self.engine.set_scope(scope);
+        Ok(())
     }
 
     fn read(&mut self) -> Result<BySender> {

@@ -2,6 +2,9 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
+pub(crate) const TCP: u8 = 6;
+pub(crate) const UDP: u8 = 17;
+
 /// The addresses of a packet, and the offset of its payload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Packet {
@@ -30,6 +33,33 @@ impl Packet {
             _ => None,
         }
     }
+
+    /// The transport protocol of the packet in `bytes`, and the offset of its header. Fragments after the first have no
+    /// such header.
+    pub(crate) fn transport(&self, bytes: &[u8]) -> Option<(u8, Option<usize>)> {
+        let mut at = self.header;
+        if self.source.is_ipv4() {
+            return Some((*bytes.get(9)?, (be16(bytes, 6)? & 0x1fff == 0).then_some(at)));
+        }
+        let (mut next, mut is_first) = (*bytes.get(6)?, true);
+        // Extension headers: hop-by-hop options, routing, fragment, destination options.
+        while is_first && matches!(next, 0 | 43 | 44 | 60) {
+            is_first = next != 44 || be16(bytes, at + 2)? >> 3 == 0;
+            let length = if next == 44 { 8 } else { 8 + 8 * usize::from(*bytes.get(at + 1)?) };
+            (next, at) = (bytes[at], at + length);
+        }
+        Some((next, is_first.then_some(at)))
+    }
+
+    /// The source and destination ports of TCP or UDP.
+    pub(crate) fn ports(&self, bytes: &[u8]) -> Option<[u16; 2]> {
+        let (TCP | UDP, Some(at)) = self.transport(bytes)? else { return None };
+        Some([be16(bytes, at)?, be16(bytes, at + 2)?])
+    }
+}
+
+pub(crate) fn be16(bytes: &[u8], at: usize) -> Option<u16> {
+    Some(u16::from_be_bytes([*bytes.get(at)?, *bytes.get(at + 1)?]))
 }
 
 #[cfg(test)]

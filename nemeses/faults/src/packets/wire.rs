@@ -6,16 +6,25 @@ use anyhow::Result;
 use squall_node::Unavailable;
 use squall_node::agent::Network;
 
-use super::Flow;
 use super::counts::BySender;
 use super::mechanism::Mechanism;
 use super::netem::Netem;
 use super::nfqueue::NfQueue;
+use super::{Flow, Scope};
+
+/// The flows of one fault.
+pub(super) struct Layer {
+    pub(super) flows: Vec<Flow>,
+    /// The ports to which the fault is limited, if any.
+    pub(super) ports: Vec<u16>,
+}
 
 /// The path of a node's incoming packets: the merged flows of several faults, and the mechanism that shapes them.
 #[derive(Default)]
 pub(super) struct Wire {
-    layers: BTreeMap<&'static str, Vec<Flow>>,
+    layers: BTreeMap<&'static str, Layer>,
+    /// Whether the last scope that was set has ports.
+    has_scope: bool,
     acting: Option<Box<dyn Mechanism>>,
     /// Whether netem is available. `None` until it has been probed.
     has_netem: Option<bool>,
@@ -64,7 +73,7 @@ impl Wire {
         }
     }
 
-    /// Checks that a mechanism is available, which must support bit flips if `corrupts` is set.
+    /// Checks that a mechanism is available, which must support bit flips and ports if `corrupts` is set.
     pub(super) fn probe(&mut self, corrupts: bool) -> Result<()> {
         match &self.acting {
             Some(acting) if acting.can_corrupt() || !corrupts => Ok(()),
@@ -72,7 +81,7 @@ impl Wire {
         }
     }
 
-    /// netem if the kernel has it and no bits are to be flipped, else a netfilter queue.
+    /// netem if the kernel has it and neither bit flips nor ports are needed, else a netfilter queue.
     fn open(&mut self, corrupts: bool) -> Result<Box<dyn Mechanism>> {
         if let Some(open) = &self.only {
             return Ok(open());
@@ -90,8 +99,10 @@ impl Wire {
             Ok(queue) => Ok(Box::new(queue)),
             Err(error) => {
                 self.has_netem = None;
-                let (what, install) =
-                    if corrupts { ("corrupted", "iptables") } else { ("held", "iptables or iproute2") };
+                let (what, install) = match corrupts {
+                    true => ("corrupted or selected by port", "iptables"),
+                    false => ("held", "iptables or iproute2"),
+                };
                 Err(Unavailable::new(
                     format!("packets cannot be {what} here ({no_netem}NFQUEUE: {error:#})"),
                     format!("install {install}, and run as root or where user namespaces are allowed"),
@@ -107,10 +118,12 @@ impl Wire {
     }
 
     /// Replaces the flows of one fault, and returns each flow's counters so far. After an error, no fault is active.
-    pub(super) fn set(&mut self, layer: &'static str, flows: Vec<Flow>, seed: u64) -> Result<BySender> {
-        self.layers.insert(layer, flows);
-        let flows = self.merged();
-        let corrupts = flows.iter().any(|flow| flow.profile.corrupt > 0.0);
+    pub(super) fn set(&mut self, kind: &'static str, layer: Layer, seed: u64) -> Result<BySender> {
+        self.layers.insert(kind, layer);
+        let needs_queue = |layer: &Layer| {
+            !layer.ports.is_empty() || layer.flows.iter().any(|flow| flow.profile.corrupt > 0.0)
+        };
+        let corrupts = self.layers.values().any(needs_queue);
         let mut mechanism = match self.acting.take() {
             Some(acting) if acting.can_corrupt() || !corrupts => acting,
             acting => {
@@ -121,9 +134,21 @@ impl Wire {
                 next
             }
         };
-        let before = mechanism.set(&flows, seed)?;
+        let before = self.configure(mechanism.as_mut(), seed)?;
         self.acting = Some(mechanism);
         Ok(self.in_all(before))
+    }
+
+    /// Hands the flows of all faults to a mechanism, and returns its counters from before.
+    fn configure(&mut self, mechanism: &mut dyn Mechanism, seed: u64) -> Result<BySender> {
+        let ports = Vec::from_iter(self.layers.values().flat_map(|layer| &layer.ports).copied());
+        if self.has_scope || !ports.is_empty() {
+            let others = merged(self.layers.values().filter(|layer| layer.ports.is_empty()));
+            let has_scope = !ports.is_empty();
+            mechanism.set_scope(&Scope { ports, others, seed })?;
+            self.has_scope = has_scope;
+        }
+        mechanism.set(&merged(self.layers.values()), seed)
     }
 
     /// Adds the counters of earlier mechanisms.
@@ -140,7 +165,7 @@ impl Wire {
 
     /// Removes the flows of one fault, and returns them with each flow's counters. `None` if the fault had no flows.
     pub(super) fn remove(&mut self, layer: &'static str) -> Result<Option<(Vec<Flow>, BySender)>> {
-        let Some(flows) = self.layers.remove(layer) else { return Ok(None) };
+        let Some(Layer { flows, .. }) = self.layers.remove(layer) else { return Ok(None) };
         let Some(mut mechanism) = self.acting.take() else {
             let counts =
                 if self.layers.is_empty() { std::mem::take(&mut self.earlier) } else { self.earlier.clone() };
@@ -152,22 +177,22 @@ impl Wire {
             return Ok(Some((flows, counts)));
         }
         let counts = self.in_all(mechanism.read()?);
-        mechanism.set(&self.merged(), 0)?;
+        self.configure(mechanism.as_mut(), 0)?;
         self.acting = Some(mechanism);
         Ok(Some((flows, counts)))
     }
+}
 
-    /// The flows of all faults, one for each sender.
-    fn merged(&self) -> Vec<Flow> {
-        let mut merged: Vec<Flow> = Vec::new();
-        for flow in self.layers.values().flatten() {
-            match merged.iter_mut().find(|other| other.from == flow.from) {
-                Some(other) => other.profile = other.profile.and(flow.profile),
-                None => merged.push(*flow),
-            }
+/// The flows of these faults, one for each sender.
+fn merged<'a>(layers: impl Iterator<Item = &'a Layer>) -> Vec<Flow> {
+    let mut merged: Vec<Flow> = Vec::new();
+    for flow in layers.flat_map(|layer| &layer.flows) {
+        match merged.iter_mut().find(|other| other.from == flow.from) {
+            Some(other) => other.profile = other.profile.and(flow.profile),
+            None => merged.push(*flow),
         }
-        merged
     }
+    merged
 }
 
 impl Drop for Wire {

@@ -17,7 +17,7 @@ pub(super) use self::requests::faults;
 #[cfg(target_arch = "x86_64")]
 pub use super::clock::Vdso;
 use super::cut::Pair;
-use super::packets::{BySender, Counts, Fate as PacketFate, Shaper};
+use super::packets::{BySender, Counts, Fate as PacketFate, Scope, Selector, Shaper};
 use super::{CutOptions, Flow, Skew};
 
 /// The bytes of a segment's IP and TCP headers.
@@ -60,6 +60,7 @@ enum Change {
         flows: Vec<Flow>,
         seed: u64,
     },
+    SetScope(Scope),
     ReadFlows,
     /// Returns the [`ClockReading`] from before the change.
     SetSkew(Skew),
@@ -80,6 +81,7 @@ pub struct Faults {
     cuts: BTreeMap<u8, Cut>,
     /// The flows that a node receives, by sender.
     flows: BTreeMap<u8, BTreeMap<IpAddr, (Shaper, Counts)>>,
+    selectors: BTreeMap<u8, Selector>,
     clocks: BTreeMap<u8, SkewedClock>,
 }
 
@@ -151,6 +153,10 @@ impl Faults {
                 self.flows.insert(node, Shaper::of_flows(&flows, seed).map(line).collect());
                 before
             }
+            Change::SetScope(scope) => {
+                self.selectors.insert(node, Selector::new(&scope));
+                Value::Null
+            }
             Change::ReadFlows => counts(self.flows.entry(node).or_default()),
             Change::SetSkew(skew) => {
                 let before = reading(self.clocks.entry(node).or_default());
@@ -187,8 +193,11 @@ impl Faults {
             return if cut.how.reset { Fate::Refused } else { Fate::Lost };
         }
         let receiver = Wiring::current().owner(route.to.ip()).unwrap_or_default();
+        let (from, ports) = (route.from.ip(), Some([route.from.port(), route.to.port()]));
+        let flow = self.flows.get_mut(&receiver).and_then(|it| it.get_mut(&from));
+        let selector = self.selectors.entry(receiver).or_default();
         let Some((shaper, counts)) =
-            self.flows.get_mut(&receiver).and_then(|it| it.get_mut(&route.from.ip()))
+            flow.and_then(|(own, counts)| Some((selector.shaper(from, ports, own)?, counts)))
         else {
             return Fate::Arrives { delay_ns: 0 };
         };

@@ -12,7 +12,7 @@ use squall_node::supervision::{self, Request};
 use super::{Change, ClockReading};
 use crate::clock::ahead;
 use crate::cut::{Filter, Pair};
-use crate::packets::{BySender, Mechanism};
+use crate::packets::{BySender, Mechanism, Scope};
 use crate::{CLOCK, Cut, CutOptions, Flow, Packets, Skew};
 
 /// The name of the mechanism in receipts.
@@ -63,6 +63,10 @@ impl Mechanism for Network {
 
     fn set(&mut self, flows: &[Flow], seed: u64) -> Result<BySender> {
         ask(Change::SetFlows { flows: flows.to_vec(), seed })
+    }
+
+    fn set_scope(&mut self, scope: &Scope) -> Result<()> {
+        ask(Change::SetScope(scope.clone()))
     }
 
     fn read(&mut self) -> Result<BySender> {

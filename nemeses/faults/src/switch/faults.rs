@@ -18,7 +18,7 @@ use super::thread::Running;
 use super::trace::Trace;
 use super::{SWITCH, Switch};
 use crate::cut::{Filter, Pair};
-use crate::packets::{BySender, Mechanism};
+use crate::packets::{BySender, Mechanism, Scope};
 use crate::{Cut, CutOptions, Flow, Packets};
 
 impl Switch {
@@ -94,6 +94,10 @@ impl Mechanism for SwitchPort {
 
     fn set(&mut self, flows: &[Flow], seed: u64) -> Result<BySender> {
         self.switch.with(|state| state.shape(self.to, flows, seed))
+    }
+
+    fn set_scope(&mut self, scope: &Scope) -> Result<()> {
+        self.switch.with(|state| state.set_scope(self.to, scope))
     }
 
     fn read(&mut self) -> Result<BySender> {

@@ -14,7 +14,7 @@ use super::trace::{FrameOutcome, Trace};
 use super::traffic::Traffic;
 use crate::CutOptions;
 use crate::cut::Pair;
-use crate::packets::{Backlog, BySender, Decision, Flow};
+use crate::packets::{Backlog, BySender, Decision, Flow, Scope};
 use crate::sys::PacketRing;
 
 /// The maximum number of packets held for one receiver. Further packets are dropped.
@@ -90,6 +90,11 @@ impl Forwarding {
         self.next_due = Some(Instant::now());
         self.send_due();
         before
+    }
+
+    /// Selects the packets to which a node's flows apply.
+    pub(super) fn set_scope(&mut self, to: usize, scope: &Scope) {
+        self.backlogs[to].set_scope(scope);
     }
 
     pub(super) fn counts(&self, to: usize) -> BySender {

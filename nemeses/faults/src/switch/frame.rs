@@ -5,7 +5,7 @@
 
 use std::net::IpAddr;
 
-use crate::packets::Packet;
+use crate::packets::{Packet, TCP, UDP, be16};
 use crate::sys::OFFLOAD_HEADER;
 
 /// Offset of the Ethernet header.
@@ -13,8 +13,6 @@ pub(super) const ETHERNET: usize = OFFLOAD_HEADER;
 /// Offset of the IP header.
 pub(super) const IP: usize = ETHERNET + 14;
 
-pub(super) const TCP: u8 = 6;
-pub(super) const UDP: u8 = 17;
 const IGMP: u8 = 2;
 const ICMP6: u8 = 58;
 
@@ -52,22 +50,11 @@ impl Headers {
     /// `None` if the frame holds no IP packet.
     pub(super) fn parse(frame: &[u8]) -> Option<Headers> {
         let ip = Packet::parse(frame.get(IP..)?)?;
-        let mut at = IP + ip.header;
-        let (protocol, is_first) = match (be16(frame, IP - 2)?, ip.source) {
-            (0x0800, IpAddr::V4(_)) => (frame[IP + 9], be16(frame, IP + 6)? & 0x1fff == 0),
-            (0x86dd, IpAddr::V6(_)) => {
-                let (mut next, mut is_first) = (frame[IP + 6], true);
-                // Extension headers: hop-by-hop options, routing, fragment, destination options.
-                while is_first && matches!(next, 0 | 43 | 44 | 60) {
-                    is_first = next != 44 || be16(frame, at + 2)? >> 3 == 0;
-                    let length = if next == 44 { 8 } else { 8 + 8 * usize::from(*frame.get(at + 1)?) };
-                    (next, at) = (frame[at], at + length);
-                }
-                (next, is_first)
-            }
-            _ => return None,
-        };
-        Some(Headers { ip, protocol, transport: is_first.then_some(at) })
+        if be16(frame, IP - 2)? != if ip.source.is_ipv4() { 0x0800 } else { 0x86dd } {
+            return None;
+        }
+        let (protocol, transport) = ip.transport(&frame[IP..])?;
+        Some(Headers { ip, protocol, transport: transport.map(|at| IP + at) })
     }
 
     /// Whether this is neighbour discovery or multicast membership. Like ARP, these are exempt from all faults;
@@ -79,8 +66,7 @@ impl Headers {
 
     /// The source and destination ports of TCP or UDP.
     pub(super) fn ports(&self, frame: &[u8]) -> Option<[u16; 2]> {
-        let at = self.transport.filter(|_| matches!(self.protocol, TCP | UDP))?;
-        Some([be16(frame, at)?, be16(frame, at + 2)?])
+        self.ip.ports(frame.get(IP..)?)
     }
 
     pub(super) fn tcp(&self, frame: &[u8]) -> Option<Tcp> {
@@ -201,10 +187,6 @@ fn sum(bytes: &[u8], initial: u32) -> u16 {
         sum = (sum & 0xffff) + (sum >> 16);
     }
     sum as u16
-}
-
-fn be16(bytes: &[u8], at: usize) -> Option<u16> {
-    Some(u16::from_be_bytes([*bytes.get(at)?, *bytes.get(at + 1)?]))
 }
 
 fn be32(bytes: &[u8], at: usize) -> Option<u32> {

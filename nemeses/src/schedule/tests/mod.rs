@@ -311,6 +311,9 @@ fn a_list_called_swarm_is_a_swarm_of_all_that_suits() {
     let error = Schedule::of_list("packets:loss=5%@n1>n1", &SETTING, &registry::ALL).err().unwrap();
     assert!(format!("{error:#}").contains("no packets travel from n1 to n1"), "{error:#}");
     let list = Schedule::of_list("swarm", &SETTING, &registry::ALL).unwrap();
+    let with_newer =
+        Schedule::of_list("swarm", &SETTING, &Vec::from_iter(registry::built_in().copied())).unwrap();
+    assert!((0..20).all(|seed| list.kinds(seed) == with_newer.kinds(seed)), "a swarm has no `dns`");
     assert_eq!(played(list, 3), played(file(r#"swarm = "all""#), 3));
 }
 

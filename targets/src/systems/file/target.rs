@@ -44,6 +44,10 @@ impl Target for FileTarget {
         self.containers.layout().or_else(|| self.spec.layout())
     }
 
+    fn is_stack(&self) -> bool {
+        self.containers.layout().is_some()
+    }
+
     async fn start(&self, cluster: &Cluster, node: &NodeHandle) -> Result<()> {
         let all: Vec<Node> = cluster.nodes.iter().map(|handle| handle.node.clone()).collect();
         let is_first = all.first().is_some_and(|first| first.name == node.name());

@@ -15,7 +15,7 @@ use async_trait::async_trait;
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 use squall_checkers::Receipt;
-use squall_nemeses::faults::{CutArgs, PacketArgs, Profile, Spread};
+use squall_nemeses::faults::{CutArgs, PORTS, PacketArgs, Profile, Spread};
 use squall_targets::agent::{Reply, Request};
 use squall_targets::cluster::AgentLink;
 use squall_targets::{Cluster, NodeHandle, Unavailable};
@@ -286,6 +286,10 @@ impl Mesh {
                 pairs.push((node(from)?, node(to)?, json!({ "action": "partition" })));
             }
         } else {
+            if args.get(PORTS).is_some() {
+                let what = "Chaos Mesh cannot limit a packet fault to some ports";
+                return Err(Unavailable::new(what, "leave that out").into());
+            }
             for flow in PacketArgs::deserialize(args)?.flows {
                 pairs.push((node(flow.from)?, at, netem(&flow.profile)?));
             }

@@ -3,7 +3,7 @@
 mod figures;
 
 use std::io::{Read as _, Write as _};
-use std::net::{TcpListener, TcpStream};
+use std::net::{TcpListener, TcpStream, UdpSocket};
 use std::time::{Duration, Instant};
 
 use super::super::testnet::{
@@ -206,6 +206,44 @@ fn both_at_once(by: By) {
     assert!((39.0..70.0).contains(&alone_again) && delay_ms() < 30.0);
 }
 by_both!(both_at_once);
+
+/// A fault on one port leaves the other ports to `regions`, and does not limit the next fault.
+fn a_fault_on_one_port_spares_the_others(by: By) {
+    let net = TestNet::by(by, 2);
+    let [mut packets, mut regions] = net.packets(2);
+    for version in [4, 6] {
+        let (sender, hit, spared) = (net.udp(1, version, 0), net.udp(2, version, 0), net.udp(2, version, 0));
+        let send = |byte: u8, to: &UdpSocket| sender.send_to(&[byte], to.local_addr().unwrap()).unwrap();
+        let receive = |at: &UdpSocket| {
+            let mut byte = [0];
+            at.set_read_timeout(Some(Duration::from_secs(20))).unwrap();
+            at.recv(&mut byte).map(|_| byte[0]).unwrap()
+        };
+        let mut limited = args(1, version, "loss=100%");
+        limited[PORTS] = serde_json::json!([hit.local_addr().unwrap().port()]);
+        let counts =
+            |receipt: Receipt| ["packets", "lost", "delayed"].map(|key| receipt.measured[key].clone());
+        for has_regions in [false, true] {
+            if has_regions {
+                net.on(2, || regions.inject(&args(1, version, "delay=5ms"), &[])).unwrap();
+            }
+            net.on(2, || packets.inject(&limited, &[])).unwrap();
+            send(1, &hit);
+            send(2, &spared);
+            assert_eq!(receive(&spared), 2);
+            let delayed = u64::from(has_regions);
+            assert_eq!(counts(net.on(2, || packets.heal(&[])).unwrap()), [1 + delayed, 1, delayed]);
+            send(3, &hit);
+            assert_eq!(receive(&hit), 3, "the first packet was lost");
+        }
+        net.on(2, || regions.heal(&[])).unwrap();
+        net.on(2, || packets.inject(&args(1, version, "delay=5ms"), &[])).unwrap();
+        send(4, &spared);
+        assert_eq!(receive(&spared), 4);
+        assert_eq!(counts(net.on(2, || packets.heal(&[])).unwrap()), [1, 0, 1]);
+    }
+}
+by_both!(a_fault_on_one_port_spares_the_others);
 
 /// Regression: packets that were already held when a fault began counted as delayed by it, so its receipt had more
 /// delayed packets than packets.

@@ -1,6 +1,8 @@
 //! Selects the mechanism for network faults between local nodes: the user-space switch or the kernel. Shared with
 //! `squall`; not a stable interface.
 
+pub(crate) mod clients;
+
 use std::path::Path;
 use std::time::Duration;
 

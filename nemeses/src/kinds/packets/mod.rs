@@ -1,10 +1,10 @@
-//! Packet faults between nodes: delay, loss, duplication, reordering, corruption and rate limits.
+//! Packet faults: delay, loss, duplication, reordering, corruption and rate limits.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::str::FromStr;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use async_trait::async_trait;
 use rand::Rng as _;
 use rand_chacha::ChaCha8Rng;
@@ -13,9 +13,10 @@ use serde_json::{Value, json};
 use squall_history::{Effects, Receipt, node_names};
 
 use crate::entry::{Entry, Package, Setting, given_or};
-use crate::faults::{CORRUPT, Flow, PacketArgs, Profile, SwitchPackets};
+use crate::faults::{CORRUPT, CutOptions, Flow, PORTS, PacketArgs, Profile, SwitchPackets};
 use crate::injection::Injection;
 use crate::nemesis::{Nemesis, Plan, Scene, joined, joined_with};
+use crate::network::clients::{self, CLIENTS, Clients};
 use crate::nodes::{CHOICES, NodeChoice, known, others};
 use crate::presets::Presets;
 use crate::variants::{Aim, Variants};
@@ -27,25 +28,37 @@ pub(crate) const ENTRY: Entry = Entry {
     about: "Delays, drops, duplicates, reorders, corrupts or rate-limits packets between some nodes and the others. \
             Takes one of these profiles, optionally extended as in packets:loss+rate=1mbit, or custom settings such as \
             packets:delay=50ms+loss=5%, and after an @ the nodes: packets:loss@one for all that they send and receive, \
-            packets:loss@n1>n2+n3 for one direction, packets:loss@one<>rest for both.",
+            packets:loss@n1>n2+n3 for one direction, packets:loss@one<>rest for both. +port=5432 limits the fault to \
+            one port. +clients, +from-clients or +to-clients moves it to the links between the clients and the nodes: \
+            packets:delay=200ms+clients@n1.",
     ops: ("start-packets", "stop-packets"),
     parameters: PRESETS.known,
     receipt: "the senders whose packets are affected, and the mechanism; after healing, how many packets were lost, \
               delayed (and for how long), duplicated or corrupted",
     mechanism: "squall's switch between local nodes; over ssh or with --network kernel, tc netem on the receiver, or a \
-                netfilter queue (iptables) if the kernel lacks netem or packets are to be corrupted",
+                netfilter queue (iptables) if the kernel lacks netem, and for corruption or single ports",
     heals: "held packets are released; kernel rules are removed, also when the agent exits",
     build,
 };
 
 fn build(text: Option<&str>, setting: &Setting) -> Result<Option<Package>> {
-    ensure!(setting.nodes > 1, "packet faults need at least 2 nodes, not {}", setting.nodes);
-    let asked = text.map(|text| Injection::parse(text, profile)).transpose()?;
-    let between = asked.as_ref().and_then(|asked| asked.nodes.clone());
-    between.map(|between: Between| between.check(setting.nodes)).transpose()?;
+    let Injection { settings, nodes } = Injection::<_, Between>::of(&text.into(), Settings::parse)?;
+    let Settings { profile, clients, ports } = settings.unwrap_or_default();
+    let needs_clients = clients.is_some();
+    ensure!(setting.nodes > 1 || needs_clients, "packet faults need at least 2 nodes, not {}", setting.nodes);
+    if let Some(between) = nodes {
+        if needs_clients {
+            between.clone().around()?;
+        }
+        between.check(setting.nodes)?;
+    }
     let draw = given_or(text, |rng| PRESETS.random(rng));
-    let must_corrupt = asked.and_then(|asked| asked.settings).is_some_and(|profile| profile.corrupt > 0.0);
-    Ok(Some(Package::new(Packets { must_corrupt, ..Packets::default() }, setting.interval, draw)))
+    let needs_queue = !ports.is_empty() || profile.is_some_and(|profile| profile.corrupt > 0.0);
+    Ok(Some(Package::new(
+        Packets { needs_queue, needs_clients, ..Packets::default() },
+        setting.interval,
+        draw,
+    )))
 }
 
 /// The named profiles, each with its settings as text.
@@ -66,7 +79,7 @@ pub(crate) const PRESETS: Presets = Presets {
 };
 
 /// Delays, drops, duplicates, reorders, corrupts or rate-limits the packets between some nodes and the others. Traffic
-/// from clients and the controller is not affected.
+/// from clients and the controller is affected only with the setting `clients`, `from-clients` or `to-clients`.
 ///
 /// `start-packets` takes a preset or a [`Profile`] as text, optionally with a [`NodeChoice`](crate::NodeChoice), as in
 /// `loss=5%@one`. `loss=5%@n1>n2+n3` selects one direction between two choices of nodes, and `@one<>rest` both. It also
@@ -79,8 +92,12 @@ pub(crate) const PRESETS: Presets = Presets {
 pub struct Packets {
     /// The nodes on which the fault must have an effect to be confirmed.
     asked: Vec<String>,
-    /// Whether corruption was explicitly requested.
-    must_corrupt: bool,
+    /// Whether corruption or ports were explicitly requested, which netem does not support.
+    needs_queue: bool,
+    /// Whether the probe must check that the packets of clients can be shaped.
+    needs_clients: bool,
+    /// Whether the current injection acts on the packets of clients.
+    shapes_clients: bool,
     /// Whether corruption is unavailable in this environment.
     never_corrupts: bool,
 }
@@ -88,8 +105,24 @@ pub struct Packets {
 /// The packet fault of each direction, keyed by receiver and then by sender.
 pub(crate) type Flows = BTreeMap<String, BTreeMap<String, Profile>>;
 
-fn profile(text: &str) -> Result<Profile> {
-    PRESETS.parse(text)
+/// The text of a packet fault before the `@`.
+#[derive(Default)]
+struct Settings {
+    profile: Option<Profile>,
+    clients: Option<Clients>,
+    ports: Vec<u16>,
+}
+
+impl Settings {
+    /// Parses `loss=5%+clients+port=5432`, or any part of it.
+    fn parse(text: &str) -> Result<Settings> {
+        let (rest, clients) = Clients::split(text)?;
+        let (ports, rest): (Vec<&str>, Vec<&str>) =
+            rest.split('+').partition(|item| item.starts_with("port="));
+        let (CutOptions { ports, .. }, rest) = (ports.join("+").parse()?, rest.join("+"));
+        let is_open = rest.is_empty() && (clients.is_some() || !ports.is_empty());
+        Ok(Settings { profile: (!is_open).then(|| PRESETS.parse(&rest)).transpose()?, clients, ports })
+    }
 }
 
 /// The packets that a fault applies to. As text: `one`, `n1>n2+n3`, `one<>rest`.
@@ -120,6 +153,16 @@ impl FromStr for Between {
 }
 
 impl Between {
+    /// The nodes whose links to the clients a fault acts on.
+    fn around(self) -> Result<NodeChoice> {
+        let Between::Around(nodes) = self else {
+            bail!(
+                "a fault on the packets of clients takes nodes, not directions: write from-clients or to-clients"
+            );
+        };
+        Ok(nodes)
+    }
+
     /// Checks that the choice selects some packets in a cluster of `n` nodes.
     fn check(self, n: usize) -> Result<()> {
         let checked = |side: Option<NodeChoice>| side.map(|side| side.checked(n)).transpose();
@@ -177,6 +220,18 @@ struct Planned {
     flows: Flows,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     around: Vec<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    ports: Vec<u16>,
+}
+
+/// The arguments in the plan of a packet fault between the clients and the plan's nodes.
+#[derive(Serialize, Deserialize)]
+struct PlannedForClients {
+    seed: u64,
+    clients: Clients,
+    profile: Profile,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    ports: Vec<u16>,
 }
 
 /// The flows that apply `profile` between `nodes` and all other nodes, in both directions.
@@ -202,19 +257,22 @@ impl Nemesis for Packets {
 
     fn variants(&self) -> Variants {
         // `gilbert` loses packets in bursts, as `burst` does.
-        Variants::new(PRESETS.names().filter(|name| *name != "gilbert"), Aim::ANY)
+        let between_nodes = Variants::new(PRESETS.names().filter(|name| *name != "gilbert"), Aim::ANY);
+        Variants { stack_settings: &["delay=200ms+clients", "loss+clients"], ..between_nodes }
     }
 
     async fn probe(&mut self, on: &Scene<'_>) -> Result<()> {
+        let with_clients = self.needs_clients.then(|| clients::as_node(on.cluster)).transpose()?;
+        let on = Scene { cluster: with_clients.as_ref().unwrap_or(on.cluster), ..*on };
         if network::switch(on.cluster).await.is_some() {
             return Ok(());
         }
-        if !self.must_corrupt {
+        if !self.needs_queue {
             on.probe("packets", &Value::Null).await?;
         }
         let corrupts = on.probe("packets", &CORRUPT.into()).await;
         self.never_corrupts = corrupts.is_err();
-        if self.must_corrupt { corrupts } else { Ok(()) }
+        if self.needs_queue { corrupts } else { Ok(()) }
     }
 
     async fn plan(&mut self, value: &Value, on: &Scene<'_>, rng: &mut ChaCha8Rng) -> Result<Plan> {
@@ -223,31 +281,64 @@ impl Nemesis for Packets {
             let what = "flows by receiver and sender".to_owned();
             return planned(named(&asked.flows, on)?, Vec::new(), what, on, rng);
         }
-        let Injection { settings, nodes } = Injection::of(value, profile)?;
-        let mut profile = settings.map_or_else(|| self::profile(PRESETS.random(rng)), Ok)?;
+        let Injection { settings, nodes } = Injection::of(value, Settings::parse)?;
+        let Settings { profile, clients, ports } = settings.unwrap_or_default();
+        let mut profile = profile.map_or_else(|| PRESETS.parse(PRESETS.random(rng)), Ok)?;
         // The probe rejects an explicitly requested profile that cannot work, so this one was random: draw another.
         while self.never_corrupts && profile.corrupt > 0.0 {
-            profile = self::profile(PRESETS.random(rng))?;
+            profile = PRESETS.parse(PRESETS.random(rng))?;
         }
-        let around_nodes = match nodes {
-            Some(Between::Two { from, to, both }) => {
-                let (flows, what) = directed(profile, (from, to, both), on, rng).await?;
-                return planned(flows, Vec::new(), what, on, rng);
+        let mut plan = match (clients, nodes) {
+            (Some(clients), nodes) => {
+                let Plan { what, nodes, .. } =
+                    clients.plan(nodes.map(Between::around).transpose()?, on, rng).await?;
+                let args =
+                    json!(PlannedForClients { seed: rng.random(), clients, profile, ports: Vec::new() });
+                Plan { what: format!("{profile}, {what}"), nodes, args }
             }
-            Some(Between::Around(nodes)) => Some(nodes),
-            None => None,
+            (None, Some(Between::Two { from, to, both })) => {
+                let (flows, what) = directed(profile, (from, to, both), on, rng).await?;
+                planned(flows, Vec::new(), what, on, rng)?
+            }
+            (None, nodes) => {
+                let nodes = nodes.map(Between::around).transpose()?;
+                let Plan { what, nodes, .. } = on.choose(nodes, &CHOICES, rng).await?;
+                let flows = around(&nodes, &on.cluster.names(), profile);
+                planned(flows, nodes, format!("{profile} around {what}"), on, rng)?
+            }
         };
-        let Plan { what, nodes, .. } = on.choose(around_nodes, &CHOICES, rng).await?;
-        let flows = around(&nodes, &on.cluster.names(), profile);
-        planned(flows, nodes, format!("{profile} around {what}"), on, rng)
+        if !ports.is_empty() {
+            plan.args[PORTS] = json!(ports);
+            plan.what += &format!(" ({})", CutOptions { ports, ..CutOptions::default() });
+        }
+        Ok(plan)
+    }
+
+    fn parameter(&self, plan: &Plan) -> Option<String> {
+        plan.args.get(CLIENTS).map(|_| CLIENTS.to_owned())
     }
 
     async fn inject(&mut self, plan: &Plan, on: &Scene<'_>) -> Result<Receipt> {
-        inject("packets", plan, &mut self.asked, on).await
+        let Ok(PlannedForClients { seed, clients, profile, ports }) =
+            PlannedForClients::deserialize(&plan.args)
+        else {
+            return inject("packets", plan, &mut self.asked, on).await;
+        };
+        let mut flows = Flows::new();
+        for (from, to) in clients.links(&plan.nodes).pairs() {
+            flows.entry(to.to_owned()).or_default().insert(from.to_owned(), profile);
+        }
+        let on = Scene { cluster: &clients::as_node(on.cluster)?, ..*on };
+        self.shapes_clients = true;
+        shape("packets", Planned { seed, flows, around: Vec::new(), ports }, &mut self.asked, &on).await
     }
 
     async fn heal(&mut self, on: &Scene<'_>) -> Result<Receipt> {
-        heal("packets", &mut self.asked, on).await
+        let with_clients = self.shapes_clients.then(|| clients::as_node(on.cluster)).transpose()?;
+        let on = Scene { cluster: with_clients.as_ref().unwrap_or(on.cluster), ..*on };
+        let receipt = heal("packets", &mut self.asked, &on).await?;
+        self.shapes_clients = false;
+        Ok(receipt)
     }
 }
 
@@ -263,7 +354,11 @@ pub(crate) fn planned(
     let touches =
         |name: &String| flows.contains_key(name) || flows.values().any(|from| from.contains_key(name));
     let nodes = on.cluster.names().into_iter().filter(touches).collect();
-    Ok(Plan { what, nodes, args: serde_json::to_value(Planned { seed: rng.random(), flows, around })? })
+    Ok(Plan {
+        what,
+        nodes,
+        args: serde_json::to_value(Planned { seed: rng.random(), flows, around, ports: Vec::new() })?,
+    })
 }
 
 /// Injects the fault `kind` on each receiver in the plan. Sets `asked` to the nodes on which it must have an effect.
@@ -273,7 +368,11 @@ pub(crate) async fn inject(
     asked: &mut Vec<String>,
     on: &Scene<'_>,
 ) -> Result<Receipt> {
-    let Planned { seed, flows, around } = Planned::deserialize(&plan.args)?;
+    shape(kind, Planned::deserialize(&plan.args)?, asked, on).await
+}
+
+async fn shape(kind: &str, planned: Planned, asked: &mut Vec<String>, on: &Scene<'_>) -> Result<Receipt> {
+    let Planned { seed, flows, around, ports: only_ports } = planned;
     let receivers: Vec<String> = flows.keys().cloned().collect();
     *asked = if around.is_empty() { receivers.clone() } else { around };
     let by_port: BTreeMap<String, _> = ports(&receivers, on)?.into_iter().zip(flows.values()).collect();
@@ -285,7 +384,11 @@ pub(crate) async fn inject(
                 flows.push(Flow { from, profile });
             }
         }
-        args.insert(port, json!(PacketArgs { seed: seed.wrapping_add(at as u64), flows }));
+        let mut own = json!(PacketArgs { seed: seed.wrapping_add(at as u64), flows });
+        if !only_ports.is_empty() {
+            own[PORTS] = json!(only_ports);
+        }
+        args.insert(port, own);
     }
     if let Some(switch) = network::switch(on.cluster).await {
         let receipt = switch.inject(&SwitchPackets::kind_for(kind), json!(args)).await?;
@@ -348,87 +451,4 @@ fn addresses(name: &str, on: &Scene<'_>) -> Result<Vec<IpAddr>> {
 }
 
 #[cfg(test)]
-mod tests {
-    use std::time::Duration;
-
-    use rand_chacha::rand_core::SeedableRng as _;
-
-    use super::*;
-
-    #[tokio::test]
-    async fn flows_go_from_some_nodes_to_others_one_way_or_both() {
-        let (cluster, target, _) = crate::testing::cluster(3, true);
-        let on = Scene { cluster: &cluster, target: target.as_ref() };
-        let mut rng = ChaCha8Rng::seed_from_u64(1);
-        let setting = Setting::of(None, 3, Duration::from_secs(1));
-        for (text, expected, what) in [
-            ("loss=5%@n1>n2+n3", vec!["n1>n2", "n1>n3"], "loss=5%, {n1}>{n2,n3}"),
-            ("loss=5%@n1<>rest", vec!["n2>n1", "n3>n1", "n1>n2", "n1>n3"], "loss=5%, {n1}<>{n2,n3}"),
-            ("loss=5%@rest>n1", vec!["n2>n1", "n3>n1"], "loss=5%, {n2,n3}>{n1}"),
-            ("loss=5%@n2>all", vec!["n2>n1", "n2>n3"], "loss=5%, {n2}>{n1,n2,n3}"),
-        ] {
-            build(Some(text), &setting).unwrap();
-            let plan = Packets::default().plan(&text.into(), &on, &mut rng).await.unwrap();
-            let Planned { flows, .. } = Planned::deserialize(&plan.args).unwrap();
-            let pairs: Vec<String> = flows
-                .iter()
-                .flat_map(|(to, from)| from.keys().map(move |from| format!("{from}>{to}")))
-                .collect();
-            assert_eq!(
-                (pairs, plan.what.as_str()),
-                (expected.iter().map(|pair| pair.to_string()).collect(), what)
-            );
-        }
-        for text in ["loss=5%@n1>nobody", "loss=5%@n1>n9", "loss=5%@rest>n9", "loss=5%@rest>rest"] {
-            assert!(build(Some(text), &setting).is_err(), "{text}");
-        }
-    }
-
-    #[tokio::test]
-    async fn where_no_bit_can_be_flipped_another_fault_is_drawn() {
-        let (cluster, target, _) = crate::testing::cluster(3, true);
-        let on = Scene { cluster: &cluster, target: target.as_ref() };
-        let mut rng = ChaCha8Rng::seed_from_u64(1);
-        for never_corrupts in [false, true] {
-            let mut packets = Packets { never_corrupts, ..Packets::default() };
-            let mut corrupts = 0;
-            for _ in 0..100 {
-                let plan = packets.plan(&Value::Null, &on, &mut rng).await.unwrap();
-                corrupts += usize::from(plan.what.contains("corrupt"));
-            }
-            assert_eq!(corrupts == 0, never_corrupts, "{corrupts}");
-        }
-    }
-
-    /// Regression: the fault was confirmed if it took effect on any one of the requested nodes.
-    #[tokio::test]
-    async fn it_must_take_effect_wherever_it_was_asked_to() {
-        let (cluster, target, _) = crate::testing::cluster(4, true);
-        let on = Scene { cluster: &cluster, target: target.as_ref() };
-        let mut rng = ChaCha8Rng::seed_from_u64(1);
-        target.end("n3");
-        for (text, confirmed) in
-            [("n1", true), ("n3", false), ("n1+n3", false), ("n3+n1>n2", true), ("n1>n2+n3", false)]
-        {
-            let mut packets = Packets::default();
-            let plan = packets.plan(&format!("loss@{text}").into(), &on, &mut rng).await.unwrap();
-            packets.inject(&plan, &on).await.unwrap();
-            let receipt = packets.heal(&on).await.unwrap();
-            assert_eq!(receipt.confirmed, confirmed, "{text}: {receipt:?}");
-            assert_eq!(receipt.measured.len(), 4, "the others are told too: {receipt:?}");
-            let named = receipt.evidence.starts_with("no effect on n3; ");
-            assert_eq!(named, ["n1+n3", "n1>n2+n3"].contains(&text), "{text}: {receipt:?}");
-        }
-    }
-
-    #[test]
-    fn flows_go_around_nodes_in_both_directions() {
-        let names: Vec<String> = ["n1", "n2", "n3"].map(str::to_owned).to_vec();
-        let flows = around(&names[..1], &names, Profile::default());
-        let pairs: Vec<(&str, &str)> = flows
-            .iter()
-            .flat_map(|(to, from)| from.keys().map(|from| (from.as_str(), to.as_str())))
-            .collect();
-        assert_eq!(pairs, [("n2", "n1"), ("n3", "n1"), ("n1", "n2"), ("n1", "n3")]);
-    }
-}
+mod tests;
