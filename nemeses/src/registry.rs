@@ -2,8 +2,8 @@
 
 pub use crate::entry::{Entry, Named, items};
 use crate::kinds::{
-    call, clock, disk, dns, files, flags, kill, leader, maintenance, membership, none, packets, partition, pause,
-    power, regions, replace, restart, term, throttle,
+    call, clock, disk, dns, files, flags, kill, leader, maintenance, membership, none, packets, partition,
+    pause, power, regions, replace, restart, term, throttle,
 };
 pub use crate::means::{MEANS, Means};
 

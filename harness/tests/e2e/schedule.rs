@@ -234,7 +234,8 @@ fn a_dry_run_prints_the_same_for_the_same_seed_and_runs_nothing() {
 fn every_example_of_the_page_is_a_schedule() {
     let page = concat!(
         include_str!("../../docs/guide/SCHEDULES.md"),
-        include_str!("../../docs/guide/CRASH-POINTS.md")
+        include_str!("../../docs/guide/CRASH-POINTS.md"),
+        include_str!("../../docs/guide/CALLS.md")
     );
     let examples: Vec<&str> =
         page.split("```toml\n").skip(1).map(|rest| rest.split("```").next().unwrap()).collect();

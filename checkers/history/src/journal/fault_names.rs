@@ -104,7 +104,7 @@ mod tests {
         assert_eq!(
             Vec::from_iter(in_other_class.map(|name| format!("{name}={}", class(name)))).join(" "),
             "partition=network packets=network regions=network term=kill restart=kill rolling=kill \
-             crash-loop=kill flags=kill slow=pause cpu=pause replace=membership"
+             crash-loop=kill flags=kill slow=pause cpu=pause replace=membership call=network dns=network"
         );
         assert!(classes().all(|(name, _)| class(name) == name) && class("hiccup") == "hiccup");
     }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use rand::Rng as _;
 use rand_chacha::ChaCha8Rng;
 use squall_checkers::FaultEvent;
+use squall_nemeses::registry::Entry;
 use squall_nemeses::{CallAct, Effects, Load};
 use squall_results::{Coverage, CrashPoint};
 
@@ -82,11 +83,18 @@ impl Space<'_> {
         (!faults.is_empty()).then(|| self.at_calls(Kind::Calls, faults, rng))
     }
 
-    /// A run in which one node after another is killed, paused or cut off.
+    /// A run in which one node after another is killed, paused or cut off. In a stack, names and the links of clients
+    /// fail too.
     pub(super) fn outages(&mut self, rng: &mut ChaCha8Rng) -> Option<Outline> {
         let nodes = self.usual_size();
         let kinds = self.squall.nemeses.iter().filter(|entry| OUTAGES.contains(&entry.effects()));
         let all = kinds.flat_map(|entry| (1..=nodes).map(move |node| format!("{}@n{node}", entry.name)));
+        let on_stack = |entry: &Entry| {
+            let settings =
+                entry.nemesis().map(|nemesis| nemesis.variants().stack_settings).unwrap_or_default();
+            Vec::from_iter(settings.iter().map(|setting| format!("{}:{setting}", entry.name)))
+        };
+        let all = all.chain(self.squall.nemeses.iter().filter(|_| self.target.is_stack()).flat_map(on_stack));
         let all = Vec::from_iter(all.filter(|fault| self.allows(nodes, fault)));
         let step = |nth: usize| {
             let fault = self.dealer.deal_evenly(Kind::Outage.name(), &all, rng)?;

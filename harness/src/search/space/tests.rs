@@ -64,7 +64,7 @@ fn kinds(runs: &[Drawn]) -> BTreeSet<&str> {
 #[test]
 fn two_hundred_runs_have_every_kind_of_fault_and_of_run() {
     let runs = runs("", &[], &[], 0, 200);
-    let dealt = |name: &&str| !["none", "regions", "maintenance", "dns"].contains(name);
+    let dealt = |name: &&str| !["none", "regions", "maintenance", "dns", "call"].contains(name);
     let all: BTreeSet<&str> =
         squall_nemeses::registry::built_in().map(|entry| entry.name).filter(dealt).collect();
     assert_eq!(kinds(&runs), all);
