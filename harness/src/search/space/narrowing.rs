@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-/// A bisection of the faults of a failed run. Its last trial has no fault, to see whether any is needed.
+/// A bisection of the faults of a failed run. Its last trials have no fault, to see whether any is needed.
 pub(super) struct Narrowing<T> {
     /// The fewest faults with which a run has failed.
     failed: Vec<T>,
@@ -15,10 +15,10 @@ impl<T: Clone> Narrowing<T> {
     pub(super) fn new(failed: Vec<T>) -> Narrowing<T> {
         // A run ends at a broken rule, so the later faults are the more likely.
         let (earlier, later) = failed.split_at(failed.len() / 2);
-        let due = if failed.is_empty() { [].into() } else { [later, earlier].map(<[T]>::to_vec).into() };
-        let mut narrowing = Narrowing { due, failed };
-        narrowing.due.retain(|trial| trial.len() < narrowing.failed.len());
-        narrowing
+        let halves = [later, earlier].into_iter().filter(|half| half.len() < failed.len());
+        // A fault does not do its harm every time, so each half gets a second trial.
+        let due = halves.clone().chain(halves).map(<[T]>::to_vec).collect();
+        Narrowing { failed, due }
     }
 
     pub(super) fn is_due(&self) -> bool {
@@ -58,7 +58,7 @@ mod tests {
     fn the_needed_fault_is_found_in_few_trials() {
         for needed in 0..16 {
             let (found, trials) = narrowed(&[needed]);
-            assert!(found == [needed] && trials <= 9, "{needed}: {found:?} in {trials} trials");
+            assert!(found == [needed] && trials <= 10, "{needed}: {found:?} in {trials} trials");
         }
         assert_eq!(narrowed(&[]), (vec![], 5));
         assert_eq!(narrowed(&[4, 5]).0, [4, 5]);

@@ -240,8 +240,8 @@ impl Calls {
         };
         let guess = WAIT_S * 2_f64.powi(tried.min(8) as i32);
         let wait = match known {
-            // The next holder of a lease needs time to act.
-            Some(seconds) if act.is_on_caller() => guess.max(seconds + 1.0),
+            // The next holder of a lease needs time to notice and to act.
+            Some(seconds) if act.is_on_caller() => guess.max(seconds + 1.5 * WAIT_S),
             Some(seconds) => seconds + 2.0 * EVERY_S,
             None => guess,
         };
