@@ -44,7 +44,7 @@ pub use store::evidence::{
     AfterHealing, Evidence, KeptData, Reruns, line_kinds::line_kind, logs::target_logs,
 };
 pub use store::leaders::{Leadership, RoleChange};
-pub use store::points::{CallRecord, CrashPoint, PointHit, RemoteCall};
+pub use store::points::{CallRecord, CrashPoint, PointHit};
 pub use store::remarks::Remarks;
 pub use store::run::Run;
 pub use store::schemas::{SCHEMAS, schemas};

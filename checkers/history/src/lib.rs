@@ -60,6 +60,7 @@ pub use checker::{Checker, Division, Properties, from_fn};
 pub use excerpt::{EventCount, Omitted};
 pub use format::FileFormat;
 #[doc(hidden)]
+pub use journal::call::RemoteCall;
 pub use journal::crash::Crash;
 pub use journal::effects::Effects;
 pub use journal::event::{FaultEvent, Phase, Receipt};

@@ -63,6 +63,12 @@ pub fn are_named<S: AsRef<str>>(names: &[S]) -> bool {
     names.iter().enumerate().any(|(at, name)| name.as_ref() != numbered(at))
 }
 
+/// The service that a node belongs to: `api` for `api-2`, and `db` for `db`.
+#[doc(hidden)]
+pub fn service(name: &str) -> &str {
+    group(name).unwrap_or(name)
+}
+
 /// The group of a replica: `api` for `api-2`.
 fn group(name: &str) -> Option<&str> {
     let (stem, number) = order(name);

@@ -77,6 +77,12 @@ pub fn shortened(text: &str, chars: usize) -> String {
     text.chars().take(chars).chain(text.chars().nth(chars).map(|_| '…')).collect()
 }
 
+/// The first `chars` characters of a text on one line, without control characters.
+#[doc(hidden)]
+pub fn one_line(text: &str, chars: usize) -> String {
+    printable(&shortened(&Vec::from_iter(text.split_whitespace()).join(" "), chars)).into_owned()
+}
+
 /// Formats process ids: `pid 7`, `pids 7, 9`.
 pub fn pids<'a>(pids: impl IntoIterator<Item = &'a i32>) -> String {
     let list: Vec<String> = pids.into_iter().map(i32::to_string).collect();

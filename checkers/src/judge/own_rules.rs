@@ -6,7 +6,7 @@ use serde_json::json;
 
 use crate::history::sentence::Mark::Detail;
 use crate::history::sentence::{Meaning, Part};
-use crate::history::text::{count, printable, shortened};
+use crate::history::text::{count, one_line, printable, shortened};
 use crate::history::{Evaluation, OpRef, RuleKind, RuleTotals, Standing, Truth};
 use crate::{Anomaly, History, Type, Valid, Verdict};
 
@@ -99,8 +99,7 @@ fn summary(totals: &[RuleTotals]) -> String {
 
 /// The details on one line.
 fn details(evaluation: &Evaluation) -> String {
-    let line = evaluation.details_text().split_whitespace().collect::<Vec<_>>().join(" ");
-    printable(&shortened(&line, DETAILS_CHARS)).into_owned()
+    one_line(&evaluation.details_text(), DETAILS_CHARS)
 }
 
 fn anomaly(history: &History, event: usize, evaluation: &Evaluation, with_mentions: bool) -> Anomaly {

@@ -236,11 +236,11 @@ pub(super) fn shrink(
     quiet: bool,
 ) -> Result<Exit> {
     let run = store.find(&args.run)?;
-    let verdict = run.load_without_history()?.verdict;
-    let Some(judge) = verdict.as_ref().and_then(Sought::of) else {
+    let data = run.load_without_history()?;
+    let Some(judge) = data.verdict.as_ref().and_then(Sought::of) else {
         return Err(BadArgument(format!("{} is not invalid: there is nothing to shrink", run.id())).into());
     };
-    let mut before = Candidate::new(spec_of(&run)?)?;
+    let mut before = Candidate::new(spec_of(&run)?)?.reached(&data.faults);
     before.spec.deterministic |= args.deterministic;
     let progress = |step: &str| {
         if !quiet && !json {

@@ -10,11 +10,9 @@ use futures_util::future::{join_all, try_join_all};
 use squall_checkers::FaultEvent;
 use squall_checkers::history::node_names;
 use squall_nemeses::Triggers;
-use squall_results::{CallRecord, CrashPoint, PointHit, RemoteCall, Run};
+use squall_results::{CallRecord, CrashPoint, PointHit, Run};
 use squall_targets::agent::logs::stamps::unix_ns;
-use squall_targets::agent::points::{
-    self, Arm, LoggedCall, Peer, Peers, Point, PointCount, PointsRequest, Status,
-};
+use squall_targets::agent::points::{Arm, LoggedCall, Peer, Peers, Point, PointCount, PointsRequest, Status};
 use squall_targets::{Cluster, NodeHandle, Target};
 use squall_workloads::Node;
 use tokio::time::{sleep, timeout};
@@ -124,7 +122,10 @@ impl Points {
                 let (key, file) = (hidden(key), hidden(file));
                 let point = points.entry(key.clone()).or_default();
                 (point.key, point.call, point.file, point.stack) = (key, call, file, stack);
-                remote.into_iter().for_each(|call| merge(point.remote.get_or_insert_with(read_only), call));
+                if let Some(mut call) = remote {
+                    call.name = hidden(call.name);
+                    point.remote.get_or_insert_with(|| call.clone()).merge(&call);
+                }
                 *point.calls.entry(node.name().to_owned()).or_default() +=
                     count.at_startup + count.while_running + count.at_restart;
                 point.at_startup += count.at_startup;
@@ -163,19 +164,4 @@ impl Points {
         records.sort_by_key(|record| record.time_ns);
         Ok(records)
     }
-}
-
-/// A call of which nothing is known yet.
-fn read_only() -> RemoteCall {
-    let mut call = RemoteCall::default();
-    call.is_read_only = true;
-    call
-}
-
-/// Adds an agent's view of a call to that of the others.
-fn merge(all: &mut RemoteCall, one: points::RemoteCall) {
-    (all.from, all.to, all.name, all.protocol) = (one.from, one.to, hidden(one.name), one.protocol);
-    all.has_reply |= one.has_reply;
-    all.is_read_only &= one.is_read_only;
-    all.lease_ms = all.lease_ms.max(one.lease_ms);
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde::Deserialize;
 use squall_checkers::history::sentence::{Mark, Part};
-use squall_checkers::history::text::{count, printable, shortened, thousands};
+use squall_checkers::history::text::{count, one_line, shortened, thousands};
 use squall_checkers::history::{OpRef, Pairs};
 use squall_checkers::{Anomaly, Budget, Checker, History, Process, Properties, Type, Value, Verdict};
 
@@ -209,9 +209,4 @@ fn step(first: OpRef<'_>, completion: Option<OpRef<'_>>) -> String {
     };
     let (text, process) = (one_line(&text, 2 * VALUE_CHARS), Part::process(first.process()));
     format!("{}{text} by {process} {when}.", Mark::Operation)
-}
-
-/// The text on one line, without control characters, which could be taken for the markup of sentences.
-fn one_line(text: &str, chars: usize) -> String {
-    printable(&shortened(&Vec::from_iter(text.split_whitespace()).join(" "), chars)).into_owned()
 }

@@ -4,7 +4,10 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
+use squall_checkers::FaultEvent;
 use squall_checkers::history::node_names::FEW;
+use squall_nemeses::{CallAct, FaultSpec};
+use squall_results::PointHit;
 use toml::{Table, Value};
 
 use crate::environment::Environment;
@@ -20,6 +23,8 @@ const ONE_KEY: u32 = 1_000_000;
 /// An aspect of a run that shrinking can reduce.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Part {
+    /// The steps with faults at calls that the original run did not inject. They are removed all at once.
+    Unreached,
     /// The faults in the list or the schedule. They are removed one by one, starting with the last.
     Faults,
     Nodes,
@@ -31,7 +36,8 @@ pub(crate) enum Part {
 
 impl Part {
     /// All parts, starting with those whose reduction speeds up the later trials.
-    pub(crate) const ALL: [Part; 5] = [Part::Faults, Part::Nodes, Part::Clients, Part::Keys, Part::Options];
+    pub(crate) const ALL: [Part; 6] =
+        [Part::Unreached, Part::Faults, Part::Nodes, Part::Clients, Part::Keys, Part::Options];
 }
 
 /// The specification of a run, with its parsed schedule.
@@ -40,6 +46,8 @@ pub(crate) struct Candidate {
     pub(crate) spec: TestSpec,
     /// Its schedule, if it has one.
     schedule: Option<Table>,
+    /// The faults at calls that the original run injected, as a schedule writes them.
+    reached: Vec<String>,
 }
 
 impl Candidate {
@@ -48,10 +56,30 @@ impl Candidate {
     /// # Errors
     /// If its schedule cannot be read.
     pub(crate) fn new(spec: TestSpec) -> Result<Candidate> {
-        let Faults::File(path) = &spec.faults else { return Ok(Candidate { spec, schedule: None }) };
+        let Faults::File(path) = &spec.faults else {
+            return Ok(Candidate { spec, schedule: None, reached: Vec::new() });
+        };
         let text =
             std::fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))?;
-        Ok(Candidate { schedule: Some(text.parse()?), spec })
+        Ok(Candidate { schedule: Some(text.parse()?), spec, reached: Vec::new() })
+    }
+
+    /// Notes the faults at calls in the journal of the original run.
+    pub(crate) fn reached(self, journal: &[FaultEvent]) -> Candidate {
+        let written = |event| Some(CallAct::of(event, journal)?.at(&PointHit::of(event)?.file));
+        Candidate { reached: journal.iter().filter_map(written).collect(), ..self }
+    }
+
+    /// Whether a step has only faults at calls that the original run did not inject.
+    fn is_unreached(&self, step: &Table) -> bool {
+        let is_unreached = |fault: &String| {
+            let is_exact = fault.contains('>') && !fault.contains(['*', '#']);
+            let is_like = |reached: &String| FaultSpec::kind_of(reached) == FaultSpec::kind_of(fault);
+            is_exact
+                && self.reached.iter().any(is_like)
+                && !self.reached.iter().any(|it| it.starts_with(fault))
+        };
+        named_faults(step).iter().all(is_unreached) && !step.contains_key("when")
     }
 
     /// Writes the schedule, if any, to `path`, and returns the test that uses it.
@@ -71,6 +99,13 @@ impl Candidate {
         let mut smaller = self.clone();
         let spec = &mut smaller.spec;
         match part {
+            Part::Unreached => {
+                let phases = smaller.schedule.as_mut()?.get_mut("phase")?.as_array_mut()?;
+                for steps in phases.iter_mut().filter_map(|phase| phase.get_mut("step")?.as_array_mut()) {
+                    steps.retain(|step| !step.as_table().is_some_and(|step| self.is_unreached(step)));
+                }
+                return (at == 0 && smaller.schedule != self.schedule).then_some(smaller);
+            }
             Part::Faults => match &mut smaller.schedule {
                 Some(schedule) => {
                     let place = places(schedule).into_iter().rev().nth(at)?;
@@ -195,7 +230,23 @@ mod tests {
 
     fn candidate(words: &str, schedule: Option<&str>) -> Candidate {
         let spec = TestSpec::from_flags(words.split_whitespace()).unwrap();
-        Candidate { spec, schedule: schedule.map(|text| text.parse().unwrap()) }
+        Candidate { spec, schedule: schedule.map(|text| text.parse().unwrap()), reached: Vec::new() }
+    }
+
+    #[test]
+    fn faults_at_calls_that_were_not_injected_go_at_once_and_then_repetitions() {
+        let step = |fault| format!("[[phase.step]]\nfault = '{fault}'\nevery = '1s'\ntimes = 3\n");
+        let steps = ["call:error@a>b GET", "partition:a>b", "call:error@a>b PUT", "call:kill-after@a>b PUT"];
+        let mut all = candidate("", Some(&format!("[[phase]]\n{}", steps.map(step).concat())));
+        all.reached = vec!["call:error@a>b PUT /x".to_owned()];
+        let reached = all.smaller(Part::Unreached, 0).unwrap();
+        assert_eq!(reached.faults(), steps[1..3]);
+        assert!(reached.smaller(Part::Unreached, 0).is_none());
+        let once = reached.smaller(Part::Faults, 1).unwrap();
+        assert_eq!(
+            (once.faults().len(), once.schedule.unwrap().to_string().matches("every").count()),
+            (2, 1)
+        );
     }
 
     #[test]

@@ -246,7 +246,7 @@ impl Sought {
         })
     }
 
-    fn is_in(&self, verdict: &Verdict) -> bool {
+    pub(super) fn is_in(&self, verdict: &Verdict) -> bool {
         match self {
             Sought::Checker(_) => Sought::of(verdict).as_ref() == Some(self),
             Sought::Rule(name) => broken_rule(verdict, name).is_some(),

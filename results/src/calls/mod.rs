@@ -6,7 +6,7 @@ mod tests;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
-use squall_history::text::{count, list, printable, shortened};
+use squall_history::text::{count, list, one_line, printable};
 use squall_history::{Anomaly, FaultEvent};
 
 use crate::{PointHit, RunData};
@@ -62,8 +62,7 @@ pub(crate) fn parts(call: &str) -> Option<[&str; 3]> {
 
 /// The name of a call on one line, shortened, and without the backquotes that would end a code span.
 pub(crate) fn shown(name: &str) -> String {
-    let words = Vec::from_iter(name.split_whitespace()).join(" ").replace('`', "");
-    printable(&shortened(&words, NAME_CHARS)).into_owned()
+    one_line(&name.replace('`', ""), NAME_CHARS)
 }
 
 /// A fault that was injected at a call between services.

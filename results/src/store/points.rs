@@ -8,7 +8,7 @@ use std::path::PathBuf;
 
 use anyhow::{Context as _, Result};
 use serde::{Deserialize, Serialize};
-use squall_history::{Anomaly, FaultEvent, Phase};
+use squall_history::{Anomaly, FaultEvent, Phase, RemoteCall};
 
 use super::data::RunData;
 use super::files;
@@ -41,28 +41,6 @@ pub struct CrashPoint {
     /// The call to a service, if the point is one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub remote: Option<RemoteCall>,
-}
-
-/// A kind of call from one service to another. Its crash point has the key `FROM>TO NAME`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-#[non_exhaustive]
-pub struct RemoteCall {
-    /// The calling service, without the number of its replica: `api`.
-    pub from: String,
-    /// The called service: `payments`.
-    pub to: String,
-    /// The request, without ids and literals: `POST /charges`.
-    pub name: String,
-    /// `http`, `http2`, `postgres`, `mysql`, `redis`, `amqp`, `nats`, `kafka`, `mongodb`, `tls` or `unknown`.
-    pub protocol: String,
-    /// Whether the server replies to this request.
-    pub has_reply: bool,
-    /// Whether the protocol says that the request changes nothing, or only sets up or checks its connection.
-    pub is_read_only: bool,
-    /// The longest expiry time that such a request has set, as for a lock, in milliseconds.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub lease_ms: Option<u64>,
 }
 
 /// A call from one node to another, close in time to a fault at a call.

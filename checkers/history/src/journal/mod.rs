@@ -1,5 +1,6 @@
 //! The record of a run's faults and of the cluster's recovery.
 
+pub(crate) mod call;
 pub(crate) mod crash;
 pub(crate) mod effects;
 pub(crate) mod event;

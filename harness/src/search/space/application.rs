@@ -5,16 +5,17 @@ use std::time::Duration;
 
 use rand::Rng as _;
 use rand_chacha::ChaCha8Rng;
-use squall_checkers::FaultEvent;
+use squall_checkers::{FaultEvent, Verdict};
 use squall_nemeses::registry::Entry;
 use squall_nemeses::{CallAct, Effects, Load};
 use squall_results::{Coverage, CrashPoint};
 
-use super::calls::{self, CallFault};
+use super::calls::{self, PlannedFault};
 use super::draw::{Faults, Outline};
 use super::narrowing::Narrowing;
 use super::script::{Script, Step};
 use super::{Kind, Pending, Space};
+use crate::search::trials::Sought;
 
 /// The length of the run that surveys the calls, and the least of any other at calls.
 const SURVEY_TIME: Duration = Duration::from_secs(4);
@@ -52,7 +53,7 @@ pub(super) enum Shape {
 
 impl Space<'_> {
     /// A run that records its calls, and injects these faults at them.
-    pub(super) fn at_calls(&self, kind: Kind, calls: Vec<CallFault>, rng: &mut ChaCha8Rng) -> Outline {
+    pub(super) fn at_calls(&self, kind: Kind, calls: Vec<PlannedFault>, rng: &mut ChaCha8Rng) -> Outline {
         let (script, length) = calls::script(&calls);
         let (faults, time_limit) = (Faults::Written(script.schedule()), Duration::from_secs_f64(length));
         let outline = self.outline(kind, self.usual_size(), rng);
@@ -60,7 +61,8 @@ impl Space<'_> {
         Outline { faults, calls, time_limit, load: Some(Load::Light), is_plain: true, ..outline }
     }
 
-    fn acts(&self) -> Vec<CallAct> {
+    /// The ways in which the hunt may make a call fail.
+    pub(super) fn acts(&self) -> Vec<CallAct> {
         let nodes = self.usual_size();
         let is_allowed = |act: &CallAct| {
             let of_caller = !act.is_on_caller() || self.allows(nodes, &format!("{}@one", act.kind()));
@@ -75,7 +77,7 @@ impl Space<'_> {
             true => self.base.time_limit.as_secs_f64(),
             false => self.calibration.shortest_run().as_secs_f64().max(SWEEP_S),
         };
-        let drawn = Vec::from_iter(self.pending.values().flat_map(|run| &run.calls).map(CallFault::item));
+        let drawn = Vec::from_iter(self.pending.values().flat_map(|run| &run.calls).map(PlannedFault::item));
         let tried = |item: &str| {
             self.coverage.get(Coverage::CALLS, item).tried + u64::from(drawn.iter().any(|it| it == item))
         };
@@ -112,10 +114,11 @@ impl Space<'_> {
         &mut self,
         (points, journal): (&[CrashPoint], &[FaultEvent]),
         drawn: &Pending,
-        is_invalid: bool,
+        violation: Option<&Verdict>,
     ) {
+        let is_invalid = violation.is_some();
         self.calls.add(points, journal);
-        let injected = CallFault::injected(&drawn.calls, journal);
+        let injected = PlannedFault::injected(&drawn.calls, journal);
         if drawn.kind == Kind::Calls {
             injected.iter().for_each(|fault| self.coverage.add(Coverage::CALLS, &fault.item(), true));
             // A run that ends at a broken rule has not tried its later faults.
@@ -124,9 +127,12 @@ impl Space<'_> {
             }
         }
         match &mut self.narrowing {
-            Some(narrowing) if is_invalid && drawn.kind == Kind::Narrowing => narrowing.fail(injected),
-            _ if is_invalid => self.suspects = injected,
-            _ => {}
+            Some((sought, narrowing)) if drawn.kind == Kind::Narrowing => {
+                if violation.is_some_and(|verdict| sought.is_in(verdict)) {
+                    narrowing.fail(injected);
+                }
+            }
+            _ => self.suspects = violation.and_then(Sought::of).map(|sought| (sought, injected)),
         }
         self.calls.expect(&self.acts(), &mut self.coverage);
     }
@@ -143,7 +149,7 @@ impl Space<'_> {
             let on_files = self.squall.nemeses.iter().filter(|entry| entry.effects().intersects(ON_FILES));
             // A list of the faults that the system survives asks for them.
             for entry in on_files.filter(|_| self.calls.has_stock() && self.hints.survives.is_none()) {
-                self.exclusions.add(entry.name, "stock databases are not under test");
+                self.exclusions.add(entry.name, "stock database");
             }
             self.coverage.forget_untried();
             self.shuffle_cards();
@@ -160,13 +166,13 @@ impl Space<'_> {
     /// Begins to narrow down the faults at calls of the run that was learnt last, which has shown a new finding.
     pub(crate) fn narrow(&mut self) {
         if !self.is_narrowing() {
-            self.narrowing = Some(Narrowing::new(std::mem::take(&mut self.suspects)));
+            self.narrowing = self.suspects.take().map(|(sought, faults)| (sought, Narrowing::new(faults)));
         }
     }
 
     /// Whether trials for the cause of a finding are due or under way.
     pub(crate) fn is_narrowing(&self) -> bool {
-        self.narrowing.as_ref().is_some_and(Narrowing::is_due)
+        self.narrowing.as_ref().is_some_and(|(_, narrowing)| narrowing.is_due())
             || self.is_under_way(|run| run.kind == Kind::Narrowing)
     }
 }

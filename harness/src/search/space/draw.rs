@@ -11,9 +11,8 @@ use squall_results::{Coverage, seed_hex};
 use toml::Table;
 
 use super::application::Shape;
-use super::calls::CallFault;
+use super::calls::PlannedFault;
 use super::clients::{Clients, Conditions};
-use super::narrowing::Narrowing;
 use super::pairs::Card;
 use super::script::{Script, Step, mix_in};
 use super::{Kind, Pending, SingleNode, Space, absence, damage, points};
@@ -58,7 +57,7 @@ pub(super) struct Outline {
     pub(super) seed: u64,
     pub(super) faults: Faults,
     pub(super) cards: Vec<Card>,
-    pub(super) calls: Vec<CallFault>,
+    pub(super) calls: Vec<PlannedFault>,
     pub(super) interval: Duration,
     pub(super) time_limit: Duration,
     /// The client load; `None` means as many operations as the system can handle.
@@ -82,7 +81,7 @@ impl Space<'_> {
         let rng = &mut ChaCha8Rng::seed_from_u64(rng.random());
         rng.set_stream(self.shard.0 as u64);
         let outline = if self.is_narrowing() {
-            let faults = self.narrowing.as_mut().and_then(Narrowing::next);
+            let faults = self.narrowing.as_mut().and_then(|(_, narrowing)| narrowing.next());
             faults.map(|faults| self.at_calls(Kind::Narrowing, faults, rng))
         } else {
             self.measurement(rng).or_else(|| self.search(rng))

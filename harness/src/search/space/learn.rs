@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use squall_checkers::Valid;
-use squall_checkers::history::node_names::with_groups;
+use squall_checkers::history::node_names::service;
 use squall_checkers::history::{FaultSummary, faults};
 use squall_nemeses::Aim;
 use squall_results::{Coverage, CrashPoint, Run, RunData};
@@ -21,7 +21,7 @@ impl Space<'_> {
     pub(crate) fn learn(&mut self, child: &ChildRun) -> bool {
         let Some(drawn) = child.spec.seed.and_then(|seed| self.pending.remove(&seed)) else { return true };
         let is_invalid = child.verdict(Valid::False).is_some();
-        self.suspects.clear();
+        self.suspects = None;
         let counts = match &child.outcome {
             Err(RunError::Stopped) => true,
             _ if self.is_impossible(child, &drawn) => false,
@@ -98,7 +98,7 @@ impl Space<'_> {
             // Points that cannot be read are found again by a later run.
             let points = run.points().unwrap_or_default();
             if self.shape != Shape::Store {
-                self.count_calls((&points, &data.faults), drawn, child.verdict(Valid::False).is_some());
+                self.count_calls((&points, &data.faults), drawn, child.verdict(Valid::False));
             }
             self.count_points(points, drawn);
             self.count_faults(&data, drawn);
@@ -160,7 +160,7 @@ impl Space<'_> {
     }
 
     fn count_points(&mut self, mut points: Vec<CrashPoint>, drawn: &Pending) {
-        let is_own = |node: &String| !self.calls.is_stock(with_groups(&[node])[0]);
+        let is_own = |node: &String| !self.calls.is_stock(service(node));
         points.retain(|point| {
             point.remote.is_none() && (self.shape != Shape::Application || point.calls.keys().any(is_own))
         });

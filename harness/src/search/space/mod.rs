@@ -45,7 +45,7 @@ use squall_targets::target::HuntHints;
 
 use self::application::Shape;
 use self::calibration::Calibration;
-use self::calls::{CallFault, Calls};
+use self::calls::{Calls, PlannedFault};
 use self::clients::Workloads;
 use self::dealer::Dealer;
 use self::exclusions::Exclusions;
@@ -53,6 +53,7 @@ use self::narrowing::Narrowing;
 use self::options::Variations;
 use self::pairs::{Card, Cards};
 use self::points::Points;
+use super::trials::Sought;
 use crate::Squall;
 use crate::environment::Environment;
 use crate::exit::BadArgument;
@@ -122,7 +123,7 @@ struct Pending {
     nodes: usize,
     is_full_load: bool,
     cards: Vec<Card>,
-    calls: Vec<CallFault>,
+    calls: Vec<PlannedFault>,
     /// The options that were drawn.
     options: Vec<String>,
     /// The file of its schedule, if one was written.
@@ -166,9 +167,9 @@ pub(crate) struct Space<'a> {
     points: Points,
     shape: Shape,
     calls: Calls,
-    /// The faults at calls of the run that was learnt last, if it failed.
-    suspects: Vec<CallFault>,
-    narrowing: Option<Narrowing<CallFault>>,
+    /// The violation and the faults at calls of the run that was learnt last, if it failed.
+    suspects: Option<(Sought, Vec<PlannedFault>)>,
+    narrowing: Option<(Sought, Narrowing<PlannedFault>)>,
     calibration: Calibration,
     /// Whether the run that measures latency and rate has not finished yet.
     awaits_speed: bool,
@@ -331,7 +332,8 @@ impl<'a> Space<'a> {
 
     /// Registers the kinds of run, the workloads and the options with the coverage.
     fn expect_runs(&mut self) {
-        for (kind, _) in self.kinds() {
+        let sweeps = self.is_application() && !self.acts().is_empty();
+        for (kind, _) in self.kinds().into_iter().filter(|(kind, _)| *kind != Kind::Calls || sweeps) {
             self.coverage.expect(Coverage::RUNS, kind.name());
         }
         if !self.is_given("workload") {

@@ -5,9 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rand::seq::IndexedRandom as _;
 use rand_chacha::ChaCha8Rng;
+use squall_checkers::history::RemoteCall;
 use squall_checkers::{FaultEvent, Phase};
 use squall_nemeses::CallAct;
-use squall_results::{Coverage, CrashPoint, PointHit, RemoteCall};
+use squall_results::{Coverage, CrashPoint, PointHit};
 use squall_targets::agent::points::{GAVE_UP_MS, Recording};
 
 use super::script::{Script, Step};
@@ -34,9 +35,9 @@ const WAIT_S: f64 = 2.0;
 /// No wait is longer. A lease that is longer is taken for the lifetime of a cache's entry.
 const WAIT_MAX_S: f64 = 32.0;
 
-/// A fault at a call.
+/// A fault at a call, as a run of the sweep plans it.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) struct CallFault {
+pub(super) struct PlannedFault {
     pub(super) act: CallAct,
     /// The key of the call.
     pub(super) key: String,
@@ -46,7 +47,7 @@ pub(super) struct CallFault {
     follows: bool,
 }
 
-impl CallFault {
+impl PlannedFault {
     /// Its item in [`Coverage::CALLS`].
     pub(super) fn item(&self) -> String {
         item(self.act, &self.key)
@@ -62,14 +63,14 @@ impl CallFault {
     }
 
     /// The distinct faults among `drawn` that a journal has, in its order.
-    pub(super) fn injected(drawn: &[CallFault], journal: &[FaultEvent]) -> Vec<CallFault> {
-        let mut injected: Vec<CallFault> = Vec::new();
+    pub(super) fn injected(drawn: &[PlannedFault], journal: &[FaultEvent]) -> Vec<PlannedFault> {
+        let mut injected: Vec<PlannedFault> = Vec::new();
         for (event, hit) in journal.iter().filter_map(|event| Some((event, PointHit::of(event)?))) {
             let Some(act) = CallAct::of(event, journal) else { continue };
             // A key of one word also selects the calls with longer names.
-            let is_meant = |fault: &&CallFault| fault.act == act && hit.file.starts_with(&fault.key);
+            let is_meant = |fault: &&PlannedFault| fault.act == act && hit.file.starts_with(&fault.key);
             let fault = drawn.iter().filter(is_meant).max_by_key(|fault| fault.key.len());
-            let fault = fault.map(|fault| CallFault { key: hit.file.clone(), ..fault.clone() });
+            let fault = fault.map(|fault| PlannedFault { key: hit.file.clone(), ..fault.clone() });
             injected.extend(fault.filter(|fault| !injected.contains(fault)));
         }
         injected
@@ -82,7 +83,7 @@ fn item(act: CallAct, key: &str) -> String {
 
 /// The script of a run with these faults, and its length in seconds. Faults on connections follow each other, and so
 /// do those on callers: each kind is healed only when its last fault ends.
-pub(super) fn script(faults: &[CallFault]) -> (Script, f64) {
+pub(super) fn script(faults: &[PlannedFault]) -> (Script, f64) {
     let (mut lanes, mut steps) = ([FIRST_S; 2], Vec::<Step>::new());
     for fault in faults {
         let lane = &mut lanes[usize::from(fault.act.is_on_caller())];
@@ -102,8 +103,8 @@ pub(super) fn script(faults: &[CallFault]) -> (Script, f64) {
 pub(super) struct Calls {
     /// The calls after the start-up, by key.
     seen: BTreeMap<String, RemoteCall>,
-    /// The callers and callees of all calls.
-    links: BTreeSet<(String, String)>,
+    /// The callers and callees of all calls, and whether any of their calls is HTTP.
+    links: BTreeMap<(String, String), bool>,
     stock: BTreeSet<String>,
     /// For each link, the longest time in seconds after which a caller has given up.
     time_outs: BTreeMap<(String, String), f64>,
@@ -112,14 +113,17 @@ pub(super) struct Calls {
 impl Calls {
     pub(super) fn add(&mut self, points: &[CrashPoint], journal: &[FaultEvent]) {
         for (point, call) in points.iter().filter_map(|point| Some((point, point.remote.as_ref()?))) {
-            self.links.insert((call.from.clone(), call.to.clone()));
+            *self.links.entry((call.from.clone(), call.to.clone())).or_default() |=
+                call.protocol.starts_with("http");
             self.stock.extend(STOCK.contains(&&*call.protocol).then(|| call.to.clone()));
             if point.while_running > 0 {
                 self.seen.insert(point.key.clone(), call.clone());
             }
         }
         for healed in journal.iter().filter(|event| event.phase == Phase::Healed) {
-            let hit = journal.iter().filter(|event| event.id == healed.id).find_map(PointHit::of);
+            // Brief faults that were healed at the same time share the receipt.
+            let waits = |event: &&FaultEvent| CallAct::of(event, journal).is_some_and(CallAct::takes_time);
+            let hit = journal.iter().filter(|event| event.id == healed.id).find(waits).and_then(PointHit::of);
             let gave_up = |hit: PointHit| {
                 let ms = healed.receipt.as_ref()?.measured.get(&hit.node)?.get(GAVE_UP_MS)?.as_f64()?;
                 hit.remote.map(|call| ((call.from, call.to), ms / 1e3))
@@ -133,7 +137,9 @@ impl Calls {
 
     /// The calls that the user's own services make to other services.
     fn own(&self) -> impl Iterator<Item = (&String, &RemoteCall)> {
-        self.seen.iter().filter(|(_, call)| !self.is_stock(&call.from) && !are_peers(&call.from, &call.to))
+        self.seen
+            .iter()
+            .filter(|(_, call)| !self.is_stock(&call.from) && !self.are_peers(&call.from, &call.to))
     }
 
     pub(super) fn is_stock(&self, service: &str) -> bool {
@@ -151,7 +157,18 @@ impl Calls {
 
     /// Whether the nodes of some service call each other, or one database calls another.
     pub(super) fn has_replication(&self) -> bool {
-        self.links.iter().any(|(from, to)| are_peers(from, to) || self.is_stock(from) && self.is_stock(to))
+        self.links
+            .keys()
+            .any(|(from, to)| self.are_peers(from, to) || self.is_stock(from) && self.is_stock(to))
+    }
+
+    /// Whether a link joins replicas: their names differ only in a number or a port, as with `etcd1` and `etcd2`. If one
+    /// calls the other over HTTP and is never called back, as `service1` may call `service2`, they are not.
+    fn are_peers(&self, from: &str, to: &str) -> bool {
+        let stem = |name| str::trim_end_matches(name, |c: char| c.is_ascii_digit() || "-_:".contains(c));
+        let link = |from: &str, to: &str| self.links.get(&(from.to_owned(), to.to_owned())).copied();
+        let is_client = || link(from, to) == Some(true) && link(to, from).is_none();
+        to.split(':').next() == Some(from) || stem(from) == stem(to) && !is_client()
     }
 
     /// Each call of the sweep with each act that suits it.
@@ -179,11 +196,11 @@ impl Calls {
         (acts, length, may_pair): (&[CallAct], f64, bool),
         tried: &dyn Fn(&str) -> u64,
         rng: &mut ChaCha8Rng,
-    ) -> Vec<CallFault> {
+    ) -> Vec<PlannedFault> {
         let card = |(act, key, call): (_, &String, _)| (tried(&item(act, key)), act, key.clone(), call);
         let mut left = Vec::from_iter(self.sweep(acts).map(card));
         let is_paired = may_pair && left.iter().all(|(tried, ..)| *tried > 0);
-        let (mut faults, mut lanes) = (Vec::<CallFault>::new(), [FIRST_S; 2]);
+        let (mut faults, mut lanes) = (Vec::<PlannedFault>::new(), [FIRST_S; 2]);
         loop {
             let first = faults.last().filter(|last| is_paired && !last.follows);
             let caller = first.map(|first| &self.seen[&first.key].from);
@@ -199,14 +216,14 @@ impl Calls {
             };
             let (tried, act, key, call) = left.swap_remove(at);
             let fault =
-                CallFault { act, key, lasts: self.lasts(act, call, tried), follows: caller.is_some() };
+                PlannedFault { act, key, lasts: self.lasts(act, call, tried), follows: caller.is_some() };
             lanes[usize::from(act.is_on_caller())] += fault.slot();
             faults.push(fault);
         }
     }
 
     /// How early in a sweep a fault comes. An application is most often wrong about a change whose outcome it does not
-    /// know.
+    /// know, or that it makes under a lease.
     fn weight(&self, act: CallAct, call: &RemoteCall) -> f64 {
         let commits = |other: &RemoteCall| other.name.starts_with("COMMIT");
         let is_on_link = |other: &RemoteCall| (&other.from, &other.to) == (&call.from, &call.to);
@@ -219,7 +236,18 @@ impl Calls {
         } else {
             1.0
         };
-        of_call * if act.takes_time() && !act.is_on_caller() { 0.2 } else { 1.0 }
+        let of_act = match (act.takes_time(), act.is_on_caller()) {
+            (false, _) => 1.0,
+            (true, true) if self.lease(&call.from).is_some() => 10.0,
+            (true, _) => 0.2,
+        };
+        of_call * of_act
+    }
+
+    /// The longest lease that a service has taken, in seconds.
+    fn lease(&self, service: &str) -> Option<f64> {
+        let leases = self.seen.values().filter(|call| call.from == service).filter_map(|call| call.lease_ms);
+        leases.map(|ms| ms as f64 / 1e3).filter(|&seconds| seconds < WAIT_MAX_S).reduce(f64::max)
     }
 
     /// How long a fault lasts in seconds: beyond the time-outs and leases that matter for it.
@@ -231,12 +259,10 @@ impl Calls {
         let known = match (act.takes_time(), act.is_on_caller()) {
             (false, _) => return EVERY_S / 10.0,
             (true, false) => time_outs(&|from, to| (from, to) == (&call.from, &call.to)),
-            (true, true) => {
-                let own = self.seen.values().filter(|other| other.from == call.from);
-                let leases = own.filter_map(|other| other.lease_ms).map(|ms| ms as f64 / 1e3);
-                let leases = leases.filter(|&seconds| seconds < WAIT_MAX_S);
-                leases.chain(time_outs(&|_, to| *to == call.from)).reduce(f64::max)
-            }
+            (true, true) => time_outs(&|_, to| *to == call.from)
+                .into_iter()
+                .chain(self.lease(&call.from))
+                .reduce(f64::max),
         };
         let guess = WAIT_S * 2_f64.powi(tried.min(8) as i32);
         let wait = match known {
@@ -247,12 +273,6 @@ impl Calls {
         };
         wait.min(WAIT_MAX_S)
     }
-}
-
-/// Whether two services are the same but for a number or a port, as `etcd1` and `etcd2` are.
-fn are_peers(from: &str, to: &str) -> bool {
-    let stem = |name| str::trim_end_matches(name, |c: char| c.is_ascii_digit() || "-_:".contains(c));
-    stem(from) == stem(to)
 }
 
 #[cfg(test)]

@@ -27,7 +27,8 @@ fn calls(lines: &[&str]) -> Calls {
 fn calls_show_the_kind_of_system() {
     let shape = |lines: &[&str]| (calls(lines).is_application(), calls(lines).has_replication());
     assert_eq!(shape(&["api db postgres COMMIT"]), (true, false));
-    assert_eq!(shape(&["etcd1 etcd2 http POST /raft"]), (false, true));
+    assert_eq!(shape(&["etcd1 etcd2 http POST /raft", "etcd2 etcd1 http POST /raft"]), (false, true));
+    assert_eq!(shape(&["service1 service2 http POST /charges"]), (true, false));
     assert_eq!(shape(&["node node:2380 unknown send 1"]), (false, true));
     assert_eq!(shape(&["node localhost:6379 redis INCR counter"]), (true, false));
     assert_eq!(shape(&["api standby redis GET a", "standby primary redis PSYNC"]), (true, true));
@@ -54,6 +55,6 @@ fn every_fault_comes_once_before_any_comes_in_a_pair() {
         }
     }
     let paired = deal(&tried);
-    let is_pair = |two: &[CallFault]| two[1].follows && two[0].key[..3] == two[1].key[..3];
+    let is_pair = |two: &[PlannedFault]| two[1].follows && two[0].key[..3] == two[1].key[..3];
     assert!(paired.len() >= 2 && paired.chunks_exact(2).all(is_pair), "{paired:#?}");
 }

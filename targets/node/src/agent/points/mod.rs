@@ -16,7 +16,6 @@ mod request;
 mod site;
 mod stack;
 
-use std::cell::LazyCell;
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
@@ -32,7 +31,7 @@ pub use self::key::Pattern;
 use self::key::Selects;
 use self::protocols::Request;
 use self::remote::{Breaks, Connections, Log, Sent};
-pub use self::remote::{CallPattern, GAVE_UP_MS, Peer, Peers, RemoteCall, socket_address};
+pub use self::remote::{CallPattern, GAVE_UP_MS, Peer, Peers, socket_address};
 use self::request::Stage;
 pub use self::request::{Arm, Break, LoggedCall, Point, PointCount, PointsRequest, Status};
 use self::site::{Site, Sites};
@@ -157,9 +156,9 @@ impl Points {
         let Counts { stage, remote, .. } = &mut *self.counts.locked();
         let number = remote.add((sent.peer, thread), &mut request, *stage)?;
         let (peer, peers) = (sent.peer, &remote.peers);
-        let point = LazyCell::new(|| peers.point(peer, &request));
-        let matches = |pattern: &Pattern| pattern.remote().is_some_and(|it| it.matches(&point, &peers.own));
-        self.holds.hold(thread, matches, || point.clone(), Some(Outgoing { sent, number }))
+        let matches =
+            |pattern: &Pattern| pattern.remote().is_some_and(|it| it.matches(peers, peer, &request));
+        self.holds.hold(thread, matches, || peers.point(peer, &request), Some(Outgoing { sent, number }))
     }
 }
 

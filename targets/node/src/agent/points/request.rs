@@ -1,8 +1,9 @@
 //! The requests about crash points that an agent serves, and their replies.
 
 use serde::{Deserialize, Serialize};
+use squall_history::RemoteCall;
 
-use super::remote::{Peers, RemoteCall};
+use super::remote::Peers;
 
 /// A request about crash points. The reply is `Observed`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

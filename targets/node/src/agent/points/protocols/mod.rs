@@ -32,14 +32,16 @@ const MESSAGE_MAX: usize = 1 << 27;
 /// Sends that are named by position have their own names up to this one.
 const POSITION_MAX: u8 = 8;
 
-/// A request of a client. The fields are those of `RemoteCall` in `squall-results`.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// A request of a client. The fields are those of [`RemoteCall`](squall_history::RemoteCall).
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Request {
     pub(super) protocol: &'static str,
     pub(super) name: String,
     pub(super) has_reply: bool,
     pub(super) is_read_only: bool,
     pub(super) lease_ms: Option<u64>,
+    /// Whether it only sets up or checks its connection.
+    pub(super) is_setup: bool,
 }
 
 /// The state of one connection.
@@ -99,6 +101,7 @@ impl Decoder {
             has_reply,
             is_read_only: effect != Effect::Write,
             lease_ms: found.lease_ms,
+            is_setup: effect == Effect::Setup,
         })
     }
 

@@ -135,8 +135,7 @@ mod tests {
         let (mut log, peer) = (Log::default(), SocketAddr::from(([127, 0, 0, 1], 80)));
         for number in 0..1000 {
             let name = format!("GET /users/{}", "x".repeat(number));
-            let mut request =
-                Request { protocol: "http", name, has_reply: true, is_read_only: true, lease_ms: None };
+            let mut request = Request { name, ..Request::default() };
             assert_eq!(log.add((peer, 1), &mut request, Stage::Running), Some(number));
         }
         let counts = Vec::from_iter(log.counts().map(|count| (count.point.key, count.while_running)));

@@ -6,7 +6,8 @@ use std::str::FromStr;
 
 use anyhow::{Error, Result, ensure};
 use serde::{Deserialize, Serialize};
-use squall_history::node_names::{are_named, with_groups};
+use squall_history::RemoteCall;
+use squall_history::node_names::{are_named, service};
 use squall_history::text::glob;
 
 use crate::agent::points::Point;
@@ -24,26 +25,6 @@ const NUMBERED: &str = "node";
 
 /// The service of a caller's own loopback addresses.
 const LOOPBACK: &str = "localhost";
-
-/// A kind of call from one service to another.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RemoteCall {
-    /// The calling service.
-    pub from: String,
-    /// The called service, with the port if the service has no name of its own.
-    pub to: String,
-    /// The request, without ids and literals.
-    pub name: String,
-    /// The name of the protocol, in lower case.
-    pub protocol: String,
-    /// Whether the server replies to the request.
-    pub has_reply: bool,
-    /// Whether the protocol says that the request changes nothing.
-    pub is_read_only: bool,
-    /// The expiry time that the request sets, in milliseconds.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub lease_ms: Option<u64>,
-}
 
 /// The nodes of a cluster, as one of them needs to know them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -67,7 +48,12 @@ impl Peers {
     /// The service that a node belongs to: `api` for `api-2`. `None` if the nodes have only numbers.
     fn service(&self, node: &str) -> Option<String> {
         let names = Vec::from_iter(self.nodes.iter().map(|peer| &peer.name));
-        are_named(&names).then(|| with_groups(&[node])[0].to_owned())
+        are_named(&names).then(|| service(node).to_owned())
+    }
+
+    /// The service of the node itself.
+    fn caller(&self) -> String {
+        self.service(&self.own).unwrap_or_else(|| NUMBERED.to_owned())
     }
 
     /// The service and the node at an address.
@@ -87,20 +73,21 @@ impl Peers {
 
     /// The point at which this node sends a request to an address.
     pub(in crate::agent::points) fn point(&self, address: SocketAddr, request: &Request) -> Point {
-        let from = self.service(&self.own).unwrap_or_else(|| NUMBERED.to_owned());
-        let (to, peer) = self.callee(address);
-        let &Request { protocol, ref name, has_reply, is_read_only, lease_ms } = request;
-        let key = format!("{from}>{to} {name}");
-        let (name, protocol) = (name.clone(), protocol.to_owned());
-        let remote = Some(RemoteCall { from, to, name, protocol, has_reply, is_read_only, lease_ms });
-        Point {
-            file: key.clone(),
-            key,
-            call: "request".to_owned(),
-            stack: Vec::new(),
-            remote,
-            peer: Some(peer),
-        }
+        let (mut call, (to, peer)) = (request.call(), self.callee(address));
+        (call.from, call.to) = (self.caller(), to);
+        let (key, remote, peer) = (call.key(), Some(call), Some(peer));
+        Point { file: key.clone(), key, call: "request".to_owned(), stack: Vec::new(), remote, peer }
+    }
+}
+
+impl Request {
+    /// The call, without its caller and its callee.
+    fn call(&self) -> RemoteCall {
+        let mut call = RemoteCall::default();
+        (call.name, call.protocol) = (self.name.clone(), self.protocol.to_owned());
+        (call.has_reply, call.is_read_only, call.lease_ms) =
+            (self.has_reply, self.is_read_only, self.lease_ms);
+        call
     }
 }
 
@@ -123,33 +110,50 @@ pub struct CallPattern {
     pub is_reply: bool,
     /// Whether it selects only HTTP/1.
     pub is_http: bool,
-    /// The caller and the callee: each a service or a node, and may contain `*`.
+    /// The caller and the callee: each a service or a node, and may contain `*`. The callee may have a port.
     ends: [String; 2],
-    /// Empty for any name. A single word also selects the longer names that begin with it.
+    /// Empty for any request but those that set up a connection. A single word also selects the longer names that begin with it.
     name: String,
 }
 
 impl CallPattern {
     /// The callers and callees that must be names of nodes or services, since they have no other meaning.
     pub fn nodes(&self) -> impl Iterator<Item = &str> {
-        let is_name = |end: &&str| {
-            ![NUMBERED, LOOPBACK].contains(end) && !end.contains(['*', ':']) && end.parse::<IpAddr>().is_err()
+        let is_name = |host: &&str| {
+            ![NUMBERED, LOOPBACK].contains(host)
+                && !host.contains(['*', ':'])
+                && host.parse::<IpAddr>().is_err()
         };
-        self.ends.iter().map(String::as_str).filter(is_name)
+        self.ends.iter().map(|end| host(end)).filter(is_name)
     }
 
-    /// Whether the pattern selects the request at this point, or its reply. `own` is the calling node.
-    pub(in crate::agent::points) fn matches(&self, point: &Point, own: &str) -> bool {
-        let (Some(call), Some(peer)) = (&point.remote, &point.peer) else { return false };
+    /// Whether the pattern selects a request of the node `peers.own` to an address, or its reply.
+    pub(in crate::agent::points) fn matches(
+        &self,
+        peers: &Peers,
+        address: SocketAddr,
+        request: &Request,
+    ) -> bool {
         let ([from, to], name) = (&self.ends, &self.name);
-        let host = call.to.rsplit_once(':').map_or(&*call.to, |(host, _)| host);
-        let verb = call.name.split(' ').next().unwrap_or_default();
-        (call.has_reply || !self.is_reply)
-            && (call.protocol == "http" || !self.is_http)
-            && [&call.from, own].iter().any(|it| glob(from, it))
-            && [&call.to, host, peer].iter().any(|it| glob(to, it))
-            && (name.is_empty() || glob(name, &call.name) || glob(name, verb))
+        let verb = request.name.split(' ').next().unwrap_or_default();
+        let is_named =
+            if name.is_empty() { !request.is_setup } else { glob(name, &request.name) || glob(name, verb) };
+        let is_on_link = || {
+            let (callee, peer) = peers.callee(address);
+            let is_callee = |host: &str| glob(to, host) || glob(to, &format!("{host}:{}", address.port()));
+            (glob(from, &peers.caller()) || glob(from, &peers.own))
+                && (is_callee(host(&callee)) || is_callee(&peer))
+        };
+        is_named
+            && (request.has_reply || !self.is_reply)
+            && (request.protocol == "http" || !self.is_http)
+            && is_on_link()
     }
+}
+
+/// A callee without its port.
+fn host(callee: &str) -> &str {
+    callee.rsplit_once(':').map_or(callee, |(host, _)| host)
 }
 
 impl FromStr for CallPattern {
@@ -185,18 +189,25 @@ mod tests {
     use crate::agent::points::Pattern;
     use crate::wiring::ip;
 
-    fn point(names: [&str; 3], to: IpAddr) -> Point {
+    /// The nodes as the second of them knows them.
+    fn peers(names: [&str; 3]) -> Peers {
         let peer = |(name, number): (&str, u8)| Peer { name: name.to_owned(), ips: vec![ip(number).into()] };
-        let peers = Peers { own: names[1].to_owned(), nodes: names.into_iter().zip(1..).map(peer).collect() };
+        Peers { own: names[1].to_owned(), nodes: names.into_iter().zip(1..).map(peer).collect() }
+    }
+
+    fn request() -> Request {
         let name = "SELECT stock FOR UPDATE".to_owned();
-        let request =
-            Request { protocol: "postgres", name, has_reply: true, is_read_only: false, lease_ms: None };
-        peers.point(SocketAddr::new(to, 5432), &request)
+        Request { protocol: "postgres", name, has_reply: true, ..Request::default() }
     }
 
     #[test]
     fn a_call_is_named_after_services_or_else_after_its_port() {
-        let link = |names, to| point(names, to).key.replace(" SELECT stock FOR UPDATE", "");
+        let link = |names, to| {
+            peers(names)
+                .point(SocketAddr::new(to, 5432), &request())
+                .key
+                .replace(" SELECT stock FOR UPDATE", "")
+        };
         assert_eq!(link(["api-1", "api-2", "db"], ip(3).into()), "api>db");
         assert_eq!(link(["api-1", "api-2", "db"], [127, 0, 0, 1].into()), "api>localhost:5432");
         assert_eq!(link(["api-1", "api-2", "db"], ip(9).into()), "api>10.92.0.9:5432");
@@ -205,7 +216,11 @@ mod tests {
 
     #[test]
     fn a_pattern_selects_by_service_node_and_name() {
-        let point = point(["api-1", "api-2", "db"], ip(3).into());
+        let matches = |text: &str, request: &Request| {
+            let (pattern, peers) = (text.parse::<Pattern>().unwrap(), peers(["api-1", "api-2", "db"]));
+            assert_eq!(pattern.to_string(), text);
+            pattern.remote().unwrap().matches(&peers, (ip(3), 5432).into(), request)
+        };
         for (text, expected) in [
             ("api>db SELECT stock FOR UPDATE#2", true),
             ("reply:api-2>db SELECT", true),
@@ -214,12 +229,14 @@ mod tests {
             ("api>db SELECT stock", false),
             ("api-1>db", false),
             ("db>api", false),
+            ("api>db:5432", true),
+            ("api>db:5433", false),
             ("reply:http:api>db", false),
         ] {
-            let pattern: Pattern = text.parse().unwrap();
-            let matches = pattern.remote().unwrap().matches(&point, "api-2");
-            assert_eq!((matches, &*pattern.to_string()), (expected, text));
+            assert_eq!(matches(text, &request()), expected, "{text}");
         }
+        let handshake = Request { name: "handshake".to_owned(), is_setup: true, ..request() };
+        assert!(matches("api>db handshake", &handshake) && !matches("api>db", &handshake));
         for text in ["api > db", ">db", "a>b>c"] {
             assert!(text.parse::<Pattern>().unwrap_err().to_string().contains("FROM>TO NAME"), "{text}");
         }

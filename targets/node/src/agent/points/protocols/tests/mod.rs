@@ -14,7 +14,7 @@ fn feed(decoder: &mut Decoder, send: &[u8]) -> Option<Request> {
 
 /// All fields of a request as text, or `-` if there is none.
 fn describe(request: Option<Request>) -> String {
-    let Some(Request { protocol, name, has_reply, is_read_only, lease_ms }) = request else {
+    let Some(Request { protocol, name, has_reply, is_read_only, lease_ms, .. }) = request else {
         return "-".to_owned();
     };
     let read = if is_read_only { " (read)" } else { "" };
