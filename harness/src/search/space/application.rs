@@ -14,7 +14,7 @@ use super::calls::{self, PlannedFault};
 use super::draw::{Faults, Outline};
 use super::narrowing::Narrowing;
 use super::script::{Script, Step};
-use super::{Kind, Pending, Space};
+use super::{Kind, Pending, Shape, Space};
 use crate::search::trials::Sought;
 
 /// The length of the run that surveys the calls, and the least of any other at calls.
@@ -37,19 +37,6 @@ const ON_FILES: Effects =
 /// The kinds of run for an application without replication, with their shares.
 pub(super) const SHARES: [(Kind, f64); 5] =
     [(Kind::Calls, 14.0), (Kind::Outage, 2.0), (Kind::Pair, 1.5), (Kind::Points, 0.5), (Kind::FullLoad, 1.0)];
-
-/// The kind of system under test.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Shape {
-    /// Its calls have yet to be surveyed.
-    Unknown,
-    /// No service of the user's calls another, or the calls cannot be seen.
-    Store,
-    /// An application in which some service is replicated.
-    Replicated,
-    /// An application without replication. It has no leader.
-    Application,
-}
 
 impl Space<'_> {
     /// A run that records its calls, and injects these faults at them.

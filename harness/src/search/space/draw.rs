@@ -10,12 +10,11 @@ use squall_nemeses::{Load, Symptom, Theme};
 use squall_results::{Coverage, seed_hex};
 use toml::Table;
 
-use super::application::Shape;
 use super::calls::PlannedFault;
 use super::clients::{Clients, Conditions};
 use super::pairs::Card;
 use super::script::{Script, Step, mix_in};
-use super::{Kind, Pending, SingleNode, Space, absence, damage, points};
+use super::{Kind, Pending, Shape, SingleNode, Space, absence, damage, points};
 use crate::spec::{SWARM, TestSpec};
 
 /// At most this many runs are under full load at a time. They take all the processor time that they get.

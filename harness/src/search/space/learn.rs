@@ -8,10 +8,9 @@ use squall_checkers::history::{FaultSummary, faults};
 use squall_nemeses::Aim;
 use squall_results::{Coverage, CrashPoint, Run, RunData};
 
-use super::application::Shape;
 use super::failovers::{Loss, longest_outage, lost_leaders};
 use super::pairs::{Card, pair};
-use super::{Kind, Pending, SingleNode, Space};
+use super::{Kind, Pending, Shape, SingleNode, Space};
 use crate::exit::Exit;
 use crate::runner::{ChildRun, RunError};
 

@@ -43,7 +43,6 @@ use squall_targets::own::commands::COMMANDS;
 use squall_targets::systems::test_program::ACTIONS;
 use squall_targets::target::HuntHints;
 
-use self::application::Shape;
 use self::calibration::Calibration;
 use self::calls::{Calls, PlannedFault};
 use self::clients::Workloads;
@@ -141,6 +140,19 @@ enum SingleNode {
     Never,
 }
 
+/// The kind of system under test.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Shape {
+    /// Its calls have yet to be surveyed.
+    Unknown,
+    /// No service of the user's calls another, or the calls cannot be seen.
+    Store,
+    /// An application in which some service is replicated.
+    Replicated,
+    /// An application without replication. It has no leader.
+    Application,
+}
+
 /// The runs that a hunt may make, and what it has learnt from those that it has made.
 pub(crate) struct Space<'a> {
     squall: &'a Squall,
@@ -212,13 +224,9 @@ impl<'a> Space<'a> {
             first = tried(&base)?;
         }
         // With actions of their own, users want those tested, and not the servers behind their application.
-        if first.workload.op_set == ACTIONS {
-            base.actions.get_or_insert_with(|| SWARM.to_owned());
-        }
+        base.actions = base.actions.or((first.workload.op_set == ACTIONS).then(|| SWARM.to_owned()));
         first.programs.try_out()?;
-        // A model or a checker of the user's is written for the operations of one workload.
-        let has_one_workload =
-            [ACTIONS, COMMANDS].contains(&&*first.workload.op_set) || !first.programs.names.is_empty();
+        let has_one_workload = has_one_workload(&first);
         let (target, name, nodes) = (first.system.target, first.config.target, first.config.nodes.len());
         // From here on, `nodes` counts only those on which faults act.
         let nodes = nodes - target.spared_nodes();
@@ -484,6 +492,11 @@ impl<'a> Space<'a> {
 fn may_shorten_timeouts(plan: &Plan, is_swarm: bool, is_given: impl Fn(&str) -> bool) -> bool {
     let has_own_times = is_given("interval") || (!is_swarm && (is_given("nemesis") || is_given("schedule")));
     plan.system.environment.is_local() && plan.config.nodes.len() <= FEW && !has_own_times
+}
+
+/// Whether the test is written for the operations of one workload, as a model or a checker of the user's is.
+fn has_one_workload(plan: &Plan) -> bool {
+    [ACTIONS, COMMANDS].contains(&&*plan.workload.op_set) || !plan.programs.names.is_empty()
 }
 
 /// The target's hints, with those that follow from the kind of test.

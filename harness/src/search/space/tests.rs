@@ -211,7 +211,7 @@ fn only_a_stack_gets_faults_on_names_and_on_the_links_of_clients() {
         let mut coverage = Coverage::default();
         Cards::new(3, is_stack, &Squall::new().nemeses, &|_| true).expect(&mut coverage);
         let settings = coverage.groups().filter(|(group, _)| *group == Coverage::SETTINGS);
-        BTreeSet::from_iter(settings.flat_map(|(_, items)| items.iter().map(|(item, _)| item.to_string())))
+        BTreeSet::from_iter(settings.flat_map(|(_, items)| items.keys().cloned()))
     };
     assert_eq!(
         Vec::from_iter(settings(true).difference(&settings(false)).cloned()).join(" "),

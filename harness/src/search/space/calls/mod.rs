@@ -43,7 +43,7 @@ pub(super) struct PlannedFault {
     pub(super) key: String,
     /// In seconds.
     lasts: f64,
-    /// Whether it waits from the same time as the fault before it, so that it strikes the recovery from that one.
+    /// Whether it waits from the same time as the fault before it, so that it comes during the recovery.
     follows: bool,
 }
 
@@ -162,8 +162,8 @@ impl Calls {
             .any(|(from, to)| self.are_peers(from, to) || self.is_stock(from) && self.is_stock(to))
     }
 
-    /// Whether a link joins replicas: their names differ only in a number or a port, as with `etcd1` and `etcd2`. If one
-    /// calls the other over HTTP and is never called back, as `service1` may call `service2`, they are not.
+    /// Whether a link joins replicas: their names differ only in a number or a port, as with `etcd1` and `etcd2`. If
+    /// one calls the other over HTTP and is never called back, as `service1` may call `service2`, they are not.
     fn are_peers(&self, from: &str, to: &str) -> bool {
         let stem = |name| str::trim_end_matches(name, |c: char| c.is_ascii_digit() || "-_:".contains(c));
         let link = |from: &str, to: &str| self.links.get(&(from.to_owned(), to.to_owned())).copied();

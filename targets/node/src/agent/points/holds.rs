@@ -14,7 +14,7 @@ use anyhow::{Context as _, Result};
 use nix::sys::signal::Signal;
 use squall_history::Receipt;
 
-use super::key::Pattern;
+use super::pattern::Pattern;
 use super::remote::{Breaks, Sent};
 use super::request::{Arm, Break, Point};
 use crate::agent::calls::{Release, Wait};

@@ -1,9 +1,9 @@
 //! The requests about crash points that an agent serves, and their replies.
 
+use std::net::IpAddr;
+
 use serde::{Deserialize, Serialize};
 use squall_history::RemoteCall;
-
-use super::remote::Peers;
 
 /// A request about crash points. The reply is `Observed`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -77,6 +77,24 @@ pub struct LoggedCall {
     pub thread: i32,
     /// The [`Arm::id`] under which the call was claimed.
     pub arm: Option<u64>,
+}
+
+/// The nodes of a cluster, as one of them needs to know them.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Peers {
+    /// The name of the node itself.
+    pub own: String,
+    /// All nodes, in the order of the cluster.
+    pub nodes: Vec<Peer>,
+}
+
+/// A node that may be called.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Peer {
+    /// Its name.
+    pub name: String,
+    /// Its addresses.
+    pub ips: Vec<IpAddr>,
 }
 
 /// An armed crash point: the agent holds (blocks) one system call that matches it.

@@ -11,7 +11,7 @@ use squall_history::text::count;
 
 use super::connections::Sent;
 use super::socket::swap;
-use crate::agent::points::{Break, Point};
+use crate::agent::points::request::{Break, Point};
 use crate::supervision::SocketAct;
 
 /// The key in a healing's receipt for the longest time that a caller waited before it closed its connection.

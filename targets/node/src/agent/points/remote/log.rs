@@ -3,10 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
 
-use super::names::Peers;
 use crate::agent::logs::stamps::unix_ns;
 use crate::agent::points::protocols::Request;
-use crate::agent::points::request::{LoggedCall, PointCount, Stage};
+use crate::agent::points::request::{LoggedCall, Peers, PointCount, Stage};
 
 /// The most kinds of call on a node.
 const KINDS_MAX: usize = 2000;

@@ -15,4 +15,4 @@ pub use self::breaks::GAVE_UP_MS;
 pub use self::connections::socket_address;
 pub(super) use self::connections::{Connections, Sent, sends};
 pub(super) use self::log::Log;
-pub use self::names::{CallPattern, Peer, Peers};
+pub use self::names::CallPattern;

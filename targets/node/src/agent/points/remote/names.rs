@@ -5,13 +5,12 @@ use std::net::{IpAddr, SocketAddr};
 use std::str::FromStr;
 
 use anyhow::{Error, Result, ensure};
-use serde::{Deserialize, Serialize};
 use squall_history::RemoteCall;
 use squall_history::node_names::{are_named, service};
 use squall_history::text::glob;
 
-use crate::agent::points::Point;
 use crate::agent::points::protocols::Request;
+use crate::agent::points::request::{Peers, Point};
 use crate::agent::points::site::EPHEMERAL;
 
 /// The prefix of a key or a pattern that stands for the reply of a call.
@@ -25,24 +24,6 @@ const NUMBERED: &str = "node";
 
 /// The service of a caller's own loopback addresses.
 const LOOPBACK: &str = "localhost";
-
-/// The nodes of a cluster, as one of them needs to know them.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Peers {
-    /// The name of the node itself.
-    pub own: String,
-    /// All nodes, in the order of the cluster.
-    pub nodes: Vec<Peer>,
-}
-
-/// A node that may be called.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Peer {
-    /// Its name.
-    pub name: String,
-    /// Its addresses.
-    pub ips: Vec<IpAddr>,
-}
 
 impl Peers {
     /// The service that a node belongs to: `api` for `api-2`. `None` if the nodes have only numbers.
@@ -112,7 +93,8 @@ pub struct CallPattern {
     pub is_http: bool,
     /// The caller and the callee: each a service or a node, and may contain `*`. The callee may have a port.
     ends: [String; 2],
-    /// Empty for any request but those that set up a connection. A single word also selects the longer names that begin with it.
+    /// Empty for any request but those that set up a connection. A single word also selects the longer names
+    /// that begin with it.
     name: String,
 }
 
@@ -186,7 +168,7 @@ impl fmt::Display for CallPattern {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::agent::points::Pattern;
+    use crate::agent::points::{Pattern, Peer};
     use crate::wiring::ip;
 
     /// The nodes as the second of them knows them.

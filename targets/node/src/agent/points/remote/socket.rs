@@ -47,7 +47,7 @@ impl Socket {
         (fstat(&copy).ok()?.st_ino == self.inode).then(|| copy.into())
     }
 
-    /// Performs an act, and returns a number that grows whenever bytes are withheld. `None` if the connection is closed.
+    /// Performs an act, and returns a number that grows whenever bytes are withheld. `None` if the socket is closed.
     pub(super) fn perform(self, act: SocketAct) -> Result<Option<u64>> {
         let Some(copy) = self.copy() else { return Ok(None) };
         if supervision::is_active() {
