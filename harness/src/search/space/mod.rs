@@ -1,8 +1,8 @@
 //! The search space of a hunt: every flag of `squall test` that the user did not give is chosen here.
 //!
-//! The first runs measure the system ([`calibration`]), and show whether it is an [`application`].
-//! After that the kinds of run take turns in fixed proportions
-//! ([`draw`], [`scenarios`]), and each finished run updates the coverage ([`learn`]).
+//! The first runs measure the system ([`calibration`]), and show whether it is an [`application`]. After that the kinds
+//! of run take turns in fixed proportions ([`draw`], [`scenarios`]), and each finished run updates the coverage
+//! ([`learn`]).
 //!
 //! To *deal* is to choose in turn, so that every item gets its share ([`dealer`]). A [`Card`] is a fault that can be
 //! chosen this way, with its setting and its target nodes.
@@ -505,7 +505,8 @@ fn hints_of(squall: &Squall, target: &dyn Target, has_actions: bool) -> HuntHint
     // Each call takes a thread of the test program.
     hints.clients_are_processes |= has_actions;
     if hints.survives.is_none() && target.commands().is_some_and(|commands| commands.are_for_antithesis()) {
-        let mild = [Effects::CUTS_NETWORK, Effects::DEGRADES_NETWORK, Effects::PAUSES];
+        let at_call = Effects::CUTS_NETWORK | Effects::DELAYS_CALL;
+        let mild = [Effects::CUTS_NETWORK, Effects::DEGRADES_NETWORK, Effects::PAUSES, at_call];
         let mild =
             squall.nemeses.iter().filter(|entry| mild.contains(&entry.effects()) && !entry.needs_stack());
         hints.survives = Some(mild.map(|entry| entry.name.to_owned()).collect());

@@ -60,6 +60,21 @@ fn the_other_bugs_of_the_shop_are_found() {
 }
 
 #[test]
+fn faults_at_single_calls_expose_bugs_of_the_shop() {
+    if !runs_long_tests() {
+        return;
+    }
+    let Some(images) = shop_or_skip() else { return };
+    for (bug, act, call, details) in [
+        ("new-key", "lose-reply", "worker>payments POST /charges", "was charged twice"),
+        ("retry-commit", "lose-reply", "api>db COMMIT after INSERT deliveries", "was booked twice"),
+        ("ignore-status", "error", "worker>payments POST /charges", "was never charged"),
+    ] {
+        assert_found(&images, bug, &[&format!("call:{act}@{call}")], &[details]);
+    }
+}
+
+#[test]
 fn the_correct_shop_survives_kills_pauses_partitions_and_power_failures() {
     if !runs_long_tests() || !has_fuse() {
         return;

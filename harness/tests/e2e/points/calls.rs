@@ -6,6 +6,7 @@ use squall_results::Run;
 use squall_testkit::has;
 
 use super::{hits, points};
+use crate::commands::files::fits;
 use crate::squall::{Folder, RunDir, ended};
 
 const TEST: &str = r#"
@@ -105,6 +106,8 @@ fn each_fault_at_a_call_has_its_effect_also_for_an_ordinary_user() {
     assert_every_act_had_its_effect(&run);
     let points = points(&run);
     assert!(points.len() == EXPECTED.len() && points.iter().all(|point| point.hits == 1), "{points:#?}");
+    fits("points.json", &[run.text("points.json").parse().unwrap()]);
+    fits("faults.jsonl", &Vec::from_iter(run.text("faults.jsonl").lines().map(|line| line.parse().unwrap())));
     let calls = Run::at(run.path("")).calls().unwrap();
     for (_, hit) in hits(&run) {
         let call = calls.iter().find(|call| call.arm == Some(hit.arm)).unwrap();
