@@ -9,9 +9,9 @@ use squall_results::{Run, Store};
 
 use super::{BadArgument, runtime};
 use crate::exit::Exit;
+use crate::hunt::Trials;
 use crate::output::summary;
 use crate::runner::{self, Caller, RunError, Runner};
-use crate::search::Trials;
 use crate::{Squall, TestSpec};
 
 /// Runs a test, repeats it if it is invalid, and prints its summary.

@@ -11,8 +11,8 @@ use super::args::MergeArgs;
 use super::{create_results_dir, known};
 use crate::Squall;
 use crate::exit::{BadArgument, Exit, NothingRan};
+use crate::hunt::outputs::Outputs;
 use crate::output::ci;
-use crate::search::outputs::Outputs;
 use crate::suite::shards::{self, SuiteShard};
 
 /// `squall merge`.

@@ -17,10 +17,10 @@ use super::args::{HuntArgs, RerunArgs, ShrinkArgs};
 use super::{BadArgument, Ended, create_results_dir, deterministic, known};
 use crate::environment::{Environment, Feature};
 use crate::exit::Exit;
+use crate::hunt::outputs::Outputs;
+use crate::hunt::{self, Candidate, Capacity, Plan, Shrink, Sought, Space, Table, Tally, Trials, Until};
 use crate::output::{ci, summary};
 use crate::run::plan;
-use crate::search::outputs::Outputs;
-use crate::search::{self, Candidate, Capacity, Plan, Shrink, Sought, Space, Table, Tally, Trials, Until};
 use crate::spec::{Faults, TestSpec};
 use crate::{Squall, seed, shard};
 
@@ -92,10 +92,10 @@ pub(super) fn hunt(squall: &Squall, args: HuntArgs, store: &Store, json: bool, q
     let trials = if environment.running().is_some() { 0 } else { trials };
     let plan = Plan { space, seed, max, capacity, keep_going, keep_runs, trials };
     let is_local = environment.is_local();
-    search::settle_abandoned(&mut tally, store, is_local)?;
-    let signalled = super::runtime()?.block_on(search::hunt(plan, &mut tally, squall, store, &mut table));
+    hunt::settle_abandoned(&mut tally, store, is_local)?;
+    let signalled = super::runtime()?.block_on(hunt::hunt(plan, &mut tally, squall, store, &mut table));
     // Look again: the runs of a killed hunt may still have been healing when this hunt began.
-    search::settle_abandoned(&mut tally, store, is_local)?;
+    hunt::settle_abandoned(&mut tally, store, is_local)?;
     table.finish();
     let outputs = Outputs { store, known: stored.known.as_deref(), junit, summary, json };
     Ok(Ended::Exit(outputs.report(&tally.stored, Some(tally.behaviour.len()), signalled?)?))
@@ -204,7 +204,7 @@ pub(super) fn rerun(
             eprintln!("invalid in {} of {}", trials.hits.len(), count(trials.runs, "run"));
         }
     };
-    let trials = search::trials(&test, rule.as_ref(), until, &mut rng, squall, store, progress);
+    let trials = hunt::trials(&test, rule.as_ref(), until, &mut rng, squall, store, progress);
     let trials = exact.map_or_else(|| super::runtime()?.block_on(trials), Ok)?;
     if was_invalid && trials.runs > 0 && args.from.is_none() {
         // The run's folder may be read-only.

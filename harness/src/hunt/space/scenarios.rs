@@ -15,7 +15,7 @@ use toml::Table;
 use super::draw::{Faults, Outline};
 use super::script::{SETTLING, repeating};
 use super::{Kind, Space};
-use crate::search::candidate::named_faults;
+use crate::hunt::candidate::named_faults;
 use crate::spec::values::parse_duration;
 
 /// The weight of runs with patterns. Runs with a random schedule have weight 1.

@@ -13,7 +13,7 @@ use squall_results::{Store, seed_hex};
 use super::avoidance::{Avoidance, Traits};
 use super::candidate::Candidate;
 use super::capacity::Capacity;
-use super::inquiry::{Inquiries, Trial};
+use super::reduce::{Inquiries, Trial};
 use super::space::Space;
 use super::table::Table;
 use super::tally::{Tally, record};

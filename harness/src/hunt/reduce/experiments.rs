@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use squall_results::hunt::Need;
 
-use crate::search::trials::clean_runs_needed;
+use crate::hunt::trials::clean_runs_needed;
 
 /// An inquiry ends after this many trials if none has shown the violation.
 const GIVE_UP: usize = 16;

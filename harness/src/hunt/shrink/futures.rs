@@ -13,8 +13,8 @@ use squall_results::{Curve, Moment, Run};
 
 use super::{Shrink, decided_ns};
 use crate::TestSpec;
+use crate::hunt::trials::{Sought, Until};
 use crate::runner::ChildRun;
-use crate::search::trials::{Sought, Until};
 
 /// The number of futures from each moment.
 const FUTURES: usize = 4;

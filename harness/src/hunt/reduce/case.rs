@@ -6,8 +6,8 @@ use squall_results::hunt::{Cause, HuntRun, Inquiry, Need, Outcome, Sighting};
 use squall_results::{Run, Store};
 
 use super::experiments::{Answer, Experiments, Part, Parts};
+use crate::hunt::candidate::{Candidate, Entry};
 use crate::run::plan;
-use crate::search::candidate::{Candidate, Entry};
 use crate::{Squall, TestSpec};
 
 /// A violation that is being examined.

@@ -9,9 +9,9 @@ use anyhow::Result;
 use squall_checkers::history::text::count;
 
 use super::{SEEDS_MIN, Shrink};
+use crate::hunt::candidate::Candidate;
+use crate::hunt::trials::{Sought, Trials};
 use crate::runner::ChildRun;
-use crate::search::candidate::Candidate;
-use crate::search::trials::{Sought, Trials};
 
 /// The numbers of points that are tried, counted back from the moment.
 const POINTS: [usize; 4] = [1, 3, 12, 48];

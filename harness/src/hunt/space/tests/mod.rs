@@ -9,8 +9,8 @@ use rand_chacha::ChaCha8Rng;
 
 use super::*;
 use crate::exit::Exit;
+use crate::hunt::candidate::named_faults;
 use crate::runner::{ChildRun, RunError};
-use crate::search::candidate::named_faults;
 use crate::spec::Faults;
 
 /// The number of options with which a hunt shortens the time-outs of the reference KV.
