@@ -71,7 +71,7 @@ pub use {
     kinds::call::CallAct,
     kinds::maintenance::maintenance_errors,
     names::NodeNames,
-    schedule::CannotRun,
-    spec::FaultSpec,
+    schedule::{CannotRun, Injections, Length, Mention, PhaseSpec, Repeat, ScheduleSpec, StepSpec, Trigger},
+    spec::{FaultSpec, KnownFault},
     variants::{Aim, Variants},
 };

@@ -46,8 +46,9 @@ mod tests {
 
     #[test]
     fn a_name_is_split_from_its_parameter() {
-        let parsed =
-            |text| FaultSpec::parse(text, &ALL).map(|fault| (fault.entry.name, fault.parameter)).unwrap();
+        let parsed = |text| {
+            FaultSpec::from(text).resolve(&ALL).map(|fault| (fault.entry.name, fault.parameter)).unwrap()
+        };
         assert_eq!(parsed("partition:halves"), ("partition", Some("halves".into())));
         assert_eq!(parsed("kill"), ("kill", None));
         assert!(items("partition:{n1,n2|n3}+reset, kill").eq(["partition:{n1,n2|n3}+reset", "kill"]));
@@ -55,7 +56,7 @@ mod tests {
 
     #[test]
     fn mistakes_are_explained() {
-        let error = |text| FaultSpec::parse(text, &ALL).unwrap_err().to_string();
+        let error = |text| FaultSpec::from(text).resolve(&ALL).unwrap_err().to_string();
         let typo = error("partiton");
         assert!(
             typo.starts_with(

@@ -65,6 +65,8 @@ pub use excerpt::{EventCount, Omitted};
 pub use format::FileFormat;
 #[doc(hidden)]
 pub use journal::call::RemoteCall;
+#[doc(hidden)]
+pub use journal::call_acts;
 pub use journal::crash::Crash;
 pub use journal::effects::Effects;
 pub use journal::event::{FaultEvent, Phase, Receipt};

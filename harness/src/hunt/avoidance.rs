@@ -9,10 +9,9 @@ use std::collections::{BTreeSet, HashSet, VecDeque};
 use rand::Rng as _;
 use rand_chacha::ChaCha8Rng;
 use squall_checkers::history::text::list;
-use squall_nemeses::FaultSpec;
 use squall_results::hunt::{Finding, Hunt, Need};
 
-use super::candidate::Candidate;
+use super::candidate::{Candidate, need_of};
 use crate::TestSpec;
 
 /// The number of recent runs from which rates are estimated.
@@ -39,7 +38,7 @@ pub(super) struct Traits {
 impl Traits {
     pub(super) fn of(test: &Candidate, actions: Vec<String>) -> Traits {
         let faults =
-            test.entries().into_iter().map(|it| (FaultSpec::kind_of(&it.fault).to_owned(), it.need()));
+            test.entries().into_iter().map(|entry| (entry.fault.kind().to_owned(), need_of(&entry.fault)));
         let TestSpec { workload, options, .. } = test.spec.clone();
         Traits { workload: workload.unwrap_or_default(), options, actions, faults: faults.collect() }
     }

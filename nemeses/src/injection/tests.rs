@@ -31,7 +31,7 @@ async fn plan_on(names: &[String], text: &str, known: &[Entry]) -> anyhow::Resul
     let (cluster, target, _) = cluster_of(names, true);
     *target.leaders.lock().unwrap() = vec![names[3].clone()];
     let on = Scene { cluster: &cluster, target: target.as_ref() };
-    let crate::FaultSpec { entry, parameter, .. } = crate::FaultSpec::parse(text, known)?;
+    let crate::KnownFault { entry, parameter, .. } = crate::FaultSpec::from(text).resolve(known)?;
     let parameter = parameter.as_deref();
     let Package { mut nemesis, draw, .. } = entry.package(parameter, &SETTING)?.expect("a fault");
     let rng = &mut ChaCha8Rng::seed_from_u64(1);

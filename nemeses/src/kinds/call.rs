@@ -11,6 +11,7 @@ use anyhow::{Context as _, Error, Result, ensure};
 use async_trait::async_trait;
 use rand_chacha::ChaCha8Rng;
 use serde_json::Value;
+use squall_history::call_acts::{Act, Deed, STATUS, acts};
 use squall_history::{Effects, FaultEvent, Receipt, Unknown, node_names};
 use squall_targets::agent::points::{Break, Pattern, PointsRequest};
 
@@ -34,46 +35,15 @@ pub(crate) const ENTRY: Entry = Entry {
     build,
 };
 
-const PARAMETERS: [Named; 11] = [
-    (
-        "lose-reply",
-        "the call takes effect, and the connection is reset before the reply arrives; the default",
-    ),
-    ("lose-reply+silent", "the call takes effect, and the caller hears nothing more"),
-    ("lose-request", "the request seems to be sent but is not, and the connection is reset"),
-    ("lose-request+silent", "the request seems to be sent but is not, and the caller hears nothing more"),
-    ("delay-reply", "the call takes effect, and its reply arrives when the fault is healed"),
-    ("error", "an HTTP/1 request is not sent, and gets the status 503; error=500 chooses another"),
-    ("error-after", "an HTTP/1 request takes effect, and gets the status 503; also with =STATUS"),
-    ("kill-before", "the caller is killed just before it sends the request"),
-    ("kill-after", "the caller is killed when the reply has arrived, before it acts on it"),
-    ("pause-before", "the caller is paused just before it sends the request"),
-    ("pause-after", "the caller is paused when the reply has arrived, before it acts on it"),
-];
-
-const STATUS: u16 = 503;
-
-/// For each of the [`PARAMETERS`], whether it waits for the reply, and its deed.
-const ACTS: [(bool, Deed); 11] = [
-    (true, Deed::Break(Break::Reset)),
-    (true, Deed::Break(Break::Silence)),
-    (false, Deed::Break(Break::Reset)),
-    (false, Deed::Break(Break::Silence)),
-    (true, Deed::Break(Break::Delay)),
-    (false, Deed::Break(Break::Status(STATUS))),
-    (true, Deed::Break(Break::Status(STATUS))),
-    (false, Deed::Kill),
-    (true, Deed::Kill),
-    (false, Deed::Pause),
-    (true, Deed::Pause),
-];
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Deed {
-    Break(Break),
-    Kill,
-    Pause,
-}
+const PARAMETERS: [Named; acts().len()] = {
+    let mut named = [("", ""); acts().len()];
+    let mut at = 0;
+    while at < named.len() {
+        named[at] = (acts()[at].name, acts()[at].about);
+        at += 1;
+    }
+    named
+};
 
 /// A way to make a call fail, such as `lose-reply`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -82,13 +52,19 @@ pub struct CallAct {
     name: &'static str,
     is_at_reply: bool,
     deed: Deed,
+    /// The HTTP status of an error.
+    status: u16,
 }
 
 impl CallAct {
     /// All acts, beginning with the default.
     pub fn all() -> impl Iterator<Item = CallAct> {
-        let acts = PARAMETERS.iter().zip(ACTS);
-        acts.map(|(&(name, _), (is_at_reply, deed))| CallAct { name, is_at_reply, deed })
+        acts().iter().map(|&Act { name, is_at_reply, deed, .. }| CallAct {
+            name,
+            is_at_reply,
+            deed,
+            status: STATUS,
+        })
     }
 
     /// The act that a line of a journal records, if the line says that a fault was injected at a call.
@@ -107,18 +83,18 @@ impl CallAct {
 
     /// Whether it works only for HTTP/1.
     pub fn needs_http(self) -> bool {
-        matches!(self.deed, Deed::Break(Break::Status(_)))
+        self.deed == Deed::Status
     }
 
     /// Whether its effect depends on how long it lasts.
     pub fn takes_time(self) -> bool {
-        matches!(self.deed, Deed::Pause | Deed::Break(Break::Silence | Break::Delay))
+        matches!(self.deed, Deed::Pause | Deed::Silence | Deed::Delay)
     }
 
     /// The kind of fault that is injected at the call.
     pub fn kind(self) -> &'static str {
         match self.deed {
-            Deed::Break(_) => NAME,
+            Deed::Reset | Deed::Silence | Deed::Delay | Deed::Status => NAME,
             Deed::Kill => "kill",
             Deed::Pause => "pause",
         }
@@ -126,7 +102,17 @@ impl CallAct {
 
     /// Whether it acts on the caller's processes, and not on the connection.
     pub fn is_on_caller(self) -> bool {
-        !matches!(self.deed, Deed::Break(_))
+        self.on_connection().is_none()
+    }
+
+    fn on_connection(self) -> Option<Break> {
+        match self.deed {
+            Deed::Reset => Some(Break::Reset),
+            Deed::Silence => Some(Break::Silence),
+            Deed::Delay => Some(Break::Delay),
+            Deed::Status => Some(Break::Status(self.status)),
+            Deed::Kill | Deed::Pause => None,
+        }
     }
 
     /// The fault with this act at the calls of a pattern, as lists and schedules write it.
@@ -148,15 +134,15 @@ impl FromStr for CallAct {
         let status = status.parse().ok().filter(|status| (400..600).contains(status));
         let status =
             status.with_context(|| format!("{act} takes a status from 400 to 599, as in {act}=500"))?;
-        Ok(CallAct { deed: Deed::Break(Break::Status(status)), ..act })
+        Ok(CallAct { status, ..act })
     }
 }
 
 impl fmt::Display for CallAct {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.deed {
-            Deed::Break(Break::Status(status)) if status != STATUS => write!(f, "{}={status}", self.name),
-            _ => f.write_str(self.name),
+        match self.status {
+            STATUS => f.write_str(self.name),
+            status => write!(f, "{}={status}", self.name),
         }
     }
 }
@@ -235,7 +221,8 @@ impl Nemesis for Call {
 
     async fn inject(&mut self, plan: &Plan, on: &Scene<'_>) -> Result<Receipt> {
         let act: CallAct = plan.args.as_str().unwrap_or_default().parse()?;
-        let Deed::Break(how) = act.deed else { anyhow::bail!("{act} is a fault of the kind {}", act.kind()) };
+        let how =
+            act.on_connection().with_context(|| format!("{act} is a fault of the kind {}", act.kind()))?;
         self.broken.extend(plan.nodes.iter().filter(|_| act.takes_time()).cloned());
         on.each(&plan.nodes, |node| node.points(PointsRequest::Break { how })).await
     }

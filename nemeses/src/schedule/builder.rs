@@ -12,11 +12,11 @@ use serde_json::{Value, json};
 use squall_history::Effects;
 use squall_targets::agent::points::{Pattern, Recording};
 
-use super::trigger::{EVENT, Seen, Trigger, Triggers};
+use super::trigger::{Seen, Trigger, Triggers};
 use super::{Kind, Phase, Schedule, ScheduleData, Step};
 use crate::entry::{Draw, Entry, Package, Setting, constant};
 use crate::injection;
-use crate::kinds::call::{self, AtCall};
+use crate::kinds::call::AtCall;
 use crate::names::NodeNames;
 use crate::nemesis::{Nemesis, Plan};
 use crate::nodes::names;
@@ -25,7 +25,7 @@ use crate::runner::at_point::Hold;
 use crate::runner::chaos::do_again;
 use crate::runner::rename;
 use crate::runner::roles::Exchange;
-use crate::spec::FaultSpec;
+use crate::spec::{EVENT, FaultSpec, KnownFault};
 
 /// A fault as a schedule names it.
 pub(super) struct Fault {
@@ -96,29 +96,30 @@ impl<'a> Builder<'a> {
         }
     }
 
-    /// Adds the fault that `text` describes, such as `kill:one`, on `nodes` if the step names any. Returns its index,
-    /// or `None` if the text injects no fault.
+    /// Adds a fault, such as `kill:one`, on `nodes` if the step names any. Returns its index,
+    /// or `None` if it injects nothing.
     pub(super) fn fault(
         &mut self,
-        text: &str,
+        spec: &FaultSpec,
         nodes: Option<&str>,
         interval: Duration,
     ) -> Result<Option<usize>> {
-        let (settings, package) = self.package(text, nodes, interval)?;
+        let (settings, package) = self.package(spec, nodes, interval)?;
         let Some(package) = package else { return Ok(None) };
-        if !is_at_call(text) {
-            return self.add(text, &settings, package).map(Some);
+        if !spec.is_at_call() {
+            return self.add(spec.as_str(), &settings, package).map(Some);
         }
         let AtCall { act, point } = settings.parse()?;
         let fault = if act.is_on_caller() {
-            let on_caller = self.fault_after_event(&format!("{}@{EVENT}", act.kind()), None, interval)?;
+            let on_caller =
+                self.fault_after_event(&format!("{}@{EVENT}", act.kind()).into(), None, interval)?;
             on_caller.with_context(|| format!("{act} injects no fault"))?
         } else {
-            let fault = self.add(text, &settings, package)?;
+            let fault = self.add(spec.as_str(), &settings, package)?;
             self.on_the_holding_node(fault, act);
             fault
         };
-        (self.faults[fault].text, self.faults[fault].point) = (text.to_owned(), Some(point));
+        (self.faults[fault].text, self.faults[fault].point) = (spec.to_string(), Some(point));
         Ok(Some(fault))
     }
 
@@ -151,31 +152,33 @@ impl<'a> Builder<'a> {
     /// Like `fault`, for a step that waits for an event. The fault may target the node that the event came from.
     pub(super) fn fault_after_event(
         &mut self,
-        text: &str,
+        spec: &FaultSpec,
         nodes: Option<&str>,
         interval: Duration,
     ) -> Result<Option<usize>> {
         let shared = nodes == Some(EVENT);
-        if !shared && !names_event(text) {
-            return self.fault(text, nodes, interval);
+        if !shared && !spec.names_event() {
+            return self.fault(spec, nodes, interval);
         }
-        ensure!(shared || nodes.is_none(), "{text} does not accept a choice of nodes");
+        ensure!(shared || nodes.is_none(), "{spec} does not accept a choice of nodes");
         let at = |node: &str| match shared {
-            true => (text.to_owned(), Some(node.to_owned())),
-            false => (text[..text.len() - EVENT.len()].to_owned() + node, None),
+            true => (spec.clone(), Some(node.to_owned())),
+            false => (spec.with_event_on(node), None),
         };
         let mut draws = BTreeMap::new();
         for node in names(self.setting.nodes) {
-            let (text, nodes) = at(&NodeNames::current().alias(&node));
-            draws.extend(self.package(&text, nodes.as_deref(), interval)?.1.map(|it| (node, it.draw)));
+            let (there, nodes) = at(&NodeNames::current().alias(&node));
+            draws.extend(
+                self.package(&there, nodes.as_deref(), interval)?.1.map(|package| (node, package.draw)),
+            );
         }
-        let parameter = FaultSpec::parse(text, self.known)?.parameter.unwrap_or_default();
+        let parameter = spec.parameter().unwrap_or_default();
         let written = parameter.trim_start_matches('@');
         let written = if shared { injection::text(written, EVENT) } else { written.to_owned() };
         draws.insert(EVENT.to_owned(), constant(written));
         let (first, nodes) = at("n1");
         let Some(fault) = self.fault(&first, nodes.as_deref(), interval)? else { return Ok(None) };
-        self.faults[fault].text = text.to_owned();
+        self.faults[fault].text = spec.to_string();
         self.faults[fault].at_event = draws;
         Ok(Some(fault))
     }
@@ -208,14 +211,14 @@ impl<'a> Builder<'a> {
         self.triggers.len() - 1
     }
 
-    /// Parses a fault into its settings and its package. The package is `None` if the text injects no fault.
+    /// Parses a fault into its settings and its package. The package is `None` if it injects nothing.
     fn package(
         &self,
-        text: &str,
+        spec: &FaultSpec,
         nodes: Option<&str>,
         interval: Duration,
     ) -> Result<(String, Option<Package>)> {
-        let FaultSpec { entry, parameter, .. } = FaultSpec::parse(text, self.known)?;
+        let KnownFault { entry, parameter, .. } = spec.resolve(self.known)?;
         let setting = Setting { interval, ..*self.setting };
         let build = |parameter: Option<&str>| {
             entry.package(parameter, &setting).with_context(|| format!("nemesis {}", entry.name))
@@ -226,7 +229,7 @@ impl<'a> Builder<'a> {
             let on_nodes = (!settings.contains('@'))
                 .then(|| build(Some(&injection::text_of_written(&settings, nodes))).ok());
             package =
-                on_nodes.flatten().with_context(|| format!("{text} does not accept a choice of nodes"))?;
+                on_nodes.flatten().with_context(|| format!("{spec} does not accept a choice of nodes"))?;
         }
         Ok((settings, package))
     }
@@ -307,9 +310,12 @@ impl<'a> Builder<'a> {
                 !entry.effects().intersects(Effects::MAINTAINS | Effects::UPGRADES | Effects::RESTORES)
                     && !entry.needs_stack()
             })
-            .filter(|entry| !is_at_call(entry.name))
+            .filter(|entry| !FaultSpec::from(entry.name).is_at_call())
             .collect();
-        known.into_iter().filter_map(|entry| self.fault(entry.name, None, interval).ok().flatten()).collect()
+        known
+            .into_iter()
+            .filter_map(|entry| self.fault(&entry.name.into(), None, interval).ok().flatten())
+            .collect()
     }
 
     /// Whether a fault lasts for the whole run, if the schedule gives no times.
@@ -342,16 +348,6 @@ impl<'a> Builder<'a> {
             plot: Arc::new(ScheduleData { kinds, faults, phases, rounds, skips, triggers, names }),
         }
     }
-}
-
-/// Whether a fault is one at a call to a service.
-pub(super) fn is_at_call(text: &str) -> bool {
-    FaultSpec::kind_of(text) == call::ENTRY.name
-}
-
-/// Whether a fault targets the node that an event came from.
-pub(super) fn names_event(text: &str) -> bool {
-    !is_at_call(text) && text.strip_suffix(EVENT).is_some_and(|before| before.ends_with(['@', ':']))
 }
 
 fn is_procedure(kind: &Kind) -> bool {

@@ -1,4 +1,4 @@
-//! Generates the schedule file for `-n swarm`: a few kinds of fault, chosen by the seed.
+//! Generates the schedule for `-n swarm`: a few kinds of fault, chosen by the seed.
 //!
 //! A run with few kinds of fault finds bugs that are masked in a run with all kinds (Groce et al., "Swarm Testing",
 //! ISSTA 2012). Most consistency violations need a partition or a crash, so every schedule has one of those. Random
@@ -9,14 +9,16 @@
 //!   has just acknowledged, or that its predecessor had not.
 //! - Some repeat a random sequence on nodes that are chosen once. In half of these, the last fault waits for an event.
 
-use std::fmt::Write as _;
+use std::time::Duration;
 
 use rand::Rng as _;
 use rand::seq::IndexedRandom as _;
 use rand_chacha::ChaCha8Rng;
 
-use super::pattern::millis;
+use super::pattern::intervals;
+use super::spec::{Injections, ScheduleSpec, StepSpec};
 use super::theme::{Style, Theme};
+use super::trigger::Trigger;
 use crate::entry::{Entry, Setting};
 use crate::spec::{self, FaultSpec};
 use crate::streams::stream;
@@ -76,51 +78,57 @@ const THEN: [&str; 10] = [
 /// The faults for the node that an event came from.
 const AT_EVENT: [&str; 4] = ["kill@event", "partition@event", "pause@event", "power@event"];
 
-/// The text of the schedule that this seed chooses.
-pub(super) fn drawn(seed: u64, setting: &Setting, known: &[Entry], log_events: &[&str]) -> String {
-    let rng = &mut stream(seed, "swarm");
-    let suits = |text: &str| spec::suits(text, setting, known);
-    let draw = |among: &[(&'static str, u32)], rng: &mut ChaCha8Rng| {
-        let able: Vec<_> = among.iter().filter(|(text, _)| suits(text)).collect();
-        able.choose_weighted(rng, |(_, weight)| *weight).map(|(text, _)| (*text).to_owned()).ok()
-    };
-    let mut mix: Vec<String> = draw(&MAIN, rng).into_iter().collect();
-    for _ in 0..rng.random_range(0..=2) {
-        let others = own(known).chain(BESIDE);
-        let others: Vec<_> = others
-            .filter(|(text, _)| mix.iter().all(|fault| FaultSpec::kind_of(fault) != FaultSpec::kind_of(text)))
-            .collect();
-        mix.extend(draw(&others, rng));
-    }
-    if rng.random_bool(0.6)
-        && mix.iter().all(|fault| FaultSpec::kind_of(fault) != "partition")
-        && suits("partition")
-    {
-        mix.push("partition".to_owned());
-    }
-    let mut text = format!("interval = \"{}ms\"\nunavailable = \"skip\"\n", millis(setting.interval, 1.0));
-    let style = if setting.nodes > 2 { Theme::of(seed).style() } else { Style::Mix };
-    let steps = match style {
-        Style::Succession if setting.primaries => {
-            // Keep at most one other fault, and not the main one: this schedule removes leaders often enough.
-            mix = mix.into_iter().skip(1).take(1).collect();
-            Some(succession(setting, rng))
+impl ScheduleSpec {
+    /// The schedule that `-n swarm` stands for in a run with this seed.
+    pub fn drawn(seed: u64, setting: &Setting, known: &[Entry], log_events: &[&str]) -> ScheduleSpec {
+        let rng = &mut stream(seed, "swarm");
+        let suits = |text: &str| spec::suits(text, setting, known);
+        let draw = |among: &[(&'static str, u32)], rng: &mut ChaCha8Rng| {
+            let able: Vec<_> = among.iter().filter(|(text, _)| suits(text)).collect();
+            able.choose_weighted(rng, |(_, weight)| *weight).map(|(text, _)| FaultSpec::from(*text)).ok()
+        };
+        let mut mix: Vec<FaultSpec> = draw(&MAIN, rng).into_iter().collect();
+        for _ in 0..rng.random_range(0..=2) {
+            let others = own(known).chain(BESIDE);
+            let others: Vec<_> = others
+                .filter(|(text, _)| mix.iter().all(|fault| fault.kind() != FaultSpec::kind_of(text)))
+                .collect();
+            mix.extend(draw(&others, rng));
         }
-        Style::Succession | Style::Sequence => {
-            // Keep only one other fault, or the sequence would never run to completion.
-            mix.truncate(1);
-            let event = Event::draw(seed, setting, log_events);
-            Some(sequence(setting, rng, event.as_ref(), &suits))
+        if rng.random_bool(0.6) && mix.iter().all(|fault| fault.kind() != "partition") && suits("partition") {
+            mix.push("partition".into());
         }
-        Style::Pattern(pattern) => match pattern.phases(setting, rng, &suits) {
-            Some(phases) => return text + &phases,
-            None => None,
-        },
-        Style::Mix => None,
-    };
-    let _ = writeln!(text, "mix = {mix:?}");
-    text += &steps.unwrap_or_default();
-    text
+        let top = Injections { interval: Some(intervals(setting.interval, 1.0)), ..Injections::default() };
+        let style = if setting.nodes > 2 { Theme::of(seed).style() } else { Style::Mix };
+        let steps = match style {
+            Style::Succession if setting.primaries => {
+                // Keep at most one other fault, and not the main one: this schedule removes leaders often enough.
+                mix = mix.into_iter().skip(1).take(1).collect();
+                succession(setting, rng)
+            }
+            Style::Succession | Style::Sequence => {
+                // Keep only one other fault, or the sequence would never run to completion.
+                mix.truncate(1);
+                let event = Event::draw(seed, setting, log_events);
+                sequence(setting, rng, event.as_ref(), &suits)
+            }
+            Style::Pattern(pattern) => match pattern.schedule(setting, rng, &suits) {
+                Some(schedule) => return ScheduleSpec { top, ..schedule },
+                None => Vec::new(),
+            },
+            Style::Mix => Vec::new(),
+        };
+        ScheduleSpec {
+            skips_unavailable: true,
+            top: Injections { mix, steps, ..top },
+            ..ScheduleSpec::default()
+        }
+    }
+}
+
+/// A step that injects one fault again and again.
+fn repeated(fault: &str, at: Duration, lasts: Duration, every: Duration) -> StepSpec {
+    StepSpec { at, faults: vec![fault.into()], lasts: Some(lasts), every: Some(every), ..StepSpec::default() }
 }
 
 /// The user's custom nemeses, with their weights.
@@ -132,8 +140,7 @@ fn own(known: &[Entry]) -> impl Iterator<Item = (&'static str, u32)> {
 
 /// An event for which the last fault of a sequence waits.
 struct Event {
-    /// The event's name in a schedule file.
-    when: String,
+    when: Trigger,
     /// The fault for the node that the event came from. `None` keeps the sequence's own last fault.
     fault: Option<&'static str>,
 }
@@ -143,9 +150,9 @@ impl Event {
     /// same with or without the event.
     fn draw(seed: u64, setting: &Setting, log_events: &[&str]) -> Option<Event> {
         let rng = &mut stream(seed, "swarm/event");
-        let mut events = vec!["recovered".to_owned()];
-        events.extend(setting.primaries.then(|| "leader".to_owned()));
-        events.extend(log_events.iter().map(|line| format!("log:{line}")));
+        let mut events = vec![Trigger::Recovered];
+        events.extend(setting.primaries.then_some(Trigger::Leader));
+        events.extend(log_events.iter().map(|&line| Trigger::Log(line.to_owned())));
         let (when, fault) = (events.choose(rng)?.clone(), AT_EVENT.choose(rng).copied());
         let (waits, is_injected_there) = (rng.random::<bool>(), rng.random::<bool>());
         waits.then_some(Event { when, fault: fault.filter(|_| is_injected_there) })
@@ -158,16 +165,16 @@ fn sequence(
     rng: &mut ChaCha8Rng,
     event: Option<&Event>,
     suits: &dyn Fn(&str) -> bool,
-) -> String {
+) -> Vec<StepSpec> {
     let mut node = format!("n{}", rng.random_range(1..=setting.nodes));
-    if event.is_some_and(|event| event.when == "leader") {
+    if event.is_some_and(|event| event.when == Trigger::Leader) {
         // Aim the fault at the leader: a new leader is elected only if the old one is lost.
         node = "primaries".to_owned();
     }
     let apart = *APART.choose(rng).expect("not empty");
-    let factor = |rng: &mut ChaCha8Rng, range| millis(setting.interval, rng.random_range(range));
+    let factor = |rng: &mut ChaCha8Rng, range| intervals(setting.interval, rng.random_range(range));
     let length = factor(rng, 0.8..2.0);
-    let mut steps = vec![(0, length, format!("{apart}:{node}"))];
+    let mut steps = vec![(Duration::ZERO, length, format!("{apart}:{node}"))];
     let mut at = length.saturating_sub(factor(rng, 0.0..0.6)) + factor(rng, 0.0..0.6);
     let then: Vec<&str> = THEN.into_iter().filter(|text| suits(text)).collect();
     for _ in 0..rng.random_range(1..=2) {
@@ -178,48 +185,52 @@ fn sequence(
     }
     let every = at + factor(rng, 1.0..2.0) + length;
     let begin = factor(rng, 0.2..1.0);
-    let (mut text, last) = (String::new(), steps.len() - 1);
-    for (place, (at, lasts, fault)) in steps.into_iter().enumerate() {
-        let _ = match event.filter(|_| place > 0 && place == last) {
-            // The event may occur while the node is still out.
-            Some(Event { when, fault: there }) => {
-                let fault = there.unwrap_or(&fault);
-                write!(text, "\n[[step]]\nwhen = {when:?}\nat = \"{begin}ms\"\nfault = {fault:?}\n")
-            }
-            None => write!(text, "\n[[step]]\nat = \"{}ms\"\nfault = {fault:?}\n", begin + at),
-        };
-        let _ = writeln!(text, "for = \"{lasts}ms\"\nevery = \"{every}ms\"");
+    let mut steps: Vec<StepSpec> =
+        steps.into_iter().map(|(at, lasts, fault)| repeated(&fault, begin + at, lasts, every)).collect();
+    if let (Some(event), [_, .., last]) = (event, &mut steps[..]) {
+        // The event may occur while the node is still out.
+        (last.at, last.when) = (begin, Some(event.when.clone()));
+        if let Some(fault) = event.fault {
+            last.faults = vec![fault.into()];
+        }
     }
-    text
+    steps
 }
 
 /// Steps that take out the leader, and then each successor as soon as it is elected.
-fn succession(setting: &Setting, rng: &mut ChaCha8Rng) -> String {
+fn succession(setting: &Setting, rng: &mut ChaCha8Rng) -> Vec<StepSpec> {
     const FIRST: [(&str, u32); 3] =
         [("partition:primaries", 4), ("kill:primaries", 1), ("pause:primaries", 1)];
     const NEXT: [(&str, u32); 3] = [("partition@event", 4), ("kill@event", 1), ("pause@event", 1)];
     let draw = |among: &[(&'static str, u32)], rng: &mut ChaCha8Rng| {
         among.choose_weighted(rng, |(_, weight)| *weight).expect("not empty").0
     };
-    let factor = |rng: &mut ChaCha8Rng, range| millis(setting.interval, rng.random_range(range));
+    let factor = |rng: &mut ChaCha8Rng, range| intervals(setting.interval, rng.random_range(range));
     let (first, next) = (draw(&FIRST, rng), draw(&NEXT, rng));
     let (begin, length) = (factor(rng, 0.2..1.0), factor(rng, 2.0..4.0));
     let (every, again) = (length + factor(rng, 0.5..1.5), factor(rng, 0.4..1.4));
-    format!(
-        "\n[[step]]\nat = \"{begin}ms\"\nfault = {first:?}\nfor = \"{length}ms\"\nevery = \"{every}ms\"\n\
-         \n[[step]]\nwhen = \"leader\"\nat = \"{begin}ms\"\nfault = {next:?}\nfor = \"{}ms\"\nevery = \"{again}ms\"\n",
-        again * 4 / 5
-    )
+    let lasts = Duration::from_millis(again.as_millis() as u64 * 4 / 5);
+    vec![
+        repeated(first, begin, length, every),
+        StepSpec { when: Some(Trigger::Leader), ..repeated(next, begin, lasts, again) },
+    ]
 }
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use super::super::Schedule;
     use super::super::patterns::PATTERNS;
     use super::*;
     use crate::registry::ALL;
+
+    /// The text of a schedule. Asserts that it parses to the same value, and can be run.
+    fn printed(spec: &ScheduleSpec, setting: &Setting) -> String {
+        let text = spec.to_string();
+        assert_eq!(&ScheduleSpec::parse("drawn.toml", &text).unwrap(), spec);
+        let schedule = Schedule::of_file("drawn.toml", &text, setting, &ALL);
+        assert!(schedule.is_ok(), "{:#}\n{text}", schedule.err().unwrap());
+        text
+    }
 
     #[test]
     fn drawn_schedules_can_be_read_for_any_cluster_and_pace() {
@@ -228,9 +239,8 @@ mod tests {
         {
             let setting =
                 Setting { primaries, ..Setting::of(None, nodes, Duration::from_millis(interval_ms)) };
-            for text in (0..300).map(|seed| drawn(seed, &setting, &ALL, &["a line"])) {
-                let schedule = Schedule::of_file("drawn.toml", &text, &setting, &ALL);
-                assert!(schedule.is_ok(), "{:#}\n{text}", schedule.err().unwrap());
+            for seed in 0..300 {
+                printed(&ScheduleSpec::drawn(seed, &setting, &ALL, &["a \u{1b}[1mline"]), &setting);
             }
         }
     }
@@ -239,10 +249,8 @@ mod tests {
     fn each_round_of_a_hunt_can_be_read_and_its_delays_follow_the_interval() {
         let round = |theme: Theme, seed, interval_ms| {
             let setting = Setting::of(None, theme.nodes().unwrap(), Duration::from_millis(interval_ms));
-            let text = theme.round(seed, &setting, &ALL, &["a \"line\""]).unwrap();
-            let schedule = Schedule::of_file("round.toml", &text, &setting, &ALL);
-            assert!(schedule.is_ok(), "{:#}\n{text}", schedule.err().unwrap());
-            text
+            let round = theme.round(seed, &setting, &ALL, &["a \"line\""]).unwrap();
+            printed(&ScheduleSpec::of_phases(vec![round]), &setting)
         };
         let all = |interval_ms| -> String {
             Theme::patterns()
@@ -261,7 +269,7 @@ mod tests {
     fn each_pattern_is_drawn_on_the_cluster_that_it_is_made_for() {
         for (theme, pattern) in Theme::all().zip(PATTERNS) {
             let setting = Setting::of(None, pattern.nodes, Duration::from_secs(1));
-            let text = drawn(theme.seed_near(1000), &setting, &ALL, &[]);
+            let text = Schedule::drawn(theme.seed_near(1000), &setting, &ALL, &[]);
             assert!(text.contains(pattern.name), "{}\n{text}", pattern.name);
         }
     }

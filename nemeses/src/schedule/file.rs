@@ -1,21 +1,18 @@
-//! A schedule as a TOML file: see `harness/docs/guide/SCHEDULES.md`.
+//! Checks the contents of a schedule file against a cluster, and builds its [`Schedule`].
 
 use std::time::Duration;
 
 use anyhow::Result;
-use squall_targets::agent::points::Recording;
 
-use super::builder::{Builder, is_at_call, names_event};
+use super::builder::Builder;
+use super::spec::{Injections, Length, Mistake, PhaseSpec, Place, Repeat, ScheduleSpec, StepSpec};
 use super::swarm::Swarm;
-use super::tables::{At, Source, Table};
-use super::trigger::{EVENT, Trigger};
-use super::{Length, Phase, Schedule, Step};
+use super::trigger::Trigger;
+use super::{Phase, Schedule, Step};
 use crate::entry::{Entry, Setting};
 use crate::kinds::call::check_names;
 use crate::nodes::{NodeChoice, known, names};
-
-/// The default time-out of a phase that waits for recovery.
-const WITHIN: Duration = Duration::from_secs(30);
+use crate::spec::{EVENT, FaultSpec};
 
 /// The minimum length of a phase. Shorter phases would end before doing anything.
 const SHORTEST: Duration = Duration::from_millis(10);
@@ -25,12 +22,11 @@ const NO_EVENT: &str = "the node `event` needs a step that waits for one: add wh
 
 const NO_LEADER: &str = "this target cannot tell which node leads";
 
-/// The keys that define faults in a phase, or at the top level of a file without phases.
-const ACTS: [&str; 4] = ["interval", "mix", "swarm", "step"];
-
-struct Reader<'a> {
+struct Compiler<'a> {
     builder: Builder<'a>,
     setting: &'a Setting,
+    /// The mean interval of a phase that has none of its own.
+    interval: Duration,
     /// The faults in the top-level `swarm` list. The seed picks one subset of them for the whole run.
     swarm: Vec<usize>,
 }
@@ -41,271 +37,208 @@ impl Schedule {
     /// # Errors
     /// `storm.toml:7:11: there is no nemesis `kil`, did you mean `kill`?`
     pub fn of_file(name: &str, text: &str, setting: &Setting, known: &[Entry]) -> Result<Schedule> {
-        let source = Source::new(name, text);
-        let parsed = source.parse()?;
-        let file = source.table(&parsed);
-        let mut reader = Reader { builder: Builder::new(setting, known), setting, swarm: Vec::new() };
-        reader.builder.skips = skips(&file)?;
-        reader.builder.points = points(&file)?;
-        let phases = file.tables("phase")?;
-        if phases.is_empty() {
-            file.only(&[&ACTS[..], &["phase", "unavailable", "points"]].concat())?;
-            let mut phase = reader.acts(&file, setting.interval, Length::Endless)?;
-            phase.swarm.iter_mut().for_each(|swarm| swarm.once = true);
-            if phase.mix.is_empty()
-                && phase.swarm.is_none()
-                && phase.steps.is_empty()
-                && reader.builder.points.is_none()
-            {
+        let spec = ScheduleSpec::parse(name, text)?;
+        let interval = spec.top.interval.unwrap_or(setting.interval);
+        let compiler =
+            Compiler { builder: Builder::new(setting, known), setting, interval, swarm: Vec::new() };
+        compiler.schedule(&spec).map_err(|mistake| mistake.in_file(name, text))
+    }
+}
+
+impl Compiler<'_> {
+    fn schedule(mut self, spec: &ScheduleSpec) -> Result<Schedule, Mistake> {
+        let top = Place::default();
+        (self.builder.skips, self.builder.points) = (spec.skips_unavailable, spec.points);
+        if spec.phases.is_empty() {
+            let mut phase = self.injections(&spec.top, Length::Endless, top)?;
+            if let Some(swarm) = &mut phase.swarm {
+                swarm.once = true;
+            } else if phase.mix.is_empty() && phase.steps.is_empty() && spec.points.is_none() {
                 return Err(
-                    file.error("the schedule is empty: it needs a mix, a swarm, a [[step]] or a [[phase]]")
+                    top.mistake("the schedule is empty: it needs a mix, a swarm, a [[step]] or a [[phase]]")
                 );
             }
-            return Ok(reader.builder.finish(vec![phase], Some(1)));
+            return Ok(self.builder.finish(vec![phase], Some(1)));
         }
-        file.only(&["interval", "swarm", "repeat", "phase", "unavailable", "points"])?;
-        let interval = file.time("interval", false)?.map_or(setting.interval, |at| at.value);
-        reader.swarm = reader.listed(&file, "swarm", interval)?;
-        let rounds = rounds(&file)?;
-        let last = phases.len() - 1;
-        let phases: Vec<Phase> = phases
-            .iter()
-            .enumerate()
-            .map(|(at, table)| reader.phase(table, interval, at == last && rounds == Some(1)))
-            .collect::<Result<_>>()?;
-        if rounds != Some(1) && phases.iter().all(|phase| matches!(phase.length, Length::Recovered { .. })) {
-            return Err(file.error("none of the phases that are repeated lasts for any time"));
-        }
-        if !reader.swarm.is_empty() && phases.iter().all(|phase| phase.swarm.is_none()) {
-            return Err(file.error("no phase has swarm = true, so the top-level swarm is never used"));
-        }
-        Ok(reader.builder.finish(phases, rounds))
-    }
-}
-
-/// Whether unavailable faults are skipped.
-fn skips(file: &Table<'_>) -> Result<bool> {
-    match file.text("unavailable")? {
-        None | Some(At { value: "error", .. }) => Ok(false),
-        Some(At { value: "skip", .. }) => Ok(true),
-        Some(At { span, .. }) => Err(file.error_at(span, "unavailable is \"skip\" or \"error\"")),
-    }
-}
-
-/// The crash points that a run records even if no step waits for one.
-fn points(file: &Table<'_>) -> Result<Option<Recording>> {
-    match file.text("points") {
-        Ok(Some(At { value: "calls", .. })) => Ok(Some(Recording::Calls)),
-        Ok(Some(At { span, .. })) => Err(file.error_at(span, "points must be true or false, or \"calls\"")),
-        _ => Ok(file.switch("points")?.then_some(Recording::All)),
-    }
-}
-
-/// How many times the phases are run. `None` means forever.
-fn rounds(file: &Table<'_>) -> Result<Option<u32>> {
-    match file.is_true("repeat") {
-        true => Ok(None),
-        false => Ok(Some(file.count("repeat")?.map_or(1, |at| at.value))),
-    }
-}
-
-impl Reader<'_> {
-    fn phase(&mut self, table: &Table<'_>, interval: Duration, may_be_endless: bool) -> Result<Phase> {
-        table.only(&[&ACTS[..], &["name", "for", "until", "within", "leader"]].concat())?;
-        let name = table.text("name")?.map(|at| at.value.to_owned());
-        if let Some(At { value, span }) = table.text("until")? {
-            if !["recovered", "settled"].contains(&value) {
-                let what = format_args!(
-                    "unknown end of a phase `{value}`: until must be \"recovered\" or \"settled\""
-                );
-                return Err(table.error_at(span, what));
-            }
-            let why = "makes no sense in a phase that only waits until all nodes answer: give it a phase of its own";
-            table.without(&[&ACTS[..], &["for", "leader"]].concat(), why)?;
-            let within = table.time("within", false)?.map_or(WITHIN, |at| at.value);
-            let length = Length::Recovered { within, settled: value == "settled" };
-            return Ok(Phase { name, length, ..Phase::default() });
-        }
-        table.without(&["within"], "requires until = \"recovered\" or \"settled\"")?;
-        let length = match table.time("for", false)? {
-            Some(At { value, span }) if value < SHORTEST => {
-                let what = format_args!("for: a phase lasts {} ms or more", SHORTEST.as_millis());
-                return Err(table.error_at(span, what));
-            }
-            Some(length) => Length::For(length.value),
-            None if may_be_endless => Length::Endless,
-            None => {
-                return Err(
-                    table.error("how long does this phase last? for = \"10s\", or until = \"recovered\"")
-                );
-            }
+        self.swarm = self.listed(&spec.top.swarm, "swarm", self.interval, top)?;
+        let rounds = match spec.repeat {
+            Repeat::Times(times) => Some(times),
+            Repeat::Forever => None,
         };
-        Ok(Phase { name, leader: self.leader(table)?, ..self.acts(table, interval, length)? })
+        let mut phases = Vec::new();
+        for (index, phase) in spec.phases.iter().enumerate() {
+            let is_last = index + 1 == spec.phases.len() && rounds == Some(1);
+            phases.push(self.phase(phase, is_last, top.phase(index))?);
+        }
+        if rounds != Some(1) && spec.phases.iter().all(PhaseSpec::is_recovery) {
+            return Err(top.mistake("none of the phases that are repeated lasts for any time"));
+        }
+        if !self.swarm.is_empty() && phases.iter().all(|phase| phase.swarm.is_none()) {
+            return Err(top.mistake("no phase has swarm = true, so the top-level swarm is never used"));
+        }
+        Ok(self.builder.finish(phases, rounds))
+    }
+
+    fn phase(&mut self, spec: &PhaseSpec, is_last: bool, place: Place) -> Result<Phase, Mistake> {
+        if matches!(spec.length, Length::For(length) if length < SHORTEST) {
+            return Err(place
+                .key("for")
+                .mistake(format!("for: a phase lasts {} ms or more", SHORTEST.as_millis())));
+        }
+        if spec.length == Length::Endless && !is_last {
+            return Err(
+                place.mistake("how long does this phase last? for = \"10s\", or until = \"recovered\"")
+            );
+        }
+        let leader = spec.leader.as_ref().map(|alias| self.leader(alias, place.key("leader"))).transpose()?;
+        Ok(Phase {
+            name: spec.name.clone(),
+            leader,
+            ..self.injections(&spec.injections, spec.length, place)?
+        })
     }
 
     /// The node name that is an alias for the leader in a phase.
-    fn leader(&self, table: &Table<'_>) -> Result<Option<String>> {
-        let Some(At { value, span }) = table.text("leader")? else { return Ok(None) };
+    fn leader(&self, alias: &str, place: Place) -> Result<String, Mistake> {
         if !self.setting.primaries {
-            return Err(table.error_at(span, NO_LEADER));
+            return Err(place.mistake(NO_LEADER));
         }
-        let nodes = known(&[value.to_owned()], &names(self.setting.nodes));
-        match nodes.map_err(|error| table.error_at(span.clone(), error))?.as_slice() {
-            [node] => Ok(Some(node.clone())),
-            nodes => Err(table.error_at(span, format_args!("the leader is one node, such as {}", nodes[0]))),
+        let nodes = known(&[alias.to_owned()], &names(self.setting.nodes));
+        match nodes.map_err(|error| place.mistake(error))?.as_slice() {
+            [node] => Ok(node.clone()),
+            nodes => Err(place.mistake(format!("the leader is one node, such as {}", nodes[0]))),
         }
     }
 
-    /// Parses the keys of a phase that define faults: `interval`, `mix`, `swarm` and `step`.
-    fn acts(&mut self, table: &Table<'_>, interval: Duration, length: Length) -> Result<Phase> {
-        let interval = table.time("interval", false)?.map_or(interval, |at| at.value);
-        let mix = self.listed(table, "mix", interval)?;
-        let swarm = match table.is_true("swarm") {
+    fn injections(&mut self, spec: &Injections, length: Length, place: Place) -> Result<Phase, Mistake> {
+        let interval = spec.interval.unwrap_or(self.interval);
+        let mix = self.listed(&spec.mix, "mix", interval, place)?;
+        let swarm = match spec.shares_swarm {
             true if self.swarm.is_empty() => {
-                return Err(table.error("swarm = true needs a top-level swarm list"));
+                return Err(place.mistake("swarm = true needs a top-level swarm list"));
             }
-            true => Some(Swarm::new(self.swarm.clone(), true)),
-            false => {
-                let of = self.listed(table, "swarm", interval)?;
-                (!of.is_empty()).then_some(Swarm::new(of, false))
-            }
+            true => self.swarm.clone(),
+            false => self.listed(&spec.swarm, "swarm", interval, place)?,
         };
-        let steps = table.tables("step")?;
-        let steps = steps.iter().map(|step| self.step(step, length)).collect::<Result<_>>()?;
+        let swarm = (!swarm.is_empty()).then(|| Swarm::new(swarm, spec.shares_swarm));
+        let mut steps = Vec::new();
+        for (index, step) in spec.steps.iter().enumerate() {
+            steps.push(self.step(step, length, place.step(index))?);
+        }
         Ok(Phase { length, mix, swarm, steps, ..Phase::default() })
     }
 
-    /// Parses a list of faults, in which each kind may appear only once.
-    fn listed(&mut self, table: &Table<'_>, key: &str, interval: Duration) -> Result<Vec<usize>> {
+    /// Adds a list of faults, in which each kind may appear only once.
+    fn listed(
+        &mut self,
+        list: &[FaultSpec],
+        key: &'static str,
+        interval: Duration,
+        place: Place,
+    ) -> Result<Vec<usize>, Mistake> {
         let mut faults: Vec<usize> = Vec::new();
-        for At { value, span } in table.texts(key)? {
-            if key == "swarm" && value == "all" {
+        for (index, spec) in list.iter().enumerate() {
+            let place = place.key(key).item(index);
+            if key == "swarm" && spec.as_str() == "all" {
                 faults.extend(self.builder.all(interval));
                 continue;
             }
-            if key == "swarm" && is_at_call(value) {
-                return Err(table.error_at(span, "a swarm cannot wait for a call: put this fault in mix"));
+            if key == "swarm" && spec.is_at_call() {
+                return Err(place.mistake("a swarm cannot wait for a call: put this fault in mix"));
             }
-            let fault = self
-                .builder
-                .fault(value, None, interval)
-                .map_err(|error| table.error_at(span.clone(), format_args!("{error:#}")))?;
+            let fault = self.builder.fault(spec, None, interval).map_err(|error| place.mistake(error))?;
             let Some(fault) = fault else { continue };
             if self.builder.is_repeated(fault, &faults) {
-                return Err(table.error_at(span, format_args!("{} is given twice", self.builder.kind(fault))));
+                return Err(place.mistake(format!("{} is given twice", self.builder.kind(fault))));
             }
             faults.push(fault);
         }
         Ok(faults)
     }
 
-    /// The event that a step waits for.
-    fn event(&self, table: &Table<'_>) -> Result<Option<Trigger>> {
-        let Some(At { value, span }) = table.text("when")? else { return Ok(None) };
-        let trigger = value.parse().map_err(|error| table.error_at(span.clone(), error))?;
-        if trigger == Trigger::Leader && !self.setting.primaries {
-            return Err(table.error_at(span, NO_LEADER));
+    /// Checks that the cluster has the event and the nodes of a step.
+    fn check_event_and_nodes(&self, spec: &StepSpec, place: Place) -> Result<(), Mistake> {
+        match &spec.when {
+            Some(Trigger::Leader) if !self.setting.primaries => {
+                return Err(place.key("when").mistake(NO_LEADER));
+            }
+            Some(Trigger::Point(point)) => {
+                check_names(point).map_err(|error| place.key("when").mistake(error))?
+            }
+            _ => {}
         }
-        if let Trigger::Point(point) = &trigger {
-            check_names(point).map_err(|error| table.error_at(span, error))?;
+        match spec.nodes.as_deref() {
+            Some(EVENT) if spec.when.is_none() => Err(place.key("nodes").mistake(NO_EVENT)),
+            None | Some(EVENT) => Ok(()),
+            Some(nodes) => {
+                let choice =
+                    nodes.parse::<NodeChoice>().and_then(|choice| choice.checked(self.setting.nodes));
+                choice.map(drop).map_err(|error| place.key("nodes").mistake(error))
+            }
         }
-        Ok(Some(trigger))
+    }
+
+    /// Adds the faults of a step.
+    fn faults(&mut self, spec: &StepSpec, place: Place) -> Result<Vec<usize>, Mistake> {
+        let (nodes, interval) = (spec.nodes.as_deref(), self.setting.interval);
+        let mut faults = Vec::new();
+        for (index, fault) in spec.faults.iter().enumerate() {
+            let place = place.key("faults").item(index);
+            let fault = match spec.when {
+                Some(_) => self.builder.fault_after_event(fault, nodes, interval),
+                None if fault.names_event() => return Err(place.mistake(NO_EVENT)),
+                None => self.builder.fault(fault, nodes, interval),
+            };
+            faults.extend(fault.map_err(|error| place.mistake(error))?);
+        }
+        Ok(faults)
     }
 
     /// The crash point that a step waits for because one of its faults is at a call.
-    fn awaited_call(&self, table: &Table<'_>, faults: &[usize]) -> Result<Option<Trigger>> {
+    fn awaited_call(&self, faults: &[usize], place: Place) -> Result<Option<Trigger>, Mistake> {
         let mut points = faults.iter().filter_map(|&fault| self.builder.point(fault));
-        let Some(point) = points.next() else { return Ok(None) };
-        table
-            .without(&["when", "pick"], "cannot be used with a fault at a call, which waits for that call")?;
+        let first = points.next();
         if points.next().is_some() {
-            return Err(table.error("a step waits for one call: give each fault at a call a step of its own"));
+            return Err(
+                place.mistake("a step waits for one call: give each fault at a call a step of its own")
+            );
         }
-        Ok(Some(Trigger::Point(point.clone())))
+        Ok(first.cloned().map(Trigger::Point))
     }
 
-    fn step(&mut self, table: &Table<'_>, within: Length) -> Result<Step> {
-        table.only(&["at", "for", "every", "times", "fault", "faults", "pick", "nodes", "when", "hold"])?;
-        let when = self.event(table)?;
-        if !matches!(when, Some(Trigger::Point(_))) {
-            table.without(&["hold"], "delays the call of a crash point: add when = \"point:KEY\"")?;
-        }
-        let hold = table.time("hold", false)?;
-        let nodes = table.text("nodes")?;
-        match &nodes {
-            Some(At { value: EVENT, span }) if when.is_none() => {
-                return Err(table.error_at(span.clone(), NO_EVENT));
-            }
-            None | Some(At { value: EVENT, .. }) => {}
-            Some(At { value, span }) => {
-                let spec = value.parse::<NodeChoice>().and_then(|spec| spec.checked(self.setting.nodes));
-                spec.map_err(|error| table.error_at(span.clone(), error))?;
-            }
-        }
-        let mut faults = Vec::new();
-        for At { value, span } in table.texts("fault")?.into_iter().chain(table.texts("faults")?) {
-            if when.is_none() && names_event(value) {
-                return Err(table.error_at(span, NO_EVENT));
-            }
-            let (nodes, interval) = (nodes.as_ref().map(|at| at.value), self.setting.interval);
-            let fault = match when {
-                Some(_) => self.builder.fault_after_event(value, nodes, interval),
-                None => self.builder.fault(value, nodes, interval),
-            };
-            faults.extend(fault.map_err(|error| table.error_at(span, format_args!("{error:#}")))?);
-        }
-        let when = self.awaited_call(table, &faults)?.or(when);
-        let only_holds = hold.clone().filter(|_| faults.is_empty());
-        if let Some(hold) = &only_holds {
-            table.without(&["for", "nodes"], "applies to faults, and this step only holds a call")?;
-            faults.push(self.builder.hold(hold.value)?);
-        }
+    fn step(&mut self, spec: &StepSpec, within: Length, place: Place) -> Result<Step, Mistake> {
+        let StepSpec { at, mut lasts, hold, every, times, .. } = *spec;
+        self.check_event_and_nodes(spec, place)?;
+        let mut faults = self.faults(spec, place)?;
+        let when = self.awaited_call(&faults, place)?.or(spec.when.clone());
         if faults.is_empty() {
-            return Err(table
-                .error("this step has no fault: fault = \"kill:one\", or faults = [\"kill\", \"clock\"]"));
+            let what = "this step has no fault: fault = \"kill:one\", or faults = [\"kill\", \"clock\"]";
+            let hold = hold.ok_or_else(|| place.mistake(what))?;
+            faults.push(self.builder.hold(hold).map_err(|error| place.mistake(error))?);
+            lasts = Some(hold);
         }
-        let at = table.time("at", true)?;
-        if let (Some(At { value, span }), Length::For(length)) = (&at, within)
-            && *value >= length
+        if let Length::For(length) = within
+            && at >= length
         {
-            let what =
-                format_args!("the phase is over by then: it lasts {}", humantime::format_duration(length));
-            return Err(table.error_at(span.clone(), what));
+            let length = humantime::format_duration(length);
+            return Err(place.key("at").mistake(format!("the phase is over by then: it lasts {length}")));
         }
-        let lasts = table.time("for", false)?.or(only_holds);
-        let every = table.time("every", false)?;
-        match (&every, &lasts) {
-            (Some(every), None) => {
-                return Err(
-                    table.error_at(every.span.clone(), "a repeated step needs a duration: add for = \"3s\"")
-                );
+        match (every, lasts) {
+            (Some(_), None) => {
+                return Err(place.key("every").mistake("a repeated step needs a duration: add for = \"3s\""));
             }
-            (Some(every), Some(lasts)) if lasts.value >= every.value => {
-                return Err(
-                    table.error_at(lasts.span.clone(), "the step must be shorter than its repeat interval")
-                );
+            (Some(every), Some(lasts)) if lasts >= every => {
+                let key = if spec.lasts.is_some() { "for" } else { "hold" };
+                return Err(place.key(key).mistake("the step must be shorter than its repeat interval"));
             }
-            (None, _) => table.without(&["times"], "requires every")?,
             _ => {}
         }
-        let pick = match table.count("pick")? {
-            Some(At { value, span }) if value as usize > faults.len() => {
-                return Err(table.error_at(span, format_args!("pick {value} of {} faults", faults.len())));
-            }
-            pick => pick.map_or(faults.len(), |at| at.value as usize),
-        };
+        let pick = spec.pick.map_or(faults.len(), |pick| pick as usize);
+        if pick > faults.len() {
+            return Err(place.key("pick").mistake(format!("pick {pick} of {} faults", faults.len())));
+        }
         let when = when.map(|when| self.builder.trigger(when, &faults));
-        Ok(Step {
-            when,
-            at: at.map_or(Duration::ZERO, |at| at.value),
-            lasts: lasts.map(|at| at.value),
-            took: Duration::ZERO,
-            hold: hold.map_or(Duration::ZERO, |at| at.value),
-            every: every.map(|at| at.value),
-            times: table.count("times")?.map(|at| at.value),
-            faults,
-            pick,
-            nodes: nodes.map(|at| at.value.to_owned()),
-        })
+        let (hold, nodes) = (hold.unwrap_or_default(), spec.nodes.clone());
+        Ok(Step { when, at, lasts, took: Duration::ZERO, hold, every, times, faults, pick, nodes })
     }
 }

@@ -7,7 +7,8 @@ use rand::Rng as _;
 use rand_chacha::ChaCha8Rng;
 use serde_json::Value;
 
-use super::trigger::{EVENT, Seen};
+use super::trigger::Seen;
+use crate::spec::EVENT;
 use super::{ScheduleData, Step};
 
 /// One sequence of operations within a phase. Values are drawn lazily from the lane's own random stream, so they depend

@@ -15,8 +15,8 @@ mod pattern;
 mod patterns;
 mod player;
 mod remainder;
+mod spec;
 mod swarm;
-mod tables;
 mod theme;
 mod trigger;
 
@@ -38,9 +38,10 @@ pub use self::forecast::{ActKind, Forecast, Foreseen};
 pub use self::load::{Load, Symptom};
 use self::player::Player;
 pub use self::remainder::Remainder;
+pub use self::spec::{Injections, Length, Mention, PhaseSpec, Repeat, ScheduleSpec, StepSpec};
 use self::swarm::Swarm;
 pub use self::theme::Theme;
-pub use self::trigger::Triggers;
+pub use self::trigger::{Trigger, Triggers};
 use crate::entry::{self, Entry, Setting};
 use crate::names::NodeNames;
 use crate::nemesis::{Nemesis, Ops, Scene};
@@ -95,21 +96,6 @@ struct Phase {
     /// A list of faults from which the seed picks some to run like those in `mix`.
     swarm: Option<Swarm>,
     steps: Vec<Step>,
-}
-
-/// How long a phase lasts.
-#[derive(Clone, Copy, Debug, Default, PartialEq)]
-enum Length {
-    /// To the end of the run.
-    #[default]
-    Endless,
-    For(Duration),
-    /// Until every node answers again, for at most `within`. With `settled`, also until the cluster has settled and
-    /// accepted a write.
-    Recovered {
-        within: Duration,
-        settled: bool,
-    },
 }
 
 /// Faults at given times.
@@ -189,7 +175,7 @@ impl Schedule {
                     "swarm cannot be combined in a list: use a schedule file (swarm = \"all\", mix = [\"kill\"])"
                 );
             }
-            let Some(fault) = builder.fault(item, None, setting.interval)? else { continue };
+            let Some(fault) = builder.fault(&item.into(), None, setting.interval)? else { continue };
             if builder.is_repeated(fault, &faults) {
                 bail!("{} is given twice", builder.kind(fault));
             }
@@ -206,7 +192,7 @@ impl Schedule {
     /// partition or a crash always among them, and sometimes a sequence of faults. Some sequences wait for an event,
     /// which may be a log line that contains one of `log_events`.
     pub fn drawn(seed: u64, setting: &Setting, known: &[Entry], log_events: &[&str]) -> String {
-        drawn::drawn(seed, setting, known, log_events)
+        ScheduleSpec::drawn(seed, setting, known, log_events).to_string()
     }
 
     /// Checks that the target has what the faults need, before a cluster is started. A fault that the schedule may skip

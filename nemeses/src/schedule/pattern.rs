@@ -1,6 +1,5 @@
-//! Renders a scenario (an ordered pattern of faults) as schedule text. Times and faults vary with the seed.
+//! Turns a scenario (an ordered pattern of faults) into a schedule. Times and faults vary with the seed.
 
-use std::fmt::Write as _;
 use std::time::Duration;
 
 use rand::Rng as _;
@@ -9,7 +8,10 @@ use rand_chacha::ChaCha8Rng;
 use squall_history::node_names::numbered;
 
 use super::load::{Load, Symptom};
+use super::spec::{Length, PhaseSpec, ScheduleSpec, StepSpec};
+use super::trigger::Trigger;
 use crate::entry::Setting;
+use crate::spec::FaultSpec;
 
 /// A range of times, in multiples of the mean interval.
 pub(super) type Span = (f64, f64);
@@ -57,18 +59,16 @@ pub(super) enum From {
 }
 
 impl Pattern {
-    /// The scenario's phases as schedule text. `None` if the scenario does not suit the target or the cluster.
-    pub(super) fn phases(
+    /// A schedule that repeats the scenario. `None` if it does not suit the target or the cluster.
+    pub(super) fn schedule(
         &self,
         setting: &Setting,
         rng: &mut ChaCha8Rng,
         suits: &dyn Fn(&str) -> bool,
-    ) -> Option<String> {
-        let (round, within) =
-            (self.round(setting, 1.0, &[], rng, suits)?, millis(setting.interval, RECOVERY));
-        Some(format!(
-            "repeat = true\n\n{round}\n[[phase]]\nname = \"recovery\"\nuntil = \"recovered\"\nwithin = \"{within}ms\"\n"
-        ))
+    ) -> Option<ScheduleSpec> {
+        let round = self.round(setting, 1.0, &[], rng, suits)?;
+        let recovery = Length::Recovered { within: intervals(setting.interval, RECOVERY), settled: false };
+        Some(ScheduleSpec::of_rounds(vec![round], recovery))
     }
 
     /// The phase of one round, in which packet delays are multiplied by `stretch`. `log_events` are parts of the
@@ -80,56 +80,53 @@ impl Pattern {
         log_events: &[&str],
         rng: &mut ChaCha8Rng,
         suits: &dyn Fn(&str) -> bool,
-    ) -> Option<String> {
+    ) -> Option<PhaseSpec> {
         let draw = |(least, most): Span, rng: &mut ChaCha8Rng| rng.random_range(least..=most);
-        let time = |key: &str, factor| format!("{key} = \"{}ms\"\n", millis(setting.interval, factor));
-        let when = |event: &str| format!("when = {}\n", toml::Value::from(event));
-        let (mut steps, mut begin, mut end, mut last) = (String::new(), 0.0, 0.0, 0.0_f64);
+        let time = |factor| intervals(setting.interval, factor);
+        let (mut steps, mut begin, mut end, mut last) = (Vec::new(), 0.0, 0.0, 0.0_f64);
         for beat in self.beats {
             let faults = beat.able(setting, stretch, suits).choose(rng)?.clone();
             let events = match beat.from {
                 From::Begin(span) => {
                     begin += draw(span, rng);
-                    vec![String::new()]
+                    vec![None]
                 }
                 From::End(span) => {
                     begin = f64::max(end + draw(span, rng), 0.0);
-                    vec![String::new()]
+                    vec![None]
                 }
-                From::Elected => vec![setting.primaries.then(|| when("leader"))?],
+                From::Elected if !setting.primaries => return None,
+                From::Elected => vec![Some(Trigger::Leader)],
                 From::Logged if log_events.is_empty() => return None,
                 From::Logged => {
                     begin = end;
-                    log_events.iter().map(|line| when(&format!("log:{line}"))).collect()
+                    log_events.iter().map(|&line| Some(Trigger::Log(line.to_owned()))).collect()
                 }
             };
             let lasts = beat.lasts.map(|span| draw(span, rng));
-            let mut times = time("at", begin);
-            times.extend(lasts.map(|lasts| time("for", lasts)));
-            times.extend(beat.again.map(|span| time("every", draw(span, rng))));
-            for event in &events {
-                let _ = write!(steps, "\n[[phase.step]]\nfaults = {faults:?}\n{event}{times}");
-            }
+            let every = beat.again.map(|span| time(draw(span, rng)));
+            let step =
+                StepSpec { at: time(begin), faults, lasts: lasts.map(time), every, ..StepSpec::default() };
+            steps.extend(events.into_iter().map(|when| StepSpec { when, ..step.clone() }));
             let wait = if matches!(beat.from, From::Elected | From::Logged) { EVENT } else { 0.0 };
             end = begin + wait + lasts.unwrap_or(0.0);
             last = last.max(end);
         }
-        let leader = if setting.primaries { "leader = \"n1\"\n" } else { "" };
-        let length = time("for", last + draw((0.2, 0.5), rng));
-        Some(format!("[[phase]]\nname = {:?}\n{leader}{length}{steps}", self.name))
+        let length = Length::For(time(last + draw((0.2, 0.5), rng)));
+        Some(PhaseSpec::round(self.name, length, setting.primaries, steps))
     }
 }
 
 impl ScenarioStep {
     /// The alternatives that suit the setting, each a list of faults.
-    fn able(&self, setting: &Setting, stretch: f64, suits: &dyn Fn(&str) -> bool) -> Vec<Vec<String>> {
-        let rest = Vec::from_iter((1..setting.nodes).map(numbered));
+    fn able(&self, setting: &Setting, stretch: f64, suits: &dyn Fn(&str) -> bool) -> Vec<Vec<FaultSpec>> {
+        let rest: Vec<_> = (1..setting.nodes).map(numbered).collect();
         let named = |fault: &str| {
             let rest = rest.join(if fault.contains('{') { "," } else { "+" });
-            stretched(fault, stretch).replace("rest>", &(rest + ">"))
+            FaultSpec::from(stretched(fault, stretch).replace("rest>", &(rest + ">")))
         };
         let all = self.faults.iter().map(|faults| faults.split(" & ").map(named).collect::<Vec<_>>());
-        all.filter(|faults| faults.iter().all(|fault| suits(&fault.replace("@event", "@n1")))).collect()
+        all.filter(|faults| faults.iter().all(|fault| suits(fault.as_str()))).collect()
     }
 }
 
@@ -142,8 +139,8 @@ fn stretched(fault: &str, factor: f64) -> String {
     delayed().unwrap_or_else(|| fault.to_owned())
 }
 
-/// `factor` mean intervals in milliseconds. An interval counts as at least 100 ms, so that distinct times stay
+/// `factor` mean intervals in whole milliseconds. An interval counts as at least 100 ms, so that distinct times stay
 /// distinct.
-pub(super) fn millis(interval: Duration, factor: f64) -> u64 {
-    (interval.as_secs_f64().max(0.1) * 1000.0 * factor).ceil().max(1.0) as u64
+pub(super) fn intervals(interval: Duration, factor: f64) -> Duration {
+    Duration::from_millis((interval.as_secs_f64().max(0.1) * 1000.0 * factor).ceil().max(1.0) as u64)
 }

@@ -4,6 +4,7 @@
 use super::load::{Load, Symptom};
 use super::pattern::Pattern;
 use super::patterns::{FOR_HUNTS, PATTERNS};
+use super::spec::PhaseSpec;
 use crate::entry::{Entry, Setting};
 use crate::spec::suits;
 use crate::streams::stream;
@@ -46,10 +47,16 @@ impl Theme {
         (0..COUNT as usize + FOR_HUNTS.len()).map(Theme).filter(|theme| theme.pattern().is_some())
     }
 
-    /// The text of one `[[phase]]` with this scenario, for an interval that is just long enough for a failover. `None`
+    /// One phase with this scenario, for an interval that is just long enough for a failover. `None`
     /// for a random style, or if the scenario does not suit the setting.
     #[doc(hidden)]
-    pub fn round(self, seed: u64, setting: &Setting, known: &[Entry], log_events: &[&str]) -> Option<String> {
+    pub fn round(
+        self,
+        seed: u64,
+        setting: &Setting,
+        known: &[Entry],
+        log_events: &[&str],
+    ) -> Option<PhaseSpec> {
         let stretch = setting.interval.as_secs_f64().min(STRETCH_MAX);
         self.pattern()?.round(setting, stretch, log_events, &mut stream(seed, "round"), &|fault| {
             suits(fault, setting, known)

@@ -6,6 +6,7 @@ mod tests;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
+use squall_history::call_acts::{Deed, STATUS, acts};
 use squall_history::text::{count, list, one_line, printable};
 use squall_history::{Anomaly, FaultEvent};
 
@@ -14,11 +15,8 @@ use crate::{PointHit, RunData};
 /// The maximum length of a call's name in a sentence.
 const NAME_CHARS: usize = 80;
 
-/// The HTTP status of an injected error, unless the fault names another.
-const STATUS: &str = "503";
-
-/// The effect of a fault on a call.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// The effect of a fault on a call, in the order in which tables list them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Act {
     LoseRequest,
     LoseReply,
@@ -31,27 +29,26 @@ pub(crate) enum Act {
     Other,
 }
 
-/// The names of the acts, in the order in which tables list them.
-pub(crate) const ACTS: [(&str, Act); 11] = [
-    ("lose-request", Act::LoseRequest),
-    ("lose-request+silent", Act::LoseRequest),
-    ("lose-reply", Act::LoseReply),
-    ("lose-reply+silent", Act::LoseReply),
-    ("delay-reply", Act::DelayReply),
-    ("error", Act::Error),
-    ("error-after", Act::ErrorAfter),
-    ("kill-before", Act::Kill),
-    ("kill-after", Act::Kill),
-    ("pause-before", Act::Pause),
-    ("pause-after", Act::Pause),
-];
-
 impl Act {
     /// Parses an act with or without a value: `error`, `error=500`.
     fn of(text: &str) -> Act {
         let name = text.split('=').next().unwrap_or_default();
-        ACTS.iter().find(|(known, _)| *known == name).map_or(Act::Other, |&(_, act)| act)
+        let Some(act) = acts().iter().find(|act| act.name == name) else { return Act::Other };
+        match (act.deed, act.is_at_reply) {
+            (Deed::Reset | Deed::Silence, false) => Act::LoseRequest,
+            (Deed::Reset | Deed::Silence, true) => Act::LoseReply,
+            (Deed::Delay, _) => Act::DelayReply,
+            (Deed::Status, false) => Act::Error,
+            (Deed::Status, true) => Act::ErrorAfter,
+            (Deed::Kill, _) => Act::Kill,
+            (Deed::Pause, _) => Act::Pause,
+        }
     }
+}
+
+/// The key by which tables sort the names of acts.
+pub(crate) fn rank(name: &str) -> impl Ord + use<> {
+    (Act::of(name), acts().iter().position(|act| act.name == name))
 }
 
 /// Splits `FROM>TO NAME` into its three parts.
@@ -136,7 +133,7 @@ impl CallFault {
 
     /// The effect as a participle, which follows "was": `lost`, `killed`.
     pub(crate) fn participle(&self) -> String {
-        let status = self.act.split_once('=').map_or(STATUS, |(_, status)| status);
+        let status = self.act.split_once('=').map_or(STATUS.to_string(), |(_, status)| status.to_owned());
         match self.effect() {
             Act::LoseRequest | Act::LoseReply if self.act.ends_with("+silent") => "lost silently".to_owned(),
             Act::LoseRequest | Act::LoseReply => "lost".to_owned(),

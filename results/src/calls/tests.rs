@@ -330,8 +330,9 @@ fn covered() -> Hunt {
         "api>redis SET",
     ];
     for (call, nth) in [CHARGE, COMMIT, POP].into_iter().chain(more).zip(0..) {
-        let acts = ACTS
+        let acts = acts()
             .iter()
+            .map(|act| (act.name, Act::of(act.name)))
             .filter(|(_, act)| call.contains("POST") || ![Act::Error, Act::ErrorAfter].contains(act));
         for ((act, _), at) in acts.zip(nth..) {
             let item = format!("{act}@{call}");

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use maud::{Markup, html};
 use squall_history::text::{count, printable, shortened};
 
-use crate::calls::{ACTS, shown};
+use crate::calls::{rank, shown};
 use crate::coverage::{CallLinks, LinkCalls};
 use crate::{Coverage, Reach};
 
@@ -38,7 +38,7 @@ pub(super) fn section(coverage: &Coverage) -> Markup {
     let used: BTreeSet<&str> =
         links.values().flat_map(|it| it.values().flat_map(BTreeMap::keys)).copied().collect();
     let mut acts = Vec::from_iter(used);
-    acts.sort_by_key(|act| ACTS.iter().position(|(name, _)| name == act).unwrap_or(ACTS.len()));
+    acts.sort_by_key(|act| rank(act));
     let is_open = links.values().map(BTreeMap::len).sum::<usize>() <= OPEN_CALLS_MAX;
     html! {
         section.card #calls {

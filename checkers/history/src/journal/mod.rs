@@ -1,6 +1,8 @@
 //! The record of a run's faults and of the cluster's recovery.
 
 pub(crate) mod call;
+#[doc(hidden)]
+pub mod call_acts;
 pub(crate) mod crash;
 pub(crate) mod effects;
 pub(crate) mod event;

@@ -43,7 +43,7 @@ impl<'a> ManualFaults<'a> {
         let Held { cluster, target, run, nemeses, prepared, of_run, .. } = *self.held;
         let setting = Setting::of(Some(target.as_ref()), cluster.nodes.len(), Duration::from_secs(1));
         let names = NodeNames::new(cluster.names());
-        let package = names.scope(|| FaultSpec::parse(item, nemeses)?.package(&setting))?;
+        let package = names.scope(|| FaultSpec::from(item).resolve(nemeses)?.package(&setting))?;
         let Package { name, mut nemesis, draw, prepare, .. } =
             package.with_context(|| format!("{item} is not a fault"))?;
         if prepare.iter().any(|kind| !prepared.iter().any(|done| done == kind)) {

@@ -1,12 +1,12 @@
 //! One inquiry under way: turns the run of a violation into parts, and sets of parts into tests.
 
 use anyhow::{Context as _, Result, ensure};
-use squall_nemeses::{Effects, FaultSpec, NodeChoice};
+use squall_nemeses::{Effects, Mention};
 use squall_results::hunt::{Cause, HuntRun, Inquiry, Need, Outcome, Sighting};
 use squall_results::{Run, Store};
 
 use super::experiments::{Answer, Experiments, Part, Parts};
-use crate::hunt::candidate::{Candidate, Entry};
+use crate::hunt::candidate::{Candidate, need_of};
 use crate::run::plan;
 use crate::{Squall, TestSpec};
 
@@ -21,7 +21,7 @@ pub(super) struct Case {
     earlier: Inquiry,
     test: Candidate,
     /// The faults of the test. They are the first parts.
-    entries: Vec<Entry>,
+    entries: Vec<Mention>,
     /// The name of the nemesis that kills and does nothing else.
     kill: Option<&'static str>,
 }
@@ -55,12 +55,12 @@ impl Case {
         let actions = plan(squall, &spec, store, config.seed)?.actions;
         let test = Candidate::with_schedule(spec, &config.schedule)?;
         let entries = test.entries();
-        let is_listed = |need: &Need| entries.iter().any(|it| it.need().class() == need.class());
+        let is_listed = |need: &Need| entries.iter().any(|it| need_of(&it.fault).class() == need.class());
         ensure!(
             origin.cause.earlier.iter().all(is_listed),
             "the schedule does not name all faults of the run"
         );
-        let fault = |it: &Entry| Part::Fault { need: it.need(), phase: it.phase, waits: it.waits };
+        let fault = |it: &Mention| Part::Fault { need: need_of(&it.fault), phase: it.phase, waits: it.waits };
         let kill = squall.nemeses.iter().find(|it| it.effects() == Effects::KILL).map(|it| it.name);
         let options = test.spec.options.iter().filter(|option| origin.options.contains(option));
         let parts = (entries.iter().map(fault).chain(kill.map(|_| Part::Loss)))
@@ -91,9 +91,8 @@ impl Case {
     pub(super) fn candidate(&self, kept: &Parts) -> Candidate {
         let kill = self.kill.filter(|_| self.experiments.is_weakened(kept));
         let mut test = self.test.with_entries(|at, entry| {
-            let weaker = kill.filter(|_| entry.need().is_more_than_a_kill());
-            kept.contains(&at)
-                .then(|| weaker.map_or(entry.fault.clone(), |kill| on_same_nodes(kill, &entry.fault)))
+            let weaker = kill.filter(|_| need_of(&entry.fault).is_more_than_a_kill());
+            kept.contains(&at).then(|| weaker.map_or(entry.fault.clone(), |kill| entry.fault.with_kind(kill)))
         });
         let parts = self.experiments.parts.iter().enumerate();
         let (kept, lacking): (Vec<_>, Vec<_>) = parts.partition(|(at, _)| kept.contains(at));
@@ -138,7 +137,7 @@ impl Case {
     /// Writes the state of the experiments into the record of the inquiry.
     pub(super) fn describe(&self, inquiry: &mut Inquiry) {
         let (experiments, smallest) = (&self.experiments, self.candidate(&self.experiments.best));
-        inquiry.faults = smallest.entries().into_iter().map(|entry| entry.fault).collect();
+        inquiry.faults = smallest.entries().into_iter().map(|entry| entry.fault.to_string()).collect();
         inquiry.schedule = smallest.schedule_text();
         (inquiry.needs, inquiry.is_established) = (experiments.needs(), experiments.is_established());
         (inquiry.hits, inquiry.runs) = match experiments.rate() {
@@ -159,34 +158,16 @@ impl Case {
 
 /// The parts of a test, without the faults that cannot have come before its violation. `met` gives the need that a
 /// fault met in this test.
-fn reached(entries: &[Entry], test: &Parts, cause: &Cause, met: impl Fn(&Need) -> Need) -> Parts {
-    let calls = Vec::from_iter(cause.calls.iter().map(|fault| format!("call:{}@{}", fault.act, fault.call)));
-    let is_reached = |entry: &Entry| {
-        let need = met(&entry.need());
+fn reached(entries: &[Mention], test: &Parts, cause: &Cause, met: impl Fn(&Need) -> Need) -> Parts {
+    let is_reached = |entry: &Mention| {
+        let need = met(&need_of(&entry.fault));
         cause.earlier.iter().any(|earlier| earlier.class() == need.class())
-            && (!entry.is_at_one_call() || calls.iter().any(|call| call.starts_with(&entry.fault)))
+            && entry.fault.exact_call().is_none_or(|call| {
+                cause
+                    .calls
+                    .iter()
+                    .any(|seen| seen.act.parse().ok() == entry.fault.act() && seen.call.starts_with(call))
+            })
     };
     test.iter().copied().filter(|&at| entries.get(at).is_none_or(is_reached)).collect()
-}
-
-/// A fault of another kind on the nodes of `fault`: `kill@all` for `power:torn@all`.
-fn on_same_nodes(kind: &str, fault: &str) -> String {
-    let rest = &fault[FaultSpec::kind_of(fault).len()..];
-    let named = rest.strip_prefix(':').filter(|nodes| nodes.parse::<NodeChoice>().is_ok());
-    match rest.split_once('@').map(|(_, nodes)| nodes).or(named) {
-        Some(nodes) => format!("{kind}@{nodes}"),
-        None => kind.to_owned(),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_power_failure_becomes_a_kill_of_the_same_nodes() {
-        let kills = ["power", "power:torn", "power:all", "power@event", "power:lost@n1+n2"];
-        let kills = kills.map(|fault| on_same_nodes("kill", fault));
-        assert_eq!(kills, ["kill", "kill", "kill@all", "kill@event", "kill@n1+n2"]);
-    }
 }

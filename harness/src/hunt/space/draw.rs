@@ -6,14 +6,13 @@ use anyhow::{Context as _, Result};
 use rand::seq::IndexedRandom as _;
 use rand::{Rng as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
-use squall_nemeses::{Load, Symptom, Theme};
+use squall_nemeses::{Load, ScheduleSpec, Symptom, Theme};
 use squall_results::{Coverage, seed_hex};
-use toml::Table;
 
 use super::calls::PlannedFault;
 use super::clients::{Clients, Conditions};
 use super::pairs::Card;
-use super::script::{SETTLING, Script, Step, has_room, mix_in, repeating};
+use super::script::{SETTLING, Script, Step, has_room, recovering, time};
 use super::{Kind, MEMBERS, Pending, Shape, SingleNode, Space, absence, damage, points};
 use crate::spec::{SWARM, TestSpec};
 
@@ -51,8 +50,8 @@ pub(super) enum Faults {
     Given,
     None,
     /// The schedule that `-n swarm` generates from the run's seed.
-    Swarm(Table),
-    Written(Table),
+    Swarm(ScheduleSpec),
+    Written(ScheduleSpec),
 }
 
 /// A run before its clients are chosen.
@@ -83,9 +82,9 @@ impl Outline {
     fn mix_in(&mut self, fault: &str, interval: Duration) {
         let mut schedule = match std::mem::replace(&mut self.faults, Faults::None) {
             Faults::Swarm(schedule) | Faults::Written(schedule) => schedule,
-            Faults::Given | Faults::None => Table::new(),
+            Faults::Given | Faults::None => ScheduleSpec::default(),
         };
-        mix_in(&mut schedule, fault, interval);
+        schedule.mix_in(&fault.into(), time(interval.as_secs_f64()));
         self.faults = Faults::Written(schedule);
     }
 }
@@ -304,7 +303,7 @@ impl Space<'_> {
             outline.cards.extend(cards);
         }
         outline.time_limit = Duration::from_secs_f64(room.max(used - SETTLING * interval));
-        outline.faults = Faults::Written(repeating(rounds, "recovered", 3.0 * interval));
+        outline.faults = Faults::Written(recovering(rounds, 3.0 * interval));
         if nodes == 1 {
             // A crash reveals the most while many operations are in flight.
             outline.load =

@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::Result;
 use squall_checkers::Unknown;
 use squall_nemeses::registry::Entry;
-use squall_nemeses::{Effects, FaultSpec, NodeNames, Setting};
+use squall_nemeses::{Effects, FaultSpec, KnownFault, NodeNames, Setting};
 use squall_targets::target::HuntHints;
 
 use crate::Squall;
@@ -90,15 +90,16 @@ impl<'a> Exclusions<'a> {
     }
 
     /// Whether a fault may be injected into a cluster of this size.
-    pub(super) fn allow(&self, fault: &FaultSpec, size: usize) -> bool {
+    pub(super) fn allow(&self, fault: &KnownFault, size: usize) -> bool {
         // The entries that are no faults are workloads.
-        let parse = |text: &String| self.nodes.scope(|| FaultSpec::parse(text, self.nemeses)).ok();
+        let parse =
+            |text: &String| self.nodes.scope(|| FaultSpec::from(text.as_str()).resolve(self.nemeses)).ok();
         let is_survived = |survived: &Vec<String>| {
             fault.effects() == Effects::MAINTAINS
-                || survived.iter().filter_map(parse).any(|it| fault.is_within(&it, size))
+                || survived.iter().filter_map(parse).any(|other| fault.is_within(&other, size))
         };
         let mut excluded = self.without.iter().filter_map(|(text, _)| parse(text));
-        self.survives.as_ref().is_none_or(is_survived) && !excluded.any(|it| fault.could_be(&it, size))
+        self.survives.as_ref().is_none_or(is_survived) && !excluded.any(|other| fault.could_be(&other, size))
     }
 }
 
@@ -116,7 +117,7 @@ mod tests {
         let squall = Squall::new();
         let exclusions =
             Exclusions::new(&owned(without), &hints, &squall, (0..size).map(numbered).collect()).unwrap();
-        let parse = |fault| FaultSpec::parse(fault, &squall.nemeses).unwrap();
+        let parse = |fault| FaultSpec::from(fault).resolve(&squall.nemeses).unwrap();
         let faults = "kill kill@n1 restart:n1..n2 power:torn@one disk:eio-fsync=5%@all disk:full";
         Vec::from_iter(faults.split(' ').filter(|fault| exclusions.allow(&parse(*fault), size))).join(" ")
     }

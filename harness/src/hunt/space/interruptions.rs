@@ -8,13 +8,13 @@ use std::time::Duration;
 use rand::Rng as _;
 use rand::seq::IndexedRandom as _;
 use rand_chacha::ChaCha8Rng;
-use squall_nemeses::{Aim, Effects};
+use squall_nemeses::{Aim, Effects, Trigger};
 
 use super::clients::SET_READS;
 use super::dealer::Dealer;
 use super::draw::{Faults, Outline};
 use super::pairs::{Card, Cards};
-use super::script::{SETTLING, Script, Step, has_room, repeating};
+use super::script::{SETTLING, Script, Step, has_room, settling};
 use super::{Kind, Space};
 
 /// The effects with which a node is away for exactly as long as the fault lasts.
@@ -95,7 +95,7 @@ struct Rounds<'a> {
     deck: &'a Cards,
     interval: f64,
     /// The events that a step can wait for.
-    events: Vec<String>,
+    events: Vec<Trigger>,
     allowed: &'a dyn Fn(&str) -> bool,
     dealer: &'a mut Dealer,
     rng: &'a mut ChaCha8Rng,
@@ -254,8 +254,8 @@ impl Space<'_> {
         )?;
         let (deck, has_leader) = (self.cards.get(&nodes)?, self.target.primaries().is_some());
         let mut dealer = std::mem::take(&mut self.dealer);
-        let mut events = Vec::from_iter(self.log_events().iter().map(|line| format!("log:{line}")));
-        events.extend(has_leader.then(|| "leader".to_owned()));
+        let mut events = Vec::from_iter(self.log_events().iter().map(|&line| Trigger::Log(line.to_owned())));
+        events.extend(has_leader.then_some(Trigger::Leader));
         let allowed = &|fault: &str| self.allows(nodes, fault);
         let mut drawn =
             Rounds { deck, interval, events, allowed, dealer: &mut dealer, rng, cards: Vec::new() };
@@ -272,8 +272,7 @@ impl Space<'_> {
         // A cluster that does not settle gets no further round, which might hide that it was stuck.
         let time_limit = Duration::from_secs_f64(used.ceil());
         let workload = self.workloads.usable(workload, &self.coverage);
-        let faults =
-            (!rounds.is_empty()).then(|| Faults::Written(repeating(rounds, "settled", used.max(room))))?;
+        let faults = (!rounds.is_empty()).then(|| Faults::Written(settling(rounds, used.max(room))))?;
         Some(Outline { faults, cards, time_limit, workload, ..outline })
     }
 }

@@ -436,19 +436,21 @@ impl<'a> Space<'a> {
 
     /// Whether a fault may be injected into a cluster of this size.
     fn allows(&self, nodes: usize, fault: &str) -> bool {
-        let Ok(parsed) = FaultSpec::parse(fault, &self.squall.nemeses) else { return false };
+        let fault = FaultSpec::from(fault).with_event_on("n1");
+        let Ok(parsed) = fault.resolve(&self.squall.nemeses) else { return false };
         if !self.exclusions.allow(&parsed, nodes) {
             false
         } else if self.is_running
             || (parsed.effects().contains(Effects::RESTORES) && self.target.backups().is_some())
         {
-            let mut spec = self.base.clone().nemesis(fault);
+            let mut spec = self.base.clone().nemesis(fault.as_str());
             if !self.is_given("nodes") {
                 spec = spec.nodes(nodes);
             }
             plan(self.squall, &spec, self.store, 0).is_ok()
         } else {
-            let schedule = self.squall.schedule_of_list(fault, &self.setting(nodes, Duration::from_secs(1)));
+            let schedule =
+                self.squall.schedule_of_list(fault.as_str(), &self.setting(nodes, Duration::from_secs(1)));
             schedule.is_ok_and(|schedule| schedule.check(self.target.as_ref(), nodes).is_ok())
         }
     }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use rand::Rng as _;
 use rand::seq::IndexedRandom as _;
 use rand_chacha::ChaCha8Rng;
+use squall_nemeses::Trigger;
 use squall_results::CrashPoint;
 use squall_targets::agent::points::Recording;
 
@@ -140,12 +141,13 @@ impl Points {
             let can = |(act, _): &&(&str, f64)| match *act {
                 "" => true,
                 PARTITION if has_partition => false,
-                act => allowed(&act.replace("@event", "@n1")) && (nodes > 1 || act.contains('@')),
+                act => allowed(act) && (nodes > 1 || act.contains('@')),
             };
             let acts: Vec<_> = ACTS.iter().filter(can).collect();
             let (act, _) = **acts.choose_weighted(rng, |(_, weight)| *weight).ok()?;
             let nth = if seen.calls > 20 { rng.random_range(1..=10) } else { 1 };
-            let when = Some(format!("point:{key}#{nth}"));
+            let Ok(point) = format!("{key}#{nth}").parse() else { continue };
+            let when = Some(Trigger::Point(point));
             let step = Step { at: rng.random_range(0.3..3.0), when, ..Step::default() };
             steps.push(match act {
                 "" => Step { hold: Some(interval * rng.random_range(0.05..1.2)), ..step },
@@ -198,9 +200,10 @@ mod tests {
         let armed = |points: &Points| {
             let rng = &mut ChaCha8Rng::seed_from_u64(1);
             let (_, steps) = points.deal(3, 1.0, &|_| true, &mut Dealer::default(), rng).unwrap();
-            let mut events = Vec::from_iter(steps.into_iter().filter_map(|step| step.when));
+            let mut events =
+                Vec::from_iter(steps.into_iter().filter_map(|step| Some(step.when?.to_string())));
             events.sort();
-            events.join(" ").replace("point:fsync:", "").replace("#1", "")
+            events.join(" ").replace("point:fsync:", "")
         };
         let mut points = Points::default();
         add_run(&mut points, "index.seg qx.seg kw.seg zu.seg ob.seg rare.snap");

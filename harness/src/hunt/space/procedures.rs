@@ -8,12 +8,11 @@ use std::time::Duration;
 
 use rand::Rng as _;
 use rand_chacha::ChaCha8Rng;
-use squall_nemeses::Effects;
-use toml::Table;
+use squall_nemeses::{Effects, PhaseSpec};
 
 use super::draw::{Faults, Outline};
 use super::pairs::{Card, Cards};
-use super::script::{SETTLING, Script, Step, repeating};
+use super::script::{SETTLING, Script, Step, recovering};
 use super::{Kind, MEMBERS, Space};
 use crate::run::plan;
 
@@ -56,7 +55,7 @@ impl Space<'_> {
     }
 
     /// A round of faults that go with those of the run so far, and its length in seconds.
-    fn round_beside(&mut self, run: &mut Outline, rng: &mut ChaCha8Rng) -> Option<(Table, f64)> {
+    fn round_beside(&mut self, run: &mut Outline, rng: &mut ChaCha8Rng) -> Option<(PhaseSpec, f64)> {
         let (deck, interval) = (self.cards.get(&run.nodes)?, run.interval.as_secs_f64());
         let cards = deck.deal(&run.cards, &mut self.dealer, rng)?;
         let mut script = deck.script(&cards, interval, &|fault| self.allows(run.nodes, fault), rng);
@@ -98,7 +97,7 @@ impl Space<'_> {
         rounds.extend((0..2).filter_map(|_| self.round_beside(&mut run, rng)));
         let (rounds, lengths): (Vec<_>, Vec<f64>) = rounds.into_iter().unzip();
         run.time_limit = Duration::from_secs_f64(lengths.iter().sum());
-        run.faults = Faults::Written(repeating(rounds, "recovered", 3.0 * interval + each_node));
+        run.faults = Faults::Written(recovering(rounds, 3.0 * interval + each_node));
         if card.effects.contains(Effects::RESTORES) {
             run.workload =
                 self.workloads.usable(SET, &self.coverage).or(self.workloads.usual().map(str::to_owned));

@@ -8,15 +8,12 @@ use std::time::Duration;
 use rand::Rng as _;
 use rand::seq::IndexedRandom as _;
 use rand_chacha::ChaCha8Rng;
-use squall_nemeses::{Schedule, Theme};
+use squall_nemeses::{Length, PhaseSpec, ScheduleSpec, Theme};
 use squall_results::Coverage;
-use toml::Table;
 
 use super::draw::{Faults, Outline};
-use super::script::{SETTLING, repeating};
+use super::script::{SETTLING, settling};
 use super::{Kind, Space};
-use crate::hunt::candidate::named_faults;
-use crate::spec::values::parse_duration;
 
 /// The weight of runs with patterns. Runs with a random schedule have weight 1.
 const PATTERNS_WEIGHT: f64 = 3.5;
@@ -65,10 +62,6 @@ impl Space<'_> {
             && Theme::patterns().any(|theme| !self.dealer.has_dealt(THEMES, &card(&theme).0))
     }
 
-    fn allows_all(&self, nodes: usize, schedule: &Table) -> bool {
-        named_faults(schedule).iter().all(|fault| self.allows(nodes, &fault.replace("@event", "@n1")))
-    }
-
     fn random_schedule(&mut self, rng: &mut ChaCha8Rng) -> Option<Outline> {
         let themes = || Theme::all().filter(|theme| theme.nodes().is_none());
         for _ in themes() {
@@ -82,9 +75,8 @@ impl Space<'_> {
             }
             for _ in 0..TRIES {
                 let (seed, setting) = (self.seed(theme, rng), self.setting(nodes, outline.interval));
-                let schedule = Schedule::drawn(seed, &setting, &self.squall.nemeses, &self.log_events());
-                let schedule = schedule.parse().ok()?;
-                if self.allows_all(nodes, &schedule) {
+                let schedule = ScheduleSpec::drawn(seed, &setting, &self.squall.nemeses, &self.log_events());
+                if schedule.faults().all(|fault| self.allows(nodes, fault.as_str())) {
                     // `-n swarm` supports only the log events defined in the target's code, and is rejected on a
                     // running cluster.
                     let is_swarm = self.hints.log_events.is_empty() && !self.is_running;
@@ -110,9 +102,9 @@ impl Space<'_> {
             let round = self.round(theme, &outline, rng)?;
             Some((theme, outline, round))
         })?;
-        let length = |round: &Table| {
-            let faults = round["for"].as_str().and_then(|time| parse_duration(time).ok());
-            faults.unwrap_or_default() + outline.interval.mul_f64(SETTLING)
+        let length = |round: &PhaseSpec| {
+            let faults = if let Length::For(time) = round.length { time } else { Duration::ZERO };
+            faults + outline.interval.mul_f64(SETTLING)
         };
         let (mut time_limit, mut rounds, mut symptom) = (length(&round), vec![round], first.symptom());
         // All rounds share the first pattern's load and cluster size, so look for patterns with the same needs.
@@ -131,7 +123,7 @@ impl Space<'_> {
         // Round up to whole seconds. A cluster that does not settle gets no further round, which might hide that it was
         // stuck.
         let time_limit = Duration::from_secs(time_limit.as_secs() + 1);
-        let faults = Faults::Written(repeating(rounds, "settled", time_limit.as_secs_f64()));
+        let faults = Faults::Written(settling(rounds, time_limit.as_secs_f64()));
         let load = first.load().filter(|_| rng.random_bool(suited)).or(outline.load);
         let workload = self.workloads.for_patterns(&self.coverage);
         let workload = workload.filter(|_| is_first_pass || rng.random_bool(SET_READS_CHANCE));
@@ -139,16 +131,13 @@ impl Space<'_> {
     }
 
     /// The phase of one round of a pattern, if it suits this run.
-    fn round(&self, theme: Theme, run: &Outline, rng: &mut ChaCha8Rng) -> Option<Table> {
+    fn round(&self, theme: Theme, run: &Outline, rng: &mut ChaCha8Rng) -> Option<PhaseSpec> {
         theme.nodes().filter(|&least| least <= run.nodes)?;
         let setting = self.setting(run.nodes, run.interval);
         (0..TRIES).find_map(|_| {
-            let schedule: Table = theme
-                .round(rng.random(), &setting, &self.squall.nemeses, &self.log_events())?
-                .parse()
-                .ok()?;
-            let phase = schedule["phase"][0].as_table()?;
-            self.allows_all(run.nodes, phase).then(|| phase.clone())
+            let round = theme.round(rng.random(), &setting, &self.squall.nemeses, &self.log_events())?;
+            let is_allowed = round.injections.faults().all(|fault| self.allows(run.nodes, fault.as_str()));
+            is_allowed.then_some(round)
         })
     }
 }

@@ -1,9 +1,9 @@
-//! Writes the text of a schedule that repeats rounds of faults.
+//! Rounds of faults while their times are being drawn, in seconds. A schedule has them in whole milliseconds.
 
 use std::time::Duration;
 
+use squall_nemeses::{FaultSpec, Length, PhaseSpec, ScheduleSpec, StepSpec, Trigger};
 use squall_targets::agent::points::Recording;
-use toml::{Table, Value};
 
 /// The usual time from the end of a round until the cluster has settled, in intervals.
 pub(super) const SETTLING: f64 = 0.5;
@@ -23,7 +23,7 @@ pub(super) struct Step {
     /// `None` means until the end of the round.
     pub(super) lasts: Option<f64>,
     /// The event that the step waits for.
-    pub(super) when: Option<String>,
+    pub(super) when: Option<Trigger>,
     /// How long the call at a crash point is held.
     pub(super) hold: Option<f64>,
     /// The interval at which the step repeats, and how often it comes at most.
@@ -40,20 +40,24 @@ impl Step {
         self.at + self.lasts.unwrap_or(0.0)
     }
 
-    fn table(&self) -> Value {
-        let (every, most) = self.repeats.unzip();
-        let times = [("at", Some(self.at)), ("for", self.lasts), ("hold", self.hold), ("every", every)];
-        let mut table: Table =
-            times.into_iter().filter_map(|(key, seconds)| Some((key.to_owned(), time(seconds?)))).collect();
-        table.extend(most.map(|most| ("times".to_owned(), most.into())));
-        table.extend(self.when.clone().map(|when| ("when".to_owned(), when.into())));
-        table.extend((!self.faults.is_empty()).then(|| ("faults".to_owned(), self.faults.clone().into())));
-        table.into()
+    fn spec(&self) -> StepSpec {
+        let (every, times) = self.repeats.unzip();
+        StepSpec {
+            at: time(self.at),
+            when: self.when.clone(),
+            faults: self.faults.iter().cloned().map(FaultSpec::from).collect(),
+            lasts: self.lasts.map(time),
+            hold: self.hold.map(time),
+            every: every.map(time),
+            times,
+            ..StepSpec::default()
+        }
     }
 }
 
-fn time(seconds: f64) -> Value {
-    format!("{}ms", (seconds * 1e3).ceil().max(1.0)).into()
+/// A time of a schedule.
+pub(super) fn time(seconds: f64) -> Duration {
+    Duration::from_millis((seconds * 1e3).ceil().max(1.0) as u64)
 }
 
 /// A round of steps.
@@ -73,59 +77,27 @@ pub(super) struct Script {
 }
 
 impl Script {
-    /// The round as a `[[phase]]` table of a schedule.
-    pub(super) fn round(&self) -> Table {
-        let mut round = Table::from_iter([("name".to_owned(), self.name.clone().into())]);
-        round.extend(self.length.map(|length| ("for".to_owned(), time(length))));
-        round.extend(self.follows_leader.then(|| ("leader".to_owned(), "n1".into())));
-        round.insert("step".to_owned(), self.steps.iter().map(Step::table).collect::<Vec<_>>().into());
-        round
+    /// The round as a phase of a schedule.
+    pub(super) fn round(&self) -> PhaseSpec {
+        let length = self.length.map(time).map_or(Length::Endless, Length::For);
+        PhaseSpec::round(&self.name, length, self.follows_leader, self.steps.iter().map(Step::spec).collect())
     }
 
-    pub(super) fn schedule(&self) -> Table {
-        let mut schedule = match self.length {
-            Some(_) => repeating(vec![self.round()], "recovered", self.recovery),
-            None => of_phases(vec![self.round()]),
+    pub(super) fn schedule(&self) -> ScheduleSpec {
+        let schedule = match self.length {
+            Some(_) => recovering(vec![self.round()], self.recovery),
+            None => ScheduleSpec::of_phases(vec![self.round()]),
         };
-        let points = |recording: Recording| match recording {
-            Recording::All => true.into(),
-            Recording::Calls => recording.name().into(),
-        };
-        schedule.extend(self.points.map(|recording| ("points".to_owned(), points(recording))));
-        schedule
+        ScheduleSpec { points: self.points, ..schedule }
     }
 }
 
-fn of_phases(phases: Vec<Table>) -> Table {
-    Table::from_iter([("unavailable".to_owned(), "skip".into()), ("phase".to_owned(), phases.into())])
+/// A schedule that repeats these rounds. After each it waits at most `within` seconds until all nodes answer.
+pub(super) fn recovering(rounds: Vec<PhaseSpec>, within: f64) -> ScheduleSpec {
+    ScheduleSpec::of_rounds(rounds, Length::Recovered { within: time(within), settled: false })
 }
 
-/// A schedule that repeats these rounds. After each round it waits `until` the cluster has `recovered` or `settled`,
-/// for at most `within` seconds.
-pub(super) fn repeating(rounds: Vec<Table>, until: &str, within: f64) -> Table {
-    let wait = [("name", "recovery".into()), ("until", until.into()), ("within", time(within))];
-    let wait = Table::from_iter(wait.map(|(key, value)| (key.to_owned(), value)));
-    let mut schedule = of_phases(rounds.into_iter().flat_map(|round| [round, wait.clone()]).collect());
-    schedule.insert("repeat".to_owned(), true.into());
-    schedule
-}
-
-/// Adds a fault that is injected and healed at this mean interval throughout a schedule, except during waits for
-/// recovery.
-pub(super) fn mix_in(schedule: &mut Table, fault: &str, interval: Duration) {
-    let add = |part: &mut Table| {
-        if !part.contains_key("mix") {
-            part.insert("interval".to_owned(), time(interval.as_secs_f64()));
-        }
-        if let Value::Array(mix) = part.entry("mix").or_insert_with(|| Value::Array(Vec::new())) {
-            mix.push(fault.into());
-        }
-    };
-    match schedule.get_mut("phase").and_then(Value::as_array_mut) {
-        Some(phases) => {
-            let phases = phases.iter_mut().filter_map(Value::as_table_mut);
-            phases.filter(|phase| !phase.contains_key("until")).for_each(add);
-        }
-        None => add(schedule),
-    }
+/// Like `recovering`, but the cluster must also have settled.
+pub(super) fn settling(rounds: Vec<PhaseSpec>, within: f64) -> ScheduleSpec {
+    ScheduleSpec::of_rounds(rounds, Length::Recovered { within: time(within), settled: true })
 }

@@ -13,16 +13,15 @@ use squall_history::parallel::Locked;
 use squall_targets::agent::points::Pattern;
 
 pub(super) use self::points::Armed;
-
-/// The alias for the node that a step's event came from: `kill@event`.
-pub(super) const EVENT: &str = "event";
+use crate::spec::EVENT;
 
 /// Longer log lines are cut when they are quoted.
 const QUOTED_MAX: usize = 160;
 
 /// An event of a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Trigger {
+#[non_exhaustive]
+pub enum Trigger {
     /// A new line in the node's log contains this text.
     Log(String),
     /// The node has taken over as leader from another node.

@@ -6,10 +6,10 @@ use std::collections::BTreeSet;
 
 use rand::SeedableRng as _;
 use rand_chacha::ChaCha8Rng;
+use squall_nemeses::ScheduleSpec;
 
 use super::*;
 use crate::exit::Exit;
-use crate::hunt::candidate::named_faults;
 use crate::runner::{ChildRun, RunError};
 use crate::spec::Faults;
 
@@ -21,6 +21,7 @@ struct Drawn {
     spec: TestSpec,
     faults: Vec<String>,
     schedule: String,
+    parsed: ScheduleSpec,
 }
 
 /// Generates `count` runs for shard `index` of five, and asserts that each can be planned.
@@ -53,7 +54,9 @@ fn runs_after(
         space.pending.clear();
         let planned = plan(&squall, &spec, &store, spec.seed.unwrap());
         let text = planned.unwrap_or_else(|error| panic!("{error:#}: {spec:?}")).config.schedule;
-        Drawn { faults: named_faults(&text.parse().unwrap()), spec, schedule: text }
+        let parsed = ScheduleSpec::parse("drawn", &text).unwrap();
+        assert_eq!(parsed.to_string(), text);
+        Drawn { faults: parsed.faults().map(FaultSpec::to_string).collect(), parsed, spec, schedule: text }
     };
     (0..count).map(&mut draw).collect()
 }
@@ -228,12 +231,12 @@ fn runs_are_long_enough_for_an_interval_that_is_given() {
 #[test]
 fn the_first_runs_on_a_quick_system_play_every_pattern() {
     let runs = runs("", &[], &[], 0, 16);
-    let names = runs.iter().flat_map(|run| run.schedule.lines().filter(|line| line.starts_with("name = ")));
+    let names = runs.iter().flat_map(|run| &run.parsed.phases).filter_map(|phase| phase.name.as_deref());
     let names: BTreeSet<&str> = names.collect();
     let (squall, setting) = (Squall::new(), Setting::of(None, 5, Duration::from_secs(1)));
     for theme in squall_nemeses::Theme::patterns() {
         let round = theme.round(1, &setting, &squall.nemeses, &["a line"]).unwrap();
-        assert!(names.contains(round.lines().nth(1).unwrap()), "{round}");
+        assert!(names.contains(round.name.as_deref().unwrap()), "{round:?}");
     }
 }
 

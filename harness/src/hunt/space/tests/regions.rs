@@ -1,9 +1,6 @@
 //! Counts how often the first runs of a hunt enter regions of the state space that random faults seldom reach.
 
-use toml::{Table, Value};
-
 use super::*;
-use crate::spec::values::parse_duration;
 
 /// A fault in a round. Times are in intervals.
 struct Timed {
@@ -25,22 +22,24 @@ impl Timed {
 
 /// The faults at fixed times in each different round of a run.
 fn rounds(run: &Drawn) -> Vec<Vec<Timed>> {
-    let (squall, schedule) = (Squall::new(), run.schedule.parse::<Table>().unwrap());
-    let list = |value: Option<&Value>| value.and_then(Value::as_array).cloned().unwrap_or_default();
-    let time = |step: &Value, key| {
-        Some(parse_duration(step.get(key)?.as_str()?).ok()?.div_duration_f64(run.spec.interval))
-    };
-    let timed = |step: Value| {
-        let at = time(&step, "at").unwrap_or(0.0);
-        let end = at + time(&step, "for").unwrap_or(f64::INFINITY);
-        let texts = list(step.get("faults").filter(|_| step.get("when").is_none()));
-        Vec::from_iter(texts.iter().filter_map(Value::as_str).map(|text| {
-            let effects = FaultSpec::parse(text, &squall.nemeses).unwrap().effects();
-            Timed { text: text.to_owned(), effects, at, end }
-        }))
-    };
-    let faults = |phase: &Value| Vec::from_iter(list(phase.get("step")).into_iter().flat_map(timed));
-    list(schedule.get("phase")).iter().map(faults).filter(|round| !round.is_empty()).collect()
+    let squall = Squall::new();
+    let intervals = |time: Duration| time.div_duration_f64(run.spec.interval);
+    let mut rounds = Vec::new();
+    for phase in &run.parsed.phases {
+        let mut round = Vec::new();
+        for step in phase.injections.steps.iter().filter(|step| step.when.is_none()) {
+            let at = intervals(step.at);
+            let end = at + step.lasts.map_or(f64::INFINITY, intervals);
+            for fault in &step.faults {
+                let effects = fault.resolve(&squall.nemeses).unwrap().effects();
+                round.push(Timed { text: fault.to_string(), effects, at, end });
+            }
+        }
+        if !round.is_empty() {
+            rounds.push(round);
+        }
+    }
+    rounds
 }
 
 /// For each region, the number of different rounds in these runs that enter it.

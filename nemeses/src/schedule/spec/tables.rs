@@ -56,9 +56,9 @@ impl<'a> Source<'a> {
 }
 
 impl<'a> Table<'a> {
-    /// An error about the table as a whole.
-    pub(super) fn error(&self, what: impl fmt::Display) -> anyhow::Error {
-        self.source.error(self.span.clone(), what)
+    /// The position of a key's value, or else of the table.
+    pub(super) fn span_of(&self, key: Option<&str>) -> Range<usize> {
+        key.and_then(|key| self.get(key)).map_or(self.span.clone(), Spanned::span)
     }
 
     /// An error about a value.
@@ -101,6 +101,10 @@ impl<'a> Table<'a> {
         }
     }
 
+    pub(super) fn string(&self, key: &str) -> Result<Option<String>> {
+        Ok(self.text(key)?.map(|text| text.value.to_owned()))
+    }
+
     /// A string, or a list of strings.
     pub(super) fn texts(&self, key: &str) -> Result<Vec<At<&'a str>>> {
         let Some(value) = self.get(key) else { return Ok(Vec::new()) };
@@ -128,10 +132,10 @@ impl<'a> Table<'a> {
     }
 
     /// A duration such as `1m 30s`. Zero is accepted only if `none_too` is set.
-    pub(super) fn time(&self, key: &str, none_too: bool) -> Result<Option<At<Duration>>> {
+    pub(super) fn time(&self, key: &str, none_too: bool) -> Result<Option<Duration>> {
         let Some(At { value, span }) = self.text(key)? else { return Ok(None) };
         match humantime::parse_duration(value) {
-            Ok(time) if none_too || !time.is_zero() => Ok(Some(At { value: time, span })),
+            Ok(time) if none_too || !time.is_zero() => Ok(Some(time)),
             Ok(_) => Err(self.source.error(span, format_args!("{key} must be longer than 0s"))),
             Err(error) => {
                 Err(self.source.error(span, format_args!("{key}: {error}; write it as 500ms, 30s or 2m")))
@@ -140,14 +144,14 @@ impl<'a> Table<'a> {
     }
 
     /// A positive integer.
-    pub(super) fn count(&self, key: &str) -> Result<Option<At<u32>>> {
+    pub(super) fn count(&self, key: &str) -> Result<Option<u32>> {
         let Some(value) = self.get(key) else { return Ok(None) };
         let number = match value.get_ref() {
             DeValue::Integer(number) => u32::from_str_radix(number.as_str(), number.radix()).ok(),
             _ => None,
         };
         match number.filter(|&number| number > 0) {
-            Some(number) => Ok(Some(At { value: number, span: value.span() })),
+            Some(number) => Ok(Some(number)),
             None => Err(self.wrong(key, value, "a positive integer")),
         }
     }
