@@ -8,8 +8,8 @@ use rand_chacha::ChaCha8Rng;
 use serde_json::Value;
 
 use super::trigger::Seen;
-use crate::spec::EVENT;
 use super::{ScheduleData, Step};
+use crate::spec::EVENT;
 
 /// One sequence of operations within a phase. Values are drawn lazily from the lane's own random stream, so they depend
 /// only on the seed.

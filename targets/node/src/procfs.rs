@@ -22,6 +22,8 @@ pub struct Stat {
     pub session: i32,
     /// The CPU time so far, in hundredths of a second.
     pub cpu_ticks: u64,
+    /// That of the descendants that were waited for.
+    pub reaped_ticks: u64,
 }
 
 /// A file of `Name: value` lines, such as `status`.
@@ -131,6 +133,7 @@ impl Stat {
             parent: number(1)? as i32,
             session: number(3)? as i32,
             cpu_ticks: (number(11)? + number(12)?) as u64,
+            reaped_ticks: (number(13)? + number(14)?) as u64,
         })
     }
 }
@@ -236,13 +239,17 @@ mod tests {
 
     #[test]
     fn a_name_with_spaces_and_parentheses_does_not_shift_the_fields() {
-        let stat = Stat::parse("7 (a) R (b) Z 3 4 5 0 -1 4194560 0 0 0 0 20 2 0 0");
-        assert_eq!(stat, Some(Stat { pid: 7, state: 'Z', parent: 3, session: 5, cpu_ticks: 22 }));
+        let stat = Stat::parse("7 (a) R (b) Z 3 4 5 0 -1 4194560 0 0 0 0 20 2 30 3");
+        assert_eq!(
+            stat,
+            Some(Stat { pid: 7, state: 'Z', parent: 3, session: 5, cpu_ticks: 22, reaped_ticks: 33 })
+        );
     }
 
     #[test]
     fn descendants_are_found_at_any_depth_and_in_any_order() {
-        let stat = |(pid, parent)| Stat { pid, parent, session: 0, state: 'S', cpu_ticks: 0 };
+        let stat =
+            |(pid, parent)| Stat { pid, parent, session: 0, state: 'S', cpu_ticks: 0, reaped_ticks: 0 };
         let table = [(2, 9), (5, 1), (7, 5), (9, 7), (11, 3)].map(stat);
         assert_eq!(family(&table, [5]), BTreeSet::from([2, 5, 7, 9]));
     }
