@@ -165,12 +165,20 @@ impl FileTarget {
     async fn watch(&self, unit: &Unit<'_>, node: &NodeHandle) -> Result<Crash> {
         let (process, service) = (&unit.replica.process, unit.replica.service());
         let (began, mut checked) = (Instant::now(), None::<Instant>);
+        let mut asked = began;
         unit.state.locked().stage = Stage::Started(began);
         loop {
             sleep(POLL).await;
             if let Some(exit) = node.exit_of(&process.name).await? {
                 return Ok(exit);
             }
+            // A replica that is up matters only if it may still open the port of the clients.
+            if unit.pending().is_none()
+                && (unit.state().serves(self.sought_port()) || asked.elapsed() < TRY_EVERY)
+            {
+                continue;
+            }
+            asked = Instant::now();
             let mut sockets = node.observe("signal").await?;
             unit.state.locked().listens = serde_json::from_value(sockets["at"].take()).unwrap_or_default();
             let state = unit.state();

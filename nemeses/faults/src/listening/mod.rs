@@ -1,5 +1,7 @@
 //! Finds the listening sockets on a node: those of the target, and those of processes that squall did not start.
 
+mod diag;
+
 use std::collections::BTreeSet;
 use std::fs;
 use std::net::{IpAddr, SocketAddr};
@@ -19,19 +21,34 @@ pub(super) fn observe(pids: &[i32]) -> Value {
     let own: BTreeSet<String> = pids.iter().flat_map(|pid| sockets_of(*pid)).collect();
     // The processes may be in a separate network namespace.
     let net = pids.first().map_or_else(Process::own, Process::of);
-    let sockets =
-        |table: &str, column: usize, wished: fn(&[&str]) -> bool| sockets(&net, table, column, wished);
-    // proc_pid_net(5): a listening socket has state 0A (TCP) or an equivalent flag (Unix). Any UDP socket counts.
-    let tcp = ["tcp", "tcp6"].iter().flat_map(|table| sockets(table, 9, |row| row[3] == "0A"));
-    let (ours, others): (Vec<_>, Vec<_>) = tcp.partition(|socket| own.contains(&socket.inode));
-    let unix = sockets("unix", 6, |row| row[3] == "00010000");
-    let udp = ["udp", "udp6"].iter().flat_map(|table| sockets(table, 9, |_| true));
-    let listens = !ours.is_empty() || udp.chain(unix).any(|socket| own.contains(&socket.inode));
+    let is_own = |socket: &Socket| own.contains(&socket.inode);
+    let (ours, others): (Vec<_>, Vec<_>) = tcp_listeners(&net).into_iter().partition(is_own);
+    // proc_pid_net(5): a listening Unix socket has this flag. Any UDP socket counts.
+    let has_unix = || sockets(&net, "unix", 6, |row| row[3] == "00010000").iter().any(is_own);
+    let has_udp = |table| sockets(&net, table, 9, |_| true).iter().any(is_own);
+    let listens = !ours.is_empty() || !own.is_empty() && (has_unix() || has_udp("udp") || has_udp("udp6"));
     let addresses = |all: &[Socket]| all.iter().filter_map(|socket| socket.address).collect::<Vec<_>>();
     json!({
         "listens": listens, "at": addresses(&ours),
         "others_listen": !others.is_empty(), "others_at": addresses(&others),
     })
+}
+
+/// The listening TCP sockets in the network namespace of a process.
+fn tcp_listeners(process: &Process) -> Vec<Socket> {
+    let namespace = |process: &Process| fs::read_link(process.path("ns/net")).ok();
+    if namespace(process) == namespace(&Process::of("thread-self"))
+        && let Ok(listeners) = diag::tcp_listeners()
+    {
+        return listeners;
+    }
+    listeners_in_tables(process)
+}
+
+/// Each read of these tables takes milliseconds, because the kernel walks the hash table of all the machine's
+/// connections. They are needed for another namespace, and for a kernel without `tcp_diag`.
+fn listeners_in_tables(process: &Process) -> Vec<Socket> {
+    ["tcp", "tcp6"].iter().flat_map(|table| sockets(process, table, 9, |row| row[3] == "0A")).collect()
 }
 
 struct Socket {
@@ -72,9 +89,32 @@ fn sockets(process: &Process, table: &str, column: usize, wished: fn(&[&str]) ->
 
 #[cfg(test)]
 mod tests {
-    use std::net::TcpListener;
+    use std::net::{TcpListener, TcpStream};
+
+    use nix::errno::Errno;
 
     use super::*;
+
+    #[test]
+    fn sock_diag_reports_the_same_listeners_as_the_tables() {
+        // This many need several datagrams. A machine may lack IPv6.
+        let places = ["127.0.0.1:0", "[::1]:0", "[::ffff:127.0.0.1]:0"].repeat(50);
+        let listeners: Vec<_> = places.iter().flat_map(TcpListener::bind).collect();
+        let ports: Vec<_> = listeners.iter().flat_map(TcpListener::local_addr).map(|at| at.port()).collect();
+        let _connection = TcpStream::connect(("127.0.0.1", ports[0])).unwrap();
+        let reported = match diag::tcp_listeners() {
+            Err(Errno::ENOENT | Errno::EPROTONOSUPPORT) => return squall_testkit::skip("needs tcp_diag"),
+            reported => reported.unwrap(),
+        };
+        let own = sockets_of(std::process::id() as i32);
+        let ours = |all: Vec<Socket>| -> BTreeSet<_> {
+            let sockets = all.into_iter().map(|socket| (socket.inode, socket.address.unwrap()));
+            sockets.filter(|(inode, at)| own.contains(inode) && ports.contains(&at.port())).collect()
+        };
+        let reported = ours(reported);
+        assert_eq!(reported.len(), listeners.len());
+        assert_eq!(reported, ours(listeners_in_tables(&Process::own())));
+    }
 
     #[test]
     fn a_listening_process_is_distinguished_from_one_that_does_not_listen() {
