@@ -70,6 +70,10 @@ impl Effects {
     #[doc(hidden)]
     pub const KEY: &str = "effects";
 
+    /// The key under which the receipt of an injection says whether the fault's settings only delay.
+    #[doc(hidden)]
+    pub const ONLY_DELAYS_KEY: &str = "only_delays";
+
     /// Whether a node may have less data after the fault than before.
     pub fn may_lose_data(self) -> bool {
         self.intersects(Effects::RESTARTS | Effects::LOSES_UNSYNCED | Effects::DAMAGES_FILES | Effects::WIPES)
@@ -111,7 +115,8 @@ impl Effects {
     }
 
     /// Reads a recorded list. Effects that only a later release knows are ignored.
-    fn of_list(list: &Value) -> Option<Effects> {
+    #[doc(hidden)]
+    pub fn of_list(list: &Value) -> Option<Effects> {
         let effect = |name: &Value| Effects::from_name(&name.as_str()?.to_uppercase().replace('-', "_"));
         Some(list.as_array()?.iter().filter_map(effect).collect())
     }

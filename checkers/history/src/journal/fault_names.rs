@@ -55,6 +55,9 @@ const CLASSES: [(&str, &str, Effects); 14] = [
     ("leader", "a leadership transfer", E::MOVES_LEADER),
 ];
 
+/// The words that mark a setting of a disk or packet fault as a delay.
+const DELAYS: [&str; 3] = ["slow", "delay", "jitter"];
+
 impl Effects {
     /// The effects of the built-in fault of this name. Ask a nemesis or a journal instead, if there is one.
     #[doc(hidden)]
@@ -90,6 +93,19 @@ pub(super) fn counted(fault: &str, number: u64) -> String {
 pub fn class(fault: &str) -> &str {
     let effects = Effects::of_name(fault);
     CLASSES.iter().find(|(.., any)| effects.intersects(*any)).map_or(fault, |(class, ..)| class)
+}
+
+/// The effects that stand for a built-in class: those of the fault with its name, or else those that define it.
+pub fn class_effects(class: &str) -> Option<Effects> {
+    let (.., defining) = CLASSES.iter().find(|(name, ..)| *name == class)?;
+    Some(Some(Effects::of_name(class)).filter(|effects| *effects != E::UNDECLARED).unwrap_or(*defining))
+}
+
+/// Whether a fault only delayed, if its journal does not say. Its description `what` begins with its settings.
+pub(super) fn only_delayed(fault: &str, what: &str) -> bool {
+    let settings = what.split([' ', ',']).next().unwrap_or_default();
+    Effects::of_name(fault).intersects(E::FAILS_DISK | E::DEGRADES_NETWORK)
+        && settings.split('+').all(|setting| DELAYS.iter().any(|word| setting.contains(word)))
 }
 
 /// The names of the classes, each with its wording in a title.

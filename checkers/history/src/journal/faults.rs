@@ -119,16 +119,28 @@ pub fn faults(events: &[FaultEvent], end_ns: u64) -> Vec<Fault> {
 /// The effects of each fault in a journal.
 #[doc(hidden)]
 #[derive(Debug, Default)]
-pub struct JournalEffects(HashMap<u64, Effects>);
+pub struct JournalEffects {
+    effects: HashMap<u64, Effects>,
+    only_delays: HashMap<u64, bool>,
+}
 
 impl JournalEffects {
     pub fn new(journal: &[FaultEvent]) -> JournalEffects {
-        let recorded = journal.iter().filter_map(|event| Some((event.id, event.recorded_effects()?)));
-        JournalEffects(recorded.collect())
+        let effects = journal.iter().filter_map(|event| Some((event.id, event.recorded_effects()?)));
+        let only_delays = journal.iter().filter_map(|event| {
+            Some((event.id, event.receipt.as_ref()?.measured.get(Effects::ONLY_DELAYS_KEY)?.as_bool()?))
+        });
+        JournalEffects { effects: effects.collect(), only_delays: only_delays.collect() }
     }
 
     pub fn of(&self, fault: &Fault) -> Effects {
-        self.0.get(&fault.id).copied().unwrap_or_else(|| Effects::of_name(&fault.fault))
+        self.effects.get(&fault.id).copied().unwrap_or_else(|| Effects::of_name(&fault.fault))
+    }
+
+    /// Whether the fault's settings only delayed, although its kind can do worse.
+    pub fn only_delays(&self, fault: &Fault) -> bool {
+        let recorded = self.only_delays.get(&fault.id).copied();
+        recorded.unwrap_or_else(|| super::fault_names::only_delayed(&fault.fault, &fault.what))
     }
 }
 
