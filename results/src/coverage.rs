@@ -45,7 +45,7 @@ impl Reach {
 }
 
 impl Coverage {
-    /// The group for kinds of run. An item is reached if its run had a verdict of valid or invalid.
+    /// The group for strategies. An item is reached if its run had a verdict of valid or invalid.
     pub const RUNS: &str = "kinds of run";
     /// The group for workloads. An item is reached if its run had a verdict of valid or invalid.
     pub const WORKLOADS: &str = "workloads";
@@ -137,7 +137,7 @@ impl Coverage {
             self.share(Self::PAIRS, "took effect"),
             self.share(Self::POINTS, "hit"),
             self.pauses(),
-            self.names(Self::RUNS, untried, ", ").map(|names| format!("kinds of run not tried: {names}")),
+            self.names(Self::RUNS, untried, ", ").map(|names| format!("strategies not tried: {names}")),
             self.names(Self::WORKLOADS, untried, ", ").map(|names| format!("workloads not run: {names}")),
             self.names(Self::WORKLOADS, in_vain, ", ").map(|names| format!("no verdict for {names}")),
             self.names(Self::OPTIONS, untried, ", ").map(|names| format!("options not tried: {names}")),

@@ -1,7 +1,7 @@
 //! The commands `squall hunt`, `rerun` and `shrink`: their arguments and output.
 
 use std::thread::available_parallelism;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
 use rand_chacha::ChaCha8Rng;
@@ -18,9 +18,12 @@ use super::{BadArgument, Ended, create_results_dir, deterministic, known};
 use crate::environment::{Environment, Feature};
 use crate::exit::Exit;
 use crate::hunt::outputs::Outputs;
-use crate::hunt::{self, Candidate, Capacity, Plan, Shrink, Sought, Space, Table, Tally, Trials, Until};
+use crate::hunt::{
+    self, Candidate, Capacity, Clock, Plan, Planner, Shrink, Sought, Space, Table, Tally, Trials, Until,
+};
 use crate::output::{ci, summary};
 use crate::run::plan;
+use crate::runner::{Caller, Runner};
 use crate::spec::{Faults, TestSpec};
 use crate::{Squall, seed, shard};
 
@@ -30,9 +33,12 @@ const RUNS_A_PROCESSOR: usize = 3;
 /// A hunt raises its number of parallel runs by up to this factor while the machine has spare capacity.
 const GROWTH: usize = 4;
 
+/// How often a hunt draws its table and measures the machine.
+const TICK: Duration = Duration::from_millis(200);
+
 /// `squall hunt`.
 pub(super) fn hunt(squall: &Squall, args: HuntArgs, store: &Store, json: bool, quiet: bool) -> Result<Ended> {
-    let HuntArgs { max, jobs, keep_runs, trials, without, stored, test, given } = args;
+    let HuntArgs { max, jobs, keep_runs, trials, without, strategies, stored, test, given } = args;
     let mut base = test.spec();
     if matches!(base.faults, Faults::Replay(_)) || test.dry_run {
         let what = "hunt generates its own runs: it takes neither --replay nor --dry-run";
@@ -50,11 +56,12 @@ pub(super) fn hunt(squall: &Squall, args: HuntArgs, store: &Store, json: bool, q
     let least = side_by_side(jobs, &base)?;
     let grows = jobs.is_none() && environment.has(Feature::ParallelRuns);
     let capacity = Capacity::new(least..=if grows { GROWTH * least } else { least });
-    let command = hunt_command(&base, &given, &without);
+    let command = hunt_command(&base, &given, &without, &strategies);
     crate::run::fetch_to_plan(squall, &base)?;
     // Report invalid arguments once, before the first run.
     let space = Space::new(squall, store, base, given, &without)?;
     let target = space.target_name().to_owned();
+    let planner = Planner::new(space, &strategies)?;
     let mut known = known::entries(squall, stored.known.as_deref())?.unwrap_or_default();
     known.retain(|known| known.applies_to(&target));
     let header = Header {
@@ -90,10 +97,14 @@ pub(super) fn hunt(squall: &Squall, args: HuntArgs, store: &Store, json: bool, q
     let seed = u64::from_str_radix(&hunt.header.seed, 16).context("the stored hunt has no seed")?;
     // The runs on a running cluster share its state, so one proves nothing about another.
     let trials = if environment.running().is_some() { 0 } else { trials };
-    let plan = Plan { space, seed, max, capacity, keep_going, keep_runs, trials };
+    let plan = Plan { planner, seed, max, capacity, keep_going, keep_runs, trials };
     let is_local = environment.is_local();
     hunt::settle_abandoned(&mut tally, store, is_local)?;
-    let signalled = super::runtime()?.block_on(hunt::hunt(plan, &mut tally, squall, store, &mut table));
+    let signalled = super::runtime()?.block_on(async {
+        let runner = Runner::new(squall, store, Caller::Search(plan.shortcuts(&tally)))?;
+        let clock = Clock::start(Duration::try_from_secs_f64(tally.stored.hunt.header.elapsed_s)?, TICK);
+        hunt::hunt(plan, &mut tally, &runner, clock, &mut table).await
+    });
     // Look again: the runs of a killed hunt may still have been healing when this hunt began.
     hunt::settle_abandoned(&mut tally, store, is_local)?;
     table.finish();
@@ -102,12 +113,14 @@ pub(super) fn hunt(squall: &Squall, args: HuntArgs, store: &Store, json: bool, q
 }
 
 /// The hunt's command line, limited to the flags that determine its search space, with secrets redacted.
-fn hunt_command(base: &TestSpec, given: &[String], without: &[String]) -> String {
+fn hunt_command(base: &TestSpec, given: &[String], without: &[String], strategies: &[String]) -> String {
     let given = Vec::from_iter(given.iter().map(|id| id.replace('_', "-")));
     let named = given.iter().map(String::as_str).chain(["target"]);
     let mut words = base.redacted(|_| false).words(&Vec::from_iter(named));
-    if !without.is_empty() {
-        words.extend(["--without".to_owned(), without.join(",")]);
+    for (flag, names) in [("--without", without), ("--strategies", strategies)] {
+        if !names.is_empty() {
+            words.extend([flag.to_owned(), names.join(",")]);
+        }
     }
     format!("squall hunt {}", Vec::from_iter(words.iter().map(|word| shell_quoted(word))).join(" "))
 }

@@ -43,7 +43,8 @@ impl Capacity {
 
     /// Samples the machine's load since the previous sample. Without `/proc`, assumes no spare capacity.
     pub(super) fn look(&mut self) {
-        if self.heavy_at.is_some_and(|at| at.elapsed() < HEAVY_SAMPLE) {
+        if self.jobs.start() == self.jobs.end() || self.heavy_at.is_some_and(|at| at.elapsed() < HEAVY_SAMPLE)
+        {
             return;
         }
         self.heavy_at = self.heavy_at.map(|_| Instant::now());

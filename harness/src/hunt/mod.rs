@@ -5,18 +5,25 @@ mod avoidance;
 mod behaviour;
 mod candidate;
 mod capacity;
+mod executor;
 pub(crate) mod outputs;
+mod planner;
 mod reduce;
 mod search;
 mod shrink;
 mod space;
+mod strategies;
 mod table;
 mod tally;
+#[cfg(test)]
+mod tests;
 mod trials;
 mod under_way;
 
 pub(crate) use candidate::Candidate;
 pub(crate) use capacity::Capacity;
+pub(crate) use executor::Clock;
+pub(crate) use planner::Planner;
 pub(crate) use search::{Plan, hunt};
 pub(crate) use shrink::Shrink;
 pub(crate) use space::Space;

@@ -1,7 +1,7 @@
 //! `squall hunt`: makes short concurrent runs on fresh clusters, each generated from its own seed, until one produces a
 //! new finding and its cause has been examined.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::Result;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
@@ -13,18 +13,16 @@ use squall_results::{Store, seed_hex};
 use super::avoidance::{Avoidance, Traits};
 use super::candidate::Candidate;
 use super::capacity::Capacity;
+use super::executor::{Clock, Executor};
+use super::planner::Planner;
 use super::reduce::{Inquiries, Trial};
-use super::space::Space;
 use super::table::Table;
 use super::tally::{Tally, record};
 use super::under_way;
 use crate::exit::Exit;
 use crate::run::Shortcuts;
-use crate::runner::{Caller, ChildRun, RunError, Runner};
+use crate::runner::{ChildRun, RunError};
 use crate::{Squall, TestSpec};
-
-/// How often the table is drawn and the machine is measured.
-const TICK: Duration = Duration::from_millis(200);
 
 /// How often the header and the page of the hunt are written. Each run is written when it ends.
 const SAVE_EVERY: Duration = Duration::from_secs(5);
@@ -42,7 +40,7 @@ const SKIPS_MAX: usize = 10;
 
 /// The parameters of a hunt.
 pub(crate) struct Plan<'a> {
-    pub(crate) space: Space<'a>,
+    pub(crate) planner: Planner<'a>,
     /// The seed of all random choices.
     pub(crate) seed: u64,
     /// The time limit, including the time before a resume. At the limit no new run starts and active runs are stopped.
@@ -57,9 +55,19 @@ pub(crate) struct Plan<'a> {
     pub(crate) trials: usize,
 }
 
+impl Plan<'_> {
+    /// The work that the runs of this hunt may leave out.
+    pub(crate) fn shortcuts(&self, tally: &Tally) -> Shortcuts {
+        // If the hunt continues after a crash, the rest of the crashed run may reveal another finding.
+        let ends_at_crash = !self.keep_going && tally.stored.hunt.header.known.is_empty();
+        Shortcuts { discarded: !self.keep_runs, ends_at_crash, ..Shortcuts::default() }
+    }
+}
+
 /// The reason for a run.
 enum Purpose {
-    Search(Traits),
+    /// The search, with the name of a strategy.
+    Search(&'static str, Traits),
     Trial(Trial),
 }
 
@@ -67,8 +75,15 @@ impl Purpose {
     /// The name under which the run is noted as under way.
     fn name(&self, spec: &TestSpec) -> String {
         match self {
-            Purpose::Search(_) => seed_hex(spec.seed.unwrap_or_default()),
+            Purpose::Search(..) => seed_hex(spec.seed.unwrap_or_default()),
             Purpose::Trial(trial) => trial.name.clone(),
+        }
+    }
+
+    fn strategy(&self) -> &'static str {
+        match self {
+            Purpose::Search(strategy, _) => strategy,
+            Purpose::Trial(_) => "trials",
         }
     }
 
@@ -78,12 +93,12 @@ impl Purpose {
 }
 
 /// A hunt under way.
-struct Search<'a, 'b> {
+struct Search<'a> {
     plan: Plan<'a>,
-    tally: &'b mut Tally,
-    squall: &'b Squall,
-    store: &'b Store,
-    inquiries: Inquiries<'b>,
+    tally: &'a mut Tally,
+    squall: &'a Squall,
+    store: &'a Store,
+    inquiries: Inquiries<'a>,
     avoidance: Avoidance,
     rng: ChaCha8Rng,
     /// For the search and for the trials: the number of active runs, and the time that all their runs have taken.
@@ -93,42 +108,35 @@ struct Search<'a, 'b> {
     /// The number of consecutive runs without a verdict.
     troubled: usize,
     /// The time at which a hunt that stops at a finding gives up examining it.
-    examines_until: Option<Instant>,
+    examines_until: Option<Duration>,
 }
 
 /// Searches until something new is found or the time is up. Returns the exit code of a signal that ended the search.
 pub(crate) async fn hunt(
     plan: Plan<'_>,
     tally: &mut Tally,
-    squall: &Squall,
-    store: &Store,
+    executor: &impl Executor,
+    mut clock: Clock,
     table: &mut Table,
 ) -> Result<Option<Exit>> {
-    let header = &tally.stored.hunt.header;
-    // If the hunt continues after a crash, the rest of the crashed run may reveal another finding.
-    let ends_at_crash = !plan.keep_going && header.known.is_empty();
-    let shortcuts = Shortcuts { discarded: !plan.keep_runs, ends_at_crash, ..Shortcuts::default() };
-    let runner = &Runner::new(squall, store, Caller::Search(shortcuts))?;
-    let (earlier, began) = (Duration::try_from_secs_f64(header.elapsed_s)?, Instant::now());
-    let elapsed = || earlier + began.elapsed();
-    let mut search = Search::new(plan, tally, squall, store);
-    let (mut children, mut saved, mut counted) = (FuturesUnordered::new(), began, began);
-    let mut tick = tokio::time::interval(TICK);
+    let (mut search, stop) = (Search::new(plan, tally), executor.stop());
+    let (mut children, mut saved, mut counted) = (FuturesUnordered::new(), clock.elapsed(), clock.elapsed());
     // After an error the runs under way still heal their faults.
     let mut result = Ok(());
     loop {
-        if search.is_over() || elapsed() >= search.plan.max || result.is_err() {
-            runner.stop.request();
+        let began = clock.elapsed();
+        if search.is_over(began) || began >= search.plan.max || result.is_err() {
+            stop.request();
         }
-        if search.plan.space.is_application() {
+        if search.plan.planner.space.is_application() {
             search.plan.capacity.expect_heavy_runs();
         }
-        while !runner.stop.is_requested() && result.is_ok() && search.plan.capacity.admits(children.len()) {
+        while !stop.is_requested() && result.is_ok() && search.plan.capacity.admits(children.len()) {
             match search.next() {
                 Ok(Some((purpose, spec))) => {
-                    under_way::begin(&search.tally.stored.hunt, &purpose.name(&spec));
+                    under_way::begin(&search.tally.stored.hunt, &purpose.name(&spec), purpose.strategy());
                     search.spent[purpose.index()].0 += 1;
-                    children.push(async move { (purpose, runner.run(spec).await) });
+                    children.push(async move { (purpose, began, executor.run(spec).await) });
                 }
                 Ok(None) => break,
                 Err(error) => result = Err(error),
@@ -139,44 +147,49 @@ pub(crate) async fn hunt(
                 None => break,
                 ended => ended,
             },
-            _ = tick.tick() => None,
+            _ = clock.tick() => None,
         };
-        let passed = std::mem::replace(&mut counted, Instant::now()).elapsed();
-        search.spent.iter_mut().for_each(|(active, time)| *time += passed * *active);
+        let now = clock.elapsed();
+        for (active, time) in &mut search.spent {
+            *time += (now - counted) * *active;
+        }
+        counted = now;
         match ended {
-            Some((purpose, child)) => {
+            Some((purpose, began, child)) => {
                 search.spent[purpose.index()].0 -= 1;
-                result = result.and(child.and_then(|child| search.learn(purpose, &child, elapsed())));
+                result = result.and(child.and_then(|child| search.learn(purpose, &child, began, now)));
             }
             None => search.plan.capacity.look(),
         }
-        if saved.elapsed() >= SAVE_EVERY {
-            result = result.and(search.save(elapsed(), State::Running));
-            saved = Instant::now();
+        if now - saved >= SAVE_EVERY {
+            result = result.and(search.save(now, State::Running));
+            saved = now;
         }
-        table.draw(search.tally, elapsed());
+        table.draw(search.tally, now);
     }
-    let signalled = runner.stop.signal();
+    let signalled = stop.signal();
     let state = if signalled.is_some() || result.is_err() { State::Interrupted } else { State::Finished };
     if state == State::Finished {
         search.tally.warn_if_nothing_began();
-        search.tally.stored.hunt.header.warnings.extend(search.plan.space.unused_pauses());
+        search.tally.stored.hunt.header.warnings.extend(search.plan.planner.space.unused_pauses());
     }
-    result.and(search.save(elapsed(), state)).map(|()| signalled)
+    result.and(search.save(clock.elapsed(), state)).map(|()| signalled)
 }
 
-impl<'a, 'b> Search<'a, 'b> {
-    fn new(mut plan: Plan<'a>, tally: &'b mut Tally, squall: &'b Squall, store: &'b Store) -> Search<'a, 'b> {
+impl<'a> Search<'a> {
+    fn new(mut plan: Plan<'a>, tally: &'a mut Tally) -> Search<'a> {
+        let (squall, store) = (plan.planner.space.squall, plan.planner.space.store);
         let (hunt, header) = (&tally.stored.hunt, &tally.stored.hunt.header);
-        plan.space.store_schedules_in(hunt.schedules_dir(), plan.keep_runs);
-        plan.space.resume(&header.coverage);
+        plan.planner.store_schedules_in(hunt.schedules_dir(), plan.keep_runs);
+        plan.planner.resume(&header.coverage);
         if let Some(shard) = &header.shard {
-            plan.space.shard(shard.index - 1, shard.count);
+            plan.planner.space.shard(shard.index - 1, shard.count);
         }
         let mut rng = ChaCha8Rng::seed_from_u64(plan.seed);
         // A resumed hunt must not draw the runs of its earlier sessions again.
         rng.set_stream(header.resumed.into());
-        let mut inquiries = Inquiries::new(squall, store, plan.trials, plan.keep_going, plan.space.options());
+        let mut inquiries =
+            Inquiries::new(squall, store, plan.trials, plan.keep_going, plan.planner.space.options());
         inquiries.resume(hunt);
         inquiries.open(&mut tally.stored);
         let (avoidance, spent, searched, troubled, examines_until) = Default::default();
@@ -200,11 +213,11 @@ impl<'a, 'b> Search<'a, 'b> {
         !self.plan.keep_going && self.tally.seen().any(|finding| finding.status == Status::New)
     }
 
-    fn is_over(&mut self) -> bool {
+    fn is_over(&mut self, now: Duration) -> bool {
         if self.has_found() {
             let time = (self.spent[0].1 / self.searched.max(1) * EXAMINING_RUNS).max(EXAMINING_MIN);
-            let until = *self.examines_until.get_or_insert(Instant::now() + time);
-            return Instant::now() >= until || !self.inquiries.is_busy();
+            let until = *self.examines_until.get_or_insert(now + time);
+            return now >= until || !self.inquiries.is_busy();
         }
         // Trials may have shown that the finding is a known one.
         self.examines_until = None;
@@ -228,20 +241,20 @@ impl<'a, 'b> Search<'a, 'b> {
     /// The next run of the search, with frequent findings mostly avoided.
     fn draw(&mut self) -> Result<Option<(Purpose, TestSpec)>> {
         let mut skipped = Vec::new();
-        while let Some(mut spec) = self.plan.space.draw(&mut self.rng)? {
+        while let Some((strategy, mut spec)) = self.plan.planner.draw(&mut self.rng)? {
             let mut traits = self.traits(&spec).unwrap_or_default();
             let advice = self.avoidance.advise(&mut spec, &mut traits, &mut self.rng);
             match advice.skip {
-                Some(why) if skipped.len() < SKIPS_MAX && self.plan.space.discard(&spec) => skipped.push(why),
+                Some(why) if skipped.len() < SKIPS_MAX && self.plan.planner.discard(&spec) => {
+                    skipped.push(why)
+                }
                 _ => {
                     let avoided = &mut self.tally.stored.hunt.header.avoided;
                     let first = skipped.into_iter().next().filter(|_| !advice.is_prone);
-                    advice
-                        .changes
-                        .into_iter()
-                        .chain(first)
-                        .for_each(|why| *avoided.entry(why).or_default() += 1);
-                    return Ok(Some((Purpose::Search(traits), spec)));
+                    for why in advice.changes.into_iter().chain(first) {
+                        *avoided.entry(why).or_default() += 1;
+                    }
+                    return Ok(Some((Purpose::Search(strategy, traits), spec)));
                 }
             }
         }
@@ -250,18 +263,18 @@ impl<'a, 'b> Search<'a, 'b> {
 
     fn traits(&self, spec: &TestSpec) -> Result<Traits> {
         let plan = crate::run::plan(self.squall, spec, self.store, spec.seed.unwrap_or_default())?;
-        let actions = if self.plan.space.is_given("actions") { Vec::new() } else { plan.actions };
+        let actions = if self.plan.planner.space.is_given("actions") { Vec::new() } else { plan.actions };
         Ok(Traits::of(&Candidate::with_schedule(spec.clone(), &plan.config.schedule)?, actions))
     }
 
     /// Learns from a run that has ended, and records it.
-    fn learn(&mut self, purpose: Purpose, child: &ChildRun, after: Duration) -> Result<()> {
+    fn learn(&mut self, purpose: Purpose, child: &ChildRun, began: Duration, ended: Duration) -> Result<()> {
         let (name, trial) = (purpose.name(&child.spec), purpose.index() == 1);
-        let run = HuntRun { trial, ..record(child, after) };
+        let run = HuntRun { trial, strategy: purpose.strategy().to_owned(), ..record(child, ended) };
         let is_invalid = run.outcome == Outcome::Invalid;
         let counts = match purpose {
-            Purpose::Search(traits) => {
-                let counts = self.plan.space.learn(child);
+            Purpose::Search(_, traits) => {
+                let counts = self.plan.planner.learn(child, ended - began);
                 if counts {
                     self.troubled = if child.outcome.is_err() { self.troubled + 1 } else { 0 };
                 }
@@ -300,10 +313,10 @@ impl<'a, 'b> Search<'a, 'b> {
     }
 
     fn save(&mut self, elapsed: Duration, state: State) -> Result<()> {
-        let (header, space) = (&mut self.tally.stored.hunt.header, &self.plan.space);
+        let (header, space) = (&mut self.tally.stored.hunt.header, &self.plan.planner.space);
         (header.elapsed_s, header.state) = (elapsed.as_millis() as f64 / 1e3, state);
-        header.coverage.clone_from(space.coverage());
-        header.calibration = space.calibration().or(header.calibration.take());
+        header.coverage.clone_from(&space.coverage);
+        header.calibration = space.calibration.describe().or(header.calibration.take());
         self.tally.stored.save()
     }
 }

@@ -77,7 +77,7 @@ impl Tally {
     }
 
     /// Records an invalid run that ended after its hunt was killed, or too shortly before.
-    pub(super) fn adopt(&mut self, run: &Run, trial: bool) -> Result<()> {
+    pub(super) fn adopt(&mut self, run: &Run, trial: bool, strategy: String) -> Result<()> {
         let data = run.load().or_else(|_| run.load_without_history())?;
         let totals = run.totals().unwrap_or_default();
         if let Some(verdict) = &data.verdict {
@@ -87,6 +87,7 @@ impl Tally {
             id: run.id().to_owned(),
             outcome: Outcome::Invalid,
             trial,
+            strategy,
             workload: data.config.workload.clone(),
             after_s: self.stored.hunt.header.elapsed_s,
             duration_s: (totals.duration_ns / 1_000_000) as f64 / 1e3,
@@ -142,6 +143,7 @@ pub(super) fn record(child: &ChildRun, after: Duration) -> HuntRun {
         workload: child.spec.workload.clone().unwrap_or_default(),
         after_s: after.as_millis() as f64 / 1e3,
         duration_s: (child.totals.duration_ns / 1_000_000) as f64 / 1e3,
+        cpu_s: child.cpu.map(|cpu| cpu.as_millis() as f64 / 1e3),
         ops: child.totals.ops,
         faults: child.totals.faults_confirmed,
         maintenance: match (child.run.as_ref().map(Run::load_without_history), &child.outcome) {

@@ -1,7 +1,7 @@
 //! Records which runs of a hunt are active, so that a hunt that was killed can deal with them when it resumes.
 //!
 //! Each active run has a file in the hunt's folder `under-way`, named after its seed and holding the time at which the
-//! run was generated. Errors are ignored, since a leftover file does no harm.
+//! run was generated, and on a second line its strategy. Errors are ignored, since a leftover file does no harm.
 
 use std::fs;
 use std::path::PathBuf;
@@ -18,9 +18,9 @@ fn folder(hunt: &Hunt) -> PathBuf {
 }
 
 /// Notes that a run begins. Its name is its seed in hexadecimal; that of a trial goes on after a hyphen.
-pub(super) fn begin(hunt: &Hunt, name: &str) {
+pub(super) fn begin(hunt: &Hunt, name: &str, strategy: &str) {
     let _ = fs::create_dir_all(folder(hunt));
-    let _ = fs::write(folder(hunt).join(name), Timestamp::now().compact());
+    let _ = fs::write(folder(hunt).join(name), format!("{}\n{strategy}", Timestamp::now().compact()));
 }
 
 /// Notes that a run has ended.
@@ -41,10 +41,11 @@ pub(crate) fn settle_abandoned(tally: &mut Tally, store: &Store, is_local: bool)
         let name = note.file_name().to_string_lossy().into_owned();
         let (seed, of_trial) = name.split_once('-').unwrap_or((&name, ""));
         let is_recorded = |run: &Run| tally.stored.hunt.runs.iter().any(|it| it.id == run.id());
-        let drawn = fs::read_to_string(note.path()).unwrap_or_default();
+        let text = fs::read_to_string(note.path()).unwrap_or_default();
+        let (drawn, strategy) = text.split_once('\n').unwrap_or((&text, ""));
         let is_it = |run: &&Run| {
             run.config()
-                .is_ok_and(|config| seed_hex(config.seed) == seed && config.started.compact() >= drawn)
+                .is_ok_and(|config| seed_hex(config.seed) == seed && config.started.compact().as_str() >= drawn)
                 // The trials of a violation share its seed.
                 && (of_trial.is_empty() || !is_recorded(run))
         };
@@ -59,7 +60,7 @@ pub(crate) fn settle_abandoned(tally: &mut Tally, store: &Store, is_local: bool)
             verdict.is_some_and(|verdict| verdict.valid == Valid::False)
         });
         if let Some(run) = invalid.filter(|_| !is_recorded) {
-            tally.adopt(run, !of_trial.is_empty())?;
+            tally.adopt(run, !of_trial.is_empty(), strategy.to_owned())?;
         }
         let hunt = &tally.stored.hunt;
         let is_wanted =
@@ -91,7 +92,7 @@ mod tests {
         let hunt = tally.stored.hunt.clone();
         fs::create_dir(hunt.schedules_dir()).unwrap();
         let [killed, ended, healing, invalid] = [1, 2, 3, 4].map(|seed| {
-            begin(&hunt, &seed_hex(seed));
+            begin(&hunt, &seed_hex(seed), "absences");
             let schedule = hunt.schedules_dir().join(format!("{}.toml", seed_hex(seed)));
             fs::write(&schedule, "").unwrap();
             let config = RunConfig { seed, started: Timestamp::now(), ..RunConfig::default() };
@@ -103,13 +104,14 @@ mod tests {
         invalid.0.write_verdict(&verdict, &Totals::default()).unwrap();
         // The second time, the run is already recorded.
         for _ in 0..2 {
+            settle_abandoned(&mut tally, &store, true).unwrap();
             fs::create_dir_all(folder(&hunt)).unwrap();
             fs::write(folder(&hunt).join(seed_hex(4)), "").unwrap();
-            settle_abandoned(&mut tally, &store, true).unwrap();
         }
         let stored = Hunt::load(&hunt.dir).unwrap();
         assert_eq!(Vec::from_iter(stored.runs.iter().map(|run| run.id.as_str())), [invalid.0.id()]);
         assert_eq!(stored.headline(&stored.findings()), "1 new finding");
+        assert_eq!(stored.runs[0].strategy, "absences");
         let exist =
             [killed, ended, healing, invalid].map(|(run, schedule)| [run.dir().exists(), schedule.exists()]);
         assert_eq!(exist, [[false; 2], [true; 2], [true; 2], [true; 2]]);

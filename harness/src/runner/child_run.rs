@@ -52,6 +52,8 @@ pub(crate) struct ChildRun {
     /// The folder of the run, if the child named it.
     pub(crate) run: Option<Run>,
     pub(crate) totals: Totals,
+    /// The CPU time of its processes on this machine, if it is known.
+    pub(crate) cpu: Option<Duration>,
     pub(crate) outcome: Result<TestOutcome, RunError>,
     /// The step that the run was waiting for, if it was stopped before its clients began.
     pub(crate) not_begun: Option<String>,
@@ -63,7 +65,7 @@ impl ChildRun {
     pub(super) fn new(
         spec: TestSpec,
         store: &Store,
-        ProcessEnd { output, cut_short }: ProcessEnd,
+        ProcessEnd { output, cpu, cut_short }: ProcessEnd,
     ) -> ChildRun {
         let output =
             output.unwrap_or(Output { status: Default::default(), stdout: Vec::new(), stderr: Vec::new() });
@@ -98,6 +100,7 @@ impl ChildRun {
         ChildRun {
             spec,
             exit,
+            cpu,
             totals: run.as_ref().and_then(Run::totals).unwrap_or_default(),
             run,
             outcome,

@@ -18,7 +18,10 @@ use std::time::Duration;
 use anyhow::{Context as _, Result};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
+use squall_node::procfs::Process;
 use squall_results::Store;
+use tokio::io::{AsyncRead, AsyncReadExt as _};
+use tokio::process::Child;
 use tokio::time::{sleep, timeout};
 
 pub(crate) use self::child_run::ChildRun;
@@ -92,6 +95,7 @@ impl<'a> Runner<'a> {
                 let noted = first.note_repetition(second.difference_from(run))?;
                 first.outcome.iter_mut().for_each(|outcome| outcome.determinism.clone_from(&noted));
             }
+            first.cpu = first.cpu.map(|cpu| cpu + second.cpu.unwrap_or_default());
             second.forget();
         }
         Ok(first)
@@ -159,9 +163,12 @@ fn own_program() -> io::Result<Command> {
 }
 
 /// How a process ended.
+#[derive(Default)]
 struct ProcessEnd {
     /// `None` if the process had to be killed.
     output: Option<Output>,
+    /// The CPU time of the process and its descendants; `None` if it had to be killed.
+    cpu: Option<Duration>,
     /// Why the process was told to terminate, if it was.
     cut_short: Option<RunError>,
 }
@@ -174,22 +181,43 @@ async fn supervise(
     stop: &Stop,
 ) -> io::Result<ProcessEnd> {
     if stop.is_requested() {
-        return Ok(ProcessEnd { output: None, cut_short: Some(RunError::Stopped) });
+        return Ok(ProcessEnd { output: None, cpu: None, cut_short: Some(RunError::Stopped) });
     }
     crate::sys::kill_with_parent(&mut command);
     let mut command = tokio::process::Command::from(command);
     let child = command.stdin(Stdio::null()).stdout(Stdio::piped()).kill_on_drop(true).spawn()?;
     let pid = child.id().map(|pid| Pid::from_raw(pid.cast_signed()));
-    let mut output = std::pin::pin!(child.wait_with_output());
+    let mut output = std::pin::pin!(output_and_cpu(child));
     let mut stopped = stop.subscribe();
     let why = tokio::select! {
         // A result that is ready wins over a limit that passed while this process was suspended.
         biased;
-        output = &mut output => return Ok(ProcessEnd { output: Some(output?), cut_short: None }),
+        ended = &mut output => return ended,
         () = sleep(limit) => RunError::TimedOut(limit),
         _ = stopped.wait_for(|&stop| stop) => RunError::Stopped,
     };
     // This fails only if the process has just ended.
     let _ = pid.map(|pid| kill(pid, Signal::SIGTERM));
-    Ok(ProcessEnd { output: timeout(grace, output).await.ok().transpose()?, cut_short: Some(why) })
+    let ended = timeout(grace, output).await.ok().transpose()?.unwrap_or_default();
+    Ok(ProcessEnd { cut_short: Some(why), ..ended })
+}
+
+/// Waits for a process. Its CPU time is read once it has closed its output, because reaping removes it from `/proc`.
+async fn output_and_cpu(mut child: Child) -> io::Result<ProcessEnd> {
+    let (stdout, stderr) = tokio::try_join!(read_all(child.stdout.take()), read_all(child.stderr.take()))?;
+    let stat = child.id().and_then(|pid| Process::of(pid).stat());
+    let cpu = stat.map(|stat| Duration::from_millis(10 * (stat.cpu_ticks + stat.reaped_ticks)));
+    Ok(ProcessEnd {
+        output: Some(Output { status: child.wait().await?, stdout, stderr }),
+        cpu,
+        cut_short: None,
+    })
+}
+
+async fn read_all(pipe: Option<impl AsyncRead + Unpin>) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    if let Some(mut pipe) = pipe {
+        pipe.read_to_end(&mut bytes).await?;
+    }
+    Ok(bytes)
 }

@@ -121,7 +121,7 @@ fn a_violation_in_a_stopped_run_counts_unless_the_run_is_deterministic() {
     let counts = |deterministic| {
         let output =
             Output { status: Default::default(), stdout: document(&verdict).into(), stderr: Vec::new() };
-        let ended = ProcessEnd { output: Some(output), cut_short: Some(RunError::Stopped) };
+        let ended = ProcessEnd { output: Some(output), cpu: None, cut_short: Some(RunError::Stopped) };
         let spec = TestSpec { deterministic, ..TestSpec::default() };
         ChildRun::new(spec, &Store::open("runs"), ended).anomaly().is_some()
     };

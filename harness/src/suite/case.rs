@@ -152,6 +152,7 @@ mod tests {
             run: None,
             totals,
             outcome,
+            cpu: None,
             not_begun: None,
             refused_fault: None,
         }

@@ -15,8 +15,8 @@ const OWNERS: [&str; 14] = [
     // The scenarios.
     "::schedule::patterns",
     "::schedule::drawn",
-    "::space::absence",
-    "::space::points",
+    "::strategies::absences",
+    "::strategies::points",
     "::space::rounds",
     "::suite::reference_kv",
     "targets/refkv::catalog",

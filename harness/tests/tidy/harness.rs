@@ -20,6 +20,22 @@ fn only_the_environment_module_distinguishes_environments() {
     assert_none("Ask the environment for a feature of its table", found);
 }
 
+#[test]
+fn only_the_schedule_spec_reads_and_writes_the_toml_of_schedules() {
+    let mut found = Vec::new();
+    for (package, modules) in crates() {
+        for (module, code) in modules {
+            let place = format!("{package}::{}", module.join("::"));
+            let has_schedules = ["harness::hunt", "nemeses::"].iter().any(|start| place.starts_with(start));
+            let has_toml = ["toml::", "[[phase.", "]]\\n"].iter().any(|text| code.contains(text));
+            if has_schedules && has_toml && !place.starts_with("nemeses::schedule::spec") {
+                found.push(place);
+            }
+        }
+    }
+    assert_none("Build or edit a ScheduleSpec", found);
+}
+
 /// The first line and the length of each function, as rustfmt lays it out.
 fn functions(text: &str) -> Vec<(&str, usize)> {
     let lines = Vec::from_iter(text.lines());

@@ -167,6 +167,12 @@ pub struct HuntRun {
     /// Whether the run belongs to an [`Inquiry`], and not to the search.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub trial: bool,
+    /// The strategy that drew the run, or `calibration` or `trials`. Older hunts lack it.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub strategy: String,
+    /// The CPU time of the run's processes on the hunt's machine. `None` if the run or its hunt was killed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cpu_s: Option<f64>,
     pub workload: String,
     /// When the run ended, from the start of the hunt.
     pub after_s: f64,

@@ -28,6 +28,9 @@ pub(crate) struct HuntArgs {
     /// Faults and workloads to leave out, such as power, kill:all or lock.
     #[arg(long, value_name = "NAME,..", value_delimiter = ',')]
     pub(crate) without: Vec<String>,
+    /// Draw runs only with these strategies, such as pairs-of-faults, in order to measure them.
+    #[arg(long, hide = true, value_name = "NAME,..", value_delimiter = ',')]
+    pub(crate) strategies: Vec<String>,
     #[command(flatten)]
     pub(crate) stored: StoredHuntArgs,
     #[command(flatten, next_help_heading = None)]

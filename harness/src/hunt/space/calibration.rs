@@ -46,16 +46,16 @@ enum Stopped {
 
 /// The figures that the target states, or that the first runs have measured.
 #[derive(Clone, Debug)]
-pub(super) struct Calibration {
+pub(crate) struct Calibration {
     /// The duration of a run apart from the time its clients run: mostly the start of the cluster.
-    pub(super) start_up: Option<Duration>,
+    pub(crate) start_up: Option<Duration>,
     /// The 99th percentile of the latency under full load.
-    pub(super) latency: Option<Duration>,
+    pub(crate) latency: Option<Duration>,
     /// Operations per second under full load.
-    pub(super) rate: Option<f64>,
+    pub(crate) rate: Option<f64>,
     is_rate_stated: bool,
     /// Whether the runs are deterministic. An operation then takes almost no time, but much of the processor.
-    pub(super) is_virtual: bool,
+    pub(crate) is_virtual: bool,
     failover: Failover,
     stopped: Stopped,
     /// Whether the attempt that is ending has stopped the wrong node.
@@ -63,7 +63,7 @@ pub(super) struct Calibration {
 }
 
 impl Calibration {
-    pub(super) fn new(hints: &HuntHints) -> Calibration {
+    pub(crate) fn new(hints: &HuntHints) -> Calibration {
         let failover = hints.failover.map_or(Failover::Unknown(0), Failover::Stated);
         let HuntHints { start_up, latency, rate, .. } = *hints;
         let (is_rate_stated, stopped) = (rate.is_some(), Stopped::Several);
@@ -80,29 +80,29 @@ impl Calibration {
     }
 
     /// In virtual time, the rate that a target states for real time does not apply.
-    pub(super) fn with_virtual_time(self, is_virtual: bool) -> Calibration {
+    pub(crate) fn with_virtual_time(self, is_virtual: bool) -> Calibration {
         let virtual_time = Calibration { is_virtual, rate: None, is_rate_stated: false, ..self.clone() };
         if is_virtual { virtual_time } else { self }
     }
 
     /// Whether the latency or the rate still has to be measured under full load.
-    pub(super) fn lacks_speed(&self) -> bool {
+    pub(crate) fn lacks_speed(&self) -> bool {
         self.latency.is_none() || self.rate.is_none()
     }
 
     /// How long the next attempt cuts the leader off; `None` if no more attempts are needed.
-    pub(super) fn next_cut(&self) -> Option<Duration> {
+    pub(crate) fn next_cut(&self) -> Option<Duration> {
         let Failover::Unknown(attempts) = self.failover else { return None };
         Some(Duration::from_secs(CUTS_S[attempts]))
     }
 
     /// Whether the first attempt to measure a failover has not finished yet.
-    pub(super) fn is_first_attempt(&self) -> bool {
+    pub(crate) fn is_first_attempt(&self) -> bool {
         self.failover == Failover::Unknown(0)
     }
 
     /// Records the figures of a run under full load. Its clients ran for `time`, and the whole run took `wall`.
-    pub(super) fn add_speed(&mut self, figures: &Figures, time: Duration, wall: Duration) {
+    pub(crate) fn add_speed(&mut self, figures: &Figures, time: Duration, wall: Duration) {
         let ran = Duration::from_nanos(figures.totals.duration_ns);
         // In virtual time the rate is that of the operations for each real second.
         let (time, ran) = if self.is_virtual { (wall, wall) } else { (time, ran) };
@@ -117,7 +117,7 @@ impl Calibration {
     }
 
     /// Records a failover time observed in a run.
-    pub(super) fn add_failover(&mut self, time: Duration) {
+    pub(crate) fn add_failover(&mut self, time: Duration) {
         match &mut self.failover {
             Failover::Stated(_) => {}
             Failover::Seen(seen) => seen.insert(seen.partition_point(|&other| other < time), time),
@@ -127,19 +127,19 @@ impl Calibration {
 
     /// Records that the leader was cut off for `cut` without a failover. If that exceeds the usual failover time, it
     /// counts as a sample, since the system can take at least that long.
-    pub(super) fn add_missed_failover(&mut self, cut: Duration) {
+    pub(crate) fn add_missed_failover(&mut self, cut: Duration) {
         if self.failover().is_some_and(|usual| cut > usual) {
             self.add_failover(cut);
         }
     }
 
     /// The only node that the next attempt has to stop, if the target does not report its leader.
-    pub(super) fn needed_node(&self) -> Option<&str> {
+    pub(crate) fn needed_node(&self) -> Option<&str> {
         if let Stopped::Needed(node) = &self.stopped { Some(node) } else { None }
     }
 
     /// Records the longest outage of an attempt on a target that does not report its leader, and the stopped node.
-    pub(super) fn add_outage(&mut self, loss: Loss, node: &str) {
+    pub(crate) fn add_outage(&mut self, loss: Loss, node: &str) {
         match (loss, &self.stopped) {
             // The last attempt has shown that a failover takes seconds, so this node did not lead.
             (Loss::Replaced(time), Stopped::Needed(_)) if time < Duration::from_secs(CUTS_S[0]) / 2 => {
@@ -152,7 +152,7 @@ impl Calibration {
     }
 
     /// Ends an attempt to measure the failover.
-    pub(super) fn end_attempt(&mut self) {
+    pub(crate) fn end_attempt(&mut self) {
         if !std::mem::take(&mut self.has_missed)
             && let Failover::Unknown(attempts) = &mut self.failover
         {
@@ -163,7 +163,7 @@ impl Calibration {
         }
     }
 
-    pub(super) fn give_up_failover(&mut self) {
+    pub(crate) fn give_up_failover(&mut self) {
         if let Failover::Unknown(_) = self.failover {
             self.failover = Failover::None;
         }
@@ -180,7 +180,7 @@ impl Calibration {
 
     /// The mean length of a fault that leaves time for a failover. It stays short until a failover was seen, because
     /// the system may have none.
-    pub(super) fn interval(&self) -> Duration {
+    pub(crate) fn interval(&self) -> Duration {
         let most = Duration::from_secs(CUTS_S[CUTS_S.len() - 1]);
         let failover = match self.failover {
             Failover::Stated(time) => time,
@@ -190,17 +190,23 @@ impl Calibration {
     }
 
     /// The factor that scales durations designed for a fault interval of 1 s. It is 1, or less for a faster system.
-    pub(super) fn pace(&self) -> f64 {
+    pub(crate) fn pace(&self) -> f64 {
         self.interval().as_secs_f64().min(1.0)
     }
 
+    /// The divisor for the shares of runs that span several failovers. A system that is slow to fail over gets fewer.
+    pub(crate) fn slowness(&self) -> f64 {
+        let interval = self.interval().as_secs_f64();
+        interval.min(interval.sqrt())
+    }
+
     /// The least length of a run that does not consist mostly of start-up.
-    pub(super) fn shortest_run(&self) -> Duration {
+    pub(crate) fn shortest_run(&self) -> Duration {
         (2 * self.start_up.unwrap_or_default()).min(Duration::from_secs(30))
     }
 
     /// The known figures in one line.
-    pub(super) fn describe(&self) -> Option<String> {
+    pub(crate) fn describe(&self) -> Option<String> {
         let figures = [
             self.start_up
                 .filter(|_| !self.is_virtual)

@@ -16,7 +16,7 @@ use super::dealer::Dealer;
 const GENERAL: [&str; 3] = ["register", "set", "append"];
 
 /// The workload that detects both lost writes and brief stale reads.
-pub(super) const SET_READS: &str = "set-reads";
+pub(crate) const SET_READS: &str = "set-reads";
 
 /// The weight of a workload that performs the same operations as another, and only checks them differently.
 const REPEATING: f64 = 0.1;
@@ -39,13 +39,13 @@ const RATE_SHARE: f64 = 0.3;
 const VIRTUAL_RATES: [f64; 2] = [60.0, 200.0];
 
 /// The workloads that a target serves, each with its weight.
-pub(super) struct Workloads(Vec<(String, f64)>);
+pub(crate) struct Workloads(Vec<(String, f64)>);
 
 impl Workloads {
     /// Weights the workloads, given with their op sets, by how much they can reveal. The general workloads get most
     /// runs. A workload with a distinct op set exercises other code in the system, whereas one that only checks the
     /// same operations differently adds little.
-    pub(super) fn new(mut served: Vec<(&str, &str)>) -> Workloads {
+    pub(crate) fn new(mut served: Vec<(&str, &str)>) -> Workloads {
         if served.iter().all(|(name, _)| *name != "set") {
             // A system that fails the guarantee of `set` also fails that of its variant.
             served.retain(|(name, _)| *name != SET_READS);
@@ -62,37 +62,37 @@ impl Workloads {
         Workloads((0..served.len()).map(|at| (served[at].0.to_owned(), weight(at))).collect())
     }
 
-    pub(super) fn names(&self) -> impl Iterator<Item = &str> {
+    pub(crate) fn names(&self) -> impl Iterator<Item = &str> {
         self.0.iter().map(|(name, _)| name.as_str())
     }
 
     /// One workload for each op set, leaving out workloads whose runs have never reached a verdict.
-    pub(super) fn with_own_operations(&self, coverage: &Coverage) -> Vec<String> {
+    pub(crate) fn with_own_operations(&self, coverage: &Coverage) -> Vec<String> {
         let is_usable = |name: &String| !coverage.get(Coverage::WORKLOADS, name).is_futile();
         let own = self.0.iter().filter(|(name, weight)| *weight > REPEATING && is_usable(name));
         own.map(|(name, _)| name.clone()).collect()
     }
 
     /// The workload for the runs that measure the system.
-    pub(super) fn usual(&self) -> Option<&str> {
+    pub(crate) fn usual(&self) -> Option<&str> {
         GENERAL.into_iter().find(|general| self.names().any(|name| name == *general))
     }
 
     /// The workload that detects the symptoms of all fault patterns, unless it is unsupported or never reaches a
     /// verdict.
-    pub(super) fn for_patterns(&self, coverage: &Coverage) -> Option<String> {
+    pub(crate) fn for_patterns(&self, coverage: &Coverage) -> Option<String> {
         self.usable(SET_READS, coverage)
     }
 
     /// This workload, unless it is unsupported or never reaches a verdict.
-    pub(super) fn usable(&self, wanted: &str, coverage: &Coverage) -> Option<String> {
+    pub(crate) fn usable(&self, wanted: &str, coverage: &Coverage) -> Option<String> {
         let is_usable = |name: &&str| *name == wanted && !coverage.get(Coverage::WORKLOADS, name).is_futile();
         self.names().find(is_usable).map(str::to_owned)
     }
 
     /// The next workload for runs of this kind. Under full load `set` is left out, because each of its reads returns
     /// all elements, and transactions get more runs, because they go wrong without any fault.
-    pub(super) fn deal(
+    pub(crate) fn deal(
         &self,
         symptom: Option<Symptom>,
         is_full_load: bool,
@@ -130,34 +130,34 @@ impl Workloads {
 }
 
 /// The settings of the clients of one run.
-pub(super) struct Clients {
+pub(crate) struct Clients {
     /// A number, or a multiple of the nodes such as `2n`.
-    pub(super) concurrency: String,
+    pub(crate) concurrency: String,
     /// Operations per second; 0 is as many as possible.
-    pub(super) rate: f64,
-    pub(super) op_timeout: Duration,
-    pub(super) sticky: bool,
+    pub(crate) rate: f64,
+    pub(crate) op_timeout: Duration,
+    pub(crate) sticky: bool,
 }
 
 /// The conditions that the clients of a run must fit.
-pub(super) struct Conditions<'a> {
-    pub(super) calibration: &'a Calibration,
-    pub(super) workload: &'a str,
-    pub(super) nodes: usize,
-    pub(super) time_limit: Duration,
+pub(crate) struct Conditions<'a> {
+    pub(crate) calibration: &'a Calibration,
+    pub(crate) workload: &'a str,
+    pub(crate) nodes: usize,
+    pub(crate) time_limit: Duration,
     /// Whether each client is a separate process, in which case many clients would overload the machine.
-    pub(super) are_processes: bool,
+    pub(crate) are_processes: bool,
 }
 
 impl Clients {
     /// Chooses the most commands that run at a time. The run's seed then chooses their number and their pauses.
-    pub(super) fn of_commands(op_timeout: Duration, rng: &mut ChaCha8Rng) -> Clients {
+    pub(crate) fn of_commands(op_timeout: Duration, rng: &mut ChaCha8Rng) -> Clients {
         let concurrency = [2, 3, 3, 5, 5, 9, 17].choose(rng).expect("not empty").to_string();
         Clients { concurrency, rate: 0.0, op_timeout, sticky: false }
     }
 
     /// Chooses client settings for this load. `None` means as many operations as the system can handle.
-    pub(super) fn draw(load: Option<Load>, fit: &Conditions<'_>, rng: &mut ChaCha8Rng) -> Clients {
+    pub(crate) fn draw(load: Option<Load>, fit: &Conditions<'_>, rng: &mut ChaCha8Rng) -> Clients {
         // An operation that times out has an unknown outcome, and most checkers can handle only a few of those.
         let bears_time_outs =
             (GENERAL.contains(&fit.workload) || fit.workload == SET_READS) && !fit.are_processes;

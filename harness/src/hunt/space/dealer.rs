@@ -11,7 +11,7 @@ use rand_chacha::ChaCha8Rng;
 
 /// Chooses the item that is furthest behind its share.
 #[derive(Default)]
-pub(super) struct Dealer {
+pub(crate) struct Dealer {
     /// How often each item was chosen, by group and name.
     dealt: HashMap<(String, String), u64>,
     /// For each item, the random place of its next turn within a round, from 0 to 1.
@@ -20,7 +20,7 @@ pub(super) struct Dealer {
 
 impl Dealer {
     /// Chooses the next of `items`. `card` returns an item's name and weight. Items of weight zero are never chosen.
-    pub(super) fn deal<T>(
+    pub(crate) fn deal<T>(
         &mut self,
         group: &str,
         items: impl IntoIterator<Item = T>,
@@ -41,7 +41,7 @@ impl Dealer {
     }
 
     /// Makes the first turns of these items come in this order.
-    pub(super) fn begin_in_order(&mut self, group: &str, items: &[String]) {
+    pub(crate) fn begin_in_order(&mut self, group: &str, items: &[String]) {
         for (nth, item) in items.iter().enumerate() {
             if !self.has_dealt(group, item) {
                 let place = nth as f64 / items.len() as f64;
@@ -51,7 +51,7 @@ impl Dealer {
     }
 
     /// Chooses the next of `items`, which all have the same weight.
-    pub(super) fn deal_evenly<T: ToString>(
+    pub(crate) fn deal_evenly<T: ToString>(
         &mut self,
         group: &str,
         items: impl IntoIterator<Item = T>,
@@ -60,19 +60,19 @@ impl Dealer {
         self.deal(group, items, |item| (item.to_string(), 1.0), rng)
     }
 
-    pub(super) fn has_dealt(&self, group: &str, item: &str) -> bool {
+    pub(crate) fn has_dealt(&self, group: &str, item: &str) -> bool {
         self.dealt.contains_key(&(group.to_owned(), item.to_owned()))
     }
 
     /// Undoes one choice of an item that could not be used.
-    pub(super) fn take_back(&mut self, group: &str, item: &str) {
+    pub(crate) fn take_back(&mut self, group: &str, item: &str) {
         self.dealt
             .entry((group.to_owned(), item.to_owned()))
             .and_modify(|dealt| *dealt = dealt.saturating_sub(1));
     }
 
     /// Counts an item as chosen `times` more times.
-    pub(super) fn skip(&mut self, group: &str, item: &str, times: u64) {
+    pub(crate) fn skip(&mut self, group: &str, item: &str, times: u64) {
         *self.dealt.entry((group.to_owned(), item.to_owned())).or_default() += times;
     }
 }

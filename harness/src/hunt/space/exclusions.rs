@@ -13,7 +13,7 @@ use crate::Squall;
 use crate::exit::BadArgument;
 
 /// The faults and workloads that a hunt leaves out.
-pub(super) struct Exclusions<'a> {
+pub(crate) struct Exclusions<'a> {
     nemeses: &'a [Entry],
     /// The names by which entries may choose nodes.
     nodes: NodeNames,
@@ -26,7 +26,7 @@ pub(super) struct Exclusions<'a> {
 impl<'a> Exclusions<'a> {
     /// # Errors
     /// [`BadArgument`], if an entry names no nemesis or workload, or is no valid fault on these nodes.
-    pub(super) fn new(
+    pub(crate) fn new(
         without: &[String],
         hints: &HuntHints,
         squall: &'a Squall,
@@ -69,19 +69,19 @@ impl<'a> Exclusions<'a> {
         Ok(exclusions)
     }
 
-    pub(super) fn add(&mut self, fault: &str, why: &'static str) {
+    pub(crate) fn add(&mut self, fault: &str, why: &'static str) {
         if !self.names(fault) {
             self.without.push((fault.to_owned(), why));
         }
     }
 
     /// Whether an entry equals this name, such as that of a workload.
-    pub(super) fn names(&self, name: &str) -> bool {
+    pub(crate) fn names(&self, name: &str) -> bool {
         self.without.iter().any(|(known, _)| known == name)
     }
 
     /// Each entry with its reason: `power (--without)`.
-    pub(super) fn described(&self) -> impl Iterator<Item = String> {
+    pub(crate) fn described(&self) -> impl Iterator<Item = String> {
         let others = self
             .survives
             .iter()
@@ -90,7 +90,7 @@ impl<'a> Exclusions<'a> {
     }
 
     /// Whether a fault may be injected into a cluster of this size.
-    pub(super) fn allow(&self, fault: &KnownFault, size: usize) -> bool {
+    pub(crate) fn allow(&self, fault: &KnownFault, size: usize) -> bool {
         // The entries that are no faults are workloads.
         let parse =
             |text: &String| self.nodes.scope(|| FaultSpec::from(text.as_str()).resolve(self.nemeses)).ok();
@@ -119,7 +119,7 @@ mod tests {
             Exclusions::new(&owned(without), &hints, &squall, (0..size).map(numbered).collect()).unwrap();
         let parse = |fault| FaultSpec::from(fault).resolve(&squall.nemeses).unwrap();
         let faults = "kill kill@n1 restart:n1..n2 power:torn@one disk:eio-fsync=5%@all disk:full";
-        Vec::from_iter(faults.split(' ').filter(|fault| exclusions.allow(&parse(*fault), size))).join(" ")
+        faults.split(' ').filter(|fault| exclusions.allow(&parse(*fault), size)).collect::<Vec<_>>().join(" ")
     }
 
     #[test]

@@ -12,11 +12,11 @@ use squall_results::{Leadership, RunData};
 const MARGIN_NS: u64 = 200_000_000;
 
 /// The effects of the faults that do nothing but take a node away until they are healed, the gentlest first.
-pub(super) const STOPS: [Effects; 2] = [Effects::PAUSES, Effects::KILL];
+pub(crate) const STOPS: [Effects; 2] = [Effects::PAUSES, Effects::KILL];
 
 /// The outcome of the loss of a leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Loss {
+pub(crate) enum Loss {
     /// Another node took over after this time.
     Replaced(Duration),
     /// No node took over during a fault of this length.
@@ -24,16 +24,16 @@ pub(super) enum Loss {
 }
 
 /// A fault that took the leader away while all other nodes were left alone.
-pub(super) struct LostLeader {
+pub(crate) struct LostLeader {
     /// Whether a partition isolated it; else it was killed or paused.
-    pub(super) is_isolated: bool,
+    pub(crate) is_isolated: bool,
     /// Whether no other fault overlapped with this one.
-    pub(super) is_alone: bool,
-    pub(super) loss: Loss,
+    pub(crate) is_alone: bool,
+    pub(crate) loss: Loss,
 }
 
 /// The faults of a run that took the leader away. `nodes` is the number of nodes on which faults act.
-pub(super) fn lost_leaders(
+pub(crate) fn lost_leaders(
     run: &RunData,
     nodes: usize,
     leaders: &[Leadership],
@@ -67,7 +67,7 @@ pub(super) fn lost_leaders(
 
 /// For a target that does not report its leader: the longest time without a successful write while one node was
 /// stopped, and that node.
-pub(super) fn longest_outage<'a>(history: &History, stops: &'a [Fault]) -> Option<(Loss, &'a str)> {
+pub(crate) fn longest_outage<'a>(history: &History, stops: &'a [Fault]) -> Option<(Loss, &'a str)> {
     let writes = history.iter().filter(|op| op.is_client() && op.kind() == Type::Ok && op.f() != "read");
     let times: Vec<u64> = writes.map(|op| op.time_ns()).collect();
     let mut longest = None;

@@ -1,44 +1,31 @@
-//! The search space of a hunt: every flag of `squall test` that the user did not give is chosen here.
+//! The search space of a hunt: the faults, workloads, options and cluster sizes that it may choose, and the facts that
+//! it has measured about the system. The modules are the tools that strategies share.
 //!
-//! The first runs measure the system ([`calibration`]), and show whether it is an [`application`]. After that the kinds
-//! of run take turns in fixed proportions ([`draw`], [`scenarios`]), and each finished run updates the coverage
-//! ([`learn`]).
-//!
-//! To *deal* is to choose in turn, so that every item gets its share ([`dealer`]). A [`Card`] is a fault that can be
+//! To *deal* is to choose in turn, so that every item gets its share ([`dealer`]). A *card* is a fault that can be
 //! chosen this way, with its setting and its target nodes.
 
-mod absence;
-mod application;
 mod calibration;
-mod calls;
-mod clients;
-mod damage;
-mod dealer;
-mod draw;
+pub(super) mod cards;
+pub(super) mod clients;
+pub(super) mod dealer;
 mod exclusions;
-mod failovers;
-mod interruptions;
-mod learn;
+pub(super) mod failovers;
 mod options;
-mod pairs;
-mod points;
-mod procedures;
-mod races;
+pub(super) mod outline;
 mod rounds;
-mod scenarios;
-mod script;
-#[cfg(test)]
-mod tests;
+pub(super) mod script;
+pub(super) mod services;
 
-use std::collections::{BTreeMap, HashMap};
-use std::path::PathBuf;
+use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::Result;
+use rand::Rng as _;
+use rand_chacha::ChaCha8Rng;
 use squall_checkers::history::node_names::FEW;
 use squall_nemeses::registry::items;
-use squall_nemeses::{Effects, FaultSpec, Setting};
+use squall_nemeses::{CallAct, Effects, FaultSpec, Setting, Theme};
 use squall_results::{Coverage, Store};
 use squall_targets::Target;
 use squall_targets::own::commands::COMMANDS;
@@ -46,14 +33,11 @@ use squall_targets::systems::test_program::ACTIONS;
 use squall_targets::target::HuntHints;
 
 use self::calibration::Calibration;
-use self::calls::{Calls, PlannedFault};
+use self::cards::Cards;
 use self::clients::Workloads;
-use self::dealer::Dealer;
 use self::exclusions::Exclusions;
 use self::options::Variations;
-use self::pairs::{Card, Cards};
-use self::points::Points;
-use self::races::Races;
+use self::services::Services;
 use crate::Squall;
 use crate::environment::Environment;
 use crate::exit::BadArgument;
@@ -64,85 +48,15 @@ use crate::spec::{SWARM, TestSpec};
 const SIZES: [usize; 3] = [3, 3, 5];
 
 /// The option for the number of first members.
-const MEMBERS: &str = "members";
+pub(super) const MEMBERS: &str = "members";
 
-/// The kinds of run.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Kind {
-    /// A run that measures how long a failover takes.
-    Failover,
-    /// A run with the faults that the user has named.
-    Given,
-    /// A run with a random schedule of `-n swarm`, or with sequences of faults that systems are known to mishandle.
-    Scenario,
-    /// A run in which random faults interrupt elections and other changes.
-    Interruption,
-    /// A run with two kinds of fault on several nodes.
-    Pair,
-    /// A run that keeps one node absent while the others continue.
-    Absence,
-    /// A run that damages the files of the running leader, or those of a node that is then restarted.
-    Damage,
-    /// A run with no faults, but a continuous series of maintenance operations.
-    Maintenance,
-    /// A run with faults on a single-node cluster.
-    SingleNode,
-    /// A run with faults at crash points.
-    Points,
-    /// A run with no faults, and as many operations as the system can handle.
-    FullLoad,
-    /// A run without faults that lists the calls between services.
-    Survey,
-    /// A run with faults at single calls between services.
-    Calls,
-    /// A run that takes away one service of an application after another.
-    Outage,
-    /// A run with faults around an upgrade, a change of members or a restore.
-    Procedure,
-    /// A deterministic run with no faults, in which threads are paused.
-    Races,
-}
-
-impl Kind {
-    fn name(self) -> &'static str {
-        match self {
-            Kind::Failover => "calibration",
-            Kind::Given => "given faults",
-            Kind::Scenario => "scenarios",
-            Kind::Interruption => "interruptions",
-            Kind::Pair => "pairs of faults",
-            Kind::Absence => "absences",
-            Kind::Damage => "damaged files",
-            Kind::Maintenance => "maintenance",
-            Kind::SingleNode => "single node",
-            Kind::Points => "crash points",
-            Kind::FullLoad => "full load",
-            Kind::Survey => "survey of calls",
-            Kind::Calls => "single calls",
-            Kind::Outage => "outages of services",
-            Kind::Procedure => "procedures",
-            Kind::Races => "paused threads",
-        }
-    }
-}
-
-/// A run that was drawn and has not ended yet.
-struct Pending {
-    kind: Kind,
-    nodes: usize,
-    is_full_load: bool,
-    cards: Vec<Card>,
-    calls: Vec<PlannedFault>,
-    /// The options that were drawn.
-    options: Vec<String>,
-    /// The file of its schedule, if one was written.
-    schedule: Option<PathBuf>,
-    began: Instant,
-}
+/// The effects that test how a database keeps its files.
+const ON_FILES: Effects =
+    Effects::DAMAGES_FILES.union(Effects::FAILS_DISK).union(Effects::LOSES_UNSYNCED).union(Effects::WIPES);
 
 /// Whether the system works with one node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum SingleNode {
+pub(super) enum SingleNode {
     /// Not known yet. A run without faults will test it.
     Untried,
     Works,
@@ -152,7 +66,7 @@ enum SingleNode {
 
 /// The kind of system under test.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Shape {
+pub(super) enum Shape {
     /// Its calls have yet to be surveyed.
     Unknown,
     /// No service of the user's calls another, or the calls cannot be seen.
@@ -165,44 +79,38 @@ enum Shape {
 
 /// The runs that a hunt may make, and what it has learnt from those that it has made.
 pub(crate) struct Space<'a> {
-    squall: &'a Squall,
-    store: &'a Store,
+    pub(super) squall: &'a Squall,
+    pub(super) store: &'a Store,
     /// The flags that were given; the others are drawn.
-    base: TestSpec,
+    pub(super) base: TestSpec,
     /// The names of the flags that were given.
     given: Vec<String>,
     name: String,
-    target: Arc<dyn Target>,
-    hints: HuntHints,
-    is_running: bool,
+    pub(super) target: Arc<dyn Target>,
+    pub(super) hints: HuntHints,
+    pub(super) is_running: bool,
     /// Whether the user has chosen the nodes.
-    has_given_size: bool,
+    pub(super) has_given_size: bool,
     /// The cluster sizes for all runs except single-node runs. Empty if the target supports only one node.
-    sizes: Vec<usize>,
-    single_node: SingleNode,
-    has_points: bool,
+    pub(super) sizes: Vec<usize>,
+    pub(super) single_node: SingleNode,
     /// Whether the target has maintenance operations that the hunt may use.
-    has_maintenance: bool,
-    exclusions: Exclusions<'a>,
-    workloads: Workloads,
-    variations: Variations,
+    pub(super) has_maintenance: bool,
+    pub(super) exclusions: Exclusions<'a>,
+    pub(super) workloads: Workloads,
+    pub(super) variations: Variations,
     /// The available faults, by cluster size.
-    cards: BTreeMap<usize, Cards>,
-    points: Points,
-    races: Races,
-    shape: Shape,
-    calls: Calls,
-    calibration: Calibration,
+    pub(super) cards: BTreeMap<usize, Cards>,
+    pub(super) shape: Shape,
+    pub(super) services: Services,
+    /// The ways in which a call may be made to fail. Empty unless the system is an application.
+    pub(super) acts: Vec<CallAct>,
+    pub(super) calibration: Calibration,
     /// Whether the run that measures latency and rate has not finished yet.
-    awaits_speed: bool,
-    dealer: Dealer,
-    coverage: Coverage,
-    /// The runs under way, by their seeds.
-    pending: HashMap<u64, Pending>,
-    schedules: PathBuf,
-    keeps_schedules: bool,
+    pub(super) awaits_speed: bool,
+    pub(super) coverage: Coverage,
     /// The index of this shard from 0, and the number of shards.
-    shard: (usize, usize),
+    pub(super) shard: (usize, usize),
 }
 
 impl<'a> Space<'a> {
@@ -252,17 +160,13 @@ impl<'a> Space<'a> {
         given.extend(has_fixed_size.then(|| "nodes".to_owned()));
         given.extend((target.serves_one_workload() || has_one_workload).then(|| "workload".to_owned()));
         let exclusions = Exclusions::new(without, &hints, squall, first.config.nodes[..nodes].to_vec())?;
-        let (cards, points, calls, dealer, coverage, pending) = Default::default();
         let mut space = Space {
             workloads: served_workloads(squall, target.as_ref(), &base, &exclusions),
             variations,
             calibration: Calibration::new(&hints).with_virtual_time(base.deterministic),
             awaits_speed: false,
-            has_points: !is_running,
             has_maintenance: false,
             shape: Shape::Store,
-            schedules: store.dir().join("schedules"),
-            keeps_schedules: false,
             shard: (0, 1),
             squall,
             store,
@@ -276,13 +180,10 @@ impl<'a> Space<'a> {
             sizes,
             single_node,
             exclusions,
-            cards,
-            points,
-            races: Races::default(),
-            calls,
-            dealer,
-            coverage,
-            pending,
+            cards: BTreeMap::new(),
+            services: Services::default(),
+            acts: Vec::new(),
+            coverage: Coverage::default(),
         };
         space.check_without(without)?;
         space.check_maintenance()?;
@@ -317,10 +218,11 @@ impl<'a> Space<'a> {
     fn prepare(&mut self) {
         if self.base.deterministic {
             let real = self.squall.nemeses.iter().filter(|entry| entry.effects().needs_real_resources());
-            real.for_each(|entry| self.exclusions.add(entry.name, "--deterministic"));
+            for entry in real {
+                self.exclusions.add(entry.name, "--deterministic");
+            }
         }
         if self.has_given_faults() || self.is_given("nemesis") {
-            self.has_points = false;
             if self.single_node == SingleNode::Untried {
                 self.single_node = SingleNode::Never;
             }
@@ -333,42 +235,60 @@ impl<'a> Space<'a> {
         if self.has_commands() {
             // The duration of a command says nothing about latency or failovers.
             self.awaits_speed = false;
-            self.has_points &= self.allows(self.usual_size(), "kill@n1");
         }
         if self.is_given("interval") || self.has_commands() || self.fault_for_failover().is_none() {
             self.calibration.give_up_failover();
         }
         // The built-in targets are stores, and so is any that has a leader.
-        let is_store =
-            self.squall.find_target(&self.base.target).is_ok() || self.target.primaries().is_some();
+        let is_store = self.squall.find_target(&self.base.target).is_ok() || self.has_leader();
         if !is_store && !self.is_running && !self.has_given_faults() && !self.is_given("nemesis") {
             self.shape = Shape::Unknown;
         }
-        self.expect_runs();
     }
 
-    /// Registers the kinds of run, the workloads and the options with the coverage.
-    fn expect_runs(&mut self) {
-        let sweeps = self.is_application() && !self.acts().is_empty();
-        for (kind, _) in self.kinds().into_iter().filter(|(kind, _)| *kind != Kind::Calls || sweeps) {
-            self.coverage.expect(Coverage::RUNS, kind.name());
+    /// Decides the kind of system, after the run that surveyed its calls.
+    pub(super) fn end_survey(&mut self) {
+        self.shape = match (self.services.is_application(), self.services.has_replication()) {
+            (false, _) => Shape::Store,
+            (true, true) => Shape::Replicated,
+            (true, false) => Shape::Application,
+        };
+        if self.shape == Shape::Application {
+            self.calibration.give_up_failover();
+            // A list of the faults that the system survives asks for them.
+            if self.services.has_third_party() && self.hints.survives.is_none() {
+                for entry in self.squall.nemeses.iter().filter(|entry| entry.effects().intersects(ON_FILES)) {
+                    self.exclusions.add(entry.name, "third-party database");
+                }
+            }
+            self.coverage.forget_untried();
         }
-        if !self.is_given("workload") {
-            self.workloads.names().for_each(|name| _ = self.coverage.expect(Coverage::WORKLOADS, name));
-        }
-        self.variations.all().for_each(|option| _ = self.coverage.expect(Coverage::OPTIONS, option));
+        self.shuffle_cards();
     }
 
     /// Rebuilds the lists of faults that are currently allowed.
-    fn shuffle_cards(&mut self) {
+    pub(super) fn shuffle_cards(&mut self) {
         let single = (self.single_node != SingleNode::Never).then_some(1);
         let is_stack = self.target.is_stack();
         let cards = |nodes| {
             (nodes, Cards::new(nodes, is_stack, &self.squall.nemeses, &|fault| self.allows(nodes, fault)))
         };
         self.cards = self.sizes.iter().copied().chain(single).map(cards).collect();
-        self.cards.values().for_each(|cards| cards.expect(&mut self.coverage));
-        self.exclusions.described().for_each(|fault| _ = self.coverage.expect(Coverage::LEFT_OUT, &fault));
+        for cards in self.cards.values() {
+            cards.expect(&mut self.coverage);
+        }
+        for fault in self.exclusions.described() {
+            self.coverage.expect(Coverage::LEFT_OUT, &fault);
+        }
+        if self.is_application() {
+            self.acts = CallAct::all().filter(|&act| self.allows_act(act)).collect();
+        }
+    }
+
+    fn allows_act(&self, act: CallAct) -> bool {
+        let nodes = self.usual_size();
+        let of_caller = !act.is_on_caller() || self.allows(nodes, &format!("{}@one", act.kind()));
+        of_caller && self.allows(nodes, &act.at("*>*"))
     }
 
     /// The name of the target.
@@ -376,23 +296,9 @@ impl<'a> Space<'a> {
         &self.name
     }
 
-    /// Sets the folder for the schedules that the hunt writes. The schedule of a valid run is removed unless `keep_all`
-    /// is set.
-    pub(crate) fn store_schedules_in(&mut self, dir: PathBuf, keep_all: bool) {
-        (self.schedules, self.keeps_schedules) = (dir, keep_all);
-    }
-
     /// Makes this the shard `index` (from 0) of `count`. No two shards have a run in common.
     pub(crate) fn shard(&mut self, index: usize, count: usize) {
         self.shard = (index, count.max(1));
-    }
-
-    /// Restores the coverage of an earlier part of the same hunt.
-    pub(crate) fn resume(&mut self, coverage: &Coverage) {
-        self.coverage.merge(coverage);
-        for (group, items) in coverage.groups() {
-            items.iter().for_each(|(item, reach)| self.dealer.skip(group, item, reach.tried));
-        }
     }
 
     /// The target's options that the hunt varies.
@@ -400,18 +306,8 @@ impl<'a> Space<'a> {
         self.variations.all().cloned().collect()
     }
 
-    /// The coverage of the runs so far.
-    pub(crate) fn coverage(&self) -> &Coverage {
-        &self.coverage
-    }
-
-    /// The figures of the system that are known by now: `start-up 1.2 s, latency 9 ms, …`.
-    pub(crate) fn calibration(&self) -> Option<String> {
-        self.calibration.describe()
-    }
-
     /// The smallest cluster size, apart from that of single-node runs.
-    fn usual_size(&self) -> usize {
+    pub(super) fn usual_size(&self) -> usize {
         self.sizes.first().copied().unwrap_or(1)
     }
 
@@ -421,21 +317,21 @@ impl<'a> Space<'a> {
     }
 
     /// Whether the runs have test commands or loads in place of clients.
-    fn has_commands(&self) -> bool {
+    pub(super) fn has_commands(&self) -> bool {
         self.base.workload.as_deref() == Some(COMMANDS)
     }
 
     /// Whether the user has named the faults of all runs.
-    fn has_given_faults(&self) -> bool {
+    pub(super) fn has_given_faults(&self) -> bool {
         (self.is_given("nemesis") || self.is_given("schedule")) && self.base.faults.list() != Some(SWARM)
     }
 
-    fn setting(&self, nodes: usize, interval: Duration) -> Setting {
+    pub(super) fn setting(&self, nodes: usize, interval: Duration) -> Setting {
         Setting::of(Some(self.target.as_ref()), nodes + self.target.spared_nodes(), interval)
     }
 
     /// Whether a fault may be injected into a cluster of this size.
-    fn allows(&self, nodes: usize, fault: &str) -> bool {
+    pub(super) fn allows(&self, nodes: usize, fault: &str) -> bool {
         let fault = FaultSpec::from(fault).with_event_on("n1");
         let Ok(parsed) = fault.resolve(&self.squall.nemeses) else { return false };
         if !self.exclusions.allow(&parsed, nodes) {
@@ -456,7 +352,7 @@ impl<'a> Space<'a> {
     }
 
     /// The kind of fault with which a failover is measured. Where the faults are given, it is one of those.
-    fn fault_for_failover(&self) -> Option<&'static str> {
+    pub(super) fn fault_for_failover(&self) -> Option<&'static str> {
         let nodes = *self.sizes.first().filter(|&&nodes| nodes > 1)?;
         // An isolated leader may keep accepting writes, so a partition works only if the target reports its leader.
         let suitable =
@@ -472,48 +368,64 @@ impl<'a> Space<'a> {
         })
     }
 
-    /// The kinds of run that this hunt makes, each with its share.
-    fn kinds(&self) -> Vec<(Kind, f64)> {
-        if self.has_given_faults() {
-            return vec![(Kind::Given, 1.0)];
-        } else if self.is_given("nemesis") {
-            return vec![(Kind::Scenario, 1.0)];
+    /// Whether the system is known to be an application.
+    pub(super) fn is_application(&self) -> bool {
+        matches!(self.shape, Shape::Application | Shape::Replicated)
+    }
+
+    /// Whether the target reports its leader.
+    pub(super) fn has_leader(&self) -> bool {
+        self.target.primaries().is_some()
+    }
+
+    /// Whether any fault is allowed on a cluster of this size.
+    pub(super) fn has_faults_for(&self, nodes: usize) -> bool {
+        self.cards.get(&nodes).is_some_and(|cards| cards.kinds().next().is_some())
+    }
+
+    /// Whether the hunt may inject faults into a cluster of several nodes.
+    pub(super) fn is_replicated(&self) -> bool {
+        self.sizes.iter().any(|&nodes| self.has_faults_for(nodes))
+    }
+
+    /// Whether enough is known about failovers to choose the lengths of faults.
+    pub(super) fn can_time_faults(&self) -> bool {
+        !self.calibration.is_first_attempt()
+    }
+
+    /// Whether the hunt chooses pause points.
+    pub(super) fn has_races(&self) -> bool {
+        self.base.deterministic && !self.is_given("pauses")
+    }
+
+    /// A warning if the hunt was told where to pause, and no run has reached a point there.
+    pub(crate) fn unused_pauses(&self) -> Option<String> {
+        (self.base.has_pauses() && self.coverage.items(Coverage::PAUSES).next().is_none()).then(|| {
+            let given = self.base.pauses.join(",");
+            format!("--pauses {given}: no run reached a pause point; check the names, or leave the flag out")
+        })
+    }
+
+    /// Substrings of the lines that nodes log at rare events.
+    pub(super) fn log_events(&self) -> Vec<&str> {
+        let hinted = self.hints.log_events.iter().map(String::as_str);
+        self.target.log_events().iter().copied().chain(hinted).collect()
+    }
+
+    /// A seed that selects this kind of schedule and that no other shard uses.
+    pub(super) fn seed(&self, theme: Theme, rng: &mut ChaCha8Rng) -> u64 {
+        let (themes, (index, shards)) = (Theme::all().count(), self.shard);
+        let block = rng.random_range(0..u32::MAX as usize / themes / shards) * shards + index;
+        theme.seed_near((block * themes) as u32)
+    }
+
+    /// The time that a run has for its rounds if it needs at least this much. After a slow start it has more.
+    pub(super) fn room(&self, least: Duration) -> Duration {
+        if self.is_given("time_limit") {
+            self.base.time_limit
+        } else {
+            least.max(self.calibration.shortest_run())
         }
-        if self.shape == Shape::Application {
-            let is_made = |(kind, _): &(Kind, f64)| *kind != Kind::Points || self.has_points;
-            return application::SHARES
-                .into_iter()
-                .filter(is_made)
-                .chain(self.share_of_procedures())
-                .chain(self.has_races().then_some((Kind::Races, 3.0)))
-                .collect();
-        }
-        let has_cards =
-            |nodes: &usize| self.cards.get(nodes).is_some_and(|cards| cards.kinds().next().is_some());
-        let is_replicated = self.sizes.iter().any(has_cards);
-        // A scenario lasts for several failovers, so a system that is slow to fail over gets fewer of them.
-        let interval = self.calibration.interval().as_secs_f64();
-        let slowness = interval.min(interval.sqrt());
-        let has_transactions = self.workloads.names().any(|name| name == "append");
-        let nodes = self.usual_size();
-        let can_damage = self.cards.get(&nodes).and_then(Cards::damage).is_some();
-        let can_interrupt = nodes > 2 && self.cards.get(&nodes).is_some_and(Cards::can_interrupt);
-        let shares = [
-            (Kind::Scenario, is_replicated, if can_interrupt { 6.0 } else { 10.0 } / slowness),
-            (Kind::Interruption, can_interrupt, 4.0 / slowness),
-            (Kind::Pair, is_replicated, 6.0),
-            (Kind::Absence, is_replicated && nodes > 2, 2.0),
-            (Kind::Damage, can_damage, 3.0),
-            (Kind::Maintenance, self.has_maintenance, 2.0),
-            (Kind::SingleNode, self.single_node != SingleNode::Never && has_cards(&1), 2.5),
-            (Kind::Points, self.has_points, 2.5),
-            (Kind::Calls, self.shape == Shape::Replicated, 8.0),
-            (Kind::Races, self.has_races(), if is_replicated { 7.0 } else { 12.0 }),
-            (Kind::FullLoad, !self.has_races(), if has_transactions && !is_replicated { 5.0 } else { 1.0 }),
-        ];
-        let made =
-            shares.into_iter().filter(|(_, is_made, _)| *is_made).map(|(kind, _, share)| (kind, share));
-        made.chain(self.share_of_procedures()).collect()
     }
 }
 

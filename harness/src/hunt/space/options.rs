@@ -12,7 +12,7 @@ const USUAL_WEIGHT: f64 = 1.3;
 
 /// The settings that a hunt varies independently of each other. Each has its choices, and a choice is a list of
 /// `KEY=VALUE`. The usual choice, an empty list, is not among them.
-pub(super) struct Variations(Vec<(String, Vec<Vec<String>>)>);
+pub(crate) struct Variations(Vec<(String, Vec<Vec<String>>)>);
 
 /// The option, or the flag of the target, that a `KEY=VALUE` sets: `flag=--port` of `flag=--port=80`.
 fn setting(option: &str) -> &str {
@@ -28,13 +28,13 @@ fn is_given(option: &str, given: &[String]) -> bool {
 
 /// The options that shorten the target's time-outs. They must be consistent with each other, so the list is empty if
 /// any of them was `given`.
-pub(super) fn quick(hints: &HuntHints, given: &[String]) -> Vec<String> {
+pub(crate) fn quick(hints: &HuntHints, given: &[String]) -> Vec<String> {
     if hints.quick.iter().any(|option| is_given(option, given)) { Vec::new() } else { hints.quick.clone() }
 }
 
 impl Variations {
     /// The variations of a target, except those of options that the user has `given`.
-    pub(super) fn new(target: &dyn Target, hints: &HuntHints, given: &[String]) -> Variations {
+    pub(crate) fn new(target: &dyn Target, hints: &HuntHints, given: &[String]) -> Variations {
         let listed =
             target.variations().iter().map(|choice| choice.iter().map(ToString::to_string).collect());
         let stated = hints.vary.iter().flat_map(|(key, values)| {
@@ -55,12 +55,12 @@ impl Variations {
     }
 
     /// Every option of every choice.
-    pub(super) fn all(&self) -> impl Iterator<Item = &String> {
+    pub(crate) fn all(&self) -> impl Iterator<Item = &String> {
         self.0.iter().flat_map(|(_, choices)| choices).flatten()
     }
 
     /// Chooses a value for each setting. Skips values with which runs never reach a verdict.
-    pub(super) fn deal(&self, coverage: &Coverage, dealer: &mut Dealer, rng: &mut ChaCha8Rng) -> Vec<String> {
+    pub(crate) fn deal(&self, coverage: &Coverage, dealer: &mut Dealer, rng: &mut ChaCha8Rng) -> Vec<String> {
         let is_useless = |option: &String| coverage.get(Coverage::OPTIONS, option).is_futile();
         let mut options = Vec::new();
         for (name, choices) in &self.0 {

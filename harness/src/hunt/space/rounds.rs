@@ -6,7 +6,7 @@ use rand::seq::IndexedRandom as _;
 use rand_chacha::ChaCha8Rng;
 use squall_nemeses::{Aim, Effects};
 
-use super::pairs::{Card, Cards};
+use super::cards::{Card, Cards};
 use super::script::{Script, Step};
 
 /// The effects under which a node may be unable to vote.
@@ -17,7 +17,7 @@ const MILD: Effects = Effects::DEGRADES_NETWORK.union(Effects::SKEWS_CLOCKS);
 
 impl Cards {
     /// A round with these faults. `interval` is the length in seconds of a fault that leaves time for a failover.
-    pub(super) fn script(
+    pub(crate) fn script(
         &self,
         cards: &[Card],
         interval: f64,

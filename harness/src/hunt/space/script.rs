@@ -6,37 +6,37 @@ use squall_nemeses::{FaultSpec, Length, PhaseSpec, ScheduleSpec, StepSpec, Trigg
 use squall_targets::agent::points::Recording;
 
 /// The usual time from the end of a round until the cluster has settled, in intervals.
-pub(super) const SETTLING: f64 = 0.5;
+pub(crate) const SETTLING: f64 = 0.5;
 
 /// The most different rounds that are drawn for a run. A longer run repeats them.
 const ROUNDS_MAX: usize = 8;
 
 /// Whether `room` seconds leave time for another round like those that have `used` a part of them.
-pub(super) fn has_room(used: f64, rounds: usize, room: f64) -> bool {
+pub(crate) fn has_room(used: f64, rounds: usize, room: f64) -> bool {
     rounds < ROUNDS_MAX && used + used / rounds.max(1) as f64 <= room
 }
 
 /// Faults that start together in a round. Times are in seconds.
 #[derive(Clone, Default)]
-pub(super) struct Step {
-    pub(super) at: f64,
+pub(crate) struct Step {
+    pub(crate) at: f64,
     /// `None` means until the end of the round.
-    pub(super) lasts: Option<f64>,
+    pub(crate) lasts: Option<f64>,
     /// The event that the step waits for.
-    pub(super) when: Option<Trigger>,
+    pub(crate) when: Option<Trigger>,
     /// How long the call at a crash point is held.
-    pub(super) hold: Option<f64>,
+    pub(crate) hold: Option<f64>,
     /// The interval at which the step repeats, and how often it comes at most.
-    pub(super) repeats: Option<(f64, u32)>,
-    pub(super) faults: Vec<String>,
+    pub(crate) repeats: Option<(f64, u32)>,
+    pub(crate) faults: Vec<String>,
 }
 
 impl Step {
-    pub(super) fn new(at: f64, lasts: f64, fault: impl Into<String>) -> Step {
+    pub(crate) fn new(at: f64, lasts: f64, fault: impl Into<String>) -> Step {
         Step { at, lasts: Some(lasts), faults: vec![fault.into()], ..Step::default() }
     }
 
-    pub(super) fn end(&self) -> f64 {
+    pub(crate) fn end(&self) -> f64 {
         self.at + self.lasts.unwrap_or(0.0)
     }
 
@@ -56,34 +56,34 @@ impl Step {
 }
 
 /// A time of a schedule.
-pub(super) fn time(seconds: f64) -> Duration {
+pub(crate) fn time(seconds: f64) -> Duration {
     Duration::from_millis((seconds * 1e3).ceil().max(1.0) as u64)
 }
 
 /// A round of steps.
 #[derive(Clone, Default)]
-pub(super) struct Script {
+pub(crate) struct Script {
     /// The name of the round in the history and the report.
-    pub(super) name: String,
-    pub(super) steps: Vec<Step>,
+    pub(crate) name: String,
+    pub(crate) steps: Vec<Step>,
     /// The length of a round; `None` is one round that lasts for the whole run.
-    pub(super) length: Option<f64>,
+    pub(crate) length: Option<f64>,
     /// The longest wait for recovery between two rounds.
-    pub(super) recovery: f64,
+    pub(crate) recovery: f64,
     /// Whether `n1` stands for the node that leads when a round begins.
-    pub(super) follows_leader: bool,
+    pub(crate) follows_leader: bool,
     /// The crash points that the run records.
-    pub(super) points: Option<Recording>,
+    pub(crate) points: Option<Recording>,
 }
 
 impl Script {
     /// The round as a phase of a schedule.
-    pub(super) fn round(&self) -> PhaseSpec {
+    pub(crate) fn round(&self) -> PhaseSpec {
         let length = self.length.map(time).map_or(Length::Endless, Length::For);
         PhaseSpec::round(&self.name, length, self.follows_leader, self.steps.iter().map(Step::spec).collect())
     }
 
-    pub(super) fn schedule(&self) -> ScheduleSpec {
+    pub(crate) fn schedule(&self) -> ScheduleSpec {
         let schedule = match self.length {
             Some(_) => recovering(vec![self.round()], self.recovery),
             None => ScheduleSpec::of_phases(vec![self.round()]),
@@ -93,11 +93,11 @@ impl Script {
 }
 
 /// A schedule that repeats these rounds. After each it waits at most `within` seconds until all nodes answer.
-pub(super) fn recovering(rounds: Vec<PhaseSpec>, within: f64) -> ScheduleSpec {
+pub(crate) fn recovering(rounds: Vec<PhaseSpec>, within: f64) -> ScheduleSpec {
     ScheduleSpec::of_rounds(rounds, Length::Recovered { within: time(within), settled: false })
 }
 
 /// Like `recovering`, but the cluster must also have settled.
-pub(super) fn settling(rounds: Vec<PhaseSpec>, within: f64) -> ScheduleSpec {
+pub(crate) fn settling(rounds: Vec<PhaseSpec>, within: f64) -> ScheduleSpec {
     ScheduleSpec::of_rounds(rounds, Length::Recovered { within: time(within), settled: true })
 }

@@ -161,5 +161,6 @@ fn a_hunt_sweeps_the_calls_and_names_the_one_fault() {
     let title = hunt["findings"][0]["title"].as_str().unwrap_or_default();
     assert!(title.contains("the reply to `POST /charges` from ledger to front was lost"), "{hunt:#}");
     let kinds = &hunt["coverage"]["kinds of run"];
-    assert!(kinds["single calls"]["tried"].as_u64() > Some(0) && kinds["calibration"].is_null(), "{hunt:#}");
+    assert!(kinds["single calls"]["tried"].as_u64() > Some(0), "{hunt:#}");
+    assert_eq!(kinds["calibration"]["tried"], 2, "the speed and the calls, but no failover: {hunt:#}");
 }

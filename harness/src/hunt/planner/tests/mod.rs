@@ -2,14 +2,20 @@
 
 mod regions;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use rand::SeedableRng as _;
 use rand_chacha::ChaCha8Rng;
-use squall_nemeses::ScheduleSpec;
+use squall_nemeses::{Effects, FaultSpec, ScheduleSpec, Setting};
+use squall_results::Store;
 
 use super::*;
+use crate::Squall;
 use crate::exit::Exit;
+use crate::hunt::space::SingleNode;
+use crate::hunt::space::cards::Cards;
+use crate::run::plan;
 use crate::runner::{ChildRun, RunError};
 use crate::spec::Faults;
 
@@ -17,7 +23,7 @@ use crate::spec::Faults;
 const QUICK_OPTIONS: usize = 3;
 
 /// A drawn run with the faults that its schedule names.
-struct Drawn {
+struct Planned {
     spec: TestSpec,
     faults: Vec<String>,
     schedule: String,
@@ -25,7 +31,7 @@ struct Drawn {
 }
 
 /// Generates `count` runs for shard `index` of five, and asserts that each can be planned.
-fn runs(flags: &str, given: &[&str], without: &[&str], index: usize, count: usize) -> Vec<Drawn> {
+fn runs(flags: &str, given: &[&str], without: &[&str], index: usize, count: usize) -> Vec<Planned> {
     runs_after(|_| {}, flags, given, without, index, count)
 }
 
@@ -37,7 +43,7 @@ fn runs_after(
     without: &[&str],
     index: usize,
     count: usize,
-) -> Vec<Drawn> {
+) -> Vec<Planned> {
     let (squall, folder) = (Squall::new(), tempfile::tempdir().unwrap());
     let store = Store::open(folder.path());
     let owned = |names: &[&str]| names.iter().map(ToString::to_string).collect::<Vec<_>>();
@@ -49,14 +55,15 @@ fn runs_after(
         space.single_node = SingleNode::Works;
     }
     let rng = &mut ChaCha8Rng::seed_from_u64(1);
+    let mut planner = Planner::new(space, &[]).unwrap();
     let mut draw = |_| {
-        let spec = space.draw(rng).unwrap().unwrap();
-        space.pending.clear();
+        let (_, spec) = planner.draw(rng).unwrap().unwrap();
+        planner.active.clear();
         let planned = plan(&squall, &spec, &store, spec.seed.unwrap());
         let text = planned.unwrap_or_else(|error| panic!("{error:#}: {spec:?}")).config.schedule;
         let parsed = ScheduleSpec::parse("drawn", &text).unwrap();
         assert_eq!(parsed.to_string(), text);
-        Drawn { faults: parsed.faults().map(FaultSpec::to_string).collect(), parsed, spec, schedule: text }
+        Planned { faults: parsed.faults().map(FaultSpec::to_string).collect(), parsed, spec, schedule: text }
     };
     (0..count).map(&mut draw).collect()
 }
@@ -67,14 +74,14 @@ fn calibrate(space: &mut Space<'_>) {
     space.calibration.add_failover(Duration::from_secs(1));
 }
 
-fn kinds(runs: &[Drawn]) -> BTreeSet<&str> {
+fn kinds(runs: &[Planned]) -> BTreeSet<&str> {
     runs.iter().flat_map(|run| &run.faults).map(|fault| FaultSpec::kind_of(fault)).collect()
 }
 
 #[test]
 fn a_hunt_with_versions_upgrades_in_most_runs_and_uses_every_procedure() {
     let runs = runs_after(calibrate, "-t etcd --versions a,b", &["target"], &[], 0, 100);
-    let has = |run: &Drawn, fault: &str| run.faults.iter().any(|it| it.starts_with(fault));
+    let has = |run: &Planned, fault: &str| run.faults.iter().any(|it| it.starts_with(fault));
     assert!(runs.iter().filter(|run| has(run, "upgrade")).count() > 50);
     for fault in
         "upgrade:rolling upgrade:at-once upgrade:half upgrade:back restore replace leader flags".split(' ')
@@ -98,7 +105,7 @@ fn two_hundred_runs_have_every_kind_of_fault_and_of_run() {
         runs.iter().any(|run| run.spec.rate == Some(0.0) && run.spec.faults == Faults::List("none".into()))
     );
     assert!(runs.iter().any(|run| run.spec.options.len() > QUICK_OPTIONS + 1), "options are combined");
-    let general = |run: &&Drawn| {
+    let general = |run: &&Planned| {
         ["register", "set", "set-reads", "append"].contains(&run.spec.workload.as_deref().unwrap())
     };
     assert!((170..200).contains(&runs.iter().filter(general).count()));
@@ -138,7 +145,7 @@ fn twenty_runs_of_a_system_that_starts_slowly_have_the_most_fruitful_settings() 
     };
     for shard in 0..3 {
         let runs = runs_after(calibrate, "-t etcd", &["target"], &[], shard, 20);
-        let faults = Vec::from_iter(runs.iter().flat_map(|run| &run.faults));
+        let faults: Vec<_> = runs.iter().flat_map(|run| &run.faults).collect();
         for setting in ["partition:reset", "disk:full", "power:torn"] {
             assert!(faults.iter().any(|fault| fault.starts_with(setting)), "{setting}: {faults:?}");
         }
@@ -149,16 +156,18 @@ fn twenty_runs_of_a_system_that_starts_slowly_have_the_most_fruitful_settings() 
 fn the_setting_of_a_round_that_was_not_reached_is_untried_and_comes_again() {
     let (squall, folder) = (Squall::new(), tempfile::tempdir().unwrap());
     let store = Store::open(folder.path());
-    let mut space = Space::new(&squall, &store, TestSpec::new("refkv"), Vec::new(), &[]).unwrap();
+    let space = Space::new(&squall, &store, TestSpec::new("refkv"), Vec::new(), &[]).unwrap();
+    let mut planner = Planner::new(space, &[]).unwrap();
     let rng = &mut ChaCha8Rng::seed_from_u64(1);
-    space.draw(rng).unwrap();
-    let mut next = |space: &mut Space<'_>| space.cards[&3].card("disk", &mut space.dealer, rng).unwrap();
-    let (_, mut drawn) = space.pending.drain().next().unwrap();
-    drawn.cards = vec![next(&mut space), next(&mut space), next(&mut space)];
-    space.count_faults(&Default::default(), &drawn);
-    let tried = |setting| space.coverage.get(Coverage::SETTINGS, setting).tried;
+    planner.draw(rng).unwrap();
+    let mut next =
+        |planner: &mut Planner<'_>| planner.space.cards[&3].card("disk", &mut planner.dealer, rng).unwrap();
+    let (_, mut drawn) = planner.active.drain().next().unwrap();
+    drawn.outline.cards = vec![next(&mut planner), next(&mut planner), next(&mut planner)];
+    planner.count_faults(&Default::default(), &drawn);
+    let tried = |setting| planner.space.coverage.get(Coverage::SETTINGS, setting).tried;
     assert_eq!(["disk:full", "disk:eio-fsync", "disk:eio-write=1%"].map(tried), [1, 1, 0]);
-    let again = Vec::from_iter((0..7).filter_map(|_| next(&mut space).setting()));
+    let again: Vec<_> = (0..7).filter_map(|_| next(&mut planner).setting()).collect();
     assert!(again.contains(&"disk:eio-write=1%".to_owned()) && !again.contains(&"disk:full".to_owned()));
 }
 
@@ -168,14 +177,14 @@ fn no_run_has_two_kinds_of_fault_that_may_destroy_a_replica() {
     for run in runs.iter().filter(|run| matches!(run.spec.faults, Faults::File(_))) {
         let kinds = run.faults.iter().filter(|it| !it.contains("slow")).map(|it| FaultSpec::kind_of(it));
         let losing = kinds.filter(|kind| ["files", "disk", "replace", "membership"].contains(kind));
-        assert!(BTreeSet::from_iter(losing).len() <= 1, "{}", run.schedule);
+        assert!(losing.collect::<BTreeSet<_>>().len() <= 1, "{}", run.schedule);
     }
 }
 
 #[test]
 fn some_runs_have_nothing_but_damaged_files_and_restarts() {
     let runs = runs("", &[], &[], 0, 120);
-    let is_damage = |run: &&Drawn| {
+    let is_damage = |run: &&Planned| {
         let kinds = kinds(std::slice::from_ref(run));
         kinds.contains("files") && kinds.is_subset(&["files", "kill", "power", "disk", "packets"].into())
     };
@@ -281,10 +290,10 @@ fn only_a_stack_gets_faults_on_names_and_on_the_links_of_clients() {
         let mut coverage = Coverage::default();
         Cards::new(3, is_stack, &Squall::new().nemeses, &|_| true).expect(&mut coverage);
         let settings = coverage.groups().filter(|(group, _)| *group == Coverage::SETTINGS);
-        BTreeSet::from_iter(settings.flat_map(|(_, items)| items.keys().cloned()))
+        settings.flat_map(|(_, items)| items.keys().cloned()).collect::<BTreeSet<_>>()
     };
     assert_eq!(
-        Vec::from_iter(settings(true).difference(&settings(false)).cloned()).join(" "),
+        settings(true).difference(&settings(false)).cloned().collect::<Vec<_>>().join(" "),
         "dns:nxdomain dns:stale dns:timeout packets:delay=200ms+clients packets:loss+clients partition:clients+reset \
          partition:to-clients"
     );
@@ -294,24 +303,15 @@ fn only_a_stack_gets_faults_on_names_and_on_the_links_of_clients() {
 fn a_hunt_stops_drawing_only_the_faults_that_were_refused_in_a_run() {
     let (squall, folder) = (Squall::new(), tempfile::tempdir().unwrap());
     let store = Store::open(folder.path());
-    let mut space = Space::new(&squall, &store, TestSpec::new("refkv"), Vec::new(), &[]).unwrap();
-    let power = space.cards[&3].kinds().find(|card| card.kind == "power").unwrap().clone();
-    let mut counts = |kind, refused: Option<&str>| {
-        let (cards, options, began) = (vec![power.clone()], Vec::new(), Instant::now());
-        space.pending.insert(
-            1,
-            Pending {
-                kind,
-                nodes: 3,
-                is_full_load: false,
-                cards,
-                calls: Vec::new(),
-                options,
-                schedule: None,
-                began,
-            },
-        );
-        let counts = space.learn(&ChildRun {
+    let space = Space::new(&squall, &store, TestSpec::new("refkv"), Vec::new(), &[]).unwrap();
+    let mut planner = Planner::new(space, &[]).unwrap();
+    let power = planner.space.cards[&3].kinds().find(|card| card.kind == "power").unwrap().clone();
+    let mut counts = |strategy, refused: Option<&str>| {
+        let outline = Outline::new(&planner.space, 3, &mut ChaCha8Rng::seed_from_u64(1));
+        let outline = Outline { cards: vec![power.clone()], ..outline };
+        planner.active.insert(1, Drawn { strategy, outline, options: Vec::new(), schedule: None });
+        let child = ChildRun {
+            cpu: None,
             spec: TestSpec::new("refkv").seed(1),
             exit: Some(Exit::Environment),
             run: None,
@@ -319,13 +319,16 @@ fn a_hunt_stops_drawing_only_the_faults_that_were_refused_in_a_run() {
             outcome: Err(RunError::Failed(Exit::Environment, "the nemesis power at a point".to_owned())),
             not_begun: None,
             refused_fault: refused.map(str::to_owned),
-        });
-        (counts, space.allows(3, "power"), space.has_points)
+        };
+        let counts = planner.learn(&child, Duration::ZERO);
+        let has_points =
+            planner.shares().iter().any(|&(at, _)| planner.strategies[at].name() == "crash points");
+        (counts, planner.space.allows(3, "power"), has_points)
     };
-    assert_eq!(counts(Kind::Pair, None), (true, true, true), "the message decides nothing");
-    assert_eq!(counts(Kind::Points, Some("clock")), (true, true, true));
-    assert_eq!(counts(Kind::Pair, Some("power")), (false, false, true));
-    assert_eq!(counts(Kind::Points, None), (false, false, false));
+    assert_eq!(counts("pairs of faults", None), (true, true, true), "the message decides nothing");
+    assert_eq!(counts("crash points", Some("clock")), (true, true, true));
+    assert_eq!(counts("pairs of faults", Some("power")), (false, false, true));
+    assert_eq!(counts("crash points", None), (false, false, false));
 }
 
 /// Regression: a system that fails over quickly got 8 s to recover, so a slow restart was a finding.
@@ -336,9 +339,10 @@ fn a_run_has_the_full_time_to_recover_unless_the_user_shortens_it() {
         space.calibration.add_failover(Duration::from_millis(250));
     };
     let limits = |flags, given| {
-        BTreeSet::from_iter(
-            runs_after(calibrate, flags, given, &[], 0, 10).iter().map(|run| run.spec.recover_within),
-        )
+        runs_after(calibrate, flags, given, &[], 0, 10)
+            .iter()
+            .map(|run| run.spec.recover_within)
+            .collect::<BTreeSet<_>>()
     };
     assert_eq!(limits("", &[]), [None].into());
     assert_eq!(limits("--recover-within 3s", &["recover_within"]), [Some(Duration::from_secs(3))].into());

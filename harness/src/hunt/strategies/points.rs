@@ -1,16 +1,21 @@
 //! Rounds that inject faults at crash points. The points that were tried least come first.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use rand::Rng as _;
 use rand::seq::IndexedRandom as _;
 use rand_chacha::ChaCha8Rng;
-use squall_nemeses::Trigger;
-use squall_results::CrashPoint;
+use squall_checkers::history::node_names::service;
+use squall_nemeses::{Load, Trigger};
+use squall_results::{Coverage, CrashPoint};
 use squall_targets::agent::points::Recording;
 
-use super::dealer::Dealer;
-use super::script::{Script, Step};
+use super::{Observed, Strategy, Turn};
+use crate::hunt::space::dealer::Dealer;
+use crate::hunt::space::outline::{Additions, Faults, Outline};
+use crate::hunt::space::script::{Script, Step};
+use crate::hunt::space::{Shape, Space};
 
 /// The maximum number of crash points armed in a run. Each stays armed for the whole run, so they trigger in the order
 /// of the calls.
@@ -19,6 +24,13 @@ const ARMED_MAX: usize = 6;
 /// A kind of point has names that do not recur once it has this many points that only one run has reached, and they
 /// come from more than one run.
 const FLEETING_MIN: usize = 4;
+
+/// The chance that a run injects nothing at points, and only discovers new ones with other options and workloads.
+const DISCOVERS: f64 = 0.1;
+
+/// Maintenance and upgrades reach code that is rarely used, such as the conversion of old data.
+const ADDITIONS: Additions =
+    Additions { upgrade: Some(0.8), maintenance: 0.9, maintains_continuously: true, ..Additions::USUAL };
 
 const PARTITION: &str = "partition@event";
 
@@ -65,6 +77,8 @@ impl Seen {
 /// The points that runs have reached.
 #[derive(Default)]
 pub(super) struct Points {
+    /// Whether points can be recorded and used here.
+    is_available: bool,
     /// By the size of the cluster and the key.
     seen: BTreeMap<(usize, String), Seen>,
     /// The number of runs so far.
@@ -73,12 +87,85 @@ pub(super) struct Points {
     once: BTreeMap<(usize, String), Vec<usize>>,
 }
 
+impl Strategy for Points {
+    fn name(&self) -> &'static str {
+        "crash points"
+    }
+
+    fn share(&self, _: &Space<'_>) -> Option<f64> {
+        self.is_available.then_some(2.5)
+    }
+
+    fn share_in_application(&self, _: &Space<'_>) -> Option<f64> {
+        self.is_available.then_some(0.5)
+    }
+
+    fn draw(&mut self, turn: &mut Turn<'_>) -> Option<Outline> {
+        // Include single nodes: there no replica can restore the data that a crash has destroyed.
+        let nodes = turn.small_size("sizes at points")?;
+        if self.is_empty(nodes)
+            && turn.active.values().any(|run| run.strategy == self.name() && run.outline.nodes == nodes)
+        {
+            return None;
+        }
+        let outline = turn.outline(nodes);
+        let interval = outline.interval.as_secs_f64();
+        let allowed = |fault: &str| turn.space.allows(nodes, fault);
+        let dealt = (!turn.rng.random_bool(DISCOVERS))
+            .then(|| self.deal(nodes, interval, &allowed, turn.dealer, turn.rng));
+        let (options, steps) = dealt.flatten().unzip();
+        let length = steps.as_deref().map_or(4.0, |steps| length(steps, interval));
+        Some(Outline {
+            faults: Faults::Written(script(steps.unwrap_or_default(), length, &allowed).schedule()),
+            options,
+            time_limit: Duration::from_secs_f64(length),
+            // Each call at a crash point costs a round trip to the agent.
+            load: Some(Load::Light),
+            additions: ADDITIONS,
+            ..outline
+        })
+    }
+
+    fn learn(&mut self, run: &Observed<'_>, space: &mut Space<'_>) {
+        let (mut points, nodes) = (run.points.to_vec(), run.drawn.outline.nodes);
+        let is_own = |node: &String| !space.services.is_third_party(service(node));
+        points.retain(|point| {
+            point.remote.is_none() && (space.shape != Shape::Application || point.calls.keys().any(is_own))
+        });
+        self.add(nodes, &run.drawn.options, &points);
+        for point in
+            points.iter().filter(|point| point.is_reachable() && !self.is_fleeting(nodes, &point.key))
+        {
+            space.coverage.expect(Coverage::POINTS, &point.key);
+            if point.hits > 0 {
+                space.coverage.add(Coverage::POINTS, &point.key, true);
+            }
+        }
+    }
+
+    /// Until a point is known, such a run needs only one thing that other runs do not: to record points.
+    fn gives_up(&mut self, run: &Outline, coverage: &mut Coverage) -> bool {
+        let cannot_record = self.is_empty(run.nodes);
+        if cannot_record {
+            self.is_available = false;
+            coverage.expect(Coverage::LEFT_OUT, "crash points (not available here)");
+        }
+        cannot_record
+    }
+}
+
 impl Points {
-    pub(super) fn is_empty(&self, nodes: usize) -> bool {
+    pub(super) fn new(space: &Space<'_>) -> Points {
+        let is_available =
+            !space.is_running && (!space.has_commands() || space.allows(space.usual_size(), "kill@n1"));
+        Points { is_available, ..Points::default() }
+    }
+
+    fn is_empty(&self, nodes: usize) -> bool {
         self.seen.keys().all(|(size, _)| *size != nodes)
     }
 
-    pub(super) fn add(&mut self, nodes: usize, options: &[String], points: &[CrashPoint]) {
+    fn add(&mut self, nodes: usize, options: &[String], points: &[CrashPoint]) {
         self.runs += 1;
         for point in points.iter().filter(|point| point.is_reachable()) {
             let seen = self.seen.entry((nodes, point.key.clone())).and_modify(|seen| seen.only_run = None);
@@ -97,13 +184,14 @@ impl Points {
     }
 
     /// Whether a later run is unlikely to reach this point, because each run has other names for points of its kind.
-    pub(super) fn is_fleeting(&self, nodes: usize, key: &str) -> bool {
-        let runs = self.seen.get(&(nodes, key.to_owned())).map_or(&[][..], |it| self.once_like(nodes, it));
+    fn is_fleeting(&self, nodes: usize, key: &str) -> bool {
+        let runs =
+            self.seen.get(&(nodes, key.to_owned())).map_or(&[][..], |seen| self.once_like(nodes, seen));
         runs.len() >= FLEETING_MIN && runs.iter().any(|run| *run != runs[0])
     }
 
     /// Chooses the points that were tried least. Returns the target options that they need, and one step per point.
-    pub(super) fn deal(
+    fn deal(
         &self,
         nodes: usize,
         interval: f64,
@@ -118,7 +206,9 @@ impl Points {
             .map(|((_, key), seen)| (key.as_str(), seen))
             .collect();
         let mut stacks: BTreeMap<(&str, &str), f64> = BTreeMap::new();
-        left.iter().for_each(|(_, seen)| *stacks.entry((&seen.call, &seen.file)).or_default() += 1.0);
+        for (_, seen) in &left {
+            *stacks.entry((&seen.call, &seen.file)).or_default() += 1.0;
+        }
         // A kill at a random time already covers crashes at frequent calls, and lost messages are common anyway. Points
         // with the same call and file but different stacks mostly leave the same state behind. Many points of one kind
         // that have not recurred yet may never do so.
@@ -164,13 +254,13 @@ fn partition_lasts(steps: &[Step]) -> Option<f64> {
 }
 
 /// The length in seconds of a run with these steps: time to reach the points, and for a failover after them.
-pub(super) fn length(steps: &[Step], interval: f64) -> f64 {
+fn length(steps: &[Step], interval: f64) -> f64 {
     5.0 + partition_lasts(steps).unwrap_or(interval.min(10.0))
 }
 
 /// A script with these steps that records its crash points. It includes a restart, so that recovery code is reached
 /// too, unless the restart could stop the election that a partition causes.
-pub(super) fn script(mut steps: Vec<Step>, length: f64, allowed: &dyn Fn(&str) -> bool) -> Script {
+fn script(mut steps: Vec<Step>, length: f64, allowed: &dyn Fn(&str) -> bool) -> Script {
     let restart = ["kill@one", "term@one"].into_iter().find(|fault| allowed(fault));
     if let Some(fault) = restart.filter(|_| partition_lasts(&steps).is_none()) {
         steps.push(Step::new(length * 0.6, 0.05, fault));
@@ -192,7 +282,7 @@ mod tests {
             point.while_running = 3;
             point
         };
-        points.add(3, &[], &Vec::from_iter(files.split(' ').map(point)));
+        points.add(3, &[], &files.split(' ').map(point).collect::<Vec<_>>());
     }
 
     #[test]
@@ -200,8 +290,8 @@ mod tests {
         let armed = |points: &Points| {
             let rng = &mut ChaCha8Rng::seed_from_u64(1);
             let (_, steps) = points.deal(3, 1.0, &|_| true, &mut Dealer::default(), rng).unwrap();
-            let mut events =
-                Vec::from_iter(steps.into_iter().filter_map(|step| Some(step.when?.to_string())));
+            let mut events: Vec<_> =
+                steps.into_iter().filter_map(|step| Some(step.when?.to_string())).collect();
             events.sort();
             events.join(" ").replace("point:fsync:", "")
         };

@@ -21,7 +21,7 @@ impl Timed {
 }
 
 /// The faults at fixed times in each different round of a run.
-fn rounds(run: &Drawn) -> Vec<Vec<Timed>> {
+fn rounds(run: &Planned) -> Vec<Vec<Timed>> {
     let squall = Squall::new();
     let intervals = |time: Duration| time.div_duration_f64(run.spec.interval);
     let mut rounds = Vec::new();
@@ -43,7 +43,7 @@ fn rounds(run: &Drawn) -> Vec<Vec<Timed>> {
 }
 
 /// For each region, the number of different rounds in these runs that enter it.
-fn regions(runs: &[Drawn]) -> BTreeMap<&'static str, usize> {
+fn regions(runs: &[Planned]) -> BTreeMap<&'static str, usize> {
     let mut counts = BTreeMap::new();
     for (run, round) in runs.iter().flat_map(|run| rounds(run).into_iter().map(move |round| (run, round))) {
         let has = |are: &dyn Fn(&Timed, &Timed) -> bool| {
@@ -93,7 +93,7 @@ fn regions(runs: &[Drawn]) -> BTreeMap<&'static str, usize> {
 /// Sixty runs are about a minute of a hunt on two processors. The sums are of five hunts.
 #[test]
 fn the_first_sixty_runs_enter_each_region_several_times() {
-    let runs = Vec::from_iter((0..5).flat_map(|shard| runs("", &[], &[], shard, 60)));
+    let runs: Vec<_> = (0..5).flat_map(|shard| runs("", &[], &[], shard, 60)).collect();
     let regions = regions(&runs);
     println!("{regions:#?}");
     assert!(regions.values().all(|&rounds| rounds >= 5 * 3), "{regions:#?}");

@@ -1,12 +1,17 @@
 //! Rounds of faults in which one node is absent while the others continue, and returns during an election. Its stale
 //! log and old term can do harm if the others have lost state in the meantime, or if it wins the election.
 
+use std::time::Duration;
+
 use rand::Rng as _;
 use rand_chacha::ChaCha8Rng;
-use squall_nemeses::FaultSpec;
+use squall_nemeses::{FaultSpec, Symptom};
 
-use super::dealer::Dealer;
-use super::script::{Script, Step};
+use super::{Strategy, Turn};
+use crate::hunt::space::Space;
+use crate::hunt::space::dealer::Dealer;
+use crate::hunt::space::outline::{Faults, Outline, RUN_MIN};
+use crate::hunt::space::script::{Script, Step};
 
 /// The faults that keep the node away, with their weights.
 const AWAY: [(&str, f64); 3] = [("partition", 3.0), ("kill", 1.0), ("pause", 1.0)];
@@ -17,8 +22,36 @@ const MEANWHILE: [(&str, f64); 3] = [("restart", 3.0), ("power", 1.0), ("", 1.0)
 /// The faults that take the leader away just before the node returns.
 const ELECTION: [(&str, f64); 4] = [("kill", 3.0), ("partition", 1.0), ("pause", 0.5), ("", 1.0)];
 
+pub(super) struct Absences;
+
+impl Strategy for Absences {
+    fn name(&self) -> &'static str {
+        "absences"
+    }
+
+    fn share(&self, space: &Space<'_>) -> Option<f64> {
+        (space.is_replicated() && space.usual_size() > 2).then_some(2.0)
+    }
+
+    fn draw(&mut self, turn: &mut Turn<'_>) -> Option<Outline> {
+        let nodes = *turn.space.sizes.first()?;
+        let outline = turn.outline(nodes);
+        let allowed = |fault: &str| turn.space.allows(nodes, fault);
+        let script = script(nodes, outline.interval.as_secs_f64(), &allowed, turn.dealer, turn.rng);
+        let script = Script { follows_leader: turn.space.has_leader(), ..script? };
+        // Allow two rounds, so that the second starts from the terms and logs that the first has left behind.
+        let time_limit = Duration::from_secs_f64(2.0 * script.length.unwrap_or_default() + 1.0).max(RUN_MIN);
+        let (faults, symptom) = (Faults::Written(script.schedule()), Some(Symptom::LostWrite));
+        Some(Outline { faults, time_limit, symptom, ..outline })
+    }
+
+    fn is_ready(&self, turn: &Turn<'_>) -> bool {
+        turn.space.can_time_faults()
+    }
+}
+
 /// A round for a cluster of at least three nodes. `interval` is the time in seconds that a failover is given.
-pub(super) fn script(
+fn script(
     nodes: usize,
     interval: f64,
     allowed: &dyn Fn(&str) -> bool,

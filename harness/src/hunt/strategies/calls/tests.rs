@@ -1,14 +1,19 @@
 //! Tests of the sweep of calls.
 
+use std::collections::BTreeMap;
+
 use rand::SeedableRng as _;
 use serde_json::json;
+use squall_results::CrashPoint;
 
 use super::*;
 
 /// Takes each call as `FROM TO PROTOCOL NAME`. A name with `lock` sets a lease of 7 s.
-fn calls(lines: &[&str]) -> Calls {
+fn calls(lines: &[&str]) -> Services {
     let point = |line: &&str| {
-        let [from, to, protocol, name] = Vec::from_iter(line.splitn(4, ' '))[..] else { panic!("{line}") };
+        let [from, to, protocol, name] = line.splitn(4, ' ').collect::<Vec<_>>()[..] else {
+            panic!("{line}")
+        };
         let remote = json!({
             "from": from, "to": to, "protocol": protocol, "name": name, "has_reply": name != "basic.ack",
             "lease_ms": name.contains("lock").then_some(7000),
@@ -18,8 +23,8 @@ fn calls(lines: &[&str]) -> Calls {
         point.remote = serde_json::from_value(remote).unwrap();
         point
     };
-    let mut calls = Calls::default();
-    calls.add(&Vec::from_iter(lines.iter().map(point)), &[]);
+    let mut calls = Services::default();
+    calls.add(&lines.iter().map(point).collect::<Vec<_>>(), &[]);
     calls
 }
 
@@ -38,10 +43,15 @@ fn calls_show_the_kind_of_system() {
 fn every_fault_comes_once_before_any_comes_in_a_pair() {
     let calls =
         calls(&["api pay http POST /charges", "job queue amqp basic.ack", "job cache redis SET lock:N"]);
-    let (acts, rng) = (Vec::from_iter(CallAct::all()), &mut ChaCha8Rng::seed_from_u64(1));
+    let (acts, rng) = (CallAct::all().collect::<Vec<_>>(), &mut ChaCha8Rng::seed_from_u64(1));
     let mut tried = BTreeMap::<String, u64>::new();
     let mut deal = |tried: &BTreeMap<String, u64>| {
-        calls.deal((&acts, 10.0, true), &|item| tried.get(item).copied().unwrap_or(0), rng)
+        Sweep { services: &calls, acts: &acts }.deal(
+            10.0,
+            true,
+            &|item| tried.get(item).copied().unwrap_or(0),
+            rng,
+        )
     };
     // HTTP has all 11 faults, Redis no error status, and a call without a reply only the four at its request.
     let mut runs = 0;

@@ -1,20 +1,27 @@
-//! The services of an application and the calls between them, as runs have shown them, and the sweep of those calls
-//! with every fault.
+//! The sweep: runs that give every call of the user's own services every fault that suits it.
 
-use std::collections::{BTreeMap, BTreeSet};
+#[cfg(test)]
+mod tests;
 
+use std::collections::{BTreeSet, HashMap};
+use std::time::Duration;
+
+use rand::Rng as _;
 use rand::seq::IndexedRandom as _;
 use rand_chacha::ChaCha8Rng;
+use squall_checkers::FaultEvent;
 use squall_checkers::history::RemoteCall;
-use squall_checkers::{FaultEvent, Phase};
 use squall_nemeses::CallAct;
-use squall_results::{Coverage, CrashPoint, PointHit};
-use squall_targets::agent::points::{GAVE_UP_MS, Recording};
+use squall_results::{Coverage, PointHit};
 
-use super::script::{Script, Step};
+use super::{Observed, Strategy, Turn};
+use crate::hunt::space::Space;
+use crate::hunt::space::outline::Outline;
+use crate::hunt::space::script::Step;
+use crate::hunt::space::services::Services;
 
-/// A service that is called in one of these protocols is a database or a broker, and not the user's own.
-const STOCK: [&str; 7] = ["postgres", "mysql", "redis", "amqp", "nats", "kafka", "mongodb"];
+/// The least length of a run, in seconds.
+const RUN_MIN_S: f64 = 10.0;
 
 /// The time of a run's first fault, in seconds.
 const FIRST_S: f64 = 0.5;
@@ -35,12 +42,68 @@ const WAIT_S: f64 = 2.0;
 /// No wait is longer. A lease that is longer is taken for the lifetime of a cache's entry.
 const WAIT_MAX_S: f64 = 32.0;
 
+#[derive(Default)]
+pub(super) struct SingleCalls {
+    /// The faults of the active runs, by their seeds.
+    planned: HashMap<u64, Vec<PlannedFault>>,
+}
+
+impl Strategy for SingleCalls {
+    fn name(&self) -> &'static str {
+        "single calls"
+    }
+
+    fn share(&self, space: &Space<'_>) -> Option<f64> {
+        (!space.acts.is_empty()).then_some(8.0)
+    }
+
+    fn share_in_application(&self, space: &Space<'_>) -> Option<f64> {
+        (!space.acts.is_empty()).then_some(14.0)
+    }
+
+    fn draw(&mut self, turn: &mut Turn<'_>) -> Option<Outline> {
+        let space = turn.space;
+        // The slower the system starts, the more faults share a run.
+        let length = space.room(Duration::from_secs_f64(RUN_MIN_S)).as_secs_f64();
+        self.planned.retain(|seed, _| turn.active.contains_key(seed));
+        let active: BTreeSet<String> = self.planned.values().flatten().map(PlannedFault::item).collect();
+        let tried =
+            |item: &str| space.coverage.get(Coverage::CALLS, item).tried + u64::from(active.contains(item));
+        let sweep = Sweep { services: &space.services, acts: &space.acts };
+        let faults = sweep.deal(length, turn.rng.random_bool(0.5), &tried, turn.rng);
+        if faults.is_empty() {
+            return None;
+        }
+        let (steps, length) = steps(&faults);
+        let outline = turn.outline(space.usual_size()).at_calls(steps, Duration::from_secs_f64(length));
+        self.planned.insert(outline.seed, faults);
+        Some(outline)
+    }
+
+    fn learn(&mut self, run: &Observed<'_>, space: &mut Space<'_>) {
+        if let Some(planned) = self.planned.remove(&run.drawn.outline.seed) {
+            let injected = PlannedFault::injected(&planned, run.journal);
+            for fault in &injected {
+                space.coverage.add(Coverage::CALLS, &fault.item(), true);
+            }
+            // A run that ends at a broken rule has not tried its later faults.
+            for fault in planned.iter().filter(|fault| !run.is_invalid && !injected.contains(fault)) {
+                space.coverage.add(Coverage::CALLS, &fault.item(), false);
+            }
+        }
+        let sweep = Sweep { services: &space.services, acts: &space.acts };
+        for (act, key, _) in sweep.all() {
+            space.coverage.expect(Coverage::CALLS, &item(act, key));
+        }
+    }
+}
+
 /// A fault at a call, as a run of the sweep plans it.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) struct PlannedFault {
-    pub(super) act: CallAct,
+struct PlannedFault {
+    act: CallAct,
     /// The key of the call.
-    pub(super) key: String,
+    key: String,
     /// In seconds.
     lasts: f64,
     /// Whether it waits from the same time as the fault before it, so that it comes during the recovery.
@@ -49,7 +112,7 @@ pub(super) struct PlannedFault {
 
 impl PlannedFault {
     /// Its item in [`Coverage::CALLS`].
-    pub(super) fn item(&self) -> String {
+    fn item(&self) -> String {
         item(self.act, &self.key)
     }
 
@@ -63,7 +126,7 @@ impl PlannedFault {
     }
 
     /// The distinct faults among `drawn` that a journal has, in its order.
-    pub(super) fn injected(drawn: &[PlannedFault], journal: &[FaultEvent]) -> Vec<PlannedFault> {
+    fn injected(drawn: &[PlannedFault], journal: &[FaultEvent]) -> Vec<PlannedFault> {
         let mut injected: Vec<PlannedFault> = Vec::new();
         for (event, hit) in journal.iter().filter_map(|event| Some((event, PointHit::of(event)?))) {
             let Some(act) = CallAct::of(event, journal) else { continue };
@@ -81,9 +144,9 @@ fn item(act: CallAct, key: &str) -> String {
     format!("{act}@{key}")
 }
 
-/// The script of a run with these faults, and its length in seconds. Faults on connections follow each other, and so
+/// The steps of a run with these faults, and its length in seconds. Faults on connections follow each other, and so
 /// do those on callers: each kind is healed only when its last fault ends.
-pub(super) fn script(faults: &[PlannedFault]) -> (Script, f64) {
+fn steps(faults: &[PlannedFault]) -> (Vec<Step>, f64) {
     let (mut lanes, mut steps) = ([FIRST_S; 2], Vec::<Step>::new());
     for fault in faults {
         let lane = &mut lanes[usize::from(fault.act.is_on_caller())];
@@ -93,122 +156,47 @@ pub(super) fn script(faults: &[PlannedFault]) -> (Script, f64) {
         steps.push(Step { repeats, ..Step::new(at, fault.lasts, fault.act.at(&fault.key)) });
         *lane = lane.max(at + fault.slot());
     }
-    let script =
-        Script { name: "calls".to_owned(), steps, points: Some(Recording::Calls), ..Script::default() };
-    (script, lanes[0].max(lanes[1]) + TAIL_S)
+    (steps, lanes[0].max(lanes[1]) + TAIL_S)
 }
 
-/// The calls that runs have made.
-#[derive(Default)]
-pub(super) struct Calls {
-    /// The calls after the start-up, by key.
-    seen: BTreeMap<String, RemoteCall>,
-    /// The callers and callees of all calls, and whether any of their calls is HTTP.
-    links: BTreeMap<(String, String), bool>,
-    stock: BTreeSet<String>,
-    /// For each link, the longest time in seconds after which a caller has given up.
-    time_outs: BTreeMap<(String, String), f64>,
+/// The calls of an application, and the ways in which they may be made to fail.
+struct Sweep<'a> {
+    services: &'a Services,
+    acts: &'a [CallAct],
 }
 
-impl Calls {
-    pub(super) fn add(&mut self, points: &[CrashPoint], journal: &[FaultEvent]) {
-        for (point, call) in points.iter().filter_map(|point| Some((point, point.remote.as_ref()?))) {
-            *self.links.entry((call.from.clone(), call.to.clone())).or_default() |=
-                call.protocol.starts_with("http");
-            self.stock.extend(STOCK.contains(&&*call.protocol).then(|| call.to.clone()));
-            if point.while_running > 0 {
-                self.seen.insert(point.key.clone(), call.clone());
-            }
-        }
-        for healed in journal.iter().filter(|event| event.phase == Phase::Healed) {
-            // Brief faults that were healed at the same time share the receipt.
-            let waits = |event: &&FaultEvent| CallAct::of(event, journal).is_some_and(CallAct::takes_time);
-            let hit = journal.iter().filter(|event| event.id == healed.id).find(waits).and_then(PointHit::of);
-            let gave_up = |hit: PointHit| {
-                let ms = healed.receipt.as_ref()?.measured.get(&hit.node)?.get(GAVE_UP_MS)?.as_f64()?;
-                hit.remote.map(|call| ((call.from, call.to), ms / 1e3))
-            };
-            if let Some((link, seconds)) = hit.and_then(gave_up) {
-                let longest = self.time_outs.entry(link).or_default();
-                *longest = longest.max(seconds);
-            }
-        }
-    }
-
-    /// The calls that the user's own services make to other services.
-    fn own(&self) -> impl Iterator<Item = (&String, &RemoteCall)> {
-        self.seen
-            .iter()
-            .filter(|(_, call)| !self.is_stock(&call.from) && !self.are_peers(&call.from, &call.to))
-    }
-
-    pub(super) fn is_stock(&self, service: &str) -> bool {
-        self.stock.contains(service)
-    }
-
-    pub(super) fn has_stock(&self) -> bool {
-        !self.stock.is_empty()
-    }
-
-    /// Whether a service of the user's calls another service.
-    pub(super) fn is_application(&self) -> bool {
-        self.own().next().is_some()
-    }
-
-    /// Whether the nodes of some service call each other, or one database calls another.
-    pub(super) fn has_replication(&self) -> bool {
-        self.links
-            .keys()
-            .any(|(from, to)| self.are_peers(from, to) || self.is_stock(from) && self.is_stock(to))
-    }
-
-    /// Whether a link joins replicas: their names differ only in a number or a port, as with `etcd1` and `etcd2`. If
-    /// one calls the other over HTTP and is never called back, as `service1` may call `service2`, they are not.
-    fn are_peers(&self, from: &str, to: &str) -> bool {
-        let stem = |name| str::trim_end_matches(name, |c: char| c.is_ascii_digit() || "-_:".contains(c));
-        let link = |from: &str, to: &str| self.links.get(&(from.to_owned(), to.to_owned())).copied();
-        let is_client = || link(from, to) == Some(true) && link(to, from).is_none();
-        to.split(':').next() == Some(from) || stem(from) == stem(to) && !is_client()
-    }
-
+impl Sweep<'_> {
     /// Each call of the sweep with each act that suits it.
-    fn sweep<'a>(
-        &'a self,
-        acts: &'a [CallAct],
-    ) -> impl Iterator<Item = (CallAct, &'a String, &'a RemoteCall)> {
-        self.own().flat_map(move |(key, call)| {
+    fn all(&self) -> impl Iterator<Item = (CallAct, &String, &RemoteCall)> {
+        self.services.own().flat_map(move |(key, call)| {
             let suits = |act: &&CallAct| {
                 (call.has_reply || !act.is_at_reply()) && (call.protocol == "http" || !act.needs_http())
             };
-            acts.iter().filter(suits).map(move |&act| (act, key, call))
+            self.acts.iter().filter(suits).map(move |&act| (act, key, call))
         })
-    }
-
-    /// Registers the sweep with a coverage.
-    pub(super) fn expect(&self, acts: &[CallAct], coverage: &mut Coverage) {
-        self.sweep(acts).for_each(|(act, key, _)| _ = coverage.expect(Coverage::CALLS, &item(act, key)));
     }
 
     /// Chooses faults for a run of about `length` seconds, the least `tried` first. When all have been tried, they come
     /// in pairs on one caller if `may_pair` is set.
-    pub(super) fn deal(
+    fn deal(
         &self,
-        (acts, length, may_pair): (&[CallAct], f64, bool),
+        length: f64,
+        may_pair: bool,
         tried: &dyn Fn(&str) -> u64,
         rng: &mut ChaCha8Rng,
     ) -> Vec<PlannedFault> {
         let card = |(act, key, call): (_, &String, _)| (tried(&item(act, key)), act, key.clone(), call);
-        let mut left = Vec::from_iter(self.sweep(acts).map(card));
+        let mut left: Vec<_> = self.all().map(card).collect();
         let is_paired = may_pair && left.iter().all(|(tried, ..)| *tried > 0);
         let (mut faults, mut lanes) = (Vec::<PlannedFault>::new(), [FIRST_S; 2]);
         loop {
             let first = faults.last().filter(|last| is_paired && !last.follows);
-            let caller = first.map(|first| &self.seen[&first.key].from);
+            let caller = first.map(|first| &self.services.seen[&first.key].from);
             let fits = |&at: &usize| match (caller, &left[at]) {
                 (Some(caller), (.., call)) => call.from == *caller,
                 (None, (_, act, ..)) => lanes[usize::from(act.is_on_caller())] + TAIL_S < length,
             };
-            let mut fitting = Vec::from_iter((0..left.len()).filter(fits));
+            let mut fitting: Vec<_> = (0..left.len()).filter(fits).collect();
             let least = fitting.iter().map(|&at| left[at].0).min();
             fitting.retain(|&at| Some(left[at].0) == least);
             let Ok(&at) = fitting.choose_weighted(rng, |&at| self.weight(left[at].1, left[at].3)) else {
@@ -228,7 +216,8 @@ impl Calls {
         let commits = |other: &RemoteCall| other.name.starts_with("COMMIT");
         let is_on_link = |other: &RemoteCall| (&other.from, &other.to) == (&call.from, &call.to);
         // A failure inside a transaction only rolls it back.
-        let is_inside = !commits(call) && self.seen.values().any(|other| is_on_link(other) && commits(other));
+        let is_inside =
+            !commits(call) && self.services.seen.values().any(|other| is_on_link(other) && commits(other));
         let of_call = if call.is_read_only {
             0.02
         } else if is_inside {
@@ -246,14 +235,15 @@ impl Calls {
 
     /// The longest lease that a service has taken, in seconds.
     fn lease(&self, service: &str) -> Option<f64> {
-        let leases = self.seen.values().filter(|call| call.from == service).filter_map(|call| call.lease_ms);
+        let leases =
+            self.services.seen.values().filter(|call| call.from == service).filter_map(|call| call.lease_ms);
         leases.map(|ms| ms as f64 / 1e3).filter(|&seconds| seconds < WAIT_MAX_S).reduce(f64::max)
     }
 
     /// How long a fault lasts in seconds: beyond the time-outs and leases that matter for it.
     fn lasts(&self, act: CallAct, call: &RemoteCall, tried: u64) -> f64 {
         let time_outs = |is_meant: &dyn Fn(&String, &String) -> bool| {
-            let meant = self.time_outs.iter().filter(|((from, to), _)| is_meant(from, to));
+            let meant = self.services.time_outs.iter().filter(|((from, to), _)| is_meant(from, to));
             meant.map(|(_, seconds)| *seconds).reduce(f64::max)
         };
         let known = match (act.takes_time(), act.is_on_caller()) {
@@ -274,6 +264,3 @@ impl Calls {
         wait.min(WAIT_MAX_S)
     }
 }
-
-#[cfg(test)]
-mod tests;

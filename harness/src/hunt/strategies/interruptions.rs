@@ -10,12 +10,13 @@ use rand::seq::IndexedRandom as _;
 use rand_chacha::ChaCha8Rng;
 use squall_nemeses::{Aim, Effects, Trigger};
 
-use super::clients::SET_READS;
-use super::dealer::Dealer;
-use super::draw::{Faults, Outline};
-use super::pairs::{Card, Cards};
-use super::script::{SETTLING, Script, Step, has_room, settling};
-use super::{Kind, Space};
+use super::{Strategy, Turn};
+use crate::hunt::space::Space;
+use crate::hunt::space::cards::{Card, Cards};
+use crate::hunt::space::clients::SET_READS;
+use crate::hunt::space::dealer::Dealer;
+use crate::hunt::space::outline::{Faults, Outline};
+use crate::hunt::space::script::{SETTLING, Script, Step, has_room, settling};
 
 /// The effects with which a node is away for exactly as long as the fault lasts.
 const AWAY: Effects = Effects::CUTS_NETWORK.union(Effects::PAUSES).union(Effects::KEEPS_DOWN);
@@ -25,6 +26,66 @@ const REQUESTS: Effects = Effects::CHANGES_MEMBERS.union(Effects::MOVES_LEADER);
 
 /// The workloads, with their weights. Only `register` deletes. An empty name leaves the choice open.
 const WORKLOADS: [(&str, f64); 3] = [("register", 2.0), (SET_READS, 2.0), ("", 1.0)];
+
+/// Only the last value of a key shows a lost write or a lost delete for long, so `register` uses many keys.
+const OPS_PER_REGISTER: u32 = 40;
+
+pub(super) struct Interruptions;
+
+impl Strategy for Interruptions {
+    fn name(&self) -> &'static str {
+        "interruptions"
+    }
+
+    fn share(&self, space: &Space<'_>) -> Option<f64> {
+        are_possible(space).then(|| 4.0 / space.calibration.slowness())
+    }
+
+    fn draw(&mut self, turn: &mut Turn<'_>) -> Option<Outline> {
+        let nodes = turn.nodes;
+        let outline = turn.outline(nodes);
+        let (interval, room) =
+            (outline.interval.as_secs_f64(), turn.space.room(outline.time_limit).as_secs_f64());
+        let (workload, _) = turn.dealer.deal(
+            "workloads of interruptions",
+            WORKLOADS,
+            |&(name, weight)| (name.into(), weight),
+            turn.rng,
+        )?;
+        let (deck, has_leader) = (turn.space.cards.get(&nodes)?, turn.space.has_leader());
+        let mut events: Vec<_> =
+            turn.space.log_events().iter().map(|&line| Trigger::Log(line.to_owned())).collect();
+        events.extend(has_leader.then_some(Trigger::Leader));
+        let allowed = &|fault: &str| turn.space.allows(nodes, fault);
+        let mut drawn =
+            Rounds { deck, interval, events, allowed, dealer: turn.dealer, rng: turn.rng, cards: Vec::new() };
+        let (mut rounds, mut used) = (Vec::new(), 0.0);
+        while has_room(used, rounds.len(), room + 1.0)
+            && let Some(mut script) = drawn.next()
+        {
+            script.follows_leader &= has_leader;
+            used += script.length.unwrap_or_default() + SETTLING * interval;
+            rounds.push(script.round());
+        }
+        let cards = drawn.cards;
+        // A cluster that does not settle gets no further round, which might hide that weight was stuck.
+        let time_limit = Duration::from_secs_f64(used.ceil());
+        let workload = turn.space.workloads.usable(workload, &turn.space.coverage);
+        let faults = (!rounds.is_empty()).then(|| Faults::Written(settling(rounds, used.max(room))))?;
+        Some(Outline {
+            faults,
+            cards,
+            time_limit,
+            workload,
+            ops_per_register: Some(OPS_PER_REGISTER),
+            ..outline
+        })
+    }
+
+    fn is_ready(&self, turn: &Turn<'_>) -> bool {
+        turn.space.can_time_faults()
+    }
+}
 
 /// A change that a cluster goes through.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -83,11 +144,10 @@ impl Change {
     }
 }
 
-impl Cards {
-    /// Whether these faults can begin a change.
-    pub(super) fn can_interrupt(&self) -> bool {
-        self.kinds().any(|card| card.effects.intersects(AWAY))
-    }
+/// Whether the system has elections, and some fault can begin one.
+pub(super) fn are_possible(space: &Space<'_>) -> bool {
+    let nodes = space.usual_size();
+    nodes > 2 && space.cards.get(&nodes).is_some_and(|deck| deck.has(|card| card.effects.intersects(AWAY)))
 }
 
 /// Draws the rounds of one run. Times are in seconds.
@@ -123,11 +183,16 @@ impl Rounds<'_> {
 
     fn next(&mut self) -> Option<Script> {
         let (deck, earlier) = (self.deck, &self.cards);
-        let can_begin =
-            |(change, _): &(Change, f64)| deck.has(|it| change.begins_with(it) && it.goes_with(earlier));
+        let can_begin = |(change, _): &(Change, f64)| {
+            deck.has(|card| change.begins_with(card) && card.goes_with(earlier))
+        };
         let changes = CHANGES.into_iter().filter(can_begin);
-        let (change, _) =
-            self.dealer.deal("changes", changes, |(it, weight)| (format!("{it:?}"), *weight), self.rng)?;
+        let (change, _) = self.dealer.deal(
+            "changes",
+            changes,
+            |(change, weight)| (format!("{change:?}"), *weight),
+            self.rng,
+        )?;
         let cause = self.card(&format!("{change:?}"), |card| change.begins_with(card))?;
         let lasts = if change == Change::DiskError { self.short(0.5, 1.5) } else { self.intervals(1.0, 1.5) };
         let mut first = Step::new(self.short(0.3, 0.6), lasts, cause.text(deck.nodes));
@@ -159,7 +224,7 @@ impl Rounds<'_> {
             let end = |step: &Step| step.end() + if step.when.is_some() { 0.7 * interval } else { 0.0 };
             steps.iter().map(end).fold(0.0, f64::max)
         };
-        let name = Vec::from_iter(steps.iter().map(|step| &*step.faults[0])).join(", ");
+        let name = steps.iter().map(|step| &*step.faults[0]).collect::<Vec<_>>().join(", ");
         steps.extend(self.last_crash(end(&steps, self.interval)));
         let length = end(&steps, self.interval) + self.short(0.1, 0.3);
         steps.extend(self.slowness(change).map(|fault| Step::new(0.0, length, fault)));
@@ -238,41 +303,5 @@ impl Rounds<'_> {
             _ => return None,
         };
         (self.allowed)(&fault).then_some(fault)
-    }
-}
-
-impl Space<'_> {
-    /// The next run with rounds of interrupted changes.
-    pub(super) fn interruptions(&mut self, nodes: usize, rng: &mut ChaCha8Rng) -> Option<Outline> {
-        let outline = self.outline(Kind::Interruption, nodes, rng);
-        let (interval, room) = (outline.interval.as_secs_f64(), self.room(outline.time_limit).as_secs_f64());
-        let (workload, _) = self.dealer.deal(
-            "workloads of interruptions",
-            WORKLOADS,
-            |&(name, it)| (name.into(), it),
-            rng,
-        )?;
-        let (deck, has_leader) = (self.cards.get(&nodes)?, self.target.primaries().is_some());
-        let mut dealer = std::mem::take(&mut self.dealer);
-        let mut events = Vec::from_iter(self.log_events().iter().map(|&line| Trigger::Log(line.to_owned())));
-        events.extend(has_leader.then_some(Trigger::Leader));
-        let allowed = &|fault: &str| self.allows(nodes, fault);
-        let mut drawn =
-            Rounds { deck, interval, events, allowed, dealer: &mut dealer, rng, cards: Vec::new() };
-        let (mut rounds, mut used) = (Vec::new(), 0.0);
-        while has_room(used, rounds.len(), room + 1.0)
-            && let Some(mut script) = drawn.next()
-        {
-            script.follows_leader &= has_leader;
-            used += script.length.unwrap_or_default() + SETTLING * interval;
-            rounds.push(script.round());
-        }
-        let cards = drawn.cards;
-        self.dealer = dealer;
-        // A cluster that does not settle gets no further round, which might hide that it was stuck.
-        let time_limit = Duration::from_secs_f64(used.ceil());
-        let workload = self.workloads.usable(workload, &self.coverage);
-        let faults = (!rounds.is_empty()).then(|| Faults::Written(settling(rounds, used.max(room))))?;
-        Some(Outline { faults, cards, time_limit, workload, ..outline })
     }
 }

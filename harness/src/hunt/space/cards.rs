@@ -16,55 +16,55 @@ const LATENT: Effects = Effects::DAMAGES_FILES.union(Effects::FAILS_DISK);
 
 /// A fault with its setting and its target.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Card {
-    pub(super) kind: &'static str,
-    pub(super) effects: Effects,
+pub(crate) struct Card {
+    pub(crate) kind: &'static str,
+    pub(crate) effects: Effects,
     setting: &'static str,
-    pub(super) aim: Aim,
+    pub(crate) aim: Aim,
 }
 
 impl Card {
     /// The fault's key in [`Coverage::SETTINGS`], if it has a setting.
-    pub(super) fn setting(&self) -> Option<String> {
+    pub(crate) fn setting(&self) -> Option<String> {
         (!self.setting.is_empty()).then(|| format!("{}:{}", self.kind, self.setting))
     }
 
     /// The fault's key in [`Coverage::TARGETS`], if it has a target.
-    pub(super) fn target(&self) -> Option<String> {
+    pub(crate) fn target(&self) -> Option<String> {
         (self.aim != Aim::Default).then(|| format!("{}@{}", self.kind, self.aim.name()))
     }
 
     /// The fault in the syntax of a schedule.
-    pub(super) fn text(&self, nodes: usize) -> String {
+    pub(crate) fn text(&self, nodes: usize) -> String {
         self.text_on(&self.aim.text(nodes))
     }
 
     /// Like `text`, with other nodes, such as `@event`.
-    pub(super) fn text_on(&self, nodes: &str) -> String {
+    pub(crate) fn text_on(&self, nodes: &str) -> String {
         self.setting().unwrap_or_else(|| self.kind.to_owned()) + nodes
     }
 
-    pub(super) fn causes_latent_damage(&self) -> bool {
+    pub(crate) fn causes_latent_damage(&self) -> bool {
         self.effects.intersects(LATENT)
     }
 
     /// Whether the fault restarts a node unchanged on its saved data. Only such a fault can harm a single node.
-    pub(super) fn is_crash(&self) -> bool {
+    pub(crate) fn is_crash(&self) -> bool {
         self.effects.contains(Effects::RESTARTS) && !self.effects.contains(Effects::MAY_EXIT)
     }
 
     /// Whether the fault ends a node without warning, and keeps it down.
-    pub(super) fn is_kill(&self) -> bool {
+    pub(crate) fn is_kill(&self) -> bool {
         self.effects.kills() && self.effects.contains(Effects::KEEPS_DOWN)
     }
 
     /// Whether calls of the disk fail, and are not just slow.
-    pub(super) fn is_disk_error(&self) -> bool {
+    pub(crate) fn is_disk_error(&self) -> bool {
         self.effects.contains(Effects::FAILS_DISK) && !self.setting.starts_with("slow")
     }
 
     /// Whether the fault may join a run with these others. Only one kind in a run may destroy a replica.
-    pub(super) fn goes_with(&self, others: &[Card]) -> bool {
+    pub(crate) fn goes_with(&self, others: &[Card]) -> bool {
         let loses = |card: &Card| card.effects.intersects(LOSING_A_COPY);
         !loses(self) || others.iter().all(|other| other.kind == self.kind || !loses(other))
     }
@@ -81,13 +81,13 @@ impl Card {
 }
 
 /// The key of a pair of fault kinds in [`Coverage::PAIRS`].
-pub(super) fn pair(one: &str, other: &str) -> String {
+pub(crate) fn pair(one: &str, other: &str) -> String {
     format!("{} + {}", one.min(other), one.max(other))
 }
 
 /// The faults that are available on a cluster of one size.
-pub(super) struct Cards {
-    pub(super) nodes: usize,
+pub(crate) struct Cards {
+    pub(crate) nodes: usize,
     cards: Vec<Card>,
     /// The procedures that are not combined in pairs.
     unpaired: Vec<Card>,
@@ -95,7 +95,7 @@ pub(super) struct Cards {
 
 impl Cards {
     /// Collects the `allowed` variants of the `known` nemeses, for a compose stack or another target.
-    pub(super) fn new(
+    pub(crate) fn new(
         nodes: usize,
         is_stack: bool,
         known: &[Entry],
@@ -122,26 +122,26 @@ impl Cards {
         Cards { nodes, cards, unpaired }
     }
 
-    pub(super) fn procedures(&self) -> impl Iterator<Item = &Card> {
+    pub(crate) fn procedures(&self) -> impl Iterator<Item = &Card> {
         self.unpaired.iter().chain(self.cards.iter().filter(|card| card.effects.is_procedure()))
     }
 
     /// The first card of each kind of fault.
-    pub(super) fn kinds(&self) -> impl Iterator<Item = &Card> {
+    pub(crate) fn kinds(&self) -> impl Iterator<Item = &Card> {
         self.cards.chunk_by(|one, next| one.kind == next.kind).map(|of_kind| &of_kind[0])
     }
 
-    pub(super) fn has(&self, fits: impl Fn(&Card) -> bool) -> bool {
+    pub(crate) fn has(&self, fits: impl Fn(&Card) -> bool) -> bool {
         self.cards.iter().any(fits)
     }
 
     /// The effects of a fault of one of these kinds.
-    pub(super) fn effects_of(&self, fault: &str) -> Effects {
+    pub(crate) fn effects_of(&self, fault: &str) -> Effects {
         self.kinds().filter(|card| card.kind == FaultSpec::kind_of(fault)).map(|card| card.effects).collect()
     }
 
     /// The first kind of fault that damages files.
-    pub(super) fn damage(&self) -> Option<&'static str> {
+    pub(crate) fn damage(&self) -> Option<&'static str> {
         Some(self.kinds().find(|card| card.effects.contains(Effects::DAMAGES_FILES))?.kind)
     }
 
@@ -154,7 +154,7 @@ impl Cards {
     }
 
     /// Registers these faults, their settings and their pairs as coverage goals.
-    pub(super) fn expect(&self, coverage: &mut Coverage) {
+    pub(crate) fn expect(&self, coverage: &mut Coverage) {
         for card in self.cards.iter().chain(&self.unpaired) {
             coverage.expect(Coverage::FAULTS, card.kind);
             card.setting().map(|setting| coverage.expect(Coverage::SETTINGS, &setting));
@@ -167,12 +167,12 @@ impl Cards {
     }
 
     /// Chooses the next setting and target for this kind of fault.
-    pub(super) fn card(&self, kind: &str, dealer: &mut Dealer, rng: &mut ChaCha8Rng) -> Option<Card> {
+    pub(crate) fn card(&self, kind: &str, dealer: &mut Dealer, rng: &mut ChaCha8Rng) -> Option<Card> {
         self.variant(kind, &|_| true, dealer, rng)
     }
 
     /// Chooses the next of the faults that `fits`, with its setting and target. Each `group` takes its own turns.
-    pub(super) fn any(
+    pub(crate) fn any(
         &self,
         group: &str,
         fits: &dyn Fn(&Card) -> bool,
@@ -195,14 +195,17 @@ impl Cards {
         let all = || self.cards.iter().filter(|card| card.kind == kind);
         let of_kind = || all().filter(|card| fits(card));
         let name = |name: Option<String>| (name.unwrap_or_else(|| kind.to_owned()), 1.0);
-        dealer.begin_in_order(Coverage::SETTINGS, &Vec::from_iter(all().map(|card| name(card.setting()).0)));
+        dealer.begin_in_order(
+            Coverage::SETTINGS,
+            &all().map(|card| name(card.setting()).0).collect::<Vec<_>>(),
+        );
         let setting = dealer.deal(Coverage::SETTINGS, of_kind(), |card| name(card.setting()), rng)?.setting;
         let with_setting = of_kind().filter(|card| card.setting == setting);
         dealer.deal(Coverage::TARGETS, with_setting, |card| name(card.target()), rng).cloned()
     }
 
     /// Chooses the next one or two faults for a run whose `earlier` rounds have these.
-    pub(super) fn deal(
+    pub(crate) fn deal(
         &self,
         earlier: &[Card],
         dealer: &mut Dealer,

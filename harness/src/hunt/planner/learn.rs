@@ -1,0 +1,205 @@
+//! Updates the hunt's calibration, its coverage and its strategies from a finished run.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use squall_checkers::Valid;
+use squall_checkers::history::{FaultSummary, faults};
+use squall_nemeses::Aim;
+use squall_results::{Coverage, Run, RunData};
+
+use super::Planner;
+use crate::exit::Exit;
+use crate::hunt::space::cards::{Card, pair};
+use crate::hunt::space::failovers::{Loss, longest_outage, lost_leaders};
+use crate::hunt::space::outline::Measurement;
+use crate::hunt::space::{Shape, SingleNode};
+use crate::hunt::strategies::{Drawn, Observed};
+use crate::runner::{ChildRun, RunError};
+
+/// The usual number of faults in the first round of a run.
+const FIRST_ROUND: usize = 2;
+
+impl Planner<'_> {
+    /// Records a run that has ended after this time. Returns `false` if it does not count because it only showed that
+    /// something is impossible here, such as a single node or a power failure without FUSE.
+    pub(crate) fn learn(&mut self, child: &ChildRun, took: Duration) -> bool {
+        let Some(drawn) = child.spec.seed.and_then(|seed| self.active.remove(&seed)) else { return true };
+        let is_invalid = child.verdict(Valid::False).is_some();
+        let counts = match &child.outcome {
+            Err(RunError::Stopped) => true,
+            _ if self.is_impossible(child, &drawn) => false,
+            _ => {
+                self.measure(child, &drawn, took);
+                true
+            }
+        };
+        // Keep the schedule file if a reported command for repeating the run refers to it.
+        let is_told = match &child.outcome {
+            Ok(_) => is_invalid || self.keeps_schedules,
+            Err(why) => *why != RunError::Stopped,
+        };
+        let is_named = counts && is_told;
+        if let Some(schedule) = drawn.schedule.filter(|_| !is_named) {
+            // A leftover file is harmless.
+            let _ = std::fs::remove_file(schedule);
+        }
+        counts
+    }
+
+    /// Whether a run failed because of a choice that the hunt made and can avoid from now on.
+    fn is_impossible(&mut self, child: &ChildRun, drawn: &Drawn) -> bool {
+        if drawn.outline.measures == Some(Measurement::OneNode) {
+            let works = child.is_decided();
+            self.space.single_node = if works { SingleNode::Works } else { SingleNode::Never };
+            if !works {
+                self.space
+                    .coverage
+                    .expect(Coverage::LEFT_OUT, "single nodes (a run with one node had no verdict)");
+            }
+            return !works;
+        }
+        if !matches!(child.outcome, Err(RunError::Failed(Exit::Environment, _))) {
+            return false;
+        }
+        match &child.refused_fault {
+            // A schedule skips the faults that this machine cannot inject, and fails only if none remain.
+            Some(kind) if drawn.outline.cards.iter().any(|card| card.kind == kind) => {
+                // A setting for stacks, such as `clients`, may need programs that the rest of its kind does not.
+                let for_stack =
+                    drawn.outline.cards.iter().filter(|card| card.kind == kind && card.aim == Aim::Default);
+                let refused = for_stack.filter(|card| card.effects.is_on_network()).find_map(Card::setting);
+                self.space.exclusions.add(refused.as_ref().unwrap_or(kind), "not available here");
+                self.space.shuffle_cards();
+            }
+            None if drawn.outline.measures == Some(Measurement::Survey) => self.end_survey(),
+            None => {
+                let strategy = self.strategies.iter_mut().find(|strategy| strategy.name() == drawn.strategy);
+                return strategy
+                    .is_some_and(|strategy| strategy.gives_up(&drawn.outline, &mut self.space.coverage));
+            }
+            _ => return false,
+        }
+        true
+    }
+
+    fn measure(&mut self, child: &ChildRun, drawn: &Drawn, took: Duration) {
+        let is_decided = child.is_decided();
+        self.space.coverage.add(Coverage::RUNS, drawn.strategy, is_decided);
+        self.space.coverage.add(Coverage::NODES, &drawn.outline.nodes.to_string(), is_decided);
+        self.space.coverage.add(
+            Coverage::WORKLOADS,
+            child.spec.workload.as_deref().unwrap_or_default(),
+            is_decided,
+        );
+        for option in &drawn.options {
+            self.space.coverage.add(Coverage::OPTIONS, option, is_decided);
+        }
+        let judged = child.run.as_ref().filter(|_| child.outcome.is_ok());
+        let judged = judged.and_then(|run| Some((run, run.load_without_history().ok()?)));
+        // Points that cannot be read are found again by a later run.
+        let points = judged.as_ref().and_then(|(run, _)| run.points().ok()).unwrap_or_default();
+        if let Some((_, data)) = &judged
+            && self.space.shape != Shape::Store
+        {
+            self.space.services.add(&points, &data.faults);
+        }
+        // A run that did not start has shown nothing, so the survey is repeated.
+        if drawn.outline.measures == Some(Measurement::Survey) && child.outcome.is_ok() {
+            self.end_survey();
+        }
+        if let Some((run, data)) = judged {
+            if drawn.outline.measures == Some(Measurement::Speed)
+                && !self.space.has_commands()
+                && let Some(figures) = run.figures()
+            {
+                self.space.calibration.add_speed(&figures, child.spec.time_limit, took);
+            }
+            let is_invalid = child.verdict(Valid::False).is_some();
+            for strategy in &mut self.strategies {
+                strategy.learn(
+                    &Observed { drawn, is_invalid, journal: &data.faults, points: &points },
+                    &mut self.space,
+                );
+            }
+            self.pauses.add(&run.pauses(), &mut self.space.coverage);
+            self.count_faults(&data, drawn);
+            self.count_failovers(run, data, child.totals.duration_ns, drawn);
+        }
+        match drawn.outline.measures {
+            Some(Measurement::Speed) => self.space.awaits_speed = false,
+            Some(Measurement::Failover) => self.space.calibration.end_attempt(),
+            _ => {}
+        }
+    }
+
+    fn end_survey(&mut self) {
+        self.space.end_survey();
+        self.expect_runs();
+    }
+
+    pub(super) fn count_faults(&mut self, data: &RunData, drawn: &Drawn) {
+        let kinds = FaultSummary::of(&faults(&data.faults, 0)).kinds;
+        let confirmed: BTreeMap<&str, bool> =
+            kinds.iter().map(|(kind, count)| (kind.as_str(), count.confirmed > 0)).collect();
+        for (&kind, &is_confirmed) in &confirmed {
+            self.space.coverage.add(Coverage::FAULTS, kind, is_confirmed);
+        }
+        let pairs: Vec<String> =
+            self.space.coverage.items(Coverage::PAIRS).map(|(pair, _)| pair.to_owned()).collect();
+        for (at, (one, first)) in confirmed.iter().enumerate() {
+            for (other, second) in
+                confirmed.iter().take(at).filter(|(other, _)| pairs.contains(&pair(one, other)))
+            {
+                self.space.coverage.add(Coverage::PAIRS, &pair(one, other), *first && *second);
+            }
+        }
+        for (nth, card) in drawn.outline.cards.iter().enumerate() {
+            let injected =
+                kinds.get(card.kind).map_or(0, |count| count.confirmed + count.unconfirmed + count.failed);
+            let earlier = drawn.outline.cards[..nth].iter().filter(|other| other.kind == card.kind).count();
+            // The run ended before this round, so the setting gets its turn again. A fault of the first round that is
+            // missing was skipped as unavailable.
+            if nth >= FIRST_ROUND && injected <= earlier as u64 {
+                if let Some(setting) = &card.setting() {
+                    self.dealer.take_back(Coverage::SETTINGS, setting);
+                }
+                continue;
+            }
+            let is_confirmed = confirmed.get(card.kind) == Some(&true);
+            for (group, item) in [(Coverage::SETTINGS, card.setting()), (Coverage::TARGETS, card.target())] {
+                if let Some(item) = &item {
+                    self.space.coverage.add(group, item, is_confirmed);
+                }
+            }
+        }
+    }
+
+    fn count_failovers(&mut self, run: &Run, mut data: RunData, end_ns: u64, drawn: &Drawn) {
+        let mut losses = Vec::new();
+        let leaders = run.leaders();
+        if self.space.has_leader()
+            && drawn.outline.nodes > 1
+            && drawn.outline.measures != Some(Measurement::Speed)
+        {
+            let lost = lost_leaders(&data, drawn.outline.nodes, &leaders, end_ns);
+            let has_changed = leaders.len() > 1;
+            self.space.coverage.add(Coverage::LEADER, Coverage::ALL_RUNS, has_changed);
+            if lost.iter().any(|lost| lost.is_isolated) {
+                self.space.coverage.add(Coverage::LEADER, Coverage::ISOLATED, has_changed);
+            }
+            losses.extend(lost.iter().filter(|lost| lost.is_alone).map(|lost| lost.loss));
+        } else if drawn.outline.measures == Some(Measurement::Failover)
+            && run.load_history(&mut data).is_ok()
+            && let Some((loss, node)) = longest_outage(&data.history, &faults(&data.faults, end_ns))
+        {
+            self.space.calibration.add_outage(loss, node);
+        }
+        for loss in losses {
+            match loss {
+                Loss::Replaced(time) => self.space.calibration.add_failover(time),
+                Loss::NotReplaced(cut) => self.space.calibration.add_missed_failover(cut),
+            }
+        }
+    }
+}

@@ -1,0 +1,61 @@
+//! The runs that measure the system. They come first, and belong to no strategy.
+
+use std::time::Duration;
+
+use squall_nemeses::Load;
+
+use crate::hunt::space::outline::{Faults, Measurement, Outline, RUN_MIN};
+use crate::hunt::space::script::{Script, Step};
+use crate::hunt::space::{Shape, SingleNode};
+use crate::hunt::strategies::Turn;
+
+/// The length of the run that measures latency and rate.
+const SPEED_TIME: Duration = Duration::from_secs(3);
+
+/// The length of the run that shows whether the system works with one node.
+const ONE_NODE_TIME: Duration = Duration::from_secs(1);
+
+/// If the leader is unknown, an attempt to see a failover stops this many nodes in turn.
+const STOPPED_MAX: usize = 3;
+
+/// The next such run, if one is due. The test of a single node waits while a strategy `is_urgent`.
+pub(super) fn next(turn: &mut Turn<'_>, is_urgent: bool) -> Option<Outline> {
+    let (space, active, nodes) = (turn.space, turn.active, turn.space.usual_size());
+    let is_idle = |measurement| active.values().all(|run| run.outline.measures != Some(measurement));
+    let (measurement, outline) = if space.awaits_speed && is_idle(Measurement::Speed) {
+        (Measurement::Speed, Outline { load: None, time_limit: SPEED_TIME, ..turn.outline(nodes) })
+    } else if space.shape == Shape::Unknown {
+        (
+            Measurement::Survey,
+            is_idle(Measurement::Survey).then(|| turn.outline(nodes).at_calls(Vec::new(), RUN_MIN))?,
+        )
+    } else if let Some(cut) = space.calibration.next_cut()
+        && is_idle(Measurement::Failover)
+    {
+        (Measurement::Failover, failover(turn, cut.as_secs_f64())?)
+    } else if space.single_node == SingleNode::Untried && !is_urgent && is_idle(Measurement::OneNode) {
+        (
+            Measurement::OneNode,
+            Outline { load: Some(Load::Light), time_limit: ONE_NODE_TIME, ..turn.outline(1) },
+        )
+    } else {
+        return None;
+    };
+    Some(Outline { measures: Some(measurement), is_plain: true, ..outline })
+}
+
+/// A run that takes the leader away for `cut` seconds.
+fn failover(turn: &mut Turn<'_>, cut: f64) -> Option<Outline> {
+    let (space, nodes) = (turn.space, turn.space.usual_size());
+    let fault = space.fault_for_failover()?;
+    let targets = match space.has_leader().then_some("primaries").or(space.calibration.needed_node()) {
+        Some(target) => vec![target.to_owned()],
+        None => (1..=nodes.min(STOPPED_MAX)).map(|node| format!("n{node}")).collect(),
+    };
+    let step = |(nth, target)| Step::new(1.0 + nth as f64 * (cut + 1.0), cut, format!("{fault}@{target}"));
+    let steps: Vec<Step> = targets.iter().enumerate().map(step).collect();
+    let time_limit = Duration::from_secs_f64(steps.last()?.end() + 1.0);
+    let script = Script { name: "failover".to_owned(), steps, ..Script::default() };
+    let faults = Faults::Written(script.schedule());
+    Some(Outline { faults, time_limit, load: Some(Load::Light), ..turn.outline(nodes) })
+}

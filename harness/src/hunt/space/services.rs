@@ -1,0 +1,86 @@
+//! The services of an application and the calls between them, as runs have shown them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use squall_checkers::history::RemoteCall;
+use squall_checkers::{FaultEvent, Phase};
+use squall_nemeses::CallAct;
+use squall_results::{CrashPoint, PointHit};
+use squall_targets::agent::points::GAVE_UP_MS;
+
+/// A service that is called in one of these protocols is a database or a broker, and not the user's own.
+const THIRD_PARTY: [&str; 7] = ["postgres", "mysql", "redis", "amqp", "nats", "kafka", "mongodb"];
+
+/// The services that runs have shown, and their calls.
+#[derive(Default)]
+pub(crate) struct Services {
+    /// The calls after the start-up, by key.
+    pub(crate) seen: BTreeMap<String, RemoteCall>,
+    /// The callers and callees of all calls, and whether any of their calls is HTTP.
+    links: BTreeMap<(String, String), bool>,
+    third_party: BTreeSet<String>,
+    /// For each link, the longest time in seconds after which a caller has given up.
+    pub(crate) time_outs: BTreeMap<(String, String), f64>,
+}
+
+impl Services {
+    pub(crate) fn add(&mut self, points: &[CrashPoint], journal: &[FaultEvent]) {
+        for (point, call) in points.iter().filter_map(|point| Some((point, point.remote.as_ref()?))) {
+            *self.links.entry((call.from.clone(), call.to.clone())).or_default() |=
+                call.protocol.starts_with("http");
+            self.third_party.extend(THIRD_PARTY.contains(&&*call.protocol).then(|| call.to.clone()));
+            if point.while_running > 0 {
+                self.seen.insert(point.key.clone(), call.clone());
+            }
+        }
+        for healed in journal.iter().filter(|event| event.phase == Phase::Healed) {
+            // Brief faults that were healed at the same time share the receipt.
+            let waits = |event: &&FaultEvent| CallAct::of(event, journal).is_some_and(CallAct::takes_time);
+            let hit = journal.iter().filter(|event| event.id == healed.id).find(waits).and_then(PointHit::of);
+            let gave_up = |hit: PointHit| {
+                let ms = healed.receipt.as_ref()?.measured.get(&hit.node)?.get(GAVE_UP_MS)?.as_f64()?;
+                hit.remote.map(|call| ((call.from, call.to), ms / 1e3))
+            };
+            if let Some((link, seconds)) = hit.and_then(gave_up) {
+                let longest = self.time_outs.entry(link).or_default();
+                *longest = longest.max(seconds);
+            }
+        }
+    }
+
+    /// The calls that the user's own services make to other services.
+    pub(crate) fn own(&self) -> impl Iterator<Item = (&String, &RemoteCall)> {
+        self.seen
+            .iter()
+            .filter(|(_, call)| !self.is_third_party(&call.from) && !self.are_peers(&call.from, &call.to))
+    }
+
+    pub(crate) fn is_third_party(&self, service: &str) -> bool {
+        self.third_party.contains(service)
+    }
+
+    pub(crate) fn has_third_party(&self) -> bool {
+        !self.third_party.is_empty()
+    }
+
+    /// Whether a service of the user's calls another service.
+    pub(crate) fn is_application(&self) -> bool {
+        self.own().next().is_some()
+    }
+
+    /// Whether the nodes of some service call each other, or one database calls another.
+    pub(crate) fn has_replication(&self) -> bool {
+        self.links.keys().any(|(from, to)| {
+            self.are_peers(from, to) || self.is_third_party(from) && self.is_third_party(to)
+        })
+    }
+
+    /// Whether a link joins replicas: their names differ only in a number or a port, as with `etcd1` and `etcd2`. If
+    /// one calls the other over HTTP and is never called back, as `service1` may call `service2`, they are not.
+    fn are_peers(&self, from: &str, to: &str) -> bool {
+        let stem = |name| str::trim_end_matches(name, |c: char| c.is_ascii_digit() || "-_:".contains(c));
+        let link = |from: &str, to: &str| self.links.get(&(from.to_owned(), to.to_owned())).copied();
+        let is_client = || link(from, to) == Some(true) && link(to, from).is_none();
+        to.split(':').next() == Some(from) || stem(from) == stem(to) && !is_client()
+    }
+}

@@ -1,0 +1,34 @@
+//! Runs in which maintenance operations race with the operations of a workload. Each op set gets an equal share of
+//! these runs, however small its share of the other runs.
+
+use squall_nemeses::Load;
+
+use super::{Strategy, Turn};
+use crate::hunt::space::Space;
+use crate::hunt::space::outline::{Additions, Outline, RUN_MIN};
+
+pub(super) struct Maintenance;
+
+impl Strategy for Maintenance {
+    fn name(&self) -> &'static str {
+        "maintenance"
+    }
+
+    fn share(&self, space: &Space<'_>) -> Option<f64> {
+        space.has_maintenance.then_some(2.0)
+    }
+
+    fn draw(&mut self, turn: &mut Turn<'_>) -> Option<Outline> {
+        let nodes = turn.small_size("sizes under maintenance")?;
+        let workloads = turn.space.workloads.with_own_operations(&turn.space.coverage);
+        let workload = turn.dealer.deal_evenly("workloads under maintenance", workloads, turn.rng);
+        let additions = Additions { maintenance: 1.0, maintains_continuously: true, ..Additions::USUAL };
+        Some(Outline {
+            workload,
+            load: Some(Load::Busy),
+            time_limit: RUN_MIN,
+            additions,
+            ..turn.outline(nodes)
+        })
+    }
+}

@@ -1,0 +1,142 @@
+//! The strategies of a hunt. Each draws one kind of run, and has its share, its ranges and its state in one file.
+
+mod absences;
+mod calls;
+mod damage;
+mod full_load;
+mod given;
+mod interruptions;
+mod maintenance;
+mod outages;
+mod pairs;
+mod points;
+mod procedures;
+mod races;
+mod scenarios;
+mod single_node;
+
+use std::collections::HashMap;
+use std::path::PathBuf;
+
+use rand::seq::IndexedRandom as _;
+use rand_chacha::ChaCha8Rng;
+use squall_checkers::FaultEvent;
+use squall_results::{Coverage, CrashPoint};
+
+use crate::hunt::space::dealer::Dealer;
+use crate::hunt::space::outline::Outline;
+use crate::hunt::space::{SingleNode, Space};
+
+/// At most this many runs are under full load at a time. They take all the processor time that they get.
+const FULL_LOADS_MAX: usize = 2;
+
+/// One way to draw runs.
+pub(super) trait Strategy {
+    /// The name in a hunt's coverage, in its records of runs, and for `--strategies`.
+    fn name(&self) -> &'static str;
+
+    /// The share of the runs, relative to those of the other strategies; `None` if it does not suit the system.
+    fn share(&self, space: &Space<'_>) -> Option<f64>;
+
+    /// Replaces `share` for an application without replication.
+    fn share_in_application(&self, _: &Space<'_>) -> Option<f64> {
+        None
+    }
+
+    /// The next run; `None` passes the turn to another strategy.
+    fn draw(&mut self, turn: &mut Turn<'_>) -> Option<Outline>;
+
+    /// Whether it can draw now. If not, it waits for an active run to end.
+    fn is_ready(&self, _: &Turn<'_>) -> bool {
+        true
+    }
+
+    /// Whether its next run comes before all others, and does not count towards its share.
+    fn is_urgent(&self, _: &Turn<'_>) -> bool {
+        false
+    }
+
+    /// Learns from a run that was judged, whichever strategy drew it.
+    fn learn(&mut self, _: &Observed<'_>, _: &mut Space<'_>) {}
+
+    /// Reacts to a run of its own that this machine has refused. Returns whether it draws no more such runs.
+    fn gives_up(&mut self, _: &Outline, _: &mut Coverage) -> bool {
+        false
+    }
+}
+
+/// The strategies that the user's flags leave to a hunt.
+pub(super) fn available(space: &Space<'_>) -> Vec<Box<dyn Strategy>> {
+    if space.has_given_faults() {
+        return vec![Box::new(given::GivenFaults)];
+    } else if space.is_given("nemesis") {
+        return vec![Box::new(scenarios::Scenarios)];
+    }
+    vec![
+        Box::new(scenarios::Scenarios),
+        Box::new(interruptions::Interruptions),
+        Box::new(pairs::Pairs),
+        Box::new(absences::Absences),
+        Box::new(damage::DamagedFiles),
+        Box::new(maintenance::Maintenance),
+        Box::new(single_node::OnSingleNode),
+        Box::new(points::Points::new(space)),
+        Box::new(calls::SingleCalls::default()),
+        Box::new(outages::Outages),
+        Box::new(races::PausedThreads),
+        Box::new(full_load::FullLoad),
+        Box::new(procedures::Procedures),
+    ]
+}
+
+/// A run that was drawn.
+pub(super) struct Drawn {
+    /// The name of its strategy.
+    pub(super) strategy: &'static str,
+    pub(super) outline: Outline,
+    /// The target's options that were chosen.
+    pub(super) options: Vec<String>,
+    /// The file of its schedule, if one was written.
+    pub(super) schedule: Option<PathBuf>,
+}
+
+/// A run that was judged.
+pub(super) struct Observed<'a> {
+    pub(super) drawn: &'a Drawn,
+    pub(super) is_invalid: bool,
+    pub(super) journal: &'a [FaultEvent],
+    pub(super) points: &'a [CrashPoint],
+}
+
+/// The inputs from which one run is drawn.
+pub(super) struct Turn<'a> {
+    pub(super) space: &'a Space<'a>,
+    /// The runs that have not ended yet, by their seeds.
+    pub(super) active: &'a HashMap<u64, Drawn>,
+    pub(super) dealer: &'a mut Dealer,
+    pub(super) rng: &'a mut ChaCha8Rng,
+    /// A random cluster size, for a strategy that needs no particular one.
+    pub(super) nodes: usize,
+}
+
+impl Turn<'_> {
+    /// A run without faults that lasts for several failovers.
+    pub(super) fn outline(&mut self, nodes: usize) -> Outline {
+        Outline::new(self.space, nodes, self.rng)
+    }
+
+    /// One of the sizes of replicated clusters, or 1 if there are none.
+    pub(super) fn any_size(&mut self) -> usize {
+        self.space.sizes.choose(self.rng).copied().unwrap_or(1)
+    }
+
+    /// Alternates between the smallest replicated cluster and a single node, if the system supports one.
+    fn small_size(&mut self, group: &str) -> Option<usize> {
+        let single = (self.space.single_node == SingleNode::Works).then_some(1);
+        self.dealer.deal_evenly(group, self.space.sizes.first().copied().into_iter().chain(single), self.rng)
+    }
+
+    fn has_room_for_full_load(&self) -> bool {
+        self.active.values().filter(|run| run.outline.load.is_none()).count() < FULL_LOADS_MAX
+    }
+}

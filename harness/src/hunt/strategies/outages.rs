@@ -1,0 +1,72 @@
+//! Runs in which one service of an application after another is killed, paused or cut off. In a stack, names and the
+//! links of clients fail too.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use rand::Rng as _;
+use squall_nemeses::{Effects, Load};
+
+use super::{Strategy, Turn};
+use crate::hunt::space::Space;
+use crate::hunt::space::outline::{Faults, Outline};
+use crate::hunt::space::script::{Script, Step};
+
+/// The effects of the faults that take a service away.
+const OUTAGES: [Effects; 3] = [Effects::KILL, Effects::PAUSES, Effects::CUTS_NETWORK];
+
+/// The number of outages in a run.
+const OUTAGES_IN_RUN: usize = 3;
+
+/// In seconds: the time of the first outage, from one to the next, of each, and after the last.
+const FIRST_S: f64 = 1.0;
+const EVERY_S: f64 = 3.0;
+const LASTS_S: Range<f64> = 0.2..2.5;
+const TAIL_S: f64 = 2.0;
+
+pub(super) struct Outages;
+
+impl Strategy for Outages {
+    fn name(&self) -> &'static str {
+        "outages of services"
+    }
+
+    fn share(&self, _: &Space<'_>) -> Option<f64> {
+        None
+    }
+
+    fn share_in_application(&self, _: &Space<'_>) -> Option<f64> {
+        Some(2.0)
+    }
+
+    fn draw(&mut self, turn: &mut Turn<'_>) -> Option<Outline> {
+        let nodes = turn.space.usual_size();
+        let (all, mut steps) = (faults(turn.space, nodes), Vec::new());
+        for nth in 0..OUTAGES_IN_RUN {
+            let fault = turn.dealer.deal_evenly(self.name(), &all, turn.rng)?;
+            steps.push(Step::new(FIRST_S + nth as f64 * EVERY_S, turn.rng.random_range(LASTS_S), fault));
+        }
+        let time_limit = Duration::from_secs_f64(steps.last()?.end() + TAIL_S);
+        let faults =
+            Faults::Written(Script { name: "outages".to_owned(), steps, ..Script::default() }.schedule());
+        Some(Outline { faults, time_limit, load: Some(Load::Busy), ..turn.outline(nodes) })
+    }
+}
+
+/// The outages that are allowed.
+fn faults(space: &Space<'_>, nodes: usize) -> Vec<String> {
+    let mut faults = Vec::new();
+    for entry in &space.squall.nemeses {
+        if OUTAGES.contains(&entry.effects()) {
+            faults.extend((1..=nodes).map(|node| format!("{}@n{node}", entry.name)));
+        }
+        if space.target.is_stack()
+            && let Some(nemesis) = entry.nemesis()
+        {
+            let settings = nemesis.variants().stack_settings;
+            faults.extend(settings.iter().map(|setting| format!("{}:{setting}", entry.name)));
+        }
+    }
+    faults.retain(|fault| space.allows(nodes, fault));
+    faults
+}

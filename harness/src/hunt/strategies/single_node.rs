@@ -1,0 +1,25 @@
+//! Runs with any fault and a crash on a cluster of one node, where no replica hides a loss.
+
+use super::{Strategy, Turn, pairs};
+use crate::hunt::space::outline::Outline;
+use crate::hunt::space::{SingleNode, Space};
+
+pub(super) struct OnSingleNode;
+
+impl Strategy for OnSingleNode {
+    fn name(&self) -> &'static str {
+        "single node"
+    }
+
+    fn share(&self, space: &Space<'_>) -> Option<f64> {
+        (space.single_node != SingleNode::Never && space.has_faults_for(1)).then_some(2.5)
+    }
+
+    fn draw(&mut self, turn: &mut Turn<'_>) -> Option<Outline> {
+        pairs::run(turn, 1)
+    }
+
+    fn is_ready(&self, turn: &Turn<'_>) -> bool {
+        turn.space.single_node == SingleNode::Works
+    }
+}

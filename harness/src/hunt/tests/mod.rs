@@ -1,0 +1,154 @@
+//! Whole hunts against a fake executor, in virtual time. They test the logic of the search, not its power.
+
+mod fake;
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use anyhow::Result;
+use squall_results::hunt::{Header, Hunt, HuntRun, Outcome, State};
+use squall_results::{Coverage, Store};
+use tempfile::TempDir;
+
+use self::fake::{Bug, Fake};
+use super::{Capacity, Clock, Plan, Planner, Space, Table, Tally, hunt};
+use crate::{Squall, TestSpec};
+
+const LOST: Bug = Bug { anomaly: "lost-write", needs: &["partition"] };
+const STALE: Bug = Bug { anomaly: "stale-read", needs: &["clock", "partition"] };
+const PHANTOM: Bug = Bug { anomaly: "phantom-read", needs: &["clock"] };
+
+/// A hunt of the reference KV's search space, which is resumed if it is run again.
+struct FakeHunt {
+    folder: TempDir,
+    bugs: Vec<Bug>,
+    strategies: Vec<String>,
+    keep_going: bool,
+    /// The seeds of all runs that have begun.
+    seeds: Vec<u64>,
+}
+
+impl FakeHunt {
+    fn new(bugs: &[Bug]) -> FakeHunt {
+        let folder = tempfile::tempdir().unwrap();
+        FakeHunt { folder, bugs: bugs.to_vec(), strategies: Vec::new(), keep_going: false, seeds: Vec::new() }
+    }
+
+    /// Hunts until this many seconds have passed in all, and loads the stored hunt.
+    async fn until(&mut self, seconds: u64) -> Result<Hunt> {
+        let (squall, store, max) =
+            (&Squall::new(), &Store::open(self.folder.path()), Duration::from_secs(seconds));
+        let space = Space::new(
+            squall,
+            store,
+            TestSpec::new("refkv").workload("set"),
+            vec!["workload".to_owned()],
+            &[],
+        )?;
+        let (planner, keep_going) = (Planner::new(space, &self.strategies)?, self.keep_going);
+        let plan = Plan {
+            planner,
+            seed: 1,
+            max,
+            capacity: Capacity::new(4..=4),
+            keep_going,
+            keep_runs: false,
+            trials: 60,
+        };
+        let mut tally = match Tally::resume(store, &Header::default(), false, max, keep_going)? {
+            Some(tally) => tally,
+            None => Tally::begin(store, Header::default())?,
+        };
+        let fake =
+            Fake { squall, store, bugs: &self.bugs, stop: Default::default(), seeds: Default::default() };
+        let clock =
+            Clock::start(Duration::from_secs_f64(tally.stored.hunt.header.elapsed_s), Duration::from_secs(1));
+        hunt(plan, &mut tally, &fake, clock, &mut Table::new(String::new(), max, true)).await?;
+        self.seeds.extend(fake.seeds.take());
+        Hunt::load(&tally.stored.hunt.dir)
+    }
+}
+
+/// Each finding as `ANOMALY: CLASSES OF FAULT`, with `?` if its cause is a guess.
+fn findings(hunt: &Hunt) -> Vec<String> {
+    let mut lines = Vec::new();
+    for finding in hunt.findings() {
+        let doubt = if finding.is_established { "" } else { "?" };
+        lines.push(format!("{}: {}{doubt}", finding.signature.anomaly, finding.signature.faults.join(" ")));
+    }
+    lines.sort();
+    lines
+}
+
+fn strategies(hunt: &Hunt) -> BTreeSet<&str> {
+    hunt.runs.iter().map(|run| run.strategy.as_str()).collect()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_correct_system_is_hunted_with_every_strategy_until_the_time_is_up() {
+    let mut fake = FakeHunt::new(&[]);
+    let hunt = fake.until(90).await.unwrap();
+    assert_eq!((hunt.header.state, hunt.header.elapsed_s, findings(&hunt).len()), (State::Finished, 90.0, 0));
+    let expected = "absences,calibration,crash points,damaged files,full load,interruptions,pairs of faults,\
+                    scenarios,single node";
+    assert_eq!(strategies(&hunt), expected.split(',').collect());
+    assert!(hunt.runs.iter().all(|run| run.cpu_s == Some(0.25) && hunt.kept(run).is_none()));
+    assert_eq!(hunt.schedules_dir().read_dir().unwrap().count(), 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_hunt_ends_once_its_trials_have_established_the_faults_of_a_finding() {
+    let hunt = FakeHunt::new(&[STALE]).until(900).await.unwrap();
+    assert_eq!(findings(&hunt), ["stale-read: clock network"]);
+    assert_eq!(hunt.header.inquiries[0].faults.len(), 2, "{:#?}", hunt.header.inquiries);
+    assert!(hunt.header.elapsed_s < 900.0 && hunt.runs.last().unwrap().strategy == "trials");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_frequent_finding_is_avoided_and_does_not_hide_another() {
+    let hunt = FakeHunt { keep_going: true, ..FakeHunt::new(&[LOST, PHANTOM]) }.until(300).await.unwrap();
+    assert_eq!(findings(&hunt), ["lost-write: network", "phantom-read: clock"]);
+    assert!(hunt.header.avoided.values().sum::<u64>() > 10, "{:?}", hunt.header.avoided);
+    // Without avoidance, about half of the runs have a partition.
+    let late: Vec<&HuntRun> = hunt.runs.iter().rev().filter(|run| !run.trial).take(60).collect();
+    let invalid = late.iter().filter(|run| run.outcome == Outcome::Invalid).count();
+    assert!((1..18).contains(&invalid), "{invalid}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_resumed_hunt_keeps_its_runs_and_its_coverage_and_draws_new_runs() {
+    let mut fake = FakeHunt::new(&[]);
+    let (first, second) = (fake.until(20).await.unwrap(), fake.until(40).await.unwrap());
+    assert_eq!((second.header.resumed, second.header.elapsed_s), (1, 40.0));
+    assert!(second.runs.starts_with(&first.runs) && second.runs.len() > first.runs.len());
+    let counted: u64 = second.header.coverage.items(Coverage::RUNS).map(|(_, reach)| reach.tried).sum();
+    assert_eq!(counted, second.runs.len() as u64);
+    assert_eq!(fake.seeds.iter().collect::<BTreeSet<_>>().len(), fake.seeds.len());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_resumed_hunt_continues_the_trials_of_a_finding() {
+    let mut fake = FakeHunt { keep_going: true, ..FakeHunt::new(&[LOST]) };
+    let first = fake.until(7).await.unwrap();
+    assert!(first.findings().iter().all(|finding| !finding.is_established));
+    let second = fake.until(90).await.unwrap();
+    assert!(second.header.inquiries[0].trials > first.header.inquiries[0].trials);
+    assert_eq!(findings(&second), ["lost-write: network"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn selected_strategies_draw_all_runs_or_are_refused() {
+    let with = async |names: &str| {
+        FakeHunt { strategies: names.split(',').map(str::to_owned).collect(), ..FakeHunt::new(&[]) }
+            .until(20)
+            .await
+    };
+    let hunt = with("absences,single-node").await.unwrap();
+    assert_eq!(strategies(&hunt), ["absences", "calibration", "single node"].into());
+    for (names, expected) in
+        [("absence", "did you mean `absences`?"), ("single-calls", "no run of single calls suits")]
+    {
+        let error = with(names).await.unwrap_err().to_string();
+        assert!(error.contains(expected), "{error}");
+    }
+}
