@@ -1,7 +1,7 @@
 //! The check that a cluster came back once all faults were healed.
 
 use crate::history::sentence::Mark::Detail;
-use crate::history::{Expected, FinalRecovery, Silence, TellingLine, node_names};
+use crate::history::{ErrorLine, Expected, FinalRecovery, Silence, node_names};
 use crate::{Anomaly, Budget, Checker, History, Recovery, Verdict};
 
 /// Checks that the cluster recovered after the last fault was healed. Invalid if, within the time limit, a node does
@@ -32,10 +32,10 @@ impl Checker for Recovered {
             return Verdict::valid("recovered", "no recovery was expected");
         };
         let Recovery { took_s, nodes, silent } = recovery;
-        let lines = FinalRecovery::telling_lines(history);
+        let lines = FinalRecovery::error_lines(history);
         let line_of = |node: &str| lines.iter().find(|it| it.node == node);
-        let with_line = |failure: String, line: Option<&TellingLine>| match line {
-            Some(TellingLine { node, line, .. }) => format!("{failure}; the log of {node} says: {line}"),
+        let with_line = |failure: String, line: Option<&ErrorLine>| match line {
+            Some(ErrorLine { node, line, .. }) => format!("{failure}; the log of {node} says: {line}"),
             None => failure,
         };
         let of_any = lines.first().filter(|first| !silent.contains_key(&first.node));

@@ -71,9 +71,9 @@ pub use journal::crash::Crash;
 pub use journal::effects::Effects;
 pub use journal::event::{FaultEvent, Phase, Receipt};
 pub use journal::faults::{Fault, FaultCount, FaultSummary, faults};
-pub use journal::recovery::{Expected, FinalRecovery, Recovery};
 #[doc(hidden)]
-pub use journal::recovery::{Silence, TellingLine};
+pub use journal::recovery::{ErrorLine, Silence};
+pub use journal::recovery::{Expected, FinalRecovery, Recovery};
 #[doc(hidden)]
 pub use journal::rule::{Evaluation, Rule, RuleKind, RuleTotals, Standing, Truth};
 #[doc(hidden)]

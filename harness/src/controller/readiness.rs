@@ -17,7 +17,7 @@ use squall_nemeses::{
     AWAITS_RESTART, Chaos, Effects, RECOVER, await_ready, awaiting_restart, damaged, ended, recovery,
 };
 use squall_results::{RunConfig, target_logs};
-use squall_targets::agent::logs::causes;
+use squall_targets::agent::logs::error_line;
 use squall_targets::systems::file::StartTimeout;
 use squall_targets::{BroughtUp, Cluster, NodeHandle, Target, bring_up};
 use squall_workloads::{Client, Completion, Node};
@@ -172,8 +172,8 @@ pub(crate) async fn still_runs(cluster: &Cluster, logs: &Path) -> Result<()> {
 /// something, how to ask for more rights.
 async fn output_of_start(node: &NodeHandle, logs: &Path) -> String {
     let mut text = output(node, logs).await;
-    let lines =
-        Vec::from_iter(target_logs(&logs.join(node.name())).iter().flat_map(|log| causes(log)).map(hidden));
+    let logs = target_logs(&logs.join(node.name()));
+    let lines: Vec<_> = logs.iter().flat_map(|log| error_line::of_start(log)).map(hidden).collect();
     let earlier = lines.iter().filter(|line| !text.contains(line.as_str())).map(|line| format!("\n  {line}"));
     let earlier = String::from_iter(earlier);
     if let Some(advice) = squall_node::advice_on_denial(&lines) {

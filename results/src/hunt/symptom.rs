@@ -26,7 +26,7 @@ impl Cause {
             }
         } else if anomaly.kind == NOT_RECOVERED {
             // Nodes without a line of their own are taken to wait for one that has.
-            let lines = FinalRecovery::telling_lines(&data.history);
+            let lines = FinalRecovery::error_lines(&data.history);
             if let Some(told) = lines.iter().find(|it| anomaly.sentence.contains(&it.line)).or(lines.first())
             {
                 self.set_line(&told.line, &told.node, data);
@@ -76,7 +76,7 @@ impl Cause {
         (self.has_ended || self.kind == CRASH) && self.shares_line_with(known)
     }
 
-    /// Whether the `log` of a known finding matches the telling line, or the line that earlier versions chose.
+    /// Whether the `log` of a known finding matches the error line, or the line that earlier versions chose.
     pub(super) fn has_logged(&self, pattern: &str) -> bool {
         // Older hunts have the line only in the sentence.
         let logged = if self.line.is_empty() { &self.sentence } else { &self.line };
@@ -85,7 +85,7 @@ impl Cause {
             || lines.any(|line| log_matches(pattern, line, &without_numbers(line)))
     }
 
-    /// Whether the telling line is that of a new finding, or neither has one.
+    /// Whether the error line is that of a new finding, or neither has one.
     pub(super) fn has_line_of(&self, finding: &Signature) -> bool {
         self.signature.log.is_empty() == finding.log.is_empty()
             && log_matches(&finding.log, &self.line, &self.signature.log)

@@ -92,7 +92,7 @@ impl Recovery {
 #[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct TellingLine {
+pub struct ErrorLine {
     /// The node.
     pub node: String,
     /// The line, with its numbers.
@@ -109,7 +109,7 @@ impl FinalRecovery {
     /// The log lines that say why the last recovery failed, at most one per node without an excuse. If a process has
     /// ended with a line, the errors of running nodes are left out, since they may follow from that.
     #[doc(hidden)]
-    pub fn telling_lines(history: &History) -> Vec<TellingLine> {
+    pub fn error_lines(history: &History) -> Vec<ErrorLine> {
         let Some((event, last)) = FinalRecovery::last_event(history) else { return Vec::new() };
         let (event, crashes) = (history.get(event), Crash::all(history));
         let began_ns = event.time_ns().saturating_sub((last.recovery.took_s * 1e9) as u64);
@@ -120,14 +120,14 @@ impl FinalRecovery {
             // Other processes of the node may still run.
             let is_down = Silence::decode(said) == Silence::Ended || exit.time_ns >= began_ns;
             let line = exit.cause.clone().filter(|line| is_down && !line.is_empty())?;
-            Some(TellingLine { node: node.clone(), line, has_ended: true })
+            Some(ErrorLine { node: node.clone(), line, has_ended: true })
         }));
         if !ended.is_empty() {
             return ended;
         }
         let logged = event.value().get(FinalRecovery::LOGGED).cloned().unwrap_or_default();
         let logged: BTreeMap<String, String> = serde_json::from_value(logged).unwrap_or_default();
-        logged.into_iter().map(|(node, line)| TellingLine { node, line, has_ended: false }).collect()
+        logged.into_iter().map(|(node, line)| ErrorLine { node, line, has_ended: false }).collect()
     }
 
     /// The last recovery in a history.

@@ -14,7 +14,7 @@ use squall_history::Crash;
 use squall_history::text::printable;
 
 use super::logs;
-use super::logs::telling::{self, End, is_fatal_error};
+use super::logs::error_line::{self, End, is_fatal_error};
 
 /// The most bytes of a log that are searched at a time. If a log grows faster, only the newest part is searched.
 const SEARCH_MAX: u64 = 4 << 20;
@@ -154,7 +154,7 @@ impl Log {
     /// The root cause of the report at this offset.
     fn cause_of_report(&self, at: u64) -> String {
         let from = at.saturating_sub(CONTEXT).max(self.start).min(at);
-        telling::of_report(&read(&self.file, from, self.searched.min(at + CONTEXT)), (at - from) as usize)
+        error_line::of_report(&read(&self.file, from, self.searched.min(at + CONTEXT)), (at - from) as usize)
     }
 
     /// Whether the process cannot have died of the report with which `text` begins: it survived the report, or died of
@@ -325,7 +325,7 @@ impl Crashes {
             report: last.map(|at| (at, !log.has_outlived(&text[at..], status))),
             by_signal: status.signal().is_some(),
         };
-        crash.cause = Some(telling::of_end(&text, &end).unwrap_or_default());
+        crash.cause = Some(error_line::of_end(&text, &end).unwrap_or_default());
         let signal =
             |number| Signal::try_from(number).map_or(format!("signal {number}"), |it| it.to_string());
         (crash.signal, crash.exit_code) = (status.signal().map(signal), status.code());
@@ -423,7 +423,7 @@ fn headings(lines: &[String]) -> &[String] {
 
 /// The headings of a report without their numbers, which is the same for its repetitions.
 fn identity(lines: &[String]) -> String {
-    telling::kind(&headings(lines).join(" "))
+    error_line::kind(&headings(lines).join(" "))
 }
 
 /// Whether a report can explain a death by this signal. Runtimes abort or trap after a report without saying so.

@@ -40,7 +40,7 @@ pub use fault::NodeFault;
 pub use guard::Guard;
 pub use helper::helper;
 #[doc(hidden)]
-pub use logs::{data::CopiedData, stamps::LogStamps, telling::persistent_error};
+pub use logs::{data::CopiedData, error_line::persistent_error, stamps::LogStamps};
 pub use network::Network;
 pub use process_table::target_pids;
 pub use protocol::{Message, Numbered, Prepare, Reply, Request, Setup, Spawn};

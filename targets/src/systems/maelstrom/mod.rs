@@ -4,7 +4,6 @@
 mod attendant;
 mod client;
 mod datagrams;
-mod last_lines;
 mod latency;
 mod loss;
 mod message;

@@ -3,7 +3,7 @@
 //!
 //! One event loop owns all state. The other tasks only read input and send it to the loop, or write the loop's output.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::os::unix::process::ExitStatusExt as _;
 use std::process::{ExitStatus, Stdio};
@@ -12,6 +12,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, anyhow, bail};
 use nix::sys::signal::{Signal, raise};
 use serde_json::json;
+use squall_node::agent::logs::error_line;
 use squall_node::supervision;
 use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncWrite, AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpListener, TcpStream};
@@ -21,7 +22,6 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::datagrams::{self, Arrivals, Backlog};
-use super::last_lines::LastLines;
 use super::latency::Latency;
 use super::loss::Loss;
 use super::message::{CONTROLLER, Envelope, Message, PORT, RELAY, home};
@@ -409,26 +409,25 @@ async fn watch(mut program: Child, output: impl AsyncRead + Unpin, events: Unbou
 }
 
 /// Copies the program's standard error to the node's log, and keeps the lines that may explain its end.
-async fn last_lines(errors: impl AsyncRead + Unpin) -> LastLines {
-    let (mut errors, mut last) = (BufReader::new(errors), LastLines::default());
+async fn last_lines(errors: impl AsyncRead + Unpin) -> Vec<u8> {
+    let (mut errors, mut last) = (BufReader::new(errors), VecDeque::new());
     loop {
         let line = next_line(&mut errors, &mut Vec::new()).await.unwrap_or_else(|error| format!("({error})"));
         if line.is_empty() {
             break;
         }
         eprintln!("{}", line.trim_end());
-        last.push(line.trim_end());
+        last.extend(line.trim_end().as_bytes());
+        last.push_back(b'\n');
+        last.drain(..last.len().saturating_sub(error_line::OUTPUT_MAX));
     }
-    last
+    last.into()
 }
 
-async fn how_it_ended(
-    status: std::io::Result<ExitStatus>,
-    last_lines: JoinHandle<LastLines>,
-) -> anyhow::Error {
+async fn how_it_ended(status: std::io::Result<ExitStatus>, last_lines: JoinHandle<Vec<u8>>) -> anyhow::Error {
     let how = status.map_or_else(|error| error.to_string(), |status| status.to_string());
     let last = timeout(EXIT_GRACE, last_lines).await.ok().and_then(Result::ok).unwrap_or_default();
-    match last.explanation() {
+    match error_line::of_output(&last) {
         None => anyhow!("the program ended ({how}) and wrote nothing to standard error"),
         Some(explanation) => anyhow!("the program ended ({how}): {explanation}"),
     }

@@ -1,12 +1,9 @@
 //! A node's log folder: the logs and their size limit, the times of their lines, core dumps, and a copy of the data.
 
-mod cause;
 pub(super) mod cores;
 pub(crate) mod data;
+pub mod error_line;
 pub mod stamps;
-pub(super) mod telling;
-
-pub use cause::causes;
 
 use std::fs::{File, OpenOptions};
 use std::os::fd::AsRawFd as _;

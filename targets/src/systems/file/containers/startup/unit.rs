@@ -105,7 +105,7 @@ impl Unit<'_> {
     pub(super) fn failure(&self, what: &str) -> StartTimeout {
         let log = LocalCluster::log_dir().join(&self.replica.node.name);
         let log = log.join(format!("{}.log", self.replica.process.name));
-        let causes = logs::causes(&log);
+        let causes = logs::error_line::of_start(&log);
         let advice = squall_node::advice_on_denial(&causes).map(|advice| format!("\nNote that {advice}"));
         let lines = String::from_iter(causes.iter().map(|line| format!("\n  {line}")).chain(advice));
         let place = if lines.is_empty() { String::new() } else { format!("; from {}:", log.display()) };

@@ -3,7 +3,31 @@
 use squall_history::log_line::Level;
 
 use super::entries::Entry;
-use crate::agent::logs::cause::has_failure_word;
+
+/// Words that programs use for the cause of a failure, in lower case.
+const FAILURE: [&str; 21] = [
+    "fatal",
+    "panic",
+    "error",
+    "exception",
+    "emerg",
+    "fail",
+    "denied",
+    "refused",
+    "cannot",
+    "can't",
+    "could not",
+    "unable to",
+    "not found",
+    "no such",
+    "invalid",
+    "not permitted",
+    "read-only",
+    "must ",
+    "corrupt",
+    "mismatch",
+    "no space left",
+];
 
 /// Marks of a fatal error besides the word `fatal`, in lower case.
 const FATAL: [&str; 14] = [
@@ -133,12 +157,12 @@ impl Entry<'_> {
 
     /// Whether the entry is marked as an error, or has no level and reads like one.
     pub(super) fn is_error(&self) -> bool {
-        self.is_marked_error() || Level::of(&self.head).is_none() && has_failure_word(&self.head)
+        self.is_marked_error() || Level::of(&self.head).is_none() && has_any(&self.head, &FAILURE)
     }
 
     /// Whether the entry is an error, or a warning that reads like one.
     pub(super) fn is_complaint(&self) -> bool {
-        self.is_error() || !self.is_routine() && has_failure_word(&self.head)
+        self.is_error() || !self.is_routine() && has_any(&self.head, &FAILURE)
     }
 
     pub(super) fn is_noise(&self) -> bool {
@@ -158,7 +182,7 @@ impl Entry<'_> {
     }
 
     /// Whether the entry may name a cause.
-    pub(super) fn is_telling(&self) -> bool {
+    pub(super) fn may_name_cause(&self) -> bool {
         !self.is_farewell() && !self.is_noise()
     }
 

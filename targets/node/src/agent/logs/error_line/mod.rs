@@ -1,5 +1,5 @@
-//! Chooses the log line that names the cause of a failure. Findings are grouped by it, so it should be the same in all
-//! runs that show one bug, and differ between bugs.
+//! Chooses the error line of a log: the line that names the cause of a failure. Findings are grouped by it, so it
+//! should be the same in all runs that show one bug, and differ between bugs.
 
 mod entries;
 #[cfg(test)]
@@ -7,6 +7,9 @@ mod tests;
 mod words;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fs::File;
+use std::io::{Read as _, Seek as _, SeekFrom};
+use std::path::Path;
 
 use squall_history::text::{printable, shortened};
 
@@ -15,6 +18,12 @@ pub(in crate::agent) use self::words::{is_fatal_error, kind};
 
 /// The greatest length of a chosen line, in characters.
 const LINE_MAX: usize = 500;
+
+/// The number of bytes at the end of a program's output that [`of_output`] needs.
+pub const OUTPUT_MAX: usize = 256 << 10;
+
+/// The most lines that are quoted for a process that did not start.
+const START_LINES: usize = 5;
 
 /// An error more than this many entries before the end of a log is probably not the cause of the failure.
 const ERROR_WITHIN: usize = 30;
@@ -64,7 +73,7 @@ pub(in crate::agent) fn of_end(log: &[u8], end: &End) -> Option<String> {
     let after = end.report.map_or(0, |(at, _)| all.partition_point(|entry| entry.start <= at));
     let later = &all[after..];
     if let Some((at, true)) = end.report
-        && !later.iter().any(|entry| entry.is_fatal() && entry.is_telling())
+        && !later.iter().any(|entry| entry.is_fatal() && entry.may_name_cause())
     {
         return Some(of_report(log, at));
     }
@@ -81,6 +90,31 @@ pub(in crate::agent) fn of_end(log: &[u8], end: &End) -> Option<String> {
     cause.as_deref().map(quoted)
 }
 
+/// The error line of a program that has failed, if the times of its lines are unknown. `None` if it wrote nothing.
+pub fn of_output(output: &[u8]) -> Option<String> {
+    let last_line = || String::from_utf8_lossy(output).trim_end().lines().next_back().map(quoted);
+    of_end(output, &End { recent: 0, report: None, by_signal: false }).or_else(last_line)
+}
+
+/// The error line of a process that did not start, followed by its first other errors, which may have led to it.
+pub fn of_start(log: &Path) -> Vec<String> {
+    let mut output = Vec::new();
+    // A log that cannot be read has no lines to quote.
+    let _ = File::open(log).and_then(|mut file| {
+        file.seek(SeekFrom::Start(file.metadata()?.len().saturating_sub(OUTPUT_MAX as u64)))?;
+        file.read_to_end(&mut output)
+    });
+    let entries = entries(&output);
+    let others = entries.iter().filter(|entry| entry.is_complaint()).map(|entry| quoted(&entry.root_cause()));
+    let mut seen = BTreeSet::new();
+    of_output(&output)
+        .into_iter()
+        .chain(others)
+        .filter(|line| seen.insert(kind(line)))
+        .take(START_LINES)
+        .collect()
+}
+
 /// The error that keeps a running process from serving. `healthy` is the output of processes that did serve, `log` the
 /// process's own since the first fault, and `healed` the offset in it at which all faults were over. The error must
 /// repeat after that, or be the last thing that a process has logged that `is_silent` to clients.
@@ -88,7 +122,7 @@ pub(in crate::agent) fn of_end(log: &[u8], end: &End) -> Option<String> {
 pub fn persistent_error(healthy: &str, log: &str, healed: usize, is_silent: bool) -> Option<String> {
     let usual = kinds(&entries(healthy.as_bytes()));
     let all = entries(log.as_bytes());
-    let unusual = all.iter().filter(|entry| entry.is_telling() && !usual.contains(&entry.kind()));
+    let unusual = all.iter().filter(|entry| entry.may_name_cause() && !usual.contains(&entry.kind()));
     let unusual = Vec::from_iter(unusual);
     let complaints = unusual.iter().filter(|entry| entry.start >= healed && entry.is_complaint());
     let mut counts = BTreeMap::<String, usize>::new();
@@ -115,7 +149,7 @@ fn reported(entries: &[Entry<'_>], nth: usize) -> String {
     // A location in the standard library says nothing about the program.
     let is_in_library =
         report.is_rust_panic() && ["/rustc/", " library/"].iter().any(|it| report.head.contains(it));
-    let error = earlier.last().filter(|entry| is_in_library && entry.is_error() && entry.is_telling());
+    let error = earlier.last().filter(|entry| is_in_library && entry.is_error() && entry.may_name_cause());
     error.filter(|entry| !entry.is_rust_panic()).unwrap_or(report).root_cause()
 }
 
@@ -154,7 +188,7 @@ fn last_words<'a, 'b>(earlier: &'a [Entry<'b>], recent: &'a [Entry<'b>]) -> Opti
     match recent.iter().rfind(|entry| !entry.is_farewell()) {
         Some(last) if !survived.contains(&last.kind()) => Some(last),
         _ => {
-            let told = earlier.iter().rev().filter(|entry| entry.is_telling());
+            let told = earlier.iter().rev().filter(|entry| entry.may_name_cause());
             told.take(MOVED_ON).find(|entry| entry.is_error())
         }
     }

@@ -1,4 +1,4 @@
-//! Tests of the telling line, on the output of real programs and on logs that mislead.
+//! Tests of the error line, on the output of real programs and on logs that mislead.
 
 use super::*;
 use crate::agent::crashes::reports;
@@ -33,6 +33,37 @@ fn every_record_of_a_real_death_has_its_root_cause() {
         assert!(causes[0].contains(expected), "{name}: {causes:#?}");
         assert!(causes.iter().all(|cause| *cause == causes[0]), "{name}: {causes:#?}");
     }
+}
+
+#[test]
+fn the_output_of_a_program_gives_its_error_wherever_the_runtime_prints_it() {
+    let go =
+        "\n[signal SIGSEGV]\n\ngoroutine 6 [running]:\nmain.f()\n\t/a.go:9\ncreated by main.main\n\t/a.go:4";
+    let frames = "\n    at a\n    at b\n    at c";
+    for (before, cause, after) in [
+        ("", "panic: runtime error: invalid memory address", go),
+        ("", "fatal error: concurrent map writes", go),
+        ("/a.js:3\n  x.y\n    ^\n\n", "TypeError: x is undefined", &format!("{frames}\n\nNode.js v20.1.0")),
+        ("Exception in thread \"main\" Wrapped\n\tat a\nCaused by: ", "java.io.IOException: full", frames),
+        ("", "a.rb:3:in `f': undefined method `y' for nil (NoMethodError)", "\n\tfrom a.rb:5"),
+        ("Traceback (most recent call last):\n  File \"a.py\"\n    f()\n", "KeyError: 'n3'", "\ngiving up"),
+        ("thread 'main' panicked at a.rs:2:5:\n", "no topology", "\nstack backtrace:\n   0: a\nnote: more"),
+        ("", "no topology", "\n"),
+    ] {
+        let found = of_output(format!("received init\n{before}{cause}{after}").as_bytes()).unwrap();
+        assert!(found.contains(cause), "{cause}: {found}");
+    }
+    assert_eq!(of_output(b"  usage: node ID\n").unwrap(), "usage: node ID");
+    assert_eq!(of_output(b"\n \n"), None);
+}
+
+#[test]
+fn the_errors_of_a_start_are_quoted_once_without_stack_frames_and_advice() {
+    let log = tempfile::NamedTempFile::new().unwrap();
+    let attempt =
+        "chown: not permitted\nError: no password\n    at failHard (a.js:1)\nSee the manual.\nBye\n";
+    std::fs::write(&log, attempt.repeat(3)).unwrap();
+    assert_eq!(of_start(log.path()), ["Error: no password", "chown: not permitted"]);
 }
 
 /// The cause of the end of a process that logs `earlier`, runs on, and logs `recent`.
