@@ -14,6 +14,7 @@ mod network;
 mod open_files;
 mod options;
 mod pauses;
+mod polling;
 mod processor;
 mod program;
 mod progress;

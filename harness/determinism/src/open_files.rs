@@ -8,7 +8,7 @@ use std::os::fd::OwnedFd;
 use std::rc::Rc;
 
 use nix::libc::{self, user_regs_struct};
-use squall_node::agent::calls::{Test, Watched};
+use squall_node::agent::calls::Watched;
 
 use crate::tracee::{Descriptor, Tid};
 
@@ -31,14 +31,10 @@ pub(crate) struct OpenFile {
 impl OpenFiles {
     /// The calls that [`notice`](Self::notice) must see.
     pub(crate) fn watched() -> [Watched; 6] {
-        let only = |number, argument, mask, value| Watched {
-            number,
-            tests: vec![Test::OneOf { argument, mask, values: vec![value] }],
-        };
         [
-            only(libc::SYS_close, 0, !NUMBER_MAX as u32, 0),
-            only(libc::SYS_fcntl, 1, u32::MAX, libc::F_SETFL as u32),
-            only(libc::SYS_ioctl, 1, u32::MAX, libc::FIONBIO as u32),
+            Watched::every(libc::SYS_close).only(0, !NUMBER_MAX as u32, &[0]),
+            Watched::every(libc::SYS_fcntl).only(1, u32::MAX, &[libc::F_SETFL as u32]),
+            Watched::every(libc::SYS_ioctl).only(1, u32::MAX, &[libc::FIONBIO as u32]),
             Watched::every(libc::SYS_dup2),
             Watched::every(libc::SYS_dup3),
             Watched::every(libc::SYS_close_range),

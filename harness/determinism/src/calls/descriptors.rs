@@ -250,13 +250,15 @@ fn epoll_wait(world: &mut World, call: &Call) -> Handled {
         return Ok(Outcome::Pass);
     }
     let kind @ Descriptor::Pollable(_) = kind_of(world, call)? else { return Err(Errno::EINVAL) };
-    let progress = match open_file(world, call).and_then(|it| it.epoll.clone()) {
-        Some(file) => Progress { file, kind, done: 0 },
-        None => progress_of(world, call, kind)?,
+    let progress = if let Some(file) = open_file(world, call).and_then(|open| open.epoll.clone()) {
+        Progress { file, kind, done: 0 }
+    } else {
+        let progress = progress_of(world, call, kind)?;
+        if let Some(open) = open_file(world, call) {
+            open.epoll = Some(progress.file.clone());
+        }
+        progress
     };
-    if let Some(open) = open_file(world, call) {
-        open.epoll = Some(progress.file.clone());
-    }
     Ok(match deadline(world, call, timeout_ns) {
         _ if !ready(&progress.file, PollFlags::POLLIN).is_empty() => Outcome::Pass,
         (_, true) => Outcome::Return(0),

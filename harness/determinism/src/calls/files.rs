@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use nix::libc::{self, user_regs_struct};
-use squall_node::agent::calls::{Test, Watched};
+use squall_node::agent::calls::Watched;
 
 use super::{Next, Then, restarted};
 use crate::state::{Call, World};
@@ -19,25 +19,14 @@ pub(super) const CALLS: [(i64, usize, u64, u64); 5] = [
     (libc::SYS_statx, 4, 64, 4),
 ];
 
-/// The number of these calls depends on caches such as Python's, so they take no virtual time. Only a thread that makes
-/// this many without waiting is taken to poll a file.
-const FREE_CALLS: u64 = 20_000;
-
-/// A thread that polls a file waits for this long after this many calls.
-const POLLING_NS: u64 = 1_000_000;
-const POLLING_CALLS: u64 = 20;
-
 /// Handles the calls of this module. `None` for any other call.
 pub(super) fn enter(world: &mut World, call: &Call) -> Option<Next> {
     let changes = world.open_files.notice(&call.registers).then_some(Next::Resume);
     let next = changes.or_else(|| stat(world, call)).or_else(|| map_code(call))?;
     let (is_squall, thread) = (world.process_of(call.thread).is_squall, world.thread(call.thread));
-    thread.file_calls += 1;
-    if is_squall || thread.file_calls <= FREE_CALLS || !thread.file_calls.is_multiple_of(POLLING_CALLS) {
-        return Some(next);
-    }
+    let Some(delay_ns) = thread.polling.count_file_call().filter(|_| !is_squall) else { return Some(next) };
     call.thread.set_registers(restarted(call.registers));
-    world.run_at(call.thread, world.now_ns + POLLING_NS);
+    world.run_at(call.thread, world.now_ns + delay_ns);
     Some(Next::Yield)
 }
 
@@ -66,11 +55,7 @@ fn stat(world: &mut World, call: &Call) -> Option<Next> {
 /// The calls that map code from a file.
 pub(super) fn mapping_of_code() -> Watched {
     let (executable, anonymous) = (libc::PROT_EXEC as u32, libc::MAP_ANONYMOUS as u32);
-    let tests = vec![
-        Test::OneOf { argument: 2, mask: executable, values: vec![executable] },
-        Test::OneOf { argument: 3, mask: anonymous, values: vec![0] },
-    ];
-    Watched { number: libc::SYS_mmap, tests }
+    Watched::every(libc::SYS_mmap).only(2, executable, &[executable]).only(3, anonymous, &[0])
 }
 
 /// Executes such a call, and arms the pause points of the new code. `None` for any other call.

@@ -24,20 +24,16 @@ use std::time::Duration;
 use nix::errno::Errno;
 use nix::libc::{self, user_regs_struct};
 use nix::sys::epoll::EpollFlags;
-use squall_node::agent::calls::{Test, Watched, tracing_filter};
+use squall_node::agent::calls::{Watched, tracing_filter};
 
 pub(crate) use self::counter::read_counter;
 use self::time::BOOTED_NS;
 pub(crate) use self::time::{CLOCK_WORDS, show_time};
 use crate::open_files::OpenFiles;
+use crate::polling::Polling;
 use crate::state::{Call, Futex, FutexWaiter, Process, Progress, Role, State, World};
 use crate::sys;
 use crate::tracee::Tid;
-
-/// A thread may make this many calls without waiting. Further calls take time, so that a loop which polls a clock or a
-/// descriptor lets the clock advance and other threads run.
-const FREE_CALLS: u64 = 2_000;
-const CALL_NS_MAX: u64 = 50_000;
 
 /// The maximum real time for which one thread runs before another gets a turn, once the history is complete.
 const JUDGING_TURN: Duration = Duration::from_millis(20);
@@ -171,16 +167,15 @@ static ENTRIES: LazyLock<Vec<Option<&Entry>>> = LazyLock::new(|| {
 });
 
 pub(crate) fn filter(world: &World) -> Vec<libc::sock_filter> {
-    let only =
-        |argument, values: &[u32]| vec![Test::OneOf { argument, mask: u32::MAX, values: values.to_vec() }];
-    let tests = |number| match number {
-        libc::SYS_rt_sigaction => only(0, &[libc::SIGSEGV as u32, libc::SIGTRAP as u32]),
-        // Only a read of a random device matters, and that has no position.
-        libc::SYS_pread64 => only(3, &[0]),
-        _ => Vec::new(),
-    };
-    let simulated =
-        ENTRIES.iter().flatten().map(|&&Entry { number, .. }| Watched { number, tests: tests(number) });
+    let simulated = ENTRIES.iter().flatten().map(|entry| {
+        let call = Watched::every(entry.number);
+        match entry.number {
+            libc::SYS_rt_sigaction => call.only(0, u32::MAX, &[libc::SIGSEGV as u32, libc::SIGTRAP as u32]),
+            // Only a read of a random device matters, and that has no position.
+            libc::SYS_pread64 => call.only(3, u32::MAX, &[0]),
+            _ => call,
+        }
+    });
     let watched = simulated.chain(world.points.iter().cloned()).chain(SYNCS.map(Watched::every));
     let watched =
         watched.chain(OpenFiles::watched()).chain(world.pauses.is_used().then(files::mapping_of_code));
@@ -259,14 +254,9 @@ fn execute_first(world: &mut World, thread: Tid, inserted: [u64; 4], entry: user
     }))
 }
 
-/// Counts a call of a thread, and returns the time that it takes: see [`FREE_CALLS`].
+/// Counts a call of a thread, and returns the time that it takes: see [`Polling`].
 fn polling_delay_ns(world: &mut World, id: Tid) -> u64 {
-    let thread = world.thread(id);
-    thread.calls += 1;
-    if thread.calls <= FREE_CALLS {
-        return 0;
-    }
-    let delay_ns = CALL_NS_MAX.min(5 * thread.calls);
+    let Some(delay_ns) = world.thread(id).polling.count_call() else { return 0 };
     time::charge(world, id, delay_ns);
     delay_ns
 }
@@ -293,8 +283,7 @@ pub(crate) fn evaluate(world: &mut World, call: Box<Call>) -> Next {
         None => &Entry { number: 0, name: "unknown", handler: harmless::unknown },
     };
     if call.has_waited {
-        let thread = world.thread(thread);
-        (thread.calls, thread.file_calls) = (0, 0);
+        world.thread(thread).polling = Polling::default();
     }
     match (entry.handler)(world, &call) {
         Ok(Outcome::Pass) => Next::Resume,

@@ -5,8 +5,9 @@ use nix::libc;
 use nix::sys::signal::{Signal, kill};
 use squall_node::supervision::EPOCH_UNIX_S;
 
-use super::{Entry, FREE_CALLS, Handled, Interruption, Outcome, Wait, entries, unsupported};
+use super::{Entry, Handled, Interruption, Outcome, Wait, entries, unsupported};
 use crate::chance;
+use crate::polling::FREE_CALLS;
 use crate::state::{Call, Phase, Role, Timer, World};
 use crate::tracee::Tid;
 
@@ -78,7 +79,7 @@ fn read_clock(world: &mut World, thread: Tid, clock: i32) -> u64 {
 /// Writes the current time to the clock page of a thread's process. Clock reads are forced to be system calls when they
 /// must be counted: to confirm that a clock fault took effect, or because the thread is polling the clock.
 pub(crate) fn show_time(world: &mut World, thread: Tid) {
-    let (polls, process) = (world.thread(thread).calls > FREE_CALLS, world.process_of(thread));
+    let (polls, process) = (world.thread(thread).polling.has_begun(), world.process_of(thread));
     let (address, host, role) = (process.clock_page, process.host, process.role);
     let mut page = [0; CLOCK_WORDS];
     if !(polls || role == Role::Device || world.phase != Phase::Recording || world.faults.skews_clock(host.0))

@@ -10,6 +10,7 @@ use nix::fcntl::{FcntlArg, OFlag, fcntl};
 use nix::libc::{self, user_regs_struct};
 use nix::poll::PollFlags;
 use nix::sys::socket::{MsgFlags, SockType, getsockopt, recv, sockopt};
+use squall_node::agent::calls::buffers_of;
 
 use super::descriptors::{is_detached, kind_of, open_file, progress_of, wait_for};
 use super::{
@@ -44,22 +45,11 @@ struct Buffers(Vec<[u64; 2]>);
 impl Buffers {
     /// Calls with several messages have none, because they may end after any message.
     fn of(call: &Call) -> nix::Result<Buffers> {
-        let [_, second, third, fourth, ..] = call.args();
-        let (vector, count) = match call.number() {
-            libc::SYS_readv | libc::SYS_writev | libc::SYS_preadv | libc::SYS_preadv2 => (second, third),
-            libc::SYS_recvmsg | libc::SYS_sendmsg => {
-                call.thread.read_words::<4>(second).map(|it| (it[2], it[3]))?
-            }
-            libc::SYS_recvmmsg | libc::SYS_sendmmsg => (0, 0),
-            libc::SYS_sendfile => return Ok(Buffers(vec![[0, fourth]])),
-            _ => return Ok(Buffers(vec![[second, third]])),
-        };
-        if count > libc::UIO_MAXIOV as u64 {
-            return Err(Errno::EINVAL);
-        }
-        let bytes = call.thread.read(vector, 16 * count as usize)?;
-        let words = Vec::from_iter(bytes.as_chunks().0.iter().map(|&word| u64::from_ne_bytes(word)));
-        Ok(Buffers(words.as_chunks().0.to_vec()))
+        Ok(Buffers(match call.number() {
+            libc::SYS_recvmmsg | libc::SYS_sendmmsg => Vec::new(),
+            libc::SYS_sendfile => vec![[0, call.args()[3]]],
+            number => buffers_of(number, call.args(), |address, length| call.thread.read(address, length))?,
+        }))
     }
 
     fn total(&self) -> u64 {

@@ -24,6 +24,7 @@ use crate::network::{CONTROLLER, Host, Network, SendContext};
 use crate::open_files::OpenFiles;
 use crate::options::Options;
 use crate::pauses::{Armed, Breakpoints, Pauses};
+use crate::polling::Polling;
 use crate::spin::Spin;
 use crate::steps::Steps;
 use crate::sys;
@@ -187,9 +188,7 @@ pub(crate) struct Thread {
     /// The pause point over which it steps next.
     pub(crate) steps_over: Option<Armed>,
     pub(crate) spin: Option<Spin>,
-    /// The numbers of simulated calls, and of other intercepted calls on files, since it last waited.
-    pub(crate) calls: u64,
-    pub(crate) file_calls: u64,
+    pub(crate) polling: Polling,
     /// The delay to add to the thread's next intercepted call, for a slow disk or the start of a program.
     pub(crate) owed_ns: u64,
     /// Whether the kernel executes its calls unchanged, while it talks to a [`Role::Device`].
@@ -395,8 +394,7 @@ impl World {
             is_interrupted: false,
             steps_over: None,
             spin: None,
-            calls: 0,
-            file_calls: 0,
+            polling: Polling::default(),
             owed_ns: 0,
             is_direct: false,
             has_tried: false,

@@ -19,6 +19,14 @@ impl Watched {
         Watched { number, tests: Vec::new() }
     }
 
+    /// Narrows the match with a [`Test::OneOf`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn only(mut self, argument: usize, mask: u32, values: &[u32]) -> Watched {
+        self.tests.push(Test::OneOf { argument, mask, values: values.to_vec() });
+        self
+    }
+
     /// Whether a filter would select this call. Shared with `squall-determinism`; not stable.
     #[doc(hidden)]
     pub fn matches(&self, number: i64, args: &[u64; 6]) -> bool {

@@ -162,7 +162,12 @@ impl Points {
         let (peer, peers) = (sent.peer, &remote.peers);
         let matches =
             |pattern: &Pattern| pattern.remote().is_some_and(|it| it.matches(peers, peer, &request));
-        self.holds.hold(thread, matches, || peers.point(peer, &request), Some(Outgoing { sent, number }))
+        self.holds.hold(
+            thread,
+            matches,
+            || peers.point(peer, request.call()),
+            Some(Outgoing { sent, number }),
+        )
     }
 }
 

@@ -23,8 +23,8 @@ mod tls;
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher, Hash};
 use std::mem::take;
 
-/// A message is named from at most about this many bytes.
-const PREFIX_MAX: usize = 16 << 10;
+/// A message is named from at most about this many bytes, so no more of a send are read.
+pub(super) const PREFIX_MAX: usize = 16 << 10;
 
 /// A length field above this is taken for a sign that the bytes are not the start of a message.
 const MESSAGE_MAX: usize = 1 << 27;

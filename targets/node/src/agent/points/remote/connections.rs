@@ -6,18 +6,16 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use nix::errno::Errno;
 use nix::libc;
 use nix::sys::socket::{SockType, getsockopt, sockopt};
 use nix::sys::uio::RemoteIoVec;
 
 use super::socket::{Flags, Socket, swap};
-use crate::agent::calls::{Call, Release};
-use crate::agent::points::protocols::{Decoder, Request};
+use crate::agent::calls::{Call, Release, buffers_of};
+use crate::agent::points::protocols::{Decoder, PREFIX_MAX, Request};
 use crate::agent::points::site::{descriptor, process_of};
 use crate::supervision::SocketAct;
-
-/// Only this many bytes of a send are read.
-const READ_MAX: usize = 16 << 10;
 
 /// Closed connections are forgotten when there are at least this many.
 const SWEEP_MIN: usize = 256;
@@ -89,7 +87,7 @@ impl Connections {
         connection.socket.descriptor = call.args[0] as i32;
         let Connection { peer, socket, decoder, last_write, flags, .. } = connection;
         let is_new = length > 0 && !swap(&flags.repeats, false);
-        let bytes = is_new.then(|| call.read_buffers(&buffers, length.min(READ_MAX))).flatten();
+        let bytes = is_new.then(|| call.read_buffers(&buffers, length.min(PREFIX_MAX))).flatten();
         let request = bytes.and_then(|bytes| decoder.feed(&bytes, length - bytes.len()));
         let request = request.map(|request| in_transaction(request, last_write));
         Some((Sent { peer: *peer, length, socket: *socket, flags: flags.clone() }, request))
@@ -169,19 +167,11 @@ pub fn socket_address(bytes: &[u8]) -> Option<SocketAddr> {
 /// The buffers of a send in the caller's memory.
 fn buffers(call: &Call<'_>) -> Option<Vec<RemoteIoVec>> {
     let buffer = |[base, len]: [u64; 2]| RemoteIoVec { base: base as usize, len: len as usize };
-    let pairs = |address, count: u64| {
-        let length = 16 * Some(count).filter(|&count| count <= libc::UIO_MAXIOV as u64)? as usize;
-        let bytes = call.read_bytes(address, length).filter(|bytes| bytes.len() == length)?;
-        let words = Vec::from_iter(bytes.as_chunks().0.iter().map(|&word| u64::from_ne_bytes(word)));
-        Some(words.as_chunks::<2>().0.to_vec())
+    if !sends().contains(&call.number) {
+        return None;
+    }
+    let read = |address, length| {
+        call.read_bytes(address, length).filter(|bytes| bytes.len() == length).ok_or(Errno::EFAULT)
     };
-    let [_, second, third, ..] = call.args;
-    let [vector, count] = match call.number {
-        libc::SYS_write | libc::SYS_sendto => return Some(vec![buffer([second, third])]),
-        libc::SYS_writev => [second, third],
-        // The third and the fourth word of a `msghdr`.
-        libc::SYS_sendmsg => pairs(second, 2)?[1],
-        _ => return None,
-    };
-    Some(pairs(vector, count)?.into_iter().map(buffer).collect())
+    Some(buffers_of(call.number, call.args, read).ok()?.into_iter().map(buffer).collect())
 }

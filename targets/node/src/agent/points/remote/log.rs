@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
 
+use squall_history::RemoteCall;
+
 use crate::agent::logs::stamps::unix_ns;
 use crate::agent::points::protocols::Request;
 use crate::agent::points::request::{LoggedCall, Peers, PointCount, Stage};
@@ -26,7 +28,7 @@ const OF_THREAD: usize = 8;
 
 struct Kind {
     peer: SocketAddr,
-    request: Request,
+    call: RemoteCall,
     count: PointCount,
 }
 
@@ -58,11 +60,9 @@ impl Log {
         stage: Stage,
     ) -> Option<usize> {
         let kind = self.kind(peer, request)?;
-        let Kind { request: known, count, .. } = &mut self.kinds[kind];
+        let Kind { call, count, .. } = &mut self.kinds[kind];
         count.add(stage);
-        known.lease_ms = known.lease_ms.max(request.lease_ms);
-        known.has_reply |= request.has_reply;
-        known.is_read_only &= request.is_read_only;
+        call.merge(&request.call());
         if self.calls.len() == CALLS_MAX {
             self.calls.pop_front();
             self.forgotten += 1;
@@ -83,7 +83,7 @@ impl Log {
             return self.kind(peer, request);
         }
         let kind = Some(self.kinds.len()).filter(|&kinds| kinds < KINDS_MAX)?;
-        self.kinds.push(Kind { peer, request: request.clone(), count: PointCount::default() });
+        self.kinds.push(Kind { peer, call: request.call(), count: PointCount::default() });
         self.by_name.insert(key, kind);
         Some(kind)
     }
@@ -98,7 +98,7 @@ impl Log {
     /// The counts. A key occurs once for each address that was called.
     pub(in crate::agent::points) fn counts(&self) -> impl Iterator<Item = PointCount> {
         let named =
-            |kind: &Kind| PointCount { point: self.peers.point(kind.peer, &kind.request), ..kind.count };
+            |kind: &Kind| PointCount { point: self.peers.point(kind.peer, kind.call.clone()), ..kind.count };
         self.kinds.iter().map(named)
     }
 
@@ -118,8 +118,8 @@ impl Log {
         }
         let logged = |at: usize| {
             let Entry { unix_ns, kind, thread, arm } = calls[at];
-            let Kind { peer, request, .. } = &self.kinds[kind];
-            LoggedCall { unix_ns, to: self.peers.callee(*peer).1, name: request.name.clone(), thread, arm }
+            let Kind { peer, call, .. } = &self.kinds[kind];
+            LoggedCall { unix_ns, to: self.peers.callee(*peer).1, name: call.name.clone(), thread, arm }
         };
         chosen.into_iter().map(logged).collect()
     }

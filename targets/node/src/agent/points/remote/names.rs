@@ -53,8 +53,8 @@ impl Peers {
     }
 
     /// The point at which this node sends a request to an address.
-    pub(in crate::agent::points) fn point(&self, address: SocketAddr, request: &Request) -> Point {
-        let (mut call, (to, peer)) = (request.call(), self.callee(address));
+    pub(in crate::agent::points) fn point(&self, address: SocketAddr, mut call: RemoteCall) -> Point {
+        let (to, peer) = self.callee(address);
         (call.from, call.to) = (self.caller(), to);
         let (key, remote, peer) = (call.key(), Some(call), Some(peer));
         Point { file: key.clone(), key, call: "request".to_owned(), stack: Vec::new(), remote, peer }
@@ -63,7 +63,7 @@ impl Peers {
 
 impl Request {
     /// The call, without its caller and its callee.
-    fn call(&self) -> RemoteCall {
+    pub(in crate::agent::points) fn call(&self) -> RemoteCall {
         let mut call = RemoteCall::default();
         (call.name, call.protocol) = (self.name.clone(), self.protocol.to_owned());
         (call.has_reply, call.is_read_only, call.lease_ms) =
@@ -186,7 +186,7 @@ mod tests {
     fn a_call_is_named_after_services_or_else_after_its_port() {
         let link = |names, to| {
             peers(names)
-                .point(SocketAddr::new(to, 5432), &request())
+                .point(SocketAddr::new(to, 5432), request().call())
                 .key
                 .replace(" SELECT stock FOR UPDATE", "")
         };
