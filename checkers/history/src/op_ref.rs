@@ -2,7 +2,11 @@
 
 use serde_json::Value;
 
-use crate::{History, Op, OpRef, Process, Raw, Record, Step, Type, sentence};
+use crate::text::one_line;
+use crate::{History, Op, OpRef, Pairs, Process, Raw, Record, Step, Type, sentence};
+
+/// The length at which the name and the values of an operation are cut in a step of a proof.
+const STEP_CHARS: usize = 400;
 
 impl<'a> OpRef<'a> {
     #[inline]
@@ -20,6 +24,26 @@ impl<'a> OpRef<'a> {
     #[doc(hidden)]
     pub fn history(self) -> &'a History {
         self.history
+    }
+
+    /// The argument, the result and the error of the operation whose last event this is.
+    #[doc(hidden)]
+    pub fn values_text(self, pairs: &Pairs) -> String {
+        let (argument, result) = (pairs.of(self.index).map(|at| self.history.get(at).value()), self.value());
+        let argument = argument.filter(|argument| *argument != result && !argument.is_null());
+        let argument = argument.map(|argument| format!("{argument} → ")).unwrap_or_default();
+        let error = self.error().map(|error| format!(" ({error})")).unwrap_or_default();
+        format!("{argument}{result}{error}")
+    }
+
+    /// Describes the operation whose last event this is, without interpreting its name or its values.
+    #[doc(hidden)]
+    pub fn proof_step(self, pairs: &Pairs) -> String {
+        let outcome =
+            if self.kind() == Type::Invoke { "began" } else { &format!("was {}", self.kind().name()) };
+        let (f, values) = (one_line(self.f(), STEP_CHARS), one_line(&self.values_text(pairs), STEP_CHARS));
+        let (process, time) = (sentence::Part::process(self.process()), self.history.moment(self.index));
+        format!("{f} by {process} {outcome} at {time}: {values}")
     }
 
     /// The name of this event in messages: see [`History::event_name`].

@@ -38,7 +38,8 @@ impl Judge {
     }
 }
 
-fn waits(checker: &dyn Checker) -> bool {
+/// Whether a checker's violations are certain only after the final reads.
+pub(super) fn waits(checker: &dyn Checker) -> bool {
     models::properties(checker).final_reads && !checker.judges_live_prefixes()
 }
 

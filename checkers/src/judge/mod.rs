@@ -254,7 +254,7 @@ fn run(checkers: &[Box<dyn Checker>], history: &History, budget: &Budget) -> Vec
             _ if needs.real_time && !history.has_real_time() => {
                 without_real_time(&part.checker, history).unwrap_or(part)
             }
-            Valid::False if is_cut_off && needs.final_reads && !checker.judges_live_prefixes() => {
+            Valid::False if is_cut_off && deadline::waits(checker) => {
                 let Verdict { checker, summary, .. } = part.with_markup();
                 let reason = format!("the run was cut off before its final reads; until then: {summary}");
                 Verdict::unknown(checker, reason).rendered()

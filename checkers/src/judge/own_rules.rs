@@ -6,7 +6,7 @@ use serde_json::json;
 
 use crate::history::sentence::Mark::Detail;
 use crate::history::sentence::{Meaning, Part};
-use crate::history::text::{count, one_line, printable, shortened};
+use crate::history::text::{count, one_line, printable};
 use crate::history::{Evaluation, OpRef, RuleKind, RuleTotals, Standing, Truth};
 use crate::{Anomaly, History, Type, Valid, Verdict};
 
@@ -123,28 +123,10 @@ fn anomaly(history: &History, event: usize, evaluation: &Evaluation, with_mentio
     let is_last = |event: &OpRef<'_>| event.kind() != Type::Invoke || pairs.of(event.index()).is_none();
     let has_begun = |last: &OpRef<'_>| pairs.of(last.index()).unwrap_or(last.index()) < event;
     let operations = history.iter().filter(|event| event.is_client()).filter(is_last).filter(has_begun);
-    let values = |last: usize| values(pairs.of(last).map(|at| history.get(at)), history.get(last));
-    let texts = operations.map(|last| (last.index(), values(last.index())));
+    let texts = operations.map(|last| (last.index(), last.values_text(&pairs)));
     let mentions = if with_mentions { evaluation.mentions(texts, MENTIONS_MAX) } else { Vec::new() };
     let events = mentions.iter().flat_map(|&last| pairs.of(last).into_iter().chain([last]));
     let mut anomaly = Anomaly::new(RuleTotals::ANOMALY, sentence, [event].into_iter().chain(events));
-    anomaly.steps = mentions.iter().map(|&last| step(history.get(last), &values(last))).collect();
+    anomaly.steps = mentions.iter().map(|&last| history.get(last).proof_step(&pairs)).collect();
     anomaly
-}
-
-/// The argument, the result and the error of an operation, given its last event and the invocation before that.
-fn values(invocation: Option<OpRef<'_>>, last: OpRef<'_>) -> String {
-    let (argument, result) = (invocation.map(|invocation| invocation.value()), last.value());
-    let argument = argument.filter(|it| *it != result && !it.is_null()).map(|it| format!("{it} → "));
-    let error = last.error().map(|error| format!(" ({error})"));
-    format!("{}{result}{}", argument.unwrap_or_default(), error.unwrap_or_default())
-}
-
-/// Describes an operation by its last event.
-fn step(last: OpRef<'_>, values: &str) -> String {
-    let time_ns = last.time_ns();
-    let time = Part::new(format!("{:.3} s", time_ns as f64 / 1e9), Some(Meaning::TimeNs(time_ns)));
-    let outcome = if last.kind() == Type::Invoke { "began" } else { &format!("was {}", last.kind().name()) };
-    let (f, process) = (printable(last.f()), Part::process(last.process()));
-    format!("{f} by {process} {outcome} at {time}: {}", printable(&shortened(values, DETAILS_CHARS)))
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use super::{Facts, named};
 use crate::domain::maelstrom::Commits;
 use crate::domain::{Fencing, Staleness};
+use crate::history::Origin;
 use crate::model::Register;
 use crate::{Checker, Linearizable, Stats};
 
@@ -46,9 +47,9 @@ pub fn of_workload(workload: &str) -> Option<Vec<Box<dyn Checker>>> {
             checkers.insert(0, Box::new(Linearizable::new("linearizable", Register).independent()));
             checkers
         }
-        "actions" => Vec::new(),
+        Origin::ACTIONS => Vec::new(),
         // A command may run until it is killed, so it need not ever succeed.
-        "commands" => return Some(Vec::new()),
+        Origin::COMMANDS => return Some(Vec::new()),
         _ => return None,
     };
     checkers.push(Box::new(Stats));

@@ -5,10 +5,10 @@ use std::io::{self, BufWriter, Seek as _, Write as _};
 use std::time::Duration;
 
 use serde::Deserialize;
-use squall_checkers::history::sentence::{Mark, Part};
-use squall_checkers::history::text::{count, one_line, shortened, thousands};
-use squall_checkers::history::{OpRef, Pairs};
-use squall_checkers::{Anomaly, Budget, Checker, History, Process, Properties, Type, Value, Verdict};
+use squall_checkers::history::Pairs;
+use squall_checkers::history::sentence::Mark;
+use squall_checkers::history::text::{count, one_line, thousands};
+use squall_checkers::{Anomaly, Budget, Checker, History, Process, Properties, Value, Verdict};
 
 use super::process::{Failure, Program, Wait};
 
@@ -187,26 +187,9 @@ fn anomaly(name: &str, sentence: String, named: &[usize], history: &History, pai
     witness.sort_unstable();
     witness.dedup();
     let firsts = witness.iter().filter(|&&at| pairs.of(at).is_none_or(|other| other > at));
-    let step = |&at: &usize| step(history.get(at), pairs.of(at).map(|end| history.get(end)));
+    let step = |&at: &usize| {
+        let last = history.get(pairs.of(at).unwrap_or(at));
+        format!("{}{}", Mark::Operation, last.proof_step(pairs))
+    };
     Anomaly { steps: firsts.take(STEPS_MAX).map(step).collect(), ..Anomaly::new(name, sentence, witness) }
-}
-
-/// Describes an operation of a witness.
-fn step(first: OpRef<'_>, completion: Option<OpRef<'_>>) -> String {
-    let (history, mut text) = (first.history(), first.f().to_owned());
-    let argument = first.value();
-    text.extend((!argument.is_null()).then(|| format!(" {}", shortened(&argument.to_string(), VALUE_CHARS))));
-    text += &match completion.map(|end| (end.kind(), end.value(), end.error().unwrap_or("no reason"))) {
-        Some((Type::Ok, result, _)) if result != argument => format!(" -> {result}"),
-        Some((Type::Ok, ..)) => String::new(),
-        Some((Type::Fail, _, error)) => format!(" (failed: {error})"),
-        _ if first.is_client() => " (outcome unknown)".to_owned(),
-        _ => String::new(),
-    };
-    let when = match completion.map(|end| history.moments(first.index(), end.index())) {
-        Some([from, to]) => format!("from {from} to {to}"),
-        None => format!("at {}", history.moment(first.index())),
-    };
-    let (text, process) = (one_line(&text, 2 * VALUE_CHARS), Part::process(first.process()));
-    format!("{}{text} by {process} {when}.", Mark::Operation)
 }

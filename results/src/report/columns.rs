@@ -11,7 +11,6 @@ use squall_history::text::shortened;
 use squall_history::{History, OpRef, Process, Type};
 
 use super::ops::{OpRow, Ops, split};
-use super::rules::has_own_operations;
 
 /// Values with longer JSON are truncated to keep the report readable. The history has the full values.
 const TEXT_CHARS: usize = 2_000;
@@ -62,7 +61,7 @@ pub(crate) struct Columns {
 
 pub(crate) fn encode(history: &History, ops: &Ops) -> Columns {
     let mut encoder =
-        Encoder { keyed: history.is_keyed() && !has_own_operations(history), ..Encoder::default() };
+        Encoder { keyed: history.is_keyed() && !history.has_own_operations(), ..Encoder::default() };
     for row in &ops.rows {
         encoder.push(history, row);
     }

@@ -9,7 +9,6 @@ use squall_history::{
 use super::anomaly::Found;
 
 use super::html::{capitalized, prose};
-use super::rules::has_own_operations;
 use super::units;
 use crate::{Evidence, RunConfig, RunData, RunStatus, Timestamp, Totals};
 
@@ -56,7 +55,7 @@ pub(crate) fn coverage(data: &RunData, bands: &[Fault], keyed: bool) -> String {
             false => "; not recovered".to_owned(),
         };
     }
-    let keyed = keyed && !has_own_operations(&data.history);
+    let keyed = keyed && !data.history.has_own_operations();
     let few = if keyed && data.history.excerpt_ns().is_none() { keys_with_few_ok(&data.history) } else { 0 };
     if few > 0 {
         line += &format!("; {} had fewer than {FEW} ok ops", count(few, "key"));

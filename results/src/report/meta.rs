@@ -13,7 +13,7 @@ use super::context::Context;
 use super::context::lanes::{Span, lanes};
 use super::ops::{OpRow, Ops};
 use super::words::{Words, brief};
-use super::{columns, rules, sketch};
+use super::{columns, sketch};
 use crate::{ClockSample, Moment, RunConfig, RunData};
 
 /// The maximum number of operations of an anomaly that the replay shows.
@@ -133,7 +133,7 @@ impl<'a> Meta<'a> {
             states: lanes(data, faults, &context.roles, end_ns),
             versions: data.config.nodes.iter().map(|node| data.config.versions_of(node)).collect(),
             timed: data.history.is_timed(),
-            own: rules::has_own_operations(&data.history),
+            own: data.history.has_own_operations(),
             excerpt: Excerpt::of(&data.history),
             layout,
             bands: bands(faults, &data.faults, &data.config.nodes),

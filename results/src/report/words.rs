@@ -10,7 +10,6 @@ use squall_history::text::shortened;
 
 use super::anomaly::Found;
 use super::ops::{OpRow, Outcome, split};
-use super::rules::has_own_operations;
 
 /// A list with more elements than this is abbreviated to its last two.
 const LIST: usize = 6;
@@ -121,7 +120,7 @@ impl<'a> Words<'a> {
     pub(crate) fn lines(&self, row: &OpRow) -> Vec<String> {
         let f = self.history.get(row.first as usize).f();
         let (argument, result) = (self.value(row.first), self.value(row.last));
-        if self.proof.rule.is_some() || has_own_operations(self.history) {
+        if self.proof.rule.is_some() || self.history.has_own_operations() {
             let mut line = f.to_owned();
             line.extend((!argument.is_null()).then(|| format!(" {}", brief(&argument))));
             line.extend((!result.is_null() && result != argument).then(|| format!(" → {}", brief(&result))));

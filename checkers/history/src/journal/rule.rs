@@ -13,10 +13,41 @@ const EVALUATION: &str = "rule";
 /// The number of values in the details of an evaluation that are looked for elsewhere.
 const VALUES_MAX: usize = 16;
 
+/// The length from which a value is unlikely to be in a text by chance.
+const LONG: usize = 3;
+
 /// Splits a text so that numbers, decimals, UUIDs and ids such as `order-13` stay whole.
 fn words(text: &str) -> impl Iterator<Item = &str> {
     let pieces = text.split(|c: char| !c.is_alphanumeric() && !matches!(c, '-' | '_' | '.'));
     pieces.map(|piece| piece.trim_matches(['-', '.']))
+}
+
+/// The length that one of these values needs to count. Beside a longer value, a short number is rare only by chance.
+fn length_min<'a>(values: impl Iterator<Item = &'a String>) -> usize {
+    values.map(String::len).max().unwrap_or(0).min(LONG)
+}
+
+fn mentions<T: Clone + Ord, S: AsRef<str>>(
+    values: &[String],
+    items: impl IntoIterator<Item = (T, S)>,
+    most: usize,
+) -> Vec<T> {
+    let mut found = vec![Vec::new(); values.len()];
+    for (item, text) in items.into_iter().take_while(|_| !values.is_empty()) {
+        for (value, found) in values.iter().zip(&mut found).filter(|(_, found)| found.len() <= most) {
+            let text = text.as_ref();
+            if text.contains(value) && words(text).any(|word| word == value) {
+                found.push(item.clone());
+            }
+        }
+    }
+    let rare = || values.iter().zip(&found).filter(|(_, found)| (1..=most).contains(&found.len()));
+    let length_min = length_min(rare().map(|(value, _)| value));
+    let chosen = rare().filter(|(value, _)| value.len() >= length_min).flat_map(|(_, found)| found);
+    let mut items: Vec<T> = chosen.take(most).cloned().collect();
+    items.sort();
+    items.dedup();
+    items
 }
 
 /// The demand that a rule makes of its evaluations.
@@ -153,24 +184,20 @@ impl Evaluation {
         items: impl IntoIterator<Item = (T, S)>,
         most: usize,
     ) -> Vec<T> {
-        let values = self.values();
-        let mut found = vec![Vec::new(); values.len()];
-        for (item, text) in items.into_iter().take_while(|_| !values.is_empty()) {
-            for (value, found) in values.iter().zip(&mut found).filter(|(_, found)| found.len() <= most) {
-                let text = text.as_ref();
-                if text.contains(value) && words(text).any(|word| word == value) {
-                    found.push(item.clone());
-                }
-            }
-        }
-        // A short number is rare only by chance, if the details also have a longer value.
-        let rare = || values.iter().zip(&found).filter(|(_, found)| (1..=most).contains(&found.len()));
-        let length_min = rare().map(|(value, _)| value.len()).max().unwrap_or(0).min(3);
-        let telling = rare().filter(|(value, _)| value.len() >= length_min).flat_map(|(_, found)| found);
-        let mut items: Vec<T> = telling.take(most).cloned().collect();
-        items.sort();
-        items.dedup();
-        items
+        mentions(&self.values(), items, most)
+    }
+
+    /// Like [`mentions`](Evaluation::mentions), for log lines. Logs are full of small numbers, so these count only if
+    /// the details have no longer value, even one that no line mentions.
+    pub fn mentions_in_logs<'a>(
+        &self,
+        lines: impl Iterator<Item = (usize, &'a str)>,
+        most: usize,
+    ) -> Vec<usize> {
+        let mut values = self.values();
+        let length_min = length_min(values.iter());
+        values.retain(|value| value.len() >= length_min);
+        mentions(&values, lines, most)
     }
 
     /// The history event that records this evaluation.

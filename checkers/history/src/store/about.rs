@@ -13,6 +13,25 @@ pub struct Origin {
     pub model: Option<String>,
 }
 
+impl Origin {
+    /// The workload of a test program's actions.
+    #[doc(hidden)]
+    pub const ACTIONS: &str = "actions";
+
+    /// The workload of test commands and loads.
+    #[doc(hidden)]
+    pub const COMMANDS: &str = "commands";
+}
+
+impl crate::History {
+    /// Whether the user has named the operations, so that a name such as `read` or the shape of a value means nothing.
+    #[doc(hidden)]
+    pub fn has_own_operations(&self) -> bool {
+        self.origin()
+            .is_some_and(|origin| [Origin::ACTIONS, Origin::COMMANDS].contains(&origin.workload.as_str()))
+    }
+}
+
 /// The metadata of a history. The header line of squall's own format can set it.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct About {

@@ -13,21 +13,12 @@ use crate::{Run, RunData};
 const LINES_MAX: usize = 12;
 const CHARS: usize = 300;
 
-/// The length from which a value is unlikely to be in a line by chance.
-const LONG: usize = 3;
-
 /// The lines in order of time. Those of the start-up count only for a rule that was broken then.
 pub(in crate::report) fn lines<'a>(evaluation: &Evaluation, logs: &'a Logs) -> Vec<&'a LogLine> {
     let from_ns = if evaluation.time_ns == 0 { i64::MIN } else { 0 };
     let times = from_ns..=(evaluation.time_ns as i64).saturating_add(AFTER_NS);
     let earlier = logs.lines.iter().enumerate().filter(|(_, line)| times.contains(&line.time_ns));
-    // Logs are full of small numbers, so these count only if the details have no longer value.
-    let long = Vec::from_iter(evaluation.values().into_iter().filter(|value| value.len() >= LONG));
-    let mut evaluation = evaluation.clone();
-    if !long.is_empty() {
-        evaluation.details = long.join(" ").into();
-    }
-    let found = evaluation.mentions(earlier.map(|(at, line)| (at, &line.text)), LINES_MAX);
+    let found = evaluation.mentions_in_logs(earlier.map(|(at, line)| (at, line.text.as_str())), LINES_MAX);
     found.into_iter().map(|at| &logs.lines[at]).collect()
 }
 

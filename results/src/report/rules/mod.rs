@@ -15,14 +15,9 @@ pub fn broken_evaluation(history: &History, anomaly: &Anomaly) -> Option<Evaluat
     Evaluation::of(history.get(*event?))
 }
 
-/// Whether the user has named the operations, so that a name such as `read` or the shape of a value means nothing.
-pub(crate) fn has_own_operations(history: &History) -> bool {
-    history.origin().is_some_and(|origin| ["actions", "commands"].contains(&origin.workload.as_str()))
-}
-
-/// A user's text on one line, with its control characters made visible.
+/// A user's text on one line, at its full length.
 pub fn one_line(text: &str) -> String {
-    printable(&text.replace(['\n', '\t'], " ")).into_owned()
+    squall_history::text::one_line(text, usize::MAX)
 }
 
 /// The details of an evaluation, with their line breaks. JSON is indented.

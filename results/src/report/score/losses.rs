@@ -73,7 +73,7 @@ pub(super) type Measurements = HashMap<usize, Measurement>;
 
 pub(super) fn of(history: &History) -> Measurements {
     let is_any = |wanted: &dyn Fn(&str) -> bool| history.labels().any(|label| wanted(label.f));
-    if crate::report::rules::has_own_operations(history) {
+    if history.has_own_operations() {
         Measurements::new()
     } else if is_any(&|f| matches!(Kind::of(f), Some(kind) if kind != Kind::Read)) {
         Registers::of(history).fates(history)

@@ -26,7 +26,7 @@ pub(crate) use self::templates::{TEMPLATES, Templates};
 use super::sdk::Sdk;
 
 /// The name of the workload and of its op set.
-pub const COMMANDS: &str = "commands";
+pub const COMMANDS: &str = squall_history::Origin::COMMANDS;
 
 /// The time limit of a `first_`, `eventually_` or `finally_` command.
 const ALONE_MAX: Duration = Duration::from_secs(240);

@@ -13,7 +13,7 @@ use super::TestProgram;
 use super::catalog::WEIGHT_MAX;
 
 /// The name of the workload of a test program's actions, and of its op set.
-pub const ACTIONS: &str = "actions";
+pub const ACTIONS: &str = squall_history::Origin::ACTIONS;
 
 /// The value of the first action. Numbers of this size are seldom mistaken for counts, ports or status codes.
 const FIRST_NUMBER: u64 = 100_001;
