@@ -5,6 +5,8 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
+use yaml_rust2::{Yaml, YamlLoader};
+
 use crate::store::config::RunConfig;
 
 /// The keys and options whose value is the path of a secret.
@@ -15,35 +17,40 @@ const BLOCK_KEYS: [&str; 2] = ["env_file", "secrets"];
 
 /// The names of the files that a test gives as sources of secrets. Folders are ignored, because one file can be named
 /// by several paths.
-pub(super) struct PrivateFiles(BTreeSet<String>);
+pub(super) struct PrivateFiles {
+    names: BTreeSet<String>,
+    /// Whether the target file could be parsed. If not, nothing says which files are harmless.
+    is_complete: bool,
+}
 
 impl PrivateFiles {
-    /// The files that the options of a run and the text of its target file name.
+    /// The files that the options of a run and its target file, in TOML or YAML, name.
     pub(super) fn new(config: &RunConfig, target: &str) -> PrivateFiles {
-        let lines = Vec::from_iter(target.lines().filter(|line| !line.trim_start().starts_with('#')));
-        let mut paths =
-            Vec::from_iter(FILE_KEYS.iter().filter_map(|key| config.target_options.get(*key)?.as_str()));
-        let is_file_key =
-            |word: &str| FILE_KEYS.contains(&word.trim_start_matches('-').rsplit('.').next().unwrap_or(word));
-        let all = Vec::from_iter(lines.iter().flat_map(|line| words(line)));
-        paths.extend(all.windows(2).filter(|pair| is_file_key(pair[0])).map(|pair| pair[1]));
-        paths.extend(blocks(&lines, |word| BLOCK_KEYS.contains(&word)));
-        // Follow the aliases of YAML to their anchors.
-        let mut followed = BTreeSet::new();
-        while let Some(alias) =
-            paths.iter().filter_map(|it| it.strip_prefix('*')).find(|it| !followed.contains(it))
-        {
-            followed.insert(alias);
-            paths.extend(blocks(&lines, |word| word.strip_prefix('&') == Some(alias)));
+        let documents = match target.parse() {
+            Ok(table) => Some(vec![as_yaml(toml::Value::Table(table))]),
+            Err(_) => YamlLoader::load_from_str(target).ok().filter(|all| all.iter().any(Yaml::is_hash)),
+        };
+        let mut paths: Vec<&str> =
+            FILE_KEYS.iter().filter_map(|key| config.target_options.get(*key)?.as_str()).collect();
+        for document in documents.iter().flatten() {
+            // Commands and configuration files are strings, in which a path follows its option.
+            let all: Vec<&str> = strings(document, &mut paths).into_iter().flat_map(words).collect();
+            paths.extend(all.windows(2).filter(|pair| is_file_key(pair[0])).map(|pair| pair[1]));
         }
-        PrivateFiles(paths.iter().filter_map(|path| path.rsplit('/').next()).map(str::to_owned).collect())
+        // A path may contain blanks, or be the default of a variable.
+        let paths = paths
+            .into_iter()
+            .flat_map(|path| words(path).map(|word| word.trim_start_matches('-')).chain([path]));
+        let names = paths.filter_map(|path| path.rsplit('/').next()).map(str::to_owned).collect();
+        PrivateFiles { names, is_complete: documents.is_some() }
     }
 
     /// Whether the file `name` under `folder` is named as a source of secrets, has a name that suggests one, or holds a
     /// private key.
     pub(super) fn contains(&self, folder: &Path, name: &Path) -> bool {
         let (path, file) = (name.to_string_lossy().to_lowercase(), name.file_name().unwrap_or_default());
-        self.0.contains(&*file.to_string_lossy())
+        !self.is_complete
+            || self.names.contains(&*file.to_string_lossy())
             || file.as_encoded_bytes().starts_with(b".env")
             || ["key", "pem", "p12", "pfx", "env"].iter().any(|end| path.ends_with(end))
             || ["password", "secret", "token"].iter().any(|word| path.contains(word))
@@ -54,26 +61,47 @@ impl PrivateFiles {
 
 fn words(line: &str) -> impl Iterator<Item = &str> {
     let words = line.split(|c: char| c.is_whitespace() || "\"',=[]{}:;".contains(c));
-    // `{folder}/name` and the markers of YAML's block scalars are not values of their own.
+    // The placeholder in `{folder}/name` is not a value of its own.
     words.filter(|word| word.contains(char::is_alphanumeric) && *word != "folder")
 }
 
-/// The words of the YAML values that follow a key or an anchor: the rest of its line, and the lines that belong to it.
-fn blocks<'a>(lines: &[&'a str], begins: impl Fn(&str) -> bool) -> Vec<&'a str> {
-    let indent = |line: &str| line.len() - line.trim_start().len();
-    let mut found = Vec::new();
-    for (at, line) in lines.iter().enumerate().filter(|(_, line)| words(line).any(&begins)) {
-        let is_item =
-            |next: &str| next.trim_start().starts_with("- ") && !line.trim_start().starts_with("- ");
-        let belongs = |next: &&&str| {
-            next.trim().is_empty()
-                || indent(next) > indent(line)
-                || (indent(next) == indent(line) && is_item(next))
-        };
-        found.extend(words(line).skip_while(|word| !begins(word)).skip(1));
-        found.extend(lines[at + 1..].iter().take_while(belongs).flat_map(|next| words(next)));
+fn is_file_key(word: &str) -> bool {
+    FILE_KEYS.contains(&word.trim_start_matches('-').rsplit('.').next().unwrap_or(word))
+}
+
+fn as_yaml(value: toml::Value) -> Yaml {
+    match value {
+        toml::Value::String(text) => Yaml::String(text),
+        toml::Value::Array(items) => Yaml::Array(items.into_iter().map(as_yaml).collect()),
+        toml::Value::Table(table) => {
+            Yaml::Hash(table.into_iter().map(|(key, value)| (Yaml::String(key), as_yaml(value))).collect())
+        }
+        _ => Yaml::Null,
     }
-    found
+}
+
+/// All strings in a value, in order. Adds to `private` the ones below a key of secrets.
+fn strings<'a>(value: &'a Yaml, private: &mut Vec<&'a str>) -> Vec<&'a str> {
+    let mut all = Vec::new();
+    match value {
+        Yaml::String(text) => all.push(text.as_str()),
+        Yaml::Array(items) => {
+            for item in items {
+                all.extend(strings(item, private));
+            }
+        }
+        Yaml::Hash(entries) => {
+            for (key, value) in entries {
+                let below = strings(value, private);
+                if key.as_str().is_some_and(|key| is_file_key(key) || BLOCK_KEYS.contains(&key)) {
+                    private.extend(&below);
+                }
+                all.extend(below);
+            }
+        }
+        _ => {}
+    }
+    all
 }
 
 #[cfg(test)]
@@ -94,11 +122,16 @@ mod tests {
             "db: { volumes: [b], env_file: conf/a}",
             "db:\n  env_file:\n  - other\n\n  - path: conf/a\n    required: false\n  volumes:\n  - b",
             "x-files: &files\n  - conf/a\ndb:\n  env_file: *files\n  volumes: [b]",
+            "db: { env_file: conf/a, volumes: [b] }",
+            "db: { env_file: '${FILE:-a}', volumes: [b] }",
+            "x-key: &file conf/a\ndb: { command: [--key, *file, b] }",
             "secrets:\n  login:\n    file: conf/a\nvolumes: [b]",
         ] {
             let found = ["conf/a", "b"].map(|name| is_private(&RunConfig::default(), target, name));
             assert_eq!(found, [true, false], "{target}");
         }
+        assert!(is_private(&RunConfig::default(), "db: { env_file: my a }", "my a"));
+        assert!(is_private(&RunConfig::default(), "db: [", "b"));
         let mut config = RunConfig::default();
         config.target_options.insert("password-file".into(), "/home/me/a".into());
         fs::write(folder.path().join("b"), "-----BEGIN CERTIFICATE-----").unwrap();
