@@ -5,6 +5,7 @@
 //! generators. [`Chaos`] executes the operations of those generators and records them in a [`Journal`].
 
 mod compat;
+mod context;
 mod damage;
 mod entry;
 mod grudge;
@@ -12,7 +13,6 @@ mod injection;
 pub mod journal;
 mod kinds;
 mod means;
-mod names;
 mod nemesis;
 #[doc(hidden)]
 pub mod network;
@@ -68,9 +68,9 @@ pub use squall_faults as faults;
 pub use squall_history::{Effects, FaultEvent, Phase, Receipt};
 #[doc(hidden)]
 pub use {
+    context::NodeNames,
     kinds::call::CallAct,
     kinds::maintenance::maintenance_errors,
-    names::NodeNames,
     schedule::{CannotRun, Injections, Length, Mention, PhaseSpec, Repeat, ScheduleSpec, StepSpec, Trigger},
     spec::{FaultSpec, KnownFault},
     variants::{Aim, Variants},

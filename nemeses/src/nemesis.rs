@@ -15,6 +15,7 @@ use squall_history::{Effects, Receipt};
 use squall_targets::{BroughtUp, Cluster, NodeHandle, Target};
 use tokio::time::timeout;
 
+use crate::context::Context;
 use crate::injection::{Injection, nothing};
 use crate::nodes::{CHOICES, NodeChoice, with_remark};
 use crate::variants::{Aim, Variants};
@@ -28,12 +29,6 @@ const EVIDENCE_BY_NODE: &str = "evidence_by_node";
 
 /// The evidence for a node on which no process was running.
 pub(crate) const NO_PROCESS: &str = "no process was running";
-
-tokio::task_local! {
-    /// The nodes that are paused by faults, available while a nemesis plans. This is not a field of [`Scene`], because
-    /// a new field would break callers that construct a `Scene` from its two public fields.
-    pub(crate) static PAUSED: BTreeSet<String>;
-}
 
 /// Injects and heals one kind of fault across a cluster.
 ///
@@ -269,7 +264,7 @@ impl<'a> Scene<'a> {
 
     /// The nodes where a fault has an effect now: the target runs there, and no other fault pauses it.
     pub(crate) async fn faultable(&self) -> Vec<String> {
-        let paused = PAUSED.try_with(Clone::clone).unwrap_or_default();
+        let paused = Context::current().paused;
         let free = self.cluster.nodes.iter().filter(|node| !paused.contains(node.name()));
         let live = free.map(async |node| {
             let runs = node.pids().await.is_ok_and(|pids| !pids.is_empty());
@@ -384,7 +379,7 @@ impl<'a> Scene<'a> {
             return Vec::new();
         };
         // Skip paused nodes: a request to them would only time out.
-        let (paused, mut awake) = (PAUSED.try_with(Clone::clone).unwrap_or_default(), self.cluster.clone());
+        let (paused, mut awake) = (Context::current().paused, self.cluster.clone());
         awake.nodes.retain(|node| !paused.contains(node.name()));
         let primaries = capability.primaries(&awake).await;
         self.cluster.names().into_iter().filter(|name| primaries.contains(name)).collect()

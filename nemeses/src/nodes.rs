@@ -11,7 +11,7 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng as _;
 use squall_history::{Unknown, node_names};
 
-use crate::names::NodeNames;
+use crate::context::NodeNames;
 
 /// A choice of nodes, after Jepsen's node specs.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -7,29 +7,16 @@ use anyhow::{Result, anyhow};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
 
+use crate::context::Context;
 use crate::nemesis::Scene;
 
 /// How long a procedure is tried while another fault is in force.
 const BRIEF: Duration = Duration::from_secs(3);
 const POLL: Duration = Duration::from_millis(200);
 
-/// The state of the run around an operation of a nemesis.
-#[derive(Clone, Default)]
-pub(crate) struct Surroundings {
-    /// Whether a fault hinders the cluster, or is being injected at the same time.
-    pub(crate) is_disturbed: bool,
-    /// Turns true when the run is told to stop.
-    pub(crate) stop: Option<watch::Receiver<bool>>,
-}
-
-tokio::task_local! {
-    /// Like [`PAUSED`](crate::nemesis::PAUSED), this cannot be a field of [`Scene`].
-    pub(crate) static SURROUNDINGS: Surroundings;
-}
-
 /// Whether no other fault is in force.
 pub(crate) fn is_calm() -> bool {
-    SURROUNDINGS.try_with(|now| !now.is_disturbed).unwrap_or(true)
+    !Context::current().is_disturbed
 }
 
 /// An error of a plan: the injection would be pointless or unfair now, for this reason. It is left out of the journal.
@@ -67,7 +54,7 @@ impl Patience {
     where
         F: Future<Output = Result<()>>,
     {
-        let Surroundings { is_disturbed, stop } = SURROUNDINGS.try_with(Clone::clone).unwrap_or_default();
+        let Context { is_disturbed, stop, .. } = Context::current();
         let is_brief = is_disturbed || self.is_spent;
         let deadline = Instant::now() + if is_brief { BRIEF } else { on.target.ready_within() / 2 };
         let mut stop = stop.unwrap_or_else(|| watch::channel(false).1);

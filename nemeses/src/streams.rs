@@ -3,7 +3,7 @@
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng as _;
 
-use crate::names::NodeNames;
+use crate::context::NodeNames;
 
 /// The random stream with this name in a run with this seed.
 pub(crate) fn stream(seed: u64, name: &str) -> ChaCha8Rng {

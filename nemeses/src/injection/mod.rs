@@ -6,7 +6,7 @@ use std::str::FromStr;
 use anyhow::{Error, Result, bail};
 use serde_json::Value;
 
-use crate::names::NodeNames;
+use crate::context::NodeNames;
 use crate::nodes::{NodeChoice, SPECS, is_list, is_spec, unknown};
 
 /// The settings that move a network fault to the links of the clients: both ways, from them, and to them.

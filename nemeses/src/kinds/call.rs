@@ -15,8 +15,8 @@ use squall_history::call_acts::{Act, Deed, STATUS, acts};
 use squall_history::{Effects, FaultEvent, Receipt, Unknown, node_names};
 use squall_targets::agent::points::{Break, Pattern, PointsRequest};
 
+use crate::context::NodeNames;
 use crate::entry::{Entry, Named, Package, Setting, constant};
-use crate::names::NodeNames;
 use crate::nemesis::{Nemesis, Plan, Scene};
 use crate::runner::at_point::Hit;
 use crate::variants::Variants;

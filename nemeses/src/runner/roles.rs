@@ -6,7 +6,7 @@ use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
 use super::rename;
-use crate::names::NodeNames;
+use crate::context::NodeNames;
 use crate::nemesis::Scene;
 use crate::nodes::is_spec;
 

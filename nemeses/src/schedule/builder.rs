@@ -14,10 +14,10 @@ use squall_targets::agent::points::{Pattern, Recording};
 
 use super::trigger::{Seen, Trigger, Triggers};
 use super::{Kind, Phase, Schedule, ScheduleData, Step};
+use crate::context::NodeNames;
 use crate::entry::{Draw, Entry, Package, Setting, constant};
 use crate::injection;
 use crate::kinds::call::AtCall;
-use crate::names::NodeNames;
 use crate::nemesis::{Nemesis, Plan};
 use crate::nodes::names;
 use crate::runner::after::After;

@@ -42,8 +42,8 @@ pub use self::spec::{Injections, Length, Mention, PhaseSpec, Repeat, ScheduleSpe
 use self::swarm::Swarm;
 pub use self::theme::Theme;
 pub use self::trigger::{Trigger, Triggers};
+use crate::context::NodeNames;
 use crate::entry::{self, Entry, Setting};
-use crate::names::NodeNames;
 use crate::nemesis::{Nemesis, Ops, Scene};
 use crate::nodes::NodeChoice;
 

@@ -23,12 +23,12 @@ use super::at_point::{AT_POINT, AtPoint, Hit, Hold, MISSED};
 use super::roles::{FIND_LEADER, find_leader};
 use super::together::{TOGETHER, Together};
 use super::wrappers::{Timeout, Validate};
+use crate::context::{Context, NodeNames};
 use crate::injection;
 use crate::journal::Journal;
-use crate::names::NodeNames;
-use crate::nemesis::{Nemesis, Ops, PAUSED, Plan, Scene};
+use crate::nemesis::{Nemesis, Ops, Plan, Scene};
 use crate::nodes::{CHOICES, known, with_remark};
-use crate::patience::{SURROUNDINGS, Skip, Surroundings};
+use crate::patience::Skip;
 use crate::streams::stream;
 
 /// The time-out of a nemesis step in a small cluster. It is longer than the time-out of a call to an agent.
@@ -184,10 +184,8 @@ impl Chaos {
     /// Executes an operation. The completion is always `info`, with the outcome in its value or its error.
     pub async fn perform(&self, op: &Op) -> Completion {
         let mut state = self.0.lock().await;
-        let (paused, names) = (state.paused(None), state.names.clone());
-        let surroundings = state.surroundings([TOGETHER, AT_POINT].contains(&&*op.f));
-        let performed = SURROUNDINGS.scope(surroundings, PAUSED.scope(paused, state.perform(op)));
-        let (value, error) = match names.scope_async(performed).await {
+        let context = state.context([TOGETHER, AT_POINT].contains(&&*op.f));
+        let (value, error) = match context.scope(state.perform(op)).await {
             Err(error) if error.is::<Skip>() => (Some(error.to_string().into()), None),
             Ok(value) => {
                 let error = failures(&value);
@@ -205,7 +203,7 @@ impl Chaos {
         let mut healed = Vec::new();
         for at in 0..state.drivers.len() {
             if !state.drivers[at].open.is_empty() {
-                let receipt = SURROUNDINGS.scope(state.surroundings(false), state.heal(at)).await;
+                let receipt = state.context(false).scope(state.heal(at)).await;
                 healed.push((state.drivers[at].nemesis.fault().to_owned(), receipt));
             }
         }
@@ -329,9 +327,11 @@ impl State {
         }))
     }
 
-    fn surroundings(&self, injects_others: bool) -> Surroundings {
+    fn context(&self, injects_others: bool) -> Context {
         let hinders = |driver: &Driver| !driver.open.is_empty() && driver.effects.hinders_until_healed();
-        Surroundings {
+        Context {
+            names: self.names.clone(),
+            paused: self.paused(None),
             is_disturbed: injects_others || self.drivers.iter().any(hinders),
             stop: self.stop.clone(),
         }

@@ -1,13 +1,39 @@
-//! The names of the nodes, as the parsers of faults see them.
+//! The context in which faults are parsed, planned and injected.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use squall_history::node_names::{self, numbered};
+use tokio::sync::watch;
 
 tokio::task_local! {
-    /// The parsers cannot take the names as an argument: they are `FromStr` implementations and the `build` functions
-    /// of entries, which custom nemeses share, and a new field would break callers that construct a `Setting`.
-    static NAMES: NodeNames;
+    /// The context cannot be an argument. Users implement `Nemesis` and the `build` functions of entries, wrap built-in
+    /// nemeses in their own, and construct `Scene` and `Setting` from their fields, so none of these can change.
+    static CONTEXT: Context;
+}
+
+/// The state of the run that a nemesis needs besides its [`Scene`](crate::Scene).
+#[derive(Clone, Default)]
+pub(crate) struct Context {
+    pub(crate) names: NodeNames,
+    /// The nodes that are paused by faults.
+    pub(crate) paused: BTreeSet<String>,
+    /// Whether a fault hinders the cluster, or is being injected at the same time.
+    pub(crate) is_disturbed: bool,
+    /// Turns true when the run is told to stop.
+    pub(crate) stop: Option<watch::Receiver<bool>>,
+}
+
+impl Context {
+    /// The context in force. Outside of a scope, the nodes are numbered and no fault is in force.
+    pub(crate) fn current() -> Context {
+        CONTEXT.try_with(Clone::clone).unwrap_or_default()
+    }
+
+    /// Runs a future with this context in force.
+    pub(crate) fn scope<T>(self, future: impl Future<Output = T>) -> impl Future<Output = T> {
+        CONTEXT.scope(self, future)
+    }
 }
 
 /// The names of a cluster's nodes, in order, including the spared ones. Faults that are parsed within its
@@ -23,17 +49,21 @@ impl NodeNames {
 
     /// Calls `parse` with these names in force.
     pub fn scope<T>(&self, parse: impl FnOnce() -> T) -> T {
-        NAMES.sync_scope(self.clone(), parse)
+        CONTEXT.sync_scope(self.context(), parse)
     }
 
     /// Like `scope`, for a future.
     pub async fn scope_async<T>(&self, future: impl Future<Output = T>) -> T {
-        NAMES.scope(self.clone(), future).await
+        self.context().scope(future).await
+    }
+
+    fn context(&self) -> Context {
+        Context { names: self.clone(), ..Context::current() }
     }
 
     /// The names in force; none outside of a scope.
     pub(crate) fn current() -> NodeNames {
-        NAMES.try_with(Clone::clone).unwrap_or_default()
+        Context::current().names
     }
 
     pub(crate) fn all(&self) -> &[String] {
