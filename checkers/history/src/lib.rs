@@ -96,6 +96,8 @@ pub use read::{Parsed, ReadOptions, read, read_file, read_from, read_in, read_wi
 pub use serde_json::Value;
 #[doc(hidden)]
 pub use shell::shell_quoted;
+#[doc(hidden)]
+pub use shell::shell_words;
 use store::about::About;
 pub use store::about::Origin;
 #[doc(hidden)]

@@ -4,6 +4,8 @@
 use std::fs;
 use std::path::PathBuf;
 
+pub use squall_history::shell_words;
+
 /// A command in a page.
 #[derive(Clone, Debug)]
 pub struct Named {
@@ -124,27 +126,4 @@ pub fn parts(line: &str, at: &str) -> Vec<Named> {
     };
     let named = |words| Named { at: at.to_owned(), words, mentioned: false };
     commands.into_iter().filter_map(behind_squall).map(named).collect()
-}
-
-/// Splits a line into words like a shell, with just the syntax that the docs need. A comment ends the line.
-pub fn shell_words(line: &str) -> Vec<String> {
-    let (mut words, mut word, mut quote) = (Vec::new(), None::<String>, None);
-    for c in line.chars() {
-        match (c, quote) {
-            ('\'' | '"', None) => {
-                quote = Some(c);
-                word.get_or_insert_default();
-            }
-            (c, Some(open)) if c == open => quote = None,
-            (' ', None) => words.extend(word.take()),
-            ('#', None) if word.is_none() => break,
-            (';', None) => {
-                words.extend(word.take());
-                words.push(";".to_owned());
-            }
-            (c, _) => word.get_or_insert_default().push(c),
-        }
-    }
-    words.extend(word);
-    words
 }

@@ -49,7 +49,7 @@ impl fmt::Display for Ordinary {
 }
 
 fn is_deterministic(command: &str) -> bool {
-    command.split(' ').any(|word| word == "--deterministic")
+    squall_history::shell_words(command).iter().any(|word| word == "--deterministic")
 }
 
 impl Hunt {
