@@ -3,7 +3,7 @@
 use std::env::{current_exe, var_os};
 use std::process::Command;
 
-use crate::{has, reasons_in, skip};
+use crate::{has, reasons_in, retries_in, retry, skip};
 
 /// The environment variable that is set when a test runs inside namespaces.
 const IN_NAMESPACES: &str = "SQUALL_TEST_INSIDE";
@@ -59,10 +59,17 @@ fn again(test: &str, by: &mut Command) {
         .env("PATH", crate::search_path());
     let output = by.output().expect("the command runs");
     let printed = String::from_utf8_lossy(&output.stdout);
-    print!("{by:?}: {printed}{}", String::from_utf8_lossy(&output.stderr));
+    let all = format!("{printed}\n{}", String::from_utf8_lossy(&output.stderr));
+    // The indentation keeps the runner from counting a try twice.
+    println!("{by:?}: {}", all.replace('\n', "\n  "));
     if output.status.code() == Some(77) {
         return skip(printed.trim());
     }
-    reasons_in(&String::from_utf8_lossy(&output.stderr)).chain(reasons_in(&printed)).for_each(skip);
+    for why in reasons_in(&all) {
+        skip(why);
+    }
+    for why in retries_in(&all) {
+        retry(why);
+    }
     assert!(output.status.success() && printed.contains("1 passed"), "{test} by {by:?}");
 }

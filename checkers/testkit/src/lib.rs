@@ -13,10 +13,12 @@ pub mod pages;
 pub mod ports;
 mod random;
 pub mod refkv;
+mod retry;
 mod skip;
 pub mod timing;
 
 pub use random::{Random, cases, chosen, one_in};
+pub use retry::{retries_in, retry, tries};
 pub use skip::{
     find_program, has, has_file, has_fuse, has_root, is_child, reasons_in, runs_long_tests, search_path, skip,
 };

@@ -15,14 +15,24 @@ const MARK: &str = "SKIPPED TEST ";
 
 /// Reports that the current test, or a part of it, cannot run here. The caller then returns.
 pub fn skip(why: impl Display) {
-    let line = format!("\n{MARK}{}: {}\n", test_name(), why.to_string().replace('\n', " "));
+    print_marked(MARK, why);
+}
+
+/// Prints a line about the current test for the runner.
+pub(crate) fn print_marked(mark: &str, why: impl Display) {
+    let line = format!("\n{mark}{}: {}\n", test_name(), why.to_string().replace('\n', " "));
     // Write to stderr directly: the test harness captures `eprintln!`, and hides its output when a test passes.
     std::io::stderr().write_all(line.as_bytes()).expect("standard error is open");
 }
 
 /// Extracts the reasons for skipping from the output of a test process.
 pub fn reasons_in(output: &str) -> impl Iterator<Item = &str> {
-    output.lines().filter_map(|line| Some(line.strip_prefix(MARK)?.split_once(": ")?.1))
+    marked(output, MARK)
+}
+
+/// The texts that [`print_marked`] has printed with this mark.
+pub(crate) fn marked<'a>(output: &'a str, mark: &'a str) -> impl Iterator<Item = &'a str> {
+    output.lines().filter_map(move |line| Some(line.strip_prefix(mark)?.split_once(": ")?.1))
 }
 
 /// The name of the current test. The harness names each test's thread after the test; other threads and child processes

@@ -3,12 +3,12 @@
 use std::env;
 use std::process::{Command, ExitCode};
 
-use squall_testkit::{harness, has, skip};
+use squall_testkit::{harness, has, skip, tries};
 
 /// If this environment variable is set, the binary offers the sample tests instead of its real ones.
 const SAMPLES: &str = "SQUALL_TEST_SAMPLES";
 
-const SAMPLE_TESTS: [(&str, fn()); 7] = [
+const SAMPLE_TESTS: [(&str, fn()); 9] = [
     ("passes", || assert!(has(&["sh"]))),
     ("passes_too", || println!("the word skipped in the output is no skip")),
     ("lacks_a_program", || assert!(!has(&["sh", "no-such-program"]))),
@@ -19,6 +19,8 @@ const SAMPLE_TESTS: [(&str, fn()); 7] = [
         let mut child = Command::new(env::current_exe().unwrap());
         assert!(child.args(["--exact", "lacks_a_program"]).status().unwrap().success());
     }),
+    ("needs_one_try", || assert!(tries(1..9, "never printed").any(|nth| nth == 1))),
+    ("needs_three_tries", || assert!(tries(1..9, "no fault took effect").any(|nth| nth == 3))),
     ("exits_early", || std::process::exit(0)),
     ("fails_after_a_skip", || {
         skip("a reason that must not hide the failure");
@@ -26,8 +28,9 @@ const SAMPLE_TESTS: [(&str, fn()); 7] = [
     }),
 ];
 
-const TESTS: [(&str, fn()); 4] = [
+const TESTS: [(&str, fn()); 5] = [
     ("a_skipped_test_is_listed_and_never_counted_as_passed", skipped_tests),
+    ("a_test_that_needed_another_try_is_named_with_its_reasons", repeated_tests),
     ("a_failure_is_shown_at_the_end_and_fails_the_run", a_failure),
     ("a_test_that_exits_before_its_end_has_failed", || assert_eq!(run_samples(&["exits_early"]).0, 1)),
     ("a_filter_that_matches_nothing_is_an_error", || assert_eq!(run_samples(&["no-such-test"]).0, 2)),
@@ -69,6 +72,18 @@ not installed: no-such-program
 
 2 passed, 0 failed, 3 skipped in ";
     assert!(code == 0 && output.contains(end), "{code}: {output}");
+}
+
+fn repeated_tests() {
+    let (code, output) = run_samples(&["needs"]);
+    let end = "\
+== tests that needed another try
+testkit/samples needs_three_tries
+    no fault took effect
+    no fault took effect
+
+2 passed, 0 failed, 0 skipped in ";
+    assert!(code == 0 && output.contains(end) && output.ends_with("; 1 needed another try\n"), "{output}");
 }
 
 fn a_failure() {

@@ -1,8 +1,8 @@
 //! The test runner behind `.ci/test`: `run-tests ARTIFACTS [--quick] [--no-doc] [FILTER]...`
 //!
 //! ARTIFACTS is the output of `cargo test --no-run --message-format=json`. Each test runs in a separate process, and
-//! tests from all binaries run concurrently. The report ends with the output of the failed tests, the skipped tests
-//! with their reasons, and the counts.
+//! tests from all binaries run concurrently. The report ends with the output of the failed tests, the skipped and the
+//! repeated tests with their reasons, and the counts.
 
 mod list;
 mod report;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use squall_testkit::reasons_in;
+use squall_testkit::{reasons_in, retries_in};
 
 use crate::list::DOC_TESTS;
 use crate::schedule::Ended;
@@ -22,14 +22,16 @@ pub(crate) struct Report {
     failed: Vec<Ended>,
     /// The names of the skipped tests, grouped by the reason for skipping.
     skipped: BTreeMap<String, BTreeSet<String>>,
+    /// The tests that needed another try, whatever their outcome, with the reason for each further try.
+    repeated: BTreeMap<String, Vec<String>>,
     /// The wall-clock time and the CPU time of the tests of each binary.
     times: BTreeMap<String, [Duration; 2]>,
 }
 
 impl Report {
     pub(crate) fn new() -> Report {
-        let (failed, skipped, times) = Default::default();
-        Report { began: Instant::now(), passed: 0, failed, skipped, times }
+        let (failed, skipped, repeated, times) = Default::default();
+        Report { began: Instant::now(), passed: 0, failed, skipped, repeated, times }
     }
 
     pub(crate) fn is_success(&self) -> bool {
@@ -40,6 +42,9 @@ impl Report {
         let binary = ended.name.split(' ').next().unwrap_or_default();
         let [wall, cpu] = self.times.entry(binary.to_owned()).or_default();
         (*wall, *cpu) = (*wall + ended.wall, *cpu + ended.cpu);
+        for why in retries_in(&ended.output) {
+            self.repeated.entry(ended.name.clone()).or_default().push(why.to_owned());
+        }
         let show = |word: &str| {
             println!(
                 "{word:<7} {:>5.1} s {:>5.1} CPU s  {}",
@@ -101,13 +106,25 @@ impl Report {
             println!("{reason}");
             names.iter().for_each(|name| println!("    {name}"));
         }
+        if !self.repeated.is_empty() {
+            println!("\n== tests that needed another try");
+        }
+        for (name, reasons) in &self.repeated {
+            println!("{name}");
+            for why in reasons {
+                println!("    {why}");
+            }
+        }
         if !self.failed.is_empty() {
             println!("\n== failed tests");
         }
         self.failed.iter().for_each(|ended| println!("    {}", ended.name));
         let skipped: usize = self.skipped.values().map(BTreeSet::len).sum();
         let (passed, failed, seconds) = (self.passed, self.failed.len(), self.began.elapsed().as_secs());
-        println!("\n{passed} passed, {failed} failed, {skipped} skipped in {seconds} s");
+        let repeated = self.repeated.len();
+        println!(
+            "\n{passed} passed, {failed} failed, {skipped} skipped in {seconds} s; {repeated} needed another try"
+        );
     }
 }
 
