@@ -55,7 +55,7 @@ fn main() -> ExitCode {
         };
         let stats = |outcome: &Value| outcome["verdict"]["parts"][0]["stats"].clone();
         // A busy machine may get little done, so the run is repeated with more time until its history is long.
-        for seconds in [2, 8, 32] {
+        for seconds in squall_testkit::tries([2, 8, 32], "the history was too short") {
             let test = format!("test -w own --nodes 1 --rate 500 --ops-per-key 10 --time-limit {seconds}s");
             let (run, again) = (outcome("4KiB", &test)?, outcome("4KiB", "check latest")?);
             if stats(&outcome("1GiB", "check latest")?)["events"].as_u64() > Some(600) {

@@ -177,14 +177,21 @@ fn shows(squall: &Squall, fault: &str, effects: Effects) -> Result<()> {
     std::fs::write(&schedule, step)?;
     let spec = TestSpec::new("volatile").workload("one-value").schedule(schedule).nodes(3).concurrency(1);
     // On a busy machine a short run may end before the fault.
-    for seconds in [1, 4, 16] {
+    for seconds in squall_testkit::tries([1, 4, 16], "nothing was read after the fault") {
         let outcome = squall.run_spec(&spec.clone().rate(100.0).time_limit(Duration::from_secs(seconds)))?;
-        let Some(anomaly) = outcome.verdict.all_anomalies().first().copied() else { continue };
-        let expected = if effects.contains(Effects::RESTARTS) { "lost-write" } else { "stale-read" };
-        ensure!(anomaly.kind == expected, "not {expected}: {}", outcome.verdict);
         let report = std::path::Path::new(outcome.report.as_ref().context("no report")?);
         let store = Store::open(report.ancestors().nth(2).context("no store")?);
-        let journal = store.find(&outcome.id)?.load_without_history()?.faults;
+        let squall_results::RunData { faults: journal, history, .. } = store.find(&outcome.id)?.load()?;
+        let Some(anomaly) = outcome.verdict.all_anomalies().first().copied() else {
+            let mut reads =
+                history.iter().filter(|op| op.f() == "read" && op.kind() == squall_checkers::Type::Ok);
+            let has_vanished =
+                reads.any(|read| !read.value().is_null()) && reads.any(|read| read.value().is_null());
+            ensure!(!has_vanished, "the value has vanished, but: {}", outcome.verdict);
+            continue;
+        };
+        let expected = if effects.contains(Effects::RESTARTS) { "lost-write" } else { "stale-read" };
+        ensure!(anomaly.kind == expected, "not {expected}: {}", outcome.verdict);
         let receipts = journal.iter().flat_map(|event| &event.receipt);
         let recorded = Vec::from_iter(receipts.map(|receipt| receipt.measured.get("effects").cloned()));
         ensure!(recorded == vec![Some(effects.into()); 2], "the journal has {recorded:?}");

@@ -65,7 +65,9 @@ fn every_design_keeps_its_promise_and_gets_the_same_verdict_in_every_way() {
 fn a_run_with_a_bug_gets_the_same_verdict_in_every_way() {
     for bug in ["stale-read", "ack-before-commit -w set"] {
         let folder = Folder::new();
-        folder.squall_finds(&format!("test --bug {bug} -n recipe --nodes 3 --interval 1s --time-limit 10s"));
+        folder.squall_finds_race(&format!(
+            "test --bug {bug} -n recipe --nodes 3 --interval 1s --time-limit 10s"
+        ));
         assert_eq!(assert_all_agree(&folder.run().path("")), Valid::False, "{bug}");
     }
 }

@@ -8,7 +8,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use squall_checkers::{Phase, Type};
 use squall_results::RunConfig;
-use squall_testkit::{has, skip};
+use squall_testkit::{has, skip, tries};
 
 use super::squall::{Folder, RunDir, Said, until};
 use super::sshd::{Machines, in_namespaces};
@@ -42,7 +42,7 @@ fn served_meanwhile(run: &RunDir) -> BTreeSet<u32> {
 /// Makes a valid run with one kill, during which exactly `threads` client threads are served. Retries with a longer
 /// kill, which a busy machine needs.
 fn run_that_serves(folder: &Folder, args: &str, threads: usize) -> RunDir {
-    for seconds in [4, 12, 36] {
+    for seconds in tries([4, 12, 36], "too few threads were served during the kill") {
         folder.write("kill.toml", one_kill(seconds));
         folder.squall(&format!("test {args} --nodes 3 --time-limit {seconds}s --schedule kill.toml")).code(0);
         let served = served_meanwhile(&folder.latest());

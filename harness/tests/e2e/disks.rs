@@ -58,7 +58,7 @@ fn a_write_acknowledged_before_its_fsync_is_found_lost() {
         return;
     }
     let folder = Folder::new();
-    let said = folder.squall_finds(
+    let said = folder.squall_finds_race(
         "test -w set -n power:lost@all --bug ack-before-fsync --nodes 3 --time-limit 5s --interval 1s --rate 2000",
     );
     assert!(said.stdout.contains("lost"), "{said:#?}");

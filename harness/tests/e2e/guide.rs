@@ -75,7 +75,12 @@ pub(crate) fn follow_in(folder: &Folder, shell: impl Fn() -> Command, name: &str
     assert!(steps.len() > 1, "{name}: {steps:?}");
     for (command, answer) in steps {
         let is_invalid = answer.first().is_some_and(|line| line.starts_with("INVALID"));
-        let said = folder.repeated(command, |_| !is_invalid, |line| in_shell(shell(), line));
+        let run = |line: &str| in_shell(shell(), line);
+        let said = if is_invalid {
+            folder.until_race(command, run)
+        } else {
+            folder.repeated(command, |_| true, run)
+        };
         let mut lines = said.stdout.lines();
         for expected in &answer {
             let begins = expected.split('…').next().unwrap_or_default();
@@ -184,7 +189,7 @@ fn break_models(rows: Range<usize>) {
         let breaking: Vec<&str> = breaking.map(|(_, command)| command).collect();
         assert!(breaking.len() > 1, "{table}");
         for command in breaking.iter().take(rows.end).skip(rows.start) {
-            Folder::new().squall_finds(command);
+            Folder::new().squall_finds_race(command);
         }
     }
 }

@@ -6,7 +6,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use squall_checkers::history::{Fault, faults};
 use squall_nemeses::registry;
 use squall_refkv::catalog::DESIGNS;
-use squall_testkit::{has, runs_long_tests};
+use squall_testkit::{has, runs_long_tests, tries};
 
 use super::squall::{Folder, SQUALL, Said, ended};
 
@@ -48,7 +48,7 @@ fn faults_of_valid(folder: &Folder, said: Said) -> Vec<Fault> {
 
 /// Runs with a fault until one run confirms it.
 fn confirm(nodes: usize, fault: &str, args: &str, prepare: impl Fn() -> Folder) {
-    let is_confirmed = (0..TRIES).any(|seed| {
+    let is_confirmed = tries(0..TRIES, format!("{fault} had no effect")).any(|seed| {
         let folder = prepare();
         write_schedule(&folder, &[fault]);
         // An unoptimized build takes seconds to cut 10,000 links.

@@ -26,6 +26,7 @@ mod output;
 mod own;
 mod points;
 mod recovery;
+mod repeats;
 mod run;
 mod schedule;
 mod servers;

@@ -32,7 +32,9 @@ fn confirmed_faults(nemesis: &str, seed: u64) -> usize {
 }
 
 fn takes_effect_in_some_run(nemesis: &str) {
-    let confirmed = (0..TRIES).map(|seed| confirmed_faults(nemesis, seed)).find(|confirmed| *confirmed > 0);
+    let confirmed = squall_testkit::tries(0..TRIES, format!("{nemesis} had no effect"))
+        .map(|seed| confirmed_faults(nemesis, seed))
+        .find(|confirmed| *confirmed > 0);
     println!("{nemesis}: {} proven", confirmed.unwrap_or_default());
     assert!(confirmed.is_some(), "{nemesis} never took effect in {TRIES} runs");
 }

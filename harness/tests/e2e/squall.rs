@@ -1,6 +1,5 @@
 //! Helpers that run `squall` in a temporary folder and inspect its runs.
 
-use std::collections::BTreeSet;
 use std::fs;
 use std::io::Write as _;
 use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
@@ -12,10 +11,10 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{RngCore as _, SeedableRng as _};
 use serde_json::Value;
 use squall_checkers::history;
-use squall_checkers::{FaultEvent, History, Phase};
+use squall_checkers::{FaultEvent, History, Phase, Type};
 
 /// A command that takes this long counts as hung. No test comes close, even on a busy machine.
-const HANG: Duration = Duration::from_secs(600);
+pub(crate) const HANG: Duration = Duration::from_secs(600);
 
 /// The operations per second of a run that names no rate. The default rate would double the CPU time of most runs.
 const RATE: &str = "100";
@@ -29,8 +28,17 @@ pub(crate) const ZOOKEEPER_JAR: &str = "/usr/share/java/zookeeper.jar";
 /// The binary under test.
 pub(crate) const SQUALL: &str = env!("CARGO_BIN_EXE_squall");
 
-/// A temporary working folder, removed on drop.
+/// A temporary working folder, removed on drop unless the test is failing.
 pub(crate) struct Folder(tempfile::TempDir);
+
+impl Drop for Folder {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            self.0.disable_cleanup(true);
+            println!("the folder of the failed test is kept: {}", self.path().display());
+        }
+    }
+}
 
 /// The exit code and the output of a command.
 #[derive(Debug)]
@@ -69,29 +77,6 @@ impl Folder {
         command
     }
 
-    /// Runs `squall` with these arguments until it exits. A run with too few operations for a verdict is [`repeated`].
-    ///
-    /// [`repeated`]: Folder::repeated
-    pub(crate) fn squall(&self, args: &str) -> Said {
-        self.squall_until(args, |_| true)
-    }
-
-    /// Like [`squall`](Folder::squall), but also repeats the run until `enough` accepts its output.
-    pub(crate) fn squall_until(&self, args: &str, enough: impl Fn(&Said) -> bool) -> Said {
-        self.repeated(args, enough, |args| self.squall_once(args))
-    }
-
-    /// Like [`squall`](Folder::squall), but repeats the run until it has confirmed a fault of each of these kinds.
-    pub(crate) fn squall_with_faults(&self, args: &str, kinds: &[&str]) -> Said {
-        self.squall_until(args, |_| self.latest().confirms(kinds))
-    }
-
-    /// Like [`squall`](Folder::squall), but repeats the run until it finds a violation. Asserts that one is found.
-    #[track_caller]
-    pub(crate) fn squall_finds(&self, args: &str) -> Said {
-        self.squall_until(args, |_| false).code(1)
-    }
-
     /// `squall` with these arguments, exactly once.
     pub(crate) fn squall_once(&self, args: &str) -> Said {
         let mut squall = self.command(SQUALL);
@@ -100,67 +85,6 @@ impl Folder {
             squall.env_remove("SQUALL_RATE");
         }
         ended(squall.args(args.split_whitespace()))
-    }
-
-    /// A busy machine may get little done within a time limit, so a run that is not `enough`, or that has too few
-    /// operations for a verdict, is deleted and made again with a longer `--time-limit`. A violation or an error is
-    /// never a reason to repeat. Returns the last attempt, for the caller to judge.
-    pub(crate) fn repeated(
-        &self,
-        args: &str,
-        enough: impl Fn(&Said) -> bool,
-        run: impl Fn(&str) -> Said,
-    ) -> Said {
-        let before: Vec<String> = self.runs().iter().map(RunDir::id).collect();
-        let (suites, mut said) = (self.suite_results(), run(args));
-        for factor in [2, 4, 8] {
-            let new: Vec<RunDir> =
-                self.runs().into_iter().filter(|run| !before.contains(&run.id())).collect();
-            // `rerun` deletes the runs that are not invalid.
-            let is_rerun = args.starts_with("rerun");
-            let says = |text: &str| {
-                is_rerun && said.stdout.contains(text)
-                    || new.iter().any(|run| run.holds("verdict.json", text))
-            };
-            let is_starved = says("too few to say anything") || said.code == 2 && says(" was ok");
-            // A suite exits with 1 for an unknown verdict, so that code also allows a retry if a run had too few
-            // operations.
-            let is_open =
-                [0, 2].contains(&said.code) || said.code == 1 && is_starved && args.starts_with("suite ");
-            if new.is_empty() && !is_starved || !is_open || !is_starved && enough(&said) {
-                break;
-            }
-            println!("too little happened, so this run is repeated: {said:#?}");
-            new.iter().for_each(|run| fs::remove_dir_all(&run.0).unwrap());
-            self.suite_results().difference(&suites).for_each(|file| fs::remove_file(file).unwrap());
-            self.lengthen_in_files(args, factor);
-            said = run(&longer(args, factor));
-        }
-        said
-    }
-
-    /// Multiplies a time limit of 1 s by `factor` in the files from which `suite` and `rerun` read it.
-    fn lengthen_in_files(&self, args: &str, factor: u32) {
-        let files = match Vec::from_iter(args.split_whitespace())[..] {
-            ["suite", file, ..] if file.ends_with(".toml") && !args.contains("--resume") => {
-                vec![self.path().join(file)]
-            }
-            ["rerun", ..] => self.runs().iter().map(|run| run.path("run.toml")).collect(),
-            _ => Vec::new(),
-        };
-        for file in files {
-            let text = fs::read_to_string(&file).unwrap();
-            fs::write(file, text.replace(&format!("\"{}s\"", factor / 2), &format!("\"{factor}s\"")))
-                .unwrap();
-        }
-    }
-
-    fn suite_results(&self) -> BTreeSet<PathBuf> {
-        fs::read_dir(self.results().join("suites"))
-            .into_iter()
-            .flatten()
-            .map(|entry| entry.unwrap().path())
-            .collect()
     }
 
     /// As [`squall_once`](Folder::squall_once), with this on its standard input.
@@ -225,17 +149,6 @@ impl Folder {
     pub(crate) fn run_with(&self, file: &str, text: &str) -> RunDir {
         until(&format!("{text:?} in {file}"), || self.runs().into_iter().find(|run| run.holds(file, text)))
     }
-}
-
-/// The arguments with their `--time-limit` multiplied by `factor`, capped so that the run does not count as hung.
-fn longer(args: &str, factor: u32) -> String {
-    let mut words: Vec<String> = args.split_whitespace().map(str::to_owned).collect();
-    if let Some(at) = words.iter().position(|word| word == "--time-limit") {
-        let seconds = words[at + 1].parse().map(Duration::from_secs);
-        let limit = seconds.unwrap_or_else(|_| humantime::parse_duration(&words[at + 1]).unwrap());
-        words[at + 1] = format!("{}ms", (limit * factor).min(HANG / 10).max(limit).as_millis());
-    }
-    words.join(" ")
 }
 
 /// Runs a command to its end.
@@ -378,6 +291,19 @@ impl RunDir {
     pub(crate) fn confirms(&self, kinds: &[&str]) -> bool {
         let faults = history::faults(&self.faults(), 0);
         kinds.iter().all(|kind| faults.iter().any(|fault| fault.fault == *kind && fault.confirmed))
+    }
+
+    /// The number of operations with this name that have succeeded.
+    pub(crate) fn oks(&self, f: &str) -> usize {
+        self.history().iter().filter(|op| op.kind() == Type::Ok && op.f() == f).count()
+    }
+
+    /// Copies the run to a place that outlasts the test, and returns that.
+    pub(crate) fn keep(&self) -> PathBuf {
+        let kept = Path::new(env!("CARGO_TARGET_TMPDIR")).join("kept-runs");
+        fs::create_dir_all(&kept).unwrap();
+        assert!(Command::new("cp").arg("-R").arg(&self.0).arg(&kept).status().unwrap().success());
+        kept.join(self.id())
     }
 
     /// The ids of the faults that were begun and neither failed nor were healed.

@@ -111,7 +111,7 @@ fn redis_loses_a_second_in_a_power_failure_unless_each_write_is_synced() {
     }
     let folder = Folder::new();
     let run = "test -t redis -w set -n power --time-limit 6s --interval 2s";
-    let said = folder.squall_finds(run);
+    let said = folder.squall_finds_race(run);
     assert!(said.stdout.starts_with("INVALID  set: ") && said.stdout.contains("is lost"), "{said:#?}");
     let said = folder.squall_with_faults(&format!("{run} -o fsync=always"), &["power"]).code(0);
     assert!(said.stdout.contains("-o fsync=always --seed"), "{said:#?}");
@@ -139,8 +139,8 @@ fn redis_with_sentinel_loses_writes_that_its_old_primary_acknowledged() {
     }
     let folder = Folder::new();
     folder.write("cut.toml", "[[step]]\nat = \"2s\"\nfor = \"7s\"\nfault = \"partition:primaries\"\n");
-    let said =
-        folder.squall_finds("test -t redis-sentinel -w set --rate 100 --time-limit 10s --schedule cut.toml");
+    let said = folder
+        .squall_finds_race("test -t redis-sentinel -w set --rate 100 --time-limit 10s --schedule cut.toml");
     assert!(said.stdout.starts_with("INVALID  set: ") && said.stdout.contains("is lost"), "{said:#?}");
 }
 
@@ -209,10 +209,10 @@ fn postgres_keeps_what_each_isolation_level_promises_and_no_more() {
         ("-o isolation=repeatable-read --model serializable", 1),
         ("-o isolation=read-committed --model snapshot-isolation", 1),
     ] {
-        let test = || folder.squall_until(&format!("{run} {args}"), |said| said.code == code);
-        // Serializable transactions have shown a rare write skew (SYSTEMS.md). A wrong level would show it again.
-        let is_rare_skew = |stdout: &str| args.is_empty() && stdout.contains("write skew (G2-item)");
-        let said = Some(test()).filter(|said| !is_rare_skew(&said.stdout)).unwrap_or_else(test).code(code);
+        let args = format!("{run} {args}");
+        // A G2-item at serializable is probably PostgreSQL's own rare bug (SYSTEMS.md). Its history is valuable, so it
+        // fails the test, which keeps the folder.
+        let said = if code == 0 { folder.squall(&args).code(0) } else { folder.squall_finds_race(&args) };
         let again = folder.squall("check latest").code(code);
         assert_eq!(
             said.stdout.lines().next(),

@@ -9,6 +9,7 @@ mod packages;
 mod ports;
 mod procfs;
 mod product;
+mod retries;
 mod skips;
 mod sources;
 mod words;

@@ -167,11 +167,10 @@ fn a_hunt_says_that_no_node_became_ready() {
     // On a busy machine the time may be up before the nodes exist.
     let says_why = |seconds: u32| {
         let said = folder.squall_once(&format!("hunt -t db.toml -j 1 --for {seconds}s"));
-        said.code != 0
-            && said.stdout.contains("no node became ready (n1: ")
-            && said.stdout.contains("port 7000")
+        assert!(said.code > 1, "{said:#?}");
+        said.stdout.contains("no node became ready (n1: ") && said.stdout.contains("port 7000")
     };
-    assert!([2, 10, 60].into_iter().any(says_why));
+    assert!(squall_testkit::tries([2, 10, 60], "the time was up before the nodes existed").any(says_why));
 }
 
 #[test]

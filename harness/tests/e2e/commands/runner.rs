@@ -89,7 +89,7 @@ fn a_rerun_repeats_the_run_whatever_the_defaults_are_now() {
 }
 
 /// On a busy machine, a 1 s run in a suite or a rerun may have too few operations. The test helpers must then repeat
-/// it.
+/// it, so the summary always lists this test.
 #[test]
 fn the_tests_repeat_a_suite_or_a_rerun_that_is_too_short_for_a_verdict() {
     let folder = Folder::new();

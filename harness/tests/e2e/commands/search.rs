@@ -17,13 +17,10 @@ fn a_run_ends_at_its_first_violation_unless_it_keeps_going() {
     assert!(run.open_faults().is_empty(), "it ends healed");
     assert!(run.path("report.html").is_file());
 
-    // On a busy machine a short run may miss the bug.
-    let invalid = |seconds: u64| {
-        let folder = Folder::new();
-        let said = folder.squall(&format!("test {STALE} --time-limit {seconds}s --keep-going"));
-        (said.code == 1).then(|| (seconds, folder.run().verdict()["totals"].clone()))
-    };
-    let (seconds, totals) = [3, 10, 30, 90].into_iter().find_map(invalid).expect("a run that shows the bug");
+    let folder = Folder::new();
+    folder.squall_finds_race(&format!("test {STALE} --time-limit 4s --keep-going"));
+    let config: squall_results::RunConfig = folder.run().config().try_into().unwrap();
+    let (seconds, totals) = (config.time_limit_s as u64, &folder.run().verdict()["totals"]);
     assert!(totals["duration_ns"].as_u64().unwrap() >= seconds * 1_000_000_000, "{totals}");
 }
 
@@ -49,7 +46,10 @@ fn a_hunt_finds_a_bug_which_is_repeated_and_made_smaller() {
     let has_hits = |said: &Said| {
         said.code != 4 && said.json()["trials"]["hits"].as_array().is_some_and(|hits| !hits.is_empty())
     };
-    let smaller = [10, 30, 90].into_iter().map(shrink).find(has_hits).expect("a trial that shows the bug");
+    let smaller = squall_testkit::tries([10, 30, 90], "no trial showed the bug in time")
+        .map(shrink)
+        .find(has_hits)
+        .expect("a trial that shows the bug");
     let smaller = smaller.code(1).json();
     assert_eq!(smaller["after"]["nodes"].as_str().map(|nodes| nodes <= "3"), Some(true));
 }
@@ -63,12 +63,14 @@ fn a_hunt_keeps_to_the_flags_that_are_given_and_leaves_nothing_of_clean_runs() {
         );
         let said = folder.squall_once(&hunt);
         let hunted = said.json();
+        assert_ne!(said.code, 1, "{said:#?}");
         // On a busy machine runs are few, or have too few operations for a verdict.
         let is_enough = hunted["runs"].as_u64() > Some(1) && hunted["unknown"] == 0;
         is_enough.then(|| (folder, said.code(0).json(), hunt))
     };
-    let (folder, none, hunt) =
-        [4, 16, 64].into_iter().find_map(hunt_for).expect("a hunt with several clean runs");
+    let (folder, none, hunt) = squall_testkit::tries([4, 16, 64], "too few runs had a verdict")
+        .find_map(hunt_for)
+        .expect("a hunt with several clean runs");
     assert_eq!(none["findings"], Value::Array(Vec::new()), "{none:#}");
     assert!(folder.runs().is_empty(), "{:?} {none:#}", folder.runs());
 
@@ -77,7 +79,8 @@ fn a_hunt_keeps_to_the_flags_that_are_given_and_leaves_nothing_of_clean_runs() {
         Some(folder.runs()).filter(|runs| !runs.is_empty())
     };
     // On a busy machine the time may be up before a run has ended.
-    let runs = (0..10).find_map(kept).expect("a hunt with a run");
+    let runs =
+        squall_testkit::tries(0..10, "no run ended in time").find_map(kept).expect("a hunt with a run");
     for run in runs {
         let config = run.config();
         let text = |key: &str| config[key].as_str().unwrap().to_owned();
@@ -168,10 +171,14 @@ fn a_hunt_measures_the_failover_of_a_real_server() {
         let folder = Folder::new();
         let flags = "-t etcd --nodes 3 -w register -n partition -j 1 --keep-runs --json";
         let hunted = folder.squall_once(&format!("hunt {flags} --for {seconds}s")).json();
+        assert_eq!(hunted["findings"], Value::Array(Vec::new()), "{hunted:#}");
         let (_, failover) = hunted["calibration"].as_str()?.split_once("failover ")?;
         Some((failover.trim_end_matches(" s").parse::<f64>().unwrap(), hunted.clone(), folder))
     };
-    let (failover, hunted, folder) = [14, 45, 150].into_iter().find_map(measured).expect("a failover");
+    let (failover, hunted, folder) =
+        squall_testkit::tries([14, 45, 150], "the calibration did not end in time")
+            .find_map(measured)
+            .expect("a failover");
     // No follower campaigns before its election time-out of a second.
     assert!(failover >= 0.5, "{hunted:#}");
     let isolated = &hunted["coverage"]["leader changes"]["runs that isolated the leader"];

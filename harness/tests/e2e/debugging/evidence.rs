@@ -10,7 +10,7 @@ use squall_testkit::{has, has_fuse, skip};
 use super::LOSES;
 use crate::commands::files::fits;
 use crate::squall::{Folder, RunDir, ended};
-use crate::verdicts::misbehaving;
+use crate::verdicts::{misbehaving, until_misbehaved};
 
 fn json(run: &RunDir, file: &str) -> Value {
     let document = serde_json::from_str(&run.text(file)).unwrap();
@@ -63,7 +63,7 @@ fn a_lost_write_comes_with_its_log_lines_its_packets_its_data_and_a_bug_report()
     assert!(!folder.run().path("nodes/n1/data").exists(), "a valid run keeps no data");
     assert!(folder.squall("export latest --to issue").code(254).stderr.contains("has no anomaly to report"));
 
-    let said = folder.squall_finds(&format!("{LOSES} --pcap"));
+    let said = folder.squall_finds_race(&format!("{LOSES} --pcap"));
     let run = folder.latest();
     let evidence = json(&run, "evidence.json");
     let sentence = evidence["after_healing"]["sentence"].as_str().unwrap();
@@ -142,7 +142,7 @@ fn packets_are_counted_without_the_switch_and_data_stays_within_its_cap() {
         |from: u64| traffic["links"].as_array().unwrap().iter().any(|row| row[1] == from && row[3] != 0);
     assert!(traffic["sees_drops"] == false && (0..3).all(talks), "{traffic}");
 
-    folder.squall_finds(&format!("{LOSES} --data-cap 300B"));
+    folder.squall_finds_race(&format!("{LOSES} --data-cap 300B"));
     let kept = &json(&folder.latest(), "evidence.json")["data"]["n1"];
     assert!(kept["left_out"][0] == "wal" && kept["bytes"].as_u64() <= Some(100), "{kept}");
     assert!(!folder.latest().path("nodes/n1/data/wal").exists());
@@ -155,7 +155,7 @@ fn a_power_failure_names_the_bytes_that_it_took_and_kept_data_holds_no_secret() 
     }
     let folder = misbehaving("[files]\nconf = 'login {password}'");
     folder.write("power.toml", "step = [{ at = '1s', for = '200ms', fault = 'power:lost@all' }]");
-    folder.squall_finds(
+    folder.squall_finds_race(
         "test -q -t db.toml -c 2 --rate 100 --time-limit 4s --schedule power.toml -o password=sesame",
     );
     let run = folder.run();
@@ -173,9 +173,11 @@ fn a_crash_keeps_its_core_and_the_run_repeats_in_a_copy_of_its_folder() {
     }
     let (folder, elsewhere) = (misbehaving(""), Folder::new());
     folder.write("late.toml", "step = [{ at = '1h', for = '1s', fault = 'kill:all' }]");
-    folder.squall_finds(
+    until_misbehaved(
+        &folder,
         "test -q -t db.toml -c 2 --rate 100 --time-limit 3s -o mode=segfault --schedule late.toml",
-    );
+    )
+    .code(1);
     let run = folder.run();
     if fs::read_to_string("/proc/sys/kernel/core_pattern").unwrap().trim() == "core" {
         assert!(fs::read(run.path("nodes/n1/core")).unwrap().starts_with(b"\x7fELF"));
@@ -193,7 +195,7 @@ fn a_crash_keeps_its_core_and_the_run_repeats_in_a_copy_of_its_folder() {
         .unwrap();
     ended(elsewhere.command("cp").arg("-r").arg(run.path(".")).arg(".")).code(0);
     drop(folder);
-    assert!(elsewhere.squall_finds(again).stdout.contains("died of SIGSEGV"));
+    assert!(until_misbehaved(&elsewhere, again).code(1).stdout.contains("died of SIGSEGV"));
     let shown = Folder::new().squall(&format!("runs show {}", elsewhere.path().display())).code(0);
     assert!(
         shown.line("again").contains(&format!("{}/inputs/db.toml", elsewhere.path().display())),
@@ -205,7 +207,7 @@ fn a_crash_keeps_its_core_and_the_run_repeats_in_a_copy_of_its_folder() {
 fn the_messages_of_maelstrom_nodes_are_drawn_with_their_bodies() {
     let Some(folder) = crate::maelstrom::python_or_skip() else { return };
     let args = "-o bin=./node.py -o arg=once -o loss=50% -w broadcast";
-    folder.squall_finds(&format!("test -q -t maelstrom --nodes 3 --rate 60 --time-limit 2s {args}"));
+    folder.squall_finds_race(&format!("test -q -t maelstrom --nodes 3 --rate 60 --time-limit 2s {args}"));
     let run = folder.run();
     let (sent, received) = (run.text("nodes/n1/messages.tsv"), run.text("nodes/n2/messages.tsv"));
     let numbered = received

@@ -135,7 +135,8 @@ impl Visit<'_> {
             let _ = fs::remove_file(self.folder.path().join("answered"));
             ended(&mut (self.test)(args))
         };
-        self.folder.repeated(CRASHES, |_| false, run).code(1)
+        // The server needs a moment to notice the tenth answer.
+        self.folder.repeated(CRASHES, |_| self.folder.latest().oks("echo") >= 70, run).code(1)
     }
 
     /// Starts a command that holds a cluster, and ends it once `squall ASKED` has reached the cluster.

@@ -27,19 +27,23 @@ fn shop_or_skip() -> Option<Images> {
     Some(images)
 }
 
-/// Tests the shop, with one fault every 3 s.
-fn test(images: &Images, args: &str, faults: &[&str], enough: impl Fn(&Said) -> bool) -> Said {
+/// The arguments that test the shop, with one fault every 3 s.
+fn command(images: &Images, args: &str, faults: &[&str]) -> String {
     let steps = faults.iter().zip((2..).step_by(3));
     let steps = steps.map(|(fault, at)| format!("[[step]]\nat = '{at}s'\nfor = '2s'\nfault = '{fault}'\n"));
     images.folder.write("faults.toml", String::from_iter(steps));
     let schedule = if faults.is_empty() { "" } else { " --schedule faults.toml" };
-    let args = format!("test -t compose.yaml{schedule} {args} --time-limit {}s", 3 + 3 * faults.len());
-    images.folder.repeated(&args, enough, |args| images.squall(args))
+    format!("test -t compose.yaml{schedule} {args} --time-limit {}s", 3 + 3 * faults.len())
+}
+
+fn test(images: &Images, args: &str, faults: &[&str], enough: impl Fn(&Said) -> bool) -> Said {
+    images.folder.repeated(&command(images, args, faults), enough, |args| images.squall(args))
 }
 
 #[track_caller]
 fn assert_found(images: &Images, bug: &str, faults: &[&str], details: &[&str]) {
-    let said = test(images, &format!("--rate 0 -o var.BUG={bug}"), faults, |_| false).code(1);
+    let args = command(images, &format!("--rate 0 -o var.BUG={bug}"), faults);
+    let said = images.folder.until_race(&args, |args| images.squall(args)).code(1);
     let words = Vec::from_iter(said.stdout.split_whitespace()).join(" ");
     assert!(details.iter().any(|it| words.contains(it)) && words.contains("(test.py:"), "{bug}: {said:#?}");
 }

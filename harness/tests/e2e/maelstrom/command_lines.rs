@@ -63,7 +63,7 @@ fn a_totally_available_store_is_read_committed_and_not_serializable() {
         "{said:#?}"
     );
     folder.squall("check latest").code(0);
-    folder.squall_finds(&format!("{command} serializable"));
+    folder.squall_finds_race(&format!("{command} serializable"));
 }
 
 #[test]

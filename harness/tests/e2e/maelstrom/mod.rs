@@ -58,7 +58,7 @@ fn run(folder: &Folder, args: &str) -> Said {
 }
 
 fn finds(folder: &Folder, args: &str) -> Said {
-    folder.squall_finds(&format!("{RUN} {args}"))
+    folder.squall_finds_race(&format!("{RUN} {args}"))
 }
 
 #[test]
@@ -80,7 +80,8 @@ fn a_broadcast_must_be_repeated_where_the_network_loses_messages() {
 #[test]
 fn nodes_that_give_out_the_same_ids_are_found() {
     let Some(folder) = python_or_skip() else { return };
-    let said = finds(&folder, "-o bin=./node.py -w unique-ids -n kill --interval 1s -o arg=same-ids");
+    let said = folder
+        .squall_finds(&format!("{RUN} -o bin=./node.py -w unique-ids -n kill --interval 1s -o arg=same-ids"));
     assert!(said.stdout.contains("was given to"), "{said:#?}");
 }
 

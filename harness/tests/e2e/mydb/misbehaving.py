@@ -41,6 +41,7 @@ class Connection(socketserver.StreamRequestHandler):
                 if f == "write":
                     if len(data.read_text().splitlines()) == 20 and not Path("done").exists():
                         Path("done").touch()
+                        print("20 writes are stored", flush=True)
                         misbehave()
                     with data.open("a") as out:
                         print(json.dumps([key, json.loads(value)]), file=out)

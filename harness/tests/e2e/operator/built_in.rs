@@ -1,4 +1,5 @@
-//! The procedures of the built-in targets, which take minutes and run at night.
+//! The procedures of the built-in targets, which take minutes and run at night. PROCEDURES.md lists the ones
+//! whose upgrade is tested with only one version.
 
 use squall_testkit::{has, has_file, runs_long_tests};
 

@@ -107,7 +107,7 @@ fn a_conversion_that_loses_entries_is_found_with_the_versions_named() {
     let args = "test -w set -n upgrade:at-once --nodes 3 --interval 1s --time-limit 3s";
     folder.squall_with_faults(&format!("{args} --versions 1,2"), &["upgrade"]).code(0);
     assert!(folder.latest().holds("nodes/n1/refkv.log", "converting the log to format 2"));
-    let said = folder.squall_finds(&format!("{args} --bug migration-drops-entries"));
+    let said = folder.squall_finds_race(&format!("{args} --bug migration-drops-entries"));
     let words = Vec::from_iter(said.stdout.split_whitespace()).join(" ");
     assert!(words.contains("the versions were 2 on n1, n2 and n3"), "{said:#?}");
     let said = folder.squall("hunt --bug migration-drops-entries --for 3m --trials 0 -q").code(1);

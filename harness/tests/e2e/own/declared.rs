@@ -44,7 +44,7 @@ fn a_command_must_succeed_except_while_faults_prevent_it() {
 
     let folder =
         super::till(&rule("it listens", &format!("{connects}\nevery = '50ms'\nduring-faults = true")));
-    folder.squall_finds(faults);
+    folder.squall_finds_race(faults);
     assert!(folder.run().holds("verdict.json", "ConnectionRefusedError"));
 
     let third = "run = 'echo >> tries; test $(wc -l < tries) = 3'\nwithin = '1m'";

@@ -3,12 +3,11 @@
 use squall_checkers::history::Crash;
 use squall_testkit::{has, has_fuse};
 
-use super::{RUN, misbehaving};
+use super::{RUN, misbehaving, until_misbehaved};
 use crate::squall::{Folder, Said};
 
-/// Runs a test, and repeats it until the history has a crash. The server misbehaves at its 20th write.
 fn run(folder: &Folder, args: &str) -> Said {
-    folder.squall_until(&format!("{RUN} {args}"), |_| !Crash::all(&folder.latest().history()).is_empty())
+    until_misbehaved(folder, &format!("{RUN} {args}"))
 }
 
 /// Regression: the crashed node was restarted by the next kill fault, and the run was valid.

@@ -1,7 +1,7 @@
 //! The rules that excuse a failure, and those that keep squall from accusing a correct system, each from both sides.
 
 use squall_checkers::history::Crash;
-use squall_testkit::{has, has_fuse, skip};
+use squall_testkit::{has, has_fuse, skip, tries};
 
 use crate::squall::{Folder, SQUALL, Said, ended};
 
@@ -38,7 +38,10 @@ fn with_failing_disk(folder: &Folder, habits: &str, steps: &str, kinds: &[&str])
     let args = format!("{RUN} -w set --schedule faults.toml --recover-within 2s -o habits={habits}");
     let is_done = |said: &Said| said.stdout.contains("not recovered") && folder.latest().confirms(kinds);
     // A busy machine may miss the disk fault, which a longer time limit does not make up for.
-    (0..5).map(|_| folder.squall_until(&args, is_done)).find(is_done).expect("a run that has not recovered")
+    tries(0..5, "the faults did not stop the node")
+        .map(|_| folder.squall_until(&args, is_done))
+        .find(is_done)
+        .expect("a run that has not recovered")
 }
 
 /// Regression: a disk fault excused its nodes until a kill, although squall had restarted them and they never answered.

@@ -4,7 +4,7 @@ use std::fs;
 
 use squall_testkit::has;
 
-use super::{RUN, misbehaving};
+use super::{RUN, misbehaving, until_misbehaved};
 use crate::squall::{Folder, SQUALL, Said, ended, said, until};
 
 #[test]
@@ -12,7 +12,7 @@ fn a_log_that_grows_too_large_keeps_its_head_and_tail() {
     if has(&["python3"]) {
         let folder = misbehaving("");
         let is_warned = |said: &Said| said.stdout.contains("only the start and end were kept for n1/db.log");
-        assert!(is_warned(&folder.squall_until(&format!("{RUN} -o mode=flood"), is_warned)));
+        assert!(is_warned(&until_misbehaved(&folder, &format!("{RUN} -o mode=flood"))));
         let log = folder.run().text("nodes/n1/db.log");
         assert!(
             log.starts_with("first words") && log.contains("lines are missing here") && log.len() < 70 << 20
@@ -26,7 +26,9 @@ fn a_secret_option_is_stored_nowhere_and_a_rerun_asks_for_it() {
         return;
     }
     let folder = misbehaving("");
-    let said = folder.squall_finds(&format!("{RUN} -o mode=exit -o password=hunter2 -o fencing-token=off"));
+    let said =
+        until_misbehaved(&folder, &format!("{RUN} -o mode=exit -o password=hunter2 -o fencing-token=off"))
+            .code(1);
     assert!(said.line("again").contains("fencing-token=off"), "a listed value is no secret: {said:#?}");
     assert!(!format!("{said:?}").contains("hunter2"), "{said:#?}");
     ended(folder.command("grep").args(["-r", "hunter2", "results"])).code(1);

@@ -12,7 +12,7 @@ mod proxy;
 mod rule_results;
 mod set_up;
 
-use crate::squall::Folder;
+use crate::squall::{Folder, Said};
 
 /// A folder with `db.toml`: the server `misbehaving.py`, the client of the manual, and these further tables.
 pub(crate) fn misbehaving(more: &str) -> Folder {
@@ -28,6 +28,12 @@ pub(crate) fn misbehaving(more: &str) -> Folder {
     "#;
     folder.write("db.toml", format!("{target}{more}"));
     folder
+}
+
+/// Runs a test, and repeats it until the server says that it has reached the write at which it misbehaves.
+#[track_caller]
+pub(crate) fn until_misbehaved(folder: &Folder, args: &str) -> Said {
+    folder.squall_until(args, |_| folder.latest().holds("nodes/n1/db.log", "20 writes are stored"))
 }
 
 const RUN: &str = "test -q -t db.toml -c 2 --rate 100 --time-limit 2s";

@@ -1,7 +1,7 @@
 //! The results of the user's rules: in the last lines of a run, in hunts and their merges, and in reruns.
 
 use serde_json::{Value, json};
-use squall_testkit::has;
+use squall_testkit::{has, tries};
 
 use crate::squall::Folder;
 
@@ -76,7 +76,7 @@ fn gaps_fail_a_merged_hunt_unless_one_of_its_shards_closes_them() {
     let folder = folder("");
     let shard = |nth: u8| {
         // A busy machine may need longer to finish a run.
-        let hunts = ["4s", "15s", "60s"].iter().map(|time| {
+        let hunts = tries(["4s", "15s", "60s"], "no run of the hunt had a verdict").map(|time| {
             folder.squall_once(&format!(
                 "hunt {FLAGS} --for {time} -j 1 --fail-on-gaps --shard {nth}/2 --resume --json"
             ))

@@ -36,7 +36,7 @@ fn weak_concerns_lose_writes_and_read_stale_values() {
         let folder = Folder::new();
         folder.write("faults.toml", FAULTS);
         let command = format!("test -t mongodb {flags} {programs} --schedule faults.toml --time-limit 16s");
-        let said = folder.squall_finds(&command);
+        let said = folder.squall_finds_race(&command);
         assert!(anomalies.iter().any(|kind| folder.run().holds("verdict.json", kind)), "{said:#?}");
     }
 }

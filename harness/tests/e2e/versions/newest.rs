@@ -90,6 +90,6 @@ fn patroni_fails_over_during_a_cut_and_loses_the_writes_of_the_old_primary() {
     let folder = Folder::new();
     folder.write("cut.toml", "[[step]]\nat = '3s'\nfor = '30s'\nfault = 'partition:primaries'\n");
     let command = format!("test -t patroni -w set {programs} --schedule cut.toml --rate 50 --time-limit 35s");
-    assert!(folder.squall_finds(&command).line("server").starts_with("version "));
+    assert!(folder.squall_finds_race(&command).line("server").starts_with("version "));
     assert!(folder.run().holds("verdict.json", "lost-write"), "{}", folder.run().verdict());
 }

@@ -13,7 +13,7 @@ use nix::fcntl::{FallocateFlags, Flock, FlockArg, fallocate};
 use nix::libc;
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use nix::unistd::Whence;
-use squall_testkit::{has, has_fuse};
+use squall_testkit::{has, has_fuse, tries};
 
 use super::super::testnet;
 use super::server::Mounted;
@@ -510,7 +510,7 @@ fn redis_keeps_what_it_always_syncs_and_loses_what_it_syncs_each_second() {
     in_namespaces(name, || {
         assert_eq!(redis("always"), 200);
         // Retry, because the once-per-second fsync may happen just after the last key is set.
-        let kept = (0..5).map(|_| redis("everysec")).find(|kept| *kept < 200);
+        let kept = tries(0..5, "Redis had just synced").map(|_| redis("everysec")).find(|kept| *kept < 200);
         assert!(kept.is_some(), "nothing was lost in five tries");
         println!("everysec kept {kept:?} of 200");
     });
