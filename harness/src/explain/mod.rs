@@ -66,7 +66,8 @@ pub(crate) fn topic(name: &str) -> Option<&'static Topic> {
         ["not", _, "atomic"] => Some("stale-read"),
         _ => None,
     };
-    find(name).or_else(|| find(base)).or_else(|| general.and_then(find))
+    // The manual writes "crash point".
+    find(&name.replace(' ', "-")).or_else(|| find(base)).or_else(|| general.and_then(find))
 }
 
 /// The names of all anomalies.

@@ -80,6 +80,43 @@ fn the_glossary_has_every_word_and_every_anomaly() {
     }
 }
 
+/// The terms that a page defines, which are in italics.
+fn defined_terms(page: &str) -> Vec<String> {
+    let without_blocks: String = page.split("```").step_by(2).collect();
+    let prose: String = without_blocks.split('`').step_by(2).collect();
+    prose
+        .replace("**", "")
+        .split('*')
+        .skip(1)
+        .step_by(2)
+        .map(|term| term.to_lowercase().replace('\n', " "))
+        .collect()
+}
+
+#[test]
+fn every_term_that_a_guide_defines_is_explained() {
+    assert_eq!(
+        defined_terms("A *crash\npoint* is **no** `*.go`.\n```\n*\n```\n*Gaps*"),
+        ["crash point", "gaps"]
+    );
+    let mut terms = ["hunt", "finding", "trial", "probe", "strategy"].map(String::from).to_vec();
+    for file in fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/guide")).unwrap() {
+        let path = file.unwrap().path();
+        if path.extension().is_some_and(|extension| extension == "md") {
+            terms.extend(defined_terms(&fs::read_to_string(path).unwrap()));
+        }
+    }
+    assert!(terms.len() > 20, "{terms:?}");
+    let is_word = |name: &str| topic(name).is_some_and(|topic| topic.kind == "word");
+    let endings = [("", ""), ("s", ""), ("es", ""), ("ies", "y")];
+    terms.retain(|term| {
+        !endings.iter().any(|(plural, one)| {
+            term.strip_suffix(plural).is_some_and(|stem| is_word(&format!("{stem}{one}")))
+        })
+    });
+    assert!(terms.is_empty(), "add these to texts/words.toml: {terms:?}");
+}
+
 #[test]
 fn the_table_of_op_sets_is_current() {
     let mut table = "| op set | operations |\n|---|---|\n".to_owned();
