@@ -35,6 +35,9 @@ pub(crate) struct NewTestArgs {
     /// Folder to write to.
     #[arg(long, value_name = "DIR", default_value = ".")]
     folder: PathBuf,
+    /// Write only the library, replacing an older version.
+    #[arg(long)]
+    library: bool,
 }
 
 /// `squall new client`.
@@ -87,13 +90,25 @@ const PARTS: [(&str, &[&str]); 5] = [
 ];
 
 impl Language {
-    /// The name and the text of the test program.
-    fn test_program(self) -> (&'static str, &'static str) {
+    /// The names and the texts of the test program and of its library.
+    fn test_files(self) -> [(&'static str, &'static str); 2] {
         match self {
-            Language::Python => ("test.py", include_str!("../../templates/test.py")),
-            Language::Go => ("test.go", include_str!("../../templates/test.go")),
-            Language::Java => ("Test.java", include_str!("../../templates/Test.java")),
-            Language::Javascript => ("test.js", include_str!("../../templates/test.js")),
+            Language::Python => [
+                ("test.py", include_str!("../../sdk/python/test.py")),
+                ("squall.py", include_str!("../../sdk/python/squall.py")),
+            ],
+            Language::Go => [
+                ("test.go", include_str!("../../sdk/go/test.go")),
+                ("squall.go", include_str!("../../sdk/go/squall.go")),
+            ],
+            Language::Java => [
+                ("Test.java", include_str!("../../sdk/java/Test.java")),
+                ("Squall.java", include_str!("../../sdk/java/Squall.java")),
+            ],
+            Language::Javascript => [
+                ("test.js", include_str!("../../sdk/javascript/test.js")),
+                ("squall.mjs", include_str!("../../sdk/javascript/squall.mjs")),
+            ],
         }
     }
 
@@ -157,10 +172,19 @@ pub(super) fn client(args: &NewClientArgs, op_set: &str) -> Result<Exit> {
     Ok(Exit::Valid)
 }
 
-/// Writes a test program, and prints the next steps.
+/// Writes a test program and its library, and prints the next steps.
 pub(super) fn test(args: &NewTestArgs) -> Result<Exit> {
-    let (file, text) = args.lang.test_program();
-    write_all(&args.folder, &[(file, text)])?;
+    let files @ [(file, _), (library, text)] = args.lang.test_files();
+    let path = args.folder.join(library);
+    if args.library {
+        fs::create_dir_all(&args.folder)
+            .and_then(|()| fs::write(&path, text))
+            .with_context(|| format!("writing {}", path.display()))?;
+        println!("written  {}", path.strip_prefix(".").unwrap_or(&path).display());
+        return Ok(Exit::Valid);
+    }
+    // The tests of a folder share one library.
+    write_all(&args.folder, if path.exists() { &files[..1] } else { &files })?;
     println!("next     squall test --test {file} -n partition,kill --time-limit 10s");
     println!("next     squall hunt --test {file} -t compose.yaml, once the file describes your own system");
     Ok(Exit::Valid)

@@ -2,23 +2,19 @@
 //! several requests at a time. The manual has the protocol (`reference/PROGRAMS.md`).
 
 mod catalog;
+mod library;
 mod mix;
 mod session;
 
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context as _, Result};
-use squall_node::containers::cache_folder;
 
 use self::catalog::Catalog;
 pub use self::mix::{ACTIONS, Mix};
 pub use self::session::Session;
 use crate::own::{Timing, command_line};
-
-/// The module that test programs in Python import.
-const PYTHON_MODULE: &str = include_str!("squall.py");
 
 /// A test program that has described itself.
 #[derive(Clone, Debug)]
@@ -61,35 +57,11 @@ impl TestProgram {
 impl Launch {
     /// The words of the command, and the command.
     fn command(&self) -> Result<(Vec<String>, Command)> {
-        let argv = command_line(&self.name, &self.folder)?;
-        let others = std::env::var_os("PYTHONPATH")
-            .into_iter()
-            .flat_map(|it| Vec::from_iter(std::env::split_paths(&it)));
-        let modules = std::env::join_paths([python_folder()?].into_iter().chain(others))?;
+        let mut argv = command_line(&self.name, &self.folder)?;
         let mut command = Command::new(&argv[0]);
+        library::provide(&mut argv, &mut command, &self.folder)?;
         // Hashes of strings decide the order of Python's sets, which must not differ between runs with one seed.
-        command
-            .args(&argv[1..])
-            .current_dir(&self.folder)
-            .env("PYTHONPATH", modules)
-            .env("PYTHONHASHSEED", "0");
+        command.args(&argv[1..]).current_dir(&self.folder).env("PYTHONHASHSEED", "0");
         Ok((argv, command))
     }
-}
-
-/// A folder with [`PYTHON_MODULE`]. Each version of the module has its own.
-fn python_folder() -> Result<PathBuf> {
-    let digest = ring::digest::digest(&ring::digest::SHA256, PYTHON_MODULE.as_bytes());
-    let version = String::from_iter(digest.as_ref()[..8].iter().map(|byte| format!("{byte:02x}")));
-    let folder = cache_folder("python")?.join(version);
-    let module = folder.join("squall.py");
-    if !module.exists() {
-        // Other runs may be importing the module, so it must appear whole.
-        let unfinished = folder.join(std::process::id().to_string());
-        fs::create_dir_all(&folder)
-            .and_then(|()| fs::write(&unfinished, PYTHON_MODULE))
-            .and_then(|()| fs::rename(&unfinished, &module))
-            .with_context(|| format!("writing {}", module.display()))?;
-    }
-    Ok(folder)
 }

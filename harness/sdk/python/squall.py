@@ -1,4 +1,4 @@
-"""Actions and rules for a test program. squall puts this module on the path of the program, and calls it."""
+"""squall's library for test programs. Do not edit it: `squall new test --lang python --library` replaces it."""
 
 from __future__ import annotations
 
