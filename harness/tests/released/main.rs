@@ -90,6 +90,40 @@ mod v33e05fca {
     }
 }
 
+#[expect(unused, clippy::all, reason = "generated code that only has to compile")]
+mod v3f72312a {
+    mod harness {
+        include!("3f72312a/squall.txt");
+    }
+    mod checkers {
+        include!("3f72312a/squall_checkers.txt");
+    }
+    mod faults {
+        include!("3f72312a/squall_faults.txt");
+    }
+    mod history {
+        include!("3f72312a/squall_history.txt");
+    }
+    mod nemeses {
+        include!("3f72312a/squall_nemeses.txt");
+    }
+    mod node {
+        include!("3f72312a/squall_node.txt");
+    }
+    mod refkv {
+        include!("3f72312a/squall_refkv.txt");
+    }
+    mod results {
+        include!("3f72312a/squall_results.txt");
+    }
+    mod targets {
+        include!("3f72312a/squall_targets.txt");
+    }
+    mod workloads {
+        include!("3f72312a/squall_workloads.txt");
+    }
+}
+
 use squall_checkers::history::{FileFormat, Format, read_as};
 use squall_checkers::registry::{Facts, all};
 use squall_checkers::{Valid, Verdict};
