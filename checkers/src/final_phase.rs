@@ -7,16 +7,10 @@
 
 use crate::history::text::count;
 use crate::history::{FinalRecovery, Kind};
-use crate::{History, Op, Process, Type};
+use crate::{History, Type};
 
 /// The `f` of the event that begins a round of final reads.
-const ROUND: &str = "final-reads";
-
-/// The event that a run records before each round of final reads.
-#[doc(hidden)]
-pub fn final_round_event() -> Op {
-    Op::new(ROUND).process(Process::Nemesis).kind(Type::Info)
-}
+pub(crate) const ROUND: &str = "final-reads";
 
 /// The end of a history, as far as the history records it.
 #[derive(Debug)]

@@ -74,9 +74,9 @@ mod transactions;
 pub use check::{check, check_model};
 pub use domain::SetFull;
 pub use errors::UnhandledErrors;
-#[doc(hidden)]
-pub use final_phase::final_round_event;
 pub use judge::Judge;
+#[doc(hidden)]
+pub use judge::final_round_event;
 #[doc(hidden)]
 pub use judge::live::{LiveJudge, LiveVerdict};
 #[doc(hidden)]

@@ -24,6 +24,7 @@ use serde_json::{Value, json};
 
 use self::profile::{Level, Profile};
 use crate::checker::{check_all, judged_nothing, without_real_time};
+use crate::final_phase::ROUND;
 use crate::history::RuleTotals;
 use crate::registry::{self, Facts, ModelName};
 use crate::{
@@ -264,6 +265,12 @@ fn run(checkers: &[Box<dyn Checker>], history: &History, budget: &Budget) -> Vec
         }
     };
     checkers.iter().map(Box::as_ref).zip(parts).map(limited).collect()
+}
+
+/// The event that a run records before each round of final reads.
+#[doc(hidden)]
+pub fn final_round_event() -> Op {
+    record(ROUND, Value::Null)
 }
 
 /// An event of the nemesis that records a fact about the run.
