@@ -155,7 +155,7 @@ fn set_up_data(
     command
         .args(arguments)
         .env("HOME", data)
-        .envs(&wanted.env)
+        .envs(wanted.env.iter().map(|(name, value)| (name, value.replace(DATA_DIR, &data.to_string_lossy()))))
         .current_dir(data)
         .stdin(Stdio::null())
         .stdout(output.try_clone()?)
