@@ -85,12 +85,19 @@ impl Squall {
     }
 
     /// Builds the target with this name, or the one described by this file (`….toml`), and returns it with its display
-    /// name. A user's file takes precedence over a built-in file of the same name.
+    /// name. A user's file takes precedence over a built-in file of the same name. No name means a running
+    /// application without a client.
     pub(crate) fn make_target(
         &self,
         name: &str,
         options: &TargetOptions,
     ) -> anyhow::Result<(String, Box<dyn Target>)> {
+        if name.is_empty() {
+            return Ok((
+                "application".to_owned(),
+                Box::new(FileTarget::application()?.with_options(options)?),
+            ));
+        }
         let Some(file) = file_of(name) else {
             return Ok((name.to_owned(), self.find_target(name)?.make(options)?));
         };

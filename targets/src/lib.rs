@@ -1,22 +1,48 @@
 //! The systems that squall tests, and the clusters of nodes that they run on.
 
+// A target file passes through these modules, each of which imports only those before it:
+//
+//   clients     built-in clients and their transports
+//   step        commands, requests, queries and lines over TCP
+//   user_test   the user's actions, rules and loads
+//   interface   the trait `Target` and its capabilities
+//   spec        the schema of the file
+//   deployment  the file with its options, on the nodes of a run
+//   compose     compose files and containers
+//   servers     starting, probing and setting up
+//   procedures  maintenance, upgrades, members and backups
+//   systems     the targets
+
+mod clients;
+mod compose;
+mod deployment;
 mod interface;
-#[doc(hidden)]
-pub mod own;
+mod misspelt;
+mod options;
+mod procedures;
 mod registry;
+mod secrets;
+mod servers;
+mod spec;
+mod step;
 pub mod systems;
+mod time;
+#[doc(hidden)]
+pub mod user_test;
 
 /// The trait for a system under test, and the built-in targets.
 pub mod target {
     #[doc(hidden)]
     pub use crate::interface::{
-        Backups, Change, Commands, Contents, FailedStep, Gate, Moment, Roster, Secret, Versions, WayBack,
+        Backups, Change, Contents, Facts, FailedStep, Gate, Moment, Roster, Versions, WayBack,
     };
     pub use crate::interface::{
         BroughtUp, Flags, HuntHints, Maintenance, MaintenanceJob, Membership, Primaries, Settling, Target,
         TargetOptions, Transfer, bring_up,
     };
     pub use crate::registry::{ALL, Entry, find};
+    #[doc(hidden)]
+    pub use crate::secrets::Secrets;
 }
 
 pub use cluster::{Cluster, NodeHandle, Unavailable};

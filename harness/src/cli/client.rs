@@ -126,7 +126,7 @@ pub(super) async fn run(
             None
         }
         None => {
-            let cluster = match target.layout() {
+            let cluster = match target.facts().layout {
                 Some(layout) => LocalCluster::start_as(&layout, logs, &[]).await?,
                 None => LocalCluster::start(target.nodes().unwrap_or(1), logs, &[]).await?,
             };

@@ -207,7 +207,7 @@ impl<'a> Asked<'a> {
                 tried.into_iter().map(|name| (name.to_owned(), true)).collect()
             }
             None => {
-                let is_stack = self.target.as_ref().is_some_and(|(_, target)| target.is_stack());
+                let is_stack = self.target.as_ref().is_some_and(|(_, target)| target.facts().is_stack);
                 let suited = self.squall.nemeses.iter().filter(|entry| is_stack || !entry.needs_stack());
                 let all = suited.map(|entry| entry.name);
                 all.map(|name| (name.to_owned(), DEMO.split(',').any(|needed| needed == name))).collect()

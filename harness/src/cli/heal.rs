@@ -98,14 +98,13 @@ pub(super) fn heal(squall: &Squall, args: &EnvironmentSpec, store: &Store) -> Re
 fn hide_secrets(squall: &Squall, run: &Run) {
     let options = run.config().map(|config| config.target_options).unwrap_or_default();
     let options = options.iter().filter_map(|(key, value)| Some(format!("{key}={}", value.as_str()?)));
-    let known =
-        options.filter(|option| option.contains("=env:")).flat_map(|option| TargetOptions::parse([option]));
-    let mut secrets: Vec<String> = known.flat_map(|option| option.secrets()).collect();
+    let known = options.filter(|option| option.contains("=env:") && TargetOptions::parse([option]).is_ok());
+    let known = TargetOptions::parse(known).unwrap_or_default();
     let target =
         run.config().ok().as_ref().and_then(TestSpec::of_run).and_then(|spec| {
             squall.make_target(&spec.target, &TargetOptions::parse(&spec.options).ok()?).ok()
         });
-    secrets.extend(target.iter().flat_map(|(_, target)| target.secrets()).cloned());
+    let secrets = crate::controller::secrets::of(&known, target.as_ref().map(|(_, target)| target.as_ref()));
     crate::controller::secrets::hide_in_logs(&run.dir().join("nodes"), &secrets);
     crate::controller::secrets::hide_in_data(&run.dir().join("nodes"), &secrets);
 }

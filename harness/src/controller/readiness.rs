@@ -117,7 +117,7 @@ async fn await_all(target: &dyn Target, cluster: &Cluster, logs: &Path) -> Resul
             {
                 error = reason;
             }
-            let output = output_of_start(node, logs).await;
+            let output = output(node, logs).await.concat();
             let error = hidden(format!("{error:#}"));
             bail!(NothingRan(format!("the target on {} does not answer: {error}; {output}", node.name())));
         }
@@ -161,44 +161,39 @@ pub(crate) async fn why_not_started(target: &dyn Target, cluster: &Cluster) -> O
 pub(crate) async fn still_runs(cluster: &Cluster, logs: &Path) -> Result<()> {
     for node in &cluster.nodes {
         if node.has_ended().await? {
-            let output = output_of_start(node, logs).await;
+            let output = output(node, logs).await.concat();
             bail!(NothingRan(format!("the target on {} ended before the run began: {output}", node.name())));
         }
     }
     Ok(())
 }
 
-/// Like [`output`], for a target that did not start. Adds the lines with the cause and, if the kernel denied it
-/// something, how to ask for more rights.
-async fn output_of_start(node: &NodeHandle, logs: &Path) -> String {
-    let mut text = output(node, logs).await;
-    let logs = target_logs(&logs.join(node.name()));
-    let lines: Vec<_> = logs.iter().flat_map(|log| error_line::of_start(log)).map(hidden).collect();
-    let earlier = lines.iter().filter(|line| !text.contains(line.as_str())).map(|line| format!("\n  {line}"));
-    let earlier = String::from_iter(earlier);
-    if let Some(advice) = squall_node::advice_on_denial(&lines) {
-        text = format!("{text}; note that {advice}");
-    }
-    if earlier.is_empty() { text } else { format!("{text}; before that:{earlier}") }
-}
-
-/// A message that gives the location of the target's output on a node, and its last line.
-async fn output(node: &NodeHandle, logs: &Path) -> String {
+/// A line with the location of the target's output on a node, its last error and any advice on missing rights; and a
+/// continuation with the earlier errors.
+async fn output(node: &NodeHandle, logs: &Path) -> [String; 2] {
     let logs = logs.join(node.name());
     if let Err(error) = node.fetch_logs().await {
         eprintln!("warning  {error:#}");
     }
-    if target_logs(&logs).is_empty() {
-        return "squall has no log of it".to_owned();
+    let files = target_logs(&logs);
+    if files.is_empty() {
+        return ["squall has no log of it".to_owned(), String::new()];
     }
-    let last = last_log_line(&logs).map_or_else(String::new, |line| format!(", and ends with: {line}"));
-    format!("its output is in {}{last}", logs.display())
-}
-
-/// The last line that is not empty in the log of the target on a node.
-fn last_log_line(logs: &Path) -> Option<String> {
-    let text = std::fs::read_to_string(target_logs(logs).first()?).ok()?;
-    text.lines().rev().find(|line| !line.trim().is_empty()).map(|line| hidden(line.to_owned()))
+    let lines: Vec<String> = files.iter().flat_map(|log| error_line::of_start(log)).map(hidden).collect();
+    let mut text = format!("its output is in {}", logs.display());
+    let Some((last, earlier)) = lines.split_last() else { return [text, String::new()] };
+    text += &format!(", and says: {last}");
+    if let Some(advice) = squall_node::advice_on_denial(&lines) {
+        text += &format!("; note that {advice}");
+    }
+    [
+        text,
+        if earlier.is_empty() {
+            String::new()
+        } else {
+            format!("; before that:\n  {}", earlier.join("\n  "))
+        },
+    ]
 }
 
 /// Waits for recovery, between phases of a schedule and after the last healing, unless the run is told to stop.
@@ -295,7 +290,7 @@ impl RecoveryWait {
         let unhealed_by_squall = unhealed.iter().find(|(fault, _)| !is_of_system(fault));
         let why = unhealed_by_squall.map(|(fault, _)| format!("the {fault} fault could not be healed"));
         // A procedure that is written wrongly may have left the cluster in any state.
-        let failed = self.target.failed_steps().into_iter().next().filter(|_| !unhealed.is_empty());
+        let failed = self.target.facts().failed_steps.into_iter().next().filter(|_| !unhealed.is_empty());
         if let Some(why) = why.or(failed.map(|step| hidden(format!("the {}", step.sentence)))) {
             expected.excused.extend(self.cluster.names().into_iter().map(|name| (name, why.clone())));
         }
@@ -364,7 +359,7 @@ impl RecoveryWait {
         let had_ended = !node.was_killed() && node.is_down().await?;
         let output = if had_ended { Some(output(node, &self.logs).await) } else { None };
         let done = bring_up(self.target.as_ref(), &self.cluster, node).await?;
-        if let Some(output) = output {
+        if let Some([output, _]) = output {
             let name = node.name();
             let warning =
                 format!("The target on {name} had ended by itself, and was started again: {output}.");
@@ -389,7 +384,7 @@ impl RecoveryWait {
             let why = excused.get(name).map_or_else(String::new, |why| format!(" ({why})"));
             let ended = node.is_down().await.unwrap_or(false);
             let note = if ended {
-                let output = output(node, &self.logs).await;
+                let [output, _] = output(node, &self.logs).await;
                 format!("The target on {name} ended by itself, or could not start again{why}: {output}.")
             } else {
                 let within_s = self.within.as_secs();

@@ -9,7 +9,7 @@ use serde_json::Value;
 use squall_checkers::history::{Evaluation, RuleKind, Truth};
 use squall_checkers::{Judge, Op};
 use squall_nemeses::Chaos;
-use squall_targets::own::{Entry, Ledger, Polled};
+use squall_targets::user_test::{Entry, Ledger, Polled};
 use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;
 

@@ -6,49 +6,48 @@ use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::OnceLock;
 use std::sync::mpsc::{self, RecvTimeoutError};
+use std::sync::{LazyLock, OnceLock};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use squall_targets::target::Secret;
+use squall_targets::target::{Secrets, Target, TargetOptions};
 
 /// How often the new lines of the logs are searched during a run.
 const INTERVAL: Duration = Duration::from_millis(100);
 
-/// The minimum length, in bytes, of a partial secret that is redacted where a line was truncated.
-const PART_MIN: usize = 2;
+static SECRETS: OnceLock<Secrets> = OnceLock::new();
 
-static SECRETS: OnceLock<Vec<String>> = OnceLock::new();
-
-/// Registers the secrets of this process's run.
-pub(crate) fn register(secrets: &[String]) {
-    SECRETS.get_or_init(|| secrets.to_vec());
+/// The secrets among the options and, if the target is known, among its variables from the shell and its passwords.
+pub(crate) fn of(options: &TargetOptions, target: Option<&dyn Target>) -> Secrets {
+    let mut values =
+        options.split(|option| target.is_none_or(|target| !target.is_choice(option))).0.secrets();
+    if let Some(target) = target {
+        let of_shell =
+            target.facts().contents.options.into_iter().flat_map(|option| TargetOptions::parse([option]));
+        for value in of_shell.flat_map(|option| option.secrets()).chain(target.secrets().to_vec()) {
+            if !values.contains(&value) {
+                values.push(value);
+            }
+        }
+    }
+    Secrets::new(&values)
 }
 
-pub(crate) fn all() -> &'static [String] {
-    SECRETS.get().map_or(&[], Vec::as_slice)
+/// Registers the secrets of this process's run.
+pub(crate) fn register(secrets: Secrets) {
+    SECRETS.get_or_init(|| secrets);
+}
+
+pub(crate) fn all() -> &'static Secrets {
+    static NONE: LazyLock<Secrets> = LazyLock::new(Secrets::default);
+    SECRETS.get().unwrap_or(&NONE)
 }
 
 /// Replaces each secret in a message with asterisks. Also replaces a partial secret next to the `…` of a truncated
 /// line.
 pub(crate) fn hidden(text: String) -> String {
-    all().iter().fold(text, |text, secret| without(&text, secret))
-}
-
-fn without(text: &str, secret: &str) -> String {
-    let mut text = Secret::new(secret).hidden(text.to_owned());
-    if text.contains('…') {
-        for length in (PART_MIN..secret.len()).rev() {
-            if let Some(head) = secret.get(..length) {
-                text = text.replace(&format!("{head}…"), "***…");
-            }
-            if let Some(tail) = secret.get(secret.len() - length..) {
-                text = text.replace(&format!("…{tail}"), "…***");
-            }
-        }
-    }
-    text
+    all().hidden(text)
 }
 
 /// Overwrites secrets in the logs as they grow, so that none remain if the run is killed. Servers may log their
@@ -85,7 +84,7 @@ impl Drop for LogWatch {
 }
 
 /// Overwrites these secrets in the logs of all nodes.
-pub(crate) fn hide_in_logs(nodes: &Path, secrets: &[String]) {
+pub(crate) fn hide_in_logs(nodes: &Path, secrets: &Secrets) {
     for log in logs(nodes).filter(|_| !secrets.is_empty()) {
         if let Err(error) = hide_in(&log, 0, secrets) {
             eprintln!("warning  {} may still hold a secret: {error}", log.display());
@@ -94,13 +93,13 @@ pub(crate) fn hide_in_logs(nodes: &Path, secrets: &[String]) {
 }
 
 /// Overwrites these secrets in the copies of the nodes' data, and in the names of their files.
-pub(crate) fn hide_in_data(nodes: &Path, secrets: &[String]) {
+pub(crate) fn hide_in_data(nodes: &Path, secrets: &Secrets) {
     let entries =
         |folder: &Path| fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());
     let mut paths: Vec<PathBuf> = entries(nodes).flat_map(|node| entries(&node.join("data"))).collect();
     while let Some(mut path) = paths.pop().filter(|_| !secrets.is_empty()) {
         let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
-        let hidden = secrets.iter().fold(name.clone(), |name, secret| Secret::new(secret).hidden(name));
+        let hidden = secrets.hidden(name.clone());
         if hidden != name
             && !path.with_file_name(&hidden).exists()
             && fs::rename(&path, path.with_file_name(&hidden)).is_ok()
@@ -126,19 +125,18 @@ fn logs(nodes: &Path) -> impl Iterator<Item = PathBuf> {
 }
 
 /// Overwrites the secrets that end after the offset `searched`, in place, and returns the length of the log.
-fn hide_in(log: &Path, searched: u64, secrets: &[String]) -> io::Result<u64> {
+fn hide_in(log: &Path, searched: u64, secrets: &Secrets) -> io::Result<u64> {
     let length = fs::metadata(log)?.len();
     if length == searched {
         return Ok(length);
     }
-    let secrets = Vec::from_iter(secrets.iter().map(|secret| Secret::new(secret)));
-    let longest = secrets.iter().map(Secret::length_max).max().unwrap_or(0) as u64;
+    let longest = secrets.length_max() as u64;
     // If the log has shrunk, its middle was trimmed and its offsets have changed, so start again.
     let from = if length < searched { 0 } else { searched.saturating_sub(longest) };
     let mut text = vec![0; (length - from) as usize];
     let file = File::options().read(true).write(true).open(log)?;
     file.read_exact_at(&mut text, from)?;
-    for found in secrets.iter().flat_map(|secret| secret.find(&text)) {
+    for found in secrets.find(&text) {
         file.write_all_at(&b"*".repeat(found.len()), from + found.start as u64)?;
     }
     Ok(length)
@@ -149,14 +147,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_secret_is_hidden_where_a_line_was_cut_within_it() {
-        assert_eq!(without("a hünter2, a hünt… …ter2 and a hü", "hünter2"), "a ***, a ***… …*** and a hü");
-    }
-
-    #[test]
     fn a_secret_is_hidden_in_the_capture_and_in_the_data_and_its_names() {
         let run = tempfile::tempdir().unwrap();
-        let (path, secrets) = (|name: &str| run.path().join(name), ["sesame".to_owned()]);
+        let (path, secrets) = (|name: &str| run.path().join(name), Secrets::new(&["sesame".to_owned()]));
         fs::create_dir_all(path("nodes/n1/data/of-sesame")).unwrap();
         for file in ["nodes/n1/data/of-sesame/conf", "packets.pcapng"] {
             fs::write(path(file), "open sesame").unwrap();
@@ -171,7 +164,7 @@ mod tests {
     #[test]
     fn a_secret_that_is_written_in_two_parts_is_hidden() {
         let log = tempfile::NamedTempFile::new().unwrap();
-        let secrets = ["hunter2", "sesame"].map(String::from);
+        let secrets = Secrets::new(&["hunter2", "sesame"].map(String::from));
         fs::write(&log, "open sesame, %68%75%6e").unwrap();
         let searched = hide_in(log.path(), 0, &secrets).unwrap();
         log.as_file().write_all_at(b"ter2\n", searched).unwrap();

@@ -13,7 +13,7 @@ pub(super) enum Kind {
     Running,
 }
 
-/// A row of the table: a feature that some environment lacks.
+/// A row of the table: a feature that some environment lacks, or a source of the user's rules.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Feature {
     Determinism,
@@ -32,6 +32,12 @@ pub(crate) enum Feature {
     DataCopies,
     BoundedMemory,
     ParallelRuns,
+    TestPrograms,
+    Rules,
+    Loads,
+    TestsOnNodes,
+    Sdks,
+    ProbesOnNodes,
 }
 
 /// A cell of the table.
@@ -49,11 +55,13 @@ const NOT_SUPERVISED: Ability = No("the supervisor needs local nodes that squall
 const SIMULATED: Ability = No("it simulates the network, so leave out --network");
 const NO_SWITCH: Ability = No("the switch is for local nodes; other nodes use their kernel");
 const NO_CAPTURE: Ability = No("only the switch captures packets, so use tcpdump on the nodes");
+const USE_RUN: Ability = No("use `run` without `in`, which runs on this machine");
+const NO_RECORDS: Ability = No("squall reads their records on local nodes only");
 const NO_SHELL: Ability = No("log in to the nodes yourself");
 
 /// Each feature, its name, and its cells in the order of [`Kind`].
 #[rustfmt::skip]
-const TABLE: [(Feature, &str, [Ability; 4]); 15] = [
+const TABLE: [(Feature, &str, [Ability; 4]); 21] = [
     (Feature::Determinism, "--deterministic", [Yes, Yes, NOT_SUPERVISED, NOT_SUPERVISED]),
     (Feature::Images, "starting images", [Yes, Yes, No("images run on local nodes only"), NOT_STARTED]),
     (Feature::CrashPoints, "crash points", [Yes, Yes, Yes, NOT_STARTED]),
@@ -74,6 +82,12 @@ const TABLE: [(Feature, &str, [Ability; 4]); 15] = [
         [Yes, No("its hash covers the whole history"), Yes, Yes]),
     (Feature::ParallelRuns, "parallel runs",
         [Yes, Yes, No("a machine takes one run at a time"), No("it takes one run at a time, or faults would mix")]),
+    (Feature::TestPrograms, "test programs", [Yes; 4]),
+    (Feature::Rules, "rules of a file", [Yes; 4]),
+    (Feature::Loads, "loads", [Yes; 4]),
+    (Feature::TestsOnNodes, "rules and loads with `in` or `exec`", [Yes, Yes, USE_RUN, USE_RUN]),
+    (Feature::Sdks, "assertions of SDKs, and test commands", [Yes, Yes, NO_RECORDS, NO_RECORDS]),
+    (Feature::ProbesOnNodes, "probes with `in` or `exec`", [Yes, Yes, Yes, USE_RUN]),
 ];
 
 impl Feature {

@@ -143,11 +143,15 @@ impl Environment {
         target: Box<dyn Target>,
         args: &mut EnvironmentSpec,
     ) -> Result<(Environment, Arc<dyn Target>)> {
+        let facts = target.facts();
+        if facts.has_probes_on_nodes {
+            self.require(Feature::ProbesOnNodes)?;
+        }
         if let Environment::Running(running) = &self {
             let target = Arc::new(running.wrap(target));
             return Ok((self, target));
         }
-        if target.has_images() {
+        if facts.has_images {
             self.require(Feature::Images)?;
         }
         let count = self.names().len();
@@ -160,7 +164,7 @@ impl Environment {
             (Some(nodes), _) => bail!(BadArgument(format!("this target takes --nodes {nodes}, not {count}"))),
         }
         if let Environment::Local(local) = &mut self {
-            local.layout = target.layout();
+            local.layout = facts.layout;
         }
         Ok((self, target.into()))
     }

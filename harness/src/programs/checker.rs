@@ -10,7 +10,7 @@ use squall_checkers::history::sentence::Mark;
 use squall_checkers::history::text::{count, one_line, thousands};
 use squall_checkers::{Anomaly, Budget, Checker, History, Process, Properties, Value, Verdict};
 
-use super::process::{Failure, Program, Wait};
+use super::process::{Failure, Program, wait};
 
 /// The number of anomalies that a verdict keeps. Further ones are only counted.
 const ANOMALIES_MAX: usize = 100;
@@ -84,7 +84,7 @@ impl CommandChecker {
         let input = events(history, budget).map_err(|why| Failure::new(format!("got no history: {why}")))?;
         let mut process = self.0.start(input.into())?;
         let allowance = Duration::from_secs(PER_EVENT.mul_f64(history.len() as f64).as_secs());
-        let wait = Wait::new(self.0.timeout.saturating_add(allowance), budget);
+        let wait = wait(self.0.timeout.saturating_add(allowance), budget);
         let (mut findings, pairs, is_cut_off) = (Findings::default(), history.pairs(), history.is_cut_off());
         while let Some(line) = process.next::<Line>(b"", FORM, &wait)? {
             findings.add(line, history, &pairs, is_cut_off).map_err(|what| process.failure(what))?;

@@ -10,7 +10,7 @@ use serde_json::value::RawValue;
 use squall_checkers::Budget;
 use squall_checkers::history::text::shortened;
 
-use super::process::{Failure, Process, Program, Wait};
+use super::process::{Failure, Process, Program, wait};
 
 /// The cache is emptied when it has reached this size, or a quarter of the memory that a check may use.
 const CACHE_BYTES: usize = 64 << 20;
@@ -81,7 +81,7 @@ pub(super) struct Session {
 impl Session {
     /// Starts the program and reads its declaration.
     pub(super) fn start(program: &Program, budget: &Budget) -> Result<Session, Failure> {
-        let (mut process, wait) = (program.start(Stdio::piped())?, Wait::new(program.timeout, budget));
+        let (mut process, wait) = (program.start(Stdio::piped())?, wait(program.timeout, budget));
         let Some(declaration) = process.next(b"", r#"{"initial": STATE}"#, &wait)? else {
             process.exit(&wait)?;
             return Err(process.failure(r#"ended without printing {"initial": STATE}"#));
@@ -159,7 +159,7 @@ impl Session {
 
     fn ask(&mut self, fields: &str, form: &str, budget: &Budget) -> Result<Answer, Failure> {
         self.requests += 1;
-        let (id, wait) = (self.requests, Wait::new(self.program.timeout, budget));
+        let (id, wait) = (self.requests, wait(self.program.timeout, budget));
         let request = format!("{{\"id\":{id},{fields}}}\n");
         let failure = match self.process.next::<Answer>(request.as_bytes(), form, &wait) {
             Ok(Some(answer)) if answer.id != id => {

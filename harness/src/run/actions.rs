@@ -4,7 +4,7 @@ use anyhow::{Result, bail, ensure};
 use rand::SeedableRng as _;
 use rand_chacha::ChaCha8Rng;
 use squall_checkers::registry::of_workload;
-use squall_targets::systems::test_program::{ACTIONS, Mix};
+use squall_targets::user_test::program::{ACTIONS, Mix};
 use squall_workloads::generator::GeneratorExt as _;
 use squall_workloads::{Op, Workload};
 
@@ -30,7 +30,7 @@ fn no_program() -> BadArgument {
 pub(super) fn choose(system: &System, mut workload: Workload) -> Result<(Workload, Vec<String>)> {
     let items = |list: &str| Vec::from_iter(list.split(',').map(|item| item.trim().to_owned()));
     let listed = system.spec.actions.as_deref().map(items);
-    if let Some(program) = system.program.as_ref().filter(|_| workload.op_set == ACTIONS) {
+    if let Some(program) = system.test.program.as_ref().filter(|_| workload.op_set == ACTIONS) {
         return Ok((workload, listed.unwrap_or_else(|| items(&Mix::of(program).to_string()))));
     }
     let all = REGISTERS.iter().filter(|(op_set, _)| *op_set == workload.op_set).flat_map(|(_, all)| *all);
@@ -57,7 +57,8 @@ pub(super) fn choose(system: &System, mut workload: Workload) -> Result<(Workloa
 /// The workload, if the test asks for actions. A mix that the seed has chosen is written into the spec, so that a
 /// repetition with another seed has the same mix.
 pub(super) fn workload(system: &mut System, seed: u64) -> Result<Option<Workload>> {
-    let (spec, program) = (&mut system.spec, system.program.as_ref().filter(|program| program.has_actions()));
+    let (spec, program) =
+        (&mut system.spec, system.test.program.as_ref().filter(|program| program.has_actions()));
     let is_wanted = spec.workload.as_deref().map_or(program.is_some(), |name| name == ACTIONS);
     let Some(program) = program.filter(|_| is_wanted) else {
         if is_wanted {

@@ -6,7 +6,7 @@ use anyhow::Result;
 use squall_nemeses::{Chaos, network};
 use squall_targets::Cluster;
 use squall_targets::agent::LogStamps;
-use squall_targets::systems::test_program::{ACTIONS, Session};
+use squall_targets::user_test::program::{ACTIONS, Session};
 use squall_workloads::Client;
 
 use super::{Context, Record};
@@ -42,7 +42,7 @@ impl<'a> OpenCluster<'a> {
         let mut display = Display::new(Duration::from_secs_f64(run.config.time_limit_s), run.options.quiet);
         let [opening, starting, _] = environment.phases();
         display.event(Event::Phase(opening));
-        secrets::register(&run.system.secrets());
+        secrets::register(run.system.secrets());
         let log_watch = Some(LogWatch::start(&logs));
         let cluster = environment.start(run.folder.id(), &logs, &run.prepared).await?;
         display.event(Event::Phase(starting));

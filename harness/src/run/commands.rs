@@ -7,7 +7,7 @@ use serde_json::json;
 use squall_checkers::{Op, Process, Type};
 use squall_nemeses::Chaos;
 use squall_targets::Cluster;
-use squall_targets::own::commands::{COMMANDS, Session};
+use squall_targets::user_test::commands::{COMMANDS, Session};
 use squall_workloads::Workload;
 use squall_workloads::generator::nothing;
 use tokio::sync::{mpsc, watch};
@@ -24,11 +24,10 @@ pub(crate) fn fetch_to_plan(squall: &Squall, spec: &TestSpec) -> Result<()> {
     let may_depend =
         spec.workload.is_none() && squall_targets::systems::file::is_compose(spec.target.as_ref());
     // Planning reports the errors.
-    let Some(System { target, program: None, .. }) = may_depend.then(|| system(squall, spec).ok()).flatten()
-    else {
+    let Some(System { target, test, .. }) = may_depend.then(|| system(squall, spec).ok()).flatten() else {
         return Ok(());
     };
-    if !target.commands().is_some_and(|commands| commands.depend_on_missing_images()) {
+    if test.program.is_some() || !test.declared.is_some_and(|declared| declared.depends_on_missing_images()) {
         return Ok(());
     }
     // Without a client, the advice on how to get one is the more useful error.
@@ -37,12 +36,12 @@ pub(crate) fn fetch_to_plan(squall: &Squall, spec: &TestSpec) -> Result<()> {
 
 /// If the test runs commands, returns their workload. Its operations are known only once the target has started.
 pub(super) fn workload(system: &mut System) -> Result<Option<Workload>, BadArgument> {
-    let (commands, wanted) = (system.target.commands(), &mut system.spec.workload);
-    let has_only_rules = system.program.is_some() && system.target.op_sets().is_empty();
-    if wanted.is_none() && commands.is_some_and(|commands| has_only_rules || commands.are_usual()) {
+    let (declared, wanted) = (system.test.declared.as_ref(), &mut system.spec.workload);
+    let has_only_rules = system.test.program.is_some() && system.target.op_sets().is_empty();
+    if wanted.is_none() && declared.is_some_and(|declared| has_only_rules || declared.prefers_commands()) {
         *wanted = Some(COMMANDS.to_owned());
     }
-    match (wanted.as_deref() == Some(COMMANDS), commands) {
+    match (wanted.as_deref() == Some(COMMANDS), declared) {
         (false, _) => Ok(None),
         (true, Some(_)) => Ok(Some(Workload::new(COMMANDS, nothing()))),
         (true, None) => {
@@ -52,13 +51,13 @@ pub(super) fn workload(system: &mut System) -> Result<Option<Workload>, BadArgum
 }
 
 /// Waits until the target is set up and runs its `first_` command, if the run has this workload.
-pub(super) async fn begin(run: &Context, cluster: &Cluster) -> Result<Option<Session>> {
-    let Some(commands) = run.system.target.commands().filter(|_| run.op_set == COMMANDS) else {
+pub(super) async fn begin(run: &Context, cluster: &Cluster, serving: &Cluster) -> Result<Option<Session>> {
+    let Some(declared) = run.system.test.declared.as_ref().filter(|_| run.op_set == COMMANDS) else {
         return Ok(None);
     };
     let logs = run.logs();
     tokio::select! {
-        session = commands.begin(cluster, run.config.seed, &logs) => {
+        session = declared.begin_commands(cluster, serving, run.config.seed, &logs) => {
             Ok(Some(session.map_err(|error| NothingRan(secrets::hidden(format!("{error:#}"))))?))
         }
         () = run.stop.requested() => bail!("interrupted while the test commands waited for the set-up"),

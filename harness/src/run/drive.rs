@@ -148,7 +148,7 @@ impl<'a> Driver<'a> {
         if let Some(commands) = self.clients.commands.as_ref().filter(|_| !self.ending.is_stopped()) {
             commands.finish(&faults(&self.record.faults, self.interpreter.now_ns()), self.nemesis.start);
         }
-        self.record.notes.extend(self.run.system.target.commands().iter().flat_map(|it| it.sdk().drain()));
+        self.record.notes.extend(self.run.system.test.sdk().iter().flat_map(|sdk| sdk.drain()));
         let warnings = self.monitors.finish(&self.run.folder, &self.record.faults).await?;
         self.record.notes.extend(warnings.into_iter().chain(self.run.ledger.finish()));
         self.interpreter.record_observed(self.sink);

@@ -28,7 +28,7 @@ use squall_checkers::{FaultEvent, History, Judge, Valid};
 use squall_nemeses::Effects;
 use squall_results::{Run, RunConfig, RunData, Store};
 use squall_targets::Unavailable;
-use squall_targets::own::Ledger;
+use squall_targets::user_test::Ledger;
 
 pub(crate) use self::commands::fetch_to_plan;
 pub(crate) use self::judge::BROKEN;

@@ -89,8 +89,8 @@ impl Monitors {
             let watcher = Watcher { triggers, target, cluster, logs: run.logs(), leaders, start };
             self.of_main_phase.spawn(watcher.watch());
         }
-        if let Some(commands) = target.commands().filter(|_| has_faults) {
-            let (requests, chaos) = (commands.sdk().quiet_until(), nemesis.chaos.clone());
+        if let Some(sdk) = run.system.test.sdk().filter(|_| has_faults) {
+            let (requests, chaos) = (sdk.quiet_until(), nemesis.chaos.clone());
             self.of_whole_run.spawn(commands::stop_faults(requests, chaos, self.events.clone()));
         }
         if run.system.environment.has(Feature::CrashDetection) {

@@ -9,7 +9,7 @@ use squall_checkers::Judge;
 use squall_nemeses::{Forecast, NodeNames, Remainder, Schedule, Setting, journal};
 use squall_refkv::catalog::BUGS;
 use squall_results::{Run, RunConfig, Store};
-use squall_targets::own::commands::COMMANDS;
+use squall_targets::user_test::commands::COMMANDS;
 use squall_workloads::Workload;
 use squall_workloads::generator::GeneratorExt as _;
 use squall_workloads::workload::Options;
@@ -213,7 +213,8 @@ pub(crate) fn plan(squall: &Squall, spec: &TestSpec, store: &Store, seed: u64) -
     let usual = || usual_workload(squall, &spec.bugs, target.op_sets());
     let wanted = system.spec.workload.get_or_insert_with(usual).clone();
     let concurrency = parse_concurrency(&spec.concurrency, nodes.len()).map_err(BadArgument)?;
-    let commands = target.commands().filter(|_| wanted == COMMANDS);
+    system.admit_test(&wanted)?;
+    let commands = system.test.declared.as_ref().filter(|_| wanted == COMMANDS);
     let concurrency = concurrency.max(commands.map_or(0, |commands| commands.threads_min()));
     let options = Options { concurrency, nodes: nodes.clone(), ops_per_key: spec.ops_per_key as usize };
     let (workload, promise) = match own {
@@ -295,7 +296,7 @@ fn require_op_set(squall: &Squall, system: &System, workload: &Workload) -> Resu
     if op_sets.contains(&workload.op_set.as_str()) || workload.name == COMMANDS {
         return Ok(());
     }
-    if let Some(why) = system.target.why_no_client() {
+    if let Some(why) = system.target.facts().why_no_client {
         return Err(UnsupportedWorkload(why));
     }
     let served = squall.workloads.iter().filter(|entry| op_sets.contains(&entry.op_set));

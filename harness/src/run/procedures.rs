@@ -78,7 +78,7 @@ pub(super) async fn failure(gate: Option<Gate>) -> Error {
 /// Why the run cannot count as valid: a step of a procedure seems to be wrong.
 pub(super) fn doubt(run: &Context) -> Option<String> {
     let least = if run.faults.len() == 1 { 1 } else { ATTEMPTS_MIN };
-    let failed = run.system.target.failed_steps().into_iter().find(|step| step.attempts >= least)?;
+    let failed = run.system.target.facts().failed_steps.into_iter().find(|step| step.attempts >= least)?;
     Some(hidden(format!("the {}", failed.sentence)))
 }
 

@@ -71,7 +71,7 @@ pub(super) async fn record(
     record.notes.extend(run.system.target.warnings());
     let on_disks = Effects::LOSES_UNSYNCED | Effects::DAMAGES_FILES | Effects::WIPES | Effects::FAILS_DISK;
     if run.faults.iter().any(|(_, effects)| effects.intersects(on_disks)) {
-        record.notes.extend(run.system.target.disk_warning());
+        record.notes.extend(run.system.target.facts().disk_warning);
     }
     record.notes.extend(network::warning(cluster).await);
     record.notes.extend(procedures::unused(run));

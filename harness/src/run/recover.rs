@@ -6,7 +6,7 @@ use anyhow::{Error, Result};
 use squall_checkers::history::FinalRecovery;
 use squall_checkers::{Judge, Op, Type};
 use squall_nemeses::{Chaos, RECOVER, forgotten};
-use squall_targets::systems::test_program::ACTIONS;
+use squall_targets::user_test::program::ACTIONS;
 use squall_workloads::Generator;
 use squall_workloads::generator::{clients, nemesis, once, sleep};
 

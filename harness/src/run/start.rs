@@ -6,8 +6,8 @@ use std::time::Duration;
 use anyhow::{Context as _, Error, Result, bail};
 use squall_nemeses::{Scene, Schedule};
 use squall_results::RunConfig;
-use squall_targets::own::commands::{COMMANDS, Session};
-use squall_targets::systems::test_program::{self, ACTIONS};
+use squall_targets::user_test::commands::{COMMANDS, Session};
+use squall_targets::user_test::program::{self, ACTIONS};
 use squall_targets::{Cluster, Unavailable};
 use squall_workloads::client::{MovingClient, TimeoutClient, ValidatedClient};
 use squall_workloads::op_set::{Clients, OpSet};
@@ -47,7 +47,7 @@ pub(super) struct Connected {
     /// Whether each client is pinned to its node, because its operations depend on its earlier ones.
     pub(super) are_pinned: bool,
     /// The running test program.
-    pub(super) program: Option<test_program::Session>,
+    pub(super) program: Option<program::Session>,
     /// The commands, in a run of that workload.
     pub(super) commands: Option<Session>,
 }
@@ -82,7 +82,9 @@ pub(super) async fn start<'a>(
     supervised::record(&run.folder)?;
     let mut open = OpenCluster::start(run).await?;
     target.seed(config.seed);
-    target.report_to(&run.ledger);
+    if let Some(sdk) = run.system.test.sdk() {
+        sdk.report_to(&run.ledger);
+    }
     if run.op_set == COMMANDS {
         target.without_workload();
     }
@@ -95,7 +97,7 @@ pub(super) async fn start<'a>(
         record.notes.extend(open.start_recording().await?);
         start_system(run, &open).await?;
         procedures::verify(run).await?;
-        let commands = commands::begin(run, &open.cluster).await?;
+        let commands = commands::begin(run, &open.cluster, &open.serving()).await?;
         let rules = start_rules(run, &mut open).await?;
         let clients = match commands {
             Some(commands) => clients_of_commands(run, &open, commands).await?,
@@ -127,7 +129,7 @@ pub(super) async fn start<'a>(
 /// install it to the error.
 fn with_missing_file(error: anyhow::Error, run: &Context) -> anyhow::Error {
     let applies = error.is::<NothingRan>() && run.system.environment.is_local();
-    match run.system.target.missing_files().first().filter(|_| applies) {
+    match run.system.target.facts().missing_files.first().filter(|_| applies) {
         Some((file, how)) => {
             Unavailable::new(format!("{file} does not exist, and {error:#}"), format!("install it: {how}"))
                 .into()
@@ -168,14 +170,19 @@ async fn start_system(run: &Context, open: &OpenCluster<'_>) -> Result<()> {
     }
 }
 
-/// Starts the test program, if there is one. Returns its rules and those of the target.
+/// Starts the test program, if there is one. Returns its rules and those of the file.
 async fn start_rules(run: &Context, open: &mut OpenCluster<'_>) -> Result<Rules> {
     let (system, failed) = (&run.system, |error: Error| NothingRan(secrets::hidden(format!("{error:#}"))));
-    let mut rules = system.target.rules(&open.cluster, &run.logs()).map_err(failed)?;
-    if let Some(program) = &system.program {
+    let mut rules = match &system.test.declared {
+        Some(declared) => declared.rules(&open.cluster, &open.serving(), &run.logs()).map_err(failed)?,
+        None => Vec::new(),
+    };
+    if let Some(program) = &system.test.program {
         let first = open.serving().nodes.first().context("no node serves clients")?.node.clone();
+        let running = system.environment.running().cloned();
         let session = program.start(
             (&open.cluster.nodes, &first),
+            move |node| running.as_ref().map_or(node.ip, |running| running.client_ip(node)),
             run.config.seed,
             system.spec.op_timeout,
             &run.logs(),

@@ -1,6 +1,6 @@
 //! The system that a test names: its target, the target's options, and the environment of its nodes.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,16 +10,18 @@ use squall_nemeses::{Effects, FaultSpec};
 use squall_refkv::catalog::BUGS;
 use squall_results::Tested;
 use squall_targets::Target;
-use squall_targets::own::commands::COMMANDS;
 use squall_targets::systems::file::{IN_PLACE, file_of, is_compose};
 use squall_targets::systems::maelstrom;
-use squall_targets::systems::test_program::{ACTIONS, TestProgram};
-use squall_targets::target::{Contents, TargetOptions};
+use squall_targets::target::{Contents, Secrets, TargetOptions};
+use squall_targets::user_test::UserTest;
+use squall_targets::user_test::commands::COMMANDS;
+use squall_targets::user_test::program::ACTIONS;
 
 use crate::Squall;
 use crate::controller::key_cleanup::OwnKeys;
 use crate::controller::rules::RETRY_MAX;
-use crate::environment::Environment;
+use crate::controller::secrets;
+use crate::environment::{Environment, Feature};
 use crate::exit::{BadArgument, NothingRan};
 use crate::spec::TestSpec;
 
@@ -30,8 +32,8 @@ pub(crate) struct System {
     pub(crate) target: Arc<dyn Target>,
     pub(crate) environment: Environment,
     pub(super) options: TargetOptions,
-    /// The user's test program, from the flag or the target file.
-    pub(crate) program: Option<TestProgram>,
+    /// The user's actions, rules and loads.
+    pub(crate) test: UserTest,
     /// The test, with the target and the number of nodes filled in.
     pub(crate) spec: TestSpec,
 }
@@ -40,7 +42,7 @@ impl System {
     /// The test as a run stores it: with options in place of the shell's variables, and without the values of secrets.
     pub(super) fn stored_spec(&self) -> TestSpec {
         let mut spec = self.spec.redacted(|option| self.target.is_choice(option));
-        for option in self.target.contents().options {
+        for option in self.target.facts().contents.options {
             let key = option.split_inclusive('=').next().unwrap_or_default();
             // A secret keeps the variable that the user has named as its source.
             let source = self.spec.options.iter().rfind(|given| given.starts_with(&format!("{key}env:")));
@@ -52,7 +54,7 @@ impl System {
 
     /// The project, the images and the variables. The images are known only after the environment has been entered.
     pub(super) fn tested(&self) -> Tested {
-        let Contents { project, images, variables, .. } = self.target.contents();
+        let Contents { project, images, variables, .. } = self.target.facts().contents;
         Tested { project, images, variables }
     }
 
@@ -67,16 +69,27 @@ impl System {
         table
     }
 
-    /// The values of options, and the passwords, that must not be stored.
-    pub(super) fn secrets(&self) -> Vec<String> {
-        let mut secrets = self.options.split(|option| !self.target.is_choice(option)).0.secrets();
-        // The secrets of the shell are treated like those of options.
-        let of_shell =
-            self.target.contents().options.into_iter().filter_map(|it| TargetOptions::parse([it]).ok());
-        secrets.extend(of_shell.flat_map(|option| option.secrets()));
-        secrets
-            .extend(Vec::from_iter(self.target.secrets().iter().filter(|it| !secrets.contains(it)).cloned()));
-        secrets
+    /// The values that must not be stored.
+    pub(super) fn secrets(&self) -> Secrets {
+        secrets::of(&self.options, Some(self.target.as_ref()))
+    }
+
+    /// Refuses the parts of the user's test that a run of this workload would need and the environment lacks.
+    pub(super) fn admit_test(&self, workload: &str) -> Result<(), BadArgument> {
+        let mut uses = vec![(Feature::TestPrograms, self.test.program.is_some())];
+        if let Some(declared) = &self.test.declared {
+            let runs_commands = workload == COMMANDS;
+            uses.extend([
+                (Feature::Rules, declared.has_rules()),
+                (Feature::Loads, runs_commands && declared.has_loads()),
+                (Feature::TestsOnNodes, declared.has_rules_on_nodes()),
+                (Feature::TestsOnNodes, runs_commands && declared.has_loads_on_nodes()),
+                (Feature::Sdks, runs_commands && declared.uses_sdk()),
+            ]);
+        }
+        uses.into_iter()
+            .filter(|(_, is_used)| *is_used)
+            .try_for_each(|(feature, _)| self.environment.require(feature))
     }
 
     /// The op sets that the target's clients and the test program support.
@@ -89,15 +102,14 @@ impl System {
     }
 
     pub(crate) fn has_actions(&self) -> bool {
-        self.program.as_ref().is_some_and(TestProgram::has_actions)
+        self.test.has_actions()
     }
 
     /// The longest that the evaluation of the user's rules may take after the recovery.
     pub(super) fn rules_max(&self) -> Duration {
-        let timings =
-            self.program.iter().flat_map(TestProgram::rule_timings).chain(self.target.rule_timings());
-        let waits =
-            timings.map(|it| it.within.unwrap_or(self.eventually_within()) + 4 * it.timeout + RETRY_MAX);
+        let timings = self.test.rule_timings().into_iter();
+        let waits = timings
+            .map(|timing| timing.within.unwrap_or(self.eventually_within()) + 4 * timing.timeout + RETRY_MAX);
         waits.max().unwrap_or_default()
     }
 
@@ -142,7 +154,7 @@ pub(crate) fn system(squall: &Squall, spec: &TestSpec) -> Result<System> {
     // Report errors in the environment first.
     let (environment, mut spec) = (Environment::of(spec)?, spec.clone());
     if let Some(running) = environment.running() {
-        spec.target = running.target_of(&spec.target)?;
+        spec.target = running.target_of(&spec.target, spec.test.is_some())?;
     }
     if let Some(workload) =
         spec.workload.as_ref().filter(|name| ![ACTIONS, COMMANDS].contains(&name.as_str()))
@@ -151,12 +163,12 @@ pub(crate) fn system(squall: &Squall, spec: &TestSpec) -> Result<System> {
     }
     let options = target_options(&spec, &environment)?;
     let (name, target) = squall.make_target(&spec.target, &options).map_err(BadArgument::of)?;
+    let declared = target.declared_test();
     let (environment, target) = environment.with_target(target, &mut spec.environment)?;
     target.set_op_timeout(spec.op_timeout);
-    let program = spec.test.as_deref().map(|program| (program, Path::new("."))).or(target.test_program());
-    let program = program.map(|(program, folder)| TestProgram::open(program, folder)).transpose();
-    let program = program.map_err(|error| NothingRan(format!("{error:#}")))?;
-    Ok(System { name, target, environment, options, program, spec })
+    let test =
+        UserTest::new(declared, spec.test.as_deref()).map_err(|error| NothingRan(format!("{error:#}")))?;
+    Ok(System { name, target, environment, options, test, spec })
 }
 
 /// The options that the user gave, and those that the bugs and the environment imply.

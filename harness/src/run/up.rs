@@ -39,7 +39,7 @@ pub(crate) async fn up(
     config.set_zero(SystemTime::now());
     run.write_config(&config)?;
     let logs = run.dir().join("nodes");
-    secrets::register(&system.secrets());
+    secrets::register(system.secrets());
     let _log_watch = secrets::LogWatch::start(&logs);
     let cluster = environment.start(run.id(), &logs, prepared).await?;
     hold::prepare(&cluster, environment).await;

@@ -7,7 +7,7 @@ use squall_nemeses::registry::built_in;
 use crate::sources::{assert_none, crates};
 
 /// The modules that may list and match the names of faults.
-const OWNERS: [&str; 14] = [
+const OWNERS: [&str; 15] = [
     // The nemeses, and the table for old runs.
     "nemeses::kinds",
     "nemeses/faults::",
@@ -22,9 +22,10 @@ const OWNERS: [&str; 14] = [
     "targets/refkv::catalog",
     // Other words with the same spelling: the requests of the agent's protocol, and the keys of a target file.
     "::agent",
+    "::compose::file",
     "::containers",
     "::chaos_mesh",
-    "::file::places",
+    "::spec::placeholders",
 ];
 
 /// The names of variables and fields that hold a message of ours.

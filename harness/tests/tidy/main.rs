@@ -12,4 +12,5 @@ mod product;
 mod retries;
 mod skips;
 mod sources;
+mod targets;
 mod words;

@@ -63,7 +63,7 @@ impl Nemesis for Dns {
     }
 
     async fn probe(&mut self, on: &Scene<'_>) -> Result<()> {
-        if on.target.is_stack() {
+        if on.target.facts().is_stack {
             return Ok(());
         }
         let what = "squall's resolver serves names only in a compose stack that squall starts";

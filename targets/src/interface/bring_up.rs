@@ -1,9 +1,29 @@
 //! Starts the target on a node where it should be running but is not.
 
+use std::time::Duration;
+
 use anyhow::{Context as _, Result};
 
 use super::Target;
 use crate::cluster::{Cluster, NodeHandle};
+
+/// The default time limit for nodes to become ready and to form a cluster.
+pub(crate) const READY_MAX: Duration = Duration::from_secs(60);
+
+/// The interval between attempts of a probe, or of the command that forms the cluster.
+pub(crate) const TRY_EVERY: Duration = Duration::from_millis(300);
+
+/// An error, or its context: a step of the target's start has failed, or did not succeed in time.
+#[derive(Debug)]
+pub struct StartTimeout(pub(crate) String);
+
+impl std::fmt::Display for StartTimeout {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+impl std::error::Error for StartTimeout {}
 
 /// The outcome of [`bring_up`].
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,6 +41,22 @@ pub enum BroughtUp {
 ///
 /// If only some of the target's processes have exited, the others are killed first: a target is started as a whole.
 pub async fn bring_up(target: &dyn Target, cluster: &Cluster, node: &NodeHandle) -> Result<BroughtUp> {
+    let start = async {
+        let flags = node.flags();
+        match target.flags() {
+            _ if flags.is_empty() => target.start(cluster, node).await,
+            Some(able) => able.start_with(cluster, node, &flags).await,
+            None => Err(anyhow::anyhow!("this target cannot be started with other flags")),
+        }
+    };
+    bring_up_with(node, start).await
+}
+
+/// Like [`bring_up`], with this way to start the target.
+pub(crate) async fn bring_up_with(
+    node: &NodeHandle,
+    start: impl Future<Output = Result<()>>,
+) -> Result<BroughtUp> {
     let holders = node.held_down_by();
     if !holders.is_empty() {
         return Ok(BroughtUp::HeldDown(holders));
@@ -32,12 +68,6 @@ pub async fn bring_up(target: &dyn Target, cluster: &Cluster, node: &NodeHandle)
     if !pids.is_empty() {
         node.kill_processes().await?;
     }
-    let flags = node.flags();
-    let started = match target.flags() {
-        _ if flags.is_empty() => target.start(cluster, node).await,
-        Some(able) => able.start_with(cluster, node, &flags).await,
-        None => Err(anyhow::anyhow!("this target cannot be started with other flags")),
-    };
-    started.with_context(|| format!("starting {} again", node.name()))?;
+    start.await.with_context(|| format!("starting {} again", node.name()))?;
     Ok(BroughtUp::Started)
 }

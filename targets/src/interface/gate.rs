@@ -133,6 +133,7 @@ struct Guarded {
 }
 
 #[async_trait]
+#[deny(clippy::missing_trait_methods)]
 impl Client for Guarded {
     async fn open(&self, node: &Node) -> Result<Box<dyn Client>> {
         Ok(self.gate.guard(self.client.open(node).await?))
@@ -155,6 +156,14 @@ impl Client for Guarded {
 
     async fn ready(&mut self) -> Result<()> {
         self.client.ready().await
+    }
+
+    async fn move_to(&mut self, node: &Node) -> Result<()> {
+        self.client.move_to(node).await
+    }
+
+    async fn clean_up(&mut self) -> Result<bool> {
+        self.client.clean_up().await
     }
 
     fn lost_node(&self) -> bool {

@@ -1,12 +1,10 @@
 //! The target trait: a system under test.
 
 mod bring_up;
-mod contents;
+mod facts;
 mod gate;
 mod hunt_hints;
-mod options;
 mod procedures;
-mod secrets;
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -16,22 +14,20 @@ use std::time::Duration;
 use async_trait::async_trait;
 use squall_workloads::{Client, Node, Op};
 
-pub use bring_up::{BroughtUp, bring_up};
+pub use crate::options::TargetOptions;
+pub(crate) use crate::options::VARIABLE;
+pub use bring_up::{BroughtUp, StartTimeout, bring_up};
+pub(crate) use bring_up::{READY_MAX, TRY_EVERY, bring_up_with};
 #[doc(hidden)]
-pub use contents::Contents;
+pub use facts::{Contents, Facts};
 #[doc(hidden)]
 pub use gate::Gate;
 pub use hunt_hints::HuntHints;
-pub use options::TargetOptions;
-pub(crate) use options::VARIABLE;
 #[doc(hidden)]
 pub use procedures::{Backups, Change, FailedStep, Moment, Roster, Versions, WayBack};
-pub use secrets::Secret;
 
-use crate::cluster::local::NodeLayout;
 use crate::cluster::{Cluster, CrashRules, NodeHandle};
-use crate::own::commands::Session;
-use crate::own::{Ledger, Polled, Sdk, Timing};
+use crate::user_test::Declared;
 
 /// The default of [`Target::eventually_within`]. Many queues redeliver after 30 s.
 pub(crate) const EVENTUALLY_WITHIN: Duration = Duration::from_secs(60);
@@ -62,16 +58,17 @@ pub trait Target: Send + Sync {
         None
     }
 
-    /// The names and networks of local nodes, if the target's nodes differ from each other. Temporary nodes come last.
+    /// The facts that only targets from files have, as of now.
     #[doc(hidden)]
-    fn layout(&self) -> Option<Vec<NodeLayout>> {
-        None
+    fn facts(&self) -> Facts {
+        Facts::default()
     }
 
-    /// Whether the target is a compose stack that squall starts, whose names squall's resolver serves.
+    /// Hands over the test in the target's file. It is asked once, before the target is wrapped, and exists because an
+    /// [`Entry`](crate::target::Entry) that reads a file returns only a target.
     #[doc(hidden)]
-    fn is_stack(&self) -> bool {
-        false
+    fn declared_test(&self) -> Option<Declared> {
+        None
     }
 
     /// Receives the run's seed for the target's own random choices. Called before the target is started.
@@ -98,7 +95,7 @@ pub trait Target: Send + Sync {
 
     /// How long nodes may take to answer after their first start. After faults the limit is half as long.
     fn ready_within(&self) -> Duration {
-        Duration::from_secs(60)
+        READY_MAX
     }
 
     /// How long data may take to appear after the recovery, if the system promises it only eventually. The final
@@ -128,43 +125,6 @@ pub trait Target: Send + Sync {
     #[doc(hidden)]
     fn without_workload(&self) {}
 
-    /// Receives the ledger for the rules that the target's processes evaluate. Called before the target is started.
-    #[doc(hidden)]
-    fn report_to(&self, _ledger: &Ledger) {}
-
-    /// The rules that squall evaluates. Called after the target has started.
-    ///
-    /// # Errors
-    /// A rule does not fit the cluster.
-    #[doc(hidden)]
-    fn rules(&self, _cluster: &Cluster, _logs: &Path) -> anyhow::Result<Vec<Polled>> {
-        Ok(Vec::new())
-    }
-
-    /// The times of the rules that [`rules`](Target::rules) will return.
-    #[doc(hidden)]
-    fn rule_timings(&self) -> Vec<Timing> {
-        Vec::new()
-    }
-
-    /// The test program that the target names, and the folder in which it starts.
-    #[doc(hidden)]
-    fn test_program(&self) -> Option<(&str, &Path)> {
-        None
-    }
-
-    /// For a target without op sets, how the user can give it a client.
-    #[doc(hidden)]
-    fn why_no_client(&self) -> Option<String> {
-        None
-    }
-
-    /// A warning that applies only to a run with faults on disks. Called at the end of a run.
-    #[doc(hidden)]
-    fn disk_warning(&self) -> Option<String> {
-        None
-    }
-
     /// Whether clients connect to the node at this zero-based position. This must be true for at least one node. It is
     /// asked again after the target has started.
     fn serves_clients(&self, _position: usize) -> bool {
@@ -186,18 +146,6 @@ pub trait Target: Send + Sync {
         Ok(())
     }
 
-    /// The compose project, the variables, and after [`fetch`](Target::fetch) the images.
-    #[doc(hidden)]
-    fn contents(&self) -> Contents {
-        Contents::default()
-    }
-
-    /// Whether some process runs in an image.
-    #[doc(hidden)]
-    fn has_images(&self) -> bool {
-        false
-    }
-
     /// Whether clients connect to the nodes only to discover the real server's address, as with Redis Sentinel.
     fn redirects_clients(&self) -> bool {
         false
@@ -212,12 +160,6 @@ pub trait Target: Send + Sync {
     /// becomes a warning.
     async fn version(&self, _cluster: &Cluster) -> anyhow::Result<Option<String>> {
         Ok(None)
-    }
-
-    /// The required files that this machine lacks, and how to get each. Called after the target has failed to start.
-    #[doc(hidden)]
-    fn missing_files(&self) -> Vec<(String, String)> {
-        Vec::new()
     }
 
     /// The number of messages that the servers sent to each other, if the target counts them. Called at the end of a
@@ -308,12 +250,6 @@ pub trait Target: Send + Sync {
         None
     }
 
-    /// The capability to run the workload `commands`, if the target has it.
-    #[doc(hidden)]
-    fn commands(&self) -> Option<&dyn Commands> {
-        None
-    }
-
     /// The target's maintenance operations, if it has any.
     fn maintenance(&self) -> Option<&dyn Maintenance> {
         None
@@ -336,35 +272,6 @@ pub trait Target: Send + Sync {
     fn backups(&self) -> Option<&dyn Backups> {
         None
     }
-
-    /// The steps of procedures that were tried in this run and have never succeeded.
-    #[doc(hidden)]
-    fn failed_steps(&self) -> Vec<FailedStep> {
-        Vec::new()
-    }
-}
-
-/// The capability to run test commands and loads, and to receive the assertions of the target's processes.
-#[doc(hidden)]
-#[async_trait]
-pub trait Commands: Send + Sync {
-    /// The receiver of the assertions, in any workload.
-    fn sdk(&self) -> &Sdk;
-
-    /// Whether `commands` is the workload of a test that names none.
-    fn are_usual(&self) -> bool;
-
-    /// Whether the target was written for Antithesis, and so may have met only network faults and pauses.
-    fn are_for_antithesis(&self) -> bool;
-
-    /// Whether [`are_usual`](Commands::are_usual) may change when the images have been fetched.
-    fn depend_on_missing_images(&self) -> bool;
-
-    /// The number of client threads that the commands need.
-    fn threads_min(&self) -> usize;
-
-    /// Waits until the started target is set up, chooses the commands, and runs the one that comes first.
-    async fn begin(&self, cluster: &Cluster, seed: u64, logs: &Path) -> anyhow::Result<Session>;
 }
 
 /// A maintenance operation on one node. The operation runs when the future is polled, and ends within a time limit.

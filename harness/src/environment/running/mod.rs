@@ -3,7 +3,7 @@
 mod acts;
 mod chaos_mesh;
 
-use std::net::{SocketAddr, ToSocketAddrs as _};
+use std::net::{IpAddr, SocketAddr, ToSocketAddrs as _};
 use std::path::Path;
 
 use anyhow::{Result, bail};
@@ -167,6 +167,12 @@ impl Running {
         &self.addresses
     }
 
+    /// The address at which clients reach a node by now. The node's own may be only that of its agent.
+    pub(crate) fn client_ip(&self, node: &Node) -> IpAddr {
+        running::present_address(node, &self.addresses, &self.containers)
+            .map_or(node.ip, |address| address.ip())
+    }
+
     /// Checks that some node accepts connections.
     pub(crate) async fn accepts_clients(&self) -> Result<(), NothingRan> {
         running::somebody_accepts(&self.addresses).await.map_err(|error| NothingRan(format!("{error:#}")))
@@ -212,12 +218,14 @@ impl Running {
     /// The target that provides the clients: the cluster's own file, or `named`, the value of `-t`.
     ///
     /// # Errors
-    /// [`BadArgument`], if both name a system, or neither does.
-    pub(crate) fn target_of(&self, named: &str) -> Result<String> {
+    /// [`BadArgument`], if both name a system, or neither does and there is no test program.
+    pub(crate) fn target_of(&self, named: &str, has_program: bool) -> Result<String> {
         let described = self.file.as_deref().filter(|_| !self.needs_target);
         Ok(match (described, named) {
-            (None, "") => {
-                bail!(BadArgument("say which system runs there: -t etcd (squall list targets)".to_owned()))
+            (None, "") if !has_program => {
+                bail!(BadArgument::of(
+                    "say which system runs there: -t etcd (squall list targets), or give --test FILE"
+                ))
             }
             (None, named) => named.to_owned(),
             (Some(file), named) if named.is_empty() || named == file => file.to_owned(),

@@ -64,8 +64,8 @@ fn the_plan_lists_the_faults_and_the_nodes_that_they_affect() {
 fn addresses_suffice_for_a_running_cluster_and_node_access_is_optional() {
     let plain = running("127.0.0.1:2379,127.0.0.1:2380", &[], EnvironmentSpec::default()).unwrap();
     assert_eq!(plain.addresses()[1], ([127, 0, 0, 1], 2380).into());
-    assert_eq!(plain.target_of("etcd").unwrap(), "etcd");
-    assert!(plain.target_of("").unwrap_err().to_string().contains("-t etcd"));
+    assert_eq!(plain.target_of("etcd", false).unwrap(), "etcd");
+    assert!(plain.target_of("", false).unwrap_err().to_string().contains("-t etcd"));
     let error = running("127.0.0.1", &[], EnvironmentSpec::default()).unwrap_err().to_string();
     assert!(error.contains("the port is missing"), "{error}");
     let via = Some("docker exec -i {node}".parse().unwrap());

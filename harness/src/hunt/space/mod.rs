@@ -28,9 +28,10 @@ use squall_nemeses::registry::items;
 use squall_nemeses::{CallAct, Effects, FaultSpec, Setting, Theme};
 use squall_results::{Coverage, Store};
 use squall_targets::Target;
-use squall_targets::own::commands::COMMANDS;
-use squall_targets::systems::test_program::ACTIONS;
 use squall_targets::target::HuntHints;
+use squall_targets::user_test::UserTest;
+use squall_targets::user_test::commands::COMMANDS;
+use squall_targets::user_test::program::ACTIONS;
 
 use self::calibration::Calibration;
 use self::cards::Cards;
@@ -149,7 +150,7 @@ impl<'a> Space<'a> {
         // From here on, `nodes` counts only those on which faults act.
         let nodes = nodes - target.spared_nodes();
         base.workload = Some(first.config.workload);
-        let hints = hints_of(squall, target.as_ref(), first.workload.op_set == ACTIONS);
+        let hints = hints_of(squall, target.as_ref(), &first.system.test, first.workload.op_set == ACTIONS);
         base.environment = first.system.spec.environment;
         // Keep the cluster size if the user gave the faults: they may name nodes that a smaller cluster lacks.
         let has_members = base.options.iter().any(|option| option.split('=').next() == Some(MEMBERS));
@@ -269,7 +270,7 @@ impl<'a> Space<'a> {
     /// Rebuilds the lists of faults that are currently allowed.
     pub(super) fn shuffle_cards(&mut self) {
         let single = (self.single_node != SingleNode::Never).then_some(1);
-        let is_stack = self.target.is_stack();
+        let is_stack = self.target.facts().is_stack;
         let cards = |nodes| {
             (nodes, Cards::new(nodes, is_stack, &self.squall.nemeses, &|fault| self.allows(nodes, fault)))
         };
@@ -444,11 +445,11 @@ fn has_one_workload(plan: &Plan) -> bool {
 }
 
 /// The target's hints, with those that follow from the kind of test.
-fn hints_of(squall: &Squall, target: &dyn Target, has_actions: bool) -> HuntHints {
+fn hints_of(squall: &Squall, target: &dyn Target, test: &UserTest, has_actions: bool) -> HuntHints {
     let mut hints = target.hunt_hints();
     // Each call takes a thread of the test program.
     hints.clients_are_processes |= has_actions;
-    if hints.survives.is_none() && target.commands().is_some_and(|commands| commands.are_for_antithesis()) {
+    if hints.survives.is_none() && test.is_for_antithesis() {
         let at_call = Effects::CUTS_NETWORK | Effects::DELAYS_CALL;
         let mild = [Effects::CUTS_NETWORK, Effects::DEGRADES_NETWORK, Effects::PAUSES, at_call];
         let mild =

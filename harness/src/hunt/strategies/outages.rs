@@ -60,7 +60,7 @@ fn faults(space: &Space<'_>, nodes: usize) -> Vec<String> {
         if OUTAGES.contains(&entry.effects()) {
             faults.extend((1..=nodes).map(|node| format!("{}@n{node}", entry.name)));
         }
-        if space.target.is_stack()
+        if space.target.facts().is_stack
             && let Some(nemesis) = entry.nemesis()
         {
             let settings = nemesis.variants().stack_settings;

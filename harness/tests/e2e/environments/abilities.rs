@@ -28,6 +28,46 @@ const CRASHES: &str = "-t crashing.toml -w echo -c 1 --rate 50 --time-limit 2s";
 
 const IN_IMAGE: &str = "[[process]]\nname = 'db'\nimage = './sleep.tar'\ncommand = ['sleep', '600']\n";
 
+const IDLE: &str = "process = [{ name = 'db', argv = ['sleep', '600'] }]\n";
+
+/// A server whose assertion is false.
+const ASSERTING: &str = r#"
+sdk.set-up-within = '1ms'
+[[process]]
+name = 'db'
+argv = ['sh', '-c', 'echo "$RECORD" > $ANTITHESIS_SDK_LOCAL_OUTPUT; exec sleep 600']
+env.RECORD = """{"antithesis_assert": {"id": "untrue", "message": "untrue", "assert_type": "always", \
+    "hit": true, "must_hit": true, "condition": false}}"""
+"#;
+
+/// A test program whose rule is false.
+const PROGRAM: &str = r#"id=0
+while read -r request; do
+    id=$((id + 1)) value='{"holds": false}'
+    case $request in *describe*) value='{"rules": [{"name": "untrue", "kind": "always"}]}' ;; esac
+    echo "{\"id\": $id, \"type\": \"ok\", \"value\": $value}"
+done
+"#;
+
+const UNTRUE: &str = "-t untrue.toml --time-limit 1s";
+
+/// Target files that use a feature of the user's test, and break the rule `untrue`.
+fn with_false_rule(feature: &str) -> Vec<String> {
+    let rule = |step: &str| format!("{IDLE}rule = [{{ name = 'untrue', {step} }}]\n");
+    let load = |step: &str| format!("{IDLE}load = [{{ name = 'untrue', must-succeed = true, {step} }}]\n");
+    match feature {
+        "test programs" => vec![format!("{IDLE}test = 'untrue.sh'")],
+        "rules of a file" => vec![rule("run = 'false'") + CLIENT],
+        "loads" => vec![load("run = 'false'")],
+        "rules and loads with `in` or `exec`" => {
+            vec![rule("run = 'false', in = 'db'"), load("exec = ['false']")]
+        }
+        "assertions of SDKs, and test commands" => vec![ASSERTING.to_owned()],
+        "probes with `in` or `exec`" => vec![rule("run = 'false'") + "ready.exec = 'test -d {data}'"],
+        _ => Vec::new(),
+    }
+}
+
 /// The rows of the table: each feature with its cell in this column.
 fn column(name: &str) -> Vec<(&'static str, &'static str)> {
     let page = include_str!("../../../docs/reference/LIMITS.md");
@@ -55,9 +95,25 @@ impl Visit<'_> {
             println!("{feature}: {cell}");
             let reason = cell.strip_prefix("no: ");
             assert_eq!(plain["without"][feature].as_str(), reason, "{feature}");
+            let files = with_false_rule(feature);
             match reason {
+                _ if !files.is_empty() => self.is_invalid_or_refused(&files, reason),
                 Some(reason) => self.is_refused(environment, feature, reason),
                 None => self.works(feature, cell),
+            }
+        }
+    }
+
+    /// Regression: `--running` dropped the rules of a file, and the run was valid.
+    fn is_invalid_or_refused(&self, files: &[String], reason: Option<&str>) {
+        self.folder.write("untrue.sh", PROGRAM);
+        for file in files {
+            self.folder.write("untrue.toml", file);
+            if let Some(reason) = reason {
+                self.refuses(UNTRUE, reason);
+            } else {
+                let said = ended(&mut (self.test)(UNTRUE)).code(1);
+                assert!(said.line("INVALID").contains("untrue"), "{file}: {said:#?}");
             }
         }
     }
@@ -72,9 +128,13 @@ impl Visit<'_> {
             flag if flag.starts_with('-') => flag,
             _ => return,
         };
+        self.refuses(flags, reason);
+    }
+
+    fn refuses(&self, flags: &str, reason: &str) {
         for dry_run in ["--dry-run", ""] {
             let said = ended(&mut (self.test)(&format!("{flags} {dry_run}"))).code(254);
-            assert!(said.stderr.contains(reason), "{feature}: {said:#?}");
+            assert!(said.stderr.contains(reason), "{flags}: {said:#?}");
         }
     }
 

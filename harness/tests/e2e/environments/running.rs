@@ -120,7 +120,8 @@ impl Nodes {
         let mut command = self.0.command(SQUALL);
         let path = format!("/run/bin:{}", std::env::var("PATH").unwrap());
         command
-            .args(["test", "--running", file, "-t", "refkv"])
+            .args(["test", "--running", file])
+            .args(if args.starts_with("-t ") { &[][..] } else { &["-t", "refkv"] })
             .args(args.split_whitespace())
             .env("PATH", path);
         command

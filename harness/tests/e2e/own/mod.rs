@@ -1,9 +1,11 @@
 //! The user's own actions and rules.
 
+mod applications;
 mod declared;
 mod loads;
 mod models;
 mod programs;
+mod steps;
 mod templates;
 
 use serde_json::Value;

@@ -13,9 +13,9 @@ use squall_workloads::{Client, Completion, Node, Op};
 
 use super::attendant::{Line, Network, request_of};
 use super::message::{Message, client_name, node_id};
-use crate::systems::attempts;
-use crate::systems::drivers::connecting::{Connecting, Protocol};
-use crate::systems::timeouts::Timeouts;
+use crate::clients::attempts;
+use crate::clients::drivers::connecting::{Connecting, Protocol};
+use crate::clients::timeouts::Timeouts;
 
 /// The op sets of all workloads that Maelstrom has.
 pub(super) const OP_SETS: &[&str] = &[

@@ -32,9 +32,9 @@ use self::loss::Loss;
 use self::message::node_id;
 pub use self::relay::MaelstromNode;
 use crate::agent::Spawn;
+use crate::clients::timeouts::Timeouts;
 use crate::cluster::{Cluster, NodeHandle};
 use crate::interface::{Target, TargetOptions};
-use crate::systems::timeouts::Timeouts;
 
 /// The target's name, and that of the hidden sub-command which a node runs.
 pub const NAME: &str = "maelstrom";

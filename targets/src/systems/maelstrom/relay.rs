@@ -27,7 +27,7 @@ use super::loss::Loss;
 use super::message::{CONTROLLER, Envelope, Message, PORT, RELAY, home};
 use super::record::{Record, split_number};
 use super::{SERVICES, peer};
-use crate::systems::lines::next_line;
+use crate::clients::lines::next_line;
 
 /// How long to wait for the rest of the standard error of a program that has ended.
 const EXIT_GRACE: Duration = Duration::from_millis(200);

@@ -21,14 +21,14 @@ use tokio::time::timeout;
 
 use self::client::{OpSet, RefKvClient};
 use crate::agent::Spawn;
+use crate::clients::endpoints::Endpoints;
+use crate::clients::host;
+use crate::clients::http::Http;
+use crate::clients::timeouts::Timeouts;
 use crate::cluster::{Cluster, DATA_DIR, NodeHandle};
 use crate::interface::{
     Flags, HuntHints, Membership, Primaries, Settling, Target, TargetOptions, Transfer, Versions,
 };
-use crate::systems::endpoints::Endpoints;
-use crate::systems::host;
-use crate::systems::http::Http;
-use crate::systems::timeouts::Timeouts;
 
 /// The target's name.
 pub const NAME: &str = "refkv";

@@ -32,6 +32,7 @@ impl Following {
 }
 
 #[async_trait]
+#[deny(clippy::missing_trait_methods)]
 impl Client for Following {
     async fn open(&self, node: &Node) -> Result<Box<dyn Client>> {
         let opened = Some((node.clone(), (self.locate)(node)));

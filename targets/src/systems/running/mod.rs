@@ -2,7 +2,6 @@
 
 mod containers;
 mod following;
-mod spec;
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -21,11 +20,14 @@ use tokio::time::{sleep, timeout};
 #[doc(hidden)]
 pub use self::containers::Containers;
 use self::following::Following;
-pub use self::spec::Spec;
 use crate::agent::Spawn;
-use crate::cluster::{Cluster, NodeHandle};
-use crate::interface::{Commands, HuntHints, Primaries, Settling, Target};
-use crate::own::Ledger;
+use crate::cluster::{Cluster, CrashRules, NodeHandle};
+use crate::interface::{
+    Backups, Facts, Flags, HuntHints, Maintenance, Membership, Primaries, Roster, Settling, Target, Transfer,
+    Versions,
+};
+pub use crate::spec::running::Spec;
+use crate::user_test::Declared;
 
 /// How long a node may take to accept a connection.
 const ACCEPTS: Duration = Duration::from_secs(1);
@@ -155,7 +157,9 @@ fn position(node: &Node) -> Option<usize> {
     node.name.trim_start_matches('n').parse::<usize>().ok()?.checked_sub(1)
 }
 
-fn present_address(node: &Node, first: &[SocketAddr], containers: &Containers) -> Option<SocketAddr> {
+/// The client address of a node by now, given the `first` addresses of all nodes.
+#[doc(hidden)]
+pub fn present_address(node: &Node, first: &[SocketAddr], containers: &Containers) -> Option<SocketAddr> {
     let at = position(node)?;
     let mut address = *first.get(at)?;
     address.set_ip(containers.address(at, address.ip()));
@@ -163,6 +167,7 @@ fn present_address(node: &Node, first: &[SocketAddr], containers: &Containers) -
 }
 
 #[async_trait]
+#[deny(clippy::missing_trait_methods)]
 impl Target for Running {
     fn op_sets(&self) -> &[&str] {
         self.target.op_sets()
@@ -225,14 +230,6 @@ impl Target for Running {
 
     fn spared_nodes(&self) -> usize {
         self.roles.spared.max(self.target.spared_nodes())
-    }
-
-    fn report_to(&self, ledger: &Ledger) {
-        self.target.report_to(ledger);
-    }
-
-    fn commands(&self) -> Option<&dyn Commands> {
-        self.target.commands()
     }
 
     fn redirects_clients(&self) -> bool {
@@ -302,5 +299,99 @@ impl Target for Running {
 
     fn settling(&self) -> Option<&dyn Settling> {
         self.target.settling()
+    }
+
+    fn declared_test(&self) -> Option<Declared> {
+        self.target.declared_test()
+    }
+
+    fn without_workload(&self) {
+        self.target.without_workload();
+    }
+
+    fn serves_one_workload(&self) -> bool {
+        self.target.serves_one_workload()
+    }
+
+    fn named(&self, hosts: &[(String, String)]) {
+        self.target.named(hosts);
+    }
+
+    fn runs_at(&self, nodes: &[(Node, SocketAddr)]) -> Result<()> {
+        self.target.runs_at(nodes)
+    }
+
+    fn facts(&self) -> Facts {
+        Facts { layout: None, is_stack: false, has_images: false, ..self.target.facts() }
+    }
+
+    // The remaining methods concern a system that squall starts, whose data and settings are the run's own.
+
+    fn nodes(&self) -> Option<usize> {
+        None
+    }
+
+    fn fetch(&self) -> Result<()> {
+        Ok(())
+    }
+
+    async fn occupied(&self, _node: &NodeHandle) -> Option<String> {
+        None
+    }
+
+    async fn unite(&self, _cluster: &Cluster) -> Result<()> {
+        Ok(())
+    }
+
+    async fn set_up(&self, _cluster: &Cluster) -> Result<()> {
+        Ok(())
+    }
+
+    async fn version(&self, _cluster: &Cluster) -> Result<Option<String>> {
+        Ok(None)
+    }
+
+    async fn messages_between_servers(&self) -> Option<u64> {
+        None
+    }
+
+    fn variations(&self) -> &[&[&str]] {
+        &[]
+    }
+
+    fn log_events(&self) -> &[&str] {
+        &[]
+    }
+
+    fn crash_rules(&self) -> CrashRules {
+        CrashRules::default()
+    }
+
+    fn membership(&self) -> Option<&dyn Membership> {
+        None
+    }
+
+    fn flags(&self) -> Option<&dyn Flags> {
+        None
+    }
+
+    fn transfer(&self) -> Option<&dyn Transfer> {
+        None
+    }
+
+    fn maintenance(&self) -> Option<&dyn Maintenance> {
+        None
+    }
+
+    fn versions(&self) -> Option<&dyn Versions> {
+        None
+    }
+
+    fn roster(&self) -> Option<&dyn Roster> {
+        None
+    }
+
+    fn backups(&self) -> Option<&dyn Backups> {
+        None
     }
 }

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use squall_history::Unknown;
 use squall_workloads::{Client, Completion, Node, Op, Type};
 
-use crate::systems::http::{Failure, Http};
+use crate::clients::http::{Failure, Http};
 
 const SET_KEY: &str = "set";
 

@@ -1,0 +1,178 @@
+//! A client program that serves all clients of a node concurrently. Requests do not wait for each other, and responses
+//! may arrive in any order.
+
+use std::collections::{HashMap, VecDeque};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+
+use anyhow::{Result, anyhow};
+use serde_json::Value;
+use squall_history::Op;
+use squall_history::parallel::Locked;
+use squall_workloads::Node;
+use tokio::io::AsyncWriteExt as _;
+use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
+use tokio::sync::oneshot;
+use tokio::task::JoinHandle;
+
+use super::{Answer, Probe, Program};
+
+/// The request that is sent when a client closes. No response is expected.
+const CLOSE: &str = "close";
+
+/// The programs of a run, by node.
+#[derive(Default)]
+pub(crate) struct SharedPrograms {
+    programs: Mutex<HashMap<String, Arc<SharedProgram>>>,
+    clients: AtomicU64,
+}
+
+impl SharedPrograms {
+    /// Adds a client to the node's program, and starts the program if it is not running.
+    pub(crate) fn open(&self, node: &Node, start: impl FnOnce() -> Result<Program>) -> Result<Seat> {
+        let mut programs = self.programs.locked();
+        let running =
+            programs.get(&node.name).filter(|program| program.state.locked().ended.is_none()).cloned();
+        let program = match running {
+            Some(program) => program,
+            None => Arc::new(SharedProgram::new(start()?, OnlyAnswers)),
+        };
+        programs.insert(node.name.clone(), program.clone());
+        Ok(Seat { program, client: self.clients.fetch_add(1, Ordering::Relaxed) + 1 })
+    }
+}
+
+/// One of the clients that share a program.
+pub(crate) struct Seat {
+    program: Arc<SharedProgram>,
+    client: u64,
+}
+
+impl Seat {
+    /// Sends an operation and waits for the response.
+    pub(crate) async fn ask(&self, op: &Op) -> Result<Answer> {
+        self.program.ask(Some(self.client), &op.f, &op.value).await
+    }
+}
+
+impl Drop for Seat {
+    fn drop(&mut self) {
+        let _ = self.program.send(Some(self.client), CLOSE, &Value::Null);
+    }
+}
+
+/// Reads the lines of a program.
+pub(crate) trait Listener: Send + 'static {
+    /// The response in a line; `None` if the line has another meaning.
+    fn line(&mut self, line: &str) -> Result<Option<Answer>>;
+
+    /// Called when the program has exited or has printed an invalid line.
+    fn ended(&mut self, _why: &str) {}
+}
+
+struct OnlyAnswers;
+
+impl Listener for OnlyAnswers {
+    fn line(&mut self, line: &str) -> Result<Option<Answer>> {
+        Answer::parse(line).map(Some)
+    }
+}
+
+/// A running program that answers several requests at a time. Dropping this kills it.
+pub(crate) struct SharedProgram {
+    lines: UnboundedSender<String>,
+    asked: AtomicU64,
+    state: Arc<Mutex<State>>,
+    attendant: JoinHandle<()>,
+}
+
+#[derive(Default)]
+struct State {
+    /// The callers that wait for a response, by request id.
+    waiting: HashMap<u64, oneshot::Sender<Answer>>,
+    /// The reason why the program stopped responding, once it has.
+    ended: Option<String>,
+}
+
+impl State {
+    fn why_ended(&self) -> anyhow::Error {
+        anyhow!("{}", self.ended.as_deref().unwrap_or("the client ended"))
+    }
+}
+
+impl SharedProgram {
+    pub(crate) fn new(program: Program, listener: impl Listener) -> SharedProgram {
+        let (lines, queue) = unbounded_channel();
+        let state: Arc<Mutex<State>> = Arc::default();
+        let attendant = tokio::spawn(forward_requests(program, listener, queue, state.clone()));
+        SharedProgram { lines, asked: AtomicU64::new(0), state, attendant }
+    }
+
+    /// Sends a request and waits for the response.
+    pub(crate) async fn ask(&self, client: Option<u64>, f: &str, value: &Value) -> Result<Answer> {
+        self.send(client, f, value)?.await.map_err(|_| self.state.locked().why_ended())
+    }
+
+    fn send(&self, client: Option<u64>, f: &str, value: &Value) -> Result<oneshot::Receiver<Answer>> {
+        let id = self.asked.fetch_add(1, Ordering::Relaxed) + 1;
+        let line = Probe { id, f, value, client }.line()?;
+        let (answered, answer) = oneshot::channel();
+        let mut state = self.state.locked();
+        if state.ended.is_some() {
+            return Err(state.why_ended());
+        }
+        if f != CLOSE {
+            // Forget the requests that have timed out, now and then.
+            if id.is_multiple_of(1024) {
+                state.waiting.retain(|_, waiting| !waiting.is_closed());
+            }
+            state.waiting.insert(id, answered);
+        }
+        let _ = self.lines.send(line);
+        Ok(answer)
+    }
+}
+
+impl Drop for SharedProgram {
+    fn drop(&mut self) {
+        self.attendant.abort();
+    }
+}
+
+/// Forwards requests and responses until the program exits or prints an invalid response.
+async fn forward_requests(
+    mut program: Program,
+    mut listener: impl Listener,
+    mut queue: UnboundedReceiver<String>,
+    state: Arc<Mutex<State>>,
+) {
+    // Keep reading while a request is being written: a program may not read on until its output has been taken.
+    let mut unsent = VecDeque::new();
+    let why = loop {
+        tokio::select! {
+            biased;
+            written = program.input.write(unsent.as_slices().0), if !unsent.is_empty() => {
+                // Ignore a broken pipe: the program's last output makes a better error message.
+                unsent.drain(..written.unwrap_or(unsent.len()));
+            }
+            line = queue.recv() => match line {
+                Some(line) => unsent.extend(line.as_bytes()),
+                None => return,
+            },
+            line = program.output.next_line() => match line.map(|line| line.map(|line| listener.line(&line))) {
+                Ok(Some(Ok(Some(answer)))) => {
+                    let waiting = state.locked().waiting.remove(&answer.id);
+                    waiting.map(|waiting| waiting.send(answer));
+                }
+                Ok(Some(Ok(None))) => {}
+                Ok(Some(Err(error))) | Err(error) => break error,
+                Ok(None) => break program.ended().await,
+            },
+        }
+    };
+    let why = format!("{why:#}");
+    listener.ended(&why);
+    let mut state = state.locked();
+    state.ended = Some(why);
+    state.waiting.clear();
+}

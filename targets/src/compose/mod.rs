@@ -1,0 +1,245 @@
+//! The containers of a target file or a compose file: their images, commands and users, and their health checks.
+
+mod file;
+mod launcher;
+mod networks;
+mod project;
+mod registry;
+mod servers;
+mod service;
+mod startup;
+mod volumes;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+
+use anyhow::Result;
+use squall_history::parallel::Locked;
+use squall_history::text;
+use squall_node::containers::{Download, Image, Volume};
+
+pub(crate) use self::file::ComposeFile;
+pub(crate) use self::launcher::Launcher;
+use self::networks::Networks;
+pub use self::project::IN_PLACE;
+use self::project::Project;
+use crate::clients::login::Login;
+use crate::cluster::NodeHandle;
+use crate::cluster::local::NodeLayout;
+use crate::interface::Contents;
+use crate::spec::process::Process;
+use crate::spec::service::{Dependency, Service};
+
+/// The keys of a compose file that squall does not apply, each with the services that have it.
+type Unmet = BTreeMap<String, BTreeSet<String>>;
+
+/// The loaded images, the state and the warnings of a target's containers.
+#[derive(Default)]
+pub(crate) struct Containers {
+    /// `None` for a target file.
+    pub(crate) stack: Option<Composition>,
+    images: Mutex<BTreeMap<String, Arc<Image>>>,
+    /// The nodes of a target file whose health checks have passed.
+    checked: Mutex<BTreeSet<String>>,
+    /// The volumes of each replica of the stack.
+    volumes: Mutex<Vec<Vec<Volume>>>,
+    /// While the stack comes up, why each node is not up yet.
+    pending: Mutex<BTreeMap<String, String>>,
+    /// Once the stack is up, the numbers of the nodes that get clients.
+    serving: Mutex<Option<BTreeSet<usize>>>,
+    handles: Mutex<Vec<NodeHandle>>,
+    /// Whether no workload runs.
+    is_idle: AtomicBool,
+    /// For each process, why disk faults may miss its data.
+    unprotected: Mutex<BTreeMap<String, String>>,
+    unmet: Mutex<Unmet>,
+    notes: Mutex<BTreeSet<String>>,
+}
+
+/// A compose project, translated.
+pub(crate) struct Composition {
+    project: Project,
+    replicas: Vec<Replica>,
+    networks: Networks,
+    /// The keys that `x-squall.ignore` lists.
+    ignored: Vec<String>,
+    /// The login that the settings of the client's server create.
+    login: Option<Login>,
+    /// Why there is no client, if there is none.
+    no_client: Option<String>,
+    /// Whether the user has not chosen a client.
+    is_guessed: bool,
+}
+
+struct Replica {
+    process: Process,
+    node: NodeLayout,
+    /// The driver for the server that it is recognized as.
+    driver: Option<&'static str>,
+}
+
+impl Replica {
+    fn service(&self) -> &Service {
+        service_of(&self.process)
+    }
+}
+
+/// The settings of a process of a compose stack.
+fn service_of(process: &Process) -> &Service {
+    process.service.as_ref().expect("the process was made from a service")
+}
+
+impl Containers {
+    /// Returns the image, loading it on first use. Blocks while it loads.
+    fn image(&self, reference: &str, folder: &Path, registry: Option<Download>) -> Result<Arc<Image>> {
+        let mut images = self.images.locked();
+        if !images.contains_key(reference) {
+            images.insert(reference.to_owned(), Arc::new(Image::load_for_run(reference, folder, registry)?));
+        }
+        Ok(images[reference].clone())
+    }
+
+    /// The image, if it is on this machine already.
+    fn local_image(&self, reference: &str, folder: &Path) -> Option<Arc<Image>> {
+        self.image(reference, folder, None).ok()
+    }
+
+    pub(crate) fn contents(&self) -> Contents {
+        let digests = |(name, image): (&String, &Arc<Image>)| (name.clone(), image.digest.clone());
+        let images = self.images.locked().iter().map(digests).collect();
+        Contents { images, ..self.stack.as_ref().map(|stack| stack.project.contents()).unwrap_or_default() }
+    }
+
+    pub(crate) fn layout(&self) -> Option<Vec<NodeLayout>> {
+        Some(self.stack.as_ref()?.networks.layout())
+    }
+
+    pub(crate) fn login(&self) -> Option<Login> {
+        self.stack.as_ref()?.login.clone()
+    }
+
+    /// The driver of the server that a node of the stack is recognized as, and the login that its settings create.
+    pub(crate) fn server_on(&self, node: &str) -> Option<(&'static str, Option<Login>)> {
+        self.replicas().filter(|it| it.node.name == node).find_map(|Replica { process, .. }| {
+            let image = self.images.locked().get(process.image.as_ref()?).cloned();
+            let Service { entrypoint, command, .. } = service_of(process);
+            let kind =
+                servers::recognize(process, &argv(entrypoint.clone(), command.clone(), image.as_deref()))?;
+            Some((kind.driver, kind.login(process)))
+        })
+    }
+
+    pub(crate) fn no_client(&self) -> Option<String> {
+        self.stack.as_ref()?.no_client.clone()
+    }
+
+    /// Whether this is a stack whose client, if it has one, the user has not chosen.
+    pub(crate) fn is_guessed(&self) -> bool {
+        self.stack.as_ref().is_some_and(|stack| stack.is_guessed)
+    }
+
+    /// Whether a label, a variable, an image or another setting of a service names Antithesis.
+    pub(crate) fn mentions_antithesis(&self) -> bool {
+        let mut services = self.stack.iter().flat_map(|stack| &stack.project.services);
+        // Other keys hold paths of this machine.
+        let keys = ["annotations", "command", "entrypoint", "environment", "image", "labels"];
+        services.any(|(_, service)| {
+            let mut values = keys.iter().filter_map(|key| service.get(*key));
+            values.any(|value| value.to_string().to_lowercase().contains("antithesis"))
+        })
+    }
+
+    pub(crate) fn set_idle(&self) {
+        self.is_idle.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether the node with this number gets clients, if the start of a stack has decided that.
+    pub(crate) fn serves(&self, id: usize) -> Option<bool> {
+        Some(self.serving.locked().as_ref()?.contains(&id))
+    }
+
+    /// For a stack that is still coming up: `Err` with the reason if this node is not up.
+    pub(crate) fn progress(&self, node: &str) -> Option<Result<(), String>> {
+        let is_coming_up = self.stack.is_some() && self.serving.locked().is_none();
+        is_coming_up.then(|| self.pending.locked().get(node).cloned().map_or(Ok(()), Err))
+    }
+
+    fn replicas(&self) -> impl Iterator<Item = &Replica> {
+        self.stack.iter().flat_map(|stack| &stack.replicas)
+    }
+
+    fn volumes_of(&self, process: &str, node: &str) -> Vec<Volume> {
+        let at = self.replicas().position(|it| it.process.name == process && it.node.name == node);
+        at.and_then(|at| self.volumes.locked().get(at).cloned()).unwrap_or_default()
+    }
+
+    /// The entries of `depends_on` that name this service.
+    fn dependencies_on(&self, service: &str) -> impl Iterator<Item = &Dependency> {
+        self.replicas()
+            .flat_map(|replica| &replica.service().depends_on)
+            .filter(move |it| it.service == service)
+    }
+
+    fn note(&self, warning: String) {
+        self.notes.locked().insert(warning);
+    }
+
+    pub(crate) fn warnings(&self) -> Vec<String> {
+        let Some(stack) = &self.stack else { return Vec::new() };
+        let is_ignored = |key: &str| {
+            let is_part = |listed: &String| {
+                key.starts_with(&format!("{listed}.")) || key.split([' ', ':']).any(|it| it == listed)
+            };
+            stack.ignored.iter().any(is_part)
+        };
+        let named = |(key, services): (&String, &BTreeSet<String>)| match services.is_empty() {
+            true => key.clone(),
+            false => format!("{key} ({})", Vec::from_iter(services.iter().cloned()).join(", ")),
+        };
+        let unmet = Vec::from_iter(self.unmet.locked().iter().filter(|(key, _)| !is_ignored(key)).map(named));
+        let unmet = (!unmet.is_empty()).then(|| {
+            format!("squall does not apply {}; x-squall.ignore lists what does not matter", text::list(unmet))
+        });
+        let late = Vec::from_iter(self.handles.locked().iter().flat_map(NodeHandle::late_jobs));
+        let late = late
+            .iter()
+            .map(|name| format!("{name} exited with 0 during the run, and counts as a finished job."));
+        stack
+            .project
+            .warnings
+            .iter()
+            .cloned()
+            .chain(unmet)
+            .chain(self.notes.locked().clone())
+            .chain(late)
+            .collect()
+    }
+
+    /// A sentence about the processes whose data disk faults may miss.
+    pub(crate) fn disk_warning(&self) -> Option<String> {
+        let all = Vec::from_iter(self.unprotected.locked().iter().map(|(name, why)| format!("{name} {why}")));
+        let their = if all.len() == 1 { "its" } else { "their" };
+        (!all.is_empty())
+            .then(|| format!("{}, so power failures and disk faults may miss {their} data", text::list(all)))
+    }
+}
+
+/// The command of a container. An entry point of its own also drops the image's arguments.
+fn argv(entrypoint: Option<Vec<String>>, command: Option<Vec<String>>, image: Option<&Image>) -> Vec<String> {
+    let config = image.map(|image| &image.config).filter(|_| entrypoint.is_none());
+    let entrypoint = entrypoint.or_else(|| config?.entrypoint.clone());
+    let command = command.filter(|words| !words.is_empty()).or_else(|| config?.cmd.clone());
+    [entrypoint, command].map(Option::unwrap_or_default).concat()
+}
+
+/// The command of the health check of a process, or else of its image.
+fn health_command(process: &Process, image: &Image) -> Option<Vec<String>> {
+    let own = process.service.as_ref().and_then(|service| service.health.test.as_ref());
+    match own.or(image.config.healthcheck.as_ref().map(|check| &check.test))?.split_first()? {
+        (kind, argv) if kind == "CMD" => Some(argv.to_vec()),
+        (kind, line) if kind == "CMD-SHELL" => Some(vec!["/bin/sh".into(), "-c".into(), line.join(" ")]),
+        _ => None,
+    }
+}

@@ -1,0 +1,43 @@
+//! The facts that squall asks of a target from a file.
+
+use std::collections::BTreeMap;
+
+use super::procedures::FailedStep;
+use crate::cluster::local::NodeLayout;
+
+/// The state of a target at one moment. A wrapper passes it on as a whole.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Facts {
+    /// The names and networks of local nodes, if the target's nodes differ from each other. Temporary nodes come last.
+    pub layout: Option<Vec<NodeLayout>>,
+    /// Whether the target is a compose stack that squall starts, whose names squall's resolver serves.
+    pub is_stack: bool,
+    /// Whether some process runs in an image.
+    pub has_images: bool,
+    /// Whether a probe of readiness, leadership or settling is a command on a node.
+    pub has_probes_on_nodes: bool,
+    /// The compose project, the variables, and the images once they have been fetched.
+    pub contents: Contents,
+    /// For a target without op sets, how the user can give it a client.
+    pub why_no_client: Option<String>,
+    /// The required files that this machine lacks, and how to get each.
+    pub missing_files: Vec<(String, String)>,
+    /// A warning that applies only to a run with faults on disks.
+    pub disk_warning: Option<String>,
+    /// The steps of procedures that were tried in this run and have never succeeded.
+    pub failed_steps: Vec<FailedStep>,
+}
+
+/// The parts of a target that its file alone does not determine.
+#[derive(Clone, Debug, Default)]
+pub struct Contents {
+    /// The name of the compose project.
+    pub project: Option<String>,
+    /// The digest of each image that has been loaded, by the image's name.
+    pub images: BTreeMap<String, String>,
+    /// The variables that the compose files used. The value of a secret is `***`.
+    pub variables: BTreeMap<String, String>,
+    /// The options, each as `KEY=VALUE`, that give the same target without the shell's variables. They hold no secret.
+    pub options: Vec<String>,
+}

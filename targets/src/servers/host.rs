@@ -1,0 +1,93 @@
+//! The servers as the user's test sees them.
+
+use anyhow::Result;
+use squall_history::node_names;
+use squall_node::sdk::LIBRARY;
+use squall_workloads::Node;
+
+use super::Servers;
+use crate::cluster::{Cluster, NodeHandle};
+use crate::spec::process::Process;
+use crate::step::{Action, Job, Place, Runs, Step, Words};
+use crate::user_test::{Host, TestContainer};
+
+/// The files by which an image shows that it was made for Antithesis.
+const SIGNS: [&str; 3] = ["/opt/antithesis", "/symbols", LIBRARY];
+
+impl Host for Servers {
+    fn nodes_for(&self, step: &Step, cluster: &Cluster, serving: &Cluster) -> Result<Vec<NodeHandle>> {
+        if let Some(Runs::In(name)) = step.runs() {
+            return Ok(cluster.only(|handle| self.process_named(name, &handle.node).is_some()).nodes);
+        }
+        if let Some(name) = &step.on {
+            let positions = node_names::find(name, &cluster.names())?;
+            return Ok(positions.into_iter().map(|at| cluster.nodes[at].clone()).collect());
+        }
+        let databases =
+            cluster.only(|handle| step.is_query() && self.sql_server_on(&handle.node).is_some()).nodes;
+        Ok(if databases.is_empty() { serving.nodes.clone() } else { databases })
+    }
+
+    /// A command is the user's own program. Unlike a probe, it starts in the folder of the file, is not sought among
+    /// the servers' programs, and keeps its numbers and a shell's `${!name}` as they are written.
+    fn test_job(&self, step: &Step, node: &Node) -> Result<Job> {
+        let (mut step, places) = (step.clone(), self.deployment.places(node));
+        let Action::Command { words, .. } = &mut step.action else {
+            return self.job(&step, node, &places, &[]);
+        };
+        if let Words::List(words) = words {
+            *words = self.deployment.command(words, node);
+        }
+        let mut job = self.job_of_filled(step.filled(|text| places.fill(text)), node, &[])?;
+        if !job.step.is_on_node() {
+            job.site.place =
+                Place::Controller { folder: Some(self.deployment.folder.clone()), programs: Vec::new() };
+        }
+        Ok(job)
+    }
+
+    fn containers_on(&self, cluster: &Cluster) -> Vec<TestContainer> {
+        let mut containers = Vec::new();
+        for node in cluster.nodes.iter().filter(|_| self.deployment.is_local()) {
+            for process in self.deployment.processes(&node.node).filter(|process| process.image.is_some()) {
+                containers.push(TestContainer {
+                    node: node.clone(),
+                    process: process.name.clone(),
+                    service: process.given_name().to_owned(),
+                    image: self.launcher().local_image_of(process).map(|image| image.root.clone()),
+                });
+            }
+        }
+        containers
+    }
+
+    fn has_client(&self) -> bool {
+        self.deployment.spec.operating_client().is_some()
+    }
+
+    fn has_chosen_client(&self) -> bool {
+        self.has_client() && !self.containers.is_guessed()
+    }
+
+    fn has_images(&self) -> bool {
+        self.deployment.spec.has_images()
+    }
+
+    fn lacks_images(&self) -> bool {
+        let is_missing =
+            |process: &Process| process.image.is_some() && self.launcher().local_image_of(process).is_none();
+        self.deployment.spec.process.iter().any(is_missing)
+    }
+
+    fn shows_antithesis(&self) -> bool {
+        let has_sign = |process: &Process| {
+            let mut mounts = process.service.iter().flat_map(|service| &service.mounts);
+            mounts.any(|mount| mount.target.starts_with(SIGNS[0]))
+                || process.volumes.iter().any(|volume| volume.contains(SIGNS[0]))
+                || self.launcher().local_image_of(process).is_some_and(|image| {
+                    SIGNS.iter().any(|sign| image.root.join(&sign[1..]).symlink_metadata().is_ok())
+                })
+        };
+        self.containers.mentions_antithesis() || self.deployment.spec.process.iter().any(has_sign)
+    }
+}

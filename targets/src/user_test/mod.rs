@@ -1,0 +1,74 @@
+//! The user's test: all that the user performs and asserts. It is kept beside the target and not behind it, so that a
+//! wrapper of the target cannot lose a rule.
+
+pub mod commands;
+mod declared;
+mod host;
+mod ledger;
+mod load;
+mod polled;
+pub mod process;
+pub mod program;
+mod rules;
+mod sdk;
+
+use std::path::Path;
+
+use anyhow::Result;
+
+pub use self::declared::Declared;
+pub(crate) use self::host::{Host, TestContainer};
+pub use self::ledger::{Entry, Ledger};
+pub(crate) use self::load::LoadSpec;
+pub use self::polled::{Polled, Timing};
+use self::program::TestProgram;
+pub(crate) use self::rules::RuleSpec;
+pub use self::sdk::Sdk;
+pub(crate) use self::sdk::SdkSpec;
+pub use crate::step::command_line;
+
+/// The user's actions, rules and loads.
+#[derive(Clone)]
+#[non_exhaustive]
+pub struct UserTest {
+    /// The test program, from the flag or the file.
+    pub program: Option<TestProgram>,
+    /// The part in a target file or a compose file, if the target comes from one.
+    pub declared: Option<Declared>,
+}
+
+impl UserTest {
+    /// Completes the test of a file. The program of `--test` replaces the one that the file names.
+    ///
+    /// # Errors
+    /// The program does not start, or gives no valid description.
+    pub fn new(declared: Option<Declared>, of_flag: Option<&str>) -> Result<UserTest> {
+        let program = match (of_flag, declared.as_ref().and_then(|declared| declared.program.as_ref())) {
+            (Some(program), _) => Some(TestProgram::open(program, Path::new("."))?),
+            (None, Some((program, folder))) => Some(TestProgram::open(program, folder)?),
+            (None, None) => None,
+        };
+        Ok(UserTest { program, declared })
+    }
+
+    pub fn has_actions(&self) -> bool {
+        self.program.as_ref().is_some_and(TestProgram::has_actions)
+    }
+
+    /// The times of all rules that squall evaluates.
+    pub fn rule_timings(&self) -> Vec<Timing> {
+        let of_file =
+            self.declared.iter().flat_map(|declared| &declared.rules).filter_map(|rule| rule.timing().ok());
+        self.program.iter().flat_map(TestProgram::rule_timings).chain(of_file).collect()
+    }
+
+    /// The receiver of the assertions that the system's processes make.
+    pub fn sdk(&self) -> Option<&Sdk> {
+        self.declared.as_ref().map(|declared| &declared.sdk)
+    }
+
+    /// Whether the test was written for Antithesis, and so may have met only network faults and pauses.
+    pub fn is_for_antithesis(&self) -> bool {
+        self.declared.as_ref().is_some_and(Declared::is_for_antithesis)
+    }
+}
