@@ -192,10 +192,9 @@ impl fmt::Display for PlannedActions<'_> {
         briefs.dedup();
         let nodes = self.all().join(", ");
         match briefs.split_last() {
-            None => write!(
-                f,
-                "clients read and write keys of their own on {nodes}; squall does nothing else there"
-            ),
+            None => {
+                write!(f, "the test's operations and rules go to {nodes}; squall does nothing else there")
+            }
             Some((last, [])) => write!(f, "squall will {last}, on {nodes}"),
             Some((last, others)) => write!(f, "squall will {}, and {last}, on {nodes}", others.join(", ")),
         }
@@ -206,7 +205,7 @@ impl fmt::Display for OnNode {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "{}", self.node)?;
         if self.does.is_empty() {
-            writeln!(f, "  nothing but clients, which read and write keys of their own")?;
+            writeln!(f, "  nothing but clients and rules; built-in workloads use keys of their own")?;
         }
         self.does.iter().try_for_each(|[name, done, undone]| {
             writeln!(f, "  {name:<10} {done}\n  {:<10} afterwards: {undone}", "")
