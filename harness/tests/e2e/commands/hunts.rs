@@ -326,3 +326,28 @@ fn readers_of_logs_keep_their_sessions_without_idempotency_keys() {
         Folder::new().squall(&args).code(0);
     }
 }
+
+#[test]
+fn a_run_records_its_strategy_and_the_cpu_time_of_its_nodes() {
+    if !squall_testkit::has(&["python3"]) {
+        return;
+    }
+    let folder = Folder::new();
+    // The process is still alive at the end of the run, so its time counts only if the node reaps it.
+    let target = r#"
+        nodes = 1
+        ready = { exec = ["test", "-e", "{data}/done"], within = "5m" }
+        load = [{ name = "idle", run = "sleep 0.1" }]
+        [[process]]
+        name = "busy"
+        argv = ["python3", "-c", """
+import time
+while time.process_time() < 2: pass
+open('{data}/done', 'w')
+time.sleep(600)"""]"#;
+    folder.write("busy.toml", target);
+    let hunt = "hunt -t busy.toml -n none --time-limit 500ms -j 1 --strategies given-faults";
+    let said = hunt_until(&folder, hunt, "store", Signal::SIGTERM, |runs| !runs.is_empty());
+    let run = runs(&folder, "store").pop().unwrap_or_else(|| panic!("{}", said.stderr));
+    assert!(run["strategy"] == "given faults" && run["cpu_s"].as_f64() >= Some(2.0), "{run}");
+}
