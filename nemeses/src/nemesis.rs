@@ -88,6 +88,18 @@ pub trait Nemesis: Send {
         Effects::UNDECLARED | if self.pauses() { Effects::PAUSES } else { Effects::empty() }
     }
 
+    /// Whether these settings, such as `slow-fsync=20ms`, only delay, although the nemesis can do worse.
+    #[doc(hidden)]
+    fn only_delays(&self, _settings: &str) -> bool {
+        false
+    }
+
+    /// Like [`only_delays`](Nemesis::only_delays), for the settings in a plan. The journal records the answer.
+    #[doc(hidden)]
+    fn plan_only_delays(&self, _plan: &Plan) -> bool {
+        false
+    }
+
     /// The settings and targets with which a hunt tries the fault.
     #[doc(hidden)]
     fn variants(&self) -> Variants {
@@ -142,6 +154,8 @@ macro_rules! describe_as_inner {
             stacks() -> bool,
             pauses() -> bool,
             effects() -> $crate::Effects,
+            only_delays(settings: &str) -> bool,
+            plan_only_delays(plan: &Plan) -> bool,
             variants() -> $crate::Variants,
             check(target: &dyn squall_targets::Target, nodes: usize) -> anyhow::Result<()>,
             parameter(plan: &Plan) -> Option<String>

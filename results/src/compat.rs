@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use squall_history::sentence::{Mark, Meaning, Part, Sentence};
 use squall_history::{Valid, Value};
 
+use crate::setup::Setup;
 use crate::{ListedRun, Run, RunConfig, RunStatus, Store, Totals};
 
 #[deprecated(note = "use `RunStatus`")]
@@ -25,6 +26,20 @@ impl RunConfig {
     pub(crate) fn has_cut_off_note(&self) -> bool {
         const STARTS: [&str; 2] = ["The run was interrupted", "The run was cut short"];
         self.notes.iter().any(|note| STARTS.iter().any(|start| note.starts_with(start)))
+    }
+}
+
+impl Setup {
+    /// Earlier hunts recorded the set-up of a run only in the command that repeats it.
+    pub(crate) fn of_old_command(again: &str) -> Setup {
+        let words: Vec<&str> = again.split(' ').collect();
+        let values = |flag| words.windows(2).filter(move |pair| pair[0] == flag).map(|pair| pair[1]);
+        let options = values("-o").filter_map(|option| option.split_once('='));
+        Setup {
+            nodes: values("--nodes").find_map(|nodes| nodes.parse().ok()).unwrap_or_default(),
+            options: options.map(|(name, value)| (name.to_owned(), value.into())).collect(),
+            deterministic: words.contains(&"--deterministic"),
+        }
     }
 }
 

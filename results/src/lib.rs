@@ -4,6 +4,7 @@
 //! `faults.jsonl`, `verdict.json`, `report.html` and the nodes' logs. This crate checks no histories: a failure to
 //! record or to report is an `Err` for the caller to print, and never changes a verdict.
 
+mod anomalies;
 mod calls;
 mod comparison;
 mod compat;
@@ -14,6 +15,7 @@ pub mod hunt;
 mod layout;
 pub mod report;
 mod serve;
+mod setup;
 mod stats;
 mod store;
 mod trend;

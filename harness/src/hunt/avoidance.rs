@@ -181,7 +181,7 @@ mod tests {
     /// After 20 runs with `flags`, of which `hits` showed a finding that needs the `faults` and the `actions`.
     fn after(flags: &str, hits: usize, faults: &[&str], actions: &[&str]) -> Avoidance {
         let owned = |names: &[&str]| Vec::from_iter(names.iter().map(ToString::to_string));
-        let needs = Vec::from_iter(faults.iter().map(|class| Need::of(class, "")));
+        let needs = Vec::from_iter(faults.iter().map(|class| Need::named(class)));
         let signature =
             Signature { anomaly: "lost-write".into(), faults: owned(faults), ..Signature::default() };
         let causes =

@@ -39,9 +39,16 @@ impl Part {
         [Part::Unreached, Part::Faults, Part::Pauses, Part::Nodes, Part::Clients, Part::Keys, Part::Options];
 }
 
-/// The need that a fault meets.
+/// The need that a fault meets. The effects of a user's nemesis are known only from a run.
 pub(super) fn need_of(fault: &FaultSpec) -> Need {
-    Need::of(fault.act().map_or(fault.kind(), |act| act.kind()), fault.settings())
+    let kind = fault.act().map_or(fault.kind(), |act| act.kind());
+    match squall_nemeses::registry::built_in()
+        .find(|entry| entry.name == kind)
+        .and_then(|entry| entry.nemesis())
+    {
+        Some(nemesis) => Need::new(kind, nemesis.effects(), nemesis.only_delays(fault.settings())),
+        None => Need::named(kind),
+    }
 }
 
 /// The specification of a run, with its parsed schedule.

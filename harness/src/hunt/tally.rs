@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::Result;
 use squall_checkers::Valid;
 use squall_nemeses::maintenance_errors;
-use squall_results::hunt::{Cause, Finding, Header, HuntRun, HuntWriter, Outcome, State, Status};
+use squall_results::hunt::{Cause, Finding, Header, HuntRun, HuntWriter, Outcome, Setup, State, Status};
 use squall_results::{Run, RunData, Store, shell_quoted};
 
 use super::behaviour::Behaviour;
@@ -94,6 +94,7 @@ impl Tally {
             ops: totals.ops,
             faults: totals.faults_confirmed,
             again: data.config.again(),
+            setup: Some(Setup::of(&data.config)),
             causes: Cause::of_run(&data),
             maintenance: maintenance_errors(&data.faults),
             ..HuntRun::default()
@@ -162,8 +163,9 @@ pub(super) fn record(child: &ChildRun, after: Duration) -> HuntRun {
         Valid::False => {
             // If the run's files cannot be loaded, the cause is derived from the anomaly alone.
             let data = child.run.as_ref().and_then(|run| run.load().ok()).unwrap_or_default();
+            let setup = Some(Setup::of(&data.config));
             let causes = Cause::of_run(&RunData { verdict: Some(verdict.clone()), ..data });
-            HuntRun { outcome: Outcome::Invalid, again: child.again().to_owned(), causes, ..run }
+            HuntRun { outcome: Outcome::Invalid, again: child.again().to_owned(), setup, causes, ..run }
         }
     }
 }

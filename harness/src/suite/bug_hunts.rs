@@ -40,10 +40,9 @@ impl Bug {
     /// Whether a run of a hunt shows this bug rather than another one.
     fn is_shown_by(&self, run: &HuntRun) -> bool {
         let fits_workload = self.workloads.is_empty() || self.workloads.contains(&run.workload);
-        let size = run.again.split(' ').skip_while(|word| *word != "--nodes").nth(1);
         let mut causes = run.causes.iter();
         fits_workload
-            && self.nodes.is_none_or(|nodes| size == Some(&nodes.to_string()))
+            && self.nodes.is_none_or(|nodes| run.setup().nodes == nodes)
             && causes.any(|cause| {
                 let has_fault = match self.faults.as_deref() {
                     None => true,

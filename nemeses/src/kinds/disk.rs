@@ -84,6 +84,12 @@ pub(crate) fn random(rng: &mut ChaCha8Rng) -> &'static str {
     biting.choose(rng).map_or("slow-fsync", |(name, _)| name)
 }
 
+/// Whether a profile has a delay and nothing else.
+fn is_delay(profile: DiskProfile) -> bool {
+    let rest = DiskProfile { slow_fsync_ms: 0.0, slow_read_ms: 0.0, slow_write_ms: 0.0, ..profile };
+    rest != profile && rest == DiskProfile::default()
+}
+
 /// The arguments in the plan of a disk fault.
 #[derive(Serialize, Deserialize)]
 struct Planned {
@@ -100,6 +106,14 @@ impl Nemesis for Disk {
 
     fn effects(&self) -> Effects {
         Effects::FAILS_DISK | Effects::MAY_EXIT
+    }
+
+    fn only_delays(&self, settings: &str) -> bool {
+        PRESETS.parse(settings).is_ok_and(is_delay)
+    }
+
+    fn plan_only_delays(&self, plan: &Plan) -> bool {
+        Planned::deserialize(&plan.args).is_ok_and(|planned| is_delay(planned.profile))
     }
 
     fn variants(&self) -> Variants {

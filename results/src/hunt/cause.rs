@@ -1,16 +1,18 @@
 //! Describes the violations of an invalid run by their causes: the anomaly, the faults before it, the crash point, and
 //! the log line that a node printed as it crashed.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 use squall_history::{
     Anomaly, Crash, Effects, Fault, FinalRecovery, History, JournalEffects, RuleTotals, Type, Valid, Verdict,
     fault_names, faults,
 };
 
 use super::Need;
-use super::signature::{LOST_WRITE, STALE_READ, Signature, codes, family, without_edge, without_numbers};
+use super::signature::{Signature, codes, without_numbers};
+use crate::anomalies::{CRASH, LOST_WRITE, NOT_RECOVERED, STALE_READ, family, may_follow_loss, without_edge};
 use crate::calls::only;
 use crate::report::{Witnesses, lost_data, with_parts};
 use crate::{CallFault, CallStory, PointHit, RunData, broken_evaluation, one_line};
@@ -19,7 +21,7 @@ use crate::{CallFault, CallStory, PointHit, RunData, broken_evaluation, one_line
 const FAULT_WINDOW_NS: u64 = 2_000_000_000;
 
 /// The effects that destroy data on a node at one moment.
-const DESTROYS: Effects = Effects::LOSES_UNSYNCED.union(Effects::DAMAGES_FILES);
+pub(super) const DESTROYS: Effects = Effects::LOSES_UNSYNCED.union(Effects::DAMAGES_FILES);
 
 /// The effects that rarely cause an anomaly alone. Their faults are blamed only if no other fault was active.
 const RARELY_ALONE: Effects = Effects::LIMITS_MEMORY.union(Effects::FAILS_DISK).union(Effects::MAINTAINS);
@@ -27,22 +29,6 @@ const RARELY_ALONE: Effects = Effects::LIMITS_MEMORY.union(Effects::FAILS_DISK).
 /// The effects that only change the pace of a node.
 const PASSING: Effects =
     Effects::PAUSES.union(Effects::SLOWS).union(Effects::LIMITS_MEMORY).union(Effects::SKEWS_CLOCKS);
-
-/// Anomaly families that data loss does not explain.
-const NOT_A_LOSS: [&str; 12] = [
-    "phantom-read",
-    "phantom",
-    "phantom-dequeue",
-    "phantom-event",
-    "element-from-nowhere",
-    "aborted-read",
-    "aborted",
-    "aborted-dequeue",
-    "aborted-event",
-    "two-leaders",
-    "herd",
-    "still-refused",
-];
 
 /// One violation of a run.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -64,6 +50,9 @@ pub struct Cause {
     /// The classes of all faults that began before the violation was complete. Older hunts lack them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub earlier: Vec<Need>,
+    /// The effects of the run's faults that are not built in, by name.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub effects: BTreeMap<String, Value>,
     /// The names of the operations that the run's clients invoked. Older hunts lack them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub operations: Vec<String>,
@@ -116,7 +105,8 @@ impl Cause {
         }
         injected.sort_by_key(|fault| fault.start_ns);
         // A fault that failed is not blamed, but it may have done part of its work.
-        let begun = Vec::from_iter(injected.iter().map(|fault| (fault.start_ns, Need::of_fault(fault))));
+        let begun =
+            Vec::from_iter(injected.iter().map(|fault| (fault.start_ns, Need::of_fault(fault, effects))));
         let until = |time_ns: u64| {
             let earlier = begun.iter().filter(|(start_ns, _)| *start_ns <= time_ns);
             Vec::from_iter(BTreeSet::from_iter(earlier.map(|(_, need)| need.clone())))
@@ -129,7 +119,7 @@ impl Cause {
         let is_down = |node: &String| silent.as_ref().is_none_or(|silent| silent.contains_key(node));
         let has_died =
             crashes.iter().any(|(_, it)| it.excused.is_none() && it.is_exit() && is_down(&it.node));
-        let reports_crash = verdict.all_anomalies().iter().any(|anomaly| anomaly.kind == "crash");
+        let reports_crash = verdict.all_anomalies().iter().any(|anomaly| anomaly.kind == CRASH);
         // Each cause with the start of the first fault that is blamed for it.
         let mut causes: Vec<(Cause, u64)> = Vec::new();
         for (at, (checker, anomaly)) in anomalies.enumerate() {
@@ -150,7 +140,7 @@ impl Cause {
                 continue;
             }
             let crash = crashes.iter().find(|(event, _)| anomaly.witness == [*event]).map(|(_, crash)| crash);
-            let is_witnessed = crash.is_none() && anomaly.kind != "not-recovered";
+            let is_witnessed = crash.is_none() && anomaly.kind != NOT_RECOVERED;
             let end_ns = witnesses.extent(anomaly).map_or(u64::MAX, |(_, end_ns, _)| end_ns);
             // A fault cannot explain an anomaly that was complete before it began.
             let mut earlier = causes.iter().filter(|(_, since_ns)| is_witnessed && *since_ns <= end_ns);
@@ -181,7 +171,20 @@ impl Cause {
         let operations =
             Vec::from_iter(BTreeSet::from_iter(of_clients.map(|op| op.f())).into_iter().map(str::to_owned));
         let all = causes.into_iter().map(|(cause, _)| cause).chain(unexplained);
-        all.map(|cause| Cause { operations: operations.clone(), ..cause }).collect()
+        let own = begun.iter().map(|(_, need)| need).filter(|need| !need.is_built_in());
+        let effects: BTreeMap<_, _> =
+            own.map(|need| (need.class().to_owned(), need.effects.into())).collect();
+        all.map(|cause| Cause { operations: operations.clone(), effects: effects.clone(), ..cause }).collect()
+    }
+
+    /// The need for a class of faults, with the effects that it had in this run.
+    pub fn need(&self, class: &str) -> Need {
+        self.with_effects(Need::named(class))
+    }
+
+    pub(super) fn with_effects(&self, mut need: Need) -> Need {
+        need.effects = self.effects.get(need.class()).and_then(Effects::of_list).unwrap_or(need.effects);
+        need
     }
 
     /// The violation of a checker that says invalid, and names no anomaly.
@@ -199,7 +202,7 @@ impl Cause {
 
     /// Whether this violation is a loss of data that would also show as the anomaly.
     fn is_loss_behind(&self, anomaly: &Anomaly) -> bool {
-        self.signature.anomaly == LOST_WRITE && !NOT_A_LOSS.contains(&family(&anomaly.kind))
+        self.signature.anomaly == LOST_WRITE && may_follow_loss(&anomaly.kind)
     }
 
     /// Whether another violation of the run is of the same family, and had the faults that are blamed for this one.
@@ -214,25 +217,6 @@ impl Cause {
         self.signature == other.signature && codes(&self.line) == codes(&other.line)
     }
 
-    /// Whether to group this violation under the new finding with this signature. Writes lost after disk damage point
-    /// to a durability defect, so they are never grouped with writes lost without such damage.
-    pub(super) fn joins(&self, finding: &Signature) -> bool {
-        let has_damage =
-            |it: &Signature| it.faults.iter().any(|class| Effects::of_name(class).intersects(DESTROYS));
-        (finding.matches(self) || self.shares_line_with(finding) || self.may_be_stale_read_of(finding))
-            && self.has_line_of(finding)
-            && (finding.anomaly != LOST_WRITE || has_damage(finding) || !has_damage(&self.signature))
-    }
-
-    /// Whether this violation looks like an earlier one, whichever faults came before them.
-    pub fn has_symptom_of(&self, other: &Cause) -> bool {
-        let is_alike = self.signature.anomaly == other.signature.anomaly
-            || family(&self.kind) == family(&other.kind) && self.signature.rule().is_none()
-            || self.shares_line_with(&other.signature)
-            || other.may_be_stale && family(&self.kind) == STALE_READ;
-        is_alike && self.signature.log == other.signature.log
-    }
-
     /// Whether this violation came after a fault at the crash point or the only call of another, if that has one.
     pub fn has_place_of(&self, other: &Cause) -> bool {
         let has_call =
@@ -244,27 +228,6 @@ impl Cause {
     /// The classes of the faults that this run alone suggests.
     pub fn guess(&self) -> &[String] {
         if self.blamed.is_empty() { &self.signature.faults } else { &self.blamed }
-    }
-}
-
-impl Signature {
-    /// Whether this signature explains a violation. Other faults may have been in force as well.
-    pub fn matches(&self, cause: &Cause) -> bool {
-        let is_at_point = |key: &String| {
-            key.strip_prefix(&self.point).is_some_and(|rest| rest.is_empty() || rest.starts_with(':'))
-        };
-        self.has_symptom_of(cause)
-            && self.operations.iter().all(|name| cause.operations.contains(name))
-            && self.faults.iter().all(|class| cause.suspects.contains(class))
-            && (self.point.is_empty() || cause.points.iter().any(is_at_point))
-    }
-
-    /// Whether the anomaly and the log line fit a violation.
-    pub(super) fn has_symptom_of(&self, cause: &Cause) -> bool {
-        let names = [cause.signature.anomaly.as_str(), &cause.kind, family(&cause.kind)];
-        let is_loss = self.anomaly == LOST_WRITE && self.faults.iter().any(|it| cause.losses.contains(it));
-        (is_loss || names.contains(&self.anomaly.as_str()) || cause.is_same_death_as(self))
-            && cause.has_logged(&self.log)
     }
 }
 
@@ -310,7 +273,7 @@ impl<'a> Blame<'a> {
             let named = witnesses.blamed(anomaly, faults).into_iter();
             let likeliest = named.min_by_key(|fault| {
                 let loses = effects.of(fault).may_lose_data() && is_between(fault);
-                let is_unlikely = effects.of(fault).intersects(RARELY_ALONE) || only_delays(fault);
+                let is_unlikely = effects.of(fault).intersects(RARELY_ALONE) || only_delays(fault, effects);
                 (!(loses && family(&anomaly.kind) == LOST_WRITE), is_unlikely)
             });
             let likeliest = likeliest.or_else(last);
@@ -328,7 +291,7 @@ impl<'a> Blame<'a> {
         let is_near = |fault: &&Fault| fault.overlaps(from_ns.saturating_sub(FAULT_WINDOW_NS), to_ns);
         let others: Vec<&Fault> = faults.iter().filter(is_near).collect();
         let family = family(&anomaly.kind);
-        if NOT_A_LOSS.contains(&family) {
+        if !may_follow_loss(family) {
             return Blame { blamed, others, ..Blame::default() };
         }
         // The witness of a stale read has the write that was missed, so a loss must have come after that write.
@@ -345,7 +308,7 @@ impl<'a> Blame<'a> {
         let mut blamed: Vec<&Fault> =
             others.iter().copied().filter(|fault| is_destructive(fault, effects)).collect();
         if blamed.is_empty() {
-            blamed.extend(others.iter().rfind(|fault| !only_delays(fault)).or(others.last()));
+            blamed.extend(others.iter().rfind(|fault| !only_delays(fault, effects)).or(others.last()));
         }
         Blame { blamed, others, ..Blame::default() }
     }
@@ -431,14 +394,14 @@ impl<'a> Blame<'a> {
 
 /// Whether a fault may destroy data on disk.
 fn is_destructive(fault: &Fault, effects: &JournalEffects) -> bool {
-    effects.of(fault).intersects(DESTROYS | Effects::FAILS_DISK) && !only_delays(fault)
+    effects.of(fault).intersects(DESTROYS | Effects::FAILS_DISK) && !only_delays(fault, effects)
 }
 
 /// Whether a fault leaves no trace in a node's data, and so is not blamed beside one that may lose some.
 fn is_passing(fault: &Fault, effects: &JournalEffects) -> bool {
-    only_delays(fault) || effects.of(fault).intersects(PASSING)
+    only_delays(fault, effects) || effects.of(fault).intersects(PASSING)
 }
 
-fn only_delays(fault: &Fault) -> bool {
-    Need::of_fault(fault).only_delays()
+fn only_delays(fault: &Fault, effects: &JournalEffects) -> bool {
+    Need::of_fault(fault, effects).only_delays()
 }

@@ -3,13 +3,14 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::sync::OnceLock;
 
 use serde::Serialize;
 use squall_history::fault_names::class;
 
 use super::inquiry::Evidence;
-use super::signature::LOST_WRITE;
-use super::{Cause, Hunt, HuntRun, Inquiry, Need, Sighting, Signature};
+use super::{Cause, Hunt, HuntRun, Inquiry, Need, Sighting, Signature, Symptom};
+use crate::anomalies::LOST_WRITE;
 use crate::calls::only;
 use crate::{CallFault, CallStory};
 
@@ -46,12 +47,13 @@ pub struct Finding {
     pub(super) inquiries: Vec<usize>,
     /// Other triggers and symptoms of the same defect. Their runs and inquiries count as this finding's too.
     pub variants: Vec<Finding>,
+    story: OnceLock<CallStory>,
 }
 
 impl Finding {
     fn unseen(signature: Signature, status: Status) -> Finding {
-        let (reason, is_established, hits, inquiries, variants) = Default::default();
-        Finding { signature, status, reason, is_established, hits, inquiries, variants }
+        let (reason, is_established, hits, inquiries, variants, story) = Default::default();
+        Finding { signature, status, reason, is_established, hits, inquiries, variants, story }
     }
 
     /// The experiments on the finding, the most conclusive first.
@@ -66,13 +68,17 @@ impl Finding {
 
     /// The faults that the finding needs or, until that is established, those that are blamed for it.
     pub fn needs(&self, hunt: &Hunt) -> Vec<Need> {
-        let guess = match self.example(hunt) {
-            Some((_, cause)) if self.signature.faults.is_empty() => &cause.blamed,
+        let example = self.example(hunt).map(|(_, cause)| cause);
+        let guess = match example {
+            Some(cause) if self.signature.faults.is_empty() => &cause.blamed,
             _ => &self.signature.faults,
         };
         match self.inquiries(hunt).next().filter(|_| self.is_established) {
             Some(inquiry) => inquiry.needs.clone(),
-            None => guess.iter().map(|class| Need::of(class, "")).collect(),
+            None => guess
+                .iter()
+                .map(|class| example.map_or_else(|| Need::named(class), |cause| cause.need(class)))
+                .collect(),
         }
     }
 
@@ -89,10 +95,12 @@ impl Finding {
     }
 
     /// The faults at calls in the [`example`](Self::example), and the cause among them that all runs together show.
-    pub fn story(&self, hunt: &Hunt) -> CallStory {
-        let Some((_, example)) = self.example(hunt) else { return CallStory::default() };
-        let runs = Vec::from_iter(self.runs(hunt).into_iter().map(|(_, cause)| cause.calls.as_slice()));
-        CallStory::of(example.calls.clone(), &runs)
+    pub fn story(&self, hunt: &Hunt) -> &CallStory {
+        self.story.get_or_init(|| {
+            let Some((_, example)) = self.example(hunt) else { return CallStory::default() };
+            let runs: Vec<_> = self.runs(hunt).into_iter().map(|(_, cause)| cause.calls.as_slice()).collect();
+            CallStory::of(example.calls.clone(), &runs)
+        })
     }
 
     /// The symptom and the faults that it needs, with faults at calls in words. A new finding's title says if the
@@ -122,7 +130,7 @@ impl Finding {
         if self.is_established && self.needs(hunt).is_empty() {
             return BTreeSet::new();
         }
-        let named = self.story(hunt).cause;
+        let named = &self.story(hunt).cause;
         let alone = self.runs(hunt).into_iter().filter_map(|(_, cause)| only(&cause.calls));
         let is_other = |fault: &&CallFault| named.as_ref().is_none_or(|named| !named.is_like(fault));
         alone.filter(is_other).map(CallFault::between_services).collect()
@@ -191,11 +199,12 @@ impl Hunt {
         findings.retain(|it| !it.hits.is_empty() || it.status == Status::Known && !is_seen(&it.signature));
         // The previous hunt may have established faults that this one has not.
         let may_be_seen = |signature: &Signature| {
-            let is_met = |cause: &Cause, class: &String| Need::of(class, "").is_met_by(&cause.earlier);
+            let symptom = Symptom::of_known(signature);
+            let is_met = |cause: &Cause, class: &String| cause.need(class).is_met_by(&cause.earlier);
             let mut causes = hits.iter().map(|&hit| self.cause(hit));
             is_seen(signature)
-                || causes.any(|it| {
-                    signature.has_symptom_of(it) && signature.faults.iter().all(|class| is_met(it, class))
+                || causes.any(|cause| {
+                    symptom.is_shown_by(cause) && signature.faults.iter().all(|class| is_met(cause, class))
                 })
         };
         for signature in self.header.previous.iter().filter(|signature| !may_be_seen(signature)) {
@@ -243,7 +252,7 @@ impl Hunt {
         let guessed = || {
             by_signature(&|it| {
                 it.status == Status::New
-                    && (it.signature == cause.signature || !it.is_established && cause.joins(&it.signature))
+                    && (it.signature == cause.signature || !it.is_established && it.signature.groups(cause))
             })
         };
         known.or(own.or(explaining).map(|(_, at)| *at)).or_else(guessed).unwrap_or_else(|| {

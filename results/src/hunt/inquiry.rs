@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use squall_history::text::{count, list};
 
-use super::{Cause, Hunt, HuntRun, Need, Signature};
+use super::{Cause, Hunt, HuntRun, Need, Signature, Symptom};
 use crate::calls::{only, parts};
 
 /// One violation of one run of a hunt.
@@ -163,11 +163,7 @@ impl Evidence<'_> {
             self.needs().iter().all(|need| need.is_met_by(&cause.earlier))
                 && self.inquiry.actions.iter().all(|name| cause.operations.contains(name))
         };
-        (signature.has_symptom_of(cause)
-            || cause.shares_line_with(&signature)
-            || cause.may_be_stale_read_of(&signature))
-            && cause.has_line_of(&signature)
-            && (!signature.log.is_empty() || has_faults())
+        Symptom::of_finding(&signature).is_shown_by(cause) && (!signature.log.is_empty() || has_faults())
     }
 
     /// Whether a violation came after a fault at the same crash point or call, if the smallest test has one.
@@ -199,6 +195,8 @@ impl Evidence<'_> {
 pub(super) mod tests {
     use std::path::PathBuf;
 
+    use squall_history::{Effects, Receipt};
+
     use super::super::tests::{crashed, data, run};
     use super::super::{Header, HuntWriter, Known};
     use super::*;
@@ -216,7 +214,7 @@ pub(super) mod tests {
         let inquiry = |&(origin, smallest, classes): &(usize, usize, &[&str])| Inquiry {
             origin: seen(origin),
             smallest: seen(smallest),
-            needs: classes.iter().map(|class| Need::of(class, "")).collect(),
+            needs: classes.iter().map(|class| Need::named(class)).collect(),
             is_established: true,
             ..Inquiry::default()
         };
@@ -316,7 +314,7 @@ pub(super) mod tests {
                 kind: "call".into(),
                 ..CallFault::default()
             };
-            let (signature, earlier) = (Signature::of_rule("paid once"), vec![Need::of("call", "")]);
+            let (signature, earlier) = (Signature::of_rule("paid once"), vec![Need::named("call")]);
             let (calls, points) = (vec![fault], vec![format!("reply:{call}")]);
             HuntRun {
                 causes: vec![Cause { signature, earlier, calls, points, ..Cause::default() }],
@@ -345,6 +343,19 @@ pub(super) mod tests {
         );
         assert_eq!(titles(&examined), ["new 2: crash after a disk fault: panic: no space"]);
         assert_eq!(guessed.findings()[0].signature, examined.findings()[0].signature);
+    }
+
+    #[test]
+    fn the_power_failure_of_a_users_nemesis_is_a_kill_too_also_in_a_stored_hunt() {
+        let mut unplugged = data("lost-write", &[("unplug", 12, 13)]);
+        let effects = Effects::KILL | Effects::LOSES_UNSYNCED;
+        unplugged.faults[0].receipt = Some(Receipt::confirmed("off").with(Effects::KEY, effects));
+        let hunt = hunt([lost(&[("kill", 12, 13)]), run(&unplugged)], &[(0, 0, &["kill"])]);
+        let dir = tempfile::tempdir().unwrap();
+        let stored = HuntWriter::merge(&Store::open(dir.path()), std::slice::from_ref(&hunt), None).unwrap();
+        for hunt in [hunt, Hunt::load(&stored.hunt.dir).unwrap()] {
+            assert_eq!(titles(&hunt), ["new 2: lost-write after a kill or restart"]);
+        }
     }
 
     /// Regression: the slow fsync with which a hunt widens races was blamed for what a power failure had lost.

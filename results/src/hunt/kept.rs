@@ -31,9 +31,10 @@ impl Hunt {
 
 /// The facts by which a run may differ from the other runs of its finding.
 fn traits(run: &HuntRun, cause: &Cause) -> BTreeSet<String> {
-    let words = Vec::from_iter(run.again.split(' '));
-    let settings = words.windows(2).filter(|pair| ["-o", "--nodes"].contains(&pair[0])).map(|it| it.concat());
+    let setup = run.setup();
+    let settings = setup.options.iter().map(|(name, value)| format!("option {name}={value}"));
     let whole = [
+        format!("nodes {}", setup.nodes),
         format!("workload {}", run.workload),
         format!("anomaly {}", cause.kind),
         format!("guess {}", cause.signature.id()),

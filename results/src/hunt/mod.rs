@@ -2,7 +2,7 @@
 //!
 //! A hunt is a folder `hunts/ID/` of a store. `hunt.json` holds a [`Header`], and `runs.jsonl` one [`HuntRun`] per
 //! line. Findings are not stored: [`Hunt::findings`] computes them from the causes of the runs and from the
-//! [inquiries](Inquiry) into them, so that a resumed or a merged hunt groups its runs as a single hunt would.
+//! [trials](Inquiry) on them, so that a resumed or a merged hunt groups its runs as a single hunt would.
 
 mod assessment;
 mod call_map;
@@ -12,11 +12,13 @@ mod inquiry;
 mod kept;
 mod known;
 mod merge;
+mod naming;
 mod need;
 mod ordinary;
 mod page;
 mod rules;
 mod signature;
+mod sought;
 mod store;
 mod symptom;
 #[cfg(test)]
@@ -42,7 +44,10 @@ pub use self::page::suite_page;
 pub(crate) use self::page::{Links, list_page};
 pub use self::rules::HuntRule;
 pub use self::signature::{Signature, fault_classes};
+pub use self::sought::Sought;
 pub use self::store::HuntWriter;
+pub use self::symptom::Symptom;
+pub use crate::setup::Setup;
 use crate::{Coverage, Timestamp};
 
 /// The format of `hunt.json` and `runs.jsonl` that this version writes.
@@ -164,7 +169,7 @@ pub struct HuntRun {
     #[serde(skip_serializing_if = "String::is_empty")]
     pub id: String,
     pub outcome: Outcome,
-    /// Whether the run belongs to an [`Inquiry`], and not to the search.
+    /// Whether the run is a [trial](Inquiry), and not part of the search.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub trial: bool,
     /// The strategy that drew the run, or `calibration` or `trials`. Older hunts lack it.
@@ -188,6 +193,9 @@ pub struct HuntRun {
     /// The command that repeats an invalid run or a run without a verdict.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub again: String,
+    /// The set-up of an invalid run. Older hunts lack it, so ask [`setup`](Self::setup()).
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub setup: Option<Setup>,
     /// Why the run is unknown or has no verdict.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub reason: String,
@@ -200,6 +208,11 @@ pub struct HuntRun {
 }
 
 impl HuntRun {
+    /// The set-up of an invalid run.
+    pub fn setup(&self) -> Setup {
+        self.setup.clone().unwrap_or_else(|| Setup::of_old_command(&self.again))
+    }
+
     /// For example `36 runs and 41 trials`.
     pub fn counted<'a>(runs: impl IntoIterator<Item = &'a HuntRun>) -> String {
         let (trials, runs): (Vec<_>, Vec<_>) = runs.into_iter().partition(|run| run.trial);

@@ -57,7 +57,7 @@ impl Hunt {
     /// `None` unless a deterministic run shows the finding.
     pub fn ordinary(&self, finding: &Finding) -> Option<Ordinary> {
         let (deterministic, ordinary): (Vec<_>, Vec<_>) =
-            finding.runs(self).into_iter().map(|(run, _)| run).partition(|run| is_deterministic(&run.again));
+            finding.runs(self).into_iter().map(|(run, _)| run).partition(|run| run.setup().deterministic);
         deterministic.first()?;
         if !ordinary.is_empty() {
             return Some(Ordinary::InHunt(self.id()));
@@ -66,7 +66,7 @@ impl Hunt {
         let own = reruns.reduce(Reruns::plus).map_or(Ordinary::Untried, Ordinary::Rerun);
         let Some(store) = self.dir.ancestors().nth(2).filter(|_| !own.is_seen()) else { return Some(own) };
         let shows = |run: &HuntRun| {
-            !is_deterministic(&run.again) && run.causes.iter().any(|cause| cause.joins(&finding.signature))
+            !run.setup().deterministic && run.causes.iter().any(|cause| finding.signature.groups(cause))
         };
         let store = Store::open(store);
         let others = store.hunts(|it| it.target == self.header.target && !is_deterministic(&it.command));
@@ -81,7 +81,7 @@ impl Run {
     pub fn recurs_in(&self, other: &Run) -> bool {
         let [own, others] =
             [self, other].map(|run| run.load().map(|data| Cause::of_run(&data)).unwrap_or_default());
-        own.first().is_some_and(|worst| others.iter().any(|other| worst.has_symptom_of(other)))
+        own.first().is_some_and(|worst| super::Symptom::of(worst).position_in(&others).is_some())
     }
 
     /// Adds ordinary reruns to the evidence of a deterministic run, and updates the page of the hunt that made it.

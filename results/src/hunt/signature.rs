@@ -8,63 +8,6 @@ use squall_history::text::{list, shortened};
 use super::need::class_in_words;
 use crate::one_line;
 
-/// The family of all anomalies that show a loss of acknowledged data.
-pub(super) const LOST_WRITE: &str = "lost-write";
-
-/// The family of all anomalies that show an old state.
-pub(super) const STALE_READ: &str = "stale-read";
-
-/// Groups of anomalies that different workloads report for the same defect. The first name in a group names the family.
-const FAMILIES: [&[&str]; 7] = [
-    &[
-        LOST_WRITE,
-        "lost-append",
-        "lost-element",
-        "lost",
-        "too-low",
-        "incompatible-order",
-        "inconsistent-offsets",
-    ],
-    &[
-        STALE_READ,
-        "nonlinearizable",
-        "not-sequential",
-        "read-your-writes",
-        "monotonic-reads",
-        "write-co-read",
-        "write-co-init-read",
-        "write-hb-init-read",
-        "G-single-realtime",
-        "G-single-process",
-    ],
-    &["duplicate", "duplicate-elements", "duplicate-dequeue"],
-    &["aborted-read", "G1a", "dirty-update"],
-    &["phantom-read", "thin-air-read", "unwritten-read"],
-    &["write-skew", "G2-item"],
-    &["divergence", "diverged"],
-];
-
-/// The families of the anomalies that show operations in a wrong order.
-const ORDERS: [&str; 14] = [
-    STALE_READ,
-    "monotonic-writes",
-    "writes-follow-reads",
-    "cyclic-co",
-    "cyclic-cf",
-    "cyclic-hb",
-    "lost-update",
-    "write-skew",
-    "long-fork",
-    "fractured-read",
-    "G0",
-    "G1c",
-    "G-single",
-    "G-nonadjacent",
-];
-
-/// The families of the anomalies that show a value which no successful operation wrote.
-const UNWRITTEN: [&str; 2] = ["aborted-read", "phantom-read"];
-
 /// The month and weekday names that appear in log timestamps.
 const DATE_WORDS: [&str; 19] = [
     "Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec", "Mon", "Tue", "Wed",
@@ -153,22 +96,6 @@ impl Signature {
         }
         title
     }
-}
-
-/// The name of the family that an anomaly belongs to.
-pub(super) fn family(kind: &str) -> &str {
-    FAMILIES.iter().find(|family| family.contains(&kind)).map_or(kind, |family| family[0])
-}
-
-/// The name of a family without the suffix that the cycles through real time or through a process have.
-pub(super) fn without_edge(family: &str) -> &str {
-    family.trim_end_matches("-realtime").trim_end_matches("-process")
-}
-
-/// Whether checkers may report one mistake under both of these names.
-pub(super) fn are_related(anomalies: [&str; 2]) -> bool {
-    let families = anomalies.map(|anomaly| family(without_edge(anomaly)));
-    [&ORDERS[..], &UNWRITTEN].iter().any(|group| families.iter().all(|family| group.contains(family)))
 }
 
 /// The names of the classes of fault.

@@ -13,7 +13,6 @@ use crate::store::files;
 use crate::{Run, Store};
 
 const DIR: &str = "hunts";
-const RUNS: &str = Hunt::RUNS_FILE;
 
 impl Hunt {
     /// The name of the file that marks a folder as a hunt.
@@ -44,7 +43,7 @@ impl Hunt {
     /// # Errors
     /// `runs.jsonl` cannot be read.
     pub fn reread(mut self) -> Result<Hunt> {
-        let path = self.dir.join(RUNS);
+        let path = self.dir.join(Hunt::RUNS_FILE);
         let bytes = match fs::read(&path) {
             Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
             bytes => bytes.with_context(|| format!("cannot read {}", path.display()))?,
@@ -67,19 +66,34 @@ impl Hunt {
             kills -= usize::from(is_harmless);
             !is_harmless
         });
-        let id = self.id();
+        let (id, file) = (self.id(), Hunt::RUNS_FILE);
         let damaged = unread.first().map(|(number, ..)| {
             let records = count(unread.len(), "damaged record");
-            format!("{id} may have lost a finding: {RUNS} has {records}, the first in line {number}")
+            format!("{id} may have lost a finding: {file} has {records}, the first in line {number}")
         });
         let missing = self.header.recorded.saturating_sub(runs.len() + unread.len());
         let missing = (missing > 0)
-            .then(|| format!("{id} may have lost a finding: {RUNS} lacks {}", count(missing, "run")));
+            .then(|| format!("{id} may have lost a finding: {file} lacks {}", count(missing, "run")));
         self.header.warnings = damaged.into_iter().chain(missing).collect();
         self.header.recorded = self.header.recorded.max(runs.len());
         // The header is written less often than the runs.
         self.header.elapsed_s = runs.iter().map(|run| run.after_s).fold(self.header.elapsed_s, f64::max);
-        Ok(Hunt { runs, ..self })
+        Ok(Hunt { runs, ..self }.with_effects())
+    }
+
+    /// Gives the needs, which are stored by name, the effects that the violations record.
+    fn with_effects(mut self) -> Hunt {
+        for cause in self.runs.iter_mut().flat_map(|run| &mut run.causes) {
+            cause.earlier = cause.earlier.iter().map(|need| cause.with_effects(need.clone())).collect();
+        }
+        let mut all = std::mem::take(&mut self.header.inquiries);
+        for trials in &mut all {
+            if let Some((_, cause)) = self.sighted(&trials.smallest) {
+                trials.needs = trials.needs.iter().map(|need| cause.with_effects(need.clone())).collect();
+            }
+        }
+        self.header.inquiries = all;
+        self
     }
 
     /// The hunt's page.
@@ -107,7 +121,7 @@ impl Hunt {
 
     /// Whether a process is writing the hunt.
     pub fn is_running(&self) -> bool {
-        let file = File::open(self.dir.join(RUNS));
+        let file = File::open(self.dir.join(Hunt::RUNS_FILE));
         file.is_ok_and(|file| matches!(file.try_lock_shared(), Err(TryLockError::WouldBlock)))
     }
 }
@@ -192,7 +206,7 @@ impl HuntWriter {
     /// # Errors
     /// Another process is writing the hunt, or the folder cannot be written.
     pub fn open(hunt: Hunt) -> Result<HuntWriter> {
-        let path = hunt.dir.join(RUNS);
+        let path = hunt.dir.join(Hunt::RUNS_FILE);
         let open = || {
             let mut runs = File::options().create(true).append(true).open(&path)?;
             // Some network file systems do not support locks, so fail only if another process actually holds the lock.
@@ -219,7 +233,7 @@ impl HuntWriter {
         let mut has_causes = false;
         for run in runs {
             let line = serde_json::to_string(&run)? + "\n";
-            let failed = || format!("cannot write {}", self.hunt.dir.join(RUNS).display());
+            let failed = || format!("cannot write {}", self.hunt.dir.join(Hunt::RUNS_FILE).display());
             self.runs.write_all(line.as_bytes()).with_context(failed)?;
             has_causes |= run.trial || !run.causes.is_empty();
             self.hunt.runs.push(run);

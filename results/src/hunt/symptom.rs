@@ -1,255 +1,174 @@
-//! Names a violation by its symptom: the log line with which a node failed, or the kind of operations in its witness.
+//! Decides whether a run shows the same violation. Findings, known findings, trials, `rerun` and `shrink` all ask here.
 
-use squall_history::text::shortened;
-use squall_history::{Anomaly, Crash, FinalRecovery, Kind};
+use super::cause::DESTROYS;
+use super::signature::{log_matches, without_numbers};
+use super::{Cause, Signature};
+use crate::anomalies::{CRASH, LOST_WRITE, STALE_READ, family, is_node_failure};
 
-use super::signature::{LOST_WRITE, STALE_READ, log_matches, without_numbers};
-use super::{Cause, Finding, Hunt, Signature};
-use crate::RunData;
+/// The anomaly and the error line by which a violation is recognized, whichever test shows it.
+#[derive(Clone, Debug)]
+pub struct Symptom {
+    /// The anomalies, families or rule that count, the main one first.
+    names: Vec<String>,
+    /// The error line, without numbers.
+    line: String,
+    /// The classes of fault that a finding blames. After them, its defect may show as another anomaly.
+    faults: Vec<String>,
+    source: Source,
+}
 
-const CRASH: &str = "crash";
-const NOT_RECOVERED: &str = "not-recovered";
-const NONLINEARIZABLE: &str = "nonlinearizable";
+/// Where a symptom comes from, which decides how doubtful cases count.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Source {
+    /// One violation. Trials must not drift from it to another, so the error line must be equal.
+    Run,
+    /// A new finding. It fails the hunt anyway, so it takes the violations that are probably its own.
+    Finding,
+    /// A known finding. It may name any part of a line, but must not hide a violation that may be worse.
+    Known,
+}
 
-/// The greatest length of the line in a signature. It is cut after its numbers are replaced, since their widths vary.
-const SIGNATURE_CHARS: usize = 240;
-
-impl Cause {
-    /// Adds the symptom of the anomaly, which may report a `crash`.
-    pub(super) fn with_symptom(mut self, anomaly: &Anomaly, crash: Option<&Crash>, data: &RunData) -> Cause {
-        if let Some(crash @ Crash { cause: Some(line), .. }) = crash {
-            let quoted = if self.line.is_empty() { self.signature.log.clone() } else { self.line.clone() };
-            self.quoted = if quoted == *line { String::new() } else { quoted };
-            self.set_line(line, &crash.node, data);
-            if line.is_empty() {
-                self.signature.log = crash.signal.clone().unwrap_or_else(|| "no message".to_owned());
-            }
-        } else if anomaly.kind == NOT_RECOVERED {
-            // Nodes without a line of their own are taken to wait for one that has.
-            let lines = FinalRecovery::error_lines(&data.history);
-            if let Some(told) = lines.iter().find(|it| anomaly.sentence.contains(&it.line)).or(lines.first())
-            {
-                self.set_line(&told.line, &told.node, data);
-                self.has_ended = told.has_ended;
-            }
-        } else if anomaly.kind == LOST_WRITE {
-            let has_ended_early = (data.history.end_ns() as f64) < data.config.time_limit_s * 1e9;
-            self.may_be_stale = has_ended_early && self.losses.is_empty();
-        } else if self.signature.anomaly == STALE_READ {
-            let events = anomaly.witness.iter().filter(|&&event| event < data.history.len());
-            let kinds = Vec::from_iter(events.map(|&event| Kind::of(data.history.get(event).f())));
-            // Unless the checker says only that the history is not linearizable, an unknown operation may be a read.
-            let may_read =
-                |kind: &Option<Kind>| kind.map_or(self.kind != NONLINEARIZABLE, |it| it == Kind::Read);
-            self.has_no_read = !kinds.is_empty() && !kinds.iter().any(may_read);
+impl Symptom {
+    /// The symptom of one violation.
+    pub fn of(cause: &Cause) -> Symptom {
+        let mut names = vec![cause.signature.anomaly.clone()];
+        if cause.signature.rule().is_none() {
+            names.push(family(&cause.kind).to_owned());
         }
-        self
+        if cause.may_be_stale {
+            names.push(STALE_READ.to_owned());
+        }
+        Symptom { names, line: cause.signature.log.clone(), faults: Vec::new(), source: Source::Run }
     }
 
-    /// Makes a node's log line the identity of the violation, whichever fault triggered it.
-    fn set_line(&mut self, line: &str, node: &str, data: &RunData) {
-        let log = shortened(&without_numbers(&without_names(line, node, data)), SIGNATURE_CHARS);
-        self.blamed.append(&mut self.signature.faults);
-        self.signature = Signature { anomaly: self.signature.anomaly.clone(), log, ..Signature::default() };
-        line.clone_into(&mut self.line);
+    pub(super) fn of_finding(signature: &Signature) -> Symptom {
+        Symptom { source: Source::Finding, ..Symptom::of_known(signature) }
     }
 
-    /// Whether this is a failed recovery with the same line as the crash with that signature, or the reverse.
-    pub(super) fn shares_line_with(&self, other: &Signature) -> bool {
-        let fails = |it: &Signature| [CRASH, NOT_RECOVERED].contains(&it.anomaly.as_str());
-        self.signature.anomaly != other.anomaly
-            && fails(&self.signature)
-            && fails(other)
-            && !other.log.is_empty()
-            && log_matches(&other.log, &self.line, &self.signature.log)
+    pub(super) fn of_known(Signature { anomaly, log, faults, .. }: &Signature) -> Symptom {
+        Symptom {
+            names: vec![anomaly.clone()],
+            line: log.clone(),
+            faults: faults.clone(),
+            source: Source::Known,
+        }
     }
 
-    /// Whether this lost write may be a stale read of the finding with that signature.
-    pub(super) fn may_be_stale_read_of(&self, finding: &Signature) -> bool {
-        let has_faults = finding.faults.iter().all(|class| self.suspects.contains(class));
-        self.may_be_stale && finding.anomaly == STALE_READ && has_faults
+    /// Whether a violation has this symptom.
+    pub fn is_shown_by(&self, cause: &Cause) -> bool {
+        let names = [cause.signature.anomaly.as_str(), &cause.kind, family(&cause.kind)];
+        let has_anomaly = self.names.iter().any(|name| names.contains(&name.as_str()))
+            || self.is_loss_behind(cause)
+            || self.is_stale_read_behind(cause)
+            || self.is_failure_behind(cause);
+        has_anomaly && self.has_line_of(cause)
     }
 
-    /// Whether a known finding names this death under its other anomaly. An exit is a crash in one run, and in another,
-    /// where a fault excuses it, a failed recovery. A line that a node survives must not excuse a failed recovery.
-    pub(super) fn is_same_death_as(&self, known: &Signature) -> bool {
-        (self.has_ended || self.kind == CRASH) && self.shares_line_with(known)
+    /// The index of the first of a run's violations that has this symptom.
+    pub fn position_in(&self, causes: &[Cause]) -> Option<usize> {
+        causes.iter().position(|cause| self.is_shown_by(cause))
     }
 
-    /// Whether the `log` of a known finding matches the error line, or the line that earlier versions chose.
-    pub(super) fn has_logged(&self, pattern: &str) -> bool {
-        // Older hunts have the line only in the sentence.
-        let logged = if self.line.is_empty() { &self.sentence } else { &self.line };
-        let mut lines = [&self.line, &self.quoted].into_iter().filter(|line| !line.is_empty());
-        log_matches(pattern, logged, &self.signature.log)
-            || lines.any(|line| log_matches(pattern, line, &without_numbers(line)))
+    /// Whether the writes that the finding's faults lose would explain the violation.
+    fn is_loss_behind(&self, cause: &Cause) -> bool {
+        self.names[0] == LOST_WRITE && self.faults.iter().any(|class| cause.losses.contains(class))
     }
 
-    /// Whether the error line is that of a new finding, or neither has one.
-    pub(super) fn has_line_of(&self, finding: &Signature) -> bool {
-        self.signature.log.is_empty() == finding.log.is_empty()
-            && log_matches(&finding.log, &self.line, &self.signature.log)
+    /// Whether the violation is a lost write that may be only one of the finding's stale reads.
+    fn is_stale_read_behind(&self, cause: &Cause) -> bool {
+        self.source == Source::Finding
+            && self.names[0] == STALE_READ
+            && cause.may_be_stale
+            && self.faults.iter().all(|class| cause.suspects.contains(class))
+    }
+
+    /// Whether a node failed with the same error line. An exit is a crash in one run, and in another, where a fault
+    /// excuses it, a failed recovery. A known crash does not excuse a failed recovery whose node survived the line.
+    fn is_failure_behind(&self, cause: &Cause) -> bool {
+        is_node_failure(&self.names[0])
+            && is_node_failure(&cause.signature.anomaly)
+            && !self.line.is_empty()
+            && log_matches(&self.line, &cause.line, &cause.signature.log)
+            && (self.source != Source::Known || cause.has_ended || cause.kind == CRASH)
+    }
+
+    fn has_line_of(&self, cause: &Cause) -> bool {
+        let general = &cause.signature.log;
+        match self.source {
+            Source::Run => self.line == *general,
+            Source::Finding => {
+                self.line.is_empty() == general.is_empty() && log_matches(&self.line, &cause.line, general)
+            }
+            Source::Known => {
+                // Older hunts have the line only in the sentence, and older entries name the line that is quoted.
+                let logged = if cause.line.is_empty() { &cause.sentence } else { &cause.line };
+                let mut lines = [&cause.line, &cause.quoted].into_iter().filter(|line| !line.is_empty());
+                log_matches(&self.line, logged, general)
+                    || lines.any(|line| log_matches(&self.line, line, &without_numbers(line)))
+            }
+        }
     }
 }
 
-impl Finding {
-    /// The signature to describe in a title. Its family is not called a stale read if no witness has a read.
-    pub(super) fn titled_signature(&self, hunt: &Hunt) -> Signature {
-        let (runs, mut signature) = (self.runs(hunt), self.signature.clone());
-        let has_no_read = !runs.is_empty() && runs.iter().all(|(_, cause)| cause.has_no_read);
-        if has_no_read && signature.anomaly == STALE_READ {
-            NONLINEARIZABLE.clone_into(&mut signature.anomaly);
-        }
-        signature
+impl Signature {
+    /// Whether a known finding with this signature accepts a violation. Other faults may have been in force as well.
+    pub fn matches(&self, cause: &Cause) -> bool {
+        self.has_trigger_in(cause) && Symptom::of_known(self).is_shown_by(cause)
     }
-}
 
-/// Replaces the folder of the run with `N`, and also the names of a node and its replicas, such as `db-a` and `db-b`.
-/// The names of other services stay, because they tell bugs apart.
-fn without_names(line: &str, node: &str, data: &RunData) -> String {
-    let stem = |name: &'_ str| name.rsplit_once(['-', '_']).map(|(stem, _)| stem.to_owned());
-    let is_replica = |name: &str| name == node || stem(name).is_some_and(|it| Some(it) == stem(node));
-    let is_name = |word: &str| is_replica(word) && data.config.nodes.iter().any(|name| name == word);
-    let paths =
-        line.split_inclusive([' ', '"', '\'', '=', '(']).map(|word| match word.rsplit_once(&data.id) {
-            Some((_, rest)) if !data.id.is_empty() => format!("N{rest}"),
-            _ => word.to_owned(),
-        });
-    let is_separator = |c: char| !c.is_alphanumeric() && !"-_".contains(c);
-    let line = String::from_iter(paths);
-    String::from_iter(line.split_inclusive(is_separator).flat_map(|piece| {
-        let word = piece.trim_end_matches(is_separator);
-        [if is_name(word) { "N" } else { word }, &piece[word.len()..]]
-    }))
+    /// Whether a violation belongs to the guessed finding with this signature. Writes lost after disk damage point to a
+    /// durability defect, so they are never grouped with writes lost without such damage.
+    pub(super) fn groups(&self, cause: &Cause) -> bool {
+        let has_damage =
+            |classes: &[String]| classes.iter().any(|class| cause.need(class).effects.intersects(DESTROYS));
+        let symptom = Symptom::of_finding(self);
+        symptom.is_shown_by(cause)
+            && (self.has_trigger_in(cause) || symptom.is_stale_read_behind(cause))
+            && (self.anomaly != LOST_WRITE
+                || has_damage(&self.faults)
+                || !has_damage(&cause.signature.faults))
+    }
+
+    /// Whether a violation came after the operations, the faults and the crash point of this signature.
+    fn has_trigger_in(&self, cause: &Cause) -> bool {
+        let is_at_point = |key: &String| {
+            key.strip_prefix(&self.point).is_some_and(|rest| rest.is_empty() || rest.starts_with(':'))
+        };
+        self.operations.iter().all(|name| cause.operations.contains(name))
+            && self.faults.iter().all(|class| cause.suspects.contains(class))
+            && (self.point.is_empty() || cause.points.iter().any(is_at_point))
+    }
 }
 
 #[cfg(test)]
 mod tests {
-    use serde_json::{Value, json};
-    use squall_checkers::{Checker as _, Recovered};
-    use squall_history::{Op, Process, Type, Verdict};
-
-    use super::super::tests::{data, findings, run};
+    use super::super::tests::{crashed, data};
     use super::*;
 
-    /// A run in which `node` exits after a power failure, and does not recover. `quoted` is the line that earlier
-    /// versions chose. With an excuse, the exit is not reported as a crash.
-    fn died(node: &str, quoted: &str, cause: &str, excused: Option<&str>) -> RunData {
-        let mut data = data("", &[("power", 12, 13)]);
-        let mut crash = Crash::default();
-        (crash.node, crash.process, crash.exit_code) = (node.into(), "db".into(), Some(1));
-        (crash.log, crash.cause) = (vec![quoted.into()], Some(cause.into()));
-        (crash.time_ns, crash.excused) = (data.history.end_ns(), excused.map(Into::into));
-        let reported = excused.is_none().then(|| Anomaly::new(CRASH, "died", [data.history.len()]));
-        data.history.push(&crash.event().at(crash.time_ns));
-        let mut data = unrecovered(data, json!({node: "it has ended", "a": "no leader"}), json!({}));
-        data.verdict.as_mut().unwrap().anomalies.extend(reported);
-        data
-    }
-
-    fn unrecovered(mut data: RunData, silent: Value, logged: Value) -> RunData {
-        let expected = json!({"within_s": 1.0});
-        let value =
-            json!({"took_s": 1.0, "nodes": {}, "silent": silent, "expected": expected, "logged": logged});
-        let event = Op::new("recover").process(Process::Nemesis).kind(Type::Info).value(value);
-        data.history.push(&event.at(data.history.end_ns()));
-        RunData { verdict: Some(Recovered.check(&data.history)), ..data }
-    }
-
-    const EXITING: &str = "10:01 ERROR Exiting JVM with code 1";
-
     #[test]
-    fn crashes_differ_by_their_causes_and_entries_for_the_former_line_match() {
-        let runs =
-            ["bad epoch 7", "bad epoch 9", "torn page", ""].map(|cause| died("n1", EXITING, cause, None));
-        let expected = ["new 2: crash: bad epoch N", "new 1: crash: torn page", "new 1: crash: no message"];
-        assert_eq!(findings(&runs, ""), expected);
-        for log in ["N ERROR Exiting JVM with code N", "Exiting JVM"] {
-            assert_eq!(
-                findings(&runs, &format!("anomaly='crash';log='{log}'")),
-                [format!("known 4: crash: {log}")]
-            );
-        }
-        assert_eq!(findings(&runs, "anomaly='crash';log='torn'").len(), 3);
-    }
-
-    #[test]
-    fn failed_recoveries_are_grouped_by_their_line_and_entries_without_one_match() {
-        let stuck =
-            |logged| unrecovered(data("", &[("power", 12, 13)]), json!({"n1": "503", "n2": "503"}), logged);
-        let runs = [
-            stuck(json!({})),
-            died("n1", EXITING, "bad epoch 7", Some("under the fault disk")),
-            died("n2", EXITING, "bad epoch 9", Some("under the fault disk")),
-            stuck(json!({"n2": "cannot apply 7"})),
-        ];
-        let expected = [
-            "new 1: not-recovered after a power failure",
-            "new 2: not-recovered: bad epoch N",
-            "new 1: not-recovered: cannot apply N",
-        ];
-        assert_eq!(findings(&runs, ""), expected);
-        let causes = Cause::of_run(&runs[1]);
-        assert!(
-            causes.len() == 1 && causes[0].sentence.ends_with("the log of n1 says: bad epoch 7"),
-            "{causes:?}"
-        );
-        let known = findings(&runs, "anomaly='not-recovered';faults=['power']");
-        assert_eq!(known, ["known 4: not-recovered after a power failure"]);
-        // The node has survived this line, so it is not the known crash.
-        assert_eq!(findings(&runs[3..], "anomaly='crash';log='cannot apply'")[0], expected[2]);
-    }
-
-    #[test]
-    fn one_death_is_one_finding_whether_or_not_a_fault_excuses_it() {
-        let runs =
-            [None, Some("under the fault disk")].map(|excused| died("n1", EXITING, "bad epoch 7", excused));
-        assert_eq!(findings(&runs, ""), ["new 2: crash: bad epoch N"]);
-        for anomaly in [CRASH, NOT_RECOVERED] {
-            let known = findings(&runs, &format!("anomaly='{anomaly}';log='bad epoch N'"));
-            assert_eq!(known, [format!("known 2: {anomaly}: bad epoch N")]);
-        }
-    }
-
-    #[test]
-    fn identifiers_folders_and_names_of_nodes_are_not_part_of_a_signature() {
-        let of = |id: &str, node: &str, line: &str| {
-            let mut data = RunData { id: id.into(), ..died(node, line, line, None) };
-            data.config.nodes = ["db-a", "db-b", "cache"].map(String::from).into();
-            data
+    fn runs_findings_and_known_findings_agree_on_which_violations_are_the_same() {
+        let seen = |kind| Cause::of_run(&data(kind, &[])).remove(0);
+        let died = |line| Cause::of_run(&crashed(data("G0", &[]), &[line])).remove(1);
+        let broke = |name| Cause {
+            signature: Signature::of_rule(name),
+            kind: "broken-rule".into(),
+            ..Cause::default()
         };
-        let runs = [
-            of(
-                "1-set",
-                "db-a",
-                "db-a: cache lacks 0f8fad5b-d9cb-469f-adfe-70867728950e of db-b, 9f3c in /x/1-set/a",
-            ),
-            of(
-                "2-txn",
-                "db-b",
-                "db-b: cache lacks deadbeef-face-4bad-a165-abcdefabcdef of db-a, cafebabe in /2-txn/a",
-            ),
+        let bugs = [
+            [seen("lost-write"), seen("lost-element")],
+            [seen("phantom-read"), seen("thin-air-read")],
+            [died("bad epoch 7"), died("bad epoch 12")],
+            [died("torn page 1"), died("torn page 2")],
+            [broke("paid"), broke("paid")],
+            [broke("sent"), broke("sent")],
         ];
-        assert_eq!(findings(&runs, ""), ["new 2: crash: N: cache lacks N of N in N/a"]);
-        for former in ["db-a: cache lacks N-adfe-N of db-b", "lacks N-adfe-N of"] {
-            assert!(findings(&runs[..1], &format!("anomaly='crash';log='{former}'"))[0].starts_with("known"));
-        }
-    }
-
-    #[test]
-    fn a_witness_without_a_read_is_not_titled_a_stale_read() {
-        for kind in ["stale-read", NONLINEARIZABLE] {
-            let mut twice = data(kind, &[]);
-            twice.history = (0..2).flat_map(|_| [Op::new("cas"), Op::new("cas").kind(Type::Ok)]).collect();
-            twice.verdict = Some(Verdict::of("checker", vec![Anomaly::new(kind, "", [0, 1, 2, 3])]));
-            let title = |runs: &[&RunData]| {
-                let runs = runs.iter().map(|data| run(data)).collect();
-                let hunt = Hunt { dir: Default::default(), header: Default::default(), runs };
-                Vec::from_iter(hunt.findings().iter().map(|finding| finding.title(&hunt)))
-            };
-            assert_eq!(title(&[&twice]), ["nonlinearizable with or without faults"]);
-            assert_eq!(title(&[&twice, &data(kind, &[])]), ["stale-read with or without faults"]);
-            assert!(findings(&[twice], "anomaly='stale-read'")[0].starts_with("known"));
+        for (bug, [first, _]) in bugs.iter().enumerate() {
+            let signature = &first.signature;
+            for symptom in [Symptom::of(first), Symptom::of_finding(signature), Symptom::of_known(signature)]
+            {
+                let same = (0..bugs.len()).filter(|&other| symptom.is_shown_by(&bugs[other][1]));
+                assert!(same.eq([bug]), "{symptom:?}");
+            }
         }
     }
 }

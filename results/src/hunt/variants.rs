@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use super::signature::{LOST_WRITE, STALE_READ, are_related};
 use super::{Finding, Hunt, Need, Status};
+use crate::anomalies::{LOST_WRITE, STALE_READ, are_related};
 
 impl Finding {
     /// This finding, and then its variants.
@@ -71,7 +71,7 @@ impl Hunt {
         let anomaly =
             if may_be_stale && !finding.is_established { STALE_READ } else { &finding.signature.anomaly };
         let is_late =
-            |need: &Need| need.only_makes_late() && !(anomaly == LOST_WRITE && need.may_lose_data());
+            |need: &Need| need.only_makes_late() && !(anomaly == LOST_WRITE && need.effects.may_lose_data());
         let needs = finding.needs(self);
         (finding.is_plain(self) && !needs.is_empty() && needs.iter().all(is_late)).then_some(anomaly)
     }
@@ -102,8 +102,8 @@ mod tests {
             run(&data)
         });
         let mut hunt = hunt(runs, &Vec::from_iter((0..faults.len()).map(|at| (at, at, &[][..]))));
-        for (inquiry, (fault, settings)) in hunt.header.inquiries.iter_mut().zip(faults) {
-            inquiry.needs = vec![Need::of(fault, settings)];
+        for (trials, run) in hunt.header.inquiries.iter_mut().zip(&hunt.runs) {
+            trials.needs.clone_from(&run.causes[0].earlier);
         }
         hunt
     }

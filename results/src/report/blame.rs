@@ -136,7 +136,7 @@ impl<'a> Loss<'a> {
         rows: &[OpRow],
         bands: &'a [Fault],
     ) -> Option<Loss<'a>> {
-        if !anomaly.kind.starts_with("lost") {
+        if !crate::anomalies::reports_loss(&anomaly.kind) {
             return None;
         }
         let (from, missed) = (rows.iter().map(end).min()?, rows.last()?);

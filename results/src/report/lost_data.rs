@@ -37,7 +37,7 @@ pub(crate) fn lost_data(data: &RunData, anomaly: &Anomaly) -> Option<String> {
         || bands.iter().filter(|fault| (from_ns..=to_ns).contains(&fault.start_ns)).filter_map(oldest).max();
     let (oldest_ms, node) = blamed.map(|(oldest, _)| oldest).or_else(between)?;
     let own = match blamed {
-        Some((_, When::Between(ns))) if anomaly.kind.starts_with("lost") => {
+        Some((_, When::Between(ns))) if crate::anomalies::reports_loss(&anomaly.kind) => {
             format!("the lost write was {} old; ", span(ns))
         }
         _ => String::new(),

@@ -56,7 +56,7 @@ impl RunData {
 
 /// For an anomaly about a set element, says which nodes have the element according to each node's last read.
 fn holders(config: &RunConfig, history: &History, anomaly: &Anomaly) -> Option<String> {
-    if !["lost-write", "stale-read"].contains(&anomaly.kind.as_str()) {
+    if !crate::anomalies::reports_missing_element(&anomaly.kind) {
         return None;
     }
     let value = |event: OpRef<'_>| match (&anomaly.key, event.value()) {

@@ -2,7 +2,7 @@
 
 use anyhow::{Context as _, Result, ensure};
 use squall_nemeses::{Effects, Mention};
-use squall_results::hunt::{Cause, HuntRun, Inquiry, Need, Outcome, Sighting};
+use squall_results::hunt::{Cause, HuntRun, Inquiry, Need, Outcome, Sighting, Symptom};
 use squall_results::{Run, Store};
 
 use super::experiments::{Answer, Experiments, Part, Parts};
@@ -112,7 +112,7 @@ impl Case {
     /// Learns from a trial that has ended.
     pub(super) fn learn(&mut self, trial: usize, run: &HuntRun, inquiry: &mut Inquiry) {
         let experiments = &mut self.experiments;
-        match run.causes.iter().position(|cause| cause.has_symptom_of(&self.cause)) {
+        match Symptom::of(&self.cause).position_in(&run.causes) {
             Some(cause) => {
                 let test = experiments.test(trial);
                 let reached =

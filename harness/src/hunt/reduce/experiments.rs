@@ -96,7 +96,7 @@ impl Experiments {
 
     /// The need that a fault meets in a test.
     pub(super) fn need_in(&self, test: &Parts, need: &Need) -> Need {
-        if need.is_more_than_a_kill() && self.is_weakened(test) { Need::of("kill", "") } else { need.clone() }
+        if need.is_more_than_a_kill() && self.is_weakened(test) { Need::named("kill") } else { need.clone() }
     }
 
     /// The classes of the faults of the smallest test.
@@ -214,9 +214,9 @@ impl Experiments {
             let is_guessed = |need: &Need| {
                 let met = [need.clone()];
                 need.only_delays() && !classes.is_empty()
-                    || classes.iter().any(|it| Need::of(it, "").is_met_by(&met))
+                    || classes.iter().any(|it| Need::named(it).is_met_by(&met))
             };
-            let has_loss = classes.iter().any(|class| Need::of(class, "").is_more_than_a_kill());
+            let has_loss = classes.iter().any(|class| Need::named(class).is_more_than_a_kill());
             self.only(&of_faults(&|_, need, _| is_guessed(need)), |_, part| has_loss || *part != Part::Loss)
         }));
         let waiting = Vec::from_iter(self.waiting());
@@ -333,13 +333,14 @@ mod tests {
 
     use super::*;
 
-    /// Each fault is `KIND[:SETTINGS]`; `|` begins a phase, and a fault that ends in `?` waits for a call.
+    /// Each fault is the name of a need; `|` begins a phase, and a fault that ends in `?` waits for a call.
     fn parts(faults: &str) -> Vec<Part> {
         let phases = faults.split('|').enumerate();
         let faults = phases.flat_map(|(phase, faults)| faults.split_whitespace().map(move |it| (phase, it)));
-        let part = |(phase, fault): (usize, &str)| {
-            let (kind, settings) = fault.split_once(':').unwrap_or((fault.trim_end_matches('?'), ""));
-            Part::Fault { need: Need::of(kind, settings), phase, waits: fault.ends_with('?') }
+        let part = |(phase, fault): (usize, &str)| Part::Fault {
+            need: Need::named(fault.trim_end_matches('?')),
+            phase,
+            waits: fault.ends_with('?'),
         };
         faults.map(part).chain([Part::Loss, Part::Option("a=1".into()), Part::Action("cas".into())]).collect()
     }
@@ -369,7 +370,7 @@ mod tests {
 
     #[test]
     fn the_needed_faults_are_established_whatever_the_guess() {
-        let faults = "partition disk:slow-fsync=10ms power | clock kill";
+        let faults = "partition slow-disk power | clock kill";
         for (guess, needed, words) in [
             ("disk", &[2, 5][..], "a power failure"),
             ("power", &[2], "a kill or restart"),

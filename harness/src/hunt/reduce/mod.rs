@@ -13,7 +13,7 @@ use anyhow::Result;
 use rand::Rng as _;
 use rand_chacha::ChaCha8Rng;
 use squall_results::hunt::{
-    Cause, Finding, Header, Hunt, HuntRun, HuntWriter, Inquiry, Need, Sighting, Status,
+    Cause, Finding, Header, Hunt, HuntRun, HuntWriter, Inquiry, Need, Sighting, Status, Symptom,
 };
 use squall_results::{Store, seed_hex};
 
@@ -184,7 +184,7 @@ impl<'a> Inquiries<'a> {
         let confirms = |Case { at, cause, experiments: other, .. }: &Case| {
             other.is_established()
                 && (*at < case.at || !own.is_established())
-                && cause.has_symptom_of(&case.cause)
+                && Symptom::of(&case.cause).is_shown_by(cause)
                 && other.essential() == own.essential()
                 && other.needed().all(|part| !matches!(part, Part::Action(_)) || own.has(part))
                 && !(other.waits() && own.waits())

@@ -234,6 +234,12 @@ struct PlannedForClients {
     ports: Vec<u16>,
 }
 
+/// Whether a profile has a delay and nothing else. A rate limit is more, since a full queue drops packets.
+fn is_delay(profile: Profile) -> bool {
+    let Profile { delay_ms, jitter_ms, spread, .. } = profile;
+    delay_ms + jitter_ms > 0.0 && profile == Profile { delay_ms, jitter_ms, spread, ..Profile::default() }
+}
+
 /// The flows that apply `profile` between `nodes` and all other nodes, in both directions.
 fn around(nodes: &[String], names: &[String], profile: Profile) -> Flows {
     let mut flows = Flows::new();
@@ -253,6 +259,19 @@ impl Nemesis for Packets {
 
     fn effects(&self) -> Effects {
         Effects::DEGRADES_NETWORK
+    }
+
+    fn only_delays(&self, settings: &str) -> bool {
+        Settings::parse(settings).is_ok_and(|settings| settings.profile.is_some_and(is_delay))
+    }
+
+    fn plan_only_delays(&self, plan: &Plan) -> bool {
+        match PlannedForClients::deserialize(&plan.args) {
+            Ok(planned) => is_delay(planned.profile),
+            Err(_) => Planned::deserialize(&plan.args).is_ok_and(|planned| {
+                planned.flows.into_values().flat_map(BTreeMap::into_values).all(is_delay)
+            }),
+        }
     }
 
     fn variants(&self) -> Variants {

@@ -393,6 +393,8 @@ impl State {
                 if kills_before.is_some_and(|before| kills(on.cluster) > before) {
                     driver.note_restart();
                 }
+                let only_delays = driver.nemesis.plan_only_delays(&prepared[place].plan);
+                let outcome = outcome.map(|receipt| receipt.with(Effects::ONLY_DELAYS_KEY, only_delays));
                 (place, outcome.map(|receipt| receipt.with(Effects::KEY, driver.effects)))
             })
             .collect();

@@ -63,7 +63,9 @@ impl Window {
         let fault_ns = named().map(|fault| fault.start_ns as i64).min().unwrap_or(start_ns);
         let mut from_ns = fault_ns.max(start_ns - FAULT_WITHIN_NS).min(start_ns - BEFORE_NS);
         // A failure to recover is reported long after the last fault, so extend the window back to that fault.
-        if let Some(last) = data.faults.last().filter(|_| found.anomaly.kind == "not-recovered") {
+        if let Some(last) =
+            data.faults.last().filter(|_| found.anomaly.kind == crate::anomalies::NOT_RECOVERED)
+        {
             from_ns = from_ns.min(last.time_ns as i64 - BEFORE_NS);
         }
         // Nodes often log the problem only once they are reconnected.

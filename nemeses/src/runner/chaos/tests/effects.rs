@@ -1,6 +1,6 @@
 //! The effects that nemeses declare, and how the journal and the history record them.
 
-use squall_history::{History, Process};
+use squall_history::{History, JournalEffects, Process};
 
 use super::*;
 use crate::registry::built_in;
@@ -67,4 +67,26 @@ async fn faults_that_are_injected_together_keep_their_own_effects() {
     assert_eq!(effects, json!(["undeclared", "restarts", "keeps-down"]));
     assert_eq!((stage.journaled("own"), stage.journaled("kill")), (Effects::UNDECLARED, Effects::KILL));
     assert_eq!(stage.effects("start", Value::Null).await, json!([]), "a start loses nothing");
+}
+
+/// Regression: `packets:slow` was a delay in a schedule, but not in the journal of its run.
+#[tokio::test]
+async fn a_setting_and_its_journal_agree_on_whether_it_only_delays() {
+    for (kind, start, settings, expected) in [
+        ("disk", "start-disk", "slow", true),
+        ("disk", "start-disk", "slow-fsync=5ms+eio-write=1%", false),
+        ("packets", "start-packets", "jitter+port=80", true),
+        ("packets", "start-packets", "slow", false),
+        ("packets", "start-packets", "reorder", false),
+    ] {
+        let nemesis = built_in().find(|entry| entry.name == kind).unwrap().nemesis().unwrap();
+        assert_eq!((nemesis.only_delays(settings), nemesis.only_delays("")), (expected, false), "{settings}");
+        let stage = stage(3, true, vec![nemesis]);
+        stage.op(start, settings).await;
+        let journal = read(&stage.path).unwrap();
+        let mut fault = faults(&journal, 0).remove(0);
+        assert_eq!(JournalEffects::default().only_delays(&fault), expected, "an old journal of {settings}");
+        fault.what = if expected { "reworded" } else { "slow" }.to_owned();
+        assert_eq!(JournalEffects::new(&journal).only_delays(&fault), expected, "{settings}");
+    }
 }

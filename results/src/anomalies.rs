@@ -1,0 +1,124 @@
+//! The table of anomalies: their families, and what they mean for findings and reports.
+//!
+//! A *family* holds the names that different checkers give to one defect. An anomaly that is not in the table is a
+//! family of its own. The ids of findings depend on the families, so a name must not move to another.
+
+pub(crate) const LOST_WRITE: &str = "lost-write";
+pub(crate) const STALE_READ: &str = "stale-read";
+pub(crate) const NONLINEARIZABLE: &str = "nonlinearizable";
+pub(crate) const CRASH: &str = "crash";
+pub(crate) const NOT_RECOVERED: &str = "not-recovered";
+
+/// The kind of mistake that a family shows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Meaning {
+    /// Data is missing, repeated or different. Anomalies that are not in the table have this meaning.
+    WrongData,
+    /// Operations took effect in a wrong order.
+    WrongOrder,
+    /// A read returned a value that no successful operation wrote.
+    UnwrittenValue,
+    /// A queue, a stream or a collection has an item that no successful operation added.
+    UnwrittenItem,
+    /// Nodes or clients coordinate badly, whatever their data.
+    Coordination,
+    /// A node has died, or does not serve.
+    NodeFailure,
+}
+
+/// Each family: its name, its meaning, and its other members.
+const FAMILIES: [(&str, Meaning, &[&str]); 31] = [
+    (
+        LOST_WRITE,
+        Meaning::WrongData,
+        &["lost-append", "lost-element", "lost", "too-low", "incompatible-order", "inconsistent-offsets"],
+    ),
+    ("duplicate", Meaning::WrongData, &["duplicate-elements", "duplicate-dequeue"]),
+    ("divergence", Meaning::WrongData, &["diverged"]),
+    (
+        STALE_READ,
+        Meaning::WrongOrder,
+        &[
+            NONLINEARIZABLE,
+            "not-sequential",
+            "read-your-writes",
+            "monotonic-reads",
+            "write-co-read",
+            "write-co-init-read",
+            "write-hb-init-read",
+            "G-single-realtime",
+            "G-single-process",
+        ],
+    ),
+    ("write-skew", Meaning::WrongOrder, &["G2-item"]),
+    ("monotonic-writes", Meaning::WrongOrder, &[]),
+    ("writes-follow-reads", Meaning::WrongOrder, &[]),
+    ("cyclic-co", Meaning::WrongOrder, &[]),
+    ("cyclic-cf", Meaning::WrongOrder, &[]),
+    ("cyclic-hb", Meaning::WrongOrder, &[]),
+    ("lost-update", Meaning::WrongOrder, &[]),
+    ("long-fork", Meaning::WrongOrder, &[]),
+    ("fractured-read", Meaning::WrongOrder, &[]),
+    ("G0", Meaning::WrongOrder, &[]),
+    ("G1c", Meaning::WrongOrder, &[]),
+    ("G-single", Meaning::WrongOrder, &[]),
+    ("G-nonadjacent", Meaning::WrongOrder, &[]),
+    ("aborted-read", Meaning::UnwrittenValue, &["G1a", "dirty-update"]),
+    ("phantom-read", Meaning::UnwrittenValue, &["thin-air-read", "unwritten-read"]),
+    ("phantom", Meaning::UnwrittenItem, &[]),
+    ("phantom-dequeue", Meaning::UnwrittenItem, &[]),
+    ("phantom-event", Meaning::UnwrittenItem, &[]),
+    ("element-from-nowhere", Meaning::UnwrittenItem, &[]),
+    ("aborted", Meaning::UnwrittenItem, &[]),
+    ("aborted-dequeue", Meaning::UnwrittenItem, &[]),
+    ("aborted-event", Meaning::UnwrittenItem, &[]),
+    ("two-leaders", Meaning::Coordination, &[]),
+    ("herd", Meaning::Coordination, &[]),
+    ("still-refused", Meaning::Coordination, &[]),
+    (CRASH, Meaning::NodeFailure, &[]),
+    (NOT_RECOVERED, Meaning::NodeFailure, &[]),
+];
+
+fn row(kind: &str) -> Option<(&'static str, Meaning)> {
+    let found = FAMILIES.iter().find(|(family, _, members)| *family == kind || members.contains(&kind));
+    found.map(|&(family, meaning, _)| (family, meaning))
+}
+
+/// The name of the family that an anomaly belongs to.
+pub(crate) fn family(kind: &str) -> &str {
+    row(kind).map_or(kind, |(family, _)| family)
+}
+
+fn meaning(kind: &str) -> Meaning {
+    row(kind).map_or(Meaning::WrongData, |(_, meaning)| meaning)
+}
+
+/// The name of a family without the suffix that the cycles through real time or through a process have.
+pub(crate) fn without_edge(family: &str) -> &str {
+    family.trim_end_matches("-realtime").trim_end_matches("-process")
+}
+
+/// Whether checkers may report one mistake under both of these names.
+pub(crate) fn are_related(kinds: [&str; 2]) -> bool {
+    let [one, other] = kinds.map(|kind| meaning(without_edge(kind)));
+    one == other && matches!(one, Meaning::WrongOrder | Meaning::UnwrittenValue)
+}
+
+/// Whether a loss of data can show as this anomaly.
+pub(crate) fn may_follow_loss(kind: &str) -> bool {
+    matches!(meaning(kind), Meaning::WrongData | Meaning::WrongOrder | Meaning::NodeFailure)
+}
+
+pub(crate) fn is_node_failure(kind: &str) -> bool {
+    meaning(kind) == Meaning::NodeFailure
+}
+
+/// Whether the checker itself says that something was lost. This goes by the name, so that it holds for a user's too.
+pub(crate) fn reports_loss(kind: &str) -> bool {
+    kind.starts_with("lost")
+}
+
+/// Whether the checker of a set reports an element that a read lacks under this name.
+pub(crate) fn reports_missing_element(kind: &str) -> bool {
+    [LOST_WRITE, STALE_READ].contains(&kind)
+}
