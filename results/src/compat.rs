@@ -32,13 +32,15 @@ impl RunConfig {
 impl Setup {
     /// Earlier hunts recorded the set-up of a run only in the command that repeats it.
     pub(crate) fn of_old_command(again: &str) -> Setup {
-        let words: Vec<&str> = again.split(' ').collect();
-        let values = |flag| words.windows(2).filter(move |pair| pair[0] == flag).map(|pair| pair[1]);
+        let words = squall_history::shell_words(again);
+        let values = |flag: &'static str| {
+            words.windows(2).filter(move |pair| pair[0] == flag).map(|pair| pair[1].as_str())
+        };
         let options = values("-o").filter_map(|option| option.split_once('='));
         Setup {
             nodes: values("--nodes").find_map(|nodes| nodes.parse().ok()).unwrap_or_default(),
             options: options.map(|(name, value)| (name.to_owned(), value.into())).collect(),
-            deterministic: words.contains(&"--deterministic"),
+            deterministic: words.iter().any(|word| word == "--deterministic"),
         }
     }
 }

@@ -5,11 +5,12 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use squall_checkers::Valid;
+use squall_results::hunt::Symptom;
 use squall_results::{Run, Store};
 
 use super::{BadArgument, runtime};
 use crate::exit::Exit;
-use crate::hunt::Trials;
+use crate::hunt::Series;
 use crate::output::summary;
 use crate::runner::{self, Caller, RunError, Runner};
 use crate::{Squall, TestSpec};
@@ -39,14 +40,20 @@ pub(super) fn test(squall: &Squall, spec: TestSpec, store: &Store, json: bool, q
 
 /// Repeats a deterministic run with its own seed. Returns the result if the steps were the same. Otherwise prints where
 /// they differ, and returns `None`.
-pub(super) fn rerun(squall: &Squall, run: &Run, spec: &TestSpec, store: &Store) -> Result<Option<Trials>> {
+pub(super) fn rerun(
+    squall: &Squall,
+    run: &Run,
+    spec: &TestSpec,
+    sought: Option<&Symptom>,
+    store: &Store,
+) -> Result<Option<Series>> {
     let (child, signalled) = runtime()?.block_on(async {
         let runner = Runner::new(squall, store, Caller::Batch)?;
         anyhow::Ok((runner.run_once(spec.clone()).await?, runner.stop.signal()))
     })?;
     if signalled.is_some() {
         child.forget();
-        return Ok(Some(Trials { signalled, ..Trials::default() }));
+        return Ok(Some(Series { signalled, ..Series::default() }));
     }
     if let Some(difference) = child.difference_from(run) {
         eprintln!("differs  with the same seed, {difference}");
@@ -62,13 +69,13 @@ pub(super) fn rerun(squall: &Squall, run: &Run, spec: &TestSpec, store: &Store) 
         eprintln!("         The next runs have fresh seeds.");
         return Ok(None);
     }
-    let steps = run.config()?.determinism().map(|it| it.steps);
-    let mut trials = Trials { exact_steps: steps, ..Trials::default() };
+    let steps = run.config()?.determinism().map(|determinism| determinism.steps);
+    let mut series = Series { exact_steps: steps, ..Series::default() };
     if child.verdict(Valid::False).is_some() {
         child.note_repetition(None)?;
     }
-    trials.add(child, None);
-    Ok(Some(trials))
+    series.add(child, sought);
+    Ok(Some(series))
 }
 
 /// Replaces this process by a run that stops its target at this time.

@@ -6,11 +6,9 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng as _;
-use squall_checkers::Valid;
 use squall_checkers::history::text::count;
-use squall_results::hunt::{Header, Hunt, Ordinary};
+use squall_results::hunt::{Header, Hunt, Ordinary, Sought};
 use squall_results::{Reruns, Run, Store, Timestamp, seed_hex, shell_quoted};
-use squall_targets::agent::points::Recording;
 use squall_targets::target::TargetOptions;
 
 use super::args::{HuntArgs, RerunArgs, ShrinkArgs};
@@ -19,7 +17,7 @@ use crate::environment::{Environment, Feature};
 use crate::exit::Exit;
 use crate::hunt::outputs::Outputs;
 use crate::hunt::{
-    self, Candidate, Capacity, Clock, Plan, Planner, Shrink, Sought, Space, Table, Tally, Trials, Until,
+    self, Candidate, Capacity, Clock, Plan, Planner, Series, Shrink, Space, Table, Tally, Until,
 };
 use crate::output::{ci, summary};
 use crate::run::plan;
@@ -181,10 +179,8 @@ pub(super) fn rerun(
     quiet: bool,
 ) -> Result<Exit> {
     let run = store.find(&args.run)?;
-    let verdict = run.load_without_history()?.verdict;
-    let was_invalid = verdict.as_ref().is_some_and(|verdict| verdict.valid == Valid::False);
-    // One defect shows as anomalies of several checkers, but each rule is a finding of its own.
-    let rule = verdict.as_ref().and_then(Sought::of).filter(|sought| matches!(sought, Sought::Rule(_)));
+    let symptom = Sought::of(&run)?.map(|sought| sought.symptom);
+    let was_invalid = symptom.is_some();
     let mut test = spec_of(&run)?;
     if let Some(at) = args.hold_at {
         return deterministic::hold(&run, &test, at, store);
@@ -195,15 +191,17 @@ pub(super) fn rerun(
         test = test.ordinary();
     }
     let is_repeatable = test.deterministic && args.seed.is_none() && args.from.is_none();
-    let exact =
-        is_repeatable.then(|| deterministic::rerun(squall, &run, &test, store)).transpose()?.flatten();
+    let exact = is_repeatable
+        .then(|| deterministic::rerun(squall, &run, &test, symptom.as_ref(), store))
+        .transpose()?
+        .flatten();
     test.deterministic |= args.deterministic;
     // Report a test that cannot be deterministic once, instead of in every run.
     if args.deterministic {
         plan(squall, &test, store, 0)?;
     }
     let until = Until {
-        // The share of futures that fail needs all of them.
+        // The share of branches that fail needs all of them.
         hits: if args.from.is_some() { args.runs } else { args.hits } as usize,
         from: args.from,
         runs: args.runs as usize,
@@ -212,20 +210,20 @@ pub(super) fn rerun(
         jobs: side_by_side(args.jobs, &test)?,
     };
     let mut rng = ChaCha8Rng::seed_from_u64(args.seed.unwrap_or_else(seed::fresh));
-    let progress = |trials: &Trials| {
+    let progress = |series: &Series| {
         if !quiet && !json {
-            eprintln!("invalid in {} of {}", trials.hits.len(), count(trials.runs, "run"));
+            eprintln!("invalid in {} of {}", series.hits.len(), count(series.runs, "run"));
         }
     };
-    let trials = hunt::trials(&test, rule.as_ref(), until, &mut rng, squall, store, progress);
-    let trials = exact.map_or_else(|| super::runtime()?.block_on(trials), Ok)?;
-    if was_invalid && trials.runs > 0 && args.from.is_none() {
+    let series = hunt::series(&test, symptom.as_ref(), until, &mut rng, squall, store, progress);
+    let series = exact.map_or_else(|| super::runtime()?.block_on(series), Ok)?;
+    if was_invalid && series.runs > 0 && args.from.is_none() {
         // The run's folder may be read-only.
-        let _ = note_reruns(&run, &trials, was_deterministic, test.deterministic);
+        let _ = note_reruns(&run, &series, was_deterministic, test.deterministic);
     }
     let ordinary = (was_invalid && was_deterministic).then(|| Ordinary::of_run(&run));
     if json {
-        let mut document = trials.document();
+        let mut document = series.document();
         if let Some(ordinary) = ordinary {
             document["seen_in_ordinary_run"] = ordinary.is_seen().into();
         }
@@ -233,22 +231,24 @@ pub(super) fn rerun(
     } else {
         let name = format!("{}{}", summary::name(run.dir()), if args.ordinary { " --ordinary" } else { "" });
         let line = ordinary.map(|ordinary| summary::ordinary_line(&ordinary, Some(run.dir())));
-        print!("{}{}", trials.text(&name, was_invalid), line.unwrap_or_default());
+        print!("{}{}", series.text(&name, was_invalid), line.unwrap_or_default());
     }
-    Ok(trials.signalled.filter(|_| trials.hits.is_empty()).unwrap_or(trials.valid().into()))
+    Ok(series.signalled.filter(|_| series.hits.is_empty()).unwrap_or(series.valid().into()))
 }
 
 /// Stores the result of the reruns of an invalid run: for `squall export --to issue`, and as evidence of whether a
 /// deterministic finding also occurs in ordinary runs.
-fn note_reruns(run: &Run, trials: &Trials, was_deterministic: bool, are_deterministic: bool) -> Result<()> {
-    let mut same = trials.hits.iter().filter_map(|hit| hit.run.as_ref()).filter(|hit| run.recurs_in(hit));
+fn note_reruns(run: &Run, series: &Series, was_deterministic: bool, are_deterministic: bool) -> Result<()> {
+    let reruns = Reruns { runs: series.runs, invalid: series.hits.len() };
     if was_deterministic && !are_deterministic {
-        return run.add_ordinary_reruns(Reruns { runs: trials.runs, invalid: same.count() });
+        return run.add_ordinary_reruns(reruns);
     }
     if are_deterministic && !was_deterministic {
-        same.try_for_each(|hit| hit.add_ordinary_reruns(Reruns { runs: 1, invalid: 1 }))?;
+        for hit in series.hits.iter().filter_map(|hit| hit.child.run.as_ref()) {
+            hit.add_ordinary_reruns(Reruns { runs: 1, invalid: 1 })?;
+        }
     }
-    run.add_reruns(Reruns { runs: trials.runs, invalid: trials.hits.len() })
+    run.add_reruns(reruns)
 }
 
 /// `squall shrink`.
@@ -260,53 +260,38 @@ pub(super) fn shrink(
     quiet: bool,
 ) -> Result<Exit> {
     let run = store.find(&args.run)?;
-    let data = run.load_without_history()?;
-    let Some(judge) = data.verdict.as_ref().and_then(Sought::of) else {
+    let Some(Sought { symptom, trials, .. }) = Sought::of(&run)? else {
         return Err(BadArgument(format!("{} is not invalid: there is nothing to shrink", run.id())).into());
     };
-    let mut before = Candidate::new(spec_of(&run)?)?.reached(&data.faults);
-    before.spec.deterministic |= args.deterministic;
+    let test_of = |run: &Run| {
+        let mut test = Candidate::new(spec_of(run)?)?;
+        test.spec.deterministic |= args.deterministic;
+        anyhow::Ok(test)
+    };
+    let before = test_of(&run)?;
+    let earlier = trials.and_then(|(trials, smallest)| Some((trials, test_of(&smallest).ok()?)));
     let progress = |step: &str| {
         if !quiet && !json {
             eprintln!("{step}");
         }
     };
-    let scratch = run.dir().join("shrinking.toml");
-    // Keep options such as `fsync=always`: without them the system is a different one, with different violations.
-    let planned = plan(squall, &before.spec, store, data.config.seed)?;
-    if before.spec.deterministic {
-        // With the same set-up, a smaller test has the same history up to the first fault that it lacks.
-        before.spec.fuse = planned.schedule.has_disks(data.config.seed);
-        before.spec.points = planned.schedule.recording() == Some(Recording::All);
-    }
-    let target = planned.system.target;
-    let mut kept = before.spec.options.clone();
-    let hints = target.hunt_hints();
-    kept.retain(|option| !hints.varies(option));
-    kept.retain(|option| !target.variations().iter().any(|harmless| harmless.contains(&option.as_str())));
-    // Reject invalid candidates without running them.
-    let is_possible = |candidate: &Candidate| {
-        let spec = candidate.written_to(&scratch);
-        kept.iter().all(|option| candidate.spec.options.contains(option))
-            && spec.and_then(|spec| plan(squall, &spec, store, 0)).is_ok()
-    };
     let search = Shrink {
         squall,
         store,
-        is_possible: &is_possible,
-        schedule: run.dir().join("shrunk.toml"),
-        scratch: scratch.clone(),
+        symptom,
+        folder: run.dir(),
         jobs: side_by_side(args.jobs, &before.spec)?,
         deadline: Instant::now() + args.max,
         rng: ChaCha8Rng::seed_from_u64(args.seed.unwrap_or_else(seed::fresh)),
         progress: &progress,
-        is_stopped: false,
+        signalled: None,
+        others: Default::default(),
     };
-    let shrunk = super::runtime()?.block_on(search.run(before, &judge))?;
+    let shrunk = super::runtime()?.block_on(search.run(before, earlier))?;
     if json {
         println!("{}", serde_json::to_string_pretty(&shrunk.document())?);
     } else {
         print!("{}", shrunk.text());
     }
-    Ok(shrunk.trials.signalled.unwrap_or(Exit::Invalid))
+    Ok(shrunk.series.signalled.unwrap_or(Exit::Invalid))
 }

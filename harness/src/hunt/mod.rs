@@ -10,24 +10,21 @@ pub(crate) mod outputs;
 mod planner;
 mod reduce;
 mod search;
-mod shrink;
 mod space;
 mod strategies;
 mod table;
 mod tally;
 #[cfg(test)]
 mod tests;
-mod trials;
 mod under_way;
 
 pub(crate) use candidate::Candidate;
 pub(crate) use capacity::Capacity;
 pub(crate) use executor::Clock;
 pub(crate) use planner::Planner;
+pub(crate) use reduce::{Series, Shrink, Until, series};
 pub(crate) use search::{Plan, hunt};
-pub(crate) use shrink::Shrink;
 pub(crate) use space::Space;
 pub(crate) use table::Table;
 pub(crate) use tally::Tally;
-pub(crate) use trials::{Sought, Trials, Until, trials};
 pub(crate) use under_way::settle_abandoned;

@@ -15,7 +15,7 @@ use super::candidate::Candidate;
 use super::capacity::Capacity;
 use super::executor::{Clock, Executor};
 use super::planner::Planner;
-use super::reduce::{Inquiries, Trial};
+use super::reduce::{Cases, Trial};
 use super::table::Table;
 use super::tally::{Tally, record};
 use super::under_way;
@@ -98,7 +98,7 @@ struct Search<'a> {
     tally: &'a mut Tally,
     squall: &'a Squall,
     store: &'a Store,
-    inquiries: Inquiries<'a>,
+    cases: Cases<'a>,
     avoidance: Avoidance,
     rng: ChaCha8Rng,
     /// For the search and for the trials: the number of active runs, and the time that all their runs have taken.
@@ -188,17 +188,16 @@ impl<'a> Search<'a> {
         let mut rng = ChaCha8Rng::seed_from_u64(plan.seed);
         // A resumed hunt must not draw the runs of its earlier sessions again.
         rng.set_stream(header.resumed.into());
-        let mut inquiries =
-            Inquiries::new(squall, store, plan.trials, plan.keep_going, plan.planner.space.options());
-        inquiries.resume(hunt);
-        inquiries.open(&mut tally.stored);
+        let mut cases = Cases::new(squall, store, plan.trials, plan.keep_going, plan.planner.space.options());
+        cases.resume(hunt);
+        cases.open(&mut tally.stored);
         let (avoidance, spent, searched, troubled, examines_until) = Default::default();
         Search {
             plan,
             tally,
             squall,
             store,
-            inquiries,
+            cases,
             avoidance,
             rng,
             spent,
@@ -217,7 +216,7 @@ impl<'a> Search<'a> {
         if self.has_found() {
             let time = (self.spent[0].1 / self.searched.max(1) * EXAMINING_RUNS).max(EXAMINING_MIN);
             let until = *self.examines_until.get_or_insert(now + time);
-            return now >= until || !self.inquiries.is_busy();
+            return now >= until || !self.cases.is_busy();
         }
         // Trials may have shown that the finding is a known one.
         self.examines_until = None;
@@ -231,7 +230,7 @@ impl<'a> Search<'a> {
         // Charge the active runs in advance, so that trials do not take every place at once.
         let usual = searched / self.searched.max(1) / 2;
         if (has_found || tried + usual * trying <= searched + usual * searching)
-            && let Some((trial, spec)) = self.inquiries.next(&self.tally.stored, &mut self.rng)?
+            && let Some((trial, spec)) = self.cases.next(&self.tally.stored, &mut self.rng)?
         {
             return Ok(Some((Purpose::Trial(trial), spec)));
         }
@@ -286,7 +285,7 @@ impl<'a> Search<'a> {
             }
             Purpose::Trial(trial) => {
                 if !matches!(child.outcome, Err(RunError::Stopped)) {
-                    self.inquiries.learn(&trial, &run, &mut self.tally.stored.hunt.header);
+                    self.cases.learn(&trial, &run, &mut self.tally.stored.hunt.header);
                 }
                 if !is_invalid && !self.plan.keep_runs {
                     // A leftover file is harmless.
@@ -297,7 +296,7 @@ impl<'a> Search<'a> {
             }
         };
         if counts {
-            self.inquiries.remember(&run, &child.spec);
+            self.cases.remember(&run, &child.spec);
             // A run that cannot be recorded stays under way, so that a resumed hunt finds it.
             self.tally.add(child, run, self.plan.keep_runs)?;
         } else {
@@ -306,7 +305,7 @@ impl<'a> Search<'a> {
         let stored = &mut self.tally.stored;
         under_way::end(&stored.hunt, &name);
         if is_invalid || trial {
-            self.inquiries.open(stored);
+            self.cases.open(stored);
         }
         self.avoidance.update(&stored.hunt, &stored.findings);
         Ok(())

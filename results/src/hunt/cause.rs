@@ -182,7 +182,8 @@ impl Cause {
         self.with_effects(Need::named(class))
     }
 
-    pub(super) fn with_effects(&self, mut need: Need) -> Need {
+    /// Gives the need for a user's nemesis the effects that this run records.
+    pub fn with_effects(&self, mut need: Need) -> Need {
         need.effects = self.effects.get(need.class()).and_then(Effects::of_list).unwrap_or(need.effects);
         need
     }

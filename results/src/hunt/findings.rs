@@ -43,9 +43,9 @@ pub struct Finding {
     pub is_established: bool,
     /// The simplest run comes first.
     pub(super) hits: Vec<Hit>,
-    /// The indices of its inquiries in the hunt's header, the most conclusive first.
+    /// The indices of its trials in the hunt's header, the most conclusive first.
     pub(super) inquiries: Vec<usize>,
-    /// Other triggers and symptoms of the same defect. Their runs and inquiries count as this finding's too.
+    /// Other triggers and symptoms of the same defect. Their runs and trials count as this finding's too.
     pub variants: Vec<Finding>,
     story: OnceLock<CallStory>,
 }
@@ -82,7 +82,7 @@ impl Finding {
         }
     }
 
-    /// The runs that show the finding, each with its violation. The simplest comes first: the smallest of an inquiry,
+    /// The runs that show the finding, each with its violation. The simplest comes first: the smallest trial,
     /// else the shortest, or the one with the fewest faults if any run had faults at calls.
     pub fn runs<'a>(&self, hunt: &'a Hunt) -> Vec<(&'a HuntRun, &'a Cause)> {
         self.hits.iter().map(|&(run, cause)| (&hunt.runs[run], &hunt.runs[run].causes[cause])).collect()
@@ -165,7 +165,7 @@ type Hit = (usize, usize);
 impl Hunt {
     /// The findings: new ones first, then known ones, then those that are gone.
     ///
-    /// A violation belongs to a known finding if one matches, and else to the finding of an inquiry that explains it.
+    /// A violation belongs to a known finding if one matches, and else to the finding whose trials explain it.
     /// The others are taken in the order of their number of suspect faults, since a run with few faults says most about
     /// the cause. Each joins a guessed finding that explains it, and otherwise becomes one with its own signature.
     pub fn findings(&self) -> Vec<Finding> {
@@ -286,7 +286,7 @@ impl Hunt {
         }
     }
 
-    /// Gives a finding its most conclusive inquiry, and sorts its runs.
+    /// Gives a finding its most conclusive trials, and sorts its runs.
     fn put_in_order(&self, finding: &mut Finding, evidence: &[Evidence<'_>]) {
         let own = evidence.iter().filter(|it| finding.hits.contains(&it.smallest));
         let best = own.clone().next();
@@ -310,7 +310,7 @@ impl Hunt {
     }
 }
 
-/// Adds a finding for each defect that inquiries have told apart. Returns the informative inquiries, each with the
+/// Adds a finding for each defect that trials have told apart. Returns the informative trials, each with the
 /// index of its finding.
 fn examined<'a>(evidence: &[Evidence<'a>], findings: &mut Vec<Finding>) -> Vec<(Evidence<'a>, usize)> {
     let mut examined: Vec<(Evidence<'a>, usize)> = Vec::new();

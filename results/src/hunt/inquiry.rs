@@ -19,7 +19,7 @@ pub struct Sighting {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Inquiry {
-    /// The violation with which the inquiry began.
+    /// The violation with which the trials began.
     pub origin: Sighting,
     /// The violation in the smallest test that has shown it.
     pub smallest: Sighting,
@@ -46,11 +46,20 @@ pub struct Inquiry {
     pub hits: usize,
     /// The number of all trials.
     pub trials: usize,
-    /// Whether the inquiry has ended. A resumed hunt continues the others.
+    /// Whether the trials have ended. A resumed hunt continues the others.
     pub is_done: bool,
 }
 
 impl Inquiry {
+    /// The faults, pauses, operations and options that the violation is known to need, in words.
+    pub fn needed(&self) -> Vec<String> {
+        let faults = Need::essential(&self.needs).into_iter().filter(|_| self.is_established);
+        let pauses = self.needs_pauses.then(|| "a paused thread".to_owned());
+        let operations = self.actions.iter().map(|name| format!("the operation {name}"));
+        let options = self.options.iter().map(|option| format!("-o {option}"));
+        faults.map(|need| need.words()).chain(pauses).chain(operations).chain(options).collect()
+    }
+
     /// The result in a sentence: `kill@n1 alone showed it in 3 of 4 runs; without a kill or restart it did not …`.
     pub fn sentence(&self) -> String {
         let trials = count(self.trials, "trial");
@@ -62,11 +71,7 @@ impl Inquiry {
             many => format!("a schedule of {many} faults"),
         };
         let shown = format!("{test} showed it in {} of {}", self.hits, count(self.runs, "run"));
-        let operations = self.actions.iter().map(|name| format!("the operation {name}"));
-        let faults = Need::essential(&self.needs).into_iter().filter(|_| self.is_established);
-        let pauses = self.needs_pauses.then(|| "a paused thread".to_owned());
-        let needed = faults.map(|need| need.words()).chain(pauses).chain(operations);
-        let needed = Vec::from_iter(needed.chain(self.options.iter().map(|option| format!("-o {option}"))));
+        let needed = self.needed();
         match () {
             () if self.hits == 0 && self.is_established => "its run had no fault before it".to_owned(),
             () if self.trials == 0 => "no trial has ended".to_owned(),
@@ -78,7 +83,7 @@ impl Inquiry {
     }
 }
 
-/// An inquiry with the violations that it names.
+/// A record of trials, with the violations that it names.
 #[derive(Clone, Copy)]
 pub(super) struct Evidence<'a> {
     /// The index in the hunt's header.
@@ -103,7 +108,7 @@ impl Hunt {
         Some(((at, *cause), self.runs[at].causes.get(*cause)?))
     }
 
-    /// The inquiries whose runs are recorded, the most conclusive first.
+    /// The trials whose runs are recorded, the most conclusive first.
     pub(super) fn evidence(&self) -> Vec<Evidence<'_>> {
         let mut all = Vec::from_iter(self.header.inquiries.iter().enumerate().filter_map(|(at, inquiry)| {
             let ((origin, first), (smallest, cause)) =
@@ -116,7 +121,7 @@ impl Hunt {
 }
 
 impl Evidence<'_> {
-    /// Whether the inquiry knows more than its first run did.
+    /// Whether the trials know more than their first run did.
     pub(super) fn is_informative(&self) -> bool {
         self.inquiry.is_established || self.inquiry.hits > 0
     }
@@ -151,7 +156,7 @@ impl Evidence<'_> {
         self.inquiry.is_established && entry.matches(&cause)
     }
 
-    /// Whether the first run of the inquiry suggested the same faults as this violation does.
+    /// Whether the first run of the trials suggested the same faults as this violation does.
     pub(super) fn began_like(&self, cause: &Cause) -> bool {
         cause.signature == *self.guess
     }
@@ -171,7 +176,7 @@ impl Evidence<'_> {
         cause.has_place_of(self.cause)
     }
 
-    /// Whether this inquiry, which comes later in the order of [`Hunt::evidence`], is about the defect of `other`.
+    /// Whether this evidence, which comes later in the order of [`Hunt::evidence`], is about the defect of `other`.
     pub(super) fn agrees_with(&self, other: &Evidence<'_>) -> bool {
         if !self.inquiry.is_established || !self.cause.signature.log.is_empty() {
             return other.explains(self.cause);
@@ -202,7 +207,7 @@ pub(super) mod tests {
     use super::*;
     use crate::{CallFault, RunData, Store};
 
-    /// A hunt whose runs have their indices as ids. Each inquiry is (first run, smallest run, the classes that it has
+    /// A hunt whose runs have their indices as ids. Each record is (first run, smallest run, the classes that it has
     /// established), and is about the last violation of those runs.
     pub(in crate::hunt) fn hunt(
         runs: impl IntoIterator<Item = HuntRun>,
@@ -248,7 +253,7 @@ pub(super) mod tests {
             titles(&hunt(runs(), &[(0, 3, &["kill"])])),
             ["new 4: lost-write after a kill or restart"]
         );
-        // A power failure is a kill too, until an inquiry shows that it takes more.
+        // A power failure is a kill too, until trials show that it takes more.
         assert_eq!(
             titles(&hunt(runs(), &[(1, 3, &["kill"])])),
             ["new 4: lost-write after a kill or restart"]

@@ -5,7 +5,7 @@ use std::fmt;
 use anyhow::Result;
 use squall_history::text::count;
 
-use super::{Cause, Finding, Hunt, HuntRun};
+use super::{Finding, Hunt, HuntRun};
 use crate::{Reruns, Run, Store};
 
 /// The number of ordinary hunts, from the newest, in which a finding is looked up.
@@ -76,14 +76,6 @@ impl Hunt {
 }
 
 impl Run {
-    /// Whether another run shows the worst violation of this one, after whichever faults.
-    #[doc(hidden)]
-    pub fn recurs_in(&self, other: &Run) -> bool {
-        let [own, others] =
-            [self, other].map(|run| run.load().map(|data| Cause::of_run(&data)).unwrap_or_default());
-        own.first().is_some_and(|worst| super::Symptom::of(worst).position_in(&others).is_some())
-    }
-
     /// Adds ordinary reruns to the evidence of a deterministic run, and updates the page of the hunt that made it.
     ///
     /// # Errors

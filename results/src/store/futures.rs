@@ -1,10 +1,10 @@
-//! The share of a deterministic run's futures that fail, as a function of the moment at which they part from it.
+//! The share of a deterministic run's branches that fail, as a function of the moment at which they part from it.
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// The futures from one moment.
+/// The branches from one moment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[doc(hidden)]
 pub struct Moment {
@@ -30,7 +30,7 @@ pub struct Curve {
     pub events: Vec<String>,
 }
 
-/// The futures from several moments together, at the last of them.
+/// The branches from several moments together, at the last of them.
 fn pooled(moments: &[Moment]) -> Option<Moment> {
     let sum = |of: fn(&Moment) -> usize| moments.iter().map(of).sum();
     Some(Moment {
@@ -41,8 +41,8 @@ fn pooled(moments: &[Moment]) -> Option<Moment> {
 }
 
 impl Curve {
-    /// The two neighbouring moments between which the share rises. If the first futures never fail, that is before the
-    /// first that does. Otherwise it is where one step fits the curve best. `None` if most futures fail from the start.
+    /// The two neighbouring moments between which the share rises. If the first branches never fail, that is before the
+    /// first that does. Otherwise it is where one step fits the curve best. `None` if most fail from the start.
     pub fn jump(&self) -> Option<[Moment; 2]> {
         let (all, first) = (&self.moments, self.moments.first()?);
         let fit = |at: &usize| {
@@ -75,7 +75,7 @@ impl Curve {
         let [before, after] = [parts.0, parts.1].map(|part| pooled(part).unwrap_or(jump[0]));
         let [from_s, to_s] = jump.map(|moment| moment.time_ns as f64 / 1e9);
         format!(
-            "the run was decided between {from_s:.3} s and {to_s:.3} s: {} of {} earlier futures fail, and {} of {} \
+            "the run was decided between {from_s:.3} s and {to_s:.3} s: {} of {} earlier branches fail, and {} of {} \
              later ones",
             before.failed, before.futures, after.failed, after.futures
         )

@@ -1,173 +1,339 @@
-//! One inquiry under way: turns the run of a violation into parts, and sets of parts into tests.
+//! One violation under examination: turns its test into parts, and sets of parts into trials.
 
-use anyhow::{Context as _, Result, ensure};
+use std::path::PathBuf;
+
+use anyhow::Result;
 use squall_nemeses::{Effects, Mention};
-use squall_results::hunt::{Cause, HuntRun, Inquiry, Need, Outcome, Sighting, Symptom};
-use squall_results::{Run, Store};
+use squall_results::Store;
+use squall_results::hunt::{Cause, HuntRun, Inquiry, Need, Outcome, Symptom};
 
-use super::experiments::{Answer, Experiments, Part, Parts};
-use crate::hunt::candidate::{Candidate, need_of};
+use super::experiments::{Answer, Budget, Experiments, Part, Parts, Size};
+use crate::Squall;
+use crate::environment::Environment;
+use crate::hunt::candidate::{Candidate, ONE_KEY, need_of};
 use crate::run::plan;
-use crate::{Squall, TestSpec};
+
+/// Up to this many nodes, every size is tried, since a bug may need an odd or an even number.
+const SMALL_CLUSTER: usize = 5;
 
 /// A violation that is being examined.
 pub(super) struct Case {
-    /// The index of its inquiry in the hunt's header.
-    pub(super) at: usize,
-    pub(super) cause: Cause,
+    pub(super) symptom: Symptom,
     pub(super) experiments: Experiments,
-    pub(super) is_done: bool,
-    /// The inquiry as an earlier session of the hunt has left it.
-    earlier: Inquiry,
+    /// Whether the test names every class of fault that came before the violation. A replay names none.
+    pub(super) names_all_faults: bool,
     test: Candidate,
-    /// The faults of the test. They are the first parts.
-    entries: Vec<Mention>,
+    /// The faults of the test, each with the need that it meets. They are the first parts.
+    faults: Vec<(Mention, Need)>,
     /// The name of the nemesis that kills and does nothing else.
     kill: Option<&'static str>,
+    /// The number of the first trial that goes on after a violation.
+    keeps_going_from: Option<usize>,
 }
 
-/// The run of a violation, and the facts that are needed to vary it.
+/// A test that has shown a violation, and the facts that are needed to vary it.
 pub(super) struct Origin<'a> {
-    pub(super) run: Run,
-    /// The flags with which the run was started. Unlike the stored ones, they include secrets.
-    pub(super) spec: Option<TestSpec>,
+    pub(super) test: Candidate,
     pub(super) cause: &'a Cause,
-    /// The classes of the faults to try first.
-    pub(super) guess: Option<Vec<String>>,
-    /// The options that the hunt varies.
+    /// The classes of the faults to try first, in place of those that the violation suggests.
+    pub(super) guess: Option<Vec<Need>>,
+    /// The options that may be left out.
     pub(super) options: &'a [String],
+}
+
+/// A trial that has begun.
+pub(super) struct Begun {
+    pub(super) nth: usize,
+    /// Its test, whose schedule has been written.
+    pub(super) test: Candidate,
+    /// Whether an earlier trial had the same parts.
+    pub(super) is_repeated: bool,
 }
 
 impl Case {
     /// # Errors
-    /// The run cannot be repeated.
+    /// The test cannot be run.
     pub(super) fn open(
         origin: Origin<'_>,
-        (at, inquiry): (usize, &Inquiry),
+        symptom: Symptom,
+        budget: Budget,
         squall: &Squall,
         store: &Store,
     ) -> Result<Case> {
-        let config = origin.run.config()?;
-        let stored = TestSpec::of_run(&config).context("the run has no flags")?;
-        let mut spec = TestSpec { actions: stored.actions.clone(), ..origin.spec.unwrap_or(stored) };
-        // Only the final reads tell a lost write from a stale read.
-        spec.keep_going |= origin.cause.may_be_stale;
-        let actions = plan(squall, &spec, store, config.seed)?.actions;
-        let test = Candidate::with_schedule(spec, &config.schedule)?;
-        let entries = test.entries();
-        let is_listed = |need: &Need| entries.iter().any(|it| need_of(&it.fault).class() == need.class());
-        ensure!(
-            origin.cause.earlier.iter().all(is_listed),
-            "the schedule does not name all faults of the run"
+        let Origin { test, cause, guess, options } = origin;
+        let actions = plan(squall, &test.spec, store, test.spec.seed.unwrap_or_default())?.actions;
+        let kill =
+            squall.nemeses.iter().find(|entry| entry.effects() == Effects::KILL).map(|entry| entry.name);
+        let (mut faults, mut parts) = (Vec::new(), Vec::new());
+        for entry in test.entries() {
+            let need = cause.with_effects(need_of(&entry.fault));
+            parts.push(Part::Fault { need: need.clone(), phase: entry.phase, waits: entry.waits });
+            faults.push((entry, need));
+        }
+        parts.extend(kill.map(|_| Part::Loss));
+        if test.spec.has_pauses() {
+            let at_once = if budget == Budget::Hunt { test.spec.pauses.len() } else { 1 };
+            parts.extend(test.spec.pauses.chunks(at_once).map(|items| Part::Pauses(items.to_vec())));
+        }
+        parts.extend(
+            test.spec.options.iter().filter(|option| options.contains(option)).cloned().map(Part::Option),
         );
-        let fault = |it: &Mention| Part::Fault { need: need_of(&it.fault), phase: it.phase, waits: it.waits };
-        let kill = squall.nemeses.iter().find(|it| it.effects() == Effects::KILL).map(|it| it.name);
-        let options = test.spec.options.iter().filter(|option| origin.options.contains(option));
-        let parts = (entries.iter().map(fault).chain(kill.map(|_| Part::Loss)))
-            .chain(test.spec.has_pauses().then_some(Part::Pauses))
-            .chain(options.cloned().map(Part::Option))
-            .chain(actions.into_iter().map(Part::Action));
-        let parts = Vec::from_iter(parts);
-        let reached = reached(&entries, &(0..parts.len()).collect(), origin.cause, Need::clone);
-        let experiments = Experiments::new(parts, &reached, origin.guess);
-        Ok(Case {
-            at,
-            cause: origin.cause.clone(),
-            experiments,
-            is_done: false,
-            earlier: inquiry.clone(),
-            test,
-            entries,
-            kill,
-        })
+        parts.extend(actions.into_iter().map(Part::Action));
+        if budget != Budget::Hunt {
+            parts.extend(scale(&test));
+        }
+        let is_named = |earlier: &Need| faults.iter().any(|(_, need)| need.class() == earlier.class());
+        let names_all_faults = cause.earlier.iter().all(is_named);
+        let mut kept: Parts = (0..parts.len()).collect();
+        if names_all_faults {
+            kept = reached(&faults, &kept, cause, Need::clone);
+        }
+        // The faults at calls are halved instead: a rule often breaks long after the one that matters.
+        let suggested =
+            cause.calls.is_empty().then(|| cause.guess().iter().map(|class| cause.need(class)).collect());
+        let experiments = Experiments::new(parts, &kept, guess.or(suggested), budget);
+        // Only the final reads tell a lost write from a stale read.
+        let keeps_going_from = (test.spec.keep_going || cause.may_be_stale).then_some(0);
+        Ok(Case { symptom, experiments, names_all_faults, test, faults, kill, keeps_going_from })
     }
 
-    /// The number of trials that have begun.
-    pub(super) fn trials(&self) -> usize {
-        self.earlier.trials + self.experiments.begun()
+    /// Takes over what a hunt's trials have shown to be needed.
+    pub(super) fn assume(&mut self, earlier: &Inquiry) {
+        let needs = if earlier.is_established { earlier.needs.as_slice() } else { &[] };
+        self.experiments.assume_needed(needs, |part| match part {
+            Part::Option(option) => earlier.options.contains(option),
+            Part::Action(action) => earlier.actions.iter().any(|name| name == action_name(action)),
+            _ => false,
+        });
+    }
+
+    /// Begins the next trial that is due and can be run. `seed` may replace the test's seed, and is given whether the
+    /// trial repeats an earlier one. `schedule` names the file for the schedule of a trial with a given seed.
+    ///
+    /// # Errors
+    /// The schedule cannot be written.
+    pub(super) fn begin(
+        &mut self,
+        mut seed: impl FnMut(bool) -> Option<u64>,
+        schedule: impl Fn(u64) -> PathBuf,
+        squall: &Squall,
+        store: &Store,
+    ) -> Result<Option<Begun>> {
+        while let Some(kept) = self.experiments.next() {
+            let (mut test, is_repeated) = (self.candidate(&kept), self.experiments.has_tried(&kept));
+            let seed = seed(is_repeated).or(test.spec.seed).unwrap_or_default();
+            test.spec = test.written_to(&schedule(seed))?.seed(seed);
+            if plan(squall, &test.spec, store, seed).is_ok() {
+                return Ok(Some(Begun { nth: self.experiments.begin(kept), test, is_repeated }));
+            }
+            // The file exists only if the test has a schedule.
+            let _ = std::fs::remove_file(schedule(seed));
+            self.experiments.rule_out(kept);
+        }
+        Ok(None)
+    }
+
+    pub(super) fn is_deterministic(&self) -> bool {
+        self.test.spec.deterministic
+    }
+
+    /// The smallest test that has shown the violation.
+    pub(super) fn smallest(&self) -> Candidate {
+        self.candidate(&self.experiments.best)
     }
 
     /// The test with only these parts.
-    pub(super) fn candidate(&self, kept: &Parts) -> Candidate {
-        let kill = self.kill.filter(|_| self.experiments.is_weakened(kept));
-        let mut test = self.test.with_entries(|at, entry| {
-            let weaker = kill.filter(|_| need_of(&entry.fault).is_more_than_a_kill());
-            kept.contains(&at).then(|| weaker.map_or(entry.fault.clone(), |kill| entry.fault.with_kind(kill)))
+    fn candidate(&self, kept: &Parts) -> Candidate {
+        let all = self.experiments.parts.iter().enumerate();
+        let [has, lacks]: [Vec<&Part>; 2] = [true, false].map(|is_kept| {
+            all.clone().filter(|(at, _)| kept.contains(at) == is_kept).map(|(_, part)| part).collect()
         });
-        let parts = self.experiments.parts.iter().enumerate();
-        let (kept, lacking): (Vec<_>, Vec<_>) = parts.partition(|(at, _)| kept.contains(at));
-        test.spec
-            .options
-            .retain(|option| lacking.iter().all(|(_, part)| **part != Part::Option(option.clone())));
-        test.spec.pauses.retain(|_| lacking.iter().all(|(_, part)| **part != Part::Pauses));
-        if lacking.iter().any(|(_, part)| matches!(part, Part::Action(_))) {
-            let actions = kept
-                .iter()
-                .filter_map(|(_, part)| if let Part::Action(it) = part { Some(&**it) } else { None });
-            test.spec.actions = Some(Vec::from_iter(actions).join(","));
+        let mut test =
+            self.test.with_timings(|at, faults| !lacks.contains(&&Part::Timing { nth: at, faults }));
+        if self.names_all_faults || !self.faults.is_empty() {
+            let kill = self.kill.filter(|_| self.experiments.is_weakened(kept));
+            test = test.with_entries(|at, entry| {
+                let weaker = kill.filter(|_| self.faults[at].1.is_more_than_a_kill());
+                kept.contains(&at)
+                    .then(|| weaker.map_or(entry.fault.clone(), |kill| entry.fault.with_kind(kill)))
+            });
+        }
+        let size = |of: Size| {
+            let steps = has.iter().filter_map(|part| match part {
+                Part::Size(size, step) if *size == of => Some(*step),
+                _ => None,
+            });
+            steps.max().unwrap_or(1).to_string()
+        };
+        let spec = &mut test.spec;
+        spec.keep_going = self.keeps_going_from.is_some();
+        for part in lacks {
+            match part {
+                Part::Option(lacking) => spec.options.retain(|option| option != lacking),
+                Part::Pauses(lacking) => spec.pauses.retain(|item| !lacking.contains(item)),
+                Part::Action(_) => {
+                    let actions = has.iter().filter_map(|part| match part {
+                        Part::Action(action) => Some(action.as_str()),
+                        _ => None,
+                    });
+                    spec.actions = Some(actions.collect::<Vec<_>>().join(","));
+                }
+                Part::Size(lacking, _) => {
+                    // The clients may have been given as a multiple of the nodes.
+                    spec.concurrency = size(Size::Clients);
+                    if *lacking == Size::Nodes {
+                        spec.environment.nodes = Some(size(Size::Nodes));
+                    }
+                }
+                Part::Keys => spec.ops_per_key = ONE_KEY,
+                Part::Fault { .. } | Part::Loss | Part::Timing { .. } => {}
+            }
         }
         test
     }
 
-    /// Learns from a trial that has ended.
-    pub(super) fn learn(&mut self, trial: usize, run: &HuntRun, inquiry: &mut Inquiry) {
+    /// Learns from a trial that has ended. If its test is now the smallest, returns the index of its violation.
+    pub(super) fn learn(&mut self, trial: usize, run: &HuntRun) -> Option<usize> {
         let experiments = &mut self.experiments;
-        match Symptom::of(&self.cause).position_in(&run.causes) {
-            Some(cause) => {
-                let test = experiments.test(trial);
-                let reached =
-                    reached(&self.entries, test, &run.causes[cause], |need| experiments.need_in(test, need));
-                if experiments.hit(trial, &reached) {
-                    inquiry.smallest = Sighting { run: run.id.clone(), cause };
-                }
+        if let Some(at) = self.symptom.position_in(&run.causes) {
+            let mut test = experiments.test(trial).clone();
+            if self.names_all_faults {
+                test = reached(&self.faults, &test, &run.causes[at], |need| experiments.need_in(&test, need));
             }
-            None if run.outcome == Outcome::Valid => experiments.miss(trial, Answer::Clean),
-            None if run.outcome == Outcome::Invalid => {
-                // Another violation has ended the trial early. The next ones go on after it.
-                let is_whole = run.again.split(' ').any(|word| word == "--keep-going");
-                experiments.miss(trial, if is_whole { Answer::Clean } else { Answer::Void });
-                self.test.spec.keep_going = true;
-            }
-            None => experiments.miss(trial, Answer::Void),
+            return experiments.hit(trial, &test).then_some(at);
         }
-        inquiry.trials += 1;
-        self.describe(inquiry);
+        let is_whole = match run.outcome {
+            Outcome::Valid => true,
+            // Another violation may have ended the trial early. The next ones go on after it.
+            Outcome::Invalid => trial >= *self.keeps_going_from.get_or_insert(experiments.begun()),
+            Outcome::Unknown | Outcome::Error => false,
+        };
+        experiments.miss(trial, if is_whole { Answer::Clean } else { Answer::Void });
+        None
     }
 
-    /// Writes the state of the experiments into the record of the inquiry.
-    pub(super) fn describe(&self, inquiry: &mut Inquiry) {
-        let (experiments, smallest) = (&self.experiments, self.candidate(&self.experiments.best));
-        inquiry.faults = smallest.entries().into_iter().map(|entry| entry.fault.to_string()).collect();
-        inquiry.schedule = smallest.schedule_text();
-        (inquiry.needs, inquiry.is_established) = (experiments.needs(), experiments.is_established());
-        (inquiry.hits, inquiry.runs) = match experiments.rate() {
-            (0, runs) => (self.earlier.hits, self.earlier.runs + runs),
-            rate => rate,
-        };
-        (inquiry.options, inquiry.actions, inquiry.needs_pauses) = Default::default();
+    /// Writes the state of the experiments into the record of the trials.
+    pub(super) fn describe(&self, record: &mut Inquiry) {
+        let (experiments, smallest) = (&self.experiments, self.smallest());
+        record.faults = smallest.entries().into_iter().map(|entry| entry.fault.to_string()).collect();
+        record.schedule = smallest.schedule_text();
+        (record.needs, record.is_established) = (experiments.needs(), experiments.is_established());
+        (record.hits, record.runs) = experiments.rate();
+        (record.options, record.actions, record.needs_pauses) = Default::default();
         for part in experiments.needed() {
             match part {
-                Part::Option(option) => inquiry.options.push(option.clone()),
-                Part::Action(action) => inquiry.actions.extend(action.split('=').next().map(str::to_owned)),
-                Part::Pauses => inquiry.needs_pauses = true,
-                Part::Fault { .. } | Part::Loss => {}
+                Part::Option(option) => record.options.push(option.clone()),
+                Part::Action(action) => record.actions.push(action_name(action).to_owned()),
+                Part::Pauses(_) => record.needs_pauses = true,
+                Part::Fault { .. } | Part::Loss | Part::Size(..) | Part::Keys | Part::Timing { .. } => {}
             }
         }
     }
 }
 
+/// The name in an item of `--actions`, which may have a weight.
+fn action_name(action: &str) -> &str {
+    action.split_once('=').map_or(action, |(name, _)| name)
+}
+
+/// The parts that only `shrink` leaves out. The smallest sizes come first, and so are tried first.
+fn scale(test: &Candidate) -> Vec<Part> {
+    let steps = |size: Size, mut step: usize, below: fn(usize) -> usize| {
+        let mut steps = Vec::new();
+        while step > 1 {
+            steps.insert(0, Part::Size(size, step));
+            step = below(step);
+        }
+        steps
+    };
+    let mut parts = Vec::new();
+    if Environment::of(&test.spec).is_ok_and(|environment| environment.is_local()) {
+        let below = |nodes: usize| (nodes * 3 / 4).max(SMALL_CLUSTER).min(nodes - 1);
+        parts.extend(steps(Size::Nodes, test.nodes(), below));
+    }
+    parts.extend(steps(Size::Clients, test.clients(), |clients| clients.div_ceil(2)));
+    if test.spec.ops_per_key < ONE_KEY {
+        parts.push(Part::Keys);
+    }
+    test.with_timings(|nth, faults| {
+        parts.push(Part::Timing { nth, faults });
+        true
+    });
+    parts
+}
+
 /// The parts of a test, without the faults that cannot have come before its violation. `met` gives the need that a
 /// fault met in this test.
-fn reached(entries: &[Mention], test: &Parts, cause: &Cause, met: impl Fn(&Need) -> Need) -> Parts {
-    let is_reached = |entry: &Mention| {
-        let need = met(&need_of(&entry.fault));
+fn reached(faults: &[(Mention, Need)], test: &Parts, cause: &Cause, met: impl Fn(&Need) -> Need) -> Parts {
+    let is_reached = |(Mention { fault, .. }, need): &(Mention, Need)| {
+        let need = met(need);
+        let has_call = |call: &str| {
+            cause.calls.iter().any(|seen| seen.act.parse().ok() == fault.act() && seen.call.starts_with(call))
+        };
         cause.earlier.iter().any(|earlier| earlier.class() == need.class())
-            && entry.fault.exact_call().is_none_or(|call| {
-                cause
-                    .calls
-                    .iter()
-                    .any(|seen| seen.act.parse().ok() == entry.fault.act() && seen.call.starts_with(call))
-            })
+            && fault.exact_call().is_none_or(has_call)
     };
-    test.iter().copied().filter(|&at| entries.get(at).is_none_or(is_reached)).collect()
+    test.iter().copied().filter(|&at| faults.get(at).is_none_or(is_reached)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use squall_results::CallFault;
+
+    use super::*;
+    use crate::TestSpec;
+
+    /// The smallest test of a bug that shows in the tests for which `shows` holds, and the number of trials.
+    fn reduced(schedule: &str, budget: Budget, shows: impl Fn(&Candidate) -> bool) -> (Candidate, usize) {
+        let (squall, dir) = (Squall::new(), tempfile::tempdir().unwrap());
+        let (store, path) = (Store::open(dir.path()), dir.path().join("trial.toml"));
+        let spec = TestSpec::from_flags("--nodes 5 -c 2n -o design=raft".split(' ')).unwrap();
+        let options = &spec.options.clone();
+        let cause = &Cause { earlier: ["kill", "pause"].map(Need::named).into(), ..Cause::default() };
+        let origin =
+            Origin { test: Candidate::with_schedule(spec, schedule).unwrap(), cause, guess: None, options };
+        let mut case = Case::open(origin, Symptom::of(cause), budget, &squall, &store).unwrap();
+        while let Some(trial) = case.begin(|_| None, |_| path.clone(), &squall, &store).unwrap() {
+            let (outcome, causes) = if shows(&trial.test) {
+                (Outcome::Invalid, vec![cause.clone()])
+            } else {
+                (Outcome::Valid, vec![])
+            };
+            case.learn(trial.nth, &HuntRun { outcome, causes, ..HuntRun::default() });
+        }
+        (case.smallest(), case.experiments.begun())
+    }
+
+    #[test]
+    fn shrink_also_reduces_nodes_clients_keys_and_timing_and_a_hunt_does_not() {
+        let step = |fault| format!("{{ fault = '{fault}', for = '1s', every = '2s', times = 3 }}");
+        let schedule = format!(
+            "phase = [{{ for = '1s' }}, {{ for = '9s', step = [{}, {}] }}]",
+            step("pause"),
+            step("kill@n3")
+        );
+        let shows = |test: &Candidate| test.faults().contains(&"kill@n3".to_owned()) && test.clients() > 1;
+        let [(hunted, trials), (shrunk, _)] =
+            [Budget::Hunt, Budget::Shrink].map(|budget| reduced(&schedule, budget, shows));
+        assert_eq!((hunted.faults().len(), hunted.nodes(), hunted.clients()), (1, 5, 10));
+        assert!(trials <= 12 && hunted.schedule_text().contains("times"), "{trials} trials");
+        // The fault names the third node, so no smaller cluster can be run.
+        assert_eq!((shrunk.nodes(), shrunk.clients(), shrunk.keys().as_str()), (3, 2, "one"));
+        assert!(shrunk.spec.options.is_empty());
+        let once = "phase = [{ for = '9s', step = [{ fault = 'kill@n3', for = '1s' }] }]";
+        assert_eq!(
+            shrunk.schedule_text(),
+            Candidate::with_schedule(shrunk.spec.clone(), once).unwrap().schedule_text()
+        );
+    }
+
+    #[test]
+    fn faults_at_calls_that_a_run_did_not_reach_are_dropped_without_a_trial() {
+        let faults = ["call:error@a>b GET", "partition:a>b", "call:error@a>b PUT", "call:kill-after@a>b PUT"];
+        let faults = faults.map(|fault| (Mention::of(fault.into()), need_of(&fault.into())));
+        let mut call = CallFault::default();
+        (call.act, call.call) = ("error".into(), "a>b PUT /x".into());
+        let cause = Cause { earlier: vec![Need::named("network")], calls: vec![call], ..Cause::default() };
+        assert_eq!(reached(&faults, &(0..4).collect(), &cause, Need::clone), [1, 2].into());
+    }
 }

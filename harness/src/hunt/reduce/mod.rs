@@ -1,10 +1,12 @@
-//! Establishes the causes of a hunt's findings by experiment.
+//! Establishes the cause of a violation by *trials*: runs that repeat its test, whole or with parts left out.
 //!
-//! An *inquiry* examines one violation with *trials*: runs that repeat its test, whole or with parts left out. This
-//! module decides which violations are examined, and whose trial is next.
+//! `experiments` is the reducer, and a `case` applies it to a test. This file decides which of a hunt's violations are
+//! examined, and whose trial is next. `shrink` examines one with a larger budget, and `series` only repeats a test.
 
 mod case;
 mod experiments;
+mod series;
+mod shrink;
 
 use std::collections::HashMap;
 use std::path::PathBuf;
@@ -18,17 +20,19 @@ use squall_results::hunt::{
 use squall_results::{Store, seed_hex};
 
 use self::case::{Case, Origin};
-use self::experiments::Part;
-use crate::run::plan;
+use self::experiments::{Budget, Part};
+pub(crate) use self::series::{Series, Until, series};
+pub(crate) use self::shrink::Shrink;
+use super::candidate::Candidate;
 use crate::{Squall, TestSpec};
 
-/// The most inquiries into a finding whose cause stays open.
+/// The most violations that are examined of a finding whose cause stays open.
 const OPEN_MAX: usize = 3;
 
-/// The most inquiries into any finding. Those after the first mostly confirm it within a few trials.
-const INQUIRIES_MAX: usize = 8;
+/// The same for any finding. Those after the first mostly confirm it within a few trials.
+const EXAMINED_MAX: usize = 8;
 
-/// An inquiry gets this many trials in a row before another has its turn. They suffice for a simple bug.
+/// A violation gets this many trials in a row before another has its turn. They suffice for a simple bug.
 const TURN: usize = 6;
 
 /// A trial under way.
@@ -42,40 +46,65 @@ pub(super) struct Trial {
     pub(super) schedule: PathBuf,
 }
 
-/// The inquiries of this session of a hunt.
-pub(super) struct Inquiries<'a> {
+/// A case, and its place in the hunt.
+struct Examined {
+    case: Case,
+    /// The index of its record in the hunt's header.
+    at: usize,
+    cause: Cause,
+    /// The record as an earlier session of the hunt has left it.
+    earlier: Inquiry,
+    is_done: bool,
+}
+
+impl Examined {
+    /// The number of trials that have begun.
+    fn trials(&self) -> usize {
+        self.earlier.trials + self.case.experiments.begun()
+    }
+
+    fn describe(&self, record: &mut Inquiry) {
+        self.case.describe(record);
+        if record.hits == 0 {
+            (record.hits, record.runs) = (self.earlier.hits, self.earlier.runs + record.runs);
+        }
+    }
+}
+
+/// The violations that this session of a hunt examines.
+pub(super) struct Cases<'a> {
     squall: &'a Squall,
     store: &'a Store,
-    /// The most trials of one inquiry.
+    /// The most trials on one violation.
     trials_max: usize,
     /// Whether further runs of a finding are examined, to see if they have another cause.
     splits: bool,
     /// The options that the hunt varies.
     options: Vec<String>,
-    cases: Vec<Case>,
+    cases: Vec<Examined>,
     /// The tests of the invalid runs that are stored, by id.
     specs: HashMap<String, TestSpec>,
     /// The violations whose runs cannot be repeated.
     failed: Vec<Sighting>,
 }
 
-impl<'a> Inquiries<'a> {
+impl<'a> Cases<'a> {
     pub(super) fn new(
         squall: &'a Squall,
         store: &'a Store,
         trials_max: usize,
         splits: bool,
         options: Vec<String>,
-    ) -> Inquiries<'a> {
+    ) -> Cases<'a> {
         let (cases, specs, failed) = Default::default();
-        Inquiries { squall, store, trials_max, splits, options, cases, specs, failed }
+        Cases { squall, store, trials_max, splits, options, cases, specs, failed }
     }
 
-    /// Continues the inquiries that an earlier session left unfinished, each from its smallest test.
+    /// Continues the trials that an earlier session left unfinished, each from its smallest test.
     pub(super) fn resume(&mut self, hunt: &Hunt) {
         let open = hunt.header.inquiries.iter().enumerate();
-        for (at, inquiry) in open.filter(|(_, inquiry)| !inquiry.is_done && !inquiry.is_established) {
-            let case = self.case(hunt, &inquiry.smallest, None, (at, inquiry));
+        for (at, record) in open.filter(|(_, record)| !record.is_done && !record.is_established) {
+            let case = self.case(hunt, &record.smallest, None, (at, record));
             self.cases.extend(case);
         }
     }
@@ -87,21 +116,26 @@ impl<'a> Inquiries<'a> {
         }
     }
 
-    /// Begins an inquiry into each finding that needs one.
+    /// Begins to examine a violation of each finding that needs it.
     pub(super) fn open(&mut self, stored: &mut HuntWriter) {
         self.specs.retain(|id, _| self.store.dir().join(id).exists());
         let before = self.cases.len();
         for finding in stored.findings.iter().filter(|_| self.trials_max > 0) {
             let hunt = &mut stored.hunt;
             let Some(origin) = self.unexamined(finding, hunt) else { continue };
-            let classes = |needs: Vec<Need>| needs.iter().map(|need| need.class().to_owned()).collect();
+            let classes = |needs: Vec<Need>| {
+                needs
+                    .iter()
+                    .map(|need| if need.only_delays() { Need::named(need.class()) } else { need.clone() })
+                    .collect()
+            };
             let guess = finding.is_established.then(|| classes(Need::essential(&finding.needs(hunt))));
-            let mut inquiry =
+            let mut record =
                 Inquiry { origin: origin.clone(), smallest: origin.clone(), ..Inquiry::default() };
-            match self.case(hunt, &origin, guess, (hunt.header.inquiries.len(), &inquiry)) {
+            match self.case(hunt, &origin, guess, (hunt.header.inquiries.len(), &record)) {
                 Some(case) => {
-                    case.describe(&mut inquiry);
-                    hunt.header.inquiries.push(inquiry);
+                    case.describe(&mut record);
+                    hunt.header.inquiries.push(record);
                     self.cases.push(case);
                 }
                 None => self.failed.push(origin),
@@ -116,40 +150,52 @@ impl<'a> Inquiries<'a> {
         &self,
         hunt: &Hunt,
         seen: &Sighting,
-        guess: Option<Vec<String>>,
-        inquiry: (usize, &Inquiry),
-    ) -> Option<Case> {
+        guess: Option<Vec<Need>>,
+        (at, record): (usize, &Inquiry),
+    ) -> Option<Examined> {
         let (run, cause) = hunt.sighted(seen)?;
         // An older version did not record which faults came before a violation.
         if cause.operations.is_empty() && cause.earlier.is_empty() && run.faults > 0 {
             return None;
         }
-        // The faults at calls are halved instead: a rule often breaks long after the one that matters.
-        let guess = guess.or_else(|| cause.calls.is_empty().then(|| cause.guess().to_vec()));
-        let spec = self.specs.get(&run.id).cloned();
-        let origin = Origin { run: hunt.kept(run)?, spec, cause, guess, options: &self.options };
-        Case::open(origin, inquiry, self.squall, self.store).ok()
+        let config = hunt.kept(run)?.config().ok()?;
+        let stored = TestSpec::of_run(&config)?;
+        // Unlike the stored flags, those with which the run was started include secrets.
+        let spec = TestSpec {
+            actions: stored.actions.clone(),
+            ..self.specs.get(&run.id).cloned().unwrap_or(stored)
+        };
+        let test = Candidate::with_schedule(spec, &config.schedule).ok()?;
+        let origin = Origin { test, cause, guess, options: &self.options };
+        let case = Case::open(origin, Symptom::of(cause), Budget::Hunt, self.squall, self.store).ok()?;
+        case.names_all_faults.then(|| Examined {
+            case,
+            at,
+            cause: cause.clone(),
+            earlier: record.clone(),
+            is_done: false,
+        })
     }
 
-    /// The violation with which the next inquiry into a finding begins, if one is due.
+    /// The violation of a finding to examine next, if one is due.
     fn unexamined(&self, finding: &Finding, hunt: &Hunt) -> Option<Sighting> {
-        let earlier = Vec::from_iter(finding.inquiries(hunt));
+        let earlier: Vec<_> = finding.inquiries(hunt).collect();
         let most = match finding.is_established {
             _ if !self.splits || finding.status != Status::New => 1,
             // A log line identifies its defect.
             true if !finding.signature.log.is_empty() => 1,
-            true => INQUIRIES_MAX,
+            true => EXAMINED_MAX,
             false => OPEN_MAX,
         };
-        let is_open = |case: &Case| {
-            let inquiry = &hunt.header.inquiries[case.at];
-            earlier.contains(&inquiry) && !inquiry.is_established && self.is_active(case)
+        let is_open = |case: &Examined| {
+            let record = &hunt.header.inquiries[case.at];
+            earlier.contains(&record) && !record.is_established && self.is_active(case)
         };
         if earlier.len() >= most || self.cases.iter().any(is_open) {
             return None;
         }
-        let origins = Vec::from_iter(earlier.iter().filter_map(|inquiry| hunt.sighted(&inquiry.origin)));
-        let smallest = Vec::from_iter(earlier.iter().filter_map(|inquiry| hunt.sighted(&inquiry.smallest)));
+        let origins: Vec<_> = earlier.iter().filter_map(|record| hunt.sighted(&record.origin)).collect();
+        let smallest: Vec<_> = earlier.iter().filter_map(|record| hunt.sighted(&record.smallest)).collect();
         let (needs, runs) = (finding.needs(hunt), finding.runs(hunt));
         let is_worth = |run: &HuntRun, cause: &Cause| match finding.status {
             // A known finding is examined only to learn how to avoid it.
@@ -162,13 +208,13 @@ impl<'a> Inquiries<'a> {
                 let is_like = |(other, first): &(&HuntRun, &Cause)| {
                     other.workload == run.workload && first.guess() == cause.guess()
                 };
-                let has_more = Need::essential(&cause.earlier).iter().any(|it| !needs.contains(it));
+                let has_more = Need::essential(&cause.earlier).iter().any(|need| !needs.contains(need));
                 has_more && cause.calls.is_empty() && !origins.iter().any(is_like)
             }
         };
         let left = finding.sightings(hunt).zip(&runs).filter(|(seen, (run, cause))| {
             let is_taken = self.failed.contains(seen)
-                || hunt.header.inquiries.iter().any(|inquiry| inquiry.origin == *seen);
+                || hunt.header.inquiries.iter().any(|record| record.origin == *seen);
             !is_taken && is_worth(run, cause) && hunt.kept(run).is_some()
         });
         let is_known_workload =
@@ -179,18 +225,18 @@ impl<'a> Inquiries<'a> {
 
     /// Whether a case wants another trial. It wants none once it has come down to faults that are established for its
     /// symptom, unless both are injected at crash points, which may differ.
-    fn is_due(&self, case: &Case) -> bool {
-        let own = &case.experiments;
-        let confirms = |Case { at, cause, experiments: other, .. }: &Case| {
+    fn is_due(&self, examined: &Examined) -> bool {
+        let own = &examined.case.experiments;
+        let confirms = |Examined { at, cause, case: Case { experiments: other, .. }, .. }: &Examined| {
             other.is_established()
-                && (*at < case.at || !own.is_established())
-                && Symptom::of(&case.cause).is_shown_by(cause)
+                && (*at < examined.at || !own.is_established())
+                && examined.case.symptom.is_shown_by(cause)
                 && other.essential() == own.essential()
                 && other.needed().all(|part| !matches!(part, Part::Action(_)) || own.has(part))
                 && !(other.waits() && own.waits())
         };
         let is_confirmed = || own.rate().0 > 0 && self.cases.iter().any(confirms);
-        !case.is_done && case.trials() < self.trials_max && !is_confirmed() && own.next().is_some()
+        !examined.is_done && examined.trials() < self.trials_max && !is_confirmed() && own.next().is_some()
     }
 
     /// Whether a trial is due or under way.
@@ -198,8 +244,8 @@ impl<'a> Inquiries<'a> {
         self.cases.iter().any(|case| self.is_active(case))
     }
 
-    fn is_active(&self, case: &Case) -> bool {
-        case.experiments.is_pending() || self.is_due(case)
+    fn is_active(&self, examined: &Examined) -> bool {
+        examined.case.experiments.is_pending() || self.is_due(examined)
     }
 
     /// The next trial.
@@ -216,45 +262,45 @@ impl<'a> Inquiries<'a> {
             let due = self.cases.iter().enumerate().filter(|(_, case)| self.is_due(case));
             let first = due.min_by_key(|(_, case)| delay(case, stored) + case.trials() / TURN);
             let Some((at, _)) = first else { return Ok(None) };
-            let case = &mut self.cases[at];
-            let Some(kept) = case.experiments.next() else { return Ok(None) };
-            let mut candidate = case.candidate(&kept);
-            if candidate.spec.deterministic && case.experiments.has_tried(&kept) {
-                candidate.spec.seed = Some(rng.random::<u32>().into());
-            }
-            let seed = candidate.spec.seed.unwrap_or_default();
-            let name = format!("{}-{}.{}.{}", seed_hex(seed), hunt.header.resumed, case.at, case.trials());
-            let schedule = hunt.schedules_dir().join(format!("{name}.toml"));
+            let examined = &mut self.cases[at];
+            let suffix = format!("{}.{}.{}", hunt.header.resumed, examined.at, examined.trials());
+            let name = |seed: u64| format!("{}-{suffix}", seed_hex(seed));
+            let schedule = |seed: u64| hunt.schedules_dir().join(format!("{}.toml", name(seed)));
+            let is_deterministic = examined.case.is_deterministic();
+            let seed =
+                |is_repeated: bool| (is_repeated && is_deterministic).then(|| rng.random::<u32>().into());
             let _ = std::fs::create_dir_all(hunt.schedules_dir());
-            let spec = candidate.written_to(&schedule)?;
-            if plan(self.squall, &spec, self.store, seed).is_ok() {
-                return Ok(Some((
-                    Trial { case: at, nth: case.experiments.begin(kept), name, schedule },
-                    spec,
-                )));
+            if let Some(begun) = examined.case.begin(seed, schedule, self.squall, self.store)? {
+                let seed = begun.test.spec.seed.unwrap_or_default();
+                let trial = Trial { case: at, nth: begun.nth, name: name(seed), schedule: schedule(seed) };
+                return Ok(Some((trial, begun.test.spec)));
             }
-            let _ = std::fs::remove_file(schedule);
-            case.experiments.rule_out(kept);
         }
     }
 
-    /// Learns from a trial that has ended, and updates the record of its inquiry.
+    /// Learns from a trial that has ended, and updates the record of its violation.
     pub(super) fn learn(&mut self, trial: &Trial, run: &HuntRun, header: &mut Header) {
-        let case = &mut self.cases[trial.case];
-        let inquiry = &mut header.inquiries[case.at];
-        case.learn(trial.nth, run, inquiry);
-        inquiry.is_done = !self.is_active(&self.cases[trial.case]);
-        self.cases[trial.case].is_done = inquiry.is_done;
+        let examined = &mut self.cases[trial.case];
+        let record = &mut header.inquiries[examined.at];
+        if let Some(cause) = examined.case.learn(trial.nth, run) {
+            record.smallest = Sighting { run: run.id.clone(), cause };
+        }
+        record.trials += 1;
+        examined.describe(record);
+        record.is_done = !self.is_active(&self.cases[trial.case]);
+        self.cases[trial.case].is_done = record.is_done;
     }
 }
 
 /// The number of turns by which a case yields to more urgent ones. Guessed findings come first, and so do findings
 /// without faults, which can be avoided only once their operation or option is known. Then come the smallest tests of
 /// established findings, and last the further runs that may split one.
-fn delay(case: &Case, HuntWriter { hunt, findings, .. }: &HuntWriter) -> usize {
+fn delay(case: &Examined, HuntWriter { hunt, findings, .. }: &HuntWriter) -> usize {
     let own = &hunt.header.inquiries[case.at];
-    let finding = findings.iter().find(|finding| finding.inquiries(hunt).any(|it| it.origin == own.origin));
-    let first = finding.filter(|finding| finding.is_established).and_then(|it| it.inquiries(hunt).next());
+    let finding =
+        findings.iter().find(|finding| finding.inquiries(hunt).any(|record| record.origin == own.origin));
+    let first =
+        finding.filter(|finding| finding.is_established).and_then(|finding| finding.inquiries(hunt).next());
     match first {
         Some(first) if first.origin != own.origin => 4,
         Some(first) => 2 * usize::from(!first.needs.is_empty()),

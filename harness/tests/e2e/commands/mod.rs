@@ -13,5 +13,6 @@ mod runner;
 mod search;
 mod store;
 mod suite;
+mod symptoms;
 mod templates;
 mod terminal;

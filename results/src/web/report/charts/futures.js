@@ -1,4 +1,4 @@
-// The share of a deterministic run's futures that fail, from each moment that `squall shrink` has measured.
+// The share of a deterministic run's branches that fail, from each moment that `squall shrink` has measured.
 
 /**
  * @typedef {object} Curve
@@ -9,7 +9,7 @@
 class Futures extends Track {
   /** @param {any} app */
   constructor(app) {
-    super(app, "Futures", 84);
+    super(app, "Branches", 84);
     /** @type {Curve} */
     this.curve = app.run.meta.futures;
     this.captionAbove();
@@ -50,14 +50,14 @@ class Futures extends Track {
       ctx.fillRect(axis.x(jump[0]) - 2, 0, axis.x(jump[1]) - axis.x(jump[0]) + 4, height);
       ctx.globalAlpha = 1;
     });
-    this.say("Futures that fail without further faults or pauses", jump ? [["shaded: the jump", bad]] : []);
+    this.say("Branches that fail without further faults or pauses", jump ? [["shaded: the jump", bad]] : []);
   }
 
   /** @returns {any} */
   tipAt(x = 0) {
     const time = this.app.axis.time(x);
     const nearest = this.curve.moments.reduce((a, b) => Math.abs(b.time_ns - time) < Math.abs(a.time_ns - time) ? b : a);
-    return `from ${moment(nearest.time_ns)}\n${nearest.failed} of ${nearest.futures} futures fail`;
+    return `from ${moment(nearest.time_ns)}\n${nearest.failed} of ${nearest.futures} branches fail`;
   }
 
   clickAt() {

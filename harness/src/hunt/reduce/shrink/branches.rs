@@ -1,7 +1,7 @@
 //! Finds the moment from which the violation of a deterministic run was bound to happen.
 //!
-//! A *future* repeats the run up to a moment, and goes on with another seed and without new faults or pauses. The share
-//! of futures that fail jumps where the run's fate was decided.
+//! A *branch* repeats the run up to a moment, and goes on with another seed and without new faults or pauses. The share
+//! of branches that fail jumps where the run's fate was decided.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -13,11 +13,10 @@ use squall_results::{Curve, Moment, Run};
 
 use super::{Shrink, decided_ns};
 use crate::TestSpec;
-use crate::hunt::trials::{Sought, Until};
-use crate::runner::ChildRun;
+use crate::hunt::reduce::series::{Hit, Until};
 
-/// The number of futures from each moment.
-const FUTURES: usize = 4;
+/// The number of branches from each moment.
+const BRANCHES: usize = 4;
 
 /// The run is first divided into this many parts.
 const PARTS: u64 = 4;
@@ -29,16 +28,20 @@ const EVENT_CHARS: usize = 100;
 pub(super) const MS_NS: u64 = 1_000_000;
 
 impl Shrink<'_> {
+    /// Measures the curve of a deterministic run in the time that is left, and adds it to the run's report.
+    pub(super) async fn explain(&mut self, hit: &Hit) -> Result<Option<Curve>> {
+        let run = hit.child.run.as_ref().filter(|_| hit.child.spec.deterministic && self.signalled.is_none());
+        let Some(run) = run else { return Ok(None) };
+        let curve = self.branches(hit, &hit.child.spec, self.deadline).await?;
+        run.update_determinism(|determinism| determinism.futures = Some(curve.clone()))?;
+        run.write_report()?;
+        Ok(Some(curve))
+    }
+
     /// Measures the curve of an invalid run until its jump is known to a millisecond, or the time is up. `spec` is the
     /// run's test, perhaps with a shorter time limit.
-    pub(super) async fn futures(
-        &mut self,
-        hit: &ChildRun,
-        spec: &TestSpec,
-        sought: &Sought,
-        deadline: Instant,
-    ) -> Result<Curve> {
-        // From its violation on, the run is its own future.
+    pub(super) async fn branches(&mut self, hit: &Hit, spec: &TestSpec, deadline: Instant) -> Result<Curve> {
+        // From its violation on, the run is its own branch.
         let end_ms = decided_ns(hit) / MS_NS + 1;
         let mut moments =
             BTreeMap::from([(end_ms, Moment { time_ns: end_ms * MS_NS, failed: 1, futures: 1 })]);
@@ -51,25 +54,25 @@ impl Shrink<'_> {
             let calm_from = Some(spec.calm_from.map_or(from, |earlier| earlier.min(from)));
             let spec = TestSpec { calm_from, ..spec.clone() };
             let until = Until {
-                hits: FUTURES,
-                runs: FUTURES,
+                hits: BRANCHES,
+                runs: BRANCHES,
                 deadline: Some(deadline),
                 jobs: self.jobs,
                 first_seed: None,
                 from: Some(from),
             };
-            let tried = self.series(&spec, sought, until).await?;
-            tried.hits.iter().for_each(ChildRun::forget);
-            if self.is_stopped || Instant::now() >= deadline {
+            let tried = self.series(&spec, until).await?;
+            tried.forget();
+            if self.signalled.is_some() || Instant::now() >= deadline {
                 break;
             }
-            // A future without a verdict has not failed either.
-            let moment = Moment { time_ns: at_ms * MS_NS, failed: tried.hits.len(), futures: FUTURES };
-            (self.progress)(&format!("futures: {moment}"));
+            // A branch without a verdict has not failed either.
+            let moment = Moment { time_ns: at_ms * MS_NS, failed: tried.hits.len(), futures: BRANCHES };
+            (self.progress)(&format!("branches: {moment}"));
             moments.insert(at_ms, moment);
         }
         let mut curve = Curve { moments: moments.into_values().collect(), events: Vec::new() };
-        if let Some((run, [before, after])) = hit.run.as_ref().zip(curve.jump()) {
+        if let Some((run, [before, after])) = hit.child.run.as_ref().zip(curve.jump()) {
             curve.events = events(run, before.time_ns..after.time_ns);
         }
         Ok(curve)

@@ -1,23 +1,63 @@
-//! Chooses the trials of an inquiry, and draws the conclusions from them.
+//! The reducer: chooses the trials on a violation, and draws the conclusions from them.
 //!
 //! The test that showed a violation is a set of parts, and each trial keeps some of them. One trial with the violation
 //! proves that the other parts are not needed. That a part is needed can only be made likely: by so many clean trials
 //! without it that the violation, at its measured rate, would have appeared in one.
 
+#[cfg(test)]
+mod tests;
+
 use std::collections::BTreeSet;
+use std::ops::Range;
 
 use squall_results::hunt::Need;
 
-use crate::hunt::trials::clean_runs_needed;
+/// The accepted probability that a series of runs is clean although the bug is still there.
+const FALSE_CLEAN_PROBABILITY: f64 = 0.05;
 
-/// An inquiry ends after this many trials if none has shown the violation.
+/// The trials end after this many if none has shown the violation.
 const GIVE_UP: usize = 16;
 
 /// The smallest test is repeated until it has shown the violation this often.
 const HITS: usize = 3;
 
+/// The hits that a test needs to become the smallest if it has fewer nodes, clients, keys or repetitions. If one were
+/// enough, a test that shows the violation ten times less often would often be accepted.
+const HITS_TO_KEEP: usize = 2;
+
+/// The fewest seeds that `shrink` tries for a smaller deterministic test, whose history differs from the original one.
+pub(super) const SEEDS_MIN: usize = 8;
+
+/// The most clean trials that `shrink` spends on a test that says nothing about the cause.
+const CLEAN_MAX: usize = 30;
+
 /// A test is not tried again after this many trials that ended without an answer.
 const VOID_MAX: usize = 3;
+
+/// How much effort the trials may take.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Budget {
+    /// Enough to establish the cause, and a few trials for a smaller schedule.
+    Hunt,
+    /// Enough to show of each part whether it is needed.
+    Shrink,
+    /// The same for deterministic runs. One hit is proof, since its seed repeats it.
+    ShrinkExactly,
+}
+
+impl Budget {
+    /// The number of hits from which the rate of a test is estimated.
+    pub(super) fn hits(self) -> usize {
+        if self == Budget::ShrinkExactly { 1 } else { HITS }
+    }
+}
+
+/// A number that can be lowered.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Size {
+    Nodes,
+    Clients,
+}
 
 /// A part of a test that a trial can leave out.
 #[derive(Clone, Debug, PartialEq)]
@@ -30,10 +70,26 @@ pub(super) enum Part {
     },
     /// The loss of unsynced data in the power failures. Without it they are kills.
     Loss,
-    /// The pauses of threads in a deterministic run.
-    Pauses,
+    /// Items of `--pauses` in a deterministic run.
+    Pauses(Vec<String>),
     Option(String),
     Action(String),
+    /// The step up to this many nodes or clients. It implies the lower steps. A test without any has one.
+    Size(Size, usize),
+    /// All keys but the first.
+    Keys,
+    /// The repetitions of a step, or a phase without faults. It goes when the last of these `faults` does.
+    Timing {
+        nth: usize,
+        faults: Range<usize>,
+    },
+}
+
+impl Part {
+    /// Whether the part is more likely to make a violation frequent than to cause it.
+    fn is_scale(&self) -> bool {
+        matches!(self, Part::Size(..) | Part::Keys | Part::Timing { .. })
+    }
 }
 
 /// The indices of the parts that a test has.
@@ -55,7 +111,8 @@ pub(super) struct Experiments {
     /// The smallest test that has shown the violation.
     pub(super) best: Parts,
     /// The classes of the faults that are most likely to suffice, if any are.
-    guess: Option<Vec<String>>,
+    guess: Option<Vec<Need>>,
+    budget: Budget,
     trials: Vec<(Parts, Answer)>,
     /// The tests that cannot be run.
     impossible: Vec<Parts>,
@@ -64,21 +121,51 @@ pub(super) struct Experiments {
 }
 
 impl Experiments {
-    pub(super) fn new(parts: Vec<Part>, reached: &Parts, guess: Option<Vec<String>>) -> Experiments {
+    pub(super) fn new(
+        parts: Vec<Part>,
+        reached: &Parts,
+        guess: Option<Vec<Need>>,
+        budget: Budget,
+    ) -> Experiments {
         let (best, trials, impossible) = Default::default();
-        let mut experiments = Experiments { parts, best, guess, trials, impossible, established: None };
+        let mut experiments =
+            Experiments { parts, best, guess, budget, trials, impossible, established: None };
         experiments.best = experiments.only(reached, |_, _| true);
         experiments.conclude();
         experiments
     }
 
+    /// Counts earlier runs of the whole test as trials.
+    pub(super) fn assume_rate(&mut self, hits: usize, runs: usize) {
+        for nth in 0..runs {
+            self.trials.push((self.best.clone(), if nth < hits { Answer::Hit } else { Answer::Clean }));
+        }
+    }
+
+    /// Takes over what earlier trials have shown to be needed: these classes of fault, and the parts that `is_needed`.
+    pub(super) fn assume_needed(&mut self, needs: &[Need], is_needed: impl Fn(&Part) -> bool) {
+        let parts = self.best.iter().filter(|&&at| is_needed(&self.parts[at]));
+        let tests = parts.map(|&at| self.without_part(at)).chain(needs.iter().map(|need| self.without(need)));
+        let refuted: Vec<Parts> = tests.filter(|test| *test != self.best).collect();
+        // No test gets more trials than this, unless the violation turns out to be rarer.
+        let clean = 2 * self.enough();
+        for test in refuted {
+            self.trials.extend(std::iter::repeat_n((test, Answer::Clean), clean));
+        }
+        self.conclude();
+    }
+
     /// The parts of a test that satisfy `keep`.
     fn only(&self, test: &Parts, keep: impl Fn(usize, &Part) -> bool) -> Parts {
-        let mut kept = Parts::from_iter(test.iter().copied().filter(|&at| keep(at, &self.parts[at])));
+        let mut kept: Parts = test.iter().copied().filter(|&at| keep(at, &self.parts[at])).collect();
         if !self.faults(&kept).any(|(_, need)| need.is_more_than_a_kill()) {
             kept.retain(|&at| self.parts[at] != Part::Loss);
         }
-        kept
+        let is_orphan = |at: usize| match &self.parts[at] {
+            Part::Timing { faults, .. } => kept.range(faults.clone()).next().is_none(),
+            _ => false,
+        };
+        kept.iter().copied().filter(|&at| !is_orphan(at)).collect()
     }
 
     /// The faults of a test, as they are written.
@@ -129,7 +216,10 @@ impl Experiments {
     }
 
     fn without_part(&self, part: usize) -> Parts {
-        self.only(&self.best, |at, _| at != part)
+        self.only(&self.best, |at, other| match (&self.parts[part], other) {
+            (Part::Size(size, lacking), Part::Size(same, step)) if size == same => step < lacking,
+            _ => at != part,
+        })
     }
 
     fn phases(&self, test: &Parts) -> BTreeSet<usize> {
@@ -161,13 +251,22 @@ impl Experiments {
     /// The number of clean trials which show that a smaller test lacks something.
     fn enough(&self) -> usize {
         let (hits, runs) = self.rate();
-        clean_runs_needed(hits, runs)
+        clean_runs_needed(hits, runs).max(if self.budget == Budget::ShrinkExactly { SEEDS_MIN } else { 0 })
+    }
+
+    /// The number of trials for a test that would be smaller, but whose failure would say nothing about the cause.
+    fn few(&self, enough: usize) -> usize {
+        match self.budget {
+            _ if self.rate().0 == 0 => GIVE_UP,
+            Budget::Hunt => (enough / 2).max(2),
+            Budget::Shrink | Budget::ShrinkExactly => enough.min(CLEAN_MAX),
+        }
     }
 
     /// Whether a smaller test is known not to show the violation. The hit that selected the smallest test may have been
     /// luck, so it takes more to estimate a rate.
     fn is_refuted(&self, smaller: &Parts) -> bool {
-        self.rate().0 >= HITS && self.count(smaller, &[Answer::Clean]) >= self.enough()
+        self.rate().0 >= self.budget.hits() && self.count(smaller, &[Answer::Clean]) >= self.enough()
     }
 
     /// The options and actions that the violation is known to need.
@@ -213,10 +312,9 @@ impl Experiments {
         let mut tests = Vec::from_iter(self.guess.iter().map(|classes| {
             let is_guessed = |need: &Need| {
                 let met = [need.clone()];
-                need.only_delays() && !classes.is_empty()
-                    || classes.iter().any(|it| Need::named(it).is_met_by(&met))
+                need.only_delays() && !classes.is_empty() || classes.iter().any(|class| class.is_met_by(&met))
             };
-            let has_loss = classes.iter().any(|class| Need::named(class).is_more_than_a_kill());
+            let has_loss = classes.iter().any(Need::is_more_than_a_kill);
             self.only(&of_faults(&|_, need, _| is_guessed(need)), |_, part| has_loss || *part != Part::Loss)
         }));
         let waiting = Vec::from_iter(self.waiting());
@@ -234,10 +332,10 @@ impl Experiments {
     /// The tests that deserve more trials, each with its weight and its number of trials.
     fn wanted(&self) -> Vec<(Parts, f64, usize)> {
         let (hits, _) = self.rate();
-        let (enough, shortcuts) = (self.enough(), self.shortcuts());
-        let few = if hits == 0 { GIVE_UP } else { (enough / 2).max(2) };
-        let mut wanted = Vec::from_iter(shortcuts.into_iter().map(|test| (test, 3.0, few)));
-        let repeats = self.count(&self.best, &[Answer::Clean]) + HITS;
+        let enough = self.enough();
+        let few = self.few(enough);
+        let mut wanted: Vec<_> = self.shortcuts().into_iter().map(|test| (test, 3.0, few)).collect();
+        let repeats = self.count(&self.best, &[Answer::Clean]) + self.budget.hits();
         wanted.push((self.best.clone(), if hits == 1 { 3.0 } else { 2.0 }, repeats));
         if !self.is_established() {
             let weight = if hits == 0 { 1.0 } else { 2.0 };
@@ -251,12 +349,21 @@ impl Experiments {
             // Each further fault is another chance to have been wrong.
             wanted.extend(essential.iter().map(|need| (self.without(need), 2.0, 2 * enough)));
         }
+        wanted.extend(self.without_each_part());
+        wanted
+    }
+
+    /// Like [`wanted`](Self::wanted), for the tests that lack one part.
+    fn without_each_part(&self) -> Vec<(Parts, f64, usize)> {
+        let (enough, all) = (self.enough(), self.all_needs());
+        let few = self.few(enough);
+        let mut wanted = Vec::new();
         for &at in &self.best {
             let trials = match &self.parts[at] {
-                Part::Fault { .. } => few,
+                Part::Fault { .. } | Part::Size(..) | Part::Keys | Part::Timing { .. } => few,
                 // A finding that needs a fault can be avoided by leaving that out.
                 Part::Action(_) if all.is_empty() => enough,
-                Part::Option(_) | Part::Pauses => enough,
+                Part::Option(_) | Part::Pauses(_) => enough,
                 Part::Action(_) | Part::Loss => 0,
             };
             wanted.push((self.without_part(at), 1.0, trials));
@@ -269,8 +376,23 @@ impl Experiments {
         if self.trials.len() >= GIVE_UP && self.trials.iter().all(|(_, answer)| *answer != Answer::Hit) {
             return None;
         }
-        let due = self.wanted().into_iter().filter_map(|(test, weight, most)| {
-            let begun = self.count(&test, &[Answer::Pending, Answer::Hit, Answer::Clean]);
+        let due = self.most_due(self.wanted());
+        // A smaller test is useful even if the cause stays open.
+        if due.is_none() && self.budget != Budget::Hunt {
+            self.most_due(self.without_each_part())
+        } else {
+            due
+        }
+    }
+
+    fn most_due(&self, wanted: Vec<(Parts, f64, usize)>) -> Option<Parts> {
+        let due = wanted.into_iter().filter_map(|(test, weight, most)| {
+            // A smaller test that has shown the violation, but has not become the smallest, deserves another trial.
+            let begun = if self.budget == Budget::Hunt || test == self.best {
+                self.count(&test, &[Answer::Pending, Answer::Hit, Answer::Clean])
+            } else {
+                self.count(&test, &[Answer::Pending, Answer::Clean])
+            };
             let is_possible =
                 !self.impossible.contains(&test) && self.count(&test, &[Answer::Void]) < VOID_MAX;
             (is_possible && begun < most).then(|| ((begun + 1) as f64 / weight, test))
@@ -306,7 +428,11 @@ impl Experiments {
     pub(super) fn hit(&mut self, trial: usize, reached: &Parts) -> bool {
         let test = self.only(reached, |_, _| true);
         let is_fewer = self.faults(&test).count() < self.faults(&self.best).count();
-        let is_best = test.is_subset(&self.best) || is_fewer && !self.is_established();
+        let is_scaled_down = !is_fewer && self.best.difference(&test).any(|&at| self.parts[at].is_scale());
+        let may_be_luck = is_scaled_down
+            && self.budget == Budget::Shrink
+            && self.count(&test, &[Answer::Hit]) + 1 < HITS_TO_KEEP;
+        let is_best = test.is_subset(&self.best) && !may_be_luck || is_fewer && !self.is_established();
         if is_best {
             self.best.clone_from(&test);
         }
@@ -324,92 +450,17 @@ impl Experiments {
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use std::collections::VecDeque;
-
-    use rand::{Rng as _, SeedableRng as _};
-    use rand_chacha::ChaCha8Rng;
-
-    use super::*;
-
-    /// Each fault is the name of a need; `|` begins a phase, and a fault that ends in `?` waits for a call.
-    fn parts(faults: &str) -> Vec<Part> {
-        let phases = faults.split('|').enumerate();
-        let faults = phases.flat_map(|(phase, faults)| faults.split_whitespace().map(move |it| (phase, it)));
-        let part = |(phase, fault): (usize, &str)| Part::Fault {
-            need: Need::named(fault.trim_end_matches('?')),
-            phase,
-            waits: fault.ends_with('?'),
-        };
-        faults.map(part).chain([Part::Loss, Part::Option("a=1".into()), Part::Action("cas".into())]).collect()
+/// The number of clean runs needed to conclude, with 95 % confidence, that a violation seen in `hits` of `runs` is
+/// gone.
+///
+/// The violation's probability is estimated as Beta(hits + 1, runs - hits + 1), from a uniform prior. So the fewer runs
+/// the estimate is based on, the more clean runs are needed.
+pub(super) fn clean_runs_needed(hits: usize, runs: usize) -> usize {
+    let clean = (runs - hits) as f64;
+    let (mut doubt, mut needed) = (1.0, 0);
+    while doubt > FALSE_CLEAN_PROBABILITY {
+        doubt *= (clean + 1.0 + needed as f64) / (runs as f64 + 2.0 + needed as f64);
+        needed += 1;
     }
-
-    /// Makes at most 60 trials, three at a time, against a bug that shows at `rate` in tests with the `needed` parts.
-    fn inquire(faults: &str, guess: &str, needed: &[usize], rate: f64, seed: u64) -> Experiments {
-        let (parts, rng) = (parts(faults), &mut ChaCha8Rng::seed_from_u64(seed));
-        let mut it =
-            Experiments::new(parts.clone(), &(0..parts.len()).collect(), Some(vec![guess.to_owned()]));
-        let mut pending = VecDeque::new();
-        loop {
-            while let Some(test) = it.next().filter(|_| pending.len() < 3 && it.begun() < 60) {
-                pending.push_back(it.begin(test));
-            }
-            let Some(trial) = pending.pop_front() else { return it };
-            let test = it.test(trial).clone();
-            match needed.iter().all(|at| test.contains(at)) && rng.random_bool(rate) {
-                true => _ = it.hit(trial, &test),
-                false => it.miss(trial, Answer::Clean),
-            }
-        }
-    }
-
-    fn classes(it: &Experiments) -> String {
-        Vec::from_iter(it.needs().iter().map(Need::words)).join(", ")
-    }
-
-    #[test]
-    fn the_needed_faults_are_established_whatever_the_guess() {
-        let faults = "partition slow-disk power | clock kill";
-        for (guess, needed, words) in [
-            ("disk", &[2, 5][..], "a power failure"),
-            ("power", &[2], "a kill or restart"),
-            ("kill", &[1, 2], "a kill or restart, a slow disk"),
-            ("network", &[3, 4], "a clock skew, a kill or restart"),
-            ("network", &[1], "a slow disk"),
-            ("clock", &[], ""),
-        ] {
-            let it = inquire(faults, guess, needed, 1.0, 0);
-            assert_eq!((it.is_established(), classes(&it).as_str()), (true, words));
-            assert!(it.begun() <= 40 && it.rate().0 >= HITS, "{words}: {} trials", it.begun());
-            assert!(it.best.iter().filter(|&&at| at < 7).eq(needed), "{words}: {:?}", it.best);
-        }
-    }
-
-    #[test]
-    fn one_of_many_faults_at_calls_is_found_in_few_trials() {
-        for needed in 0..16 {
-            let it = inquire(&"call? kill? call? pause? ".repeat(4), "kill", &[needed], 1.0, 0);
-            assert!(it.is_established() && it.best.iter().filter(|&&at| at < 16).eq(&[needed]));
-            assert!(it.begun() <= 30, "{needed}: {} trials", it.begun());
-        }
-    }
-
-    #[test]
-    fn the_option_and_the_operation_of_a_bug_without_faults_are_found() {
-        let it = inquire("kill", "kill", &[2, 3], 1.0, 0);
-        assert!(it.needed().eq(&[Part::Option("a=1".into()), Part::Action("cas".into())]));
-        assert_eq!(inquire("kill", "kill", &[], 1.0, 0).needed().count(), 0);
-    }
-
-    #[test]
-    fn a_rare_bug_is_left_open_rather_than_blamed_on_the_wrong_fault() {
-        for (rate, least) in [(0.7, 90), (0.3, 50), (0.05, 0)] {
-            let all = (0..100).map(|seed| inquire("partition clock kill", "clock", &[0], rate, seed));
-            let established = Vec::from_iter(all.filter(Experiments::is_established));
-            let wrong = established.iter().filter(|it| classes(it) != "a network fault").count();
-            assert!(established.len() >= least && wrong <= 3, "{rate}: {wrong} of {}", established.len());
-        }
-        assert_eq!(inquire("partition kill", "kill", &[0], 0.0, 0).begun(), GIVE_UP);
-    }
+    needed
 }

@@ -9,19 +9,19 @@ use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use rand::Rng as _;
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
-use squall_checkers::history::RuleTotals;
+use squall_checkers::Valid;
 use squall_checkers::history::text::{count, thousands};
-use squall_checkers::{Anomaly, Valid, Verdict};
+use squall_results::hunt::{Cause, Symptom};
 use squall_results::{Run, Store, one_line, seed_hex};
 
+use super::experiments::clean_runs_needed;
 use crate::exit::Exit;
+use crate::hunt::tally::record;
+use crate::output::summary;
 use crate::run::Shortcuts;
 use crate::runner::{Caller, ChildRun, RunError, Runner};
 use crate::spec::Branch;
 use crate::{Squall, TestSpec};
-
-/// The accepted probability that a series of runs is clean although the bug is still there.
-const FALSE_CLEAN_PROBABILITY: f64 = 0.05;
 
 /// The limits of a series of runs.
 #[derive(Clone, Copy, Debug)]
@@ -40,17 +40,75 @@ pub(crate) struct Until {
     pub(crate) from: Option<Duration>,
 }
 
+/// A run that shows the violation which is sought.
+#[derive(Debug)]
+pub(crate) struct Hit {
+    pub(crate) child: ChildRun,
+    pub(super) cause: Cause,
+}
+
+/// The runs that were invalid without the violation which is sought, grouped by their worst symptom. Only the first run
+/// of each group keeps its folder.
+#[derive(Debug, Default)]
+pub(crate) struct Others(Vec<Vec<(ChildRun, Cause)>>);
+
+impl Others {
+    pub(super) fn add(&mut self, child: ChildRun, cause: Cause) {
+        match self.0.iter_mut().find(|group| Symptom::of(&group[0].1).is_shown_by(&cause)) {
+            Some(group) => {
+                child.forget();
+                group.push((child, cause));
+            }
+            None => self.0.push(vec![(child, cause)]),
+        }
+    }
+
+    pub(super) fn append(&mut self, more: &mut Others) {
+        for (child, cause) in more.0.drain(..).flatten() {
+            self.add(child, cause);
+        }
+    }
+
+    fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Two lines for each symptom.
+    pub(super) fn text(&self) -> String {
+        let mut text = String::new();
+        for group in &self.0 {
+            let ((child, cause), runs) = (&group[0], count(group.len(), "run"));
+            let _ = writeln!(
+                text,
+                "other    {runs} with another violation, {}: {}",
+                cause.kind,
+                one_line(&cause.sentence)
+            );
+            if let Some(run) = &child.run {
+                let _ = writeln!(text, "  squall rerun {}", summary::name(run.dir()));
+            }
+        }
+        text
+    }
+
+    /// An object for each run.
+    pub(super) fn document(&self) -> Value {
+        let described = |(nth, (child, cause)): (usize, &(ChildRun, Cause))| {
+            let run = child.run.as_ref().filter(|_| nth == 0).map(Run::id);
+            json!({"kind": cause.kind, "sentence": one_line(&cause.sentence), "again": child.again(), "run": run})
+        };
+        self.0.iter().flat_map(|group| group.iter().enumerate()).map(described).collect()
+    }
+}
+
 /// A series of runs that differ in their seeds.
 #[derive(Debug, Default)]
-pub(crate) struct Trials {
+pub(crate) struct Series {
     /// The number of runs that were valid or invalid.
     pub(crate) runs: usize,
     /// The runs that show the violation.
-    pub(crate) hits: Vec<ChildRun>,
-    /// The name of the rule that the hits break, if only that rule counts.
-    pub(crate) rule: Option<String>,
-    /// The worst anomaly and the command of each run that was invalid without breaking that rule.
-    pub(crate) others: Vec<(String, String)>,
+    pub(crate) hits: Vec<Hit>,
+    pub(crate) others: Others,
     /// Why runs came to no verdict.
     pub(crate) trouble: Vec<String>,
     /// The exit code of the signal that ended the series, if any.
@@ -59,29 +117,33 @@ pub(crate) struct Trials {
     pub(crate) exact_steps: Option<u64>,
 }
 
+/// A runner whose valid runs are not kept.
+pub(super) fn runner<'a>(squall: &'a Squall, store: &'a Store) -> Result<Runner<'a>> {
+    Ok(Runner::new(squall, store, Caller::Search(Shortcuts { discarded: true, ..Shortcuts::default() }))?)
+}
+
 /// Repeats a run with fresh seeds. Counts the violations that are `sought`, or all if it is `None`.
 ///
 /// Runs count in the order in which they began: an invalid run ends early, and would otherwise count more often than a
 /// valid one that began with it.
-pub(crate) async fn trials(
+pub(crate) async fn series(
     spec: &TestSpec,
-    sought: Option<&Sought>,
+    sought: Option<&Symptom>,
     until: Until,
     rng: &mut ChaCha8Rng,
     squall: &Squall,
     store: &Store,
-    mut progress: impl FnMut(&Trials),
-) -> Result<Trials> {
-    let runner =
-        &Runner::new(squall, store, Caller::Search(Shortcuts { discarded: true, ..Shortcuts::default() }))?;
-    let (mut children, mut trials) = (FuturesUnordered::new(), Trials::default());
+    mut progress: impl FnMut(&Series),
+) -> Result<Series> {
+    let runner = &runner(squall, store)?;
+    let (mut children, mut series) = (FuturesUnordered::new(), Series::default());
     let mut early: BTreeMap<usize, ChildRun> = BTreeMap::new();
     let (mut begun, mut counted) = (0, 0);
     loop {
         let left = until
             .deadline
             .map_or(Duration::MAX, |deadline| deadline.saturating_duration_since(Instant::now()));
-        if trials.hits.len() >= until.hits || left.is_zero() {
+        if series.hits.len() >= until.hits || left.is_zero() {
             runner.stop.request();
         }
         while !runner.stop.is_requested() && children.len() < until.jobs && begun < until.runs {
@@ -97,15 +159,15 @@ pub(crate) async fn trials(
             ended = children.next() => ended,
             () = tokio::time::sleep(left), if !runner.stop.is_requested() => continue,
         };
-        trials.signalled = runner.stop.signal();
-        let Some((nth, child)) = ended else { return Ok(trials) };
+        series.signalled = runner.stop.signal();
+        let Some((nth, child)) = ended else { return Ok(series) };
         early.insert(nth, child?);
         while let Some(child) = early.remove(&counted) {
             counted += 1;
             let is_stopped = matches!(child.outcome, Err(RunError::Stopped));
-            if trials.hits.len() < until.hits && trials.signalled.is_none() && !is_stopped {
-                trials.add(child, sought);
-                progress(&trials);
+            if series.hits.len() < until.hits && series.signalled.is_none() && !is_stopped {
+                series.add(child, sought);
+                progress(&series);
             } else {
                 child.forget();
             }
@@ -113,9 +175,9 @@ pub(crate) async fn trials(
     }
 }
 
-impl Trials {
+impl Series {
     /// Counts a run. It is a hit if it has the `sought` violation, or any violation if `sought` is `None`.
-    pub(crate) fn add(&mut self, child: ChildRun, sought: Option<&Sought>) {
+    pub(crate) fn add(&mut self, child: ChildRun, sought: Option<&Symptom>) {
         if let Err(why) = &child.outcome {
             self.trouble.push(why.to_string());
             return;
@@ -125,21 +187,19 @@ impl Trials {
             return child.forget();
         }
         self.runs += 1;
-        self.rule = if let Some(Sought::Rule(name)) = sought { Some(name.clone()) } else { None };
-        match child.verdict(Valid::False) {
-            Some(verdict) if sought.is_none_or(|sought| sought.is_in(verdict)) => self.hits.push(child),
-            Some(verdict) if self.rule.is_some() => {
-                self.others.push((one_line(&verdict.summary), child.again().to_owned()));
-                child.forget();
-            }
-            _ => child.forget(),
+        let mut causes = record(&child, Duration::ZERO).causes;
+        match sought.map_or(Some(0), |sought| sought.position_in(&causes)) {
+            _ if causes.is_empty() => child.forget(),
+            Some(at) => self.hits.push(Hit { child, cause: causes.swap_remove(at) }),
+            None => self.others.add(child, causes.swap_remove(0)),
         }
     }
 
-    /// The anomaly for which a hit was counted.
-    pub(crate) fn anomaly<'a>(&self, hit: &'a ChildRun) -> &'a Anomaly {
-        let of_rule = self.rule.as_ref().and_then(|name| broken_rule(hit.verdict(Valid::False)?, name));
-        of_rule.or(hit.anomaly()).expect("an invalid run")
+    /// Removes the folders of the hits.
+    pub(super) fn forget(&self) {
+        for hit in &self.hits {
+            hit.child.forget();
+        }
     }
 
     /// The verdict on all runs together. It is unknown if there was none, or if one had no verdict or ended at
@@ -160,11 +220,10 @@ impl Trials {
         let exactly = self
             .exact_steps
             .map(|steps| format!("exact    the same {} steps and the same history\n", thousands(steps)));
-        match self.hits.iter().min_by_key(|child| child.totals.duration_ns) {
-            Some(shortest) => {
-                let anomaly = self.anomaly(shortest);
-                let _ = writeln!(text, "INVALID  {again}in {hits} of {runs}: {}", anomaly.kind);
-                let _ = writeln!(text, "  {}", anomaly.sentence);
+        match self.hits.iter().min_by_key(|hit| hit.child.totals.duration_ns) {
+            Some(Hit { child: shortest, cause }) => {
+                let _ = writeln!(text, "INVALID  {again}in {hits} of {runs}: {}", cause.kind);
+                let _ = writeln!(text, "  {}", cause.sentence);
                 if let Some(run) = &shortest.run {
                     let _ = writeln!(text, "report   {}", run.report_path().display());
                 }
@@ -181,7 +240,8 @@ impl Trials {
                 };
             }
             None => {
-                let what = if self.others.is_empty() { "not invalid" } else { "the rule was not broken" };
+                let what =
+                    if self.others.is_empty() { "not invalid" } else { "the violation did not appear" };
                 let _ = writeln!(text, "{}  {what} {again}in {runs}", self.valid().word());
                 text.extend(
                     exactly
@@ -191,11 +251,7 @@ impl Trials {
             }
         }
         text.extend(exactly);
-        if let Some((sentence, again)) = self.others.first() {
-            let runs = count(self.others.len(), "run");
-            let _ =
-                writeln!(text, "other    {runs} with another violation; the first: {sentence}\n  {again}");
-        }
+        text += &self.others.text();
         for why in &self.trouble {
             let _ = writeln!(text, "error    a run without a verdict: {why}");
         }
@@ -204,13 +260,12 @@ impl Trials {
 
     /// The final summary as JSON.
     pub(crate) fn document(&self) -> Value {
-        let hit = |child: &ChildRun| {
-            let anomaly = self.anomaly(child);
+        let hit = |Hit { child, cause }: &Hit| {
             json!({
                 "run": child.run.as_ref().map(Run::id),
                 "seed": child.spec.seed.map(seed_hex),
-                "kind": anomaly.kind,
-                "sentence": anomaly.sentence,
+                "kind": cause.kind,
+                "sentence": cause.sentence,
             })
         };
         let mut document = json!({
@@ -220,9 +275,7 @@ impl Trials {
             "trouble": self.trouble,
         });
         if !self.others.is_empty() {
-            let others =
-                self.others.iter().map(|(sentence, again)| json!({"sentence": sentence, "again": again}));
-            document["others"] = others.collect();
+            document["others"] = self.others.document();
         }
         if let Some(steps) = self.exact_steps {
             (document["exact_steps"], document["clean_runs_needed"]) = (steps.into(), Value::Null);
@@ -231,73 +284,15 @@ impl Trials {
     }
 }
 
-/// The violation that a series of runs looks for.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Sought {
-    /// A worst anomaly that the checker with this name finds.
-    Checker(String),
-    /// The user's rule with this name, whatever else is broken.
-    Rule(String),
-}
-
-impl Sought {
-    /// The worst violation of an invalid run.
-    pub(crate) fn of(verdict: &Verdict) -> Option<Sought> {
-        let has_anomaly = |part: &&Verdict| !part.all_anomalies().is_empty();
-        let worst = verdict.parts.iter().find(has_anomaly).unwrap_or(verdict);
-        let rule = worst.parts.iter().find(has_anomaly).filter(|_| worst.checker == RuleTotals::PART);
-        (verdict.valid == Valid::False).then(|| match rule {
-            Some(rule) => Sought::Rule(rule.checker.clone()),
-            None => Sought::Checker(worst.checker.clone()),
-        })
-    }
-
-    pub(super) fn is_in(&self, verdict: &Verdict) -> bool {
-        match self {
-            Sought::Checker(_) => Sought::of(verdict).as_ref() == Some(self),
-            Sought::Rule(name) => broken_rule(verdict, name).is_some(),
-        }
-    }
-}
-
-/// The anomaly of the rule with this name, if the verdict says that it is broken.
-fn broken_rule<'v>(verdict: &'v Verdict, name: &str) -> Option<&'v Anomaly> {
-    let rules = verdict.parts.iter().filter(|part| part.checker == RuleTotals::PART).flat_map(|it| &it.parts);
-    rules.filter(|rule| rule.checker == name).find_map(|rule| rule.anomalies.first())
-}
-
-/// The number of clean runs needed to conclude, with 95 % confidence, that a violation seen in `hits` of `runs` is
-/// gone.
-///
-/// The violation's probability is estimated as Beta(hits + 1, runs - hits + 1), from a uniform prior. So the fewer runs
-/// the estimate is based on, the more clean runs are needed.
-pub(crate) fn clean_runs_needed(hits: usize, runs: usize) -> usize {
-    let clean = (runs - hits) as f64;
-    let (mut doubt, mut needed) = (1.0, 0);
-    while doubt > FALSE_CLEAN_PROBABILITY {
-        doubt *= (clean + 1.0 + needed as f64) / (runs as f64 + 2.0 + needed as f64);
-        needed += 1;
-    }
-    needed
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn the_summary_of_a_run_that_was_valid_omits_the_word_again() {
-        let trials = Trials { runs: 3, ..Trials::default() };
-        assert_eq!(trials.text("latest", false), "VALID  not invalid in 3 runs\n");
-        assert_eq!(trials.text("latest", true), "VALID  not invalid again in 3 runs\n");
-        assert_eq!(Trials::default().text("latest", false), "UNKNOWN  not invalid in 0 runs\n");
-    }
-
-    #[test]
-    fn rare_violations_and_few_runs_ask_for_more_clean_runs() {
-        assert_eq!(clean_runs_needed(3, 3), 3);
-        assert_eq!(clean_runs_needed(3, 12), 13);
-        assert_eq!(clean_runs_needed(30, 120), 11, "with certainty it is ln 0.05 / ln 0.75");
-        assert!(clean_runs_needed(1, 12) > 40);
+        let series = Series { runs: 3, ..Series::default() };
+        assert_eq!(series.text("latest", false), "VALID  not invalid in 3 runs\n");
+        assert_eq!(series.text("latest", true), "VALID  not invalid again in 3 runs\n");
+        assert_eq!(Series::default().text("latest", false), "UNKNOWN  not invalid in 0 runs\n");
     }
 }

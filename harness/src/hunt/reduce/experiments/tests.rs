@@ -1,0 +1,157 @@
+//! The reducer against simulated bugs.
+
+use std::collections::VecDeque;
+
+use rand::{Rng as _, SeedableRng as _};
+use rand_chacha::ChaCha8Rng;
+
+use super::*;
+
+/// Each fault is the name of a need; `|` begins a phase, and a fault that ends in `?` waits for a call.
+fn parts(faults: &str) -> Vec<Part> {
+    let phases = faults.split('|').enumerate();
+    let faults =
+        phases.flat_map(|(phase, faults)| faults.split_whitespace().map(move |fault| (phase, fault)));
+    let part = |(phase, fault): (usize, &str)| Part::Fault {
+        need: Need::named(fault.trim_end_matches('?')),
+        phase,
+        waits: fault.ends_with('?'),
+    };
+    faults.map(part).chain([Part::Loss, Part::Option("a=1".into()), Part::Action("cas".into())]).collect()
+}
+
+/// Makes at most 60 trials of a hunt against a bug that shows at `rate` in tests with the `needed` parts.
+fn reduce(faults: &str, guess: &str, needed: &[usize], rate: f64, seed: u64) -> Experiments {
+    let parts = parts(faults);
+    let all = (0..parts.len()).collect();
+    let experiments = Experiments::new(parts, &all, Some(vec![Need::named(guess)]), Budget::Hunt);
+    finish(experiments, 60, seed, |test| if needed.iter().all(|at| test.contains(at)) { rate } else { 0.0 })
+}
+
+/// Makes at most `most` trials, three at a time. `rate` gives the probability that a test shows the bug.
+fn finish(mut experiments: Experiments, most: usize, seed: u64, rate: impl Fn(&Parts) -> f64) -> Experiments {
+    let (mut pending, mut rng) = (VecDeque::new(), ChaCha8Rng::seed_from_u64(seed));
+    loop {
+        while let Some(test) = experiments.next().filter(|_| pending.len() < 3 && experiments.begun() < most)
+        {
+            pending.push_back(experiments.begin(test));
+        }
+        let Some(trial) = pending.pop_front() else { return experiments };
+        let test = experiments.test(trial).clone();
+        if rate(&test) > 0.0 && rng.random_bool(rate(&test)) {
+            experiments.hit(trial, &test);
+        } else {
+            experiments.miss(trial, Answer::Clean);
+        }
+    }
+}
+
+fn classes(reduced: &Experiments) -> String {
+    Vec::from_iter(reduced.needs().iter().map(Need::words)).join(", ")
+}
+
+#[test]
+fn the_needed_faults_are_established_whatever_the_guess() {
+    let faults = "partition slow-disk power | clock kill";
+    for (guess, needed, words) in [
+        ("disk", &[2, 5][..], "a power failure"),
+        ("power", &[2], "a kill or restart"),
+        ("kill", &[1, 2], "a kill or restart, a slow disk"),
+        ("network", &[3, 4], "a clock skew, a kill or restart"),
+        ("network", &[1], "a slow disk"),
+        ("clock", &[], ""),
+    ] {
+        let reduced = reduce(faults, guess, needed, 1.0, 0);
+        assert_eq!((reduced.is_established(), classes(&reduced).as_str()), (true, words));
+        assert!(reduced.begun() <= 40 && reduced.rate().0 >= HITS, "{words}: {} trials", reduced.begun());
+        assert!(reduced.best.iter().filter(|&&at| at < 7).eq(needed), "{words}: {:?}", reduced.best);
+    }
+}
+
+#[test]
+fn one_of_many_faults_at_calls_is_found_in_few_trials() {
+    for needed in 0..16 {
+        let reduced = reduce(&"call? kill? call? pause? ".repeat(4), "kill", &[needed], 1.0, 0);
+        assert!(reduced.is_established() && reduced.best.iter().filter(|&&at| at < 16).eq(&[needed]));
+        assert!(reduced.begun() <= 30, "{needed}: {} trials", reduced.begun());
+    }
+}
+
+#[test]
+fn the_option_and_the_operation_of_a_bug_without_faults_are_found() {
+    let reduced = reduce("kill", "kill", &[2, 3], 1.0, 0);
+    assert!(reduced.needed().eq(&[Part::Option("a=1".into()), Part::Action("cas".into())]));
+    assert_eq!(reduce("kill", "kill", &[], 1.0, 0).needed().count(), 0);
+}
+
+#[test]
+fn a_rare_bug_is_left_open_rather_than_blamed_on_the_wrong_fault() {
+    for (rate, least) in [(0.7, 90), (0.3, 50), (0.05, 0)] {
+        let all = (0..100).map(|seed| reduce("partition clock kill", "clock", &[0], rate, seed));
+        let established = Vec::from_iter(all.filter(Experiments::is_established));
+        let wrong = established.iter().filter(|reduced| classes(reduced) != "a network fault").count();
+        assert!(established.len() >= least && wrong <= 3, "{rate}: {wrong} of {}", established.len());
+    }
+    assert_eq!(reduce("partition kill", "kill", &[0], 0.0, 0).begun(), GIVE_UP);
+}
+
+#[test]
+fn rare_violations_and_few_runs_ask_for_more_clean_runs() {
+    assert_eq!(clean_runs_needed(3, 3), 3);
+    assert_eq!(clean_runs_needed(3, 12), 13);
+    assert_eq!(clean_runs_needed(30, 120), 11, "with certainty reduced is ln 0.05 / ln 0.75");
+    assert!(clean_runs_needed(1, 12) > 40);
+}
+
+/// The parts are a partition (0), a kill (1), the nodes 2 to 5 (2 to 5), clients (6 to 8), keys (9), and the
+/// repetitions of both faults (10, 11).
+fn shrinking(budget: Budget) -> Experiments {
+    let mut parts = parts("partition kill")[..2].to_vec();
+    parts.extend([2, 3, 4, 5].map(|nodes| Part::Size(Size::Nodes, nodes)));
+    parts.extend([2, 5, 10].map(|clients| Part::Size(Size::Clients, clients)));
+    parts.extend([Part::Keys, Part::Timing { nth: 0, faults: 0..1 }, Part::Timing { nth: 1, faults: 1..2 }]);
+    let mut experiments = Experiments::new(parts, &(0..12).collect(), None, budget);
+    experiments.assume_rate(budget.hits(), budget.hits());
+    experiments
+}
+
+#[test]
+fn shrinking_keeps_only_the_nodes_clients_and_repetitions_that_are_needed() {
+    for budget in [Budget::Shrink, Budget::ShrinkExactly] {
+        // Three or five nodes show the bug, but four do not.
+        let shows =
+            |test: &Parts| test.is_superset(&[0, 3, 6, 10].into()) && test.contains(&4) == test.contains(&5);
+        let reduced = finish(shrinking(budget), 500, 0, |test| shows(test).into());
+        assert_eq!((&reduced.best, reduced.is_established()), (&[0, 2, 3, 6, 10].into(), true));
+        assert!(reduced.begun() <= 70, "{budget:?}: {} trials", reduced.begun());
+    }
+}
+
+#[test]
+fn shrinking_seldom_accepts_a_size_that_makes_the_bug_much_rarer() {
+    let rate = |test: &Parts| if test.contains(&6) { 1.0 } else { 0.1 };
+    let rarer =
+        (0..100).filter(|&seed| !finish(shrinking(Budget::Shrink), 500, seed, rate).best.contains(&6));
+    assert!(rarer.clone().count() <= 10, "{}", rarer.count());
+}
+
+#[test]
+fn shrinking_goes_on_if_a_fault_cannot_be_left_out() {
+    let mut experiments = shrinking(Budget::Shrink);
+    for need in experiments.essential() {
+        experiments.rule_out(experiments.without(&need));
+    }
+    let reduced = finish(experiments, 500, 0, |test| test.is_superset(&[0, 1].into()).into());
+    assert_eq!(reduced.best, [0, 1].into());
+}
+
+#[test]
+fn the_needs_that_a_hunt_has_established_are_not_tried_again() {
+    let mut experiments = shrinking(Budget::Shrink);
+    experiments.assume_needed(&["network", "kill"].map(Need::named), |_| false);
+    assert!(experiments.is_established());
+    let earlier = experiments.begun();
+    let reduced = finish(experiments, 500, 0, |_| 1.0);
+    assert!((earlier..reduced.begun()).all(|trial| reduced.test(trial).is_superset(&[0, 1].into())));
+    assert_eq!(reduced.best, [0, 1].into());
+}
