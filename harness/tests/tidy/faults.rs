@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use squall_nemeses::registry::built_in;
 
-use crate::sources::{assert_none, crates};
+use crate::sources::{assert_none, statements};
 
 /// The modules that may list and match the names of faults.
 const OWNERS: [&str; 15] = [
@@ -46,28 +46,22 @@ const MESSAGES: [&str; 13] = [
 ];
 
 /// The places that may search a message, each with the text that it searches for.
-const SEARCHES: [(&str, &str); 4] = [
+const SEARCHES: [(&str, &str); 8] = [
     // The frozen parser for the sentences and notes of old runs.
     ("results::compat", ""),
+    // The table for old journals.
+    ("::journal::fault_names", ""),
+    // The errors of clients, which come from other systems and tools.
+    ("::meaning::refusal", ""),
+    ("::export::otlp", "':'"),
+    // A merge moves a schedule, and so replaces its path in the command. It decides nothing by the command.
+    ("results::hunt::merge", "\"--schedule "),
     // Markers that are part of the format of a history.
     ("", "CLIENT_MISTAKE"),
     ("", "Recovery::UNSETTLED"),
     // A hint that depends on the error of a `Model`, which the released trait returns as a `String`.
     ("::hints", "&format!(\"`{}`\""),
 ];
-
-/// The statements and items of the product, each with its place: `results::hunt::cause`.
-fn statements() -> Vec<(String, String)> {
-    let mut all = Vec::new();
-    for (package, modules) in crates() {
-        for (module, code) in modules {
-            let place = format!("{package}::{}", module.join("::"));
-            let parts = code.split(";\n").flat_map(|part| part.split("\n}\n"));
-            all.extend(parts.map(|part| (place.clone(), Vec::from_iter(part.split_whitespace()).join(" "))));
-        }
-    }
-    all
-}
 
 /// The names of the built-in faults and of the operations that inject them, as string literals.
 fn names() -> Vec<String> {
@@ -91,14 +85,18 @@ fn matches_name(code: &str, names: &[String]) -> bool {
     is_about_faults && names.iter().any(is_compared)
 }
 
-/// The arguments of the calls that search a message for a fixed text.
+/// The arguments of the calls that search a message for a fixed text, or split it.
 fn searches(code: &str) -> Vec<&str> {
     let mut found = Vec::new();
-    for method in [".contains(", ".starts_with(", ".ends_with(", ".strip_prefix("] {
+    let splits = [".split(", ".split_once(", ".splitn(", ".rsplit(", ".rsplit_once(", ".split_whitespace("];
+    for method in
+        [".contains(", ".starts_with(", ".ends_with(", ".strip_prefix(", ".find("].into_iter().chain(splits)
+    {
         for (at, _) in code.match_indices(method) {
             let receiver = code[..at].trim_end().rsplit([' ', '.', '!', '|']).next().unwrap_or_default();
             let argument = &code[at + method.len()..];
-            let is_fixed = argument.starts_with(|c: char| c == '"' || c.is_uppercase())
+            let is_fixed = splits.contains(&method)
+                || argument.starts_with(|c: char| c == '"' || c.is_uppercase())
                 || ["&format!", "&start", "start)"].iter().any(|built| argument.starts_with(built));
             if is_fixed
                 && MESSAGES.iter().any(|name| receiver.rsplit('(').next() == Some(name) || receiver == *name)
@@ -143,5 +141,6 @@ fn the_rules_recognize_lists_matches_and_searches() {
     assert!(matches_name(r#"match fault.as_str() { "pause" => 1, _ => 0 }"#, &names));
     assert!(!matches_name(r#"if answer["role"] == "leader" {"#, &names));
     assert_eq!(searches(r#"if (why.contains("point")) && !run.what.contains(&format!("a"))"#).len(), 2);
+    assert_eq!(searches("run.again.split(' ').chain(fault.what .split_whitespace())").len(), 2);
     assert!(searches(r#"line.starts_with("cpu") && why.contains(other)"#).is_empty());
 }

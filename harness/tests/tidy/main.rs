@@ -1,5 +1,6 @@
 //! The rules of the source tree that the compiler does not check. .github/CONTRIBUTING.md gives the reasons.
 
+mod anomalies;
 mod circles;
 mod faults;
 mod files;

@@ -45,6 +45,19 @@ pub(crate) fn crates() -> BTreeMap<String, Modules> {
     roots.filter(|root| !root.starts_with("checkers/testkit")).map(read_crate).collect()
 }
 
+/// The statements and items of the product, each with its place: `results::hunt::cause`.
+pub(crate) fn statements() -> Vec<(String, String)> {
+    let mut all = Vec::new();
+    for (package, modules) in crates() {
+        for (module, code) in modules {
+            let place = format!("{package}::{}", module.join("::"));
+            let parts = code.split(";\n").flat_map(|part| part.split("\n}\n"));
+            all.extend(parts.map(|part| (place.clone(), Vec::from_iter(part.split_whitespace()).join(" "))));
+        }
+    }
+    all
+}
+
 /// Fails with the rule and with each place that breaks it.
 #[track_caller]
 pub(crate) fn assert_none(rule: &str, places: impl IntoIterator<Item = String>) {
