@@ -30,16 +30,15 @@ const ALWAYS: usize = 1_000_000;
 /// A node that exits when it is restarted on its own data.
 const ONCE: &str = "if [ -e was ]; then echo cannot read my data; exit 1; fi; touch was; exec sleep 1000";
 
+const RUN: &str = "test -q -t system.toml -w set --nodes 3 -c 3 --rate 50 --interval 1s --keep-going";
+
 fn run(folder: &Folder, more: &str) -> Said {
-    let args = format!(
-        "test -q -t system.toml -w set --nodes 3 -c 3 --rate 50 --time-limit 3s --interval 1s --keep-going {more}"
-    );
-    folder.squall_until(&args, |_| !folder.run().faults().is_empty())
+    folder.squall_until(&format!("{RUN} --time-limit 3s {more}"), |_| !folder.run().faults().is_empty())
 }
 
 /// The last recovery recorded in the run's history.
 fn last(folder: &Folder) -> FinalRecovery {
-    FinalRecovery::last(&folder.run().history()).unwrap()
+    FinalRecovery::last(&folder.latest().history()).unwrap()
 }
 
 /// Regression: a node that stayed down caused only a warning, and the run was valid.
@@ -59,7 +58,13 @@ fn a_node_that_does_not_come_back_makes_the_run_invalid_unless_that_is_allowed()
 
     let folder = Folder::new();
     system(&folder, ONCE, ALWAYS);
-    let said = run(&folder, "-n kill:n2 --allow-unrecovered");
+    // The reads of this client have no value, so a longer run would not give a verdict.
+    let said = squall_testkit::tries([3, 12, 48], "the run ended before the kill")
+        .map(|seconds| {
+            folder.squall_once(&format!("{RUN} --time-limit {seconds}s -n kill:n2 --allow-unrecovered"))
+        })
+        .find(|said| said.code == 1 || !folder.latest().faults().is_empty())
+        .expect("a run with a kill");
     assert!(said.code != 1 && !said.stdout.starts_with("INVALID"), "{said:#?}");
     assert!(said.stdout.contains("warning  The target on n2"), "{said:#?}");
     assert!(last(&folder).expected.unwrap().allowed);

@@ -15,7 +15,9 @@ fn a_log_that_grows_too_large_keeps_its_head_and_tail() {
         assert!(is_warned(&until_misbehaved(&folder, &format!("{RUN} -o mode=flood"))));
         let log = folder.run().text("nodes/n1/db.log");
         assert!(
-            log.starts_with("first words") && log.contains("lines are missing here") && log.len() < 70 << 20
+            log.starts_with("20 writes are stored\nfirst words")
+                && log.contains("lines are missing here")
+                && log.len() < 70 << 20
         );
     }
 }
