@@ -193,7 +193,7 @@ impl Assessment {
             doubts.push("fewer than half of the planned faults took effect".to_owned());
         } else if planned == 0
             && self.decided_with_faults * 2 < self.decided
-            && wants_faults(&hunt.header.command)
+            && hunt.header.wants_faults()
         {
             doubts.push("in most runs no fault took effect".to_owned());
         }
@@ -206,12 +206,6 @@ impl Assessment {
         }
         doubts
     }
-}
-
-/// Whether the command of a hunt asks for any faults.
-fn wants_faults(command: &str) -> bool {
-    let words = Vec::from_iter(command.split([' ', '=']));
-    !words.windows(2).any(|pair| matches!(pair, ["-n" | "--nemesis", "none"]))
 }
 
 impl Hunt {

@@ -30,6 +30,7 @@ use std::fmt;
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
+use squall_history::shell_words;
 use squall_history::text::{count, list};
 
 pub use self::assessment::{Assessment, Conclusion};
@@ -118,6 +119,20 @@ pub struct Header {
     /// Whether a rule that no run has reached makes the hunt fail.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub fail_on_gaps: bool,
+}
+
+// Format 1 stores the flags of a hunt only as its command line.
+impl Header {
+    fn is_deterministic(&self) -> bool {
+        shell_words(&self.command).iter().any(|word| word == "--deterministic")
+    }
+
+    /// Whether the hunt was asked for any faults.
+    fn wants_faults(&self) -> bool {
+        let words = shell_words(&self.command);
+        let words: Vec<&str> = words.iter().flat_map(|word| word.splitn(2, '=')).collect();
+        !words.windows(2).any(|pair| matches!(pair, ["-n" | "--nemesis", "none"]))
+    }
 }
 
 /// How a hunt ended.

@@ -48,10 +48,6 @@ impl fmt::Display for Ordinary {
     }
 }
 
-fn is_deterministic(command: &str) -> bool {
-    squall_history::shell_words(command).iter().any(|word| word == "--deterministic")
-}
-
 impl Hunt {
     /// The evidence from ordinary runs: those of this hunt, the reruns of its runs, and other hunts in its store.
     /// `None` unless a deterministic run shows the finding.
@@ -69,7 +65,7 @@ impl Hunt {
             !run.setup().deterministic && run.causes.iter().any(|cause| finding.signature.groups(cause))
         };
         let store = Store::open(store);
-        let others = store.hunts(|it| it.target == self.header.target && !is_deterministic(&it.command));
+        let others = store.hunts(|other| other.target == self.header.target && !other.is_deterministic());
         let other = others.take(HUNTS_MAX).find(|hunt| hunt.runs.iter().any(shows));
         Some(other.map_or(own, |hunt| Ordinary::InHunt(hunt.id())))
     }
@@ -87,7 +83,7 @@ impl Run {
         })?;
         let Some(store) = self.dir().parent().map(Store::open) else { return Ok(()) };
         let is_own = |hunt: &Hunt| hunt.runs.iter().any(|run| run.id == self.id()) && !hunt.is_running();
-        let mut hunts = store.hunts(|header| is_deterministic(&header.command)).filter(is_own);
+        let mut hunts = store.hunts(|header| header.is_deterministic()).filter(is_own);
         hunts.try_for_each(|hunt| hunt.write_page(&hunt.findings()))
     }
 }
