@@ -64,7 +64,7 @@ impl Prone {
     fn includes(&self, run: &Traits) -> bool {
         let [workloads, options, kinds] = &self.seen;
         let faults = run.faults.iter().filter(|(kind, _)| kinds.contains(kind));
-        let faults = Vec::from_iter(faults.map(|(_, need)| need.clone()));
+        let faults: Vec<_> = faults.map(|(_, need)| need.clone()).collect();
         let performs = |needed: &String| run.actions.iter().any(|action| name(action) == needed);
         workloads.contains(&run.workload)
             && run.options.iter().all(|option| options.contains(option))
@@ -110,13 +110,14 @@ impl Avoidance {
 
     fn prone(&self, hunt: &Hunt, finding: &Finding) -> Option<Prone> {
         let ids: HashSet<&str> = finding.runs(hunt).into_iter().map(|(run, _)| run.id.as_str()).collect();
-        let hits = Vec::from_iter(self.recent.iter().filter(|(id, _)| ids.contains(&**id)).map(|(_, it)| it));
+        let hits: Vec<_> =
+            self.recent.iter().filter(|(id, _)| ids.contains(&**id)).map(|(_, traits)| traits).collect();
         let (rule, inquiry) = (finding.signature.rule(), finding.inquiries(hunt).next());
         let mut prone = Prone {
             is_rule: rule.is_some(),
             needs: if rule.is_some() { Vec::new() } else { finding.needs(hunt) },
-            needed_options: inquiry.map(|it| it.options.clone()).unwrap_or_default(),
-            needed_actions: inquiry.map(|it| it.actions.clone()).unwrap_or_default(),
+            needed_options: inquiry.map(|trials| trials.options.clone()).unwrap_or_default(),
+            needed_actions: inquiry.map(|trials| trials.actions.clone()).unwrap_or_default(),
             seen: [
                 hits.iter().map(|run| run.workload.clone()).collect(),
                 hits.iter().flat_map(|run| run.options.clone()).collect(),
@@ -124,7 +125,7 @@ impl Avoidance {
             ],
             avoided: 0.0,
         };
-        let runs = Vec::from_iter(self.recent.iter().filter(|(_, run)| prone.includes(run)));
+        let runs: Vec<_> = self.recent.iter().filter(|(_, run)| prone.includes(run)).collect();
         let shown = runs.iter().filter(|(id, _)| ids.contains(&**id)).count();
         let rate = shown as f64 / (runs.len() + 1) as f64;
         if shown > 1 && rate >= FREQUENT {
@@ -145,7 +146,7 @@ impl Avoidance {
             let is_avoided = rng.random_bool(finding.avoided / if finding.is_rule { 2.0 } else { 1.0 });
             let action = finding.needed_actions.last().filter(|_| is_avoided && run.actions.len() > 1);
             if let Some(action) = action {
-                run.actions.retain(|it| name(it) != action);
+                run.actions.retain(|other| name(other) != action);
                 spec.actions = Some(run.actions.join(","));
                 advice.changes.push(format!("the operation {action}"));
                 continue;
@@ -180,8 +181,8 @@ mod tests {
 
     /// After 20 runs with `flags`, of which `hits` showed a finding that needs the `faults` and the `actions`.
     fn after(flags: &str, hits: usize, faults: &[&str], actions: &[&str]) -> Avoidance {
-        let owned = |names: &[&str]| Vec::from_iter(names.iter().map(ToString::to_string));
-        let needs = Vec::from_iter(faults.iter().map(|class| Need::named(class)));
+        let owned = |names: &[&str]| names.iter().map(ToString::to_string).collect::<Vec<_>>();
+        let needs: Vec<_> = faults.iter().map(|class| Need::named(class)).collect();
         let signature =
             Signature { anomaly: "lost-write".into(), faults: owned(faults), ..Signature::default() };
         let causes =

@@ -179,7 +179,7 @@ mod tests {
             format!("{} {}{}", it.phase, need_of(&it.fault).words(), if it.waits { "?" } else { "" })
         };
         assert_eq!(
-            Vec::from_iter(all.entries().iter().map(described)).join(", "),
+            all.entries().iter().map(described).collect::<Vec<_>>().join(", "),
             "1 a kill or restart, 1 a slow disk, 1 a pause or slowdown, 3 a delayed call?, 3 a kill or restart?"
         );
         let only = |kept| all.with_entries(|at, it| (at == kept).then(|| it.fault.with_kind("term")));

@@ -173,7 +173,7 @@ pub(super) fn record(child: &ChildRun, after: Duration) -> HuntRun {
 /// The shell command that runs a test, without its secrets.
 fn command(spec: &TestSpec) -> String {
     let flags = spec.redacted(|_| false).flags();
-    format!("squall test {}", Vec::from_iter(flags.iter().map(|word| shell_quoted(word))).join(" "))
+    format!("squall test {}", flags.iter().map(|word| shell_quoted(word)).collect::<Vec<_>>().join(" "))
 }
 
 #[cfg(test)]

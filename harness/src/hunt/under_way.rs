@@ -40,7 +40,7 @@ pub(crate) fn settle_abandoned(tally: &mut Tally, store: &Store, is_local: bool)
     for note in notes.flatten() {
         let name = note.file_name().to_string_lossy().into_owned();
         let (seed, of_trial) = name.split_once('-').unwrap_or((&name, ""));
-        let is_recorded = |run: &Run| tally.stored.hunt.runs.iter().any(|it| it.id == run.id());
+        let is_recorded = |run: &Run| tally.stored.hunt.runs.iter().any(|recorded| recorded.id == run.id());
         let text = fs::read_to_string(note.path()).unwrap_or_default();
         let (drawn, strategy) = text.split_once('\n').unwrap_or((&text, ""));
         let is_it = |run: &&Run| {
@@ -109,7 +109,7 @@ mod tests {
             fs::write(folder(&hunt).join(seed_hex(4)), "").unwrap();
         }
         let stored = Hunt::load(&hunt.dir).unwrap();
-        assert_eq!(Vec::from_iter(stored.runs.iter().map(|run| run.id.as_str())), [invalid.0.id()]);
+        assert_eq!(stored.runs.iter().map(|run| run.id.as_str()).collect::<Vec<_>>(), [invalid.0.id()]);
         assert_eq!(stored.headline(&stored.findings()), "1 new finding");
         assert_eq!(stored.runs[0].strategy, "absences");
         let exist =

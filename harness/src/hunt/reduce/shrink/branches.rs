@@ -95,8 +95,8 @@ fn events(run: &Run, period: std::ops::Range<u64>) -> Vec<String> {
         let (length_ms, place) = (pause.length_ns as f64 / 1e6, log.described(&pause.point));
         format!("a pause of {} for {length_ms:.2} ms at {place}", pause.thread)
     });
-    let mut events =
-        Vec::from_iter(faults.map(|event| format!("{} {}", event.fault, event.what)).chain(pauses));
+    let mut events: Vec<_> =
+        faults.map(|event| format!("{} {}", event.fault, event.what)).chain(pauses).collect();
     if events.is_empty() {
         let ops = data.history.iter().filter(|event| period.contains(&event.time_ns()));
         events.extend(ops.map(|event| shortened(&event.to_op().to_string(), EVENT_CHARS)));
