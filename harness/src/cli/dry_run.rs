@@ -15,7 +15,7 @@ pub(super) fn print(squall: &Squall, args: &TestArgs, store: &Store, json: bool)
     let plan = super::test::plan(squall, &spec, store, args.hold)?;
     let (seed, forecast, environment) =
         (plan.config.seed, plan.forecast(spec.time_limit), &plan.system.environment);
-    print_warnings(&plan.system.target.warnings());
+    print_warnings(&plan.system.warnings());
     let acts = environment.running().map(|running| running.acts());
     let (on_nodes, resources) = acts.map(|acts| (acts.on_nodes(), acts.resources())).unwrap_or_default();
     let lacks = environment.lacks();

@@ -68,7 +68,7 @@ pub(super) async fn record(
         ended = phases => ended,
     };
     record.notes.extend(live_check.and_then(|live_check| live_check.warning()));
-    record.notes.extend(run.system.target.warnings());
+    record.notes.extend(run.system.warnings());
     let on_disks = Effects::LOSES_UNSYNCED | Effects::DAMAGES_FILES | Effects::WIPES | Effects::FAILS_DISK;
     if run.faults.iter().any(|(_, effects)| effects.intersects(on_disks)) {
         record.notes.extend(run.system.target.facts().disk_warning);

@@ -92,6 +92,23 @@ impl System {
             .try_for_each(|(feature, _)| self.environment.require(feature))
     }
 
+    /// The target's warnings, and one if the user's programs cannot distinguish the nodes.
+    pub(crate) fn warnings(&self) -> Vec<String> {
+        let mut warnings = self.target.warnings();
+        let addresses = self.environment.running().map_or(&[][..], |running| running.addresses());
+        let shared = addresses
+            .iter()
+            .find(|&one| addresses.iter().any(|other| other != one && other.ip() == one.ip()));
+        if let Some(shared) = shared
+            && self.test.has_programs()
+        {
+            warnings.push(format!(
+                "Several nodes share {}, and test programs and commands get only IP addresses: they test only the \
+                 nodes whose ports they name.", shared.ip()));
+        }
+        warnings
+    }
+
     /// The op sets that the target's clients and the test program support.
     pub(crate) fn op_sets(&self) -> Vec<&str> {
         self.has_actions()

@@ -191,10 +191,7 @@ impl Assessment {
             .fold([0, 0], |[planned, reached], it| [planned + it.planned, reached + it.reached]);
         if reached * 2 < planned {
             doubts.push("fewer than half of the planned faults took effect".to_owned());
-        } else if planned == 0
-            && self.decided_with_faults * 2 < self.decided
-            && hunt.header.wants_faults()
-        {
+        } else if planned == 0 && self.decided_with_faults * 2 < self.decided && hunt.header.wants_faults() {
             doubts.push("in most runs no fault took effect".to_owned());
         }
         if let Some(growth) = self.behaviour.as_ref().filter(|growth| growth.still_appearing) {

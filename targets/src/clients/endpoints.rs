@@ -45,6 +45,13 @@ impl Endpoints {
         self.places().addresses.get(&node.name).copied()
     }
 
+    /// The client port of a node, if `port` at its IP address is the client port of any node.
+    pub(crate) fn own_port(&self, node: &Node, port: u16) -> Option<u16> {
+        let own = self.given(node)?;
+        let named = SocketAddr::new(own.ip(), port);
+        self.places().addresses.values().any(|address| *address == named).then_some(own.port())
+    }
+
     /// The host name for which a node's certificate must be valid.
     pub(crate) fn host(&self, node: &Node) -> String {
         let named = self.places().hosts.get(&node.name).cloned();

@@ -33,6 +33,13 @@ impl Host for Servers {
     fn test_job(&self, step: &Step, node: &Node) -> Result<Job> {
         let (mut step, places) = (step.clone(), self.deployment.places(node));
         let Action::Command { words, .. } = &mut step.action else {
+            // Among nodes that share an IP address, the step would otherwise always reach the same one.
+            if let Some(port) = step.port()
+                && let Some(own) = self.deployment.endpoints.own_port(node, port)
+            {
+                let step = step.moved(port, own).filled(|text| places.fill_step(text));
+                return self.job_of_filled(step, node, &[]);
+            }
             return self.job(&step, node, &places, &[]);
         };
         if let Words::List(words) = words {

@@ -109,7 +109,9 @@ impl Job {
         stop: impl Future<Output = ()>,
     ) -> Result<Outcome> {
         let outcome_of = |answer: Answer| {
-            if answer.is_yes {
+            if answer.text.is_empty() && matches!(self.step.action, Action::Tcp(_, Message::Line(_))) {
+                Outcome::Unanswered(anyhow!("{self}: the connection was closed without an answer"))
+            } else if answer.is_yes {
                 Outcome::Succeeded(answer.text)
             } else {
                 Outcome::Unexpected(self.complaint(answer))

@@ -177,6 +177,14 @@ impl Keys {
             self.at.as_ref().is_none_or(|at| at.starts_with('/') && self.contains.is_some()),
             "`at` is a JSON pointer such as /cluster/leader, and needs `contains`"
         );
+        ensure!(
+            self.equal.iter().flatten().all(|pointer| pointer.is_empty() || pointer.starts_with('/')),
+            "`equal` takes two JSON pointers, such as /cluster/leader"
+        );
+        ensure!(
+            self.contains != Some(Parts::Any(Vec::new())),
+            "`contains` is empty, so no answer would match"
+        );
         let contains = self.contains.take().map(|parts| match parts {
             Parts::One(part) => vec![part],
             Parts::Any(parts) => parts,

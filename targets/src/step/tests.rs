@@ -62,6 +62,8 @@ fn a_key_that_would_have_no_effect_is_refused() {
         ("url = 'u'\nsay = 'a'", "need tcp = PORT"),
         ("tcp = 1\nsay = 'a'\nredis = ['b']", "only one of say"),
         ("builtin = 'etcd-compact'\ncontains = 'a'", "builtin has no answer"),
+        ("url = 'u'\nequal = ['0', '1']", "two JSON pointers"),
+        ("url = 'u'\ncontains = []", "`contains` is empty"),
         ("tcp = 1\ntimeout = '0s'", "timeout must be above 0"),
     ] {
         let error = toml::from_str::<Step>(keys).unwrap_err().to_string();

@@ -55,6 +55,15 @@ impl UserTest {
         self.program.as_ref().is_some_and(TestProgram::has_actions)
     }
 
+    /// Whether it has a test program, or a rule or a load that is a command.
+    pub fn has_programs(&self) -> bool {
+        let has_commands = |Declared { rules, loads, .. }: &Declared| {
+            let mut steps = rules.iter().map(|rule| &rule.step).chain(loads.iter().map(|load| &load.step));
+            steps.any(|step| step.runs().is_some())
+        };
+        self.program.is_some() || self.declared.as_ref().is_some_and(has_commands)
+    }
+
     /// The times of all rules that squall evaluates.
     pub fn rule_timings(&self) -> Vec<Timing> {
         let of_file =

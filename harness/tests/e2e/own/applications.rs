@@ -1,6 +1,7 @@
 //! Applications that have a test program and no client.
 
-use std::net::TcpListener;
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::net::{SocketAddr, TcpListener};
 
 use squall_testkit::has;
 
@@ -62,4 +63,34 @@ fn placeholders_in_variables_are_replaced_for_init() {
         env.FILE = '{data}/of-{node}'\ninit = ['sh', '-c', 'touch $FILE']";
     folder.write("app.toml", file);
     folder.squall("test -t app.toml --time-limit 1s").code(0);
+}
+
+/// A server that answers one line with this text, and closes the connection.
+fn answering(text: &'static str) -> SocketAddr {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap();
+    std::thread::spawn(move || {
+        for mut stream in listener.incoming().flatten() {
+            let _ = BufReader::new(&stream).read_line(&mut String::new());
+            let _ = stream.write_all(text.as_bytes());
+        }
+    });
+    address
+}
+
+/// Regression: the rule for the second node went to the first one's port, and a closed connection counted as an answer.
+#[test]
+fn a_rule_gets_the_answer_of_its_own_node_among_those_with_one_ip_address() {
+    for (answer, code) in [("ok", 0), ("bad", 1), ("", 2)] {
+        let (folder, first, second) = (Folder::new(), answering("ok"), answering(answer));
+        let file = format!(
+            "running.clients = ['{first}', '{second}']
+            load = [{{ name = 'idle', run = 'sleep 0.1' }}]
+            rule = [{{ name = 'fine', on = 'n2', tcp = {}, say = 'state', contains = 'ok' }}]",
+            first.port()
+        );
+        folder.write("running.toml", file);
+        let said = folder.squall("test --running running.toml --time-limit 1s").code(code);
+        assert!(said.stdout.contains("nodes share 127.0.0.1"), "{said:#?}");
+    }
 }
