@@ -76,7 +76,7 @@ impl Candidate {
         };
         schedule.edit(change);
         if schedule.is_empty() {
-            Candidate { spec: copy.spec.nemesis(listed(&[])), schedule: None, ..copy }
+            Candidate { spec: copy.spec.nemesis(listed(&[])), schedule: None }
         } else {
             copy
         }
