@@ -114,7 +114,10 @@ impl Pauses {
         registers.rip -= 1;
         let hit = breakpoints.hit(thread, registers.rip, now_ns)?;
         thread.set_registers(registers);
-        hit.file.reached.borrow_mut().insert(hit.point);
+        // The target runs on in real time while the history is judged, so later hits differ from run to run.
+        if self.is_active(now_ns) {
+            hit.file.reached.borrow_mut().insert(hit.point);
+        }
         if let Some(armed) = hit.passes {
             return Some(Onward::Step(armed));
         }
