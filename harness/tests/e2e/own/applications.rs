@@ -85,7 +85,7 @@ fn a_rule_gets_the_answer_of_its_own_node_among_those_with_one_ip_address() {
         let (folder, first, second) = (Folder::new(), answering("ok"), answering(answer));
         let file = format!(
             "running.clients = ['{first}', '{second}']
-            load = [{{ name = 'idle', run = 'sleep 0.1' }}]
+            load = [{{ name = 'idle', run = 'true' }}]
             rule = [{{ name = 'fine', on = 'n2', tcp = {}, say = 'state', contains = 'ok' }}]",
             first.port()
         );

@@ -53,7 +53,7 @@ fn a_load_that_never_succeeds_makes_the_verdict_unknown() {
         ("'echo wrong password; exit 3'", "never succeeded"),
     ] {
         let folder = with_load(&format!("run = {run}"));
-        folder.squall(TEST).code(2);
+        folder.squall_once(TEST).code(2);
         assert!(folder.latest().verdict().to_string().contains(why), "{run}");
     }
 }
