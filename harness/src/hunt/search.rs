@@ -143,6 +143,7 @@ pub(crate) async fn hunt(
             }
         }
         let ended = tokio::select! {
+            biased;
             ended = children.next() => match ended {
                 None => break,
                 ended => ended,

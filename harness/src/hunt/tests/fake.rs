@@ -31,16 +31,18 @@ pub(super) struct Fake<'a> {
     pub(super) bugs: &'a [Bug],
     pub(super) stop: Stop,
     /// The seeds of the runs that have begun.
-    pub(super) seeds: RefCell<Vec<u64>>,
+    pub(super) seeds: &'a RefCell<Vec<u64>>,
 }
 
 impl Executor for Fake<'_> {
     async fn run(&self, spec: TestSpec) -> Result<ChildRun> {
         self.seeds.borrow_mut().extend(spec.seed);
+        // The store's ids come from the real time. Trials share a seed, so one would reuse a deleted one's id.
+        let id = format!("run-{:04}", self.seeds.borrow().len());
         let (run, outcome) = match tokio::time::timeout(spec.time_limit, self.stop.requested()).await {
             Ok(()) => (None, Err(RunError::Stopped)),
             Err(_) => {
-                let run = self.store(&spec)?;
+                let run = self.store(&id, &spec)?;
                 let outcome = TestOutcome::of(&run.load()?, None)?;
                 (Some(run), Ok(outcome))
             }
@@ -64,9 +66,12 @@ impl Executor for Fake<'_> {
 
 impl Fake<'_> {
     /// Stores a run in which all faults come between an add and a read, so that the run alone blames none of them.
-    fn store(&self, spec: &TestSpec) -> Result<Run> {
+    fn store(&self, id: &str, spec: &TestSpec) -> Result<Run> {
         let config = plan(self.squall, spec, self.store, spec.seed.unwrap())?.config;
-        let (run, schedule) = (self.store.create(&config)?, ScheduleSpec::parse("", &config.schedule)?);
+        let (run, schedule) =
+            (Run::at(self.store.dir().join(id)), ScheduleSpec::parse("", &config.schedule)?);
+        std::fs::create_dir(run.dir())?;
+        run.write_config(&config)?;
         let journal: Vec<FaultEvent> = (1..).zip(schedule.faults()).flat_map(entries).collect();
         let lines: Vec<String> = journal.iter().map(serde_json::to_string).collect::<Result<_, _>>()?;
         std::fs::write(run.faults_path(), lines.join("\n") + "\n")?;

@@ -2,6 +2,7 @@
 
 mod fake;
 
+use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -25,17 +26,23 @@ struct FakeHunt {
     strategies: Vec<String>,
     keep_going: bool,
     /// The seeds of all runs that have begun.
-    seeds: Vec<u64>,
+    seeds: RefCell<Vec<u64>>,
 }
 
 impl FakeHunt {
     fn new(bugs: &[Bug]) -> FakeHunt {
         let folder = tempfile::tempdir().unwrap();
-        FakeHunt { folder, bugs: bugs.to_vec(), strategies: Vec::new(), keep_going: false, seeds: Vec::new() }
+        FakeHunt {
+            folder,
+            bugs: bugs.to_vec(),
+            strategies: Vec::new(),
+            keep_going: false,
+            seeds: RefCell::default(),
+        }
     }
 
     /// Hunts until this many seconds have passed in all, and loads the stored hunt.
-    async fn until(&mut self, seconds: u64) -> Result<Hunt> {
+    async fn until(&self, seconds: u64) -> Result<Hunt> {
         let (squall, store, max) =
             (&Squall::new(), &Store::open(self.folder.path()), Duration::from_secs(seconds));
         let space = Space::new(
@@ -59,12 +66,10 @@ impl FakeHunt {
             Some(tally) => tally,
             None => Tally::begin(store, Header::default())?,
         };
-        let fake =
-            Fake { squall, store, bugs: &self.bugs, stop: Default::default(), seeds: Default::default() };
+        let fake = Fake { squall, store, bugs: &self.bugs, stop: Default::default(), seeds: &self.seeds };
         let clock =
             Clock::start(Duration::from_secs_f64(tally.stored.hunt.header.elapsed_s), Duration::from_secs(1));
         hunt(plan, &mut tally, &fake, clock, &mut Table::new(String::new(), max, true)).await?;
-        self.seeds.extend(fake.seeds.take());
         Hunt::load(&tally.stored.hunt.dir)
     }
 }
@@ -86,7 +91,7 @@ fn strategies(hunt: &Hunt) -> BTreeSet<&str> {
 
 #[tokio::test(start_paused = true)]
 async fn a_correct_system_is_hunted_with_every_strategy_until_the_time_is_up() {
-    let mut fake = FakeHunt::new(&[]);
+    let fake = FakeHunt::new(&[]);
     let hunt = fake.until(90).await.unwrap();
     assert_eq!((hunt.header.state, hunt.header.elapsed_s, findings(&hunt).len()), (State::Finished, 90.0, 0));
     let expected = "absences,calibration,crash points,damaged files,full load,interruptions,pairs of faults,\
@@ -117,18 +122,19 @@ async fn a_frequent_finding_is_avoided_and_does_not_hide_another() {
 
 #[tokio::test(start_paused = true)]
 async fn a_resumed_hunt_keeps_its_runs_and_its_coverage_and_draws_new_runs() {
-    let mut fake = FakeHunt::new(&[]);
+    let fake = FakeHunt::new(&[]);
     let (first, second) = (fake.until(20).await.unwrap(), fake.until(40).await.unwrap());
     assert_eq!((second.header.resumed, second.header.elapsed_s), (1, 40.0));
     assert!(second.runs.starts_with(&first.runs) && second.runs.len() > first.runs.len());
     let counted: u64 = second.header.coverage.items(Coverage::RUNS).map(|(_, reach)| reach.tried).sum();
     assert_eq!(counted, second.runs.len() as u64);
-    assert_eq!(fake.seeds.iter().collect::<BTreeSet<_>>().len(), fake.seeds.len());
+    let seeds = fake.seeds.take();
+    assert_eq!(seeds.iter().collect::<BTreeSet<_>>().len(), seeds.len());
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_resumed_hunt_continues_the_trials_of_a_finding() {
-    let mut fake = FakeHunt { keep_going: true, ..FakeHunt::new(&[LOST]) };
+    let fake = FakeHunt { keep_going: true, ..FakeHunt::new(&[LOST]) };
     let first = fake.until(7).await.unwrap();
     assert!(first.findings().iter().all(|finding| !finding.is_established));
     let second = fake.until(90).await.unwrap();
@@ -151,4 +157,16 @@ async fn selected_strategies_draw_all_runs_or_are_refused() {
         let error = with(names).await.unwrap_err().to_string();
         assert!(error.contains(expected), "{error}");
     }
+}
+
+/// The other tests rely on this.
+#[tokio::test(start_paused = true)]
+async fn a_seed_and_the_results_of_its_runs_determine_a_hunt() {
+    let runs = async || {
+        let fake = FakeHunt { keep_going: true, ..FakeHunt::new(&[LOST]) };
+        fake.until(7).await.unwrap();
+        let runs = fake.until(40).await.unwrap().runs.into_iter();
+        (runs.map(|run| (run.id, run.outcome)).collect::<Vec<_>>(), fake.seeds.take())
+    };
+    assert_eq!(runs().await, runs().await);
 }
