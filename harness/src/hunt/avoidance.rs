@@ -11,7 +11,7 @@ use rand_chacha::ChaCha8Rng;
 use squall_checkers::history::text::list;
 use squall_results::hunt::{Finding, Hunt, Need};
 
-use super::candidate::{Candidate, need_of};
+use super::candidate::{Candidate, action_name, need_of};
 use crate::TestSpec;
 
 /// The number of recent runs from which rates are estimated.
@@ -44,10 +44,6 @@ impl Traits {
     }
 }
 
-fn name(action: &str) -> &str {
-    action.split('=').next().unwrap_or(action)
-}
-
 /// A finding, and the runs that are prone to it.
 struct Prone {
     is_rule: bool,
@@ -65,7 +61,7 @@ impl Prone {
         let [workloads, options, kinds] = &self.seen;
         let faults = run.faults.iter().filter(|(kind, _)| kinds.contains(kind));
         let faults: Vec<_> = faults.map(|(_, need)| need.clone()).collect();
-        let performs = |needed: &String| run.actions.iter().any(|action| name(action) == needed);
+        let performs = |needed: &String| run.actions.iter().any(|action| action_name(action) == needed);
         workloads.contains(&run.workload)
             && run.options.iter().all(|option| options.contains(option))
             && self.needs.iter().all(|need| need.is_met_by(&faults))
@@ -146,7 +142,7 @@ impl Avoidance {
             let is_avoided = rng.random_bool(finding.avoided / if finding.is_rule { 2.0 } else { 1.0 });
             let action = finding.needed_actions.last().filter(|_| is_avoided && run.actions.len() > 1);
             if let Some(action) = action {
-                run.actions.retain(|other| name(other) != action);
+                run.actions.retain(|other| action_name(other) != action);
                 spec.actions = Some(run.actions.join(","));
                 advice.changes.push(format!("the operation {action}"));
                 continue;

@@ -8,7 +8,7 @@ use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng as _;
 use squall_results::hunt::{HuntRun, Outcome, State, Status};
-use squall_results::{Store, seed_hex};
+use squall_results::seed_hex;
 
 use super::avoidance::{Avoidance, Traits};
 use super::candidate::Candidate;
@@ -19,10 +19,10 @@ use super::reduce::{Cases, Trial};
 use super::table::Table;
 use super::tally::{Tally, record};
 use super::under_way;
+use crate::TestSpec;
 use crate::exit::Exit;
 use crate::run::Shortcuts;
 use crate::runner::{ChildRun, RunError};
-use crate::{Squall, TestSpec};
 
 /// How often the header and the page of the hunt are written. Each run is written when it ends.
 const SAVE_EVERY: Duration = Duration::from_secs(5);
@@ -96,8 +96,6 @@ impl Purpose {
 struct Search<'a> {
     plan: Plan<'a>,
     tally: &'a mut Tally,
-    squall: &'a Squall,
-    store: &'a Store,
     cases: Cases<'a>,
     avoidance: Avoidance,
     rng: ChaCha8Rng,
@@ -193,19 +191,7 @@ impl<'a> Search<'a> {
         cases.resume(hunt);
         cases.open(&mut tally.stored);
         let (avoidance, spent, searched, troubled, examines_until) = Default::default();
-        Search {
-            plan,
-            tally,
-            squall,
-            store,
-            cases,
-            avoidance,
-            rng,
-            spent,
-            searched,
-            troubled,
-            examines_until,
-        }
+        Search { plan, tally, cases, avoidance, rng, spent, searched, troubled, examines_until }
     }
 
     /// Whether the hunt has a finding at which it stops.
@@ -262,8 +248,9 @@ impl<'a> Search<'a> {
     }
 
     fn traits(&self, spec: &TestSpec) -> Result<Traits> {
-        let plan = crate::run::plan(self.squall, spec, self.store, spec.seed.unwrap_or_default())?;
-        let actions = if self.plan.planner.space.is_given("actions") { Vec::new() } else { plan.actions };
+        let space = &self.plan.planner.space;
+        let plan = crate::run::plan(space.squall, spec, space.store, spec.seed.unwrap_or_default())?;
+        let actions = if space.is_given("actions") { Vec::new() } else { plan.actions };
         Ok(Traits::of(&Candidate::with_schedule(spec.clone(), &plan.config.schedule)?, actions))
     }
 

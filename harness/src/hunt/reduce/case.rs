@@ -10,7 +10,7 @@ use squall_results::hunt::{Cause, HuntRun, Inquiry, Need, Outcome, Symptom};
 use super::experiments::{Answer, Budget, Experiments, Part, Parts, Size};
 use crate::Squall;
 use crate::environment::Environment;
-use crate::hunt::candidate::{Candidate, ONE_KEY, need_of};
+use crate::hunt::candidate::{Candidate, ONE_KEY, action_name, need_of};
 use crate::run::plan;
 
 /// Up to this many nodes, every size is tried, since a bug may need an odd or an even number.
@@ -229,11 +229,6 @@ impl Case {
             }
         }
     }
-}
-
-/// The name in an item of `--actions`, which may have a weight.
-fn action_name(action: &str) -> &str {
-    action.split_once('=').map_or(action, |(name, _)| name)
 }
 
 /// The parts that only `shrink` leaves out. The smallest sizes come first, and so are tried first.

@@ -34,11 +34,6 @@ impl ScheduleSpec {
         self.top.is_empty() && self.phases.iter().all(|phase| phase.injections.is_empty())
     }
 
-    /// The steps of all phases.
-    pub fn steps_mut(&mut self) -> impl Iterator<Item = &mut StepSpec> {
-        self.phases.iter_mut().flat_map(|phase| &mut phase.injections.steps).chain(&mut self.top.steps)
-    }
-
     /// Replaces or removes each mention of a fault. A step or a phase that loses all its faults is removed, and so is
     /// the wait for recovery after such a phase.
     pub fn edit(&mut self, mut change: impl FnMut(Mention) -> Option<FaultSpec>) {
