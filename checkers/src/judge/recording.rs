@@ -2,33 +2,38 @@
 //! meaningless.
 
 use crate::history::text::list;
-use crate::history::{Does, OpRef, Raw, Scan, split_output};
+use crate::history::{Does, Kind, OpRef, Raw, Scan, adds, split_output};
 use crate::{History, Type};
 
 /// A reason to distrust an imported history, if there is one. Histories of squall runs are exempt, because a run
 /// validates each answer as it records it.
 pub(super) fn doubt(history: &History) -> Option<String> {
-    if history.is_of_run() || history.has_derived_invocations() {
-        None
-    } else {
-        missing_values(history).or_else(|| other_steps(history.canonical()))
+    if history.is_of_run() {
+        return None;
     }
+    let history = history.canonical();
+    missing_values(history).or_else(|| (!history.has_derived_invocations()).then(|| other_steps(history))?)
 }
 
-/// Reports a history in which no event has a value and the parser skipped a field, which may hold the values.
+/// Reports a history in which no event has a value, although some operation stores one or the parser skipped a field.
 fn missing_values(history: &History) -> Option<String> {
-    let skipped = history.skipped_fields();
-    let first = skipped.first()?;
-    let mut events =
-        history.iter().filter(|event| event.is_client() && !["acquire", "release"].contains(&event.f()));
+    let events =
+        || history.iter().filter(|event| event.is_client() && !["acquire", "release"].contains(&event.f()));
     let is_null =
         |event: OpRef<'_>| split_output(history.keys_are_stated(), None, event.raw()).1 == Raw::Null;
-    (is_null(events.next()?) && events.all(is_null)).then(|| {
+    if !is_null(events().next()?) || !events().all(is_null) {
+        return None;
+    }
+    if let skipped @ [first, ..] = history.skipped_fields() {
         let names = list(skipped.iter().map(|name| format!("\"{name}\"")));
-        format!(
+        return Some(format!(
             "no event has a value, and {names} was skipped; if that holds the values: --field value={first}"
-        )
-    })
+        ));
+    }
+    let stores =
+        |f: &str| Kind::of(f) == Some(Kind::Write) || adds(f) || ["append", "enqueue", "push"].contains(&f);
+    let f = events().map(OpRef::f).find(|f| stores(f))?;
+    Some(format!("no event has a value, not even a {f}: the history has lost its values"))
 }
 
 /// Reports an acknowledged transaction whose completion lacks a step of its invocation.

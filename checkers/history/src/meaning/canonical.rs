@@ -34,7 +34,10 @@ const TYPES: [Type; 4] = [Type::Invoke, Type::Ok, Type::Fail, Type::Info];
 type Convention = (&'static str, fn(&History) -> Vec<Edit>);
 
 const CONVENTIONS: [Convention; 14] = [
-    ("functions in capitals, and `set` beside `get`, are read as the usual ones", other_spellings),
+    (
+        "functions in capitals, `lock`, `unlock`, and `set` beside `get`, are read as the usual ones",
+        other_spellings,
+    ),
     ("a list of balances is read as the accounts 0, 1, 2 and so on", listed_balances),
     ("a map with a key and a value is read as [key, value]", keys_in_maps),
     ("a cas of three values is read as [key, old, new]", flat_cas),
@@ -151,9 +154,11 @@ fn other_spellings(history: &History) -> Vec<Edit> {
         "push", "pop", "acquire", "release", "transfer", "txn", "inc",
     ];
     let has_get = history.labels().any(|label| label.f.eq_ignore_ascii_case("get"));
-    let usual = |f: &str| match &*f.to_ascii_lowercase().replace(['-', '_'], "") {
+    let usual = |f: &str| match &*f.trim().to_ascii_lowercase().replace(['-', '_'], "") {
         "set" if has_get => Some("put"),
         "del" => Some("delete"),
+        "lock" | "trylock" => Some("acquire"),
+        "unlock" => Some("release"),
         "compareandset" | "compareandswap" => Some("cas"),
         plain => USUAL.into_iter().find(|usual| *usual == plain && *usual != f),
     };

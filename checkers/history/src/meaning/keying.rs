@@ -38,7 +38,7 @@ pub const PEEKS: [&str; 5] = ["peek", "front", "top", "first", "head"];
 /// Whether this function takes no argument, so that the value of its invocation may be just a key.
 pub(crate) fn takes_no_argument(f: &str) -> bool {
     matches!(f, "read" | "get" | "delete" | "dequeue" | "deq" | "pop" | "poll" | "take" | "receive" | "drain")
-        || matches!(f, "acquire" | "release" | "generate" | "inc")
+        || matches!(f, "acquire" | "release" | "lock" | "unlock" | "generate" | "inc")
         || PEEKS.contains(&f)
 }
 

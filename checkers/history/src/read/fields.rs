@@ -76,7 +76,7 @@ impl<'a> Fields<'a> {
                 _ => return Err("an integer from 0 to 4294967294, a name, or nemesis"),
             },
             Field::Type => {
-                let kind = value.as_str().and_then(|name| Type::from_name(&name.to_ascii_lowercase()));
+                let kind = value.as_str().and_then(|name| Type::from_name(&name.trim().to_ascii_lowercase()));
                 self.kind = Some(kind.ok_or("invoke, ok, fail or info")?);
             }
             Field::F => self.f = Some(Cow::Owned(text(value))),

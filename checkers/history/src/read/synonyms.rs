@@ -5,10 +5,14 @@ use serde_json::Value;
 use super::fields::{Field, Fields, Stamp};
 use super::options::{ReadOptions, Role};
 use crate::meaning::keying::takes_no_argument;
+use crate::text::shortened;
 use crate::{Process, Type};
 
 /// At most this many skipped fields are remembered.
 const SKIPPED_MAX: usize = 32;
+
+/// Further words for `ok` in the record of a whole operation.
+const SUCCESS: [&str; 4] = ["okay", "success", "successful", "succeeded"];
 
 /// The fields of one event whose names are not the standard name of a [`Field`].
 #[derive(Default)]
@@ -32,6 +36,8 @@ pub(super) struct Usage {
     skipped: Vec<String>,
     /// The first field that is named like a time and holds something else, with its value.
     pub(super) unread_time: Option<(String, Value)>,
+    /// The first of the outcomes that were read as `info` because they are unknown, as JSON, and their total number.
+    pub(super) unknown_outcomes: (Vec<String>, usize),
     /// The alternative names in the last event that map to the same field in every event of its shape.
     pub(super) last: Vec<(String, Field)>,
 }
@@ -57,6 +63,19 @@ impl Usage {
         if self.skipped.len() < SKIPPED_MAX && !self.skipped.contains(&name) {
             self.skipped.push(name);
         }
+    }
+
+    /// Reads an outcome that is not the name of a type. An unknown one, such as "timeout", must not be taken for ok.
+    fn outcome(&mut self, outcome: &Value) -> Type {
+        if outcome.as_str().is_some_and(|word| SUCCESS.contains(&&*word.trim().to_ascii_lowercase())) {
+            return Type::Ok;
+        }
+        let ((names, count), name) = (&mut self.unknown_outcomes, shortened(&outcome.to_string(), 40));
+        *count += 1;
+        if names.len() < SKIPPED_MAX && !names.contains(&name) {
+            names.push(name);
+        }
+        Type::Info
     }
 
     pub(super) fn has_skipped(&self) -> bool {
@@ -124,13 +143,13 @@ impl Synonyms {
         }
         found.sort_by_key(|(role, ..)| *role);
         let values = found.split_off(found.partition_point(|(role, ..)| *role < Role::Key));
-        let has_outcome = found.iter().any(|(role, _, value)| *role == Role::Type && !value.is_null());
+        let outcome = found.iter().find(|(role, _, value)| *role == Role::Type && !value.is_null());
+        let outcome = outcome.map(|(.., value)| value.clone());
         for one in found {
             skipped.extend(event.take_field(one, usage));
         }
-        // An unrecognized outcome, such as "timeout", must not be taken for ok.
-        if event.fields.is_whole && has_outcome {
-            event.fields.kind.get_or_insert(Type::Info);
+        if let Some(outcome) = outcome.filter(|_| event.fields.is_whole) {
+            event.fields.kind.get_or_insert_with(|| usage.outcome(&outcome));
         }
         if event.fields.process == Some(Process::Nemesis) {
             event.fields.needs_parser |= !values.is_empty() || !skipped.is_empty();
@@ -217,10 +236,10 @@ impl Event<'_, '_> {
     /// Stores the key and the value in the event. Returns the names of the fields that are skipped.
     fn take_values(&mut self, found: Vec<Found>, options: &ReadOptions, usage: &mut Usage) -> Vec<String> {
         let (fields, values) = (&mut *self.fields, &mut *self.values);
-        let f = options.function_of(fields.f.as_deref().unwrap_or_default()).to_ascii_lowercase();
+        let f = options.function_of(fields.f.as_deref().unwrap_or_default()).trim().to_ascii_lowercase();
         let is_end = fields.kind != Some(Type::Invoke);
         let returns = is_end && takes_no_argument(&f);
-        let names_object = matches!(&*f, "delete" | "acquire" | "release");
+        let names_object = matches!(&*f, "delete" | "acquire" | "release" | "lock" | "unlock");
         if fields.is_whole && (!returns || names_object) {
             values.input = values.value.clone();
         }

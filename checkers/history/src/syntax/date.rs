@@ -5,7 +5,7 @@ use std::time::{Duration, UNIX_EPOCH};
 const SECOND: i128 = 1_000_000_000;
 
 /// Parses a date into nanoseconds since 1970. A space or a `t` may replace the `T`, and slashes the hyphens, as in
-/// Go's logs. The default zone is UTC.
+/// Go's logs. The default zone is UTC. Go's `Time.String` is accepted too: `2026-01-31 12:00:00.25 +0100 CET m=+0.5`.
 pub(crate) fn nanoseconds(text: &str) -> Option<u64> {
     // `humantime` parses the date and time. It supports neither zones nor decimal commas, and reads a leap second as
     // :59.
@@ -33,7 +33,9 @@ pub(crate) fn printed(milliseconds: i64) -> String {
 
 /// Parses a time zone into its offset from UTC, in seconds.
 fn offset(zone: &str) -> Option<i128> {
-    if matches!(zone, "" | "Z" | "z") {
+    // After an offset, Go prints the zone's name and a reading of the monotonic clock.
+    let zone = zone.split_whitespace().next().unwrap_or_default();
+    if matches!(zone, "" | "Z" | "z" | "UTC") {
         return Some(0);
     }
     let sign = match zone.as_bytes()[0] {
@@ -74,6 +76,8 @@ mod tests {
             ("2026-01-31T00:00:00+1", None),
             ("2026/01/31 00:00:00.250", Some(1_769_817_600_250_000_000)),
             ("01/31/2026 00:00:00", None),
+            ("2026-01-31 01:00:00.25 +0100 CET m=+0.000012301", Some(1_769_817_600_250_000_000)),
+            ("2026-01-31 00:00:00 +0000 UTC", Some(1_769_817_600_000_000_000)),
             ("soon", None),
         ];
         for (text, expected) in cases {

@@ -443,6 +443,13 @@ impl Loader {
                 self.key(&name)
             ));
         }
+        if let (names, operations @ 1..) = &self.synonyms.unknown_outcomes {
+            self.warnings.push(format!(
+                "the status of {} is unknown ({}) and is read as info, which may hide a violation: use ok, fail or info",
+                crate::text::count(operations, "operation"),
+                names.join(", ")
+            ));
+        }
         let (right, wrong, skipped) = std::mem::take(&mut self.synonyms).finish();
         self.history.about.skipped = skipped.into();
         for used in right.iter().filter(|used| !self.options.names(&used.name)) {
