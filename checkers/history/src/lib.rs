@@ -113,9 +113,9 @@ pub use store::steps::Step;
 use store::value::{Arena, PackedValue};
 pub use syntax::error::ReadError;
 pub use unknown::Unknown;
-#[doc(hidden)]
-pub use verdict::Relation;
 pub use verdict::{Anomaly, Edge, Valid, Verdict};
+#[doc(hidden)]
+pub use verdict::{Quota, Relation};
 pub use write::edn::write_edn;
 pub use write::jsonl::{JsonlWriter, write_jsonl};
 #[expect(deprecated)]

@@ -1,7 +1,8 @@
 //! Verdicts and their anomalies.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::fmt;
+use std::hash::Hash;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -146,6 +147,28 @@ impl Edge {
     pub fn relation(&self) -> Option<(Relation, &str)> {
         let (name, object) = self.kind.split_once(", ").unwrap_or((&self.kind, ""));
         Some((Relation::ALL.into_iter().find(|relation| relation.name() == name)?, object))
+    }
+}
+
+/// Limits the anomalies that a checker explains. The first of each kind is admitted beyond the limit, because a hunt
+/// would otherwise miss a new kind behind many known ones.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct Quota<Kind> {
+    left: usize,
+    seen: HashSet<Kind>,
+}
+
+impl<Kind: Eq + Hash> Quota<Kind> {
+    pub fn new(limit: usize) -> Quota<Kind> {
+        Quota { left: limit, seen: HashSet::new() }
+    }
+
+    /// Whether to keep the next anomaly, which has this kind.
+    pub fn admits(&mut self, kind: Kind) -> bool {
+        let is_admitted = self.seen.insert(kind) || self.left > 0;
+        self.left = self.left.saturating_sub(1);
+        is_admitted
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::history::Quota;
 use crate::history::sentence::Part;
 use crate::history::{Raw, split_input};
 use crate::{Anomaly, Budget, Checker, History, Properties, Spent, Type, Valid, Verdict};
@@ -58,7 +59,7 @@ fn each_key(checker: &dyn Checker, history: &History, budget: &Budget) -> Result
     let _parts = budget.lease(2 * history.memory_bytes() + 4 * history.len() * size_of::<usize>())?;
     let keys = history.by_key();
     let mut all = Verdict::valid(checker.name(), format!("no anomaly; keys judged: {}", keys.len()));
-    let mut counts = BTreeMap::<String, u64>::new();
+    let (mut counts, mut quota) = (BTreeMap::<String, u64>::new(), Quota::new(SHOWN));
     for (key, events) in &keys {
         match budget.ask() {
             Err(_) if all.valid == Valid::False => break,
@@ -77,7 +78,8 @@ fn each_key(checker: &dyn Checker, history: &History, budget: &Budget) -> Result
             sentence: of_key(anomaly.sentence),
             ..anomaly
         };
-        all.anomalies.extend(verdict.anomalies.into_iter().take(SHOWN - all.anomalies.len()).map(keyed));
+        let shown = verdict.anomalies.into_iter().filter(|anomaly| quota.admits(anomaly.kind.clone()));
+        all.anomalies.extend(shown.map(keyed));
         for (name, count) in verdict.stats.into_iter().filter_map(|(name, stat)| Some((name, stat.as_u64()?)))
         {
             let sum = counts.entry(name).or_default();

@@ -20,6 +20,7 @@ use serde_json::Value;
 use crate::checker::without_real_time;
 use crate::entry::{CheckerEntry, Object, Order};
 use crate::final_phase::{FinalPhase, may_be_stale};
+use crate::history::Quota;
 use crate::history::{Kind, split_input};
 use crate::registers::{self, Describer, Kv, NONE, Source, Stop};
 use crate::{Anomaly, Budget, Checker, History, Type, Verdict};
@@ -179,7 +180,8 @@ fn judge(name: &str, kv: &Kv, ends: &[End], phase: &FinalPhase<'_>) -> Result<Ve
             }
         }
     }
-    anomalies.truncate(SHOWN);
+    let mut quota = Quota::new(SHOWN);
+    anomalies.retain(|anomaly| quota.admits(anomaly.kind.clone()));
     let verdict = match anomalies.first() {
         Some(first) => Verdict::invalid(name, first.sentence.clone(), anomalies),
         None if compared == 0 => Verdict::unknown(

@@ -29,6 +29,8 @@ mod stack;
 mod tests;
 mod witness;
 
+use std::mem::discriminant;
+
 use decision::Decision;
 use explain::Explainer;
 use facts::Facts;
@@ -37,6 +39,7 @@ use object::{Object, Stop};
 use crate::checker::without_real_time;
 use crate::entry::{self, CheckerEntry, Order};
 use crate::history::Pairs;
+use crate::history::Quota;
 use crate::history::sentence::Mark::AfterKey;
 use crate::history::sentence::Part;
 use crate::model::CollectionKind as Kind;
@@ -262,10 +265,11 @@ impl Judge<'_> {
     fn container(&self, kind: Kind, object: Object) -> Outcome {
         let (facts, decision) = judge_container(kind, &object);
         let mut outcome = Outcome::default();
-        for &(value, flaw) in facts.flaws.iter().take(EXPLAINED_MAX) {
+        let mut quota = Quota::new(EXPLAINED_MAX);
+        for &(value, flaw) in facts.flaws.iter().filter(|(_, flaw)| quota.admits(discriminant(flaw))) {
             outcome.anomalies.push(self.explainer.flaw(&object, value, flaw));
         }
-        outcome.more = facts.flaws.len().saturating_sub(EXPLAINED_MAX);
+        outcome.more = facts.flaws.len() - outcome.anomalies.len();
         let distinct = facts.distinct;
         drop(facts);
         if let Decision::Illegal(found) = &decision {
@@ -298,10 +302,10 @@ impl Judge<'_> {
     fn set(&self, object: Object) -> Outcome {
         let judged = set::judge(&object);
         let mut outcome = Outcome::default();
-        for ops in judged.illegal.iter().take(EXPLAINED_MAX) {
-            outcome.anomalies.push(self.explainer.element(&object, ops));
-        }
-        outcome.more = judged.illegal.len().saturating_sub(EXPLAINED_MAX);
+        let mut quota = Quota::new(EXPLAINED_MAX);
+        let all = judged.illegal.iter().map(|ops| self.explainer.element(&object, ops));
+        outcome.anomalies.extend(all.filter(|anomaly| quota.admits(anomaly.kind.clone())));
+        outcome.more = judged.illegal.len() - outcome.anomalies.len();
         if outcome.anomalies.is_empty() && (judged.read || !judged.repeated.is_empty()) {
             let repeated = |at: u32| judged.repeated.binary_search(&object.ops[at as usize].value).is_ok();
             self.search(&object, |at| judged.read || repeated(at), &mut outcome);
@@ -341,7 +345,9 @@ impl Tally {
             self.undecided = Some(key.as_ref().map_or(reason.clone(), |key| format!("key {key}: {reason}")));
         }
         for anomaly in outcome.anomalies {
-            if self.anomalies.len() >= EXPLAINED_MAX {
+            if self.anomalies.len() >= EXPLAINED_MAX
+                && self.anomalies.iter().any(|kept| kept.kind == anomaly.kind)
+            {
                 self.more += 1;
                 continue;
             }

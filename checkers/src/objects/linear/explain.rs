@@ -64,6 +64,22 @@ pub(crate) struct Explainer<'a> {
 }
 
 impl Explainer<'_> {
+    /// The kind of a key's impossible read, if it has one. This is much cheaper than its [`anomaly`](Self::anomaly).
+    pub(crate) fn kind(&self, part: &Part<'_>, report: &Report) -> Option<&'static str> {
+        let Step::Return(blocked) = part.problem.steps[report.reached] else { return None };
+        let misread = misread::find(&part.problem, blocked as usize)?;
+        Some(misread.kind(self.fate_of(part, &misread)))
+    }
+
+    fn fate_of(&self, part: &Part<'_>, misread: &misread::BadRead) -> WriteOutcome {
+        match *misread {
+            misread::BadRead::Stale { reader, later } => {
+                fate::of(&part.problem, self.history, &self.losses, later, reader)
+            }
+            _ => WriteOutcome::Missed,
+        }
+    }
+
     /// The anomaly for a non-linearizable key. `report` identifies the first completion that no legal order explains.
     pub(crate) fn anomaly(&self, part: &Part<'_>, report: &Report) -> Anomaly {
         let problem = &part.problem;
@@ -83,12 +99,7 @@ impl Explainer<'_> {
         let entries: Vec<Entry> = shown.iter().map(|&at| problem.entries[at]).collect();
         let (kind, finding) = match &misread {
             Some(misread) => {
-                let fate = match *misread {
-                    misread::BadRead::Stale { reader, later } => {
-                        fate::of(problem, self.history, &self.losses, later, reader)
-                    }
-                    _ => WriteOutcome::Missed,
-                };
+                let fate = self.fate_of(part, misread);
                 (misread.kind(fate), self.misread(part, misread, fate))
             }
             None => {

@@ -47,6 +47,7 @@ use serde_json::Value;
 
 use crate::checker::without_real_time;
 use crate::entry::{CheckerEntry, Facts, Object, Order};
+use crate::history::Quota;
 use crate::history::text::count;
 use crate::model::{self, Counter, Kv, Model, MultiRegister, Register, Semaphore, Values};
 use crate::operations::excuse_phantoms;
@@ -329,8 +330,10 @@ fn explain(
 ) -> Verdict {
     let judged = || parts.iter().zip(reports);
     let failing: Vec<_> = judged().filter(|(_, report)| report.found == Found::Illegal).collect();
-    let explained = &failing[..failing.len().min(EXPLAINED_MAX)];
-    let anomalies: Vec<Anomaly> = in_parallel(explained, |(part, report)| explainer.anomaly(part, report));
+    let mut quota = Quota::new(EXPLAINED_MAX);
+    let (explained, others): (Vec<_>, Vec<_>) =
+        failing.iter().copied().partition(|(part, report)| quota.admits(explainer.kind(part, report)));
+    let anomalies: Vec<Anomaly> = in_parallel(&explained, |(part, report)| explainer.anomaly(part, report));
     let undecided = judged().find_map(|(part, report)| match report.found {
         Found::Exhausted(limit) => Some(explainer.undecided(part, report, limit)),
         _ => None,
@@ -345,8 +348,7 @@ fn explain(
         let summary = format!("{} of {} not linearizable", failing.len(), count(keys, "key"));
         Verdict::invalid(name, summary, anomalies)
     };
-    let others =
-        failing[explained.len()..].iter().map(|(part, report)| explainer.decided_events(part, report));
+    let others = others.iter().map(|(part, report)| explainer.decided_events(part, report));
     with_stats(verdict, keys, ops, reports).also_at(others).stat("valid_prefix_events", prefix.unwrap_or(0))
 }
 

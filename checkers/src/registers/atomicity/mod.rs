@@ -23,12 +23,14 @@ mod cluster;
 mod tests;
 mod versions;
 
+use std::mem::discriminant;
 use std::time::Duration;
 
 use cluster::{Conflict, Key, Times};
 
 use crate::checker::{NO_TIMES, without_real_time};
 use crate::entry::{CheckerEntry, Object, Order};
+use crate::history::Quota;
 use crate::history::sentence::Mark::Detail;
 use crate::history::text::count;
 use crate::registers::{self, Describer, Kv, NONE, Source, Stop};
@@ -301,28 +303,26 @@ fn explain_delta(kv: &Kv, conflict: &Conflict, least: u64) -> Anomaly {
 /// verdict. Operations that the theory does not cover yield an error.
 fn unreadable(name: &str, kv: &Kv) -> Result<Option<Verdict>, Stop> {
     let describer = Describer { kv, within: None };
-    let mut anomalies = Vec::new();
+    let (mut anomalies, mut quota) = (Vec::new(), Quota::new(SHOWN));
     for (id, op) in (0u32..).zip(&kv.ops) {
+        let mut is_shown = || quota.admits(discriminant(&op.source));
         let did = || describer.did_read(id);
         match op.source {
-            Source::ThinAir => {
+            Source::ThinAir if is_shown() => {
                 let sentence = format!("{}, a value that was never written", did());
                 anomalies.push(describer.anomaly("thin-air-read", id, sentence, &[id]));
             }
-            Source::Aborted(event) => {
+            Source::Aborted(event) if is_shown() => {
                 let sentence = format!("{}, which only a failed operation wrote", did());
                 let mut anomaly = describer.anomaly("aborted-read", id, sentence, &[id]);
                 anomaly.witness.insert(0, event as usize);
                 anomalies.push(anomaly);
             }
-            Source::Write(write) if kv.ops[write as usize].invoke > op.complete => {
+            Source::Write(write) if kv.ops[write as usize].invoke > op.complete && is_shown() => {
                 let sentence = format!("{}, before the {} had begun", did(), describer.name(write));
                 anomalies.push(describer.anomaly("future-read", id, sentence, &kv.with_sources(&[id])));
             }
             _ => {}
-        }
-        if anomalies.len() == SHOWN {
-            break;
         }
     }
     if let Some(first) = anomalies.first() {

@@ -36,10 +36,13 @@ pub(crate) mod oracle;
 #[cfg(test)]
 pub(crate) mod tests;
 
+use std::mem::discriminant;
+
 use cc::{Keep, Pattern};
 pub(crate) use writers::Writers;
 
 use crate::entry::{CheckerEntry, Object, Order};
+use crate::history::Quota;
 use crate::history::text::count;
 use crate::registers::{self, Kv, Sessions, Stop};
 use crate::shrink::minimal;
@@ -225,7 +228,9 @@ impl Causal {
             Pattern::CyclicCo(circle) => 2 + circle.len(),
             _ => usize::MAX,
         });
-        let explained = worst.into_iter().take(SHOWN).map(|pattern| {
+        let mut quota = Quota::new(SHOWN);
+        worst.retain(|&pattern| quota.admits(discriminant(pattern)));
+        let explained = worst.into_iter().map(|pattern| {
             let mut anomaly = explain::explain(kv, pattern);
             let ops = match *pattern {
                 // An operation with an unknown outcome counts only together with a read that proves it took effect.

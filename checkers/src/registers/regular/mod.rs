@@ -18,9 +18,11 @@
 mod tests;
 
 use std::collections::HashMap;
+use std::mem::discriminant;
 
 use crate::checker::without_real_time;
 use crate::entry::{CheckerEntry, Object, Order};
+use crate::history::Quota;
 use crate::history::Relation;
 use crate::intern::FastBuild;
 use crate::registers::{self, Describer, Kv, KvOp, NONE, Source};
@@ -98,8 +100,9 @@ impl Checker for LamportRegister {
         }
         registers::judge(self, history, budget, |kv| {
             let misreads = Sweep::new(kv).misreads(*self, budget)?;
-            let anomalies: Vec<Anomaly> =
-                misreads.iter().take(SHOWN).map(|misread| misread.explain(kv)).collect();
+            let mut quota = Quota::new(SHOWN);
+            let shown = misreads.iter().filter(|misread| quota.admits(discriminant(&misread.why)));
+            let anomalies: Vec<Anomaly> = shown.map(|misread| misread.explain(kv)).collect();
             let reads = kv.ops.iter().filter(|op| op.read != NONE).count();
             let verdict = match anomalies.first() {
                 None => Verdict::valid(self.name(), format!("{reads} reads of {} keys", kv.keys)),

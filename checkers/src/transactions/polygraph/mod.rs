@@ -63,6 +63,8 @@ pub(crate) mod oracle;
 #[cfg(test)]
 pub(crate) mod tests;
 
+use std::mem::discriminant;
+
 use engine::{Answer, Decision, decide};
 use known::Layout;
 use problem::Problem;
@@ -70,6 +72,7 @@ use reads::collect;
 
 use crate::checker::without_real_time;
 use crate::entry::{CheckerEntry, Object, Order};
+use crate::history::Quota;
 use crate::history::Relation;
 use crate::transactions::frame;
 use crate::transactions::txn::{BadRead, Describer, Txns};
@@ -322,8 +325,9 @@ impl Polygraph {
             BadRead::Aborted { .. } => 1,
             _ => 2,
         });
-        let mut anomalies: Vec<Anomaly> =
-            worst.iter().take(SHOWN).map(|misread| describer.misread(misread)).collect();
+        let mut quota = Quota::new(SHOWN);
+        worst.retain(|&misread| quota.admits(discriminant(misread)));
+        let mut anomalies: Vec<Anomaly> = worst.iter().map(|misread| describer.misread(misread)).collect();
         let aborted = |misread: &BadRead| matches!(misread, BadRead::Aborted { .. });
         let innocent = || {
             let outcome = self.examine(txns, true, budget);
