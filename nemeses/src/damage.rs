@@ -105,12 +105,13 @@ const CRASH_WINDOW_NS: u64 = 5_000_000_000;
 pub fn excuse(journal: &[FaultEvent], declared: &[(String, Effects)], crash: &Crash) -> Option<String> {
     let before: Vec<FaultEvent> =
         journal.iter().filter(|event| event.time_ns <= crash.time_ns).cloned().collect();
-    if let Some(how) = damaged(&before).remove(&crash.node) {
+    // Bad data justifies an exit or an abort, but not a segmentation fault.
+    let trap = crash.trap();
+    if let Some(how) = damaged(&before).remove(&crash.node).filter(|_| trap.is_none()) {
         return Some(format!("after {how}"));
     }
-    // An I/O error justifies an exit, but not a segmentation fault.
-    let is_segfault = crash.signal.as_deref() == Some("SIGSEGV");
-    if crash.after_io_error && !is_segfault {
+    // The kernel reports an I/O error in a mapped file with SIGBUS.
+    if crash.after_io_error && matches!(trap, None | Some("SIGBUS")) {
         return Some("under the fault disk".to_owned());
     }
     let explains = |intent: &&FaultEvent| {
@@ -125,9 +126,20 @@ pub fn excuse(journal: &[FaultEvent], declared: &[(String, Effects)], crash: &Cr
         let is_damaging = effects.contains(Effects::DAMAGES_FILES) && ended_ns.is_none();
         // The built-in disk fault has returned no error to this process, but a system may give up on a slow disk.
         let is_harmless = disk_profile(journal, intent).is_some_and(|profile| !is_slow(&profile));
-        let is_bug = effects.contains(Effects::FAILS_DISK) && (is_segfault || is_harmless);
+        let is_bug = match *effects {
+            // A nemesis of the user's may send any signal, and a stack that cannot grow causes SIGSEGV.
+            effects if effects.intersects(Effects::UNDECLARED | Effects::LIMITS_MEMORY) => false,
+            effects if effects.contains(Effects::FAILS_DISK) => is_harmless || trap.is_some(),
+            // A system may refuse a setting, and does so with an exit code.
+            effects if effects == Effects::RESTARTS | Effects::MAY_EXIT => {
+                trap.is_some() || crash.signal.is_some()
+            }
+            effects => {
+                trap.is_some() && effects.intersects(Effects::CHANGES_MEMBERS | Effects::DAMAGES_FILES)
+            }
+        };
         let is_reason =
-            is_damaging || (effects.intersects(Effects::MAY_EXIT | Effects::UNDECLARED) && !is_bug);
+            (is_damaging || effects.intersects(Effects::MAY_EXIT | Effects::UNDECLARED)) && !is_bug;
         is_reason && ended_ns.is_none_or(|ended_ns| crash.time_ns <= ended_ns + CRASH_WINDOW_NS)
     };
     let mut intents =
@@ -281,6 +293,13 @@ mod tests {
             ("hold", "n1", 1, "SIGABRT", false),
             ("own", "n1", 1, "SIGABRT", true),
             ("files", "n1", 60, "SIGABRT", true),
+            ("files", "n1", 60, "SIGSEGV", false),
+            ("files", "n1", 1, "SIGBUS", false),
+            ("flags", "n1", 1, "SIGSEGV", false),
+            ("flags", "n1", 1, "SIGABRT", false),
+            ("replace", "n1", 1, "SIGILL", false),
+            ("replace", "n1", 1, "SIGABRT", true),
+            ("membership", "n1", 1, "SIGFPE", false),
             ("files", "n2", 1, "SIGABRT", false),
         ] {
             let mut crash = Crash::default();

@@ -107,7 +107,8 @@ impl CrashWatch {
         crash.cause = crash.cause.map(secrets::hidden);
         let faults = journal::read(&self.journal).unwrap_or_default();
         let is_after_fault = faults.iter().any(|fault| fault.nodes.contains(&crash.node));
-        let is_allowed = self.allow_unrecovered && is_after_fault && crash.exit_code.is_some();
+        let is_allowed =
+            self.allow_unrecovered && is_after_fault && crash.exit_code.is_some() && crash.trap().is_none();
         let excused =
             crash.excused.take().map(secrets::hidden).or_else(|| excuse(&faults, &self.effects, &crash));
         let is_full = || self.logs.as_deref().is_some_and(results_disk::is_full);

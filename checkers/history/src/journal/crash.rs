@@ -7,6 +7,12 @@ use crate::{History, Op, Process, Type};
 /// The `f` of the nemesis event that records a crash.
 const CRASH: &str = "crash";
 
+/// The signals with which the processor stops a program, and their numbers.
+const TRAPS: [(&str, i32); 4] = [("SIGSEGV", 11), ("SIGBUS", 7), ("SIGILL", 4), ("SIGFPE", 8)];
+
+/// The words in which shells, sanitizers and Go report an invalid access to memory.
+const INVALID_ACCESS: [&str; 3] = ["Segmentation fault", "AddressSanitizer: ", "invalid memory address"];
+
 /// An unexpected process exit, or a log line that reports a panic or a similar failure.
 #[doc(hidden)]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -42,6 +48,17 @@ impl Crash {
     /// Whether the process has ended.
     pub fn is_exit(&self) -> bool {
         self.signal.is_some() || self.exit_code.is_some()
+    }
+
+    /// The signal, if the program did not choose to stop but executed something invalid. A runtime may catch that
+    /// signal and log it, and a shell turns it into an exit code.
+    pub fn trap(&self) -> Option<&'static str> {
+        let is_logged = |text: &str| self.log.iter().any(|line| line.contains(text));
+        let is_reported = |&(name, number): &(&str, i32)| {
+            self.signal.as_deref() == Some(name) || self.exit_code == Some(128 + number) || is_logged(name)
+        };
+        let found = TRAPS.into_iter().find(is_reported).map(|(name, _)| name);
+        found.or_else(|| INVALID_ACCESS.into_iter().any(is_logged).then_some("SIGSEGV"))
     }
 
     /// The lines to quote: the cause, unless [`log`](Crash::log) begins with it, and then that.
