@@ -128,6 +128,7 @@ squall_sdk_start:
   syscall
   xor edi, edi
 4:
+.Lsdk_exit:
   mov eax, 231            # exit_group
   syscall
 
@@ -155,6 +156,7 @@ squall_sdk_layout:
   .quad .Lsdk_grant_version - squall_sdk_start
   .quad .Lsdk_lease - squall_sdk_start
   .quad .Lsdk_generation - squall_sdk_start
+  .quad .Lsdk_exit - squall_sdk_start
   .quad .Lsdk_main - squall_sdk_start
 .popsection
 "#
@@ -174,6 +176,8 @@ pub(crate) struct Routines {
     pub(crate) grant_version: u64,
     pub(crate) lease: u64,
     pub(crate) generation: u64,
+    /// Ends the process with its argument as the exit code.
+    pub(crate) exit: u64,
     pub(crate) main: u64,
 }
 

@@ -41,13 +41,14 @@ pub(super) fn parse(line: &[u8]) -> Vec<Record> {
     }
 }
 
-/// Replaces what Python writes but serde refuses: numbers that are not finite, and lone surrogates.
+/// Replaces what Python and C++ write but serde refuses: numbers that are not finite, and lone surrogates.
 fn as_strict_json(line: &str) -> String {
     let mut strict = String::new();
     let (mut rest, mut is_text) = (line, false);
     while let Some(next) = rest.chars().next() {
-        let word =
-            ["-Infinity", "Infinity", "NaN"].into_iter().find(|word| !is_text && rest.starts_with(word));
+        let word = ["-Infinity", "Infinity", "NaN", "-inf", "inf", "-nan", "nan"]
+            .into_iter()
+            .find(|word| !is_text && rest.starts_with(word));
         let length = match next {
             '\\' => 1 + rest[1..].chars().next().map_or(0, char::len_utf8),
             _ => word.map_or(next.len_utf8(), str::len),
