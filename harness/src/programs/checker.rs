@@ -1,5 +1,6 @@
 //! A checker that is a command: it reads the history as JSON lines, and prints the anomalies that it finds.
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, BufWriter, Seek as _, Write as _};
 use std::time::Duration;
@@ -9,11 +10,16 @@ use squall_checkers::history::Pairs;
 use squall_checkers::history::sentence::Mark;
 use squall_checkers::history::text::{count, one_line, thousands};
 use squall_checkers::{Anomaly, Budget, Checker, History, Process, Properties, Value, Verdict};
+use squall_targets::user_test::big_integers;
 
 use super::process::{Failure, Program, wait};
 
-/// The number of anomalies that a verdict keeps. Further ones are only counted.
+/// The number of anomalies that a verdict keeps. Further ones are only counted, except for the first with each name.
 const ANOMALIES_MAX: usize = 100;
+
+/// The number of different names of anomalies. Further ones are all called [`FURTHER`].
+const NAMES_MAX: usize = 100;
+const FURTHER: &str = "further-anomalies";
 
 /// The number of events that a witness keeps, and the number of its operations that the proof lists.
 const WITNESS_MAX: usize = 1000;
@@ -54,6 +60,7 @@ struct Line {
 struct Findings {
     anomalies: Vec<Anomaly>,
     anomaly_count: usize,
+    names: BTreeSet<String>,
     doubt: Option<String>,
     checked: Option<u64>,
 }
@@ -107,7 +114,8 @@ fn events(history: &History, budget: &Budget) -> io::Result<File> {
         }
         let process =
             if let Process::Client(id) = event.process() { id.into() } else { Value::from("nemesis") };
-        let (f, value, error) = (Value::from(event.f()), event.value(), Value::from(event.error()));
+        let (f, error) = (Value::from(event.f()), Value::from(event.error()));
+        let value = big_integers::unquoted(&event.value().to_string());
         write!(out, r#"{{"index":{index},"time":{time},"process":{process},"type":"{kind}","#)?;
         writeln!(out, r#""f":{f},"value":{value},"error":{error}}}"#)?;
     }
@@ -128,7 +136,9 @@ impl Findings {
                     return Ok(());
                 }
                 self.anomaly_count += 1;
-                if self.anomalies.len() < ANOMALIES_MAX {
+                let name =
+                    if self.names.len() < NAMES_MAX || self.names.contains(name) { name } else { FURTHER };
+                if self.names.insert(name.to_owned()) || self.anomalies.len() < ANOMALIES_MAX {
                     let key = line.key.filter(|key| key.to_string().len() <= VALUE_CHARS);
                     self.anomalies
                         .push(Anomaly { key, ..anomaly(name, sentence, &line.witness, history, pairs) });

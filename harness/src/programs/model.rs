@@ -11,6 +11,7 @@ use squall_checkers::history::{Kind, OpRef};
 use squall_checkers::model::{Call, Model, Operation, Outcome, RawCall, Values};
 use squall_checkers::parallel::Locked as _;
 use squall_checkers::{Budget, Checker, Division, History, Linearizable, Properties, Type, Verdict};
+use squall_targets::user_test::big_integers;
 
 use super::process::{Failure, Program};
 use super::session::{Declaration, Keys, Session, State};
@@ -136,7 +137,7 @@ impl Op {
         };
         let (f, input) = (call.f, call.input.to_value());
         let json = json!({ "f": f, "input": input, "type": kind.name(), "output": output, "error": error });
-        Op { f: f.into(), kind, json: json.to_string().into() }
+        Op { f: f.into(), kind, json: big_integers::unquoted(&json.to_string()).into() }
     }
 }
 

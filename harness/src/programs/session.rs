@@ -9,6 +9,7 @@ use serde_json::Value;
 use serde_json::value::RawValue;
 use squall_checkers::Budget;
 use squall_checkers::history::text::shortened;
+use squall_targets::user_test::big_integers;
 
 use super::process::{Failure, Process, Program, wait};
 
@@ -58,7 +59,8 @@ struct Answer {
 
 /// Tells a null from a missing field.
 fn present<'de, D: serde::Deserializer<'de>>(field: D) -> Result<Option<Value>, D::Error> {
-    Value::deserialize(field).map(Some)
+    let json = big_integers::quoted(Box::<RawValue>::deserialize(field)?.get());
+    serde_json::from_str(&json).map(Some).map_err(serde::de::Error::custom)
 }
 
 /// A running model program.

@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 
 pub(crate) mod attempts;
+pub mod big_integers;
 pub(crate) mod drivers;
 pub(crate) mod endpoints;
 pub(crate) mod http;

@@ -25,6 +25,7 @@ use self::program::TestProgram;
 pub(crate) use self::rules::RuleSpec;
 pub use self::sdk::Sdk;
 pub(crate) use self::sdk::SdkSpec;
+pub use crate::clients::big_integers;
 pub use crate::step::command_line;
 
 /// The user's actions, rules and loads.

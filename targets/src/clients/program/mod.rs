@@ -16,7 +16,7 @@ use tokio::time::timeout;
 
 use self::complaints::Complaints;
 pub(crate) use self::shared::{Listener, Seat, SharedProgram, SharedPrograms};
-use crate::clients::lines;
+use crate::clients::{big_integers, lines};
 use crate::cluster::Unavailable;
 
 /// How long to wait for a dying program's last error output, and then again for its exit.
@@ -58,7 +58,7 @@ pub(crate) struct Probe<'a> {
 impl Probe<'_> {
     /// Serializes the request as one line.
     pub(crate) fn line(&self) -> Result<String> {
-        Ok(serde_json::to_string(self)? + "\n")
+        Ok(big_integers::unquoted(&serde_json::to_string(self)?) + "\n")
     }
 }
 
@@ -82,7 +82,7 @@ impl Answer {
     /// # Errors
     /// If the line is not a valid response.
     pub(crate) fn parse(line: &str) -> Result<Answer> {
-        serde_json::from_str(line).with_context(|| {
+        serde_json::from_str(&big_integers::quoted(line)).with_context(|| {
             format!(
                 "the program must answer with a line of JSON, not {:?}",
                 String::from_iter(line.chars().take(500).chain(line.chars().nth(500).map(|_| '…')))

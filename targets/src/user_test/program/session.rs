@@ -197,7 +197,12 @@ impl Client for Session {
         });
         let answer = answer.await??;
         self.lost_node = answer.lost_node();
-        let value = answer.value(op).map(|value| match value.to_string() {
+        // An action that returns nothing has the result null. Without a result, an operation keeps its number.
+        let value = match answer.outcome {
+            Outcome::Ok => Some(answer.value.unwrap_or_default()),
+            Outcome::Fail | Outcome::Info => answer.value(op),
+        };
+        let value = value.map(|value| match value.to_string() {
             text if text.len() > VALUE_CHARS => shortened(&text, VALUE_CHARS).into(),
             _ => value,
         });
