@@ -1,11 +1,12 @@
 //! The check that a cluster came back once all faults were healed.
 
 use crate::history::sentence::Mark::Detail;
+use crate::history::text::list;
 use crate::history::{ErrorLine, Expected, FinalRecovery, Silence, node_names};
 use crate::{Anomaly, Budget, Checker, History, Recovery, Verdict};
 
 /// Checks that the cluster recovered after the last fault was healed. Invalid if, within the time limit, a node does
-/// not answer clients or no data can be written.
+/// not answer clients, no data can be written, or an action or a load that worked before does not succeed.
 ///
 /// Only the nemesis's last `recover` event is checked, and only if it states what was [`Expected`]. An excuse, such as
 /// damaged data, covers one node. The other nodes need not serve if so many excused nodes do not that the rest is no
@@ -52,9 +53,13 @@ impl Checker for Recovered {
         let mut failures: Vec<String> = failures.into_iter().map(|(_, failure)| failure).collect();
         if let Some(error) = &expected.write_error {
             let within_s = expected.within_s;
+            let failing = history.get(event).value().get(FinalRecovery::FAILING).cloned().unwrap_or_default();
+            let lack = match serde_json::from_value::<Vec<String>>(failing) {
+                Ok(failing) => format!("{} worked before, but did not succeed", list(failing)),
+                Err(_) => "no operation that changes data has succeeded".to_owned(),
+            };
             let failure = format!(
-                "no operation that changes data has succeeded for {within_s} s since the last fault was \
-                 healed; the last error was: {error}"
+                "{lack} for {within_s} s since the last fault was healed; the last error was: {error}"
             );
             failures.push(with_line(failure, of_any));
             summary.extend(failures.last().cloned());

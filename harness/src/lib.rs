@@ -68,6 +68,7 @@
 #[macro_use]
 mod print;
 
+mod chance;
 mod cli;
 mod compare;
 mod controller;

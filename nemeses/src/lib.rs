@@ -58,6 +58,8 @@ pub use kinds::throttle::{Lack, Throttle};
 pub use nemesis::{Nemesis, Ops, Plan, Scene};
 pub use nodes::NodeChoice;
 pub use recovery::{RECOVER, await_ready, ended, recovery};
+#[doc(hidden)]
+pub use runner::chaos::Attempts;
 pub use runner::chaos::Chaos;
 pub use runner::wrappers::{Timeout, Validate};
 pub use schedule::{

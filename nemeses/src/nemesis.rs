@@ -75,6 +75,18 @@ pub trait Nemesis: Send {
         false
     }
 
+    /// Like [`stacks`](Nemesis::stacks), for a nemesis that can add only some plans to those in force.
+    #[doc(hidden)]
+    fn stacks_plan(&self, _plan: &Plan) -> bool {
+        self.stacks()
+    }
+
+    /// Whether one of several injections can be ended alone, by healing all and repeating the others.
+    #[doc(hidden)]
+    fn heals_singly(&self) -> bool {
+        false
+    }
+
     /// Whether the fault pauses its nodes, so that other faults would have no effect on them.
     fn pauses(&self) -> bool {
         false
@@ -152,6 +164,8 @@ macro_rules! describe_as_inner {
             fault() -> &str,
             ops() -> $crate::Ops,
             stacks() -> bool,
+            stacks_plan(plan: &Plan) -> bool,
+            heals_singly() -> bool,
             pauses() -> bool,
             effects() -> $crate::Effects,
             only_delays(settings: &str) -> bool,

@@ -72,6 +72,8 @@ pub use journal::effects::Effects;
 pub use journal::event::{FaultEvent, Phase, Receipt};
 pub use journal::faults::{Fault, FaultCount, FaultSummary, faults};
 #[doc(hidden)]
+pub use journal::obligation::{Obligation, Subject};
+#[doc(hidden)]
 pub use journal::recovery::{ErrorLine, Silence};
 pub use journal::recovery::{Expected, FinalRecovery, Recovery};
 #[doc(hidden)]

@@ -28,6 +28,15 @@ impl Unknown {
         let (distance, name) = self.known.iter().map(|known| (distance(&self.name, known), known)).min()?;
         (distance <= 1 + name.len() / 3).then_some(name)
     }
+
+    /// At most this many of the known names, the closest first.
+    #[doc(hidden)]
+    pub fn closest(&self, most: usize) -> Vec<&str> {
+        let mut known: Vec<&str> = self.known.iter().map(String::as_str).collect();
+        known.sort_by_cached_key(|known| (!known.starts_with(&self.name), distance(&self.name, known)));
+        known.truncate(most);
+        known
+    }
 }
 
 impl fmt::Display for Unknown {
@@ -41,10 +50,8 @@ impl fmt::Display for Unknown {
             return write!(f, " There are: {}", self.known.join(", "));
         }
         // A long list would bury the suggestion.
-        let mut known: Vec<&str> = self.known.iter().map(String::as_str).collect();
-        known.sort_by_cached_key(|known| (!known.starts_with(&self.name), distance(&self.name, known)));
-        let shown = if known.len() > 2 * LISTED_MAX { NEAREST } else { LISTED_MAX };
-        write!(f, " There are: {}, and {} more", known[..shown].join(", "), known.len() - shown)
+        let shown = if self.known.len() > 2 * LISTED_MAX { NEAREST } else { LISTED_MAX };
+        write!(f, " There are: {}, and {} more", self.closest(shown).join(", "), self.known.len() - shown)
     }
 }
 

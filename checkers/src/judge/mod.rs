@@ -8,6 +8,7 @@ mod division;
 pub(crate) mod live;
 pub(crate) mod long_run;
 mod messages;
+mod obligations;
 mod own_rules;
 pub mod profile;
 mod promise;
@@ -25,7 +26,7 @@ use serde_json::{Value, json};
 use self::profile::{Level, Profile};
 use crate::checker::{check_all, judged_nothing, without_real_time};
 use crate::final_phase::ROUND;
-use crate::history::RuleTotals;
+use crate::history::{Obligation, RuleTotals};
 use crate::registry::{self, Facts, ModelName};
 use crate::{
     Budget, Checker, History, Op, Process, Recovered, Type, UnhandledErrors, Valid, Verdict, models,
@@ -43,6 +44,7 @@ const PROFILE_MAX: Duration = Duration::from_secs(1);
 /// - If the run was cut off, a checker that needs the final reads reports unknown instead of invalid.
 /// - A broken rule of the user's is invalid. A rule that could never be evaluated is unknown, and so is a run whose
 ///   test program failed.
+/// - A run is unknown if it lacks evidence of a fault, an action, a rule or anything else that it was asked for.
 /// - A crash that no fault explains is invalid, and so is a cluster that did not recover after its faults.
 /// - A run with `--availability` is invalid if too small a share of its operations succeeded.
 /// - A history that could not have shown a violation is never valid. This covers a history without a successful
@@ -192,6 +194,16 @@ impl Judge {
         record(own_rules::TEST_ERROR, json!({ "error": error }))
     }
 
+    /// The failure of the user's test that a run's verdict reports, if any.
+    #[doc(hidden)]
+    pub fn test_error_in(verdict: &Verdict) -> Option<&str> {
+        verdict
+            .parts
+            .iter()
+            .find(|part| part.checker == own_rules::TEST_ERROR)
+            .map(|part| part.summary.as_str())
+    }
+
     /// Whether any of the checkers depends on real-time order.
     #[doc(hidden)]
     pub fn needs_real_time(&self) -> bool {
@@ -304,6 +316,7 @@ fn demands(history: &History) -> impl Iterator<Item = (&'static str, Option<Verd
         ("crashes", crashes::judge(history)),
         ("recovered", recovery(history).filter(|_| is_tested)),
         (availability::NAME, availability::judge(history).filter(|_| is_tested)),
+        (Obligation::PART, obligations::judge(history)),
     ]
     .into_iter()
 }

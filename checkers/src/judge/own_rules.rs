@@ -30,8 +30,14 @@ pub(super) fn judge(history: &History) -> Option<Verdict> {
     let (mut parts, mut by_rule) = (Vec::new(), BTreeMap::<_, Vec<_>>::new());
     for (event, evaluation) in &evaluations {
         let earlier = by_rule.entry(evaluation.rule.id()).or_default();
-        if evaluation.breaks_rule() && !earlier.iter().copied().any(Evaluation::breaks_rule) {
-            let anomaly = anomaly(history, *event, evaluation, parts.len() < EXPLAINED_MAX);
+        let is_same = |other: &&Evaluation| other.breaks_rule() && other.assertion == evaluation.assertion;
+        if evaluation.breaks_rule() && !earlier.iter().any(is_same) {
+            let mut anomaly = anomaly(history, *event, evaluation, parts.len() < EXPLAINED_MAX);
+            // A rule from a file may be a command that cannot succeed at all.
+            let is_of_file = evaluation.rule.source.is_none() && !earlier.is_empty();
+            if is_of_file && totals.iter().any(|of| of.rule == evaluation.rule && of.true_count == 0) {
+                anomaly.sentence += "; it never held in this run, so check the rule too";
+            }
             parts.push(Verdict::of(&evaluation.rule.name, vec![anomaly]).rendered());
         }
         earlier.push(evaluation);
@@ -72,7 +78,8 @@ fn doubt(results: &[&Evaluation], is_cut_off: bool) -> Option<String> {
     if let Some(end) = results.iter().find(|it| it.result == Truth::Unknown && it.deadline_s.is_some()) {
         let when =
             if end.rule.kind == RuleKind::Eventually { "at its deadline" } else { "after the recovery" };
-        return Some(format!("the rule \"{name}\" could not be evaluated {when}: {}", details(end)));
+        let place = end.node.as_ref().map(|node| format!(" on {}", printable(node))).unwrap_or_default();
+        return Some(format!("the rule \"{name}\" could not be evaluated{place} {when}: {}", details(end)));
     }
     match (last.rule.kind, last.result, last.deadline_s) {
         (RuleKind::Eventually, Truth::Declared | Truth::False | Truth::Unknown, None) if is_cut_off => {

@@ -8,6 +8,7 @@ pub(crate) mod hold;
 pub(crate) mod key_cleanup;
 pub(crate) mod live_check;
 pub(crate) mod overtime;
+pub(crate) mod own_operations;
 pub(crate) mod points;
 pub(crate) mod port_owner;
 pub(crate) mod preopened;

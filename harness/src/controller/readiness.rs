@@ -18,6 +18,7 @@ use squall_nemeses::{
 };
 use squall_results::{RunConfig, target_logs};
 use squall_targets::agent::logs::error_line;
+use squall_targets::cluster::ForcedStop;
 use squall_targets::systems::file::StartTimeout;
 use squall_targets::{BroughtUp, Cluster, NodeHandle, Target, bring_up};
 use squall_workloads::{Client, Completion, Node};
@@ -290,7 +291,8 @@ impl RecoveryWait {
         let unhealed_by_squall = unhealed.iter().find(|(fault, _)| !is_of_system(fault));
         let why = unhealed_by_squall.map(|(fault, _)| format!("the {fault} fault could not be healed"));
         // A procedure that is written wrongly may have left the cluster in any state.
-        let failed = self.target.facts().failed_steps.into_iter().next().filter(|_| !unhealed.is_empty());
+        let mut failed = self.target.facts().failed_steps.into_iter();
+        let failed = failed.find(|step| !step.is_maintenance && !unhealed.is_empty());
         if let Some(why) = why.or(failed.map(|step| hidden(format!("the {}", step.sentence)))) {
             expected.excused.extend(self.cluster.names().into_iter().map(|name| (name, why.clone())));
         }
@@ -319,7 +321,18 @@ impl RecoveryWait {
                 recovery.silent.insert(first.to_owned(), format!("{}{why}", Recovery::UNSETTLED));
             }
         }
+        self.excuse_forced_stops(&recovery, &mut expected);
         Some(FinalRecovery { recovery, expected: Some(expected) })
+    }
+
+    /// Excuses the nodes that have not answered since an upgrade killed them.
+    fn excuse_forced_stops(&self, recovery: &Recovery, expected: &mut Expected) {
+        for node in self.cluster.nodes.iter().filter(|node| recovery.silent.contains_key(node.name())) {
+            if node.forced_stop().is_some_and(|stop| stop != ForcedStop::Survived) {
+                node.set_forced_stop(ForcedStop::Refused);
+                expected.excused.insert(node.name().to_owned(), ForcedStop::EXCUSE.to_owned());
+            }
+        }
     }
 
     /// Waits until the target has settled and, with `must_stay`, has stayed settled for its quiet time. Nodes can

@@ -6,9 +6,11 @@ use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
 use serde_json::Value;
-use squall_checkers::history::{Evaluation, RuleKind, Truth};
+use squall_checkers::history::{Evaluation, Rule, RuleKind, Subject, Truth};
 use squall_checkers::{Judge, Op};
 use squall_nemeses::Chaos;
+use squall_targets::NodeHandle;
+use squall_targets::target::Gate;
 use squall_targets::user_test::{Entry, Ledger, Polled};
 use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;
@@ -54,7 +56,7 @@ fn hide_secrets(event: &mut Value) {
             _ => {}
         }
     }
-    for field in ["name", "details", "error"] {
+    for field in ["name", "details", "assertion", "error"] {
         event.get_mut(field).map(hide);
     }
 }
@@ -65,12 +67,13 @@ pub(crate) struct Rules {
     /// Each rule, and the number of its evaluations so far.
     rules: Arc<[(Polled, AtomicU64)]>,
     ledger: Ledger,
+    gate: Gate,
 }
 
 impl Rules {
-    pub(crate) fn new(rules: Vec<Polled>, ledger: Ledger) -> Rules {
+    pub(crate) fn new(rules: Vec<Polled>, ledger: Ledger, gate: Gate) -> Rules {
         rules.iter().for_each(|it| ledger.record(Evaluation::new(it.rule.clone(), Truth::Declared)));
-        Rules { rules: rules.into_iter().map(|polled| (polled, AtomicU64::new(0))).collect(), ledger }
+        Rules { rules: rules.into_iter().map(|polled| (polled, AtomicU64::new(0))).collect(), ledger, gate }
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -83,7 +86,7 @@ impl Rules {
             let timing = rule.0.timing;
             loop {
                 sleep(timing.every).await;
-                let evaluation = evaluate(rule).await;
+                let evaluation = self.evaluate(rule, None).await;
                 if !timing.during_faults && !chaos.events().await.is_empty() {
                     return;
                 }
@@ -94,39 +97,80 @@ impl Rules {
     }
 
     /// After the recovery: waits until each rule of the kind `eventually` holds or its time has passed, and then
-    /// evaluates the others a last time. `within` is the time of a rule that names none.
-    pub(crate) async fn conclude(&self, within: Duration) {
+    /// evaluates the others a last time. `within` is the time of a rule that names none. Each replica is asked, except
+    /// the `silent` ones, which the recovery has to answer for.
+    pub(crate) async fn conclude(&self, within: Duration, silent: &[String]) {
         let awaited = async |rule: &(Polled, AtomicU64)| {
             let within = rule.0.timing.within.unwrap_or(within);
-            self.repeat(rule, within, |result| result == Truth::True).await;
+            self.repeat(rule, silent, within, |result| result == Truth::True).await;
         };
         join_all(self.of(true).map(awaited)).await;
-        join_all(self.of(false).map(|rule| self.repeat(rule, RETRY_MAX, |result| result != Truth::Unknown)))
-            .await;
+        join_all(
+            self.of(false)
+                .map(|rule| self.repeat(rule, silent, RETRY_MAX, |result| result != Truth::Unknown)),
+        )
+        .await;
     }
 
     fn of(&self, is_eventual: bool) -> impl Iterator<Item = &(Polled, AtomicU64)> {
         self.rules.iter().filter(move |(polled, _)| (polled.rule.kind == RuleKind::Eventually) == is_eventual)
     }
 
-    /// Evaluates a rule until its result `is_final`, or until an evaluation has begun after the time `within`.
-    async fn repeat(&self, rule: &(Polled, AtomicU64), within: Duration, is_final: fn(Truth) -> bool) {
-        let began = Instant::now();
-        loop {
-            let is_last = began.elapsed() >= within;
-            let mut evaluation = evaluate(rule).await;
-            let is_over = is_last || is_final(evaluation.result);
-            let has_deadline = is_last && evaluation.rule.kind != RuleKind::Sometimes;
-            evaluation.deadline_s = has_deadline.then_some(within.as_secs_f64());
-            self.ledger.record(evaluation);
-            if is_over {
-                return;
+    /// Evaluates a rule on each replica until its result there `is_final`, or until a round has begun after the time
+    /// `within`. The replicas take turns, because a command may not expect to run beside itself.
+    async fn repeat(
+        &self,
+        rule: &(Polled, AtomicU64),
+        silent: &[String],
+        within: Duration,
+        is_final: fn(Truth) -> bool,
+    ) {
+        let (began, Polled { replicas, rule: Rule { name, kind, .. }, .. }) = (Instant::now(), &rule.0);
+        let is_present =
+            |node: &NodeHandle| node.is_member() && !silent.iter().any(|name| name == node.name());
+        let mut open: Vec<usize> =
+            (0..replicas.len()).filter(|&at| replicas[at].iter().any(is_present)).collect();
+        if open.is_empty() {
+            open.push(0);
+        }
+        let (mut has_held, mut is_decided) = (false, true);
+        while !open.is_empty() {
+            let (is_last, mut round) = (began.elapsed() >= within, Vec::new());
+            for replica in std::mem::take(&mut open) {
+                round.push((replica, self.evaluate(rule, Some(replica)).await));
             }
-            sleep((began.elapsed() / 4).max(PAUSE_MIN).min(within.saturating_sub(began.elapsed()))).await;
+            has_held |= round.iter().any(|(_, evaluation)| evaluation.result == Truth::True);
+            // One replica is enough for a rule of the kind `sometimes`.
+            let is_over =
+                is_last || *kind == RuleKind::Sometimes && round.iter().any(|(_, one)| is_final(one.result));
+            for (replica, mut evaluation) in round {
+                if has_held && evaluation.result != Truth::True {
+                    let nodes: Vec<&str> = replicas[replica].iter().map(NodeHandle::name).collect();
+                    evaluation.node = Some(nodes.join(" or "));
+                }
+                if !is_over && !is_final(evaluation.result) {
+                    open.push(replica);
+                }
+                is_decided &= !is_last || evaluation.result != Truth::Unknown;
+                evaluation.deadline_s =
+                    (is_last && *kind != RuleKind::Sometimes).then_some(within.as_secs_f64());
+                self.ledger.record(evaluation);
+            }
+            if !open.is_empty() {
+                sleep((began.elapsed() / 4).max(PAUSE_MIN).min(within.saturating_sub(began.elapsed()))).await;
+            }
+        }
+        if is_decided {
+            self.ledger.obligations().show(Subject::Rule, name);
         }
     }
-}
 
-async fn evaluate((polled, count): &(Polled, AtomicU64)) -> Evaluation {
-    polled.evaluate(count.fetch_add(1, Ordering::Relaxed)).await
+    async fn evaluate(&self, (polled, count): &(Polled, AtomicU64), replica: Option<usize>) -> Evaluation {
+        let evaluation = polled.evaluate(count.fetch_add(1, Ordering::Relaxed), replica);
+        let evaluation = self.gate.between_restores(evaluation).await;
+        if polled.rule.kind == RuleKind::Sometimes && evaluation.result != Truth::Unknown {
+            self.ledger.obligations().show(Subject::Rule, &polled.rule.name);
+        }
+        evaluation
+    }
 }

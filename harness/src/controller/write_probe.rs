@@ -9,7 +9,7 @@ use squall_workloads::generator::{GeneratorExt as _, clients};
 use squall_workloads::{Context, Generator, Next};
 
 /// Operations per second: enough to detect recovery quickly, but few in total if the probe runs until its time-out.
-const RATE_HZ: f64 = 100.0;
+pub(crate) const RATE_HZ: f64 = 100.0;
 
 /// The error of an `acquire` on a lock that another client holds.
 const HELD: &str = "held";
@@ -57,9 +57,9 @@ impl Operations {
         self.0.locked().probe.iter_mut().for_each(|probe| probe.over = true);
     }
 
-    /// The last error, if the probe tried and nothing succeeded.
-    pub(crate) fn write_error(&self) -> Option<String> {
-        self.0.locked().probe.as_ref().and_then(|probe| probe.error.clone())
+    /// Ends the probe, so that the workload can go on. Returns the last error, if it tried and nothing succeeded.
+    pub(crate) fn end_probe(&self) -> Option<String> {
+        self.0.locked().probe.take()?.error
     }
 }
 
@@ -113,7 +113,7 @@ mod tests {
             if op.f == "read" || tried > failures { Reply::ok() } else { Reply::fail() }
         };
         let probed = simulation.run_with(operations.probe(Duration::from_secs(10)), reply).unwrap();
-        (probed.invocations().count(), operations.write_error())
+        (probed.invocations().count(), operations.end_probe())
     }
 
     #[test]
@@ -131,6 +131,6 @@ mod tests {
         let operations = operations();
         let none = Simulation::new(5).run(operations.probe(Duration::from_secs(10))).unwrap();
         assert_eq!(none.invocations().count(), 0);
-        assert_eq!(operations.write_error(), None);
+        assert_eq!(operations.end_probe(), None);
     }
 }

@@ -11,8 +11,9 @@ use rand_chacha::ChaCha8Rng;
 use squall_checkers::history::text::list;
 use squall_results::hunt::{Finding, Hunt, Need};
 
-use super::candidate::{Candidate, action_name, need_of};
+use super::candidate::{Candidate, need_of};
 use crate::TestSpec;
+use crate::run::action_name;
 
 /// The number of recent runs from which rates are estimated.
 const RECENT: usize = 400;

@@ -151,11 +151,6 @@ impl Candidate {
     }
 }
 
-/// The name in an item of `--actions`, which may have a weight.
-pub(super) fn action_name(action: &str) -> &str {
-    action.split_once('=').map_or(action, |(name, _)| name)
-}
-
 /// Faults as `-n` takes them.
 fn listed(faults: &[String]) -> String {
     if faults.is_empty() { "none".to_owned() } else { faults.join(",") }

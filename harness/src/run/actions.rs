@@ -19,6 +19,11 @@ const REGISTERS: [(&str, &[&str]); 2] =
 /// The operations of a register that cannot be left out.
 const REQUIRED: [&str; 2] = ["read", "write"];
 
+/// The name in an item of `--actions`, which may have a weight.
+pub(crate) fn action_name(action: &str) -> &str {
+    action.split_once('=').map_or(action, |(name, _)| name)
+}
+
 fn no_program() -> BadArgument {
     BadArgument(format!(
         "-w {ACTIONS} and --actions need a test program with actions, and no other workload: see `squall new test`"

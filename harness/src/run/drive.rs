@@ -12,6 +12,7 @@ use squall_workloads::{Client, Generator};
 use tokio::task::JoinHandle;
 
 use super::monitors::Monitors;
+use super::obligations::Owed;
 use super::start::{Connected, Ready};
 use super::{Context, Record};
 use crate::controller::ending::Ending;
@@ -37,6 +38,7 @@ pub(super) struct Driver<'a> {
     pub(super) has_faults: bool,
     pub(super) monitors: Monitors,
     pub(super) rules: Rules,
+    pub(super) owed: Owed,
     storing_config: Option<JoinHandle<Result<()>>>,
 }
 
@@ -57,7 +59,7 @@ impl<'a> Driver<'a> {
         sink: &'a mut dyn Sink,
         record: &'a mut Record,
     ) -> Result<(Driver<'a>, Generators)> {
-        let Ready { mut config, workload, schedule, overtime, clients: connected, rules } = ready;
+        let Ready { mut config, workload, schedule, overtime, clients: connected, rules, owed } = ready;
         let (spec, target, seed) = (&run.system.spec, &run.system.target, config.seed);
         let mut monitors = Monitors::arm(run, cluster, &schedule).await?;
         let Composition { nemeses, generator: faults, final_generator: heal } = schedule.compose(seed);
@@ -80,7 +82,7 @@ impl<'a> Driver<'a> {
                 allow_unrecovered: spec.allow_unrecovered,
                 restarted: Vec::new(),
             },
-            operations: Operations::new(workload.generator),
+            operations: Operations::new(owed.operations.watching(workload.generator)),
             start,
             time_limit: Duration::from_secs_f64(run.config.time_limit_s),
         };
@@ -123,6 +125,7 @@ impl<'a> Driver<'a> {
                 has_faults,
                 monitors,
                 rules,
+                owed,
                 storing_config,
             },
             Generators { main, final_reads: workload.final_generator },
@@ -149,8 +152,15 @@ impl<'a> Driver<'a> {
             commands.finish(&faults(&self.record.faults, self.interpreter.now_ns()), self.nemesis.start);
         }
         self.record.notes.extend(self.run.system.test.sdk().iter().flat_map(|sdk| sdk.drain()));
+        let events = self.monitors.events.clone();
         let warnings = self.monitors.finish(&self.run.folder, &self.record.faults).await?;
         self.record.notes.extend(warnings.into_iter().chain(self.run.ledger.finish()));
+        if !self.ending.is_stopped()
+            && !self.ending.is_violated()
+            && let Some(event) = self.owed.gather(self.run, &self.nemesis, self.record).await
+        {
+            events.send(event)?;
+        }
         self.interpreter.record_observed(self.sink);
         let stored = super::procedures::store_standings(
             self.run,

@@ -8,6 +8,7 @@ mod examine;
 mod final_reads;
 mod judge;
 mod monitors;
+mod obligations;
 mod plan;
 mod procedures;
 mod record;
@@ -30,6 +31,7 @@ use squall_results::{Run, RunConfig, RunData, Store};
 use squall_targets::Unavailable;
 use squall_targets::user_test::Ledger;
 
+pub(crate) use self::actions::action_name;
 pub(crate) use self::commands::fetch_to_plan;
 pub(crate) use self::judge::BROKEN;
 pub(crate) use self::plan::{Plan, UnsupportedWorkload, plan};

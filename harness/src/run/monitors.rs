@@ -24,10 +24,10 @@ use crate::interpreter::Interpreter;
 
 /// The monitors of a run. Dropping this ends them.
 pub(super) struct Monitors {
-    pub(super) triggers: Triggers,
+    triggers: Triggers,
     points: Option<Points>,
     /// Takes events for the history.
-    events: mpsc::UnboundedSender<Op>,
+    pub(super) events: mpsc::UnboundedSender<Op>,
     /// Turns true when the faults of a run that ends early are healed.
     healed: watch::Sender<bool>,
     /// The tasks that end with the main phase.

@@ -101,11 +101,16 @@ impl Plan {
         // Nodes are awaited one by one at the start, and then all together while they form a cluster, heal and recover,
         // and while a test program sets up.
         let nodes = (self.config.nodes.len() + 5) as f64 * self.system.target.ready_within().as_secs_f64();
-        // The final healing, the wait for the nodes to answer and the wait for them to settle may each take
-        // `recover_within`.
-        let recovery = 3.0 * self.system.recover_within().as_secs_f64();
+        // The final healing, the wait for the nodes to answer, the wait for them to settle and the retries may each
+        // take `recover_within`.
+        let recovery = 4.0 * self.system.recover_within().as_secs_f64();
         let rereads = self.system.eventually_within().as_secs_f64() + self.system.rules_max().as_secs_f64();
-        let seconds = clients + nodes + recovery + rereads + (JUDGE_MAX + OVERHEAD_MAX).as_secs_f64();
+        // Test commands may outlast the time limit, and a load gets four times its length after the faults.
+        let declared = self.system.test.declared.as_ref().filter(|_| self.config.workload == COMMANDS);
+        let commands =
+            declared.map_or(0.0, |test| test.finish_within().as_secs_f64() + 4.0 * self.config.time_limit_s);
+        let seconds =
+            commands + clients + nodes + recovery + rereads + (JUDGE_MAX + OVERHEAD_MAX).as_secs_f64();
         Duration::try_from_secs_f64(seconds).unwrap_or(Duration::MAX)
     }
 }

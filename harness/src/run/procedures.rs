@@ -5,11 +5,12 @@ use std::future::pending;
 use std::time::Instant;
 
 use anyhow::{Error, Result, bail};
+use squall_checkers::history::{Fault, FaultEvent, JournalEffects, Subject, faults, node_names};
 use squall_nemeses::Effects;
 use squall_results::Standing;
 use squall_targets::Cluster;
-use squall_targets::cluster::Standing as OfNode;
-use squall_targets::target::Gate;
+use squall_targets::cluster::{ForcedStop, Standing as OfNode};
+use squall_targets::target::{FailedStep, Gate};
 use squall_workloads::op_set::{Clients, OpSet};
 
 use super::{Context, System};
@@ -19,13 +20,13 @@ use crate::exit::{BadArgument, NothingRan};
 /// A step that has failed this often and never succeeded is taken to be wrong. Fewer failures may be due to faults.
 const ATTEMPTS_MIN: u64 = 3;
 
-/// The data is gone because a restore has failed, so the run has no verdict.
+/// A restore has failed, so the run has no verdict.
 #[derive(Debug)]
 pub(super) struct NotRestored;
 
 impl std::fmt::Display for NotRestored {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("the data is gone")
+        f.write_str("the run cannot go on")
     }
 }
 
@@ -75,11 +76,52 @@ pub(super) async fn failure(gate: Option<Gate>) -> Error {
     gate.failure().await.context(NotRestored)
 }
 
-/// Why the run cannot count as valid: a step of a procedure seems to be wrong.
-pub(super) fn doubt(run: &Context) -> Option<String> {
-    let least = if run.faults.len() == 1 { 1 } else { ATTEMPTS_MIN };
-    let failed = run.system.target.facts().failed_steps.into_iter().find(|step| step.attempts >= least)?;
-    Some(hidden(format!("the {}", failed.sentence)))
+/// Why a run has no verdict that ended with this failure of a restore.
+pub(super) fn doubt(run: &Context, failure: &Error) -> String {
+    let step = wrong_steps(run, &[]).into_iter().find(|step| !step.is_maintenance);
+    step.map_or_else(|| format!("{failure:#}"), |step| format!("the {}", step.sentence))
+}
+
+/// The steps and maintenance operations that seem to be written wrongly.
+fn wrong_steps(run: &Context, faults: &[Fault]) -> Vec<FailedStep> {
+    let mut failed = run.system.target.facts().failed_steps;
+    // A maintenance operation goes to a random node, which may rightly refuse it.
+    let is_fair = |step: &FailedStep| !step.is_maintenance || faults.iter().all(|fault| !fault.confirmed);
+    failed.retain(|step| step.attempts >= ATTEMPTS_MIN || run.faults.len() == 1 && is_fair(step));
+    failed.retain(|step| step.has_error || !step.is_maintenance);
+    failed
+}
+
+/// Reports the evidence that the procedures of a run lack.
+pub(super) fn report(run: &Context, cluster: &Cluster, journal: &[FaultEvent]) {
+    let (obligations, faults) = (run.ledger.obligations(), faults(journal, 0));
+    for step in wrong_steps(run, &faults) {
+        obligations.lack(Subject::Procedure, &step.name, &format!("the {}", step.sentence));
+    }
+    for node in cluster.only(|node| node.forced_stop() == Some(ForcedStop::Refused)).names() {
+        let sentence = format!("{node} did not start on the other version, but {}", ForcedStop::EXCUSE);
+        obligations.lack(Subject::Procedure, &format!("upgrade of {node}"), &sentence);
+    }
+    let effects = JournalEffects::new(journal);
+    if faults.iter().any(|fault| fault.confirmed && effects.of(fault).contains(Effects::RESTORES)) {
+        let sentence =
+            "no read has shown that the data was gone before the restore: use a workload such as set";
+        obligations.waive(Subject::Procedure, "wipe", sentence);
+        if gate(run).is_some_and(Gate::has_seen_wipe) {
+            obligations.show(Subject::Procedure, "wipe");
+        }
+    }
+}
+
+/// A warning if an upgrade had to kill nodes.
+pub(super) fn forced_stops(cluster: &Cluster) -> Option<String> {
+    let nodes = cluster.only(|node| node.forced_stop().is_some()).names();
+    (!nodes.is_empty()).then(|| {
+        format!(
+            "An upgrade killed {} with SIGKILL, because the shutdown took too long: drain a node in `upgrade.before`.",
+            node_names::brief(&nodes, ", ")
+        )
+    })
 }
 
 /// A warning if the run was given versions, and has no fault that uses them.

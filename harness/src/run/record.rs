@@ -75,9 +75,10 @@ pub(super) async fn record(
     }
     record.notes.extend(network::warning(cluster).await);
     record.notes.extend(procedures::unused(run));
+    record.notes.extend(procedures::forced_stops(cluster));
     let mut failure = ending.failure();
     let not_restored = failure.take_if(|error| error.is::<NotRestored>());
-    record.doubt = procedures::doubt(run).or(not_restored.map(|error| secrets::hidden(format!("{error:#}"))));
+    record.doubt = not_restored.map(|error| secrets::hidden(procedures::doubt(run, &error)));
     record.is_interrupted = ending.is_stopped() || failure.is_some() || ended.is_err();
     if record.is_interrupted {
         record.notes.push("The run was interrupted; the verdict covers the recorded part only.".to_owned());

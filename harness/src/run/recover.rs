@@ -8,18 +8,19 @@ use squall_checkers::{Judge, Op, Type};
 use squall_nemeses::{Chaos, RECOVER, forgotten};
 use squall_targets::user_test::program::ACTIONS;
 use squall_workloads::Generator;
-use squall_workloads::generator::{clients, nemesis, once, sleep};
+use squall_workloads::generator::{GeneratorExt as _, clients, nemesis, once, sleep};
 
 use super::cluster::not_healed;
 use super::drive::Driver;
 use super::{final_reads, stuck};
 use crate::controller::event_queue::Flusher;
+use crate::controller::own_operations::TIMEOUT;
 use crate::controller::readiness::{NemesisClient, RecoveryWait};
-use crate::controller::secrets;
+use crate::controller::{secrets, write_probe};
 use crate::event::Event;
 
-/// The error of an operation that got no answer from its client in time.
-const TIMEOUT: &str = "timeout";
+/// How long an action or a load that has stopped working is tried again, in a run without faults.
+const RETRIES_MAX: Duration = Duration::from_secs(5);
 
 /// How long a test program may take for an action that has timed out, in a run without faults.
 const ANSWER_MAX: Duration = Duration::from_secs(10);
@@ -61,8 +62,7 @@ pub(super) async fn recover(
     if driver.ending.is_stopped() || driver.ending.is_violated() {
         return Ok(());
     }
-    driver.record.notes.extend(driver.monitors.triggers.unmet());
-    await_recovery(driver, unhealed).await?;
+    let silent = await_recovery(driver, unhealed).await?;
     if let Some(reads) = reads {
         final_reads::perform(driver, reads, recorder).await?;
     }
@@ -76,7 +76,8 @@ pub(super) async fn recover(
     if !driver.rules.is_empty() {
         driver.sink.event(Event::Phase("checking the rules"));
         let (rules, system) = (driver.rules.clone(), &driver.run.system);
-        record_during(driver, rules.conclude(system.eventually_within()), 2 * system.rules_max()).await?;
+        record_during(driver, rules.conclude(system.eventually_within(), &silent), 2 * system.rules_max())
+            .await?;
     }
     if let Some(count) = driver.run.system.target.messages_between_servers().await {
         driver.monitors.observe(Judge::messages_event(count));
@@ -99,8 +100,9 @@ async fn record_during(
     }
 }
 
-/// Waits until every node answers and a write succeeds, and records the result in the history.
-async fn await_recovery(driver: &mut Driver<'_>, unhealed: &[(String, Error)]) -> Result<()> {
+/// Waits until every node answers and the operations succeed again, and records the result in the history. Returns the
+/// nodes that do not answer.
+async fn await_recovery(driver: &mut Driver<'_>, unhealed: &[(String, Error)]) -> Result<Vec<String>> {
     let Driver { run, sink, record, interpreter, has_faults, .. } = driver;
     let NemesisClient { recovery_wait, operations, start, .. } = &mut driver.nemesis;
     let healed_ns = start.elapsed().as_nanos() as i64;
@@ -111,18 +113,21 @@ async fn await_recovery(driver: &mut Driver<'_>, unhealed: &[(String, Error)]) -
         interpreter.run(&mut probe, *sink)
     );
     probed?;
-    let Some(mut last) = last else { return Ok(()) };
+    let Some(mut last) = last else { return Ok(Vec::new()) };
     record.notes.extend(recovery_wait.notes(&last).await);
     record.notes.extend(forgotten(&record.faults, recovery_wait.cluster.nodes.len()));
-    if !*has_faults {
-        return Ok(());
-    }
     if let Some(expected) = &mut last.expected {
-        expected.write_error = operations.write_error();
+        expected.write_error = operations.end_probe().filter(|_| *has_faults);
         if run.op_set == ACTIONS && expected.write_error.as_deref() == Some(TIMEOUT) {
             run.ledger
                 .test_error(format!("the test program did not answer after the faults were healed, {HANGS}"));
         }
+    }
+    let failing =
+        if last.is_complete() { retry(driver, &mut last, healed_ns as u64).await? } else { Vec::new() };
+    let Driver { run, sink, record, interpreter, nemesis: NemesisClient { recovery_wait, .. }, .. } = driver;
+    if !driver.has_faults {
+        return Ok(Vec::new());
     }
     last.recovery.silent.values_mut().for_each(|error| *error = secrets::hidden(error.clone()));
     let mut value = serde_json::to_value(&last)?;
@@ -131,6 +136,32 @@ async fn await_recovery(driver: &mut Driver<'_>, unhealed: &[(String, Error)]) -
     if !errors.is_empty() {
         value[FinalRecovery::LOGGED] = serde_json::to_value(errors)?;
     }
+    if !failing.is_empty() {
+        value[FinalRecovery::FAILING] = failing.into();
+    }
     let line = Op::new(RECOVER).kind(Type::Info).value(value);
-    interpreter.run(&mut nemesis(once(line)), *sink).await
+    interpreter.run(&mut nemesis(once(line)), *sink).await?;
+    Ok(last.recovery.silent.into_keys().collect())
+}
+
+/// Repeats each action or load until it has succeeded again. Returns those that the faults have broken, and notes the
+/// error of the first in the recovery.
+async fn retry(driver: &mut Driver<'_>, last: &mut FinalRecovery, healed_ns: u64) -> Result<Vec<String>> {
+    let (own, journal) = (&driver.owed.operations, &driver.record.faults);
+    let faults_ns = journal.first().zip(journal.last()).map(|(first, last)| first.time_ns..last.time_ns);
+    let within = if faults_ns.is_some() { driver.nemesis.recovery_wait.within } else { RETRIES_MAX };
+    let due = own.begin_retries(faults_ns.as_ref(), healed_ns);
+    if !due.is_empty() {
+        let retries = match &driver.clients.commands {
+            Some(commands) => own.watching(commands.retries(due, within)),
+            None => own.retrying(driver.nemesis.operations.clone().rate(write_probe::RATE_HZ)).boxed(),
+        };
+        driver.interpreter.run(&mut clients(retries.time_limit(within)), driver.sink).await?;
+    }
+    let Some(expected) = last.expected.as_mut().filter(|_| !*driver.ending.now.borrow()) else {
+        return Ok(Vec::new());
+    };
+    let broken = own.conclude(faults_ns.as_ref(), expected.allowed, &driver.run.ledger.obligations());
+    expected.write_error = broken.first().map(|(_, error)| error.clone());
+    Ok(broken.into_iter().map(|(name, _)| name).collect())
 }

@@ -11,9 +11,10 @@ use squall_targets::user_test::program::{self, ACTIONS};
 use squall_targets::{Cluster, Unavailable};
 use squall_workloads::client::{MovingClient, TimeoutClient, ValidatedClient};
 use squall_workloads::op_set::{Clients, OpSet};
-use squall_workloads::{Client, Node, Workload};
+use squall_workloads::{Client, Node, Op, Workload};
 
 use super::cluster::OpenCluster;
+use super::obligations::Owed;
 use super::{Context, Plan, Record, commands, procedures};
 use crate::controller::preopened::PreopenedClients;
 use crate::controller::readiness::{
@@ -37,6 +38,7 @@ pub(super) struct Ready {
     pub(super) overtime: bool,
     pub(super) clients: Connected,
     pub(super) rules: Rules,
+    pub(super) owed: Owed,
 }
 
 /// The open clients of a run.
@@ -75,7 +77,7 @@ pub(super) async fn start<'a>(
     plan: Plan,
     record: &mut Record,
 ) -> Result<(OpenCluster<'a>, Ready)> {
-    let Plan { workload, mut schedule, overtime, .. } = plan;
+    let Plan { workload, mut schedule, overtime, actions, .. } = plan;
     let (target, mut config) = (run.system.target.as_ref(), run.config.clone());
     allow_open_files(&config)?;
     crate::sys::return_large_blocks();
@@ -112,7 +114,8 @@ pub(super) async fn start<'a>(
                 .with_client_nodes(|position| clients.nodes.contains(&open.cluster.nodes[position].node));
             let workload =
                 clients.commands.as_ref().map_or(workload, |it| it.workload(config.concurrency as usize));
-            Ok((open, Ready { config, workload, schedule, overtime, clients, rules }))
+            let owed = Owed::list(run, &schedule, &actions);
+            Ok((open, Ready { config, workload, schedule, overtime, clients, rules, owed }))
         }
         Err(error) => {
             // Turn off the progress display, so that no further phases are printed before the error.
@@ -194,10 +197,10 @@ async fn start_rules(run: &Context, open: &mut OpenCluster<'_>) -> Result<Rules>
             }
             () = run.stop.requested() => bail!("interrupted during the set-up of the test program"),
         }
-        rules.extend(session.rules());
+        rules.extend(session.rules(&open.serving().nodes));
         open.program = Some(session);
     }
-    Ok(Rules::new(rules, run.ledger.clone()))
+    Ok(Rules::new(rules, run.ledger.clone(), procedures::gate(run).cloned().unwrap_or_default()))
 }
 
 /// Sets up the workload's data, and opens a client for each thread.
@@ -211,6 +214,11 @@ async fn start_clients(run: &Context, open: &mut OpenCluster<'_>) -> Result<Conn
     let mut client: Box<dyn Client> = Box::new(TimeoutClient::new(client, system.spec.op_timeout));
     if let Some(gate) = procedures::gate(run) {
         client = gate.guard(client);
+        if let Some(probe) =
+            OpSet::find(&run.op_set).and_then(|op_set| op_set.question()).filter(Op::only_reads)
+        {
+            gate.read_with(open.client()?.into(), probe);
+        }
     }
     let nodes = Vec::from_iter(open.serving().nodes.into_iter().map(|handle| handle.node));
     let placement = OpSet::find(&run.op_set).map_or(Clients::Leave, |op_set| op_set.clients);

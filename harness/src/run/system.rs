@@ -124,9 +124,10 @@ impl System {
 
     /// The longest that the evaluation of the user's rules may take after the recovery.
     pub(super) fn rules_max(&self) -> Duration {
-        let timings = self.test.rule_timings().into_iter();
-        let waits = timings
-            .map(|timing| timing.within.unwrap_or(self.eventually_within()) + 4 * timing.timeout + RETRY_MAX);
+        let (timings, nodes) = (self.test.rule_timings().into_iter(), self.environment.names().len() as u32);
+        let waits = timings.map(|timing| {
+            timing.within.unwrap_or(self.eventually_within()) + 4 * nodes * timing.timeout + RETRY_MAX
+        });
         waits.max().unwrap_or_default()
     }
 

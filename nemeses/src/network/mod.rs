@@ -76,6 +76,6 @@ pub async fn traffic(cluster: &Cluster) -> Result<Value> {
     agent.observe(TRAFFIC).await
 }
 
-async fn counters(cluster: &Cluster) -> Option<Value> {
+pub(crate) async fn counters(cluster: &Cluster) -> Option<Value> {
     cluster.switch.as_ref()?.observe(SWITCH).await.ok().filter(Value::is_object)
 }

@@ -249,7 +249,8 @@ impl<'a> Builder<'a> {
                 kind
             }
             None => {
-                self.kinds.push(Kind { name, ops: nemesis.ops(), effects: nemesis.effects(), prepare });
+                let (effects, heals_singly) = (nemesis.effects(), nemesis.heals_singly());
+                self.kinds.push(Kind { name, ops: nemesis.ops(), effects, heals_singly, prepare });
                 self.kinds.len() - 1
             }
         };

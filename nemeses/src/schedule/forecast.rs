@@ -140,6 +140,9 @@ impl Foreseen {
         if self.f == "log" {
             return self.value.as_str().unwrap_or_default().to_owned();
         }
+        if self.act == ActKind::Heal {
+            return self.f.clone();
+        }
         if self.f == FIND_LEADER {
             return format!("wait for a leader, and call it {}", self.value.as_str().unwrap_or_default());
         }

@@ -80,6 +80,8 @@ struct Kind {
     name: String,
     ops: Ops,
     effects: Effects,
+    /// See [`Nemesis::heals_singly`].
+    heals_singly: bool,
     /// The node faults that must be prepared before the target starts.
     prepare: BTreeSet<&'static str>,
 }
@@ -221,6 +223,23 @@ impl Schedule {
         used.map(|kind| (kind.name.clone(), kind.effects)).collect()
     }
 
+    /// The kinds of fault in a run with this seed, as far as they do not only wait for events.
+    #[doc(hidden)]
+    pub fn timed_kinds(&self, seed: u64) -> BTreeSet<String> {
+        let steps = self.plot.phases.iter().flat_map(|phase| &phase.steps);
+        let waiting: BTreeSet<_> =
+            steps.filter(|step| step.when.is_some()).flat_map(|step| &step.faults).collect();
+        let timed = self.plot.used_faults(seed).into_iter().filter(|fault| !waiting.contains(fault));
+        timed.map(|fault| self.plot.kind_of(fault).name.clone()).collect()
+    }
+
+    /// The kinds of fault that the schedule requires: it names them outside of swarms, and skips no fault.
+    #[doc(hidden)]
+    pub fn required_kinds(&self) -> BTreeSet<String> {
+        let named = (0..self.plot.faults.len()).filter(|&fault| self.plot.is_named(fault));
+        named.map(|fault| self.plot.kind_of(fault).name.clone()).collect()
+    }
+
     /// Whether a fault is aimed at the `primaries`, so that the target should report its leaders.
     #[doc(hidden)]
     pub fn aims_at_primaries(&self) -> bool {
@@ -292,7 +311,7 @@ impl Schedule {
                 can.insert(text);
                 continue;
             };
-            let kind = self.plot.kinds[self.plot.faults[fault].kind].name.clone();
+            let kind = self.plot.kind_of(fault).name.clone();
             let error = error.context(CannotRun { kind, text });
             // `get_mut` fails while a `Player` shares the plot, and then no fault can be left out.
             let plot = Arc::get_mut(&mut self.plot).filter(|plot| !plot.is_named(fault));
@@ -349,6 +368,10 @@ impl Schedule {
 }
 
 impl ScheduleData {
+    fn kind_of(&self, fault: usize) -> &Kind {
+        &self.kinds[self.faults[fault].kind]
+    }
+
     /// Whether a fault is required: it appears outside of swarms, and the schedule does not skip unavailable faults.
     fn is_named(&self, fault: usize) -> bool {
         if self.skips {

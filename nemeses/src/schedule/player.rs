@@ -1,9 +1,9 @@
 //! Executes a schedule, as the generator of the nemesis operations.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use serde_json::json;
+use serde_json::{Value, json};
 use squall_history::{Op, Process, Type};
 use squall_workloads::generator::Threads;
 use squall_workloads::{Context, Generator, Next};
@@ -14,6 +14,7 @@ use super::trigger::Seen;
 use super::{Length, Phase, ScheduleData};
 use crate::recovery::RECOVER;
 use crate::runner::at_point::{AT_POINT, AtPoint, HeldCall, MISSED};
+use crate::runner::chaos::heal_only;
 use crate::runner::roles::{Exchange, FIND_LEADER};
 use crate::runner::together::{TOGETHER, Together};
 use crate::streams::stream;
@@ -44,6 +45,8 @@ pub(super) struct Player {
     acting: Option<usize>,
     /// The number of faults in force, per kind.
     open: Vec<u32>,
+    /// For each lane, the value with which its last injection completed. It has the ids of the faults.
+    injected: BTreeMap<usize, Value>,
     /// No operation is due before this time.
     idle_until_ns: u64,
     /// The number of reported events at the last check; `None` forces a new check.
@@ -89,6 +92,7 @@ impl Player {
             queue: VecDeque::new(),
             acting: None,
             open,
+            injected: BTreeMap::new(),
             idle_until_ns: 0,
             heeded: None,
             foresees: false,
@@ -232,7 +236,7 @@ impl Player {
             && let Lane::Step(stepping) = &mut current.lanes[lane]
         {
             let act = stepping.missed();
-            self.carry_out(act);
+            self.carry_out(act, lane);
         }
     }
 
@@ -293,7 +297,7 @@ impl Player {
             Some((at, lane)) => {
                 let act = lane.act(&plot, &phase.steps);
                 self.heeded = None;
-                self.carry_out(act);
+                self.carry_out(act, at);
                 self.inject_at_point(at);
                 match self.queue.back_mut() {
                     Some((_, lane)) => *lane = Some(at),
@@ -320,7 +324,8 @@ impl Player {
         self.idle_until_ns = 0;
     }
 
-    fn carry_out(&mut self, act: Act) {
+    fn carry_out(&mut self, act: Act, lane: usize) {
+        let injected = self.injected.remove(&lane).unwrap_or_default();
         let plot = self.plot.clone();
         let kind = |fault: usize| plot.faults[fault].kind;
         match act {
@@ -335,12 +340,16 @@ impl Player {
                 self.push(Op::new(TOGETHER).value(json!(together)));
             }
             Act::Heal(faults) => {
-                for fault in faults {
+                for (at, &fault) in faults.iter().enumerate() {
                     let open = &mut self.open[kind(fault)];
                     *open = open.saturating_sub(1);
-                    // Healing affects all faults of a kind, so wait for the last of them.
+                    let heal = Op::new(plot.kind_of(fault).ops.heal.clone());
+                    let is_last_of_kind = faults[at + 1..].iter().all(|&later| kind(later) != kind(fault));
+                    // Healing affects all faults of most kinds, so wait for the last of them.
                     if *open == 0 {
-                        self.push(Op::new(plot.kinds[kind(fault)].ops.heal.clone()));
+                        self.push(heal);
+                    } else if plot.kind_of(fault).heals_singly && is_last_of_kind {
+                        self.push(heal.value(heal_only(&injected)));
                     }
                 }
             }
@@ -424,6 +433,7 @@ impl Generator for Player {
             });
             current.begun_ns = event.time_ns;
         } else if let Some(lane) = self.acting.take() {
+            self.injected.insert(lane, event.value.clone());
             self.completed(lane, event.time_ns);
         }
     }

@@ -1,9 +1,9 @@
 //! The top of the report, with the verdict and what the run covered, and the later section on the run's settings.
 
 use maud::{Markup, html};
-use squall_history::text::{count, thousands};
+use squall_history::text::{count, printable, thousands};
 use squall_history::{
-    Evaluation, Fault, FaultSummary, FinalRecovery, History, Verdict, node_names, oks_by_key,
+    Evaluation, Fault, FaultSummary, FinalRecovery, History, Obligation, Verdict, node_names, oks_by_key,
 };
 
 use super::anomaly::Found;
@@ -17,6 +17,9 @@ const FEW: u64 = 10;
 
 /// A headline longer than this many characters uses a smaller font.
 const LONG: usize = 72;
+/// The most waived obligations that get a warning each.
+const WAIVED_MAX: usize = 4;
+
 /// The maximum number of faults that the header lists.
 const FAULTS: usize = 2;
 
@@ -197,7 +200,15 @@ fn leads(data: &RunData, verdict: Option<&Verdict>, status: RunStatus) -> Vec<St
 pub(crate) fn warnings(data: &RunData, status: RunStatus, bands: &[Fault]) -> Vec<String> {
     let mut warnings = data.notes.clone();
     let asked = !data.config.nemeses.is_empty() || !bands.is_empty();
-    if asked && bands.is_empty() && status != RunStatus::Invalid {
+    let obligations = Obligation::all(&data.history);
+    let (_, waived) = Obligation::unmet(&obligations);
+    let sentences = waived.iter().take(WAIVED_MAX).flat_map(|owed| &owed.missing);
+    warnings.extend(sentences.map(|sentence| format!("{}.", capitalized(&printable(sentence)))));
+    if let Some(more @ 1..) = waived.len().checked_sub(WAIVED_MAX) {
+        warnings
+            .push(format!("The history's event `obligations` lists {more} more that did not take place."));
+    }
+    if asked && bands.is_empty() && status != RunStatus::Invalid && obligations.is_empty() {
         warnings.push(
             "No fault was injected: the run was too short for its --interval, or squall.log says why."
                 .to_owned(),

@@ -30,7 +30,10 @@ impl RunData {
     /// The versions of the nodes at the last event of an anomaly.
     fn versions_during(&self, anomaly: &Anomaly) -> Option<String> {
         let last = anomaly.witness.iter().filter(|&&at| at < self.history.len()).max()?;
-        self.config.versions_at(self.history.get(*last).time_ns())
+        // A crash and an evaluation are recorded some time after they happen, and carry their own times.
+        let event = self.history.get(*last);
+        let own_ns = (!event.is_client()).then(|| event.value()["time_ns"].as_u64()).flatten();
+        self.config.versions_at(own_ns.unwrap_or(event.time_ns()))
     }
 
     fn name_nodes(&self, verdict: &mut Verdict, stored: &Sentences, named: &mut Sentences) {

@@ -1,7 +1,7 @@
 //! Pairs the invocations and completions of a history into operations.
 
 use crate::stats::operations::{Operation, operations};
-use squall_history::{Anomaly, Evaluation, History, OpRef, Process, Type, Value};
+use squall_history::{Anomaly, Evaluation, History, Obligation, OpRef, Process, Type, Value};
 
 /// How an operation ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,7 +47,7 @@ impl Ops {
         let end_ns = if timed { history.end_ns() } else { history.len().saturating_sub(1) as u64 };
         let mut rows = Vec::with_capacity(history.len() / 2 + 1);
         for Operation { begun: event, ended, .. } in operations(history) {
-            if Evaluation::of(event).is_some() {
+            if Evaluation::of(event).is_some() || !event.is_client() && event.f() == Obligation::PART {
                 continue;
             }
             let last = ended.unwrap_or(event);

@@ -4,13 +4,18 @@
 //! outcome of every operation that overlaps the backup is recorded as unknown, and no operation begins between the end
 //! of the backup and the end of the restore.
 
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use anyhow::{Error, Result, anyhow};
+use anyhow::{Error, Result, anyhow, ensure};
 use async_trait::async_trait;
+use squall_history::Type;
+use squall_history::parallel::Locked as _;
 use squall_workloads::{Client, Completion, Node, Op};
-use tokio::sync::watch;
+use tokio::sync::{RwLock, watch};
 use tokio::time::{Instant, sleep_until};
+
+use super::sample::{Sample, Sampler};
 
 /// The most writes that begin during a backup. Each stays undecided for good, which makes the history harder to check.
 const WRITES_MAX: u32 = 30;
@@ -29,7 +34,7 @@ enum Stage {
         writes: u32,
     },
     Restoring,
-    /// The data is gone, for this reason.
+    /// The restore has failed, for this reason.
     Lost(String),
 }
 
@@ -38,25 +43,59 @@ struct State {
     stage: Stage,
     /// The number of backups that have begun.
     backups: u64,
+    /// Whether a read has shown that a wipe removes the data.
+    has_seen_wipe: bool,
 }
 
 /// The stage of a target's backup and restore. Clones share it.
 #[derive(Clone, Default)]
-pub struct Gate(watch::Sender<State>);
+pub struct Gate(watch::Sender<State>, Arc<Users>);
+
+/// The clients and the rules that pass a gate.
+#[derive(Default)]
+struct Users {
+    /// Each operation, and each evaluation of a rule, holds its lock for reading.
+    operations: RwLock<()>,
+    evaluations: RwLock<()>,
+    sampler: Mutex<Option<Sampler>>,
+}
 
 /// One backup and its restore. The gate opens when this is dropped, unless the restore has begun and not succeeded.
 pub(crate) struct Passage<'a>(&'a Gate);
 
 impl Gate {
-    pub(crate) fn begin_backup(&self) -> Passage<'_> {
+    /// Waits for the rules that are being evaluated.
+    pub(crate) async fn begin_backup(&self) -> Passage<'_> {
+        let _no_rules = self.1.evaluations.write().await;
         let stage = Stage::BackingUp { since: Instant::now(), writes: 0 };
-        self.0.send_modify(|state| *state = State { stage, backups: state.backups + 1 });
+        self.0.send_modify(|state| (state.stage, state.backups) = (stage, state.backups + 1));
         Passage(self)
     }
 
     /// A client whose operations pass this gate.
     pub fn guard(&self, client: Box<dyn Client>) -> Box<dyn Client> {
-        Box::new(Guarded { gate: self.clone(), client })
+        Box::new(Guarded { gate: self.clone(), client, node: None })
+    }
+
+    /// Lets a restore read the data with this client, which does not pass the gate. `probe` is any read of the workload.
+    pub fn read_with(&self, client: Arc<dyn Client>, probe: Op) {
+        *self.1.sampler.locked() = Some(Sampler::new(client, probe));
+    }
+
+    /// Whether a read has shown that the data was gone before a restore.
+    pub fn has_seen_wipe(&self) -> bool {
+        self.0.borrow().has_seen_wipe
+    }
+
+    /// Evaluates a rule at a time without a backup or a restore. It would otherwise see data that is then undone.
+    pub async fn between_restores<T>(&self, evaluation: impl Future<Output = T>) -> T {
+        loop {
+            let _ = self.0.subscribe().wait_for(|state| matches!(state.stage, Stage::Open)).await;
+            let _evaluating = self.1.evaluations.read().await;
+            if self.when_open().is_some() {
+                return evaluation.await;
+            }
+        }
     }
 
     /// Returns when a restore has failed, which leaves nothing to test.
@@ -111,6 +150,25 @@ impl Passage<'_> {
         self.0.set(Stage::Restoring);
     }
 
+    /// Reads some data once all operations have ended, unless an earlier restore has shown that wipes work.
+    pub(crate) async fn sample(&self) -> Option<Sample> {
+        let users = Some(&self.0.1).filter(|_| !self.0.has_seen_wipe())?;
+        let _no_operations = users.operations.write().await;
+        let sampler = users.sampler.locked().clone()?;
+        sampler.take().await
+    }
+
+    /// Checks that a wiped cluster lacks the data of a sample.
+    pub(crate) async fn confirm_wipe(&self, sample: &Sample) -> Result<()> {
+        ensure!(
+            !sample.is_still_there().await,
+            "the data could still be read after the nodes were wiped, so a restore would prove nothing: keep the \
+             data in {{data}} or in a volume, and list all its services in `backup.services`"
+        );
+        self.0.0.send_modify(|state| state.has_seen_wipe = true);
+        Ok(())
+    }
+
     pub(crate) fn end<T>(self, restored: &Result<T>) {
         self.0.set(restored.as_ref().map_or_else(|error| Stage::Lost(format!("{error:#}")), |_| Stage::Open));
     }
@@ -130,19 +188,28 @@ impl Drop for Passage<'_> {
 struct Guarded {
     gate: Gate,
     client: Box<dyn Client>,
+    node: Option<Node>,
 }
 
 #[async_trait]
 #[deny(clippy::missing_trait_methods)]
 impl Client for Guarded {
     async fn open(&self, node: &Node) -> Result<Box<dyn Client>> {
-        Ok(self.gate.guard(self.client.open(node).await?))
+        let client = self.client.open(node).await?;
+        Ok(Box::new(Guarded { gate: self.gate.clone(), client, node: Some(node.clone()) }))
     }
 
     async fn invoke(&mut self, op: &Op) -> Result<Completion> {
         self.gate.admit(op).await;
         let before = self.gate.when_open();
+        let _operating = self.gate.1.operations.read().await;
         let completion = self.client.invoke(op).await;
+        if let (Ok(Completion { kind: Type::Ok, .. }), Some(node)) = (&completion, &self.node)
+            && !op.only_reads()
+            && let Some(sampler) = self.gate.1.sampler.locked().as_mut()
+        {
+            sampler.note(node, op);
+        }
         if before.is_some() && before == self.gate.when_open() {
             completion
         } else {
@@ -206,7 +273,7 @@ mod tests {
         assert_eq!(outcome("write").await, Some(Type::Ok));
         let (overtaken, passage) = tokio::join!(outcome("write"), async {
             sleep(Duration::from_millis(1)).await;
-            gate.begin_backup()
+            gate.begin_backup().await
         });
         assert_eq!(overtaken, Some(Type::Info));
         assert_eq!((outcome("write").await, outcome("read").await), (Some(Type::Info), None));
@@ -215,7 +282,7 @@ mod tests {
         passage.end(&Ok(()));
         assert_eq!(outcome("read").await, Some(Type::Ok));
 
-        gate.begin_backup().begin_restore();
+        gate.begin_backup().await.begin_restore();
         assert!(gate.clone().failure().await.to_string().contains("did not end"));
     }
 }

@@ -5,6 +5,7 @@ mod facts;
 mod gate;
 mod hunt_hints;
 mod procedures;
+mod sample;
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -14,6 +15,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use squall_workloads::{Client, Node, Op};
 
+pub(crate) use self::gate::Passage;
 pub use crate::options::TargetOptions;
 pub(crate) use crate::options::VARIABLE;
 pub use bring_up::{BroughtUp, StartTimeout, bring_up};

@@ -112,6 +112,12 @@ pub trait Backups: Send + Sync {
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct FailedStep {
+    /// Its key in the file.
+    pub name: String,
+    /// Whether it is a maintenance operation, whose failure leaves the cluster as it was.
+    pub is_maintenance: bool,
+    /// Whether an attempt has ended. Otherwise all were still running at the end.
+    pub has_error: bool,
     /// How often it was tried.
     pub attempts: u64,
     /// Names the step and its last error.

@@ -12,7 +12,7 @@ use super::Operator;
 use super::steps::Procedure;
 use crate::cluster::{Cluster, NodeHandle};
 use crate::deployment::Life;
-use crate::interface::{Backups, Gate, TRY_EVERY};
+use crate::interface::{Backups, Gate, Passage, TRY_EVERY};
 use crate::spec::procedures::{BackupSpec, Place, Steps};
 
 /// How long the nodes may take to shut down. Their data is deleted anyway.
@@ -45,7 +45,7 @@ impl Operator {
         }
     }
 
-    async fn rebuild(&self, spec: &BackupSpec, members: &Cluster, file: &Path) -> Result<()> {
+    async fn wipe(&self, members: &Cluster) -> Result<()> {
         let nodes = || members.nodes.iter();
         try_join_all(nodes().map(|node| node.end_processes(GRACE))).await?;
         for (at, node) in nodes().enumerate() {
@@ -54,24 +54,45 @@ impl Operator {
                 *life = Life { is_new: true, is_first: at == 0, ..Life::default() }
             });
         }
-        for node in nodes().filter(|_| !spec.restore.is_empty()) {
-            for process in self.deployment().processes(&node.node).collect::<Vec<_>>() {
-                self.servers.prepare(process, node).await?;
-            }
-            let procedure = self.procedure("backup.restore", &spec.restore, &spec.services, node);
-            self.perform(&Procedure { backup: Some((file, false)), ..procedure }).await?;
-        }
+        Ok(())
+    }
+
+    async fn start_all(&self, members: &Cluster) -> Result<()> {
         let cluster = self.deployment().cluster();
-        try_join_all(nodes().map(|node| self.servers.start(&cluster, node))).await?;
-        if spec.restore.is_empty() {
+        try_join_all(members.nodes.iter().map(|node| self.servers.start(&cluster, node))).await.map(drop)
+    }
+
+    async fn await_all(&self, members: &Cluster) -> Result<()> {
+        try_join_all(members.nodes.iter().map(|node| self.await_answer(node))).await.map(drop)
+    }
+
+    async fn rebuild(&self, spec: &BackupSpec, file: &Path, passage: &Passage<'_>) -> Result<()> {
+        let (members, sample) = (&self.deployment().members_among(&spec.services), passage.sample().await);
+        if spec.restore.is_empty() || sample.is_some() {
+            self.wipe(members).await?;
+            self.start_all(members).await?;
             self.servers.create_cluster(members).await?;
+            self.await_all(members).await.context("the new cluster does not answer")?;
         }
-        let answered = try_join_all(nodes().map(|node| self.await_answer(node))).await;
         if spec.restore.is_empty() {
-            answered.context("the new cluster does not answer")?;
-            self.servers.run_setup(&cluster).await?;
+            self.servers.run_setup(&self.deployment().cluster()).await?;
         }
-        // A node that cannot run on restored data is a finding, which the recovery reports.
+        if let Some(sample) = &sample {
+            passage.confirm_wipe(sample).await?;
+        }
+        if !spec.restore.is_empty() {
+            self.wipe(members).await?;
+            for node in &members.nodes {
+                for process in self.deployment().processes(&node.node).collect::<Vec<_>>() {
+                    self.servers.prepare(process, node).await?;
+                }
+                let procedure = self.procedure("backup.restore", &spec.restore, &spec.services, node);
+                self.perform(&Procedure { backup: Some((file, false)), ..procedure }).await?;
+            }
+            self.start_all(members).await?;
+            // A node that cannot run on restored data is a finding, which the recovery reports.
+            let _ = self.await_all(members).await;
+        }
         self.use_backup("backup.load", &spec.load, spec, (file, false)).await
     }
 
@@ -97,12 +118,12 @@ impl Backups for Operator {
         let spec = self.spec().backup.as_ref().context("the file has no [backup]")?;
         ensure!(!self.is_changing(), "a change of members is under way");
         let folder = tempfile::tempdir().context("making a folder for the backup")?;
-        let (file, passage) = (folder.path().join("backup"), self.gate().begin_backup());
+        let (file, passage) = (folder.path().join("backup"), self.gate().begin_backup().await);
         self.use_backup("backup.take", &spec.take, spec, (&file, true)).await?;
         passage.begin_restore();
         let restored = async {
             let bytes = file.metadata().context("backup.take has not written {backup.file}")?.len();
-            self.rebuild(spec, &self.deployment().members_among(&spec.services), &file).await.map(|()| bytes)
+            self.rebuild(spec, &file, &passage).await.map(|()| bytes)
         };
         let restored = restored.await.context("the backup could not be restored");
         passage.end(&restored);

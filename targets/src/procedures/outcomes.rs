@@ -52,22 +52,19 @@ impl Outcomes {
     }
 
     /// The operations that were started and never succeeded.
-    fn failures(&self) -> Vec<(Role, FailedStep)> {
+    pub(crate) fn failed_steps(&self) -> Vec<FailedStep> {
         let failure = |((role, name), tally): (&(Role, String), &Tally)| {
             let noun = if *role == Role::Step { "step" } else { "maintenance operation" };
             let reason = tally.last_error.as_deref().unwrap_or("it was still running at the end");
             let sentence =
                 format!("{noun} {name} never succeeded in {}: {reason}", count(tally.started, "attempt"));
-            (*role, FailedStep { attempts: tally.started, sentence })
+            let (is_maintenance, has_error) = (*role == Role::Maintenance, tally.last_error.is_some());
+            FailedStep { name: name.clone(), is_maintenance, has_error, attempts: tally.started, sentence }
         };
         self.0.locked().iter().filter(|(_, tally)| !tally.has_succeeded).map(failure).collect()
     }
 
     pub(crate) fn warnings(&self) -> Vec<String> {
-        self.failures().into_iter().map(|(_, failed)| format!("The {}.", failed.sentence)).collect()
-    }
-
-    pub(crate) fn failed_steps(&self) -> Vec<FailedStep> {
-        self.failures().into_iter().filter(|(role, _)| *role == Role::Step).map(|(_, step)| step).collect()
+        self.failed_steps().into_iter().map(|failed| format!("The {}.", failed.sentence)).collect()
     }
 }

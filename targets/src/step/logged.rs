@@ -43,6 +43,28 @@ static FOLLOWED: AtomicU64 = AtomicU64::new(0);
 /// The part of a command's output that counts as its response.
 const RESPONSE_MAX: usize = 1 << 20;
 
+/// The words in which Python, Node, Java, Ruby, Perl and Go report that a program's own code cannot be loaded.
+const CANNOT_RUN: [&str; 13] = [
+    "ModuleNotFoundError: ",
+    "ImportError: ",
+    ": No module named ",
+    "NameError: ",
+    "SyntaxError: ",
+    "IndentationError: ",
+    "ReferenceError: ",
+    "Error: Cannot find module ",
+    "[ERR_MODULE_NOT_FOUND]",
+    "Could not find or load main class ",
+    "(LoadError)",
+    " in @INC ",
+    "no required module provides package ",
+];
+
+fn line_of_mistake(output: &str) -> Option<&str> {
+    // JavaScript also reports a response that is no JSON as a SyntaxError.
+    output.lines().find(|line| CANNOT_RUN.iter().any(|words| line.contains(words)) && !line.contains("JSON"))
+}
+
 /// The destination of a command's output.
 pub(crate) struct Log {
     /// The word before each line.
@@ -69,6 +91,13 @@ pub(crate) enum Outcome {
     Unexpected(String),
     /// A request or a query failed, or the step's own time limit passed.
     Unanswered(anyhow::Error),
+}
+
+impl Outcome {
+    /// The line in which a command that has failed says that its own code is at fault.
+    pub(crate) fn cannot_run(&self) -> Option<&str> {
+        if let Outcome::Failed(_, last) = self { line_of_mistake(last) } else { None }
+    }
 }
 
 /// The output of a running command.
@@ -112,7 +141,10 @@ pub(super) async fn run(
         _ if is_stopped => Outcome::Stopped,
         _ if end.is_forced => Outcome::KilledByFault,
         status if status.success() => Outcome::Succeeded(text),
-        status => Outcome::Failed(status, last),
+        status => match line_of_mistake(&text).filter(|_| line_of_mistake(&last).is_none()) {
+            Some(line) => Outcome::Failed(status, format!("{}\n{last}", shortened(line, LINE_CHARS))),
+            None => Outcome::Failed(status, last),
+        },
     })
 }
 

@@ -79,6 +79,11 @@ impl Declared {
         LoadSpec::copies(&self.loads) + 2 * usize::from(self.host.has_images() && self.uses_sdk())
     }
 
+    /// How long test commands may go on after the time limit.
+    pub fn finish_within(&self) -> Duration {
+        self.settings.finish_within().unwrap_or_default()
+    }
+
     /// Prepares the rules for a started cluster, in which clients connect to the `serving` nodes.
     ///
     /// # Errors
@@ -114,7 +119,8 @@ impl Declared {
                 .with_context(|| format!("load {}", load.name))?;
             commands.extend(tasks.into_iter().map(|task| load.command(task)));
         }
-        Ok(Session::begin(commands, cluster.names(), self.sdk.clone(), logs.to_owned(), rng).await)
+        let (sdk, logs) = (self.sdk.clone(), logs.to_owned());
+        Ok(Session::begin(commands, cluster.names(), sdk, logs, self.finish_within(), rng).await)
     }
 
     fn tasks(&self, name: &str, step: &Step, cluster: &Cluster, serving: &Cluster) -> Result<Vec<Task>> {

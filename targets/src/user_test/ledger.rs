@@ -1,16 +1,25 @@
 //! Collects the evaluations of rules from all their sources, and keeps their share of the history small.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
 use serde_json::Value;
 use squall_history::parallel::Locked as _;
 use squall_history::text::{shortened, thousands};
-use squall_history::{Evaluation, RuleKind, Truth};
+use squall_history::{Evaluation, Rule, RuleKind, Truth};
 
-/// The number of different rules in a run. As many again are admitted if they are broken.
+use super::Obligations;
+
+/// The number of different rules in a run. Further ones are admitted only if they are broken.
 const RULES_MAX: usize = 5000;
+
+/// The number of broken rules whose names differ only in ids. Further ones are one rule, with `N` for the ids.
+const SIMILAR_MAX: usize = 20;
+
+/// The number of all broken rules. Further ones are one rule, called [`FURTHER`].
+const BROKEN_MAX: usize = 100;
+const FURTHER: &str = "all further rules hold";
 
 /// The length at which the name and the source of a rule are cut.
 const NAME_CHARS: usize = 300;
@@ -38,7 +47,12 @@ type Receiver = Box<dyn Fn(Entry) + Send>;
 
 #[derive(Default)]
 struct State {
-    rules: BTreeMap<(String, RuleKind), BTreeMap<Truth, Series>>,
+    /// For each rule, its evaluations by result and assertion.
+    rules: BTreeMap<(String, RuleKind), BTreeMap<(Truth, String), Series>>,
+    /// The names of the broken rules, by their form without ids.
+    broken: BTreeMap<String, BTreeSet<String>>,
+    has_merged_rules: bool,
+    obligations: Obligations,
     /// The start of the history's clock and the receiver of the entries, once the history has begun.
     history: Option<(Instant, Receiver)>,
     /// The entries from before that.
@@ -72,12 +86,16 @@ impl Ledger {
                 *text = shortened(text, NAME_CHARS).replace('\n', " ");
             }
         }
-        let (id, room) = (evaluation.rule.id(), RULES_MAX * (1 + usize::from(evaluation.breaks_rule())));
-        if state.rules.len() >= room && !state.rules.contains_key(&id) {
+        if evaluation.breaks_rule() {
+            state.limit_broken(&mut evaluation);
+        }
+        let id = evaluation.rule.id();
+        if state.rules.len() >= RULES_MAX && !state.rules.contains_key(&id) && !evaluation.breaks_rule() {
             state.dropped += 1;
             return;
         }
-        let series = state.rules.entry(id).or_default().entry(evaluation.result).or_default();
+        let result = (evaluation.result, evaluation.assertion.clone());
+        let series = state.rules.entry(id).or_default().entry(result).or_default();
         if evaluation.result == Truth::Declared && series.entered > 0 {
             return;
         }
@@ -97,6 +115,11 @@ impl Ledger {
         }
     }
 
+    /// The obligations of the run.
+    pub fn obligations(&self) -> Obligations {
+        self.0.locked().obligations.clone()
+    }
+
     /// Records that the test itself has failed. Only the first error is kept.
     pub fn test_error(&self, error: impl AsRef<str>) {
         let mut state = self.0.locked();
@@ -110,25 +133,43 @@ impl Ledger {
         self.0.locked().has_test_error
     }
 
-    /// Enters the evaluations that were held back. Returns a warning if some were dropped.
+    /// Enters the evaluations that were held back. Returns a warning if there were too many rules.
     pub fn finish(&self) -> Option<String> {
         let mut state = self.0.locked();
         let all = state.rules.values_mut().flat_map(BTreeMap::values_mut);
         let mut pending = Vec::from_iter(all.filter_map(|series| series.pending.take()));
         pending.sort_by_key(|evaluation| evaluation.time_ns);
         pending.into_iter().for_each(|evaluation| state.enter(Entry::Evaluation(evaluation)));
-        (state.dropped > 0).then(|| {
-            format!(
-                "The run has more than {} rules, so {} evaluations were dropped. Put values that change into a \
-                 rule's details instead of its name.",
-                thousands(RULES_MAX),
-                thousands(state.dropped)
-            )
-        })
+        let problem = match state.dropped {
+            0 => state
+                .has_merged_rules
+                .then(|| "So many rules are broken that some are reported as one".to_owned())?,
+            dropped => {
+                let (rules, dropped) = (thousands(RULES_MAX), thousands(dropped));
+                format!("The run has more than {rules} rules, so {dropped} evaluations were dropped")
+            }
+        };
+        Some(format!("{problem}. {}", Rule::ADVICE))
     }
 }
 
 impl State {
+    /// Gives a broken rule a shared name if there are too many, since each becomes an anomaly and a finding.
+    fn limit_broken(&mut self, evaluation: &mut Evaluation) {
+        let (name, general) = (&evaluation.rule.name, Rule::without_ids(&evaluation.rule.name));
+        let shared = match self.broken.get(&general) {
+            Some(similar) if similar.contains(name) => return,
+            Some(similar) if similar.len() >= SIMILAR_MAX => general,
+            _ if self.broken.values().map(BTreeSet::len).sum::<usize>() >= BROKEN_MAX => FURTHER.to_owned(),
+            _ => {
+                self.broken.entry(general).or_default().insert(name.clone());
+                return;
+            }
+        };
+        evaluation.details = format!("\"{name}\" {}", evaluation.details_text()).trim_end().into();
+        (evaluation.rule.name, self.has_merged_rules) = (shared, true);
+    }
+
     fn enter(&mut self, entry: Entry) {
         match &self.history {
             Some((_, receive)) => receive(entry),
@@ -180,6 +221,19 @@ mod tests {
         });
         assert_eq!((events.len(), events[RULES_MAX].rule.name.as_str()), (RULES_MAX + 1, "late"));
         assert!(warning.unwrap().contains("3 evaluations were dropped"));
+    }
+
+    #[test]
+    fn broken_rules_with_ids_in_their_names_are_merged_and_hide_no_other() {
+        let (events, warning) = entered(|ledger| {
+            (0..8000).for_each(|n| ledger.record(always(format!("order {n} is paid"), Truth::False)));
+            ledger.record(always("late", Truth::False));
+            (1..=2 * BROKEN_MAX).for_each(|n| ledger.record(always("x".repeat(n), Truth::False)));
+        });
+        let names: BTreeSet<&str> = events.iter().map(|event| event.rule.name.as_str()).collect();
+        assert_eq!(names.len(), BROKEN_MAX + 2);
+        assert!(names.is_superset(&["order 0 is paid", "order N is paid", "late", FURTHER].into()));
+        assert!(warning.unwrap().ends_with(Rule::ADVICE));
     }
 
     #[test]

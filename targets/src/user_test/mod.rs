@@ -6,6 +6,7 @@ mod declared;
 mod host;
 mod ledger;
 mod load;
+mod obligations;
 mod polled;
 pub mod process;
 pub mod program;
@@ -15,11 +16,13 @@ mod sdk;
 use std::path::Path;
 
 use anyhow::Result;
+use squall_history::Subject;
 
 pub use self::declared::Declared;
 pub(crate) use self::host::{Host, TestContainer};
 pub use self::ledger::{Entry, Ledger};
 pub(crate) use self::load::LoadSpec;
+pub use self::obligations::Obligations;
 pub use self::polled::{Polled, Timing};
 use self::program::TestProgram;
 pub(crate) use self::rules::RuleSpec;
@@ -50,6 +53,21 @@ impl UserTest {
             (None, None) => None,
         };
         Ok(UserTest { program, declared })
+    }
+
+    /// The rules and loads, for each of which a run owes evidence. The actions depend on the run's mix.
+    pub fn subjects(&self) -> Vec<(Subject, &str)> {
+        // These patterns name every field, so that a new part of a test does not compile until it is considered here.
+        let UserTest { program, declared } = self;
+        let of_program = program.iter().flat_map(TestProgram::rule_names);
+        let mut all: Vec<_> = of_program.map(|name| (Subject::Rule, name)).collect();
+        if let Some(Declared { rules, loads, program: _, settings: _, sdk: _, host: _, ready_within: _ }) =
+            declared
+        {
+            all.extend(rules.iter().map(|rule| (Subject::Rule, rule.name.as_str())));
+            all.extend(loads.iter().map(|load| (Subject::Load, load.name.as_str())));
+        }
+        all
     }
 
     pub fn has_actions(&self) -> bool {

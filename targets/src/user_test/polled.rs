@@ -6,6 +6,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 use futures_util::future::BoxFuture;
 use squall_history::{Evaluation, Rule, RuleKind, Truth};
 
+use crate::cluster::NodeHandle;
 use crate::time::duration;
 
 /// The default pause between two evaluations.
@@ -56,23 +57,34 @@ pub struct Polled {
     pub rule: Rule,
     /// When it is evaluated.
     pub timing: Timing,
-    evaluate: Box<dyn Fn(u64) -> BoxFuture<'static, Result<Evaluation>> + Send + Sync>,
+    /// The evaluations that together cover every replica, each with the nodes that it may ask. There is at least one.
+    pub replicas: Vec<Vec<NodeHandle>>,
+    evaluate: Box<Evaluate>,
 }
 
+type Evaluate = dyn Fn(u64, Option<usize>) -> BoxFuture<'static, Result<Evaluation>> + Send + Sync;
+
 impl Polled {
-    /// `evaluate` takes the number of the evaluation. An error means that the rule could not be evaluated.
+    /// An error of `evaluate` means that the rule could not be evaluated.
     pub(crate) fn new<F: Future<Output = Result<Evaluation>> + Send + 'static>(
         rule: Rule,
         timing: Timing,
-        evaluate: impl Fn(u64) -> F + Send + Sync + 'static,
+        replicas: Vec<Vec<NodeHandle>>,
+        evaluate: impl Fn(u64, Option<usize>) -> F + Send + Sync + 'static,
     ) -> Polled {
-        Polled { rule, timing, evaluate: Box::new(move |number| Box::pin(evaluate(number))) }
+        Polled {
+            rule,
+            timing,
+            replicas,
+            evaluate: Box::new(move |number, replica| Box::pin(evaluate(number, replica))),
+        }
     }
 
-    /// Evaluates the rule within its time limit. `number` differs between the evaluations of a run.
-    pub async fn evaluate(&self, number: u64) -> Evaluation {
+    /// Evaluates the rule within its time limit. `number` differs between the evaluations of a run. Without an index
+    /// into [`replicas`](Self::replicas), the rule may ask any.
+    pub async fn evaluate(&self, number: u64, replica: Option<usize>) -> Evaluation {
         let limit = self.timing.timeout;
-        let result = tokio::time::timeout(limit, (self.evaluate)(number)).await;
+        let result = tokio::time::timeout(limit, (self.evaluate)(number, replica)).await;
         let late = || format!("no result within {}", humantime::format_duration(limit));
         result
             .map_err(|_| late())

@@ -2,6 +2,8 @@
 
 use std::future::pending;
 use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::{Context as _, Result, bail, ensure};
 use serde::{Deserialize, Deserializer};
@@ -66,19 +68,30 @@ impl RuleSpec {
     /// Prepares the evaluation of the rule. The tasks take turns.
     pub(super) fn polled(&self, tasks: Vec<Task>, sdk: &Sdk, logs: &Path) -> Result<Polled> {
         let (rule, timing, sdk, logs) = (self.rule(), self.timing()?, sdk.clone(), logs.to_owned());
-        Ok(Polled::new(rule.clone(), timing, move |number| {
-            let task = tasks[number as usize % tasks.len()].clone();
-            let (rule, sdk, logs) = (rule.clone(), sdk.clone(), logs.clone());
+        let replicas = tasks.iter().map(|task| vec![task.node.clone()]).collect();
+        let is_about_node = self.step.is_on_node() || self.step.mentions("{ip}");
+        let names_node = self.step.runs().is_none() || tasks.len() > 1 && is_about_node;
+        let has_held = Arc::new(AtomicBool::new(false));
+        Ok(Polled::new(rule.clone(), timing, replicas, move |number, replica| {
+            let mut turns = (0..tasks.len()).map(|later| (number as usize + later) % tasks.len());
+            let at = replica.or_else(|| turns.find(|&at| tasks[at].node.is_member()));
+            let task = tasks[at.unwrap_or_default()].clone();
+            let (rule, sdk, logs, has_held) = (rule.clone(), sdk.clone(), logs.clone(), has_held.clone());
             async move {
                 let is_command = task.step.runs().is_some();
                 // Stop before the evaluation as a whole is given up, so that there is time to kill a command.
                 let stop =
                     async { if is_command { sleep(timing.timeout * 9 / 10).await } else { pending().await } };
-                let details = violation(&task, task.run(&sdk, &logs, stop).await?)?;
+                let outcome = task.run(&sdk, &logs, stop).await?;
+                if let Some(printed) = outcome.cannot_run().filter(|_| !has_held.load(Ordering::Relaxed)) {
+                    bail!("the command never held, and cannot run: {printed}");
+                }
+                let details = violation(&task, outcome)?;
+                has_held.fetch_or(details.is_none(), Ordering::Relaxed);
                 let mut evaluation =
                     Evaluation::new(rule, if details.is_some() { Truth::False } else { Truth::True });
                 evaluation.details = details.into();
-                evaluation.node = (!is_command).then(|| task.node.name().to_owned());
+                evaluation.node = names_node.then(|| task.node.name().to_owned());
                 Ok(evaluation)
             }
         }))

@@ -8,6 +8,7 @@ pub(crate) mod effects;
 pub(crate) mod event;
 pub mod fault_names;
 pub(crate) mod faults;
+pub(crate) mod obligation;
 pub(crate) mod recovery;
 pub(crate) mod rule;
 mod run;

@@ -106,6 +106,11 @@ impl FinalRecovery {
     #[doc(hidden)]
     pub const LOGGED: &str = "logged";
 
+    /// The key, in the value of the event, of the actions and loads that no longer succeed, such as `the action order`.
+    /// The last error of the first is the [`write_error`](Expected::write_error).
+    #[doc(hidden)]
+    pub const FAILING: &str = "failing";
+
     /// The log lines that say why the last recovery failed, at most one per node without an excuse. If a process has
     /// ended with a line, the errors of running nodes are left out, since they may follow from that.
     #[doc(hidden)]

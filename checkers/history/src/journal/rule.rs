@@ -90,6 +90,15 @@ pub struct Rule {
 }
 
 impl Rule {
+    /// The advice for a test with very many rules.
+    pub const ADVICE: &str = "Move ids and other values that change from a rule's name into its details.";
+
+    /// A name in which each word with a digit is `N`.
+    pub fn without_ids(name: &str) -> String {
+        let general = |word| if str::contains(word, |c: char| c.is_ascii_digit()) { "N" } else { word };
+        name.split(' ').map(general).collect::<Vec<_>>().join(" ")
+    }
+
     /// A rule that is not optional and has no known source.
     pub fn new(name: impl Into<String>, kind: RuleKind) -> Rule {
         Rule { name: name.into(), kind, ..Rule::default() }
@@ -135,6 +144,9 @@ pub struct Evaluation {
     /// The user's evidence, or why the rule could not be evaluated.
     #[serde(default, skip_serializing_if = "Value::is_null")]
     pub details: Value,
+    /// If a test program found the rule false: the text of the line of its source that did.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub assertion: String,
     /// For the last evaluation of a rule of the kind `eventually`: the time allowed, which has passed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deadline_s: Option<f64>,
@@ -143,7 +155,8 @@ pub struct Evaluation {
 impl Evaluation {
     /// One evaluation at time 0, without details.
     pub fn new(rule: Rule, result: Truth) -> Evaluation {
-        Evaluation { rule, result, count: 1, time_ns: 0, node: None, details: Value::Null, deadline_s: None }
+        let (time_ns, node, details, assertion, deadline_s) = Default::default();
+        Evaluation { rule, result, count: 1, time_ns, node, details, assertion, deadline_s }
     }
 
     /// Whether this evaluation makes its run invalid.

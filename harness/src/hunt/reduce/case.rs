@@ -10,8 +10,8 @@ use squall_results::hunt::{Cause, HuntRun, Inquiry, Need, Outcome, Symptom};
 use super::experiments::{Answer, Budget, Experiments, Part, Parts, Size};
 use crate::Squall;
 use crate::environment::Environment;
-use crate::hunt::candidate::{Candidate, ONE_KEY, action_name, need_of};
-use crate::run::plan;
+use crate::hunt::candidate::{Candidate, ONE_KEY, need_of};
+use crate::run::{action_name, plan};
 
 /// Up to this many nodes, every size is tried, since a bug may need an odd or an even number.
 const SMALL_CLUSTER: usize = 5;

@@ -18,7 +18,6 @@ mod shaper;
 mod tests;
 mod wire;
 
-use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
 
@@ -71,8 +70,8 @@ pub struct Flow {
 pub struct Packets {
     kind: &'static str,
     wire: Arc<Mutex<Wire>>,
-    /// The counters of our flows at the time of injection.
-    before: BySender,
+    /// The counters of our flows at the first injection since the last healing.
+    before: Option<BySender>,
 }
 
 impl Packets {
@@ -88,7 +87,7 @@ impl Packets {
 
     fn on(wire: Wire) -> [Packets; 2] {
         let wire = Arc::new(Mutex::new(wire));
-        ["packets", "regions"].map(|kind| Packets { kind, wire: wire.clone(), before: BTreeMap::new() })
+        ["packets", "regions"].map(|kind| Packets { kind, wire: wire.clone(), before: None })
     }
 }
 
@@ -120,7 +119,7 @@ impl NodeFault for Packets {
             .wire
             .locked()
             .at_target(|wire| Ok((wire.set(kind, layer, seed)?, wire.name(), wire.read()?)))?;
-        self.before = before;
+        self.before.get_or_insert(before);
         let asked = sources.len();
         let there = there.keys().filter(|from| sources.contains(from)).count();
         let receipt = if there == asked {
@@ -133,7 +132,7 @@ impl NodeFault for Packets {
     }
 
     fn heal(&mut self, _pids: &[i32]) -> Result<Receipt> {
-        let before = std::mem::take(&mut self.before);
+        let before = self.before.take().unwrap_or_default();
         let mut wire = self.wire.locked();
         let (by, kind) = (wire.name(), self.kind);
         let Some((flows, after)) = wire.at_target(|wire| wire.remove(kind))? else {

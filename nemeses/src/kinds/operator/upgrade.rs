@@ -12,6 +12,7 @@ use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use squall_history::{Effects, Receipt, Unknown};
+use squall_targets::cluster::ForcedStop;
 use squall_targets::target::{Moment, Versions, WayBack};
 use squall_targets::{Cluster, NodeHandle, Target, Unavailable};
 use tokio::time::sleep;
@@ -86,6 +87,8 @@ struct Upgrade {
     started: Vec<String>,
     /// The nodes of a rolling upgrade that was held up.
     unfinished: Option<Vec<String>>,
+    /// The nodes that did not shut down in time, since the last receipt.
+    killed: Vec<String>,
     patience: Patience,
 }
 
@@ -114,6 +117,17 @@ async fn answers(node: &NodeHandle, on: &Scene<'_>) -> Result<()> {
         return Err(anyhow!(Hopeless).context(node.name().to_owned()));
     }
     on.target.ready(node).await
+}
+
+/// Stops a node, and returns whether it had to be killed.
+async fn shut_down(node: &NodeHandle) -> Result<bool> {
+    let is_killed = node.end_processes(GRACE).await?.measured.get("timed_out") == Some(&Value::Bool(true));
+    // A crash during the shutdown is one of the old version.
+    node.fetch_crashes(true).await?;
+    if is_killed {
+        node.set_forced_stop(ForcedStop::Starting);
+    }
+    Ok(is_killed)
 }
 
 impl Upgrade {
@@ -145,6 +159,9 @@ impl Upgrade {
         let versions = capability(on.target)?;
         for node in &upgradable(on)?.only(|node| self.started.iter().any(|name| name == node.name())).nodes {
             self.patience.retry(on, || answers(node, on)).await?;
+            if node.forced_stop().is_some() {
+                node.set_forced_stop(ForcedStop::Survived);
+            }
             self.patience.retry(on, || versions.act(Moment::After, node)).await?;
             self.started.retain(|name| name != node.name());
         }
@@ -169,7 +186,9 @@ impl Upgrade {
             ensure!(live.iter().any(|name| name == node.name()), "{} is down or paused", node.name());
             self.patience.retry(on, || versions.act(Moment::Before, node)).await?;
         }
-        try_join_all(nodes.iter().map(|node| node.end_processes(GRACE))).await?;
+        let are_killed = try_join_all(nodes.iter().map(shut_down)).await?;
+        let killed = nodes.iter().zip(are_killed).filter(|(_, is_killed)| *is_killed);
+        self.killed.extend(killed.map(|(node, _)| node.name().to_owned()));
         nodes.iter().for_each(|node| node.set_version(version));
         self.started.extend(nodes.iter().map(|node| node.name().to_owned()));
         try_join_all(nodes.iter().map(|node| on.bring_up(node))).await.map(drop)
@@ -310,7 +329,13 @@ impl Nemesis for Upgrade {
             done => done.err().map(|error| format!("; stopped: {error:#}")).unwrap_or_default(),
         };
         let confirmed = before != (changes(on), self.base);
-        Ok(Receipt { confirmed, ..Receipt::confirmed(describe(on)? + &stopped) })
+        let killed = match std::mem::take(&mut self.killed) {
+            nodes if nodes.is_empty() => String::new(),
+            nodes => {
+                format!("; {} killed after {} s of shutting down", words::nodes(&nodes), GRACE.as_secs())
+            }
+        };
+        Ok(Receipt { confirmed, ..Receipt::confirmed(describe(on)? + &killed + &stopped) })
     }
 
     async fn heal(&mut self, on: &Scene<'_>) -> Result<Receipt> {

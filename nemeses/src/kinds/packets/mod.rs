@@ -87,23 +87,60 @@ pub(crate) const PRESETS: Presets = Presets {
 /// preset and random nodes.
 ///
 /// The fault is confirmed if it affected the incoming packets of every chosen node or, for explicit directions, of
-/// every receiver.
+/// every receiver. Several injections add up.
 #[derive(Clone, Debug, Default)]
 pub struct Packets {
-    /// The nodes on which the fault must have an effect to be confirmed.
-    asked: Vec<String>,
+    /// The injections in force between nodes, and between clients and nodes.
+    among_nodes: InForce,
+    with_clients: InForce,
     /// Whether corruption or ports were explicitly requested, which netem does not support.
     needs_queue: bool,
     /// Whether the probe must check that the packets of clients can be shaped.
     needs_clients: bool,
-    /// Whether the current injection acts on the packets of clients.
-    shapes_clients: bool,
     /// Whether corruption is unavailable in this environment.
     never_corrupts: bool,
+    /// Whether the packets between nodes pass through the switch.
+    has_switch: bool,
 }
 
 /// The packet fault of each direction, keyed by receiver and then by sender.
 pub(crate) type Flows = BTreeMap<String, BTreeMap<String, Profile>>;
+
+/// The packet faults that one mechanism applies.
+#[derive(Clone, Debug, Default)]
+struct InForce {
+    /// For each receiver, the sum of its flows and the ports to which they are limited.
+    receivers: BTreeMap<String, (BTreeMap<String, Profile>, Vec<u16>)>,
+    /// The nodes on which the faults must have an effect to be confirmed.
+    asked: Vec<String>,
+}
+
+impl InForce {
+    /// Whether a fault can be added. A receiver has only one list of ports.
+    fn admits(&self, planned: &Planned) -> bool {
+        planned.flows.keys().filter_map(|to| self.receivers.get(to)).all(|(_, ports)| *ports == planned.ports)
+    }
+
+    async fn add(&mut self, mut planned: Planned, on: &Scene<'_>) -> Result<Receipt> {
+        for (to, senders) in &mut planned.flows {
+            let (sum, ports) = self.receivers.entry(to.clone()).or_default();
+            for (from, &profile) in &*senders {
+                sum.entry(from.clone())
+                    .and_modify(|earlier| *earlier = earlier.and(profile))
+                    .or_insert(profile);
+            }
+            senders.clone_from(sum);
+            ports.clone_from(&planned.ports);
+        }
+        shape("packets", planned, &mut self.asked, on).await
+    }
+
+    async fn heal(&mut self, on: &Scene<'_>) -> Result<Receipt> {
+        let receipt = heal("packets", &mut self.asked, on).await?;
+        self.receivers.clear();
+        Ok(receipt)
+    }
+}
 
 /// The text of a packet fault before the `@`.
 #[derive(Default)]
@@ -224,6 +261,22 @@ struct Planned {
     ports: Vec<u16>,
 }
 
+impl Planned {
+    /// The flows of a plan, and whether they are between clients and nodes.
+    fn of(plan: &Plan) -> Result<(Planned, bool)> {
+        let Ok(PlannedForClients { seed, clients, profile, ports }) =
+            PlannedForClients::deserialize(&plan.args)
+        else {
+            return Ok((Planned::deserialize(&plan.args)?, false));
+        };
+        let mut flows = Flows::new();
+        for (from, to) in clients.links(&plan.nodes).pairs() {
+            flows.entry(to.to_owned()).or_default().insert(from.to_owned(), profile);
+        }
+        Ok((Planned { seed, flows, around: Vec::new(), ports }, true))
+    }
+}
+
 /// The arguments in the plan of a packet fault between the clients and the plan's nodes.
 #[derive(Serialize, Deserialize)]
 struct PlannedForClients {
@@ -266,12 +319,27 @@ impl Nemesis for Packets {
     }
 
     fn plan_only_delays(&self, plan: &Plan) -> bool {
-        match PlannedForClients::deserialize(&plan.args) {
-            Ok(planned) => is_delay(planned.profile),
-            Err(_) => Planned::deserialize(&plan.args).is_ok_and(|planned| {
-                planned.flows.into_values().flat_map(BTreeMap::into_values).all(is_delay)
-            }),
-        }
+        Planned::of(plan).is_ok_and(|(planned, _)| {
+            planned.flows.into_values().flat_map(BTreeMap::into_values).all(is_delay)
+        })
+    }
+
+    fn stacks(&self) -> bool {
+        true
+    }
+
+    fn stacks_plan(&self, plan: &Plan) -> bool {
+        let Ok((planned, is_for_clients)) = Planned::of(plan) else { return false };
+        let [own, other] = match is_for_clients {
+            true => [&self.with_clients, &self.among_nodes],
+            false => [&self.among_nodes, &self.with_clients],
+        };
+        // Without the switch, both would replace each other's flows on a node.
+        own.admits(&planned) && (self.has_switch || other.receivers.is_empty())
+    }
+
+    fn heals_singly(&self) -> bool {
+        true
     }
 
     fn variants(&self) -> Variants {
@@ -339,25 +407,28 @@ impl Nemesis for Packets {
     }
 
     async fn inject(&mut self, plan: &Plan, on: &Scene<'_>) -> Result<Receipt> {
-        let Ok(PlannedForClients { seed, clients, profile, ports }) =
-            PlannedForClients::deserialize(&plan.args)
-        else {
-            return inject("packets", plan, &mut self.asked, on).await;
-        };
-        let mut flows = Flows::new();
-        for (from, to) in clients.links(&plan.nodes).pairs() {
-            flows.entry(to.to_owned()).or_default().insert(from.to_owned(), profile);
+        self.has_switch = network::counters(on.cluster).await.is_some();
+        match Planned::of(plan)? {
+            (planned, false) => self.among_nodes.add(planned, on).await,
+            (planned, true) => {
+                self.with_clients
+                    .add(planned, &Scene { cluster: &clients::as_node(on.cluster)?, ..*on })
+                    .await
+            }
         }
-        let on = Scene { cluster: &clients::as_node(on.cluster)?, ..*on };
-        self.shapes_clients = true;
-        shape("packets", Planned { seed, flows, around: Vec::new(), ports }, &mut self.asked, &on).await
     }
 
     async fn heal(&mut self, on: &Scene<'_>) -> Result<Receipt> {
-        let with_clients = self.shapes_clients.then(|| clients::as_node(on.cluster)).transpose()?;
-        let on = Scene { cluster: with_clients.as_ref().unwrap_or(on.cluster), ..*on };
-        let receipt = heal("packets", &mut self.asked, &on).await?;
-        self.shapes_clients = false;
+        if self.with_clients.receivers.is_empty() {
+            return self.among_nodes.heal(on).await;
+        }
+        let mut receipt =
+            self.with_clients.heal(&Scene { cluster: &clients::as_node(on.cluster)?, ..*on }).await?;
+        if !self.among_nodes.receivers.is_empty() {
+            let among_nodes = self.among_nodes.heal(on).await?;
+            receipt.confirmed &= among_nodes.confirmed;
+            receipt.evidence += &format!("; between nodes: {}", among_nodes.evidence);
+        }
         Ok(receipt)
     }
 }
@@ -381,7 +452,7 @@ pub(crate) fn planned(
     })
 }
 
-/// Injects the fault `kind` on each receiver in the plan. Sets `asked` to the nodes on which it must have an effect.
+/// Injects the fault `kind` on each receiver in the plan. Adds to `asked` the nodes on which it must have an effect.
 pub(crate) async fn inject(
     kind: &str,
     plan: &Plan,
@@ -394,7 +465,7 @@ pub(crate) async fn inject(
 async fn shape(kind: &str, planned: Planned, asked: &mut Vec<String>, on: &Scene<'_>) -> Result<Receipt> {
     let Planned { seed, flows, around, ports: only_ports } = planned;
     let receivers: Vec<String> = flows.keys().cloned().collect();
-    *asked = if around.is_empty() { receivers.clone() } else { around };
+    asked.extend(if around.is_empty() { receivers.clone() } else { around });
     let by_port: BTreeMap<String, _> = ports(&receivers, on)?.into_iter().zip(flows.values()).collect();
     let mut args = BTreeMap::new();
     for (at, (port, senders)) in by_port.into_iter().enumerate() {

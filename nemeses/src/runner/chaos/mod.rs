@@ -1,5 +1,7 @@
 //! Executes the nemesis operations of a run, and heals the faults that they inject.
 
+mod healing;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -11,13 +13,14 @@ use futures_util::stream::FuturesUnordered;
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize as _, Serialize};
 use serde_json::{Map, Value, json};
-use squall_history::{Effects, FaultEvent, FaultSummary, Op, Phase, Receipt, Type};
+use squall_history::{Effects, FaultEvent, FaultSummary, Op, Receipt, Type};
 use squall_history::{faults, node_names};
 use squall_targets::agent::points::{Point, PointsRequest};
 use squall_targets::{Cluster, NodeHandle, Target, Unavailable};
 use squall_workloads::{Client, Completion, Node};
 use tokio::sync::{Mutex, watch};
 
+pub(crate) use self::healing::heal_only;
 use super::after::After;
 use super::at_point::{AT_POINT, AtPoint, Hit, Hold, MISSED};
 use super::roles::{FIND_LEADER, find_leader};
@@ -77,6 +80,19 @@ struct Driver {
     /// The missing machine feature, if an injection failed for that reason.
     lacks: Option<Unavailable>,
     injected: bool,
+    attempts: Attempts,
+}
+
+/// The facts about the injections of one kind that the journal lacks.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Attempts {
+    /// Whether one was due while no fault of another kind was in force.
+    pub had_chance: bool,
+    /// Why the last one that the journal lacks was not begun.
+    pub obstacle: Option<String>,
+    /// The number of faults that ended early, because another of their kind replaced them.
+    pub replaced: usize,
 }
 
 /// An injection that has been journaled and is ready to begin.
@@ -93,6 +109,8 @@ struct Open {
     intent: FaultEvent,
     /// The error, if the injection failed.
     failed: Option<String>,
+    /// The fault's confirmed effect up to the healing of another of its kind.
+    earlier: Option<Receipt>,
     /// The nodes that did not answer clients before the injection.
     down: Map<String, Value>,
 }
@@ -144,6 +162,7 @@ impl Chaos {
                 open: Vec::new(),
                 lacks: None,
                 injected: false,
+                attempts: Attempts::default(),
             });
         }
         Ok(Chaos(Arc::new(Mutex::new(State {
@@ -228,6 +247,17 @@ impl Chaos {
         let state = self.0.lock().await;
         let lacks = |driver: &Driver| Some((driver.nemesis.fault().to_owned(), driver.lacks.clone()?));
         state.drivers.iter().filter(|driver| !driver.injected).filter_map(lacks).collect()
+    }
+
+    /// The attempts of each kind of fault.
+    #[doc(hidden)]
+    pub async fn attempts(&self) -> Vec<(String, Attempts)> {
+        let state = self.0.lock().await;
+        state
+            .drivers
+            .iter()
+            .map(|driver| (driver.nemesis.fault().to_owned(), driver.attempts.clone()))
+            .collect()
     }
 
     /// Counts the faults that have taken effect so far.
@@ -315,16 +345,7 @@ impl State {
         if op.f == self.drivers[at].ops.inject {
             return self.inject(at, &op.value).await;
         }
-        if self.drivers[at].open.is_empty() {
-            return Ok(json!("nothing was in force"));
-        }
-        let intents: Vec<FaultEvent> = self.drivers[at].open.iter().map(|open| open.intent.clone()).collect();
-        let ids: Vec<u64> = intents.iter().map(|intent| intent.id).collect();
-        let what: Vec<&str> = intents.iter().map(|intent| intent.what.as_str()).collect();
-        let receipt = self.heal(at).await?;
-        Ok(json!({
-            "healed": ids, "what": what.join("; "), "receipt": receipt.evidence, "confirmed": receipt.confirmed
-        }))
+        self.heal_as_asked(at, &op.value).await
     }
 
     fn context(&self, injects_others: bool) -> Context {
@@ -354,8 +375,17 @@ impl State {
 
     /// Plans an injection and journals its intent.
     async fn prepare(&mut self, at: usize, value: &Value) -> Result<PreparedFault> {
-        if !self.drivers[at].nemesis.stacks() && !self.drivers[at].open.is_empty() {
-            self.heal(at).await.context("healing what was in force")?;
+        let is_alone =
+            self.drivers.iter().enumerate().all(|(other, driver)| other == at || driver.open.is_empty());
+        let prepared = self.plan_and_journal(at, value).await;
+        let attempts = &mut self.drivers[at].attempts;
+        attempts.had_chance |= is_alone;
+        prepared.inspect_err(|error| attempts.obstacle = Some(format!("{error:#}")))
+    }
+
+    async fn plan_and_journal(&mut self, at: usize, value: &Value) -> Result<PreparedFault> {
+        if !self.drivers[at].nemesis.stacks() {
+            self.replace(at).await?;
         }
         let on = Scene { cluster: &self.cluster, target: self.target.as_ref() };
         let paused = self.paused(None);
@@ -373,8 +403,12 @@ impl State {
         // point: a node with a held call may not answer, and waiting for the probe would lengthen the hold.
         let down = if self.hit.is_some() { Map::new() } else { on.down(&paused).await };
         ensure!(self.journal.now_ns() < self.calm_from_ns, Skip("the run has calmed down".to_owned()));
+        if !driver.nemesis.stacks_plan(&plan) {
+            self.replace(at).await?;
+        }
+        let driver = &mut self.drivers[at];
         let intent = self.journal.intent(driver.nemesis.fault(), &plan)?;
-        driver.open.push(Open { intent: intent.clone(), failed: None, down: down.clone() });
+        driver.open.push(Open { intent: intent.clone(), failed: None, earlier: None, down: down.clone() });
         Ok(PreparedFault { at, plan, intent, down })
     }
 
@@ -492,39 +526,6 @@ impl State {
             Some(chosen) => json!({"nodes": chosen.what, "faults": done}),
             None => json!({ "faults": done }),
         })
-    }
-
-    /// Heals all faults of one kind and closes their intents. If healing fails, the intents stay open.
-    async fn heal(&mut self, at: usize) -> Result<Receipt> {
-        let on = Scene { cluster: &self.cluster, target: self.target.as_ref() };
-        let paused = self.paused(Some(at));
-        let driver = &mut self.drivers[at];
-        let (began_ns, kills_before) = (self.journal.now_ns(), kills(on.cluster));
-        if driver.nemesis.fault() == Hold::KIND {
-            // Release the held system calls now, because a phase may end before their delay does.
-            for (node, arm) in std::mem::take(&mut self.delayed) {
-                node.points::<()>(PointsRequest::Release { arm, after_ms: 0 }).await?;
-            }
-        }
-        let receipt =
-            driver.nemesis.heal(&on).await.with_context(|| format!("healing {}", driver.nemesis.fault()))?;
-        if kills(on.cluster) > kills_before {
-            driver.note_restart();
-        }
-        // A fault at one call takes no node down, and the probe would delay the faults at the next calls.
-        let is_at_call = driver.effects.contains(Effects::DELAYS_CALL);
-        let down = if is_at_call { Map::new() } else { on.down(&paused).await };
-        let receipt = noting(receipt, Receipt::DOWN_AFTER, down);
-        for Open { intent, failed, down } in driver.open.drain(..) {
-            let (phase, receipt) = match failed {
-                None => (Phase::Healed, receipt.clone()),
-                Some(error) => {
-                    (Phase::Failed, noting(Receipt::unconfirmed(error), Receipt::DOWN_BEFORE, down))
-                }
-            };
-            self.journal.over(&intent, phase, began_ns, receipt.with(Effects::KEY, driver.effects))?;
-        }
-        Ok(receipt)
     }
 }
 

@@ -123,6 +123,8 @@ struct Waiting {
     begun: bool,
     /// Whether an event has triggered the step.
     met: bool,
+    /// Whether the time has come from which it waits.
+    has_waited: bool,
     last: Option<Arc<Seen>>,
     armed: Option<Armed>,
 }
@@ -192,6 +194,14 @@ impl Triggers {
             format!("The event `{trigger}` never occurred: {faults} was not injected.")
         };
         unmet.map(told).collect()
+    }
+
+    /// The steps that no event has triggered: the event, the faults, and whether the step ever began to wait.
+    #[doc(hidden)]
+    pub fn untriggered(&self) -> Vec<(&Trigger, &str, bool)> {
+        let steps = self.0.steps.locked();
+        let unmet = steps.iter().enumerate().filter(|(_, step)| !step.met);
+        unmet.map(|(at, step)| (&self.0.triggers[at], self.0.faults[at].as_str(), step.has_waited)).collect()
     }
 
     fn report(&self, which: impl Fn(&Trigger) -> bool, seen: Seen) {

@@ -56,9 +56,10 @@ impl Triggers {
         if let Trigger::Point(pattern) = self.trigger(at) { Some(pattern) } else { None }
     }
 
-    /// Arms the point of a step, if it has one that is not armed yet.
+    /// Notes that a step waits. Arms its point, if it has one that is not armed yet.
     pub(in crate::schedule) fn arm(&self, at: usize, since_ns: u64) {
         let step = &mut self.0.steps.locked()[at];
+        step.has_waited = true;
         if self.is_point(at) && step.armed.is_none() {
             let id = self.0.arms.fetch_add(1, Ordering::Relaxed) + 1;
             (step.armed, step.last) = (Some(Armed { id, since_ns }), None);

@@ -127,6 +127,7 @@ impl Node {
         Ok(Receipt::confirmed(phrases.join(", "))
             .with("pids", asked)
             .with("took_ms", took_ms)
+            .with("timed_out", !late.is_empty())
             .with("killed", killed))
     }
 

@@ -1,13 +1,13 @@
 //! The rules that define a crash of a target, and the requests by which the controller learns of one.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use serde::Deserialize;
 use squall_history::Crash;
 use squall_history::parallel::Locked;
 
-use super::NodeHandle;
+use super::{ForcedStop, NodeHandle};
 use crate::agent::Message;
 use crate::agent::crashes::CrashReport;
 
@@ -82,6 +82,24 @@ impl NodeHandle {
         self.observed("has-met-io-error", Message::HasMetIoError).await
     }
 
+    /// Fetches the crashes so far, so that their times are certain to lie before whatever happens next.
+    #[doc(hidden)]
+    pub async fn fetch_crashes(&self, last: bool) -> Result<()> {
+        let mut report: CrashReport = self.observed("crashes", Message::Crashes { last }).await?;
+        // Ignore set-up jobs, which had exited before the node was ready. They may fail when they are run again.
+        report.exits.retain(|(_, exit)| self.wanted.locked().misses(&exit.process, exit.exit_code));
+        if self.forced_stop().is_some_and(|stop| stop != ForcedStop::Survived) {
+            for (_, crash) in report.crashes.iter_mut().chain(&mut report.exits) {
+                if crash.excused.is_none() && crash.trap().is_none() {
+                    crash.excused = Some(format!("after {}", ForcedStop::EXCUSE));
+                    self.set_forced_stop(ForcedStop::Refused);
+                }
+            }
+        }
+        self.wanted.locked().reports.push((Instant::now(), report));
+        Ok(())
+    }
+
     /// The crashes since the last call, and the processes whose logs were trimmed. `now` reads the clock of the run.
     /// A report that is still being logged is left to a later call, unless this is the `last`.
     #[doc(hidden)]
@@ -91,18 +109,20 @@ impl NodeHandle {
         last: bool,
         now: impl Fn() -> Duration,
     ) -> Result<(Vec<Crash>, Vec<String>)> {
-        let CrashReport { crashes, mut exits, trimmed } =
-            self.observed("crashes", Message::Crashes { last }).await?;
-        // Ignore set-up jobs, which had exited before the node was ready. They may fail when they are run again.
-        exits.retain(|(_, exit)| self.wanted.locked().misses(&exit.process, exit.exit_code));
-        let placed = |(age_ms, mut crash): (u64, Crash)| {
-            crash.node = self.name().to_owned();
-            crash.time_ns = now().saturating_sub(Duration::from_millis(age_ms)).as_nanos() as u64;
-            if let Some(code) = crash.exit_code.filter(|code| rules.exit_codes.contains(code)) {
-                crash.excused = Some(format!("with exit code {code}"));
+        self.fetch_crashes(last).await?;
+        let (mut all, mut trimmed) = (Vec::new(), Vec::new());
+        for (fetched, report) in std::mem::take(&mut self.wanted.locked().reports) {
+            trimmed.extend(report.trimmed);
+            for (age_ms, mut crash) in report.crashes.into_iter().chain(report.exits) {
+                crash.node = self.name().to_owned();
+                crash.time_ns =
+                    now().saturating_sub(fetched.elapsed() + Duration::from_millis(age_ms)).as_nanos() as u64;
+                if let Some(code) = crash.exit_code.filter(|code| rules.exit_codes.contains(code)) {
+                    crash.excused = Some(format!("with exit code {code}"));
+                }
+                all.push(crash);
             }
-            crash
-        };
-        Ok((crashes.into_iter().chain(exits).map(placed).collect(), trimmed))
+        }
+        Ok((all, trimmed))
     }
 }

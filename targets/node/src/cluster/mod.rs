@@ -27,7 +27,7 @@ pub use crate::unavailable::Unavailable;
 pub use crashes::CrashRules;
 pub use pipe::PipeLink;
 #[doc(hidden)]
-pub use standing::Standing;
+pub use standing::{ForcedStop, Standing};
 use wanted::Wanted;
 
 use crate::agent::points::PointsRequest;

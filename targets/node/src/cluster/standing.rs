@@ -21,6 +21,23 @@ impl Standing {
     pub const FIRST: Standing = Standing { is_member: true, version: 0 };
 }
 
+/// The state of a node that an upgrade had to kill, because it did not shut down in time. Many systems rightly refuse
+/// to upgrade such data.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ForcedStop {
+    /// The node has not been seen to answer since.
+    Starting,
+    /// It has answered on the other version.
+    Survived,
+    /// It has exited instead.
+    Refused,
+}
+
+impl ForcedStop {
+    /// Why such a node need not start.
+    pub const EXCUSE: &str = "it was killed before it had shut down for an upgrade";
+}
+
 /// The changes of a node's standing, in order.
 #[derive(Debug, Default)]
 pub(super) struct Standings(Vec<(Instant, Standing)>);
@@ -50,6 +67,17 @@ impl NodeHandle {
     /// The version applies from the next start.
     pub fn set_version(&self, version: usize) {
         self.change(Standing { is_member: self.is_member(), version });
+    }
+
+    /// `None` unless an upgrade had to kill the node.
+    pub fn forced_stop(&self) -> Option<ForcedStop> {
+        self.wanted.locked().forced_stop
+    }
+
+    /// A refusal is never forgotten.
+    pub fn set_forced_stop(&self, state: ForcedStop) {
+        let stop = &mut self.wanted.locked().forced_stop;
+        *stop = stop.filter(|stop| *stop == ForcedStop::Refused).or(Some(state));
     }
 
     /// Each change of the node's standing, with its time.

@@ -1,8 +1,10 @@
 //! The desired state of a node: the single source of truth for what should be running there.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Instant;
 
-use super::standing::Standings;
+use super::standing::{ForcedStop, Standings};
+use crate::agent::crashes::CrashReport;
 
 /// The name recorded as keeping a node down when the caller that killed the node did not identify itself.
 const UNNAMED: &str = "another fault";
@@ -27,6 +29,9 @@ pub(super) struct Wanted {
     /// How often the node's processes were killed or terminated.
     pub(super) kills: u64,
     pub(super) standings: Standings,
+    pub(super) forced_stop: Option<ForcedStop>,
+    /// The crashes that were fetched from the agent and not passed on yet, with the time of each report.
+    pub(super) reports: Vec<(Instant, CrashReport)>,
 }
 
 impl Wanted {

@@ -19,6 +19,21 @@ pub(crate) enum Role {
     Load(usize),
 }
 
+impl Role {
+    pub(super) fn is_load(self) -> bool {
+        matches!(self, Role::Load(_))
+    }
+
+    pub(super) fn is_driver(self) -> bool {
+        matches!(self, Role::Parallel | Role::Serial | Role::Singleton)
+    }
+
+    /// Whether the command runs before or after all others.
+    pub(super) fn runs_alone(self) -> bool {
+        matches!(self, Role::First | Role::Eventually | Role::Finally)
+    }
+}
+
 pub(crate) struct Command {
     /// Its name is that of the operations.
     pub(crate) task: Task,

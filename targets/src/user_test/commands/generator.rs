@@ -1,5 +1,6 @@
 //! Decides when each command starts.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use rand::Rng as _;
@@ -157,6 +158,46 @@ fn invocation(state: &State, command: usize, ctx: &Context<'_>) -> Op {
         |thread: &usize| state.nodes[(thread - 1) % state.nodes.len()] == command.task.node.name();
     let thread = ctx.free.iter().find(is_of_node).or(ctx.free.nth(0)).expect("a thread is free");
     Op::new(command.task.name.clone()).value(command.value()).process(ctx.process(thread)).at(ctx.time_ns)
+}
+
+/// Repeats one copy of each of some loads until it works.
+pub(super) struct Retries {
+    state: Arc<State>,
+    /// The loads that have not worked yet, each with the time of its next attempt. That is `None` while one runs.
+    due_ns: BTreeMap<String, Option<u64>>,
+}
+
+impl Retries {
+    pub(super) fn new(state: Arc<State>, loads: Vec<String>) -> Retries {
+        Retries { state, due_ns: loads.into_iter().map(|name| (name, Some(0))).collect() }
+    }
+}
+
+impl Generator for Retries {
+    fn next(&mut self, ctx: &mut Context<'_>) -> Next {
+        if self.due_ns.is_empty() {
+            return Next::Done;
+        }
+        let due =
+            self.due_ns.iter_mut().find(|(_, due_ns)| due_ns.is_some_and(|due_ns| due_ns <= ctx.time_ns));
+        let Some((name, due_ns)) = due.filter(|_| !ctx.free.is_empty()) else {
+            return Next::Pending(Some(ctx.time_ns + IDLE_NS));
+        };
+        *due_ns = None;
+        let commands = &self.state.commands;
+        let of_nodes: Vec<usize> =
+            (0..commands.len()).filter(|&at| commands[at].task.name == *name).collect();
+        let command = *ctx.choose(&of_nodes);
+        Next::Op(invocation(&self.state, command, ctx))
+    }
+
+    fn update(&mut self, ctx: &mut Context<'_>, event: &Op) {
+        if event.kind == Type::Ok || self.state.is_endless(&event.f) {
+            self.due_ns.remove(&*event.f);
+        } else if event.kind != Type::Invoke {
+            self.due_ns.insert(event.f.to_string(), Some(ctx.time_ns + RETRY_NS));
+        }
+    }
 }
 
 /// The command that ends the run, if there is one.

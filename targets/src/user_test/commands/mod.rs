@@ -2,11 +2,12 @@
 
 mod command;
 mod generator;
+mod results;
 mod templates;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
@@ -15,13 +16,14 @@ use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 use rand::{Rng as _, SeedableRng as _};
 use squall_history::parallel::Locked as _;
-use squall_history::{Evaluation, Fault, Op, Truth};
+use squall_history::{Evaluation, Op, Subject, Truth};
 use squall_workloads::{Client, Completion, Generator, Node, Workload};
 use tokio::sync::watch;
 use tokio::time::{sleep, sleep_until};
 
 pub(crate) use self::command::{Command, Role};
-use self::generator::{Ending, Last, Main};
+use self::generator::{Ending, Last, Main, Retries};
+use self::results::{LAST, Results};
 pub(crate) use self::templates::{TEMPLATES, Templates};
 use super::sdk::Sdk;
 use crate::step::Outcome;
@@ -32,14 +34,8 @@ pub const COMMANDS: &str = squall_history::Origin::COMMANDS;
 /// The time limit of a `first_`, `eventually_` or `finally_` command.
 pub(super) const ALONE_MAX: Duration = Duration::from_secs(240);
 
-/// How long after the time limit the commands may take to end, in a run that is to end with a `finally_` command.
-const DRAIN_MAX: Duration = Duration::from_secs(20);
-
-/// A load that fails within this time after a fault may have failed because of it.
-const AFTERMATH_NS: u64 = 2_000_000_000;
-
-/// A load that was killed after this time, and after twice the time of its failures, was working.
-const WORKING_MIN: Duration = Duration::from_secs(1);
+/// The error of an operation whose command was still running when the main phase had ended.
+pub const KILLED_AT_END: &str = "killed at the end of the run";
 
 /// The most failures of a load that are remembered.
 const FAILURES_MAX: usize = 1000;
@@ -58,8 +54,10 @@ struct State {
     sdk: Sdk,
     logs: PathBuf,
     seed: u64,
-    /// Whether the test commands may end by themselves after the time limit.
+    /// Whether all test commands may end by themselves after the time limit. Otherwise only those without a result may.
     drains: bool,
+    /// The time that they get for that.
+    finish_within: Duration,
     /// When the main phase has ended.
     ended: watch::Sender<Option<Instant>>,
     progress: Mutex<Progress>,
@@ -71,18 +69,9 @@ struct Progress {
     first: Option<(usize, Completion)>,
     /// Whether a test command was killed.
     is_cut_short: bool,
+    /// The time for the recovery, once the loads are tried again.
+    recover_within: Option<Duration>,
     by_name: BTreeMap<String, Results>,
-}
-
-/// The results of the commands of one name.
-#[derive(Default)]
-struct Results {
-    has_started: bool,
-    has_succeeded: bool,
-    /// The longest run that had to be killed.
-    longest_killed: Duration,
-    /// For a load: the start, the duration and the error of each failure.
-    failures: Vec<(Instant, Duration, String)>,
 }
 
 impl Session {
@@ -92,10 +81,14 @@ impl Session {
         all: Vec<String>,
         sdk: Sdk,
         logs: PathBuf,
+        finish_within: Duration,
         mut rng: StdRng,
     ) -> Session {
         let has = |role| commands.iter().any(|command| command.role == role);
         let drains = has(Role::Finally) && (!has(Role::Eventually) || rng.random_bool(0.5));
+        if has(Role::Finally) || has(Role::Eventually) {
+            sdk.ledger().obligations().owe(Subject::Command, LAST);
+        }
         let is_used = |node: &String| {
             commands.is_empty() || commands.iter().any(|command| command.task.node.name() == node)
         };
@@ -104,10 +97,10 @@ impl Session {
             sdk.ledger().record(Evaluation::new(rule, Truth::Declared));
         }
         let (ended, progress) = Default::default();
-        let state = State { commands, nodes, sdk, logs, seed, drains, ended, progress };
+        let state = State { commands, nodes, sdk, logs, seed, drains, finish_within, ended, progress };
         if let Some(&first) = state.with_roles(&[Role::First]).choose(&mut rng) {
             let completion = state.perform(&state.commands[first]).await;
-            state.progress.locked().first = Some((first, completion));
+            state.progress().first = Some((first, completion));
         }
         Session(Arc::new(state))
     }
@@ -132,38 +125,30 @@ impl Session {
         Box::new(Ending(main, self.clone()))
     }
 
-    /// Reports a load that has never worked although no fault was active, as a failure of the test. The times of the
-    /// faults count from `start`.
-    pub fn finish(&self, faults: &[Fault], start: Instant) {
-        let ns = |time: Instant| time.saturating_duration_since(start).as_nanos() as u64;
-        let is_unexplained = |(began, took, _): &&(Instant, Duration, String)| {
-            let (from_ns, to_ns) = (ns(*began).saturating_sub(AFTERMATH_NS), ns(*began + *took));
-            !faults.iter().any(|fault| fault.overlaps(from_ns, to_ns))
-        };
-        for (name, results) in self.0.progress.locked().by_name.iter().filter(|(_, it)| !it.has_succeeded) {
-            let is_working = |took: Duration| results.longest_killed > WORKING_MIN.max(2 * took);
-            match (results.failures.iter().find(is_unexplained), results.failures.first()) {
-                (Some((_, took, _)), _) if is_working(*took) => {}
-                (Some((_, _, error)), _) => self.0.sdk.ledger().test_error(format!(
-                    "the load {name} never succeeded, and failed while no fault was active: {error}"
-                )),
-                (None, Some((_, _, error))) => {
-                    self.0.sdk.warn(format!("The load {name} never succeeded: {error}."))
-                }
-                (None, None) => {}
-            }
-        }
+    /// After the main phase: repeats each of these loads until it works. `within` is the time for the recovery.
+    pub fn retries(&self, mut loads: Vec<String>, within: Duration) -> Box<dyn Generator> {
+        self.0.progress().recover_within = Some(within);
+        loads.retain(|name| !self.0.is_endless(name));
+        Box::new(Retries::new(self.0.clone(), loads))
     }
 }
 
 impl State {
+    fn progress(&self) -> MutexGuard<'_, Progress> {
+        self.progress.locked()
+    }
+
+    fn is_endless(&self, load: &str) -> bool {
+        self.progress().by_name.get(load).is_some_and(Results::is_endless)
+    }
+
     fn with_roles(&self, roles: &[Role]) -> Vec<usize> {
         (0..self.commands.len()).filter(|&at| roles.contains(&self.commands[at].role)).collect()
     }
 
     /// The `first_` command that has run, and whether it succeeded.
     fn first(&self) -> Option<(usize, bool)> {
-        self.progress.locked().first.as_ref().map(|(at, completion)| (*at, completion.error.is_none()))
+        self.progress().first.as_ref().map(|(at, completion)| (*at, completion.error.is_none()))
     }
 
     fn is_over(&self) -> bool {
@@ -178,33 +163,51 @@ impl State {
 
     /// The commands that may end the run.
     fn last_candidates(&self) -> Vec<usize> {
-        let is_whole = self.drains && !self.progress.locked().is_cut_short;
+        let is_whole = self.drains && !self.progress().is_cut_short;
+        let eventual = self.with_roles(&[Role::Eventually]);
         match self.first() {
             Some((_, false)) => Vec::new(),
-            _ => self.with_roles(&[if is_whole { Role::Finally } else { Role::Eventually }]),
+            _ if is_whole || eventual.is_empty() => self.with_roles(&[Role::Finally]),
+            _ => eventual,
         }
     }
 
-    /// Completes when a command with this role is to be killed.
-    async fn time_is_up(&self, role: Role) {
-        let grace = match role {
-            Role::First | Role::Eventually | Role::Finally => return sleep(ALONE_MAX).await,
-            Role::Load(_) => Duration::ZERO,
-            _ => DRAIN_MAX * u32::from(self.drains),
-        };
+    /// The time limit of a command that starts now, unless it runs in the main phase.
+    fn limit(&self, command: &Command) -> Option<Duration> {
+        if command.role.runs_alone() {
+            return Some(ALONE_MAX);
+        }
+        let mut progress = self.progress();
+        let within = progress.recover_within?;
+        let results = progress.by_name.entry(command.task.name.clone()).or_default();
+        Some(if results.longest_success.is_some() {
+            results.patience()
+        } else {
+            results.patience().min(within)
+        })
+    }
+
+    /// Completes when a command is to be killed.
+    async fn time_is_up(&self, command: &Command, limit: Option<Duration>) {
+        if let Some(limit) = limit {
+            return sleep(limit).await;
+        }
         let ended = self.ended.subscribe().wait_for(Option::is_some).await.ok().and_then(|ended| *ended);
-        sleep_until((ended.unwrap_or_else(Instant::now) + grace).into()).await;
+        let has_result =
+            self.progress().by_name.get(&command.task.name).is_some_and(|results| results.has_ended);
+        if !command.role.is_load() && (self.drains || !has_result) {
+            sleep_until((ended.unwrap_or_else(Instant::now) + self.finish_within).into()).await;
+        }
     }
 
     async fn perform(&self, command: &Command) -> Completion {
-        let began = Instant::now();
-        let outcome = command.task.run(&self.sdk, &self.logs, self.time_is_up(command.role)).await;
+        let (began, limit) = (Instant::now(), self.limit(command));
+        let outcome = command.task.run(&self.sdk, &self.logs, self.time_is_up(command, limit)).await;
         // Enter the command's assertions before its exit, which they may explain.
         self.sdk.drain();
         let (ledger, name) = (self.sdk.ledger(), &command.task.name);
-        let is_load = matches!(command.role, Role::Load(_));
-        let runs_alone = matches!(command.role, Role::First | Role::Eventually | Role::Finally);
-        let Progress { is_cut_short, by_name, .. } = &mut *self.progress.locked();
+        let (is_load, took) = (command.role.is_load(), began.elapsed());
+        let Progress { is_cut_short, by_name, .. } = &mut *self.progress();
         let results = by_name.entry(name.clone()).or_default();
         let not_started = |error: String| {
             if !results.has_started {
@@ -212,7 +215,9 @@ impl State {
             }
             (Completion::info(error), None)
         };
-        let (completion, truth) = match &outcome {
+        let mistake = outcome.as_ref().ok().and_then(Outcome::cannot_run).filter(|_| !results.has_started);
+        let (mut completion, mut truth) = match &outcome {
+            Ok(Outcome::Failed(_, last)) if mistake.is_some() => not_started(last.clone()),
             Err(error) => not_started(format!("{error:#}")),
             Ok(Outcome::Failed(status, last))
                 if is_load && status.code().is_some_and(|it| NOT_STARTED.contains(&it)) =>
@@ -223,10 +228,12 @@ impl State {
                 (Completion::fail(format!("{} is down or paused", command.task.node.name())), None)
             }
             Ok(Outcome::KilledByFault) => (Completion::info("killed by a fault"), None),
-            Ok(Outcome::Stopped) if runs_alone => {
-                (Completion::info(format!("it did not end within {} s", ALONE_MAX.as_secs())), None)
-            }
-            Ok(Outcome::Stopped) => (Completion::info("killed at the end of the run"), None),
+            Ok(Outcome::Stopped) => match limit {
+                Some(limit) => {
+                    (Completion::info(format!("it did not end within {} s", limit.as_secs())), None)
+                }
+                None => (Completion::info(KILLED_AT_END), None),
+            },
             Ok(Outcome::Succeeded(_)) => (Completion::ok(), Some(Truth::True)),
             Ok(Outcome::Unexpected(answer)) => (Completion::info(answer.clone()), Some(Truth::False)),
             Ok(Outcome::Unanswered(error)) => (Completion::info(format!("{error:#}")), Some(Truth::False)),
@@ -235,22 +242,31 @@ impl State {
                 (Completion::info(error), Some(Truth::False))
             }
         };
+        if command.role == Role::Finally && *is_cut_short && truth == Some(Truth::False) {
+            // Such a command may rely on every other one having completed its work.
+            let error = completion.error.take().unwrap_or_default();
+            (completion, truth) =
+                (Completion::info(format!("it failed after another command was killed: {error}")), None);
+        }
         let is_killed = matches!(outcome, Ok(Outcome::Stopped | Outcome::KilledByFault));
         *is_cut_short |= is_killed && !is_load;
         results.has_started |= is_killed || truth.is_some();
-        results.has_succeeded |= truth == Some(Truth::True);
-        if is_killed {
-            results.longest_killed = results.longest_killed.max(began.elapsed());
+        results.has_ended |= truth.is_some();
+        results.longest_success = results.longest_success.max((truth == Some(Truth::True)).then_some(took));
+        results.last_error = completion.error.clone().unwrap_or_default();
+        if matches!(outcome, Ok(Outcome::Stopped)) {
+            results.was_stopped = true;
+            results.keeps_running |= limit.is_some() || took > results.patience();
         }
         if let Some(rule) = &command.rule
-            && let Some(truth) = truth.or(runs_alone.then_some(Truth::Unknown))
+            && let Some(truth) = truth.or(command.role.runs_alone().then_some(Truth::Unknown))
         {
             let mut evaluation = Evaluation::new(rule.clone(), truth);
             (evaluation.node, evaluation.details) =
                 (Some(command.task.node.name().into()), completion.error.clone().into());
             ledger.record(evaluation);
         } else if truth == Some(Truth::False) && results.failures.len() < FAILURES_MAX {
-            results.failures.push((began, began.elapsed(), completion.error.clone().unwrap_or_default()));
+            results.failures.push((began, took, results.last_error.clone()));
         }
         completion
     }
@@ -267,7 +283,7 @@ impl Client for Session {
         let command = self.0.commands.iter().find(is_meant).context("there is no such command")?;
         if command.role == Role::First {
             // It has run before the clock of the history, and with it the faults, began.
-            return self.0.progress.locked().first.clone().map(|(_, it)| it).context("it has not run");
+            return self.0.progress().first.clone().map(|(_, it)| it).context("it has not run");
         }
         Ok(self.0.perform(command).await)
     }

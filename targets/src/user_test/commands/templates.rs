@@ -59,7 +59,7 @@ impl Templates {
                 "These files are no test commands, for want of a prefix or of `chmod +x`: {files}."
             ));
         }
-        let is_main = |it: &Command| !matches!(it.role, Role::First | Role::Eventually | Role::Finally);
+        let is_main = |command: &Command| !command.role.runs_alone();
         for (name, _) in templates.iter().filter(|(_, commands)| !commands.iter().any(is_main)) {
             sdk.warn(format!("The template {name} has neither a driver nor an `anytime_` command."));
         }

@@ -31,6 +31,10 @@ pub(super) fn provide(argv: &mut Vec<String>, command: &mut Command, folder: &Pa
         );
         Ok(library)
     };
+    if argv[0] == "java" {
+        // Java skips `assert` statements by default.
+        argv.insert(1, "-ea".to_owned());
+    }
     match argv[0].as_str() {
         "go" if uses("*T)", "type T ") => argv.push(beside("squall.go", "go")?.display().to_string()),
         "java" if uses("extends Squall", "class Squall {") || uses("Squall.run(", "class Squall {") => {

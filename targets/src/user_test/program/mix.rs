@@ -18,6 +18,9 @@ pub const ACTIONS: &str = squall_history::Origin::ACTIONS;
 /// The value of the first action. Numbers of this size are seldom mistaken for counts, ports or status codes.
 const FIRST_NUMBER: u64 = 100_001;
 
+/// After this many operations, the actions that chance has left out so far come next.
+const DRAWS_FIRST: u64 = 10;
+
 /// The actions that clients perform, each with its weight. It displays as the value of `--actions`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -70,10 +73,14 @@ impl Mix {
     /// The workload, without checkers. The value of each operation is a number that no other has.
     pub fn workload(&self) -> Workload {
         let (actions, mut numbers) = (self.0.clone(), FIRST_NUMBER..);
+        let mut untried: Vec<String> = actions.iter().rev().map(|(name, _)| name.clone()).collect();
         let next = from_fn(move |ctx| {
             let (name, _) =
                 actions.choose_weighted(ctx.rng, |it| u64::from(it.1)).expect("a mix has an action");
-            Op::new(name.clone()).value(numbers.next())
+            let overdue = untried.pop_if(|_| numbers.start >= FIRST_NUMBER + DRAWS_FIRST);
+            let name = overdue.unwrap_or_else(|| name.clone());
+            untried.retain(|other| *other != name);
+            Op::new(name).value(numbers.next())
         });
         Workload::new(ACTIONS, next)
     }

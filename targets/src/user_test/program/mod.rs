@@ -5,6 +5,7 @@ mod catalog;
 mod library;
 mod mix;
 mod session;
+mod sources;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -46,6 +47,10 @@ impl TestProgram {
     /// Whether the program has actions, and not only rules.
     pub fn has_actions(&self) -> bool {
         !self.catalog.actions.is_empty()
+    }
+
+    pub(super) fn rule_names(&self) -> impl Iterator<Item = &str> {
+        self.catalog.rules.iter().map(|announced| announced.rule.name.as_str())
     }
 
     /// The times of the program's rules.

@@ -19,6 +19,7 @@ use tokio::sync::RwLock;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::TestProgram;
+use super::sources::Sources;
 use crate::clients::program::{Answer, Listener, Outcome, Program, SharedProgram};
 use crate::cluster::NodeHandle;
 use crate::user_test::{Ledger, Polled};
@@ -45,6 +46,8 @@ pub struct Session {
     shared: Arc<Shared>,
     /// The node of this client, or the first that gets clients.
     node: Node,
+    /// The replica of each service that a rule is to ask, if it must ask a certain one.
+    replica: Option<usize>,
     lost_node: bool,
 }
 
@@ -54,6 +57,7 @@ type Locate = dyn Fn(&Node) -> IpAddr + Send + Sync;
 struct Shared {
     program: SharedProgram,
     test: TestProgram,
+    sources: Sources,
     nodes: Vec<NodeHandle>,
     locate: Box<Locate>,
     /// The address of each node when the program started.
@@ -82,10 +86,13 @@ impl TestProgram {
         // Ctrl-C must reach only squall, or the end of the program would count as its failure.
         command.env("SQUALL_NODES", json!(addresses(nodes, &locate, |_| true)).to_string()).process_group(0);
         let program = Program::start(&argv, &mut command.into(), Some(logs.join(&first.name).join(LOG)))?;
-        let program = SharedProgram::new(program.called("test program"), Reports(ledger.clone()));
+        let sources = Sources::of(&self.launch);
+        let program =
+            SharedProgram::new(program.called("test program"), Reports(ledger.clone(), sources.clone()));
         let shared = Arc::new(Shared {
             program,
             test: self.clone(),
+            sources,
             nodes: nodes.to_vec(),
             first_ips: nodes.iter().map(|handle| locate(&handle.node)).collect(),
             locate: Box::new(locate),
@@ -93,7 +100,7 @@ impl TestProgram {
             op_timeout,
             unanswered: Arc::default(),
         });
-        Ok(Session { shared, node: first.clone(), lost_node: false })
+        Ok(Session { shared, node: first.clone(), replica: None, lost_node: false })
     }
 }
 
@@ -114,6 +121,21 @@ fn addresses(
         (word, meant.into_iter().map(|at| locate(&nodes[at].node).to_string()).collect())
     };
     words.chain((0..nodes.len()).map(node_names::numbered)).map(with_addresses).collect()
+}
+
+/// The first replica of each service that has several, then the second, and so on. The nodes that may be a rule's `own`
+/// count as a service.
+fn replicas(nodes: &[NodeHandle], own: &[NodeHandle]) -> Vec<Vec<NodeHandle>> {
+    let names: Vec<&str> = nodes.iter().map(NodeHandle::name).collect();
+    let groups =
+        node_names::with_groups(&names).into_iter().filter_map(|word| node_names::resolve(word, &names));
+    let mut groups: Vec<Vec<_>> =
+        groups.map(|group| group.into_iter().map(|at| &nodes[at]).collect()).collect();
+    groups.retain(|group| group[0].name() != own[0].name());
+    groups.insert(0, own.iter().collect());
+    groups.retain(|group| group.len() > 1);
+    let nth = |at: usize| groups.iter().filter_map(|group| group.get(at).copied().cloned()).collect();
+    (0..groups.iter().map(Vec::len).max().unwrap_or(1)).map(nth).collect()
 }
 
 impl Session {
@@ -138,27 +160,28 @@ impl Session {
         drop(self.shared.unanswered.write().await);
     }
 
-    /// The rules that the program has announced.
-    pub fn rules(&self) -> Vec<Polled> {
-        let announced = self.shared.test.catalog.rules.iter();
-        let polled = announced.filter_map(|announced| {
+    /// The rules that the program has announced. Clients connect to the `serving` nodes.
+    pub fn rules(&self, serving: &[NodeHandle]) -> Vec<Polled> {
+        let stem = node_names::order(&self.node.name).0;
+        let own: Vec<NodeHandle> =
+            serving.iter().filter(|node| node_names::order(node.name()).0 == stem).cloned().collect();
+        let replicas = replicas(&self.shared.nodes, &own);
+        let polled = self.shared.test.catalog.rules.iter().filter_map(|announced| {
             let (session, rule, timing) = (self.clone(), announced.rule.clone(), announced.timing().ok()?);
-            Some(Polled::new(rule.clone(), timing, move |number| {
-                session.clone().evaluate(rule.clone(), number, timing.timeout)
+            let own = own.clone();
+            Some(Polled::new(rule.clone(), timing, replicas.clone(), move |number, replica| {
+                let node = own[replica.unwrap_or_default() % own.len()].node.clone();
+                Session { node, replica, ..session.clone() }.evaluate(rule.clone(), number, timing.timeout)
             }))
         });
         polled.collect()
     }
 
-    async fn evaluate(self, mut rule: Rule, number: u64, limit: Duration) -> Result<Evaluation> {
+    async fn evaluate(self, rule: Rule, number: u64, limit: Duration) -> Result<Evaluation> {
         let answer = self.ask("rule", &rule.name, number, limit).await?;
         ensure!(matches!(answer.outcome, Outcome::Ok), answer.error.unwrap_or_default());
         let result = Assertion::deserialize(answer.value.unwrap_or_default());
-        let Assertion { holds, details, source } = result.context("the answer to a rule")?;
-        rule.source = source.or(rule.source);
-        let mut evaluation = Evaluation::new(rule, if holds { Truth::True } else { Truth::False });
-        evaluation.details = details;
-        Ok(evaluation)
+        Ok(result.context("the answer to a rule")?.evaluation(rule, &self.shared.sources))
     }
 
     async fn ask(&self, f: &str, name: &str, number: u64, limit: Duration) -> Result<Answer> {
@@ -176,6 +199,9 @@ impl Session {
             .any(|(handle, first)| !handle.is_member() || locate(&handle.node) != *first)
         {
             value["nodes"] = json!(addresses(nodes, locate, NodeHandle::is_member));
+        }
+        if let Some(replica) = self.replica {
+            value["replica"] = replica.into();
         }
         self.shared.program.ask(None, f, &value).await
     }
@@ -224,6 +250,18 @@ struct Assertion {
     source: Option<String>,
 }
 
+impl Assertion {
+    fn evaluation(self, mut rule: Rule, sources: &Sources) -> Evaluation {
+        let holds = self.holds && rule.kind != RuleKind::Never;
+        let place = self.source.as_deref().filter(|_| !holds && rule.kind != RuleKind::Sometimes);
+        let assertion = place.map(|place| sources.line_at(place)).unwrap_or_default();
+        rule.source = self.source.or(rule.source);
+        let mut evaluation = Evaluation::new(rule, if holds { Truth::True } else { Truth::False });
+        (evaluation.details, evaluation.assertion) = (self.details, assertion);
+        evaluation
+    }
+}
+
 /// A line that answers no request.
 #[derive(Deserialize)]
 #[serde(untagged)]
@@ -240,7 +278,7 @@ enum Report {
 }
 
 /// Passes the assertions and the failures of the program to the ledger.
-struct Reports(Ledger);
+struct Reports(Ledger, Sources);
 
 impl Listener for Reports {
     fn line(&mut self, line: &str) -> Result<Option<Answer>> {
@@ -248,11 +286,8 @@ impl Listener for Reports {
             Ok(Report::Assertion { kind: RuleKind::Eventually, rule, .. }) => {
                 bail!("the test program must announce the rule {rule:?}, because its kind is `eventually`")
             }
-            Ok(Report::Assertion { rule, kind, result: Assertion { holds, details, source } }) => {
-                let result = if holds && kind != RuleKind::Never { Truth::True } else { Truth::False };
-                let mut evaluation = Evaluation::new(Rule::new(rule, kind), result);
-                (evaluation.rule.source, evaluation.details) = (source, details);
-                self.0.record(evaluation);
+            Ok(Report::Assertion { rule, kind, result }) => {
+                self.0.record(result.evaluation(Rule::new(rule, kind), &self.1));
                 Ok(None)
             }
             Ok(Report::Bug { bug }) => bail!("the test program has a bug: {bug}"),

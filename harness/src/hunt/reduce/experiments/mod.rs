@@ -12,6 +12,8 @@ use std::ops::Range;
 
 use squall_results::hunt::Need;
 
+use crate::chance;
+
 /// The accepted probability that a series of runs is clean although the bug is still there.
 const FALSE_CLEAN_PROBABILITY: f64 = 0.05;
 
@@ -452,15 +454,13 @@ impl Experiments {
 
 /// The number of clean runs needed to conclude, with 95 % confidence, that a violation seen in `hits` of `runs` is
 /// gone.
-///
-/// The violation's probability is estimated as Beta(hits + 1, runs - hits + 1), from a uniform prior. So the fewer runs
-/// the estimate is based on, the more clean runs are needed.
 pub(super) fn clean_runs_needed(hits: usize, runs: usize) -> usize {
-    let clean = (runs - hits) as f64;
-    let (mut doubt, mut needed) = (1.0, 0);
-    while doubt > FALSE_CLEAN_PROBABILITY {
-        doubt *= (clean + 1.0 + needed as f64) / (runs as f64 + 2.0 + needed as f64);
-        needed += 1;
-    }
-    needed
+    1 + chance::of_further_misses(hits, runs - hits)
+        .take_while(|&chance| chance > FALSE_CLEAN_PROBABILITY)
+        .count()
+}
+
+/// The lowest rate of a violation that this many clean runs rule out, with the same confidence.
+pub(super) fn rate_ruled_out(clean_runs: usize) -> f64 {
+    1.0 - FALSE_CLEAN_PROBABILITY.powf(1.0 / clean_runs as f64)
 }

@@ -1,0 +1,98 @@
+//! Heals the faults of one kind: all of them, or only those whose time is over.
+
+use anyhow::{Context as _, Result};
+use serde_json::{Map, Value, json};
+use squall_history::{Effects, FaultEvent, Phase, Receipt};
+use squall_targets::agent::points::PointsRequest;
+
+use super::{Open, State, kills, noting};
+use crate::nemesis::{Plan, Scene};
+use crate::runner::at_point::Hold;
+
+/// The key, in the value of a healing, of the ids of the only faults that it ends.
+const ONLY: &str = "only";
+
+/// The value of a healing that ends only the faults of the injection that completed with this value.
+pub(crate) fn heal_only(injected: &Value) -> Value {
+    let faults = injected["faults"].as_array().into_iter().flatten().chain([injected]);
+    json!({ ONLY: faults.filter_map(|fault| fault["fault"].as_u64()).collect::<Vec<_>>() })
+}
+
+impl State {
+    /// Performs the healing operation of one kind, and returns the value of its completion.
+    pub(super) async fn heal_as_asked(&mut self, at: usize, value: &Value) -> Result<Value> {
+        let ends =
+            |open: &Open| value[ONLY].as_array().is_none_or(|ids| ids.contains(&open.intent.id.into()));
+        let ending = self.drivers[at].open.iter().filter(|open| ends(open));
+        let (ids, what): (Vec<_>, Vec<_>) =
+            ending.map(|open| (open.intent.id, open.intent.what.clone())).unzip();
+        if ids.is_empty() {
+            return Ok(json!("nothing was in force"));
+        }
+        let receipt = self.heal_those(at, ends).await?;
+        Ok(json!({
+            "healed": ids, "what": what.join("; "), "receipt": receipt.evidence, "confirmed": receipt.confirmed
+        }))
+    }
+
+    /// Heals the faults of one kind before their time, to make way for another.
+    pub(super) async fn replace(&mut self, at: usize) -> Result<()> {
+        if let open @ 1.. = self.drivers[at].open.len() {
+            self.drivers[at].attempts.replaced += open;
+            self.heal(at).await.context("healing what was in force")?;
+        }
+        Ok(())
+    }
+
+    /// Heals all faults of one kind and closes their intents. If healing fails, the intents stay open.
+    pub(super) async fn heal(&mut self, at: usize) -> Result<Receipt> {
+        self.heal_those(at, |_| true).await
+    }
+
+    /// Like [`heal`](Self::heal), but puts the faults that are not meant to end in force again.
+    async fn heal_those(&mut self, at: usize, ends: impl Fn(&Open) -> bool) -> Result<Receipt> {
+        let on = Scene { cluster: &self.cluster, target: self.target.as_ref() };
+        let paused = self.paused(Some(at));
+        let driver = &mut self.drivers[at];
+        let (began_ns, kills_before) = (self.journal.now_ns(), kills(on.cluster));
+        if driver.nemesis.fault() == Hold::KIND {
+            // Release the held system calls now, because a phase may end before their delay does.
+            for (node, arm) in std::mem::take(&mut self.delayed) {
+                node.points::<()>(PointsRequest::Release { arm, after_ms: 0 }).await?;
+            }
+        }
+        let receipt =
+            driver.nemesis.heal(&on).await.with_context(|| format!("healing {}", driver.nemesis.fault()))?;
+        if kills(on.cluster) > kills_before {
+            driver.note_restart();
+        }
+        for Open { intent, earlier, .. } in driver.open.iter_mut().filter(|open| !ends(open)) {
+            let FaultEvent { what, nodes, args, .. } = intent.clone();
+            driver
+                .nemesis
+                .inject(&Plan { what, nodes, args }, &on)
+                .await
+                .context("keeping another fault in force")?;
+            if receipt.confirmed {
+                *earlier = Some(receipt.clone());
+            }
+        }
+        // A fault at one call takes no node down, and the probe would delay the faults at the next calls.
+        let is_at_call = driver.effects.contains(Effects::DELAYS_CALL);
+        let down = if is_at_call { Map::new() } else { on.down(&paused).await };
+        let earlier = driver.open.iter().filter(|open| ends(open)).find_map(|open| open.earlier.clone());
+        let receipt =
+            noting(earlier.filter(|_| !receipt.confirmed).unwrap_or(receipt), Receipt::DOWN_AFTER, down);
+        let ended: Vec<Open> = driver.open.extract_if(.., |open| ends(open)).collect();
+        for Open { intent, failed, down, .. } in ended {
+            let (phase, receipt) = match failed {
+                None => (Phase::Healed, receipt.clone()),
+                Some(error) => {
+                    (Phase::Failed, noting(Receipt::unconfirmed(error), Receipt::DOWN_BEFORE, down))
+                }
+            };
+            self.journal.over(&intent, phase, began_ns, receipt.with(Effects::KEY, driver.effects))?;
+        }
+        Ok(receipt)
+    }
+}

@@ -1,0 +1,127 @@
+//! The results of the commands and loads in a run, and the evidence that they amount to.
+
+use std::time::{Duration, Instant};
+
+use squall_history::{Fault, Subject};
+
+use super::{Role, Session};
+
+/// The name of the obligation to end a run with one of these commands.
+pub(super) const LAST: &str = "eventually_ or finally_";
+
+/// A load that fails within this time after a fault may have failed because of it.
+const AFTERMATH_NS: u64 = 2_000_000_000;
+
+/// A load that never ends is taken to work once it has run for this long, and for twice as long as any failure took.
+const WORKING_MIN: Duration = Duration::from_secs(1);
+
+/// After the faults, a load that has succeeded before gets this long, or four times as long as any success took.
+const RETRY_MIN: Duration = Duration::from_secs(5);
+
+/// The results of the commands of one name.
+#[derive(Default)]
+pub(super) struct Results {
+    pub(super) has_started: bool,
+    /// Whether one has ended by itself.
+    pub(super) has_ended: bool,
+    pub(super) longest_success: Option<Duration>,
+    /// Whether one was killed because its time was up.
+    pub(super) was_stopped: bool,
+    /// Whether one had then run for its [`patience`](Self::patience).
+    pub(super) keeps_running: bool,
+    pub(super) last_error: String,
+    /// For a load: the start, the duration and the error of each failure.
+    pub(super) failures: Vec<(Instant, Duration, String)>,
+}
+
+impl Results {
+    /// How long a load must run to show that it hangs or, if it has never succeeded, that it does not fail.
+    pub(super) fn patience(&self) -> Duration {
+        match self.longest_success {
+            Some(took) => RETRY_MIN.max(4 * took),
+            None => self.failures.iter().map(|(_, took, _)| 2 * *took).fold(WORKING_MIN, Duration::max),
+        }
+    }
+
+    /// Whether a load has never succeeded, but seems to run for ever.
+    pub(super) fn is_endless(&self) -> bool {
+        self.longest_success.is_none() && (self.keeps_running || self.was_stopped && !self.has_ended)
+    }
+}
+
+impl Session {
+    /// Reports the evidence of each command and load. The times of the faults count from `start`.
+    pub fn finish(&self, faults: &[Fault], start: Instant) {
+        let by_name = &self.0.progress().by_name;
+        let all = || {
+            self.0
+                .commands
+                .iter()
+                .filter_map(|command| Some((command.role, by_name.get_key_value(&command.task.name)?)))
+        };
+        let has_result = |is_meant: fn(Role) -> bool| {
+            all().any(|(role, (_, results))| is_meant(role) && results.has_ended)
+        };
+        let obligations = self.0.sdk.ledger().obligations();
+        for (role, (name, results)) in all() {
+            if matches!(role, Role::Eventually | Role::Finally) {
+                obligations.show(Subject::Command, LAST);
+            }
+            if role.is_load() {
+                self.report_load(name, results, faults, start);
+            } else if results.has_ended {
+                obligations.show(Subject::Command, name);
+            } else if results.was_stopped && !role.runs_alone() {
+                let sentence = format!(
+                    "the command {name} was killed before its result, {} after the time limit: raise --time-limit or \
+                     `sdk.finish-within`",
+                    humantime::format_duration(self.0.finish_within)
+                );
+                // An `eventually_` command is meant to interrupt the drivers, and judges their work.
+                let is_judged = role != Role::Singleton && has_result(|role| role == Role::Eventually);
+                obligations.explain(
+                    Subject::Command,
+                    name,
+                    &sentence,
+                    is_judged || self.0.finish_within.is_zero(),
+                );
+            } else {
+                let sentence = format!("the command {name} has no result: {}", results.last_error);
+                obligations.explain(
+                    Subject::Command,
+                    name,
+                    &sentence,
+                    role.is_driver() && has_result(Role::is_driver),
+                );
+            }
+        }
+    }
+
+    /// A load that has never worked although no fault was active is a failure of the test.
+    fn report_load(&self, name: &str, results: &Results, faults: &[Fault], start: Instant) {
+        let ns = |time: Instant| time.saturating_duration_since(start).as_nanos() as u64;
+        let is_unexplained = |(began, took, _): &&(Instant, Duration, String)| {
+            let (from_ns, to_ns) = (ns(*began).saturating_sub(AFTERMATH_NS), ns(*began + *took));
+            !faults.iter().any(|fault| fault.overlaps(from_ns, to_ns))
+        };
+        let ledger = self.0.sdk.ledger();
+        if results.longest_success.is_some() {
+            ledger.obligations().show(Subject::Load, name);
+        } else if results.is_endless() {
+            let sentence =
+                format!("the load {name} ran until it was killed, so only rules can show that it worked");
+            ledger.obligations().waive(Subject::Load, name, &sentence);
+        } else if let Some((_, _, error)) = results.failures.iter().find(is_unexplained) {
+            ledger.test_error(format!(
+                "the load {name} never succeeded, and failed while no fault was active: {error}"
+            ));
+        } else {
+            let error = results.failures.last().map_or(&results.last_error, |(_, _, error)| error);
+            ledger.obligations().lack(
+                Subject::Load,
+                name,
+                &format!("the load {name} never succeeded: {error}"),
+            );
+        }
+    }
+}
