@@ -18,6 +18,7 @@ import (
 	"runtime/debug"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -60,7 +61,12 @@ func Setup(body func(*T) error) { add("setup", "", "", Times{}, body) }
 type T struct {
 	*rand.Rand
 	context.Context
-	call call
+	call   call
+	id     int
+	f      string
+	answer sync.Once
+	// Whether an assertion has failed, and whether the call has returned before any did.
+	failed, hasReturned atomic.Bool
 }
 
 // Unique returns a number that no other action of the run gets. The first one is the value of the operation.
@@ -79,6 +85,9 @@ func (t *T) Address(name string) string {
 		if address == t.call.IP {
 			return address
 		}
+	}
+	if t.call.Replica != nil {
+		return all[*t.call.Replica%len(all)]
 	}
 	return all[t.Intn(len(all))]
 }
@@ -134,11 +143,47 @@ func (t *T) HTTP(method, url string, body any, headers ...string) (Reply, error)
 	return reply, err
 }
 
-// Assert ends this call, and makes its rule false, unless the condition is true.
+// Assert makes the rule of this call false, and ends the goroutine, unless the condition is true.
 func (t *T) Assert(condition bool, format string, values ...any) {
 	if !condition {
-		panic(broken{"holds": false, "details": fmt.Sprintf(format, values...), "source": caller(2)})
+		t.Errorf(format, values...)
+		runtime.Goexit()
 	}
+}
+
+// Errorf makes the rule of this call false, from any goroutine. With FailNow, it suits libraries such as testify.
+func (t *T) Errorf(format string, values ...any) {
+	t.failed.Store(true)
+	broken := Object{"holds": false, "details": fmt.Sprintf(format, values...), "source": ownLine()}
+	switch {
+	case t.f == "rule":
+		if !t.reply(Object{"type": "ok", "value": broken}) && t.hasReturned.Load() {
+			send(Object{"bug": fmt.Sprintf("an assertion failed after the rule %q had returned", t.call.Name)})
+		}
+		return
+	case t.f == "action":
+		broken["rule"], broken["kind"] = "the assertions of "+t.call.Name+" hold", "always"
+		send(broken)
+	case t.hasReturned.Load():
+		broken["rule"], broken["kind"] = "the assertions of the program hold", "always"
+		send(broken)
+	}
+	t.reply(Object{"type": "info", "error": broken["details"]})
+}
+
+// FailNow makes the rule of this call false, and ends the goroutine.
+func (t *T) FailNow() {
+	t.Assert(t.failed.Load(), "FailNow was called")
+	runtime.Goexit()
+}
+
+// reply answers the call, unless it has an answer already.
+func (t *T) reply(message Object) (isFirst bool) {
+	t.answer.Do(func() {
+		message["id"], isFirst = t.id, true
+		send(message)
+	})
+	return
 }
 
 // Always states a rule that is broken if the condition is ever false here.
@@ -152,12 +197,11 @@ func (t *T) Sometimes(holds bool, name string, details ...any) {
 // Never states a rule that is broken if this line is reached.
 func (t *T) Never(name string, details ...any) { report("never", false, name, details) }
 
-type broken Object
-
 type call struct {
 	Name, IP string
 	Number   int
 	Seed     int64
+	Replica  *int
 	Nodes    map[string][]string
 	Timeout  float64 `json:"timeout_s"`
 }
@@ -213,8 +257,8 @@ func report(kind string, holds bool, name string, details []any) {
 	send(message)
 }
 
-// panicked returns the innermost line of the test program in the current panic.
-func panicked() string {
+// ownLine returns the innermost line of the test program on the stack, or in the current panic.
+func ownLine() string {
 	_, library, _, _ := runtime.Caller(0)
 	for depth := 2; ; depth++ {
 		at, file, _, ok := runtime.Caller(depth)
@@ -226,26 +270,14 @@ func panicked() string {
 
 func answer(id int, f string, call call) {
 	defer func() {
-		switch problem := recover().(type) {
-		case nil:
-		case broken:
-			if f == "rule" {
-				send(Object{"id": id, "type": "ok", "value": problem})
-				return
-			}
-			if f == "action" {
-				problem["rule"], problem["kind"] = "the assertions of "+call.Name+" hold", "always"
-				send(problem)
-			}
-			send(Object{"id": id, "type": "info", "error": problem["details"]})
-		default:
+		if problem := recover(); problem != nil {
 			debug.PrintStack()
-			send(Object{"bug": fmt.Sprintf("panic: %v (%s)", problem, panicked())})
+			send(Object{"bug": fmt.Sprintf("panic: %v (%s)", problem, ownLine())})
 		}
 	}()
 	limited, cancel := context.WithTimeout(context.Background(), time.Duration(call.Timeout*float64(time.Second)))
 	defer cancel()
-	t := &T{rand.New(rand.NewSource(call.Seed)), limited, call}
+	t := &T{Rand: rand.New(rand.NewSource(call.Seed)), Context: limited, call: call, id: id, f: f}
 	var value any
 	var err error
 	for _, it := range catalog[f] {
@@ -253,13 +285,14 @@ func answer(id int, f string, call call) {
 			value, err = it.body(t)
 		}
 	}
+	t.hasReturned.Store(!t.failed.Load())
 	switch {
 	case err == nil:
-		send(Object{"id": id, "type": "ok", "value": value})
+		t.reply(Object{"type": "ok", "value": value})
 	case errors.Is(err, ErrFailed):
-		send(Object{"id": id, "type": "fail", "error": err.Error()})
+		t.reply(Object{"type": "fail", "error": err.Error()})
 	default:
-		send(Object{"id": id, "type": "info", "error": err.Error()})
+		t.reply(Object{"type": "info", "error": err.Error()})
 	}
 }
 

@@ -1,6 +1,7 @@
 // squall's library for test programs. Do not edit it: `squall new test --lang java --library` replaces it.
 
 import java.io.*;
+import java.math.BigInteger;
 import java.net.URI;
 import java.net.http.*;
 import java.nio.charset.StandardCharsets;
@@ -35,13 +36,16 @@ public class Squall {
         private static final HttpClient HTTP = HttpClient.newBuilder().version(HttpClient.Version.HTTP_1_1).build();
         private final Map<?, ?> members;
         private final String ip;
+        private final Long replica;
         private final long deadline;
+        private final Scope scope = Scope.CURRENT.get();
         private long number;
 
         private Call(Map<?, ?> call) {
             super((Long) call.get("seed"));
             members = call.get("nodes") instanceof Map<?, ?> current ? current : NODES;
             ip = (String) call.get("ip");
+            replica = (Long) call.get("replica");
             number = (Long) call.get("number");
             deadline = System.nanoTime() + (long) (((Number) call.get("timeout_s")).doubleValue() * 1e9);
         }
@@ -62,7 +66,9 @@ public class Squall {
 
         /** The IP address of a node, or of one replica of a service. For "" it is that of this client's node. */
         public String address(String name) {
-            return name.isEmpty() || addresses(name).contains(ip) ? ip : choice(addresses(name));
+            if (name.isEmpty() || addresses(name).contains(ip)) return ip;
+            List<String> all = addresses(name);
+            return replica == null ? choice(all) : all.get(replica.intValue() % all.size());
         }
 
         /** The IP addresses of all replicas of a service. */
@@ -106,7 +112,11 @@ public class Squall {
 
         /** Ends this call, and makes its rule false, unless the condition is true. So does any AssertionError. */
         public void check(boolean condition, String details) {
-            if (!condition) throw new AssertionError(details);
+            if (condition) return;
+            AssertionError error = new AssertionError(details);
+            // A future keeps its error to itself unless somebody asks.
+            if (Thread.currentThread() != scope.thread) scope.note(error);
+            throw error;
         }
 
         /** States a rule that is broken if the condition is ever false here. */
@@ -196,25 +206,63 @@ public class Squall {
         return null;
     }
 
-    private static void answer(Object id, String f, Object call) {
-        try {
-            send("id", id, "type", "ok", "value", perform(f, (Map<?, ?>) call));
-        } catch (Failed error) {
-            send("id", id, "type", "fail", "error", error.getMessage());
-        } catch (Throwable error) {
-            String source = place(error), text = error + " (" + source + ")";
-            if (error instanceof AssertionError && f.equals("rule")) {
-                Object broken = Json.object("holds", false, "details", error.getMessage(), "source", source);
-                send("id", id, "type", "ok", "value", broken);
-                return;
-            } else if (error instanceof AssertionError) {
-                String name = "the assertions of " + ((Map<?, ?>) call).get("name") + " hold";
-                if (f.equals("action")) report("always", false, name, error.getMessage(), error);
-            } else if (MISTAKES.stream().anyMatch(mistake -> mistake.isInstance(error))) {
+    /** One call with the threads that it starts. Their failed assertions count as its own. */
+    private static class Scope {
+        static final ThreadLocal<Scope> CURRENT = new InheritableThreadLocal<>();
+        final Thread thread = Thread.currentThread();
+        private final Set<Throwable> seen = Collections.newSetFromMap(new IdentityHashMap<>());
+        private final String f, name;
+        private Object broken;
+        private boolean isOver;
+
+        Scope(String f, String name) {
+            this.f = f;
+            this.name = name.isEmpty() ? "the program" : name;
+        }
+
+        /** Reports the failed assertions in an error, in its causes, and in the errors that it has suppressed. */
+        synchronized void note(Throwable error) {
+            if (error == null || !seen.add(error)) return;
+            if (!(error instanceof AssertionError)) {
+                note(error.getCause());
+                for (Throwable suppressed : error.getSuppressed()) note(suppressed);
+            } else if (f.equals("action") || f.equals("setup") && isOver) {
+                report("always", false, "the assertions of " + name + " hold", error.getMessage(), error);
+            } else if (broken == null && isOver) {
+                send("bug", "an assertion failed after the rule " + name + " had returned (" + place(error) + ")");
+            } else if (broken == null) {
+                broken = Json.object("holds", false, "details", error.getMessage(), "source", place(error));
+            }
+        }
+
+        /** Reports the error that has ended a call or a thread, and returns it in words. */
+        String failed(Throwable error) {
+            note(error);
+            String text = error + " (" + place(error) + ")";
+            if (!(error instanceof AssertionError) && MISTAKES.stream().anyMatch(kind -> kind.isInstance(error))) {
                 error.printStackTrace();
                 send("bug", text);
             }
-            send("id", id, "type", "info", "error", text);
+            return text;
+        }
+
+        synchronized void answer(Object id, String type, String key, Object value) {
+            isOver = true;
+            if (broken != null && f.equals("rule")) send("id", id, "type", "ok", "value", broken);
+            else if (broken != null && type.equals("ok")) send("id", id, "type", "info", "error", Json.write(broken));
+            else send("id", id, "type", type, key, value);
+        }
+    }
+
+    private static void answer(Object id, String f, Object call) {
+        Scope scope = new Scope(f, call instanceof Map<?, ?> named ? (String) named.get("name") : "");
+        Scope.CURRENT.set(scope);
+        try {
+            scope.answer(id, "ok", "value", perform(f, (Map<?, ?>) call));
+        } catch (Failed error) {
+            scope.answer(id, "fail", "error", error.getMessage());
+        } catch (Throwable error) {
+            scope.answer(id, "info", "error", scope.failed(error));
         }
     }
 
@@ -238,9 +286,14 @@ public class Squall {
     static {
         // Answers get the real standard output, so that the program can print.
         System.setOut(System.err);
+        Thread.setDefaultUncaughtExceptionHandler((thread, error) -> {
+            error.printStackTrace();
+            if (thread.getName().equals("main")) return;
+            Objects.requireNonNullElseGet(Scope.CURRENT.get(), () -> new Scope("action", "")).failed(error);
+        });
     }
 
-    /** JSON as Map, List, String, Long, Double, Boolean and null. */
+    /** JSON as Map, List, String, Long, BigInteger, Double, Boolean and null. */
     public static class Json {
         private static final Pattern TOKEN = Pattern.compile("\"(?:[^\"\\\\]++|\\\\.)*+\"|[-+.\\w]+|\\S");
         private static final Pattern ESCAPE = Pattern.compile("\\\\(?:u(\\p{XDigit}{4})|(.))");
@@ -295,7 +348,9 @@ public class Squall {
             }
             if (token.equals("null")) return null;
             if (token.equals("true") || token.equals("false")) return Boolean.valueOf(token);
-            return token.matches("-?\\d{1,18}") ? (Object) Long.valueOf(token) : (Object) Double.valueOf(token);
+            if (!token.matches("-?\\d+")) return Double.valueOf(token);
+            BigInteger whole = new BigInteger(token);
+            return whole.bitLength() < Long.SIZE ? (Object) whole.longValue() : whole;
         }
 
         private static String unescape(MatchResult escape) {

@@ -7,6 +7,7 @@ import contextlib
 import http.client
 import inspect
 import json
+import logging
 import os
 import random
 import re
@@ -14,7 +15,7 @@ import sys
 import threading
 import time
 import traceback
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor
 from types import FrameType
 from typing import Any, Callable, NamedTuple, TypeVar, overload  # noqa: UP035 (Python 3.8 needs this Callable)
 
@@ -55,6 +56,7 @@ class Test(random.Random):
         self._nodes: dict[str, list[str]] = call.get("nodes", _NODES)
         self._next: int = call["number"]
         self._deadline: float = time.monotonic() + call["timeout_s"]
+        self._replica: int | None = call.get("replica")
 
     @property
     def timeout(self) -> float:
@@ -70,7 +72,10 @@ class Test(random.Random):
         """The IP address of a node, or of one replica of a service. By default that of this client's node."""
         if name and name not in _NODES:
             raise NameError(f"there is no service or node {name!r}, only {', '.join(_NODES)}")
-        return self._ip if not name or self._ip in self._nodes[name] else self.choice(self._nodes[name])
+        if not name or self._ip in self._nodes[name]:
+            return self._ip
+        replicas = self._nodes[name]
+        return self.choice(replicas) if self._replica is None else replicas[self._replica % len(replicas)]
 
     def addresses(self, name: str) -> list[str]:
         """The IP addresses of all replicas of a service."""
@@ -174,7 +179,7 @@ def _report(kind: str, name: str, condition: object, details: Any) -> None:
     _send({"rule": name, "kind": kind, "holds": bool(condition), "details": details, "source": source})
 
 
-def _explain(error: AssertionError, frame: FrameType, line: str) -> Any:
+def _explain(error: BaseException, frame: FrameType, line: str) -> Any:
     """The message of a failed assertion, or else its line with the variables in it."""
     if error.args:
         return json.loads(json.dumps(error.args[0], default=_encode, skipkeys=True), parse_constant=str)
@@ -195,36 +200,153 @@ def _call(f: str, call: dict[str, Any]) -> Any:
     return {"holds": result is not False} if f == "rule" else result
 
 
+class _Scope:
+    """One call with the threads and futures that it starts. Their failed assertions count as its own."""
+
+    def __init__(self, f: str, name: str) -> None:
+        self.f, self.name = f, name
+        self.is_over = False
+        self.broken: dict[str, Any] | None = None
+        # The futures whose outcome nobody has asked for.
+        self.futures: set[Future[Any]] = set()
+
+    def note(self, error: BaseException) -> None:
+        """Reports the failed assertions and the mistakes in an error."""
+        for inner in _errors_in(error, set()):
+            frames = list(zip(traceback.walk_tb(inner.__traceback__), traceback.extract_tb(inner.__traceback__)))
+            if not frames:
+                continue
+            (frame, _), last = ([it for it in frames if _is_own(it[1].filename)] or frames)[-1]
+            source, raised_in = _place(last.filename, last.lineno), frames[-1][1].filename
+            if _is_assertion(inner, raised_in):
+                self._fail({"holds": False, "details": _explain(inner, frame, last.line or ""), "source": source})
+            elif inner in _errors_in(error, set(), causes=False) and _is_mistake(inner, raised_in):
+                traceback.print_exception(type(inner), inner, inner.__traceback__)
+                _send({"bug": f"{type(inner).__name__}: {inner} ({source})"})
+
+    def _fail(self, broken: dict[str, Any]) -> None:
+        if self.f != "action" and not self.is_over:
+            self.broken = self.broken or broken
+        elif self.f == "rule":
+            _send({"bug": f"an assertion failed after the rule {self.name!r} had returned ({broken['source']})"})
+        else:
+            _send({"rule": f"the assertions of {self.name or 'the program'} hold", "kind": "always", **broken})
+
+    def end(self) -> None:
+        for future in list(self.futures):
+            future.add_done_callback(self._note_future)
+        self.is_over = True
+
+    def _note_future(self, future: Future[Any]) -> None:
+        if future in self.futures and not future.cancelled() and (error := future.exception()):
+            self.note(error)
+
+
+_PROGRAM = _Scope("action", "")
+_PROGRAM.is_over = True
+
+
+def _scope() -> _Scope:
+    return getattr(threading.current_thread(), "squall_scope", _PROGRAM)
+
+
+def _follow_threads_and_tasks() -> None:
+    """Python drops the errors of threads, and those of futures and tasks that nobody asks."""
+    start, submit = threading.Thread.start, ThreadPoolExecutor.submit
+
+    def start_in_scope(thread: Any) -> None:
+        thread.squall_scope = _scope()
+        start(thread)
+
+    def submit_in_scope(*args: Any, **keywords: Any) -> Any:
+        future: Any = submit(*args, **keywords)
+        if _scope().is_over:
+            return future
+        future.squall_scope = _scope()
+        future.squall_scope.futures.add(future)
+        return future
+
+    def marking_asked(method: Callable[..., Any]) -> Callable[..., Any]:
+        def ask(future: Any, *args: Any, **keywords: Any) -> Any:
+            getattr(future, "squall_scope", _PROGRAM).futures.discard(future)
+            return method(future, *args, **keywords)
+
+        return ask
+
+    def thread_failed(end: threading.ExceptHookArgs) -> None:
+        if end.exc_value and not isinstance(end.exc_value, SystemExit):
+            traceback.print_exception(end.exc_type, end.exc_value, end.exc_traceback)
+            _scope().note(end.exc_value)
+
+    def task_failed(record: logging.LogRecord) -> bool:
+        if record.exc_info and record.exc_info[1]:
+            _scope().note(record.exc_info[1])
+        return True
+
+    for owner, name, method in [
+        (threading.Thread, "start", start_in_scope),
+        (ThreadPoolExecutor, "submit", submit_in_scope),
+        (Future, "result", marking_asked(Future.result)),
+        (Future, "exception", marking_asked(Future.exception)),
+    ]:
+        setattr(owner, name, method)
+    threading.excepthook = thread_failed
+    logging.getLogger("asyncio").addFilter(task_failed)
+
+
+_follow_threads_and_tasks()
+
+
 def _outcome(f: str, call: dict[str, Any]) -> dict[str, Any]:
+    scope = vars(threading.current_thread())["squall_scope"] = _Scope(f, call["name"])
     try:
-        return {"type": "ok", "value": _call(f, call)}
+        outcome = {"type": "ok", "value": _call(f, call)}
     except Failed as error:
-        return {"type": "fail", "error": str(error)}
+        outcome = {"type": "fail", "error": str(error)}
     except BaseException as error:  # noqa: BLE001 (every error is an outcome)
-        frames = list(zip(traceback.walk_tb(error.__traceback__), traceback.extract_tb(error.__traceback__)))
-        own = [it for it in frames if it[1].filename != __file__ and not _is_library(it[1].filename)] or frames
-        (frame, _), last = own[-1]
-        source, text = _place(last.filename, last.lineno), f"{type(error).__name__}: {error}"
-        is_own = own[-1] is frames[-1] or frames[-1][1].filename == __file__
-        # An assertion inside a library is the user's only if that library is for tests.
-        is_asserted = is_own or re.search(r"/(unittest|_?testing|_pytest)/", frames[-1][1].filename)
-        if isinstance(error, AssertionError) and is_asserted and f != "setup":
-            broken = {"holds": False, "details": _explain(error, frame, last.line or ""), "source": source}
-            if f == "rule":
-                return {"type": "ok", "value": broken}
-            _send({"rule": f"the assertions of {call['name']} hold", "kind": "always", **broken})
-        elif not isinstance(error, Exception) or is_own and _is_mistake(error):
-            traceback.print_exc()
-            _send({"bug": f"{text} ({source})"})
-        return {"type": "info", "error": f"{text} ({source})"}
+        scope.note(error)
+        frames = traceback.extract_tb(error.__traceback__)
+        last = ([frame for frame in frames if _is_own(frame.filename)] or frames)[-1]
+        outcome = {"type": "info", "error": f"{type(error).__name__}: {error} ({_place(last.filename, last.lineno)})"}
+    scope.end()
+    if scope.broken and f == "rule":
+        return {"type": "ok", "value": scope.broken}
+    if scope.broken and outcome["type"] == "ok":
+        return {"type": "info", "error": f"{scope.broken['details']} ({scope.broken['source']})"}
+    return outcome
+
+
+def _errors_in(error: BaseException | None, seen: set[int], causes: bool = True) -> list[BaseException]:
+    """The members of an exception group, or else the error itself, and the errors that led to them."""
+    if error is None or id(error) in seen:
+        return []
+    seen.add(id(error))
+    is_group = any(base.__name__ == "BaseExceptionGroup" for base in type(error).__mro__)
+    inner = list(getattr(error, "exceptions", ())) if is_group else []
+    if causes and not isinstance(error, (AssertionError, Failed)):
+        inner.append(error.__cause__ if error.__suppress_context__ else error.__context__)
+    return ([] if is_group else [error]) + [found for it in inner for found in _errors_in(it, seen, causes)]
+
+
+def _is_assertion(error: BaseException, raised_in: str) -> bool:
+    if [base.__name__ for base in type(error).__mro__[:2]] == ["Failed", "OutcomeException"]:
+        return True  # pytest.fail and pytest.raises
+    # Python's own modules assert things about their own state, which a broken connection can upset.
+    is_internal = _is_library(raised_in) and not re.search(r"-packages/|/unittest/|^<string>", raised_in)
+    return isinstance(error, AssertionError) and not is_internal
+
+
+def _is_own(file: str) -> bool:
+    return file != __file__ and not _is_library(file)
 
 
 def _is_library(file: str) -> bool:
     return file.startswith((os.path.dirname(os.__file__), "<")) or "-packages" + os.sep in file
 
 
-def _is_mistake(error: BaseException) -> bool:
-    return isinstance(error, _MISTAKES) and hasattr(builtins, type(error).__name__)
+def _is_mistake(error: BaseException, raised_in: str) -> bool:
+    is_typical = isinstance(error, _MISTAKES) and hasattr(builtins, type(error).__name__)
+    return not isinstance(error, Exception) or is_typical and not _is_library(raised_in)
 
 
 def _answer(request: dict[str, Any]) -> None:
@@ -234,13 +356,6 @@ def _answer(request: dict[str, Any]) -> None:
         _send({"bug": f"{type(error).__name__}: {error}"})
 
 
-def _thread_failed(end: threading.ExceptHookArgs) -> None:
-    """Nothing waits for a thread of the program, so its failed assertion would otherwise pass unnoticed."""
-    traceback.print_exception(end.exc_type, end.exc_value, end.exc_traceback)
-    if isinstance(end.exc_value, (AssertionError, *_MISTAKES)):
-        _send({"bug": f"{end.exc_type.__name__} in a thread, where only t.always states a rule: {end.exc_value}"})
-
-
 def run() -> None:
     """Answers squall's requests until the run ends. Call this in the last line of the program."""
     if not __debug__:
@@ -248,7 +363,6 @@ def run() -> None:
     # A command that an action starts must not read squall's requests.
     requests = os.fdopen(os.dup(0), encoding="utf-8")
     os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
-    threading.excepthook = _thread_failed
     # Threads start only when all others are busy. A call that has timed out keeps its thread.
     threads = ThreadPoolExecutor(max_workers=4096)
     for line in requests:
