@@ -70,7 +70,7 @@ pub(super) fn rerun(
         return Ok(None);
     }
     let steps = run.config()?.determinism().map(|determinism| determinism.steps);
-    let mut series = Series { exact_steps: steps, ..Series::default() };
+    let mut series = Series { exact_steps: steps, needed: Some(Default::default()), ..Series::default() };
     if child.verdict(Valid::False).is_some() {
         child.note_repetition(None)?;
     }

@@ -5,8 +5,9 @@ use std::path::Path;
 use anyhow::{Result, bail};
 use serde_json::{Value, json};
 use squall_checkers::Unknown;
+use squall_checkers::history::text::{count, printable};
 use squall_results::Store;
-use squall_results::hunt::{Finding, Known, KnownFile, Signature, fault_classes};
+use squall_results::hunt::{Finding, Hunt, Known, KnownFile, Status, fault_classes};
 use squall_targets::agent::points::current_key;
 
 use super::args::{KnownArgs, KnownCommand};
@@ -81,7 +82,10 @@ pub(super) fn known(squall: &Squall, args: &KnownArgs, store: &Store, json: bool
     for entry in &shown {
         let (signature, target) =
             (entry.signature(), if entry.target.is_empty() { "any target" } else { &entry.target });
-        println!("{}  {target}: {}\n  {}", signature.id(), signature.title(), entry.reason);
+        println!("{}  {target}: {}", signature.id(), signature.title());
+        for line in [&entry.assertion, &entry.reason].into_iter().filter(|line| !line.is_empty()) {
+            println!("  {}", printable(line));
+        }
     }
     if shown.is_empty() {
         eprintln!(
@@ -102,25 +106,27 @@ fn add(file: &mut KnownFile, id: &str, reason: &str, store: &Store) -> Result<Kn
     let is_meant = |finding: &Finding| !id.is_empty() && finding.signature.id().starts_with(id);
     let found = store.hunts(|_| true).find_map(|hunt| {
         let findings = Vec::from_iter(hunt.findings().into_iter().filter(is_meant));
-        (!findings.is_empty()).then_some((hunt.header.target, findings))
+        (!findings.is_empty()).then_some((hunt, findings))
     });
-    let Some((target, findings)) = found else {
+    let Some((hunt, findings)) = found else {
         bail!(BadArgument(format!("no hunt in {} has a finding {id:?}", store.dir().display())));
     };
     let [finding] = findings.as_slice() else {
         bail!(BadArgument(format!("{id:?} matches {} findings: give more of the id", findings.len())));
     };
-    let entry = add_entry(file, &target, &finding.signature, reason)?;
+    let entry = add_entry(file, &hunt, finding, reason)?;
     for variant in &finding.variants {
         eprint!("also {}: ", variant.signature.title());
-        add_entry(file, &target, &variant.signature, reason)?;
+        add_entry(file, &hunt, variant, reason)?;
     }
     Ok(entry)
 }
 
-fn add_entry(file: &mut KnownFile, target: &str, signature: &Signature, reason: &str) -> Result<Known> {
+fn add_entry(file: &mut KnownFile, hunt: &Hunt, finding: &Finding, reason: &str) -> Result<Known> {
+    let (target, is_known) = (&hunt.header.target, finding.status == Status::Known);
+    let signature = if is_known { finding.signature.clone() } else { finding.accepting(hunt) };
     let path = file.path.display().to_string();
-    let is_same = |it: &&Known| it.applies_to(target) && it.signature() == signature.without_point();
+    let is_same = |it: &&Known| it.applies_to(target) && it.signature() == signature;
     if let Some(entry) = file.entries.iter().find(is_same) {
         eprintln!("the finding is already in {path}; edit that file to change its reason");
         return Ok(entry.clone());
@@ -128,11 +134,29 @@ fn add_entry(file: &mut KnownFile, target: &str, signature: &Signature, reason: 
     let entry = Known::new(target, signature.clone(), reason);
     file.add(entry.clone()).map_err(BadArgument::of)?;
     eprintln!("added to {path}; commit that file");
-    if !signature.point.is_empty() {
-        eprintln!("the entry matches at every crash point; to narrow it, add: point = {:?}", signature.point);
+    if signature.point.is_empty() && !finding.signature.point.is_empty() {
+        eprintln!(
+            "the entry matches at every crash point; to narrow it, add: point = {:?}",
+            finding.signature.point
+        );
     }
-    if *signature == (Signature { anomaly: entry.anomaly.clone(), ..Signature::default() }) {
-        eprintln!("the entry accepts every {}, after any fault, so it may hide other bugs", entry.anomaly);
+    if signature.faults.is_empty() && signature.log.is_empty() && signature.operations.is_empty() {
+        let what = match &entry.rule {
+            Some(_) if !entry.assertion.is_empty() => "failure of this assertion",
+            Some(_) => "violation of this rule",
+            None => &entry.anomaly,
+        };
+        eprintln!("the entry accepts every {what}, after any fault, so it may hide other bugs");
+    }
+    if !finding.is_established && signature.log.is_empty() {
+        let violations = hunt.runs.iter().flat_map(|run| &run.causes);
+        eprintln!(
+            "the cause is a guess: the entry accepts every {}, which is {} of this hunt's {}; a hunt with more time \
+             for trials may narrow it",
+            signature.title(),
+            violations.clone().filter(|cause| signature.matches(cause)).count(),
+            count(violations.count(), "violation")
+        );
     }
     Ok(entry)
 }

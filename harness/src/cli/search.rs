@@ -179,7 +179,7 @@ pub(super) fn rerun(
     quiet: bool,
 ) -> Result<Exit> {
     let run = store.find(&args.run)?;
-    let symptom = Sought::of(&run)?.map(|sought| sought.symptom);
+    let (symptom, needed) = Sought::of(&run)?.map(|sought| (sought.symptom, sought.needed)).unzip();
     let was_invalid = symptom.is_some();
     let mut test = spec_of(&run)?;
     if let Some(at) = args.hold_at {
@@ -215,7 +215,9 @@ pub(super) fn rerun(
             eprintln!("invalid in {} of {}", series.hits.len(), count(series.runs, "run"));
         }
     };
-    let series = hunt::series(&test, symptom.as_ref(), until, &mut rng, squall, store, progress);
+    // Branches are asked for their share of violations, whichever faults they get.
+    let needed = args.from.is_none().then(|| needed.unwrap_or_default());
+    let series = hunt::series(&test, (symptom.as_ref(), needed), until, &mut rng, squall, store, progress);
     let series = exact.map_or_else(|| super::runtime()?.block_on(series), Ok)?;
     if was_invalid && series.runs > 0 && args.from.is_none() {
         // The run's folder may be read-only.

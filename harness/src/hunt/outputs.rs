@@ -264,6 +264,7 @@ fn totals(hunt: &Hunt) -> String {
 fn warnings(hunt: &Hunt) -> Vec<String> {
     let mut warnings = hunt.header.warnings.clone();
     warnings.extend(hunt.failed_maintenance());
+    warnings.extend(hunt.ids_in_rules());
     if let Some(more @ 1..) = hunt.runs_with(Outcome::Error).count().checked_sub(ERRORS_MAX) {
         warnings.push(format!("{} had no verdict", count(more, "more run")));
     }
@@ -420,8 +421,9 @@ fn exit_of_runs(hunt: &Hunt, findings: &[Finding], signalled: Option<Exit>) -> E
     match signalled {
         _ if findings.iter().any(|finding| finding.status == Status::New) => Exit::Invalid,
         Some(exit) => exit,
-        None if errors == hunt.runs.len() => Exit::NothingRan,
+        None if errors == hunt.runs.len() && hunt.ops() == 0 => Exit::NothingRan,
         None if errors > 0 || unknown == hunt.runs.len() || !hunt.header.warnings.is_empty() => Exit::Unknown,
+        None if hunt.lacks_faults() => Exit::Unknown,
         None => Exit::Valid,
     }
 }

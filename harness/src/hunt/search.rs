@@ -7,6 +7,7 @@ use anyhow::Result;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng as _;
+use squall_checkers::history::Rule;
 use squall_results::hunt::{HuntRun, Outcome, State, Status};
 use squall_results::seed_hex;
 
@@ -37,6 +38,9 @@ const EXAMINING_MIN: Duration = Duration::from_secs(30);
 
 /// The most runs in a row that are skipped because they are prone to a frequent finding.
 const SKIPS_MAX: usize = 10;
+
+/// A hunt ends once it has more new findings than this. Nobody reads them, and each slows the grouping of the next.
+const FINDINGS_MAX: usize = 100;
 
 /// The parameters of a hunt.
 pub(crate) struct Plan<'a> {
@@ -169,6 +173,13 @@ pub(crate) async fn hunt(
     let signalled = stop.signal();
     let state = if signalled.is_some() || result.is_err() { State::Interrupted } else { State::Finished };
     if state == State::Finished {
+        if search.has_too_many_findings() {
+            let warning = format!(
+                "the hunt ended early, because it has more than {FINDINGS_MAX} new findings. {}",
+                Rule::ADVICE
+            );
+            search.tally.stored.hunt.header.warnings.push(warning);
+        }
         search.tally.warn_if_nothing_began();
         search.tally.stored.hunt.header.warnings.extend(search.plan.planner.space.unused_pauses());
     }
@@ -199,8 +210,14 @@ impl<'a> Search<'a> {
         !self.plan.keep_going && self.tally.seen().any(|finding| finding.status == Status::New)
     }
 
+    fn has_too_many_findings(&self) -> bool {
+        self.tally.seen().filter(|finding| finding.status == Status::New).count() > FINDINGS_MAX
+    }
+
     fn is_over(&mut self, now: Duration) -> bool {
-        if self.has_found() {
+        if self.has_too_many_findings() {
+            return true;
+        } else if self.has_found() {
             let time = (self.spent[0].1 / self.searched.max(1) * EXAMINING_RUNS).max(EXAMINING_MIN);
             let until = *self.examines_until.get_or_insert(now + time);
             return now >= until || !self.cases.is_busy();
@@ -263,7 +280,7 @@ impl<'a> Search<'a> {
             Purpose::Search(_, traits) => {
                 let counts = self.plan.planner.learn(child, ended - began);
                 if counts {
-                    self.troubled = if child.outcome.is_err() { self.troubled + 1 } else { 0 };
+                    self.troubled = if run.outcome == Outcome::Error { self.troubled + 1 } else { 0 };
                 }
                 if child.is_decided() {
                     self.avoidance.add(run.id.clone(), traits);
@@ -290,9 +307,9 @@ impl<'a> Search<'a> {
         } else {
             child.forget();
         }
-        let stored = &mut self.tally.stored;
+        let (has_room, stored) = (!self.has_too_many_findings(), &mut self.tally.stored);
         under_way::end(&stored.hunt, &name);
-        if is_invalid || trial {
+        if has_room && (is_invalid || trial) {
             self.cases.open(stored);
         }
         self.avoidance.update(&stored.hunt, &stored.findings);

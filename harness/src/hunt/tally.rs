@@ -130,6 +130,12 @@ impl Tally {
             child.forget();
         }
         let header = &mut self.stored.hunt.header;
+        // The violation may be a known one, which must not hide that the test failed too.
+        if let Some(error) =
+            child.test_error().filter(|_| record.outcome == Outcome::Invalid && header.warnings.is_empty())
+        {
+            header.warnings.push(format!("in the run {}, {error}", record.id));
+        }
         let broke_new_rule = child.outcome.as_ref().is_ok_and(|outcome| header.count_rules(&outcome.verdict));
         self.stored.add([record])?;
         // The table of a hunt that is killed must not say that a rule of one of its findings held.
@@ -159,7 +165,16 @@ pub(super) fn record(child: &ChildRun, after: Duration) -> HuntRun {
     };
     match verdict.valid {
         Valid::True => HuntRun { outcome: Outcome::Valid, ..run },
-        Valid::Unknown => HuntRun { outcome: Outcome::Unknown, reason: verdict.summary.clone(), ..run },
+        Valid::Unknown if child.test_error().is_some() => HuntRun {
+            outcome: Outcome::Error,
+            again: child.again().to_owned(),
+            reason: verdict.summary.clone(),
+            ..run
+        },
+        Valid::Unknown => {
+            let lacks_faults = child.lacks_only_faults();
+            HuntRun { outcome: Outcome::Unknown, reason: verdict.summary.clone(), lacks_faults, ..run }
+        }
         Valid::False => {
             // If the run's files cannot be loaded, the cause is derived from the anomaly alone.
             let data = child.run.as_ref().and_then(|run| run.load().ok()).unwrap_or_default();

@@ -6,7 +6,8 @@ use std::process::Output;
 use std::time::Duration;
 
 use nix::sys::signal::Signal;
-use squall_checkers::{Anomaly, Valid, Verdict};
+use squall_checkers::history::Obligation;
+use squall_checkers::{Anomaly, Judge, Valid, Verdict};
 use squall_results::{Determinism, Run, Store, Totals};
 
 use super::{ProcessEnd, repetition};
@@ -117,6 +118,21 @@ impl ChildRun {
     /// Whether the run was judged valid or invalid.
     pub(crate) fn is_decided(&self) -> bool {
         self.verdict(Valid::True).or(self.verdict(Valid::False)).is_some()
+    }
+
+    /// Whether the run would have been valid if all its faults had been in force.
+    pub(crate) fn lacks_only_faults(&self) -> bool {
+        self.verdict(Valid::Unknown).is_some_and(Obligation::lacks_only_faults)
+    }
+
+    /// Whether the system and its test have worked well enough to be judged, whether or not the faults did.
+    pub(crate) fn has_worked(&self) -> bool {
+        self.is_decided() || self.lacks_only_faults()
+    }
+
+    /// The failure of the user's test in this run, if there was one.
+    pub(crate) fn test_error(&self) -> Option<&str> {
+        Judge::test_error_in(&self.outcome.as_ref().ok()?.verdict)
     }
 
     /// The worst anomaly of an invalid run.

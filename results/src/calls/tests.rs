@@ -314,7 +314,7 @@ fn an_anomaly_of_a_workload_is_not_split_by_the_last_fault_and_stays_known() {
         finding(&hunt),
         "1: duplicate after the reply to `POST /charges` from payments to api was lost (a guess)"
     );
-    hunt.header.known = vec![Known::new("", hunt.findings().remove(0).signature, "reported")];
+    hunt.header.known = vec![Known::new("", hunt.findings()[0].signature.without_point(), "reported")];
     assert_eq!(Vec::from_iter(hunt.findings().iter().map(|it| it.status)), [Status::Known]);
 }
 

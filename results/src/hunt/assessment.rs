@@ -234,7 +234,9 @@ impl Hunt {
         let is_whole = self.header.warnings.is_empty() && self.runs_with(Outcome::Error).next().is_none();
         it.conclusion = match () {
             () if self.header.state != State::Finished => Conclusion::Incomplete,
-            () if !is_whole || self.fails_on_gaps() || it.decided == 0 => Conclusion::Unknown,
+            () if !is_whole || self.fails_on_gaps() || self.lacks_faults() || it.decided == 0 => {
+                Conclusion::Unknown
+            }
             () if it.doubts.is_empty() => Conclusion::Passed,
             () => Conclusion::Inconclusive,
         };

@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use squall_history::{
-    Anomaly, Crash, Effects, Fault, FinalRecovery, History, JournalEffects, RuleTotals, Type, Valid, Verdict,
-    fault_names, faults,
+    Anomaly, Crash, Effects, Fault, FinalRecovery, History, JournalEffects, Rule, RuleTotals, Type, Valid,
+    Verdict, fault_names, faults,
 };
 
 use super::Need;
@@ -84,6 +84,8 @@ pub struct Cause {
     /// before later reads could tell.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub may_be_stale: bool,
+    /// The seconds until the run had recovered or was cut off, which faults may make more than its time limit.
+    pub active_s: f64,
     /// A sentence on the age of the data that a power failure discarded.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lost_data: Option<String>,
@@ -124,19 +126,12 @@ impl Cause {
         let mut causes: Vec<(Cause, u64)> = Vec::new();
         for (at, (checker, anomaly)) in anomalies.enumerate() {
             if anomaly.kind == RuleTotals::ANOMALY {
-                let time_ns = broken_evaluation(&data.history, anomaly).map_or(u64::MAX, |it| it.time_ns);
-                let cause = Blame::of_state(time_ns, &injected, effects).into_cause(anomaly, data, &injected);
-                let cause = Cause {
-                    signature: Signature::of_rule(checker),
-                    blamed: cause.signature.faults.clone(),
-                    earlier: until(time_ns),
-                    checker: RuleTotals::PART.to_owned(),
-                    sentence: one_line(&anomaly.sentence),
-                    nth: at + 1,
-                    lost_data: lost_data(data, anomaly),
-                    ..cause
-                };
-                causes.push((cause, u64::MAX));
+                // Very many rules that differ only in ids are also broken under one name, which stands for them.
+                let general = Rule::without_ids(checker);
+                if general == *checker || !with_parts(verdict).iter().any(|part| part.checker == general) {
+                    let (time_ns, cause) = Cause::of_rule(checker, anomaly, data, &injected, effects);
+                    causes.push((Cause { earlier: until(time_ns), nth: at + 1, ..cause }, u64::MAX));
+                }
                 continue;
             }
             let crash = crashes.iter().find(|(event, _)| anomaly.witness == [*event]).map(|(_, crash)| crash);
@@ -174,7 +169,39 @@ impl Cause {
         let own = begun.iter().map(|(_, need)| need).filter(|need| !need.is_built_in());
         let effects: BTreeMap<_, _> =
             own.map(|need| (need.class().to_owned(), need.effects.into())).collect();
-        all.map(|cause| Cause { operations: operations.clone(), effects: effects.clone(), ..cause }).collect()
+        let active_s = (active_ns(&data.history) / 1_000_000) as f64 / 1e3;
+        all.map(|cause| Cause { operations: operations.clone(), effects: effects.clone(), active_s, ..cause })
+            .collect()
+    }
+
+    /// The time at which a rule was broken, and the violation.
+    fn of_rule(
+        name: &str,
+        anomaly: &Anomaly,
+        data: &RunData,
+        faults: &[Fault],
+        effects: &JournalEffects,
+    ) -> (u64, Cause) {
+        let evaluation = broken_evaluation(&data.history, anomaly);
+        let (time_ns, assertion) =
+            evaluation.map_or((u64::MAX, String::new()), |broken| (broken.time_ns, broken.assertion));
+        let cause = Blame::of_state(time_ns, faults, effects).into_cause(anomaly, data, faults);
+        let cause = Cause {
+            signature: Signature { assertion, ..Signature::of_rule(name) },
+            blamed: cause.signature.faults.clone(),
+            checker: RuleTotals::PART.to_owned(),
+            sentence: one_line(&anomaly.sentence),
+            lost_data: lost_data(data, anomaly),
+            ..cause
+        };
+        (time_ns, cause)
+    }
+
+    /// The key of the crash point of one of its faults at calls.
+    pub(super) fn key_of(&self, fault: &CallFault) -> Option<&String> {
+        self.points
+            .iter()
+            .find(|key| key.ends_with(&fault.call) && (**key != fault.call) == fault.is_at_reply())
     }
 
     /// The need for a class of faults, with the effects that it had in this run.
@@ -230,6 +257,16 @@ impl Cause {
     pub fn guess(&self) -> &[String] {
         if self.blamed.is_empty() { &self.signature.faults } else { &self.blamed }
     }
+}
+
+/// The time until a run had recovered or was cut off. The wait for a recovery that never came does not count.
+fn active_ns(history: &History) -> u64 {
+    let Some((event, last)) = FinalRecovery::last_event(history) else {
+        return if history.is_cut_off() { history.end_ns() } else { 0 };
+    };
+    let waited_s =
+        last.expected.as_ref().filter(|_| !last.is_complete()).map_or(0.0, |expected| expected.within_s);
+    history.get(event).time_ns().saturating_sub((waited_s * 1e9) as u64)
 }
 
 /// The faults related to a violation.

@@ -239,7 +239,9 @@ impl Hunt {
         let own = examined.iter().find(|(it, _)| [it.origin, it.smallest].contains(&hit));
         // A known finding does not fail the hunt, so it takes only violations that are very like an examined one.
         let explaining = examined.iter().filter(|(it, at)| {
-            it.explains(cause) && (findings[*at].status == Status::New || it.began_like(cause))
+            let Finding { status, signature, .. } = &findings[*at];
+            it.explains(cause)
+                && (*status == Status::New || it.began_like(cause) && signature.has_point_in(cause))
         });
         let explaining = explaining.min_by_key(|(it, _)| {
             (

@@ -145,8 +145,7 @@ impl Evidence<'_> {
 
     /// The key of the call at which the needed fault is injected, if there is one.
     pub(super) fn call_point(&self) -> Option<&String> {
-        let fault = only(&self.cause.calls)?;
-        self.cause.points.iter().find(|key| key.ends_with(&fault.call))
+        self.cause.key_of(only(&self.cause.calls)?)
     }
 
     /// Whether the entry for a known finding matches, if the needed faults count however long ago they came.

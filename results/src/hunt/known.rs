@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use squall_history::{RuleTotals, fault_names};
 
 use super::signature::{Signature, log_pattern};
+use super::{Finding, Hunt, Need};
 use crate::store::files;
 
 /// The first lines of a new file.
@@ -30,10 +31,13 @@ pub struct Known {
     /// With the anomaly `broken-rule`: the exact name of the rule.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rule: Option<String>,
+    /// For a rule of a test program: the exact line of its source that finds it false.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub assertion: String,
     /// Kinds or classes of fault, all of which must have come before the anomaly.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub faults: Vec<String>,
-    /// The key of a crash point, or only its call, or its call and file.
+    /// The key of a call between services or of a crash point, or only the latter's call, or its call and file.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub point: String,
     /// A substring of the log line of a crash or a failed recovery. Numbers are ignored, except in an error code
@@ -48,17 +52,16 @@ pub struct Known {
 }
 
 impl Known {
-    /// The entry for a finding in this target. It has no crash point, because the next hunt may reach the same bug at
-    /// a neighbouring point, or with a fault at a random time.
+    /// The entry with this signature in this target.
     pub fn new(target: &str, signature: Signature, reason: &str) -> Known {
         let rule = signature.rule().map(str::to_owned);
-        let Signature { anomaly, faults, point, log, operations } =
-            Signature { point: String::new(), ..signature };
+        let Signature { anomaly, assertion, faults, point, log, operations } = signature;
         let anomaly = if rule.is_some() { RuleTotals::ANOMALY.to_owned() } else { anomaly };
         Known {
             target: target.to_owned(),
             anomaly,
             rule,
+            assertion,
             faults,
             point,
             log,
@@ -75,6 +78,7 @@ impl Known {
                 .rule
                 .as_ref()
                 .map_or_else(|| self.anomaly.clone(), |name| Signature::of_rule(name).anomaly),
+            assertion: self.assertion.clone(),
             faults: classes.into_iter().map(str::to_owned).collect(),
             point: self.point.clone(),
             log: log_pattern(&self.log),
@@ -85,6 +89,31 @@ impl Known {
     /// Whether the entry is meant for this target.
     pub fn applies_to(&self, target: &str) -> bool {
         self.target.is_empty() || self.target == target
+    }
+}
+
+impl Finding {
+    /// The signature that accepts this bug and as little else as is known: its symptom, and the faults and the call
+    /// that it needs. It has no crash point at a file, because the next hunt may reach the same bug at a neighbouring
+    /// point, or with a fault at a random time.
+    pub fn accepting(&self, hunt: &Hunt) -> Signature {
+        let (mut signature, needs) = (self.signature.without_point(), Need::essential(&self.needs(hunt)));
+        let has_faults =
+            !needs.is_empty() && self.runs(hunt).iter().all(|(_, cause)| !cause.suspects.is_empty());
+        // An error line identifies its defect.
+        let Some((_, example)) = self.example(hunt).filter(|(_, cause)| has_faults && cause.line.is_empty())
+        else {
+            return signature;
+        };
+        let call = self.story(hunt).cause.as_ref();
+        let call =
+            call.filter(|call| needs.iter().any(|need| need.class() == fault_names::class(&call.kind)));
+        signature.point = call.and_then(|call| example.key_of(call)).cloned().unwrap_or_default();
+        if signature.faults.is_empty() {
+            let classes: BTreeSet<String> = needs.iter().map(|need| need.class().to_owned()).collect();
+            signature.faults = classes.into_iter().filter(|class| example.suspects.contains(class)).collect();
+        }
+        signature
     }
 }
 

@@ -45,7 +45,7 @@ pub use self::page::suite_page;
 pub(crate) use self::page::{Links, list_page};
 pub use self::rules::HuntRule;
 pub use self::signature::{Signature, fault_classes};
-pub use self::sought::Sought;
+pub use self::sought::{NeededFaults, Sought};
 pub use self::store::HuntWriter;
 pub use self::symptom::Symptom;
 pub use crate::setup::Setup;
@@ -214,6 +214,9 @@ pub struct HuntRun {
     /// Why the run is unknown or has no verdict.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub reason: String,
+    /// Whether the run is unknown only because faults were never in force.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub lacks_faults: bool,
     /// The violations of an invalid run.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub causes: Vec<Cause>,
@@ -239,7 +242,7 @@ impl HuntRun {
     }
 }
 
-/// The verdict of a run, or `Error` if it has none.
+/// The verdict of a run, or `Error` if it has none or the user's test has failed in it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Outcome {
@@ -259,6 +262,11 @@ impl Hunt {
     /// The runs with this outcome.
     pub fn runs_with(&self, outcome: Outcome) -> impl Iterator<Item = &HuntRun> {
         self.runs.iter().filter(move |run| run.outcome == outcome)
+    }
+
+    /// Whether runs were meant to have faults, and no fault of any run was in force.
+    pub fn lacks_faults(&self) -> bool {
+        self.faults() == 0 && self.runs.iter().any(|run| run.lacks_faults)
     }
 
     /// The total number of operations in all runs.

@@ -3,9 +3,15 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use squall_history::{RuleTotals, Standing, Verdict};
+use squall_history::{Rule, RuleTotals, Standing, Verdict};
 
 use super::{Header, Hunt};
+
+/// The most rules that a hunt counts, besides broken ones.
+const RULES_MAX: usize = 10_000;
+
+/// From this many rules on whose names differ only in ids, a hunt advises against them.
+const SIMILAR_MIN: usize = 20;
 
 /// The evaluations of one rule in the runs of a hunt.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -42,6 +48,8 @@ impl Header {
         // Both are ordered by the rules' ids.
         let rule = |(totals, (held_runs, broken_runs))| HuntRule { totals, held_runs, broken_runs };
         self.rules = totals.into_iter().zip(runs.into_values()).map(rule).collect();
+        let mut room = 0..RULES_MAX;
+        self.rules.retain(|rule| rule.totals.broken || room.next().is_some());
     }
 }
 
@@ -56,6 +64,16 @@ impl Hunt {
     /// The rules for which no run reached what they were written for.
     pub fn gaps(&self) -> Vec<&RuleTotals> {
         self.rules().into_iter().map(|rule| &rule.totals).filter(|totals| totals.is_gap()).collect()
+    }
+
+    /// A warning if the names of many rules differ only in ids.
+    pub fn ids_in_rules(&self) -> Option<String> {
+        let mut similar = BTreeMap::<_, usize>::new();
+        for rule in &self.header.rules {
+            *similar.entry(Rule::without_ids(&rule.totals.rule.name)).or_default() += 1;
+        }
+        let (name, _) = similar.into_iter().find(|(_, rules)| *rules >= SIMILAR_MIN)?;
+        Some(format!("many rules have a name like \"{}\". {}", crate::one_line(&name), Rule::ADVICE))
     }
 
     /// Whether gaps make this hunt fail. Those of a shard do not, because another shard may close them.

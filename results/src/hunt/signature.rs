@@ -23,6 +23,9 @@ const TITLE_LOG_CHARS: usize = 100;
 pub struct Signature {
     /// The family of the anomaly; `broken-rule:NAME` for one of the user's rules.
     pub anomaly: String,
+    /// For a rule of a test program: the line of its source that found it false.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub assertion: String,
     /// The classes of the faults that are blamed, sorted.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub faults: Vec<String>,
@@ -53,7 +56,7 @@ impl Signature {
         // FNV-1a. The hasher of the standard library may change between releases.
         let text =
             [&self.anomaly, &self.faults.join(","), &self.point, &self.log].map(String::as_str).join("\n");
-        let text = self.operations.iter().fold(text, |text, name| text + "\n" + name);
+        let text = self.operations.iter().fold(text, |text, name| text + "\n" + name) + &self.assertion;
         let step = |hash: u32, byte: u8| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193);
         format!("{:08x}", text.bytes().fold(0x811c_9dc5, step))
     }

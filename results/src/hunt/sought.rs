@@ -1,11 +1,13 @@
 //! Chooses the violation of a stored run that `rerun` and `shrink` look for.
 
-use anyhow::Result;
-use squall_history::{Crash, Valid};
+use std::collections::BTreeSet;
 
-use super::{Cause, Hunt, Inquiry, Status, Symptom};
+use anyhow::Result;
+use squall_history::{Crash, FaultEvent, JournalEffects, Valid, faults};
+
+use super::{Cause, Hunt, Inquiry, Need, Status, Symptom};
 use crate::anomalies::CRASH;
-use crate::{Run, Store};
+use crate::{PointHit, Run, Store};
 
 /// The violation of a run, and what the hunt that made the run has learned about it.
 #[derive(Debug)]
@@ -14,6 +16,64 @@ pub struct Sought {
     pub symptom: Symptom,
     /// The trials that began or ended with this violation, and the run of their smallest test.
     pub trials: Option<(Inquiry, Run)>,
+    pub needed: NeededFaults,
+}
+
+/// The faults without which a clean run says nothing about a violation, in words.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct NeededFaults {
+    /// Those that trials have established, or else those that are blamed.
+    pub in_each_run: BTreeSet<String>,
+    /// The faults at calls, if any one of several may be the cause.
+    pub in_some_run: BTreeSet<String>,
+}
+
+impl NeededFaults {
+    /// `journal` is that of the run with the violation. A fault that had no measured effect there is not demanded.
+    fn of(cause: &Cause, trials: Option<&Inquiry>, journal: &[FaultEvent]) -> NeededFaults {
+        let needs = match trials.filter(|trials| trials.is_established) {
+            Some(trials) => Need::essential(&trials.needs),
+            None => cause
+                .earlier
+                .iter()
+                .filter(|need| cause.guess().iter().any(|class| class == need.class()))
+                .cloned()
+                .collect(),
+        };
+        let mut needed = NeededFaults::default();
+        if !needs.is_empty() {
+            needed.in_each_run.extend(needs.iter().map(Need::words).chain(cause.point.iter().map(place)));
+            needed.in_some_run.extend(cause.calls.iter().map(|fault| at_place(&fault.call)));
+        }
+        if needed.in_some_run.len() == 1 {
+            needed.in_each_run.append(&mut needed.in_some_run);
+        }
+        let shown = NeededFaults::shown_by(journal);
+        NeededFaults { in_each_run: &needed.in_each_run & &shown, in_some_run: &needed.in_some_run & &shown }
+    }
+
+    /// The faults of a journal that took effect, in the same words.
+    pub fn shown_by(journal: &[FaultEvent]) -> BTreeSet<String> {
+        let (effects, mut shown) = (JournalEffects::new(journal), BTreeSet::new());
+        for fault in faults(journal, 0).iter().filter(|fault| fault.confirmed) {
+            let need = Need::of_fault(fault, &effects);
+            shown.extend(need.is_more_than_a_kill().then(|| Need::named("kill").words()));
+            shown.insert(need.words());
+            let hit = journal.iter().filter(|event| event.id == fault.id).find_map(PointHit::of);
+            shown.extend(hit.as_ref().map(place));
+        }
+        shown
+    }
+}
+
+/// The stack of a crash point is left out, because a fix changes it.
+fn place(hit: &PointHit) -> String {
+    if hit.remote.is_some() { at_place(&hit.file) } else { at_place(&format!("{}:{}", hit.call, hit.file)) }
+}
+
+fn at_place(place: &str) -> String {
+    format!("a fault at `{place}`")
 }
 
 impl Sought {
@@ -39,8 +99,11 @@ impl Sought {
         let is_old =
             cause.kind == CRASH && Crash::all(&data.history).iter().all(|(_, crash)| crash.cause.is_none());
         let symptom = if is_old { Symptom::of_known(&cause.signature) } else { Symptom::of(cause) };
-        let trials = hunt.and_then(|hunt| hunt.trials_on(run, &symptom));
-        Ok(Some(Sought { symptom, trials }))
+        let trials = hunt.as_ref().and_then(|hunt| hunt.trials_on(run, &symptom));
+        let inquiry = trials.as_ref().map(|(inquiry, _)| inquiry);
+        let smallest = hunt.as_ref().zip(inquiry).and_then(|(hunt, inquiry)| hunt.sighted(&inquiry.smallest));
+        let needed = NeededFaults::of(smallest.map_or(cause, |(_, cause)| cause), inquiry, &data.faults);
+        Ok(Some(Sought { symptom, trials, needed }))
     }
 }
 

@@ -12,6 +12,8 @@ pub struct Symptom {
     names: Vec<String>,
     /// The error line, without numbers.
     line: String,
+    /// The assertion of a rule; empty for any.
+    assertion: String,
     /// The classes of fault that a finding blames. After them, its defect may show as another anomaly.
     faults: Vec<String>,
     source: Source,
@@ -38,17 +40,19 @@ impl Symptom {
         if cause.may_be_stale {
             names.push(STALE_READ.to_owned());
         }
-        Symptom { names, line: cause.signature.log.clone(), faults: Vec::new(), source: Source::Run }
+        let Signature { log: line, assertion, .. } = cause.signature.clone();
+        Symptom { names, line, assertion, faults: Vec::new(), source: Source::Run }
     }
 
     pub(super) fn of_finding(signature: &Signature) -> Symptom {
         Symptom { source: Source::Finding, ..Symptom::of_known(signature) }
     }
 
-    pub(super) fn of_known(Signature { anomaly, log, faults, .. }: &Signature) -> Symptom {
+    pub(super) fn of_known(Signature { anomaly, assertion, log, faults, .. }: &Signature) -> Symptom {
         Symptom {
             names: vec![anomaly.clone()],
             line: log.clone(),
+            assertion: assertion.clone(),
             faults: faults.clone(),
             source: Source::Known,
         }
@@ -61,7 +65,8 @@ impl Symptom {
             || self.is_loss_behind(cause)
             || self.is_stale_read_behind(cause)
             || self.is_failure_behind(cause);
-        has_anomaly && self.has_line_of(cause)
+        let has_assertion = self.assertion.is_empty() || self.assertion == cause.signature.assertion;
+        has_anomaly && has_assertion && self.has_line_of(cause)
     }
 
     /// The index of the first of a run's violations that has this symptom.
@@ -131,12 +136,17 @@ impl Signature {
 
     /// Whether a violation came after the operations, the faults and the crash point of this signature.
     fn has_trigger_in(&self, cause: &Cause) -> bool {
+        self.operations.iter().all(|name| cause.operations.contains(name))
+            && self.faults.iter().all(|class| cause.suspects.contains(class))
+            && self.has_point_in(cause)
+    }
+
+    /// Whether a violation came after a fault at the crash point or the call of this signature, if it has one.
+    pub(super) fn has_point_in(&self, cause: &Cause) -> bool {
         let is_at_point = |key: &String| {
             key.strip_prefix(&self.point).is_some_and(|rest| rest.is_empty() || rest.starts_with(':'))
         };
-        self.operations.iter().all(|name| cause.operations.contains(name))
-            && self.faults.iter().all(|class| cause.suspects.contains(class))
-            && (self.point.is_empty() || cause.points.iter().any(is_at_point))
+        self.point.is_empty() || cause.points.iter().any(is_at_point)
     }
 }
 

@@ -184,7 +184,7 @@ fn a_bug_at_a_point_is_the_same_at_a_random_time_and_stays_known_at_other_points
     let at = |call| lost_after(&[("kill", 15, call)]);
     let runs = [at("write"), at("create"), lost_after(&[("pause", 11, ""), ("kill", 15, "")])];
     assert_eq!(findings(&runs, ""), ["new 3: lost-write after a kill or restart"]);
-    let entry = Known::new("", Cause::of_run(&runs[0]).remove(0).signature, "reported");
+    let entry = Known::new("", Cause::of_run(&runs[0]).remove(0).signature.without_point(), "reported");
     assert!(runs.iter().all(|data| entry.signature().matches(&Cause::of_run(data)[0])));
 }
 

@@ -15,7 +15,6 @@ use std::time::Duration;
 use async_trait::async_trait;
 use squall_workloads::{Client, Node, Op};
 
-pub(crate) use self::gate::Passage;
 pub use crate::options::TargetOptions;
 pub(crate) use crate::options::VARIABLE;
 pub use bring_up::{BroughtUp, StartTimeout, bring_up};
@@ -24,6 +23,7 @@ pub(crate) use bring_up::{READY_MAX, TRY_EVERY, bring_up_with};
 pub use facts::{Contents, Facts};
 #[doc(hidden)]
 pub use gate::Gate;
+pub(crate) use gate::Passage;
 pub use hunt_hints::HuntHints;
 #[doc(hidden)]
 pub use procedures::{Backups, Change, FailedStep, Moment, Roster, Versions, WayBack};

@@ -36,7 +36,7 @@ impl Planner<'_> {
         };
         // Keep the schedule file if a reported command for repeating the run refers to it.
         let is_told = match &child.outcome {
-            Ok(_) => is_invalid || self.keeps_schedules,
+            Ok(_) => is_invalid || child.test_error().is_some() || self.keeps_schedules,
             Err(why) => *why != RunError::Stopped,
         };
         let is_named = counts && is_told;
@@ -50,7 +50,7 @@ impl Planner<'_> {
     /// Whether a run failed because of a choice that the hunt made and can avoid from now on.
     fn is_impossible(&mut self, child: &ChildRun, drawn: &Drawn) -> bool {
         if drawn.outline.measures == Some(Measurement::OneNode) {
-            let works = child.is_decided();
+            let works = child.has_worked();
             self.space.single_node = if works { SingleNode::Works } else { SingleNode::Never };
             if !works {
                 self.space
@@ -84,7 +84,7 @@ impl Planner<'_> {
     }
 
     fn measure(&mut self, child: &ChildRun, drawn: &Drawn, took: Duration) {
-        let is_decided = child.is_decided();
+        let is_decided = child.has_worked();
         self.space.coverage.add(Coverage::RUNS, drawn.strategy, is_decided);
         self.space.coverage.add(Coverage::NODES, &drawn.outline.nodes.to_string(), is_decided);
         self.space.coverage.add(

@@ -1,6 +1,7 @@
 //! One violation under examination: turns its test into parts, and sets of parts into trials.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use anyhow::Result;
 use squall_nemeses::{Effects, Mention};
@@ -16,6 +17,9 @@ use crate::run::{action_name, plan};
 /// Up to this many nodes, every size is tried, since a bug may need an odd or an even number.
 const SMALL_CLUSTER: usize = 5;
 
+/// Runs with the same faults differ in length by about this much.
+const JITTER: Duration = Duration::from_millis(500);
+
 /// A violation that is being examined.
 pub(super) struct Case {
     pub(super) symptom: Symptom,
@@ -27,6 +31,8 @@ pub(super) struct Case {
     faults: Vec<(Mention, Need)>,
     /// The name of the nemesis that kills and does nothing else.
     kill: Option<&'static str>,
+    /// How long the run with the violation was active, including its recovery.
+    active: Duration,
     /// The number of the first trial that goes on after a violation.
     keeps_going_from: Option<usize>,
 }
@@ -94,7 +100,8 @@ impl Case {
         let experiments = Experiments::new(parts, &kept, guess.or(suggested), budget);
         // Only the final reads tell a lost write from a stale read.
         let keeps_going_from = (test.spec.keep_going || cause.may_be_stale).then_some(0);
-        Ok(Case { symptom, experiments, names_all_faults, test, faults, kill, keeps_going_from })
+        let active = Duration::try_from_secs_f64(cause.active_s).unwrap_or_default();
+        Ok(Case { symptom, experiments, names_all_faults, test, faults, kill, active, keeps_going_from })
     }
 
     /// Takes over what a hunt's trials have shown to be needed.
@@ -166,6 +173,12 @@ impl Case {
             steps.max().unwrap_or(1).to_string()
         };
         let spec = &mut test.spec;
+        // The recovery from a fault prolongs a run, and a bug may need nothing but that time.
+        let is_fault = |part: &&Part| matches!(part, Part::Fault { .. });
+        let jitter = if has.iter().any(is_fault) { JITTER } else { Duration::ZERO };
+        if lacks.iter().any(is_fault) && self.active > spec.time_limit + jitter {
+            spec.time_limit = Duration::from_secs((self.active + JITTER).as_secs() + 1);
+        }
         spec.keep_going = self.keeps_going_from.is_some();
         for part in lacks {
             match part {
@@ -206,7 +219,9 @@ impl Case {
             Outcome::Valid => true,
             // Another violation may have ended the trial early. The next ones go on after it.
             Outcome::Invalid => trial >= *self.keeps_going_from.get_or_insert(experiments.begun()),
-            Outcome::Unknown | Outcome::Error => false,
+            // Without one fault, the event for which another waits may never come.
+            Outcome::Unknown => run.lacks_faults,
+            Outcome::Error => false,
         };
         experiments.miss(trial, if is_whole { Answer::Clean } else { Answer::Void });
         None

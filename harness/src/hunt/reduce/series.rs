@@ -1,6 +1,6 @@
 //! Measures how often a violation reproduces, by repeating a run with fresh seeds.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::time::{Duration, Instant};
 
@@ -10,11 +10,11 @@ use rand::Rng as _;
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 use squall_checkers::Valid;
-use squall_checkers::history::text::{count, thousands};
-use squall_results::hunt::{Cause, Symptom};
+use squall_checkers::history::text::{count, list, thousands};
+use squall_results::hunt::{Cause, NeededFaults, Symptom};
 use squall_results::{Run, Store, one_line, seed_hex};
 
-use super::experiments::clean_runs_needed;
+use super::experiments::{clean_runs_needed, rate_ruled_out};
 use crate::exit::Exit;
 use crate::hunt::tally::record;
 use crate::output::summary;
@@ -104,13 +104,19 @@ impl Others {
 /// A series of runs that differ in their seeds.
 #[derive(Debug, Default)]
 pub(crate) struct Series {
-    /// The number of runs that were valid or invalid.
+    /// The number of runs that were invalid, or valid with the needed faults.
     pub(crate) runs: usize,
     /// The runs that show the violation.
     pub(crate) hits: Vec<Hit>,
     pub(crate) others: Others,
     /// Why runs came to no verdict.
     pub(crate) trouble: Vec<String>,
+    /// The faults that a clean run must have had in order to count. `None` if the rate of the whole test is wanted.
+    pub(crate) needed: Option<NeededFaults>,
+    /// The faults that took effect in the clean runs that count.
+    pub(crate) shown: BTreeSet<String>,
+    /// Why clean runs do not count.
+    pub(crate) untested: Vec<String>,
     /// The exit code of the signal that ended the series, if any.
     pub(crate) signalled: Option<Exit>,
     /// The number of steps, if the series is a single run that reproduced a deterministic run exactly.
@@ -128,7 +134,7 @@ pub(super) fn runner<'a>(squall: &'a Squall, store: &'a Store) -> Result<Runner<
 /// valid one that began with it.
 pub(crate) async fn series(
     spec: &TestSpec,
-    sought: Option<&Symptom>,
+    (sought, needed): (Option<&Symptom>, Option<NeededFaults>),
     until: Until,
     rng: &mut ChaCha8Rng,
     squall: &Squall,
@@ -136,7 +142,7 @@ pub(crate) async fn series(
     mut progress: impl FnMut(&Series),
 ) -> Result<Series> {
     let runner = &runner(squall, store)?;
-    let (mut children, mut series) = (FuturesUnordered::new(), Series::default());
+    let (mut children, mut series) = (FuturesUnordered::new(), Series { needed, ..Series::default() });
     let mut early: BTreeMap<usize, ChildRun> = BTreeMap::new();
     let (mut begun, mut counted) = (0, 0);
     loop {
@@ -175,6 +181,11 @@ pub(crate) async fn series(
     }
 }
 
+/// A sentence on the needed faults that were not shown, if there are any.
+fn lacking(needed: &BTreeSet<String>, shown: &BTreeSet<String>) -> Option<String> {
+    (!needed.is_subset(shown)).then(|| format!("{} did not take effect", list(needed.difference(shown))))
+}
+
 impl Series {
     /// Counts a run. It is a hit if it has the `sought` violation, or any violation if `sought` is `None`.
     pub(crate) fn add(&mut self, child: ChildRun, sought: Option<&Symptom>) {
@@ -182,9 +193,20 @@ impl Series {
             self.trouble.push(why.to_string());
             return;
         }
-        if let Some(verdict) = child.verdict(Valid::Unknown) {
+        if let Some(verdict) = child.verdict(Valid::Unknown).filter(|_| !child.lacks_only_faults()) {
             self.trouble.push(format!("unknown: {}", verdict.summary));
             return child.forget();
+        }
+        if let Some(needed) = self.needed.as_ref().filter(|_| child.verdict(Valid::False).is_none()) {
+            let journal =
+                child.run.as_ref().and_then(|run| run.load_without_history().ok()).unwrap_or_default().faults;
+            let shown = NeededFaults::shown_by(&journal);
+            let unknown = child.verdict(Valid::Unknown).map(|verdict| verdict.summary.clone());
+            if let Some(why) = unknown.or_else(|| lacking(&needed.in_each_run, &shown)) {
+                self.untested.push(why);
+                return child.forget();
+            }
+            self.shown.extend(shown);
         }
         self.runs += 1;
         let mut causes = record(&child, Duration::ZERO).causes;
@@ -195,6 +217,17 @@ impl Series {
         }
     }
 
+    /// Names the possible causes that no clean run has had, if there are any.
+    fn untried(&self) -> Option<String> {
+        lacking(&self.needed.as_ref()?.in_some_run, &self.shown)
+            .filter(|_| self.runs > 0 && self.hits.is_empty())
+    }
+
+    /// The lowest rate of the violation that a valid series rules out.
+    fn rate_ruled_out(&self) -> Option<f64> {
+        (self.valid() == Valid::True && self.exact_steps.is_none()).then(|| rate_ruled_out(self.runs))
+    }
+
     /// Removes the folders of the hits.
     pub(super) fn forget(&self) {
         for hit in &self.hits {
@@ -202,11 +235,12 @@ impl Series {
         }
     }
 
-    /// The verdict on all runs together. It is unknown if there was none, or if one had no verdict or ended at
-    /// another violation.
+    /// The verdict on all runs together. It is unknown if none counts, if one had no verdict or ended at
+    /// another violation, or if a possible cause was never tried.
     pub(crate) fn valid(&self) -> Valid {
         match self.hits.is_empty() {
             false => Valid::False,
+            true if self.untried().is_some() => Valid::Unknown,
             true if self.trouble.is_empty() && self.others.is_empty() && self.runs > 0 => Valid::True,
             true => Valid::Unknown,
         }
@@ -239,6 +273,9 @@ impl Series {
                     ),
                 };
             }
+            None if self.runs == 0 && !self.untested.is_empty() => {
+                text += "UNKNOWN  no run had the needed faults\n"
+            }
             None => {
                 let what =
                     if self.others.is_empty() { "not invalid" } else { "the violation did not appear" };
@@ -251,6 +288,19 @@ impl Series {
             }
         }
         text.extend(exactly);
+        if let Some(percent) = self.rate_ruled_out().map(|rate| (100.0 * rate).ceil()) {
+            let _ =
+                writeln!(text, "sure?    with 95 % confidence, fewer than {percent} % of runs are invalid");
+            let _ = writeln!(
+                text,
+                "  to rule out a rarer violation: squall rerun {run} --runs {}",
+                (3 * self.runs).max(10)
+            );
+        }
+        text.extend(self.untried().map(|why| format!("untried  in all runs, {why}\n")));
+        if let Some(why) = self.untested.last() {
+            let _ = writeln!(text, "skipped  {} did not count: {why}", count(self.untested.len(), "run"));
+        }
         text += &self.others.text();
         for why in &self.trouble {
             let _ = writeln!(text, "error    a run without a verdict: {why}");
@@ -273,6 +323,8 @@ impl Series {
             "hits": self.hits.iter().map(hit).collect::<Vec<_>>(),
             "clean_runs_needed": (!self.hits.is_empty()).then(|| clean_runs_needed(self.hits.len(), self.runs)),
             "trouble": self.trouble,
+            "untested": self.untested.iter().cloned().chain(self.untried()).collect::<Vec<_>>(),
+            "rate_ruled_out": self.rate_ruled_out(),
         });
         if !self.others.is_empty() {
             document["others"] = self.others.document();

@@ -148,6 +148,13 @@ mod tests {
     }
 
     #[test]
+    fn the_floats_of_cpp_streams_are_accepted() {
+        let found =
+            evaluation(r#""assert_type": "always", "condition": false, "details": [nan, -nan, inf, null]"#);
+        assert_eq!(found.details, serde_json::json!(["nan", "-nan", "inf", null]));
+    }
+
+    #[test]
     fn only_an_unreadable_assertion_is_an_error() {
         assert_eq!(parsed(r#""assert_type": "always""#), [Record::Malformed]);
         assert_eq!(parsed(r#""assert_type": "#), [Record::Malformed]);

@@ -270,7 +270,8 @@ impl Shrink<'_> {
 
     async fn series(&mut self, spec: &TestSpec, until: Until) -> Result<Series> {
         let mut tried =
-            series(spec, Some(&self.symptom), until, &mut self.rng, self.squall, self.store, |_| {}).await?;
+            series(spec, (Some(&self.symptom), None), until, &mut self.rng, self.squall, self.store, |_| {})
+                .await?;
         self.signalled = self.signalled.or(tried.signalled);
         self.others.append(&mut tried.others);
         Ok(tried)
