@@ -2,11 +2,11 @@
 
 use anyhow::{Context as _, Result};
 use serde_json::{Map, Value, json};
-use squall_history::{Effects, FaultEvent, Phase, Receipt};
+use squall_history::{Effects, Phase, Receipt};
 use squall_targets::agent::points::PointsRequest;
 
 use super::{Open, State, kills, noting};
-use crate::nemesis::{Plan, Scene};
+use crate::nemesis::Scene;
 use crate::runner::at_point::Hold;
 
 /// The key, in the value of a healing, of the ids of the only faults that it ends.
@@ -66,13 +66,8 @@ impl State {
         if kills(on.cluster) > kills_before {
             driver.note_restart();
         }
-        for Open { intent, earlier, .. } in driver.open.iter_mut().filter(|open| !ends(open)) {
-            let FaultEvent { what, nodes, args, .. } = intent.clone();
-            driver
-                .nemesis
-                .inject(&Plan { what, nodes, args }, &on)
-                .await
-                .context("keeping another fault in force")?;
+        for Open { plan, earlier, .. } in driver.open.iter_mut().filter(|open| !ends(open)) {
+            driver.nemesis.inject(plan, &on).await.context("keeping another fault in force")?;
             if receipt.confirmed {
                 *earlier = Some(receipt.clone());
             }

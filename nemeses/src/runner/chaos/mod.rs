@@ -107,6 +107,7 @@ struct PreparedFault {
 
 struct Open {
     intent: FaultEvent,
+    plan: Plan,
     /// The error, if the injection failed.
     failed: Option<String>,
     /// The fault's confirmed effect up to the healing of another of its kind.
@@ -408,7 +409,13 @@ impl State {
         }
         let driver = &mut self.drivers[at];
         let intent = self.journal.intent(driver.nemesis.fault(), &plan)?;
-        driver.open.push(Open { intent: intent.clone(), failed: None, earlier: None, down: down.clone() });
+        driver.open.push(Open {
+            intent: intent.clone(),
+            plan: plan.clone(),
+            failed: None,
+            earlier: None,
+            down: down.clone(),
+        });
         Ok(PreparedFault { at, plan, intent, down })
     }
 

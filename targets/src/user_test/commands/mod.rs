@@ -180,10 +180,10 @@ impl State {
         let mut progress = self.progress();
         let within = progress.recover_within?;
         let results = progress.by_name.entry(command.task.name.clone()).or_default();
-        Some(if results.longest_success.is_some() {
-            results.patience()
-        } else {
-            results.patience().min(within)
+        Some(match results.longest_success {
+            Some(_) => results.patience(),
+            None if results.must_succeed => within,
+            None => results.patience().min(within),
         })
     }
 
@@ -250,6 +250,7 @@ impl State {
         }
         let is_killed = matches!(outcome, Ok(Outcome::Stopped | Outcome::KilledByFault));
         *is_cut_short |= is_killed && !is_load;
+        results.must_succeed = command.rule.is_some();
         results.has_started |= is_killed || truth.is_some();
         results.has_ended |= truth.is_some();
         results.longest_success = results.longest_success.max((truth == Some(Truth::True)).then_some(took));

@@ -22,6 +22,8 @@ const RETRY_MIN: Duration = Duration::from_secs(5);
 #[derive(Default)]
 pub(super) struct Results {
     pub(super) has_started: bool,
+    /// Whether a rule depends on its exit, so that merely running shows nothing.
+    pub(super) must_succeed: bool,
     /// Whether one has ended by itself.
     pub(super) has_ended: bool,
     pub(super) longest_success: Option<Duration>,
@@ -45,7 +47,9 @@ impl Results {
 
     /// Whether a load has never succeeded, but seems to run for ever.
     pub(super) fn is_endless(&self) -> bool {
-        self.longest_success.is_none() && (self.keeps_running || self.was_stopped && !self.has_ended)
+        !self.must_succeed
+            && self.longest_success.is_none()
+            && (self.keeps_running || self.was_stopped && !self.has_ended)
     }
 }
 
@@ -117,10 +121,15 @@ impl Session {
             ));
         } else {
             let error = results.failures.last().map_or(&results.last_error, |(_, _, error)| error);
+            let advice = if results.was_stopped && !results.has_ended {
+                "; let it end sooner, since squall repeats it"
+            } else {
+                ""
+            };
             ledger.obligations().lack(
                 Subject::Load,
                 name,
-                &format!("the load {name} never succeeded: {error}"),
+                &format!("the load {name} never succeeded: {error}{advice}"),
             );
         }
     }

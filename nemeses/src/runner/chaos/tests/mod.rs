@@ -12,6 +12,7 @@ use futures_util::FutureExt as _;
 use tempfile::TempDir;
 use tokio::sync::Barrier;
 
+use squall_history::Phase;
 use squall_targets::Unavailable;
 
 use super::*;
