@@ -310,3 +310,55 @@ fn write_skew_is_allowed_where_snapshot_isolation_is_promised() {
     });
     assert_eq!(verdicts, [Valid::False, Valid::False, Valid::True]);
 }
+
+/// The verdict on a table, and the reader's warnings.
+fn of_table(text: &str) -> (Verdict, String) {
+    let parsed = crate::history::read(text.as_bytes(), "table.csv").unwrap();
+    (
+        Judge::of(&parsed.history).unwrap().judge(&parsed.history, &Budget::default()),
+        parsed.warnings.join("\n"),
+    )
+}
+
+#[test]
+fn a_status_is_read_despite_spaces_and_an_unknown_one_gets_a_warning() {
+    let with = |status: &str| {
+        of_table(&format!(
+            "client,op,value,start,end,status\n1,write,1,1,2,{status}\n2,write,2,3,4,ok\n3,read,1,5,6,ok\n"
+        ))
+    };
+    for status in ["ok ", " OK", "success"] {
+        assert_eq!(with(status).0.valid, Valid::False, "{status:?}");
+    }
+    assert!(with("fine").1.contains("the status of 1 operation is unknown (\"fine\")"));
+}
+
+#[test]
+fn a_history_that_has_lost_its_values_is_not_valid() {
+    for text in [
+        "process,type,f,key\n0,invoke,write,a\n0,ok,write,a\n1,invoke,read,a\n1,ok,read,a\n",
+        "client,op,start,end\n0,put,1,2\n1,get,3,4\n",
+    ] {
+        assert_eq!(of_table(text).0.valid, Valid::Unknown, "{text}");
+    }
+}
+
+#[test]
+fn lock_and_unlock_are_a_mutex() {
+    let with =
+        |between: &str| of_table(&format!("client,op,start,end\n0,lock,1,2\n{between}1,Lock,5,6\n")).0.valid;
+    assert_eq!([with("0,unlock,3,4\n"), with("")], [Valid::True, Valid::False]);
+}
+
+#[test]
+fn many_anomalies_of_one_kind_do_not_hide_another() {
+    let key = |key| {
+        format!(
+            "0,write,{key},1,{key}1,{key}2\n0,write,{key},2,{key}3,{key}4\n1,read,{key},1,{key}5,{key}6\n"
+        )
+    };
+    let stale: String = (1..30).map(key).collect();
+    let (verdict, _) = of_table(&format!("client,op,key,value,start,end\n{stale}1,read,99,7,991,992\n"));
+    let kinds: Vec<&str> = verdict.all_anomalies().iter().map(|anomaly| anomaly.kind.as_str()).collect();
+    assert!(kinds.len() < 20 && kinds.contains(&"phantom-read"), "{kinds:?}");
+}

@@ -21,6 +21,7 @@ mod maelstrom;
 mod names;
 mod nemeses;
 mod network;
+mod obligations;
 mod operator;
 mod output;
 mod own;

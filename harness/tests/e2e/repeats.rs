@@ -102,7 +102,8 @@ impl Folder {
                 is_rerun && said.stdout.contains(text)
                     || new.iter().any(|run| run.holds("verdict.json", text))
             };
-            let is_starved = says("too few to say anything") || said.code == 2 && says(" was ok");
+            let is_starved = says("too few to say anything")
+                || said.code == 2 && (says(" was ok") || says("the run was too short"));
             let is_open = match said.code {
                 0 | 2 => true,
                 // A suite exits with 1 for an unknown verdict too.

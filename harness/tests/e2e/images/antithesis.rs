@@ -122,6 +122,31 @@ fn a_command_that_is_killed_breaks_no_rule_and_is_followed_by_an_eventually_comm
 }
 
 #[test]
+fn a_long_driver_gets_its_time_and_a_finally_command_runs() {
+    let images = set_up(&[
+        ("long/singleton_driver_a", "sleep 30"),
+        ("long/finally_a", "echo the books differ; false"),
+        ("endless/singleton_driver_a", "sleep 600"),
+        ("endless/anytime_a", "always fine true"),
+        ("killed/parallel_driver_a", "sleep 0.9"),
+        ("killed/finally_a", "echo the books differ; false"),
+    ]);
+    images.folder.write("kill.toml", "step = [{ at = '500ms', for = '100ms', fault = 'kill@client' }]");
+    for (flags, code, text) in [
+        ("long", 1, "the books differ"),
+        ("endless", 2, "singleton_driver_a was killed before its result"),
+        ("killed --schedule kill.toml", 2, "it failed after another command was killed"),
+    ] {
+        images
+            .squall(&format!(
+                "test -t docker-compose.yaml --time-limit 3s --deterministic --seed 1 -o template={flags}"
+            ))
+            .code(code);
+        assert!(images.folder.latest().holds("verdict.json", text), "{flags}");
+    }
+}
+
+#[test]
 fn a_command_can_stop_the_faults() {
     if !has_library() {
         return;
@@ -158,6 +183,10 @@ library = ctypes.CDLL("/usr/lib/libvoidstar.so")
 library.fuzz_get_random.restype = ctypes.c_uint64
 library.coverage_lease_generation_addr.restype = ctypes.POINTER(ctypes.c_uint64)
 assert library.coverage_lease_generation_addr()[0] == 0 and library.instrumentation_request_abi_version(2) == 2
+library.fuzz_info_message(b"started"), library.fuzz_error_message(b"none")
+if os.fork() == 0:
+    library.fuzz_exit(7)
+assert os.WEXITSTATUS(os.wait()[1]) == 7
 assert library.fuzz_get_random() != library.fuzz_get_random()
 
 def always(name, condition, details):

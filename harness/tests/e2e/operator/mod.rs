@@ -61,7 +61,8 @@ fn etcd_is_upgraded_taken_back_and_restored() {
         let log = run.text(&format!("nodes/{node}/etcd.log"));
         String::from_iter(log.lines().filter_map(|line| line.strip_prefix("started as ")?.get(..1)))
     };
-    assert_eq!([starts("n2"), starts("n3")], ["12122", "122"]);
+    // The restore starts each node twice: once without data, to show that it is gone.
+    assert_eq!([starts("n2"), starts("n3")], ["121222", "1222"]);
     let logs = folder.squall("logs latest").code(0).stdout;
     assert!(logs.contains("from now on this node runs version 2.0.0"), "{logs}");
     assert!(run.history().iter().any(|op| op.error().is_some_and(|it| it.contains("overlapped a backup"))));

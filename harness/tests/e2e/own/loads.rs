@@ -27,7 +27,7 @@ fn a_load_is_repeated_with_the_addresses_of_the_nodes() {
 
 #[test]
 fn a_load_inside_a_node_is_killed_at_the_end() {
-    let folder = with_load("run = 'echo $OWN in $PWD; sleep 600'\nin = 'db'\nmust-succeed = true");
+    let folder = with_load("run = 'echo $OWN in $PWD; sleep 600'\nin = 'db'");
     folder.squall(TEST).code(0);
     let run = folder.latest();
     let ends = Vec::from_iter(run.history().iter().filter_map(|it| Some(it.error()?.to_owned())));

@@ -32,7 +32,7 @@ fn till(more: &str) -> Folder {
 
 /// The totals of the rule with this name.
 #[track_caller]
-fn totals(run: &RunDir, name: &str) -> Value {
+pub(crate) fn totals(run: &RunDir, name: &str) -> Value {
     let verdict = run.verdict();
     let part = verdict["parts"].as_array().unwrap().iter().find(|part| part["checker"] == "rules").unwrap();
     let found = part["stats"]["rules"].as_array().unwrap().iter().find(|rule| rule["name"] == name);
