@@ -28,7 +28,7 @@ for option in "$@"; do
     case "$option" in
     --all)
         programs="$programs etcd:etcd-server etcdctl:etcd-client python3:python3 redis-server:redis-server sqlite3:sqlite3 openssl:openssl"
-        programs="$programs mkfs.ext4:e2fsprogs curl:curl"
+        programs="$programs mkfs.ext4:e2fsprogs curl:curl newuidmap:uidmap"
         programs="$programs memcached:memcached nats-server:nats-server node:nodejs pytest:python3-pytest"
         programs="$programs ssh:openssh-client sshd:openssh-server sudo:sudo fish:fish tcsh:tcsh gdb:gdb tshark:tshark"
         # The tests of registries push their images with Docker.

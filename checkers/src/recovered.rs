@@ -102,6 +102,7 @@ fn silence(node: &str, said: &str, expected: &Expected) -> String {
         Silence::Unsettled(why) => {
             format!("the cluster has not settled within {within_s} s after {since}: {why}")
         }
+        Silence::Unwell(why) => format!("{node} is not well since {since}: {why}"),
         Silence::Error(said) => {
             format!("{node} has not answered clients for {within_s} s since {since}; last error: {said}")
         }

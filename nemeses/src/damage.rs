@@ -99,6 +99,9 @@ pub fn forgotten(journal: &[FaultEvent], nodes: usize) -> Option<String> {
 /// How long after the healing of a fault a process may still stop because of it.
 const CRASH_WINDOW_NS: u64 = 5_000_000_000;
 
+/// How long after the healing of a fault a process that starts may still find its peers away.
+const AFTERMATH_NS: u64 = 60_000_000_000;
+
 /// The fault that justifies this crash, in words. `None` if no fault in the journal explains the crash.
 /// `declared` has the effects of each kind of fault: the journal lacks them while an injection is under way.
 #[doc(hidden)]
@@ -113,6 +116,9 @@ pub fn excuse(journal: &[FaultEvent], declared: &[(String, Effects)], crash: &Cr
     // The kernel reports an I/O error in a mapped file with SIGBUS.
     if crash.after_io_error && matches!(trap, None | Some("SIGBUS")) {
         return Some("under the fault disk".to_owned());
+    }
+    if let Some(why) = excuse_by_policy(&before, crash) {
+        return Some(format!("{why}, and was restarted by its policy"));
     }
     let explains = |intent: &&FaultEvent| {
         let end = |event: &&FaultEvent| {
@@ -145,6 +151,27 @@ pub fn excuse(journal: &[FaultEvent], declared: &[(String, Effects)], crash: &Cr
     let mut intents =
         before.iter().filter(|event| event.phase == Phase::Intent && event.nodes.contains(&crash.node));
     intents.find(explains).map(|intent| format!("under the fault {}", intent.fault))
+}
+
+/// Why an exit that a restart policy covers is expected. A fault on any node explains an error, since services depend
+/// on each other, and does so for the life of a process, which may use a broken connection much later.
+fn excuse_by_policy(before: &[FaultEvent], crash: &Crash) -> Option<String> {
+    let started_ns =
+        crash.time_ns.saturating_sub(crash.restart.filter(|_| crash.is_ordinary_exit())?.uptime_ns);
+    if crash.exit_code == Some(0) {
+        return Some("with exit code 0".to_owned());
+    } else if crash.time_ns == 0 {
+        return Some("before the run began".to_owned());
+    }
+    let is_over = |event: &FaultEvent| match event.phase {
+        Phase::Healed => event.time_ns + AFTERMATH_NS < started_ns,
+        phase => phase == Phase::Failed,
+    };
+    let over = BTreeSet::from_iter(before.iter().filter(|event| is_over(event)).map(|event| event.id));
+    before
+        .iter()
+        .rfind(|event| !over.contains(&event.id))
+        .map(|event| format!("after the fault {}", event.fault))
 }
 
 fn is_slow(profile: &DiskProfile) -> bool {

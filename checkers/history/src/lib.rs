@@ -67,7 +67,7 @@ pub use format::FileFormat;
 pub use journal::call::RemoteCall;
 #[doc(hidden)]
 pub use journal::call_acts;
-pub use journal::crash::Crash;
+pub use journal::crash::{Crash, Restarted};
 pub use journal::effects::Effects;
 pub use journal::event::{FaultEvent, Phase, Receipt};
 pub use journal::faults::{Fault, FaultCount, FaultSummary, faults};

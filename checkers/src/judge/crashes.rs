@@ -42,5 +42,7 @@ fn sentence(crash: &Crash) -> String {
         [] => "its log is empty".to_owned(),
         lines => format!("{process}.log says: {}", lines.join(" | ")),
     };
-    format!("{process} on {node} {what} at {time}{Detail}{cause}")
+    let despite =
+        if crash.restart.is_some() && crash.is_ordinary_exit() { ", which no fault explains" } else { "" };
+    format!("{process} on {node} {what} at {time}{despite}{Detail}{cause}")
 }

@@ -126,7 +126,9 @@ fn this_machine() -> Vec<Check> {
         remedy: probe.remedy,
         needed: true,
     });
-    probes.collect()
+    let users = squall_node::containers::probe_users().map(str::to_owned).map_err(Into::into);
+    let lost = "owners of files and setuid programs in images; changes of user are imitated";
+    probes.chain([Check::of("this machine", "users of containers", lost, users, false)]).collect()
 }
 
 /// Checks the journals of killed runs for faults that were never healed.

@@ -22,10 +22,15 @@ const INTERVAL: Duration = Duration::from_millis(100);
 const PER_KIND_MAX: usize = 10;
 const KINDS_MAX: usize = 1000;
 
+/// The maximum number of expected restarts of one kind that are recorded.
+const RESTARTS_MAX: usize = 500;
+
 /// Turns the crashes of a run into events of its history.
 pub(crate) struct CrashWatch {
     pub(crate) cluster: Cluster,
     pub(crate) rules: CrashRules,
+    /// The processes that could have a restart policy, and have none.
+    pub(crate) without_policy: Vec<String>,
     pub(crate) journal: PathBuf,
     /// The folder to which the nodes write their logs, if they are local.
     pub(crate) logs: Option<PathBuf>,
@@ -77,7 +82,13 @@ impl CrashWatch {
                 let Ok((crashes, logs)) = reply else { continue };
                 trimmed.extend(logs.iter().map(|process| format!("{}/{process}.log", node.name())));
                 for crash in crashes.into_iter().map(|crash| self.with_excuse(crash)) {
-                    if crash.exit_code == Some(0) && crash.excused.is_some() && !changes_members {
+                    let is_restart = crash.restart.is_some() && crash.excused.is_some();
+                    warnings.extend(self.advice(&crash));
+                    if crash.exit_code == Some(0)
+                        && crash.excused.is_some()
+                        && !changes_members
+                        && !is_restart
+                    {
                         warnings.insert(format!(
                             "The process {} ended with exit code 0 during the run.",
                             crash.process
@@ -86,7 +97,7 @@ impl CrashWatch {
                     let has_room = recorded.len() < KINDS_MAX || crash.is_exit();
                     let count = recorded.entry(kind(&crash)).or_default();
                     *count += 1;
-                    if *count <= PER_KIND_MAX && has_room {
+                    if has_room && *count <= if is_restart { RESTARTS_MAX } else { PER_KIND_MAX } {
                         let _ = self.events.send(crash.event());
                     }
                     if let Some(found) = self.found.as_ref().filter(|_| crash.excused.is_none()) {
@@ -100,6 +111,14 @@ impl CrashWatch {
             warnings.insert(format!("Logs grew too large: only the start and end were kept for {logs}."));
         }
         warnings.into_iter().collect()
+    }
+
+    /// Points to restart policies, if one might have made this exit no finding.
+    fn advice(&self, crash: &Crash) -> Option<String> {
+        let Crash { process, excused, .. } = crash;
+        (excused.is_none() && crash.is_ordinary_exit() && self.without_policy.contains(process)).then(|| {
+            format!("If {process} is meant to exit and be started again, set its `restart` to \"always\" or \"on-failure\".")
+        })
     }
 
     fn with_excuse(&self, mut crash: Crash) -> Crash {

@@ -391,7 +391,8 @@ impl RecoveryWait {
         let mut notes = Vec::new();
         let excused = last.expected.iter().flat_map(|expected| &expected.excused);
         let excused: BTreeMap<_, _> = excused.collect();
-        let said = |error: &&String| !matches!(Silence::decode(error), Silence::Unsettled(_));
+        let said =
+            |error: &&String| !matches!(Silence::decode(error), Silence::Unsettled(_) | Silence::Unwell(_));
         for (name, error) in last.recovery.silent.iter().filter(|(_, error)| said(error)) {
             let node = self.cluster.node(name).expect("a node that was asked");
             let why = excused.get(name).map_or_else(String::new, |why| format!(" ({why})"));

@@ -236,7 +236,10 @@ impl Environment {
         if let Err(error) = target.map_or(Ok(()), Target::fetch) {
             return Err(if error.is::<Unavailable>() { error } else { BadArgument::of(error).into() });
         }
-        Ok(if let Place::Outside { code } = local::enter()? { Some(exit::code_of_child(code)) } else { None })
+        match local::enter()? {
+            Place::Outside { code } => Ok(Some(exit::code_of_child(code))),
+            Place::Inside => squall_node::containers::Image::apply_owners().map(|()| None),
+        }
     }
 
     /// The nodes' names.

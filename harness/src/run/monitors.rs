@@ -97,6 +97,7 @@ impl Monitors {
             let crashes = CrashWatch {
                 cluster: cluster.clone(),
                 rules: target.crash_rules(),
+                without_policy: target.facts().without_policy,
                 journal: run.folder.faults_path(),
                 logs: run.local_logs(),
                 effects: run.faults.clone(),

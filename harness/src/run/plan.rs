@@ -100,7 +100,8 @@ impl Plan {
         let clients = 2.0 * self.config.time_limit_s + 10.0 * self.system.spec.op_timeout.as_secs_f64();
         // Nodes are awaited one by one at the start, and then all together while they form a cluster, heal and recover,
         // and while a test program sets up.
-        let nodes = (self.config.nodes.len() + 5) as f64 * self.system.target.ready_within().as_secs_f64();
+        let each = self.system.target.ready_within() + self.system.target.facts().stop_grace;
+        let nodes = (self.config.nodes.len() + 5) as f64 * each.as_secs_f64();
         // The final healing, the wait for the nodes to answer, the wait for them to settle and the retries may each
         // take `recover_within`.
         let recovery = 4.0 * self.system.recover_within().as_secs_f64();

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use anyhow::{Error, Result};
-use squall_checkers::history::FinalRecovery;
-use squall_checkers::{Judge, Op, Type};
+use squall_checkers::history::{FinalRecovery, Subject};
+use squall_checkers::{Judge, Op, Recovery, Type};
 use squall_nemeses::{Chaos, RECOVER, forgotten};
 use squall_targets::user_test::program::ACTIONS;
 use squall_workloads::Generator;
@@ -24,6 +24,9 @@ const RETRIES_MAX: Duration = Duration::from_secs(5);
 
 /// How long a test program may take for an action that has timed out, in a run without faults.
 const ANSWER_MAX: Duration = Duration::from_secs(10);
+
+/// A bound above the time that any health check may ask for.
+const HEALTH_MAX: Duration = Duration::from_secs(3600);
 
 const HANGS: &str = "so either it or the system hangs: give its requests a time-out";
 
@@ -123,6 +126,7 @@ async fn await_recovery(driver: &mut Driver<'_>, unhealed: &[(String, Error)]) -
                 .test_error(format!("the test program did not answer after the faults were healed, {HANGS}"));
         }
     }
+    await_health(driver, &mut last.recovery).await?;
     let failing =
         if last.is_complete() { retry(driver, &mut last, healed_ns as u64).await? } else { Vec::new() };
     let Driver { run, sink, record, interpreter, nemesis: NemesisClient { recovery_wait, .. }, .. } = driver;
@@ -142,6 +146,38 @@ async fn await_recovery(driver: &mut Driver<'_>, unhealed: &[(String, Error)]) -
     let line = Op::new(RECOVER).kind(Type::Info).value(value);
     interpreter.run(&mut nemesis(once(line)), *sink).await?;
     Ok(last.recovery.silent.into_keys().collect())
+}
+
+/// Waits until the processes of the nodes that answer are healthy and stay up, and counts the other nodes as silent.
+async fn await_health(driver: &mut Driver<'_>, recovery: &mut Recovery) -> Result<()> {
+    let (run, wait) = (driver.run, driver.nemesis.recovery_wait.clone());
+    let Some(declared) = &run.system.test.declared else { return Ok(()) };
+    let (answering, mut found) =
+        (wait.cluster.only(|node| recovery.nodes.contains_key(node.name())), Vec::new());
+    let checks = async {
+        found = declared.await_health(&answering, wait.within, run.system.test.program.is_none()).await
+    };
+    record_during(driver, checks, HEALTH_MAX + wait.within).await?;
+    let before_s = recovery.took_s;
+    for (node, health) in found {
+        match health {
+            Ok(Duration::ZERO) => {}
+            Ok(waited) => {
+                let took_s = before_s + waited.as_secs_f64();
+                recovery.took_s = recovery.took_s.max(took_s);
+                recovery.nodes.insert(node, took_s);
+            }
+            Err(why) if driver.has_faults => {
+                recovery.nodes.remove(&node);
+                recovery.silent.insert(node, format!("{}{why:#}", Recovery::UNWELL));
+            }
+            Err(why) => {
+                let sentence = secrets::hidden(format!("{node} is not well, without any fault: {why:#}"));
+                run.ledger.obligations().explain(Subject::Recovery, &node, &sentence, wait.allow_unrecovered);
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Repeats each action or load until it has succeeded again. Returns those that the faults have broken, and notes the

@@ -159,7 +159,9 @@ fn child_command(spec: &TestSpec, store: &Store, shortcuts: Shortcuts) -> io::Re
 
 /// A command that starts this program again.
 fn own_program() -> io::Result<Command> {
-    Ok(Command::new(std::env::current_exe()?))
+    let mut command = Command::new(std::env::current_exe()?);
+    command.envs([squall_node::containers::Build::variable_of_children()]);
+    Ok(command)
 }
 
 /// How a process ended.

@@ -20,8 +20,9 @@ use crate::variants::{Aim, Variants};
 /// The entry in the registry.
 pub(crate) const ENTRY: Entry = Entry {
     name: "term",
-    about: "Sends SIGTERM to the target on some nodes, kills processes that have not exited after 5 s, and later \
-            restarts it. Takes these choices of nodes, and before an @ a different grace period: term:500ms@one.",
+    about: "Sends SIGTERM to the target on some nodes, kills processes that have not exited after 5 s or a service's \
+            stop_grace_period, and later restarts it. Takes these choices of nodes, and before an @ a different \
+            grace period: term:500ms@one.",
     ops: ("term", "start-again"),
     parameters: &nodes::SPECS,
     receipt: "how each process ended and how long that took, and which had to be killed; after restarting, the pids \
@@ -81,15 +82,20 @@ impl Nemesis for Term {
 
     async fn plan(&mut self, value: &Value, on: &Scene<'_>, rng: &mut ChaCha8Rng) -> Result<Plan> {
         let Injection { settings, nodes } = Injection::of(value, grace)?;
-        let grace = settings.unwrap_or(GRACE);
+        // Without a period in the plan, each service gets its own.
+        let has_services = on.cluster.nodes.iter().any(|node| node.stop_grace().is_some());
+        let grace = settings.or((!has_services).then_some(GRACE));
         let plan = on.choose(nodes, &CHOICES, rng).await?;
-        Ok(Plan { args: (grace.as_millis() as u64).into(), ..plan })
+        Ok(Plan { args: grace.map(|grace| grace.as_millis() as u64).into(), ..plan })
     }
 
     async fn inject(&mut self, plan: &Plan, on: &Scene<'_>) -> Result<Receipt> {
-        let grace = Duration::from_millis(plan.args.as_u64().context("a grace time")?);
+        let grace = plan.args.as_u64().map(Duration::from_millis);
         hold_down("term", &plan.nodes, &mut self.ended, on);
-        on.each_live(&plan.nodes, &mut self.ended, |node| node.end_processes(grace)).await
+        on.each_live(&plan.nodes, &mut self.ended, |node| {
+            node.end_processes(grace.or(node.stop_grace()).unwrap_or(GRACE))
+        })
+        .await
     }
 
     async fn heal(&mut self, on: &Scene<'_>) -> Result<Receipt> {

@@ -15,6 +15,8 @@ pub mod programs;
 #[doc(hidden)]
 pub mod resolver;
 #[doc(hidden)]
+pub mod restart;
+#[doc(hidden)]
 pub mod sdk;
 #[doc(hidden)]
 pub mod supervision;
@@ -24,5 +26,5 @@ mod unavailable;
 pub mod wiring;
 
 #[doc(hidden)]
-pub use isolation::rights::{Rights, advice_on_denial};
+pub use isolation::rights::{Rights, advice_for_service, advice_on_denial};
 pub use unavailable::Unavailable;

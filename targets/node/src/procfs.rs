@@ -106,6 +106,15 @@ impl Process {
         Stat::parse(&self.read("stat").ok()?)
     }
 
+    /// Whether every thread has let go of its program. The first process of a pid namespace stays so, without becoming
+    /// a zombie, until all others there are reaped.
+    pub fn is_exiting(&self) -> bool {
+        self.threads()
+            .unwrap_or_default()
+            .into_iter()
+            .all(|id| fs::read_link(self.thread(id).path("exe")).is_err())
+    }
+
     /// The mount points of the process's mount namespace. Blanks in them stay escaped.
     pub(crate) fn mount_points(&self) -> io::Result<Vec<PathBuf>> {
         Ok(self.read("mountinfo")?.lines().filter_map(|line| Some(line.split(' ').nth(4)?.into())).collect())

@@ -2,14 +2,18 @@
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, UdpSocket};
+use std::path::{Path, PathBuf};
 use std::sync::Mutex;
-use std::thread;
+use std::{fs, thread};
 
 use anyhow::{Context as _, Result, ensure};
 use serde::{Deserialize, Serialize};
 use simple_dns::rdata::{PTR, RData};
 use simple_dns::{CLASS, Name, Packet, PacketFlag, QTYPE, RCODE, ResourceRecord, TYPE};
 use squall_history::parallel::Locked;
+
+use crate::isolation::mounts::SHARED;
+use crate::wiring::UNUSED_IP;
 
 const ADDRESS: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 11);
 /// The port of DNS.
@@ -18,8 +22,6 @@ pub const PORT: u16 = 53;
 /// How long a program may cache an answer. Docker's resolver gives the same.
 const TTL_S: u32 = 600;
 
-/// The address in a stale answer. It is in the cluster's subnet, and no node has it.
-const STALE_ADDRESS: Ipv4Addr = Ipv4Addr::new(10, 92, 0, 253);
 /// A stale answer expires soon, so that a program that obeys the time to live recovers when the fault is healed.
 const STALE_TTL_S: u32 = 1;
 
@@ -30,6 +32,36 @@ pub struct Names {
     pub addresses: BTreeMap<String, Vec<Ipv4Addr>>,
     /// The name of each address, for reverse lookups.
     pub owners: BTreeMap<Ipv4Addr, String>,
+    /// The numbered name of the node of each address that is left out during the node's [`Absence`].
+    pub nodes: Vec<(Ipv4Addr, String)>,
+}
+
+/// Why no service runs on a node. It is a file in the cell's memory, so that all resolvers know it at once.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Absence {
+    Exited,
+    /// squall has stopped the service.
+    Stopped,
+}
+
+impl Absence {
+    const ALL: [Absence; 2] = [Absence::Exited, Absence::Stopped];
+
+    fn path(self, node: &str) -> PathBuf {
+        Path::new(SHARED).join(format!(".{node}-{self:?}"))
+    }
+
+    /// Publishes the state of the node with this numbered name.
+    pub(crate) fn publish(node: &str, absence: Option<Absence>) {
+        // Without the file, the node merely stays in the answers.
+        let _ = absence.map(|absence| fs::write(absence.path(node), ""));
+        Absence::ALL.into_iter().filter(|other| Some(*other) != absence).for_each(|other| other.end(node));
+    }
+
+    /// Makes a node's names resolve again, if it is absent for this reason.
+    pub fn end(self, node: &str) {
+        let _ = fs::remove_file(self.path(node));
+    }
 }
 
 /// `None` until the resolver of this process is started.
@@ -135,6 +167,14 @@ impl Names {
         lines.collect()
     }
 
+    /// The addresses of a name, without those of dead replicas. The name of a node itself always has its address.
+    fn living(&self, name: &str) -> Vec<Ipv4Addr> {
+        let is_absent = |node: &str| node != name && Absence::ALL.iter().any(|it| it.path(node).exists());
+        let is_dead =
+            |address: &Ipv4Addr| self.nodes.iter().any(|(own, node)| own == address && is_absent(node));
+        self.addresses.get(name).into_iter().flatten().copied().filter(|address| !is_dead(address)).collect()
+    }
+
     /// The reply to a query. Successive turns rotate the addresses of a name, so that replicas share the load.
     fn reply(&self, query: &[u8], turn: usize, outage: Option<&mut Outage>) -> Option<Vec<u8>> {
         let query = Packet::parse(query).ok()?;
@@ -144,15 +184,16 @@ impl Names {
         reply.set_flags(PacketFlag::RECURSION_DESIRED | PacketFlag::RECURSION_AVAILABLE);
         let record = |data| ResourceRecord::new(question.qname.clone(), CLASS::IN, TTL_S, data);
         let owner = reversed(&name).and_then(|ip| self.owners.get(&ip));
-        let exists = self.addresses.contains_key(&name) || owner.is_some();
+        let addresses = Some(self.living(&name)).filter(|all| !all.is_empty());
+        let exists = addresses.is_some() || owner.is_some();
         let asks_address = matches!(question.qtype, QTYPE::TYPE(TYPE::A) | QTYPE::ANY);
-        let addresses = self.addresses.get(&name).filter(|_| asks_address);
+        let addresses = addresses.filter(|_| asks_address);
         let failure = outage.and_then(|outage| outage.failure_of(&name, exists, addresses.is_some()));
         match (failure, addresses, owner) {
             (Some(Failure::Timeout), ..) => return None,
             (Some(Failure::Nxdomain), ..) => *reply.rcode_mut() = RCODE::NameError,
             (Some(Failure::Stale), ..) => {
-                let mut stale = record(RData::A(STALE_ADDRESS.into()));
+                let mut stale = record(RData::A(UNUSED_IP.into()));
                 stale.ttl = STALE_TTL_S;
                 reply.answers.push(stale);
             }

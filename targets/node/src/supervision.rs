@@ -59,6 +59,8 @@ pub enum Request {
         /// The last byte of the node's addresses.
         node: u8,
     },
+    /// Registers the JSON of imitated credentials, and returns the limit that stands for them.
+    Imitate(Value),
     /// The addresses and networks of the nodes.
     Wire(Wiring),
     /// The calling process serves a file system, so the supervisor stops scheduling it. It must be single-threaded.

@@ -15,6 +15,9 @@ pub const CONTROLLER_IP: Ipv4Addr = Ipv4Addr::new(10, 92, 0, 254);
 /// The controller's IPv6 address on the bridge.
 pub const CONTROLLER_IP6: Ipv6Addr = Ipv6Addr::new(0xfd92, 0, 0, 0, 0, 0, 0, 0xfe);
 
+/// An address in the cluster's subnet that no node has.
+pub(crate) const UNUSED_IP: Ipv4Addr = Ipv4Addr::new(10, 92, 0, 253);
+
 /// The largest number of nodes in a local cluster.
 pub const NODES_MAX: usize = 100;
 

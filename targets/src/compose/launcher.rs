@@ -1,23 +1,23 @@
 //! Prepares, starts and checks the containers of a run.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, bail};
-use squall_history::node_names;
+use anyhow::{Context as _, Result, bail, ensure};
 use squall_history::parallel::Locked as _;
+use squall_history::{node_names, text};
 use squall_node::containers::{Container, Image, Storage, Volume};
-use squall_node::resolver::{self, Names};
+use squall_node::resolver::{self, Absence, Names};
 use squall_workloads::Node;
 use tokio::runtime::Handle;
 
-use super::{Composition, Containers, argv, health_command, registry, service, volumes};
+use super::{Composition, Containers, argv, registry, service, volumes};
 use crate::agent::Spawn;
-use crate::cluster::NodeHandle;
 use crate::cluster::local::LocalCluster;
+use crate::cluster::{Cluster, NodeHandle, Unavailable};
 use crate::deployment::Deployment;
 use crate::spec::process::{Process, includes};
 use crate::spec::service::{Hook, Service};
@@ -27,7 +27,7 @@ use crate::step::places::Places;
 const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 /// The longest that a health check or a hook may take, below the 30 s for which the controller waits for an agent.
-const CHECK_MAX: Duration = Duration::from_secs(20);
+pub(super) const CHECK_MAX: Duration = Duration::from_secs(20);
 
 /// The containers of a target, on the nodes of a run.
 #[derive(Clone, Copy)]
@@ -85,6 +85,7 @@ impl Launcher<'_> {
         node: &NodeHandle,
     ) -> Result<()> {
         let argv = self.prepare_container(process, node).await?;
+        process.service.iter().for_each(|service| node.allow_to_stop_for(service.stop_grace));
         let spawned = node.spawn(Spawn::new(&process.name, argv.iter().chain(more))).await;
         spawned.with_context(|| {
             format!("{} in the image {}", process.name, self.reference(process, Some(&node.node)))
@@ -104,6 +105,15 @@ impl Launcher<'_> {
     pub(super) fn names_for(&self, stack: &Composition, node: &str) -> Names {
         let absent = self.deployment.cluster().only(|other| !other.is_member()).names();
         stack.networks.names_without(node, &absent)
+    }
+
+    /// Gives their names back to the stopped replicas that no fault holds down any more. They are started one by one,
+    /// and that order must not decide whether one finds another.
+    pub(crate) fn expect_released(&self, cluster: &Cluster) {
+        for node in cluster.nodes.iter().filter(|node| self.containers.stack.is_some() && !node.was_killed())
+        {
+            Absence::Stopped.end(&node_names::numbered(self.deployment.id(&node.node) - 1));
+        }
     }
 
     /// Tells the resolvers of a stack which replicas exist by now.
@@ -162,35 +172,6 @@ impl Launcher<'_> {
         })
     }
 
-    /// Runs the health check of a process, if it has one.
-    pub(super) async fn check_health(&self, process: &Process, node: &NodeHandle) -> Result<()> {
-        let image = self.image_of(process, Some(&node.node))?;
-        let Some(argv) = health_command(process, &image) else { return Ok(()) };
-        let limit = process.service.as_ref().and_then(|service| service.health.timeout).unwrap_or(CHECK_MAX);
-        let failure = node.check(Spawn::new(&process.name, argv), None, limit.min(CHECK_MAX)).await;
-        match failure.context("health check")? {
-            Some(failure) => bail!("the health check of {} {failure}", process.name),
-            None => Ok(()),
-        }
-    }
-
-    /// Runs the health checks of a target file's node, unless they have passed once. A check keeps the agent busy, so a
-    /// later one could delay the healing of a fault. The checks of a stack run while it comes up.
-    pub(crate) async fn healthy(&self, node: &NodeHandle) -> Result<()> {
-        if self.containers.stack.is_none() && !self.containers.checked.locked().contains(node.name()) {
-            for process in self
-                .deployment
-                .processes(&node.node)
-                .filter(|process| process.image.is_some())
-                .collect::<Vec<_>>()
-            {
-                self.check_health(process, node).await?;
-            }
-            self.containers.checked.locked().insert(node.name().to_owned());
-        }
-        Ok(())
-    }
-
     /// Whether clients will connect. Without a workload, a client that squall has only guessed does not count.
     pub(crate) fn has_clients(&self) -> bool {
         self.deployment.spec.operating_client().is_some()
@@ -224,18 +205,15 @@ impl Launcher<'_> {
         let entrypoint = service.entrypoint.clone().or_else(|| words(&process.argv));
         let argv =
             argv(entrypoint, service.command.clone().or_else(|| words(&process.command)), Some(&image));
-        let program = argv.first().with_context(|| format!("{}: the image has no command", process.name))?;
+        ensure!(!argv.is_empty(), "{}: the image has no command", process.name);
 
         let mut env = BTreeMap::from([("PATH".to_owned(), PATH.to_owned())]);
         env.extend(service.settings.has_terminal.then(|| ("TERM".to_owned(), "xterm".to_owned())));
         let of_image = config.env.iter().flatten().filter_map(|variable| variable.split_once('='));
         env.extend(of_image.map(|(name, value)| (name.to_owned(), value.to_owned())));
         env.extend(process.env.iter().map(|(name, value)| (name.clone(), fill(value))));
-        let mut account =
+        let account =
             image.account(&fill(process.user.as_ref().or(config.user.as_ref()).map_or("", |user| user)))?;
-        if account.uid == 0 {
-            account = image.account_of_script(program, &env["PATH"]).unwrap_or(account);
-        }
         let hostname = self.containers.stack.as_ref().and_then(|stack| stack.networks.hostname(node.name()));
         env.entry("HOME".to_owned()).or_insert(account.home);
         env.entry("HOSTNAME".to_owned())
@@ -248,6 +226,7 @@ impl Launcher<'_> {
             .map(|name| image.group(name))
             .collect::<Result<_>>()
             .context("group_add")?;
+        settings.groups.extend(account.groups);
         let mut volumes = self.containers.volumes_of(&process.name, node.name());
         if process.service.is_some() {
             settings.stop_signal =
@@ -262,6 +241,7 @@ impl Launcher<'_> {
         let workdir = service.working_dir.as_ref().or(config.working_dir.as_ref());
         let container = Container {
             name: process.name.clone(),
+            is_service: process.service.is_some(),
             image: image.root.clone(),
             uid: account.uid,
             gid: account.gid,
@@ -279,8 +259,11 @@ impl Launcher<'_> {
     /// Builds the images of a stack, and loads the images whose names are the same on all nodes.
     pub(crate) fn load_images(&self) -> Result<()> {
         if let Some(stack) = &self.containers.stack {
-            let rebuilt = stack.project.build_images()?;
-            self.containers.images.locked().retain(|name, _| !rebuilt.contains(name));
+            for (service, build) in stack.project.builds()? {
+                let warning = build.run().with_context(|| format!("service {service}"))?;
+                warning.into_iter().for_each(|warning| self.containers.note(warning));
+                self.containers.images.locked().remove(&build.image);
+            }
         }
         let all = self
             .deployment
@@ -296,9 +279,26 @@ impl Launcher<'_> {
             .versions
             .iter()
             .filter(|_| self.deployment.option_of_versions().is_none());
-        own.filter(|image| !image.contains('{'))
-            .chain(versions.cloned())
-            .try_for_each(|image| self.load_image(&image).map(drop))
+        let names = BTreeSet::from_iter(own.filter(|image| !image.contains('{')).chain(versions.cloned()));
+        let mut failed = names.iter().filter_map(|name| Some((name, self.load_image(name).err()?)));
+        let Some((first, error)) = failed.next() else { return Ok(()) };
+        let others = Vec::from_iter(failed.map(|(name, _)| name));
+        if others.is_empty() {
+            return Err(error);
+        }
+        let all = format!(
+            "{} images cannot be loaded: {}",
+            others.len() + 1,
+            text::list([first].into_iter().chain(others))
+        );
+        Err(match error.downcast_ref::<Unavailable>() {
+            Some(Unavailable { what, remedy, .. }) => Unavailable::new(
+                format!("{all}. The first: {what}"),
+                format!("{remedy}; likewise for the others"),
+            )
+            .into(),
+            None => error.context(format!("{all}. The first")),
+        })
     }
 }
 

@@ -1,6 +1,7 @@
 //! The containers of a target file or a compose file: their images, commands and users, and their health checks.
 
 mod file;
+mod health;
 mod launcher;
 mod networks;
 mod project;
@@ -41,8 +42,8 @@ pub(crate) struct Containers {
     /// `None` for a target file.
     pub(crate) stack: Option<Composition>,
     images: Mutex<BTreeMap<String, Arc<Image>>>,
-    /// The nodes of a target file whose health checks have passed.
-    checked: Mutex<BTreeSet<String>>,
+    /// The nodes and processes whose health checks have passed.
+    checked: Mutex<BTreeSet<(String, String)>>,
     /// The volumes of each replica of the stack.
     volumes: Mutex<Vec<Vec<Volume>>>,
     /// While the stack comes up, why each node is not up yet.
@@ -71,6 +72,8 @@ pub(crate) struct Composition {
     no_client: Option<String>,
     /// Whether the user has not chosen a client.
     is_guessed: bool,
+    /// Whether the user has said how long the stack may take to come up.
+    has_own_limit: bool,
 }
 
 struct Replica {
@@ -232,14 +235,4 @@ fn argv(entrypoint: Option<Vec<String>>, command: Option<Vec<String>>, image: Op
     let entrypoint = entrypoint.or_else(|| config?.entrypoint.clone());
     let command = command.filter(|words| !words.is_empty()).or_else(|| config?.cmd.clone());
     [entrypoint, command].map(Option::unwrap_or_default).concat()
-}
-
-/// The command of the health check of a process, or else of its image.
-fn health_command(process: &Process, image: &Image) -> Option<Vec<String>> {
-    let own = process.service.as_ref().and_then(|service| service.health.test.as_ref());
-    match own.or(image.config.healthcheck.as_ref().map(|check| &check.test))?.split_first()? {
-        (kind, argv) if kind == "CMD" => Some(argv.to_vec()),
-        (kind, line) if kind == "CMD-SHELL" => Some(vec!["/bin/sh".into(), "-c".into(), line.join(" ")]),
-        _ => None,
-    }
 }

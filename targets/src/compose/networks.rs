@@ -158,6 +158,8 @@ impl Networks {
                 for name in BTreeSet::from_iter(all.map(|name| name.to_lowercase())) {
                     here.entry(name).or_default().push(place.address);
                 }
+                // Clients are no containers, and keep all names.
+                names.nodes.extend(viewer.map(|_| (place.address, numbered(member.layout.number))));
                 names.owners.entry(place.address).or_insert(format!("{}.{network}", member.container_name));
             }
             // The first network that has a name answers for it.

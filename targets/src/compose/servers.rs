@@ -12,7 +12,8 @@ pub(super) struct Kind {
     programs: &'static [&'static str],
     /// The last parts of the names of its usual images.
     images: &'static [&'static str],
-    /// For each way to log in: the variables or flags that give the user, the password and the database.
+    /// For each way to log in: the variables or flags that give the user, the password and the database. `=NAME` is a
+    /// user whom the password alone creates.
     logins: &'static [[&'static str; 3]],
 }
 
@@ -40,8 +41,8 @@ const KINDS: &[Kind] = &[
         &["mysqld", "mariadbd"],
         &["mysql", "mariadb", "mariadb-galera", "percona"],
         &[
-            ["", "MYSQL_ROOT_PASSWORD", "MYSQL_DATABASE"],
-            ["", "MARIADB_ROOT_PASSWORD", "MARIADB_DATABASE"],
+            ["=root", "MYSQL_ROOT_PASSWORD", "MYSQL_DATABASE"],
+            ["=root", "MARIADB_ROOT_PASSWORD", "MARIADB_DATABASE"],
             ["MYSQL_USER", "MYSQL_PASSWORD", "MYSQL_DATABASE"],
             ["MARIADB_USER", "MARIADB_PASSWORD", "MARIADB_DATABASE"],
         ],
@@ -100,9 +101,14 @@ impl Kind {
             let value = process.env.get(name).cloned().or_else(of_flag).or_else(of_file);
             value.filter(|value| !value.is_empty() && !value.starts_with('$'))
         };
-        let logins = Vec::from_iter(self.logins.iter().map(|names| names.map(value)));
-        let with_password = logins.iter().find(|[_, password, _]| password.is_some());
-        let [user, password, database] = with_password.or(logins.first())?.clone();
+        let with_password = self.logins.iter().find(|[_, password, _]| value(password).is_some());
+        let [user, password, database] = with_password.or(self.logins.first())?;
+        let is_open = process.env.keys().any(|name| name.contains("ALLOW_EMPTY_"));
+        let fixed = user.strip_prefix('=').filter(|_| with_password.is_some() || is_open);
+        let (user, password) = (fixed.map(str::to_owned).or_else(|| value(user)), value(password));
+        // MariaDB's image takes each variable by either name.
+        let database =
+            value(database).or_else(|| self.logins.iter().find_map(|[.., database]| value(database)));
         Some(Login { user, password, database, ..Login::default() })
     }
 }

@@ -8,16 +8,17 @@ use anyhow::{Context as _, Result, bail, ensure};
 use nix::sys::signal::Signal;
 use serde_json::{Map, Value};
 use squall_node::containers::{ARCHITECTURE, ProcessSettings};
+use squall_node::restart::Restart;
 
 use super::project::values::{into_map, items, permissions, text};
 use crate::spec::layout::is_node_name;
 use crate::spec::process::Process;
 use crate::spec::service::{
-    Attachment, Condition, Dependency, Health, Hook, Mount, Network, Restart, Service, Source,
+    Attachment, Condition, Dependency, Health, Hook, Mount, Network, Service, Source,
 };
 
 /// Keys that do not change how a service behaves towards the others, or whose job squall does itself.
-const WITHOUT_EFFECT: [&str; 23] = [
+const WITHOUT_EFFECT: [&str; 21] = [
     "annotations",
     "attach",
     "build",
@@ -30,7 +31,6 @@ const WITHOUT_EFFECT: [&str; 23] = [
     "deploy.rollback_config",
     "deploy.update_config",
     "develop",
-    "init",
     "labels",
     "logging",
     "mem_reservation",
@@ -40,12 +40,14 @@ const WITHOUT_EFFECT: [&str; 23] = [
     "profiles",
     "pull_policy",
     "shm_size",
-    "stop_grace_period",
 ];
 
 /// The folders through which a container would see or control this machine and its engine.
 const OF_MACHINE: [&str; 7] =
     ["/proc", "/sys", "/dev", "/run", "/var/run", "/var/lib/docker", "/lib/modules"];
+
+/// The default of `stop_grace_period`.
+const STOP_GRACE: Duration = Duration::from_secs(10);
 
 /// The default permissions of a tmpfs.
 const TMPFS_MODE: u32 = 0o1777;
@@ -98,7 +100,9 @@ pub(super) fn translate(
         network: keys.network()?,
         depends_on: into_map(keys.take("depends_on")).into_iter().map(dependency).collect::<Result<_>>()?,
         health: health(&keys.take("healthcheck")).context("healthcheck")?,
-        restart,
+        stop_grace: duration(&keys.take("stop_grace_period"))
+            .context("stop_grace_period")?
+            .unwrap_or(STOP_GRACE),
         must_finish: false,
     };
     let process = Process {
@@ -109,6 +113,7 @@ pub(super) fn translate(
         env: variables(keys.take("environment")),
         capabilities: keys.texts("cap_add"),
         devices: keys.devices(),
+        restart,
         service: Some(service),
         ..Process::default()
     };
@@ -167,6 +172,7 @@ impl Keys<'_> {
             limits: into_map(self.take("ulimits")).into_iter().map(limits).collect::<Result<_>>()?,
             sysctls: variables(self.take("sysctls")),
             has_terminal: self.take("tty") == true,
+            has_init: self.take("init") == true,
             has_input: self.take("stdin_open") == true,
             stop_signal: self.text("stop_signal").and_then(|name| {
                 let number = signal_number(&name);
@@ -347,28 +353,27 @@ fn dependency((service, how): (String, Value)) -> Result<Dependency> {
 fn restart(short: Option<String>, policy: Value) -> Result<Restart> {
     let condition = policy.is_object().then(|| text(&policy["condition"]).unwrap_or("any".to_owned()));
     let given = condition.or(short).unwrap_or_default();
-    let (kind, attempts) = given.split_once(':').unwrap_or((&given, ""));
-    let attempts = text(&policy["max_attempts"]).unwrap_or(attempts.to_owned()).parse().ok();
-    Ok(match kind {
-        "" | "no" | "none" | "false" => Restart::Never,
-        "always" | "unless-stopped" | "any" => Restart::Always,
-        "on-failure" => Restart::OnFailure(attempts.filter(|&it| it > 0).unwrap_or(u32::MAX)),
-        other => bail!("restart is no, always, on-failure or unless-stopped, not {other}"),
-    })
+    text(&policy["max_attempts"]).map_or(given.clone(), |attempts| format!("{given}:{attempts}")).parse()
+}
+
+fn duration(value: &Value) -> Result<Option<Duration>> {
+    Ok(text(value).map(|it| humantime::parse_duration(&it)).transpose()?)
 }
 
 fn health(check: &Value) -> Result<Health> {
     let test = if check["disable"] == true { Some(Vec::new()) } else { words(check["test"].clone()) };
     let is_known = |kind: &String| ["CMD", "CMD-SHELL", "NONE"].contains(&kind.as_str());
     ensure!(test.iter().flatten().next().is_none_or(is_known), "test begins with CMD, CMD-SHELL or NONE");
-    let time = |key: &str| {
-        let time = text(&check[key]).map(|it| humantime::parse_duration(&it)).transpose();
-        time.map(|time| time.filter(|it| !it.is_zero())).context(key.to_owned())
-    };
-    let retries = text(&check["retries"]).and_then(|it| it.parse().ok()).unwrap_or(3);
-    let (interval, start) = (time("interval")?, time("start_period")?.unwrap_or(Duration::ZERO));
-    let patience = start.saturating_add(interval.unwrap_or_default().saturating_mul(retries));
-    Ok(Health { test, timeout: time("timeout")?, interval, patience })
+    let time =
+        |key: &'static str| duration(&check[key]).map(|time| time.filter(|it| !it.is_zero())).context(key);
+    let retries = text(&check["retries"]).and_then(|it| it.parse().ok()).filter(|&it| it > 0);
+    Ok(Health {
+        test,
+        timeout: time("timeout")?,
+        interval: time("interval")?,
+        start_period: time("start_period")?,
+        retries,
+    })
 }
 
 pub(super) fn texts(value: Value) -> Vec<String> {

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result, bail, ensure};
-use squall_node::containers::{Image, SHARED, Storage, Volume, fill};
+use squall_node::containers::{Image, Ownership, SHARED, Storage, Volume, fill, make_folders};
 
 use crate::cluster::Unavailable;
 use crate::cluster::local::LocalCluster;
@@ -119,7 +119,7 @@ pub(super) fn create(users: &[User<'_>]) -> Result<Vec<Vec<Volume>>> {
             let inside = key.strip_prefix(&outermost.key)?;
             let source = place.components().chain(inside.components()).collect::<PathBuf>();
             if is_staged && !source.exists() {
-                fs::create_dir_all(&source).with_context(context)?;
+                make_folders(&source).with_context(context)?;
             }
             let is_done = |other: &&Use| awaits(users, users[*user].service, &users[other.user].service.name);
             let storage = match mount.source {
@@ -153,10 +153,12 @@ fn stage(group: &[Use], users: &[User<'_>], place: &Path) -> Result<bool> {
         (_, [only]) if is_filled(&only) => return Ok(false),
         _ => {
             let whole = group.iter().filter(|it| it.key == group[0].key).filter(is_filled);
-            let mut folders = whole.filter_map(|it| users[it.user].image.path(&it.mount.target).ok());
-            match folders.find(|folder| fs::read_dir(folder).is_ok_and(|mut all| all.next().is_some())) {
-                Some(folder) => fill(place, &folder, None)?,
-                None => fs::create_dir(place)?,
+            let folders = whole.filter_map(|it| users[it.user].image.path(&it.mount.target).ok());
+            // Even an empty folder gives the volume its owner.
+            let is_empty = |folder: &PathBuf| fs::read_dir(folder).is_ok_and(|mut all| all.next().is_none());
+            match folders.filter(|folder| folder.is_dir()).min_by_key(is_empty) {
+                Some(folder) => fill(place, &folder, Ownership::Kept, None)?,
+                None => make_folders(place)?,
             }
         }
     }

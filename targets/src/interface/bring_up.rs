@@ -61,11 +61,10 @@ pub(crate) async fn bring_up_with(
     if !holders.is_empty() {
         return Ok(BroughtUp::HeldDown(holders));
     }
-    let pids = node.pids().await?;
-    if node.is_whole(&pids) || node.has_finished().await? {
+    if node.restart_now().await? || node.has_finished().await? {
         return Ok(BroughtUp::Runs);
     }
-    if !pids.is_empty() {
+    if !node.pids().await?.is_empty() {
         node.kill_processes().await?;
     }
     start.await.with_context(|| format!("starting {} again", node.name()))?;

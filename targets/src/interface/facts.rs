@@ -1,6 +1,7 @@
 //! The facts that squall asks of a target from a file.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use super::procedures::FailedStep;
 use crate::cluster::local::NodeLayout;
@@ -13,6 +14,10 @@ pub struct Facts {
     pub layout: Option<Vec<NodeLayout>>,
     /// Whether the target is a compose stack that squall starts, whose names squall's resolver serves.
     pub is_stack: bool,
+    /// The longest time that a service may take to stop.
+    pub stop_grace: Duration,
+    /// The processes to which their file could give a restart policy, and does not.
+    pub without_policy: Vec<String>,
     /// Whether some process runs in an image.
     pub has_images: bool,
     /// Whether a probe of readiness, leadership or settling is a command on a node.

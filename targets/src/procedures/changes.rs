@@ -134,7 +134,7 @@ impl Operator {
 
     async fn stop(&self, node: &NodeHandle) -> Result<()> {
         node.set_member(false);
-        node.end_processes(GRACE).await?;
+        node.end_processes(node.stop_grace().unwrap_or(GRACE)).await?;
         self.servers.launcher().publish_names().await
     }
 }

@@ -1,6 +1,9 @@
 //! The servers as the user's test sees them.
 
+use std::time::Duration;
+
 use anyhow::Result;
+use async_trait::async_trait;
 use squall_history::node_names;
 use squall_node::sdk::LIBRARY;
 use squall_workloads::Node;
@@ -14,6 +17,7 @@ use crate::user_test::{Host, TestContainer};
 /// The files by which an image shows that it was made for Antithesis.
 const SIGNS: [&str; 3] = ["/opt/antithesis", "/symbols", LIBRARY];
 
+#[async_trait]
 impl Host for Servers {
     fn nodes_for(&self, step: &Step, cluster: &Cluster, serving: &Cluster) -> Result<Vec<NodeHandle>> {
         if let Some(Runs::In(name)) = step.runs() {
@@ -78,6 +82,18 @@ impl Host for Servers {
 
     fn has_images(&self) -> bool {
         self.deployment.spec.has_images()
+    }
+
+    fn has_health_checks(&self) -> bool {
+        self.launcher().has_health_checks()
+    }
+
+    fn checked_services(&self, node: &NodeHandle) -> Vec<String> {
+        self.launcher().by_health(node, true).iter().map(|process| process.given_name().to_owned()).collect()
+    }
+
+    async fn await_health(&self, node: &NodeHandle, within: Duration) -> Result<Duration> {
+        self.launcher().await_health(node, within).await
     }
 
     fn lacks_images(&self) -> bool {

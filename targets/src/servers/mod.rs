@@ -39,6 +39,7 @@ impl Servers {
         let life = self.deployment.life(&node.node);
         // The services of a stack first start in `unite`, since they depend on each other.
         if node.was_started() || life.is_joiner || self.containers.stack.is_none() {
+            self.launcher().expect_released(cluster);
             self.deployment.check_program_folders(node).await?;
             self.deployment.update_files(node).await?;
             for process in self.deployment.processes(&node.node) {
@@ -79,6 +80,7 @@ impl Servers {
             self.wait_for(after, &node.node).await.with_context(late)?;
         }
         self.prepare_files(process, node).await?;
+        node.set_policy(&process.name, process.restart).await?;
         let more = process.bootstrap.iter().filter(|_| life.is_first && life.is_new);
         let more = more.chain(process.others.iter().filter(|_| !life.is_first));
         let (added, variables) = self.deployment.additions(process, &node.node);
@@ -110,7 +112,7 @@ impl Servers {
         if let Some(progress) = self.containers.progress(node.name()) {
             return progress.map_err(anyhow::Error::msg);
         }
-        if node.pids().await?.is_empty() {
+        if node.pids().await?.is_empty() && !node.awaits_restart().await? {
             ensure!(node.has_finished().await?, "{}: no process is running; its log says why", node.name());
             return Ok(());
         }

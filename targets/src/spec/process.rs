@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use anyhow::{Result, ensure};
 use serde::Deserialize;
 use squall_node::Rights;
+use squall_node::restart::Restart;
 
 use super::service::Service;
 use crate::cluster::NodeHandle;
@@ -64,9 +65,16 @@ pub(crate) struct Process {
     /// The devices of the machine that a local node gets in addition to those of a container, such as `["/dev/kvm"]`.
     #[serde(default)]
     pub(crate) devices: Vec<String>,
+    /// When the process is started again after it has ended by itself: `no`, `always`, `on-failure` or `on-failure:N`.
+    #[serde(default, deserialize_with = "policy")]
+    pub(crate) restart: Restart,
     /// If `true`, faults do not affect this process; a kill ends only the others.
     #[serde(default)]
     pub(crate) spared: bool,
+}
+
+fn policy<'de, D: serde::Deserializer<'de>>(text: D) -> Result<Restart, D::Error> {
+    String::deserialize(text)?.parse().map_err(serde::de::Error::custom)
 }
 
 /// Whether a list of node numbers, such as `on`, includes this one.

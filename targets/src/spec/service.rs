@@ -26,7 +26,7 @@ pub(crate) struct Service {
     pub(crate) network: Network,
     pub(crate) depends_on: Vec<Dependency>,
     pub(crate) health: Health,
-    pub(crate) restart: Restart,
+    pub(crate) stop_grace: Duration,
     /// Whether the stack is up only once the service has exited with 0.
     pub(crate) must_finish: bool,
 }
@@ -116,15 +116,24 @@ pub(crate) struct Health {
     pub(crate) timeout: Option<Duration>,
     /// When Compose would run the check first.
     pub(crate) interval: Option<Duration>,
-    /// When Compose would give up.
-    pub(crate) patience: Duration,
+    pub(crate) start_period: Option<Duration>,
+    pub(crate) retries: Option<u32>,
 }
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Restart {
-    #[default]
-    Never,
-    /// After a failure, at most this often.
-    OnFailure(u32),
-    Always,
+impl Health {
+    /// When Compose would give up, as far as the periods are given.
+    pub(crate) fn patience(&self) -> Duration {
+        const MAX: Duration = Duration::from_secs(600);
+        let retries = self.interval.unwrap_or_default().saturating_mul(self.retries.unwrap_or(3));
+        retries.saturating_add(self.start_period.unwrap_or_default()).min(MAX)
+    }
+
+    /// The command of the check, if there is one.
+    pub(crate) fn command(&self) -> Option<Vec<String>> {
+        match self.test.as_ref()?.split_first()? {
+            (kind, argv) if kind == "CMD" => Some(argv.to_vec()),
+            (kind, words) if kind == "CMD-SHELL" => Some([&["/bin/sh".into(), "-c".into()], words].concat()),
+            _ => None,
+        }
+    }
 }

@@ -6,8 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
+use futures_util::future::join_all;
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
+use squall_history::{Evaluation, Rule, RuleKind, Truth};
 use tokio::time::{sleep, timeout};
 
 use super::commands::{ALONE_MAX, Session, TEMPLATES, Templates};
@@ -66,12 +68,43 @@ impl Declared {
 
     /// Whether `commands` is the workload of a test that names none.
     pub fn prefers_commands(&self) -> bool {
-        self.has_loads() || (self.has_rules() && !self.host.has_client()) || self.is_for_antithesis()
+        self.has_loads()
+            || (self.has_rules() && !self.host.has_client())
+            || self.is_for_antithesis()
+            || self.has_only_health_checks()
+    }
+
+    fn has_only_health_checks(&self) -> bool {
+        !(self.host.has_client() || self.has_loads() || self.has_rules() || self.uses_sdk())
+            && self.host.has_health_checks()
+    }
+
+    /// Waits until the processes of each node are healthy again and stay up, and returns how long they were unhealthy.
+    /// If the health checks are the whole test, which also `lacks_program`, they count as its rules.
+    pub async fn await_health(
+        &self,
+        cluster: &Cluster,
+        within: Duration,
+        lacks_program: bool,
+    ) -> Vec<(String, Result<Duration>)> {
+        let found = join_all(cluster.nodes.iter().map(|node| self.host.await_health(node, within))).await;
+        if lacks_program && self.has_only_health_checks() && found.iter().all(Result::is_ok) {
+            for service in cluster.nodes.iter().flat_map(|node| self.host.checked_services(node)) {
+                let rule = Rule::new(format!("{service} is healthy"), RuleKind::Eventually);
+                self.sdk.ledger().record(Evaluation::new(rule, Truth::True));
+            }
+            self.sdk.warn(
+                "Only health checks and crashes were judged, without any load. `squall new test` writes a test, and \
+                 --driver chooses a built-in client.".to_owned());
+        }
+        cluster.names().into_iter().zip(found).collect()
     }
 
     /// Whether [`prefers_commands`](Declared::prefers_commands) may change when the images have been fetched.
     pub fn depends_on_missing_images(&self) -> bool {
-        !self.host.has_chosen_client() && !self.prefers_commands() && self.host.lacks_images()
+        !self.host.has_chosen_client()
+            && (!self.prefers_commands() || self.has_only_health_checks())
+            && self.host.lacks_images()
     }
 
     /// The number of client threads that the workload `commands` needs.

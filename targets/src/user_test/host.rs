@@ -2,8 +2,10 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use anyhow::Result;
+use async_trait::async_trait;
 use squall_workloads::Node;
 
 use super::polled::TIMEOUT;
@@ -12,6 +14,7 @@ use crate::cluster::{Cluster, NodeHandle};
 use crate::step::{Job, Log, Outcome, Place, Runs, Step};
 
 /// The system against which a file's rules, loads and test commands run.
+#[async_trait]
 pub(crate) trait Host: Send + Sync {
     /// The nodes that get a step. Clients connect to the `serving` ones.
     fn nodes_for(&self, step: &Step, cluster: &Cluster, serving: &Cluster) -> Result<Vec<NodeHandle>>;
@@ -28,6 +31,15 @@ pub(crate) trait Host: Send + Sync {
     fn has_chosen_client(&self) -> bool;
 
     fn has_images(&self) -> bool;
+
+    /// Whether it is a stack with health checks, as far as its images are on this machine.
+    fn has_health_checks(&self) -> bool;
+
+    /// The services of a node whose health checks have passed.
+    fn checked_services(&self, node: &NodeHandle) -> Vec<String>;
+
+    /// Waits until a node's processes are healthy again and stay up. Returns how long they were unhealthy.
+    async fn await_health(&self, node: &NodeHandle, within: Duration) -> Result<Duration>;
 
     /// Whether some image is not on this machine yet.
     fn lacks_images(&self) -> bool;

@@ -42,12 +42,32 @@ pub struct Crash {
     /// Why the crash is acceptable, such as `during a disk fault`. If this is `None`, the crash is a violation.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub excused: Option<String>,
+    /// Set if the process's restart policy starts it again.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub restart: Option<Restarted>,
+}
+
+/// The times around an exit that a restart policy covers.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Restarted {
+    /// How long the process had run.
+    pub uptime_ns: u64,
+    /// The planned wait before its next start.
+    pub delay_ns: u64,
 }
 
 impl Crash {
     /// Whether the process has ended.
     pub fn is_exit(&self) -> bool {
         self.signal.is_some() || self.exit_code.is_some()
+    }
+
+    /// Whether the program chose to exit with a code, and that code does not pass on a fatal signal.
+    pub fn is_ordinary_exit(&self) -> bool {
+        /// The codes with which a shell or an init reports SIGTRAP and SIGABRT.
+        const ABORTED: [i32; 2] = [133, 134];
+        self.exit_code.is_some_and(|code| !ABORTED.contains(&code)) && self.trap().is_none()
     }
 
     /// The signal, if the program did not choose to stop but executed something invalid. A runtime may catch that

@@ -56,6 +56,8 @@ pub enum Silence<'a> {
     Ended,
     /// All nodes answer, but the cluster has not settled, for this reason.
     Unsettled(&'a str),
+    /// A process of the node fails its health check or does not stay up. This is a whole clause.
+    Unwell(&'a str),
     /// The node's last error.
     Error(&'a str),
 }
@@ -65,6 +67,7 @@ impl Silence<'_> {
     pub fn decode(reason: &str) -> Silence<'_> {
         match reason {
             Recovery::ENDED => Silence::Ended,
+            _ if reason.starts_with(Recovery::UNWELL) => Silence::Unwell(&reason[Recovery::UNWELL.len()..]),
             _ => reason.strip_prefix(Recovery::UNSETTLED).map_or(Silence::Error(reason), Silence::Unsettled),
         }
     }
@@ -76,6 +79,10 @@ impl Recovery {
 
     /// The prefix of the first node's reason if all nodes answer but a failover or similar is still in progress.
     pub const UNSETTLED: &str = "the cluster has not settled: ";
+
+    /// The prefix of the reason for a node with a process that is unhealthy or does not stay up.
+    #[doc(hidden)]
+    pub const UNWELL: &str = "it is not well: ";
 
     /// The last recovery in a history. If the run completed, this is the recovery after the final healing.
     pub fn last(history: &History) -> Option<Recovery> {

@@ -15,6 +15,7 @@ mod requests;
 mod sockets;
 mod time;
 mod transfers;
+mod users;
 
 use std::os::fd::OwnedFd;
 use std::rc::Rc;
@@ -25,6 +26,7 @@ use nix::errno::Errno;
 use nix::libc::{self, user_regs_struct};
 use nix::sys::epoll::EpollFlags;
 use squall_node::agent::calls::{Watched, tracing_filter};
+use squall_node::containers::imitation;
 
 pub(crate) use self::counter::read_counter;
 use self::time::BOOTED_NS;
@@ -176,7 +178,9 @@ pub(crate) fn filter(world: &World) -> Vec<libc::sock_filter> {
             _ => call,
         }
     });
-    let watched = simulated.chain(world.points.iter().cloned()).chain(SYNCS.map(Watched::every));
+    let watched = simulated
+        .chain(world.points.iter().cloned())
+        .chain(SYNCS.into_iter().chain(imitation::calls()).map(Watched::every));
     let watched =
         watched.chain(OpenFiles::watched()).chain(world.pauses.is_used().then(files::mapping_of_code));
     tracing_filter(&Vec::from_iter(watched), harmless::NUMBERS)
@@ -208,7 +212,7 @@ pub(crate) fn enter(world: &mut World, id: Tid) -> Next {
         awaits_agent,
         returns,
     });
-    if let Some(next) = files::enter(world, &call) {
+    if let Some(next) = files::enter(world, &call).or_else(|| users::enter(&call)) {
         return next;
     }
     call.awaits_agent = concerns_agent(world, &call);

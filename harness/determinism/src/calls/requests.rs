@@ -5,6 +5,7 @@ use nix::errno::Errno;
 use nix::sys::ptrace;
 use nix::sys::signal::{Signal, kill};
 use serde_json::{Value, json};
+use squall_node::containers::imitation::Credentials;
 use squall_node::supervision::{ASK, FETCH, MARK, OBSERVE, ObservedCall, Recorded, Request};
 
 use super::{Entry, Handled, Interruption, Outcome, Wait, entries};
@@ -42,6 +43,9 @@ fn prctl(world: &mut World, call: &Call) -> Handled {
 fn perform(world: &mut World, thread: Tid, request: Request) -> Result<Option<Value>> {
     match request {
         Request::Join { node } => world.process_of(thread).host = Host(node),
+        Request::Imitate(ids) => {
+            return Ok(Some(serde_json::from_value::<Credentials>(ids)?.register().into()));
+        }
         Request::Wire(wiring) => wiring.install(),
         Request::Listeners => {
             let host = world.process_of(thread).host;

@@ -1,5 +1,6 @@
 //! The main loop: gives each thread its turn, and follows processes and threads from their start to their end.
 
+mod inits;
 mod preemption;
 
 use std::collections::BTreeSet;
@@ -19,7 +20,7 @@ use squall_node::procfs;
 
 use crate::calls::{self, Next};
 use crate::chance::mix;
-use crate::network::CONTROLLER;
+use crate::network::{CONTROLLER, Host};
 use crate::options::Options;
 use crate::processor::Processor;
 use crate::program::VirtualVdso;
@@ -43,6 +44,7 @@ struct Supervisor {
     unannounced: BTreeSet<Tid>,
     /// Whether a signal from the user has been passed on to the controller.
     is_stopping: bool,
+    inits: Vec<inits::Init>,
 }
 
 /// Runs `command` and all its descendants deterministically, and returns its exit code. Call it in a cell, from a
@@ -89,8 +91,8 @@ fn start(mut command: Command, options: Options) -> Result<Supervisor> {
     setrlimit(Resource::RLIMIT_NOFILE, most, most)?;
     sys::catch(&[Signal::SIGINT, Signal::SIGTERM, Signal::SIGHUP, Signal::SIGALRM])?;
     sys::tick_every(TICK)?;
-    let (code, unannounced, is_stopping) = Default::default();
-    Ok(Supervisor { world, code, processor, progress, vdso, unannounced, is_stopping })
+    let (code, unannounced, is_stopping, inits) = Default::default();
+    Ok(Supervisor { world, code, processor, progress, vdso, unannounced, is_stopping, inits })
 }
 
 impl Supervisor {
@@ -218,12 +220,14 @@ impl Supervisor {
             else {
                 break;
             };
+            self.reap_lingering();
             next = match (libc::WSTOPSIG(status), status >> 16, then) {
                 (CALL_RETURNS, _, Some(then)) => self.after_call(thread, then)?,
                 (_, libc::PTRACE_EVENT_SECCOMP, _) => calls::enter(&mut self.world, thread),
                 (_, 0, _) => {
                     let next;
                     (signal, next) = self.handle_signal(thread, libc::WSTOPSIG(status));
+                    signal = self.spare_init(thread, signal);
                     next
                 }
                 (_, event, _) => self.handle_event(thread, event)?,
@@ -293,6 +297,9 @@ impl Supervisor {
                     watchdog.has_progressed();
                     self.serve_device(thread, status)?;
                 }
+                None if !self.world.threads.contains_key(running) => {
+                    return self.reap_killed().map(|()| None);
+                }
                 None if process == self.world.controller => {}
                 None => {
                     let &mut Process { host, has_spun, .. } = self.world.process_of(*running);
@@ -325,7 +332,10 @@ impl Supervisor {
                     }
                     return Ok(Some((Tid(thread), status)));
                 }
-                Err(Errno::EINTR) if self.handle_own_signals()? => return Ok(None),
+                Err(Errno::EINTR) if self.handle_own_signals()? => {
+                    self.set_lingering_aside();
+                    return Ok(None);
+                }
                 Err(Errno::EINTR) => {}
                 // The thread has started a program, and now has the id of its process.
                 Err(Errno::ECHILD) if only.is_some() => only = None,
@@ -386,6 +396,9 @@ impl Supervisor {
                 ..Process::new(child, mix(parent.key, parent.children), now_ns)?
             };
             self.world.processes.insert(child, forked);
+            if self.world.processes[&child].is_squall {
+                self.note_namespace(child);
+            }
             process = child;
         }
         self.world.add_thread(child, process);
@@ -457,11 +470,17 @@ impl Supervisor {
             self.code = Some(by_signal.unwrap_or(libc::WEXITSTATUS(status)));
         }
         self.release_parent(id);
-        let Some(ended) = self.world.remove_process(id) else { return };
-        self.world.notice_signals(|_, process| [ended.host, CONTROLLER].contains(&process.host));
+        if let Some(ended) = self.world.remove_process(id) {
+            self.announce_exit(ended.host);
+        }
+    }
+
+    /// Wakes the threads that may be waiting for a process of this host to exit.
+    fn announce_exit(&mut self, host: Host) {
+        self.world.notice_signals(|_, process| [host, CONTROLLER].contains(&process.host));
         let waiting = self.world.threads.iter().filter(|(_, thread)| thread.waits_for_child());
         for thread in Vec::from_iter(waiting.map(|(&id, _)| id)) {
-            if [ended.host, CONTROLLER].contains(&self.world.process_of(thread).host) {
+            if [host, CONTROLLER].contains(&self.world.process_of(thread).host) {
                 self.world.wake(thread);
             }
         }

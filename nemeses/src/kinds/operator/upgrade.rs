@@ -121,7 +121,8 @@ async fn answers(node: &NodeHandle, on: &Scene<'_>) -> Result<()> {
 
 /// Stops a node, and returns whether it had to be killed.
 async fn shut_down(node: &NodeHandle) -> Result<bool> {
-    let is_killed = node.end_processes(GRACE).await?.measured.get("timed_out") == Some(&Value::Bool(true));
+    let is_killed = node.end_processes(node.stop_grace().unwrap_or(GRACE)).await?.measured.get("timed_out")
+        == Some(&Value::Bool(true));
     // A crash during the shutdown is one of the old version.
     node.fetch_crashes(true).await?;
     if is_killed {
@@ -332,7 +333,7 @@ impl Nemesis for Upgrade {
         let killed = match std::mem::take(&mut self.killed) {
             nodes if nodes.is_empty() => String::new(),
             nodes => {
-                format!("; {} killed after {} s of shutting down", words::nodes(&nodes), GRACE.as_secs())
+                format!("; {} killed while still shutting down", words::nodes(&nodes))
             }
         };
         Ok(Receipt { confirmed, ..Receipt::confirmed(describe(on)? + &killed + &stopped) })

@@ -138,7 +138,8 @@ impl Chaos {
         seed: u64,
     ) -> Result<Chaos> {
         // Scale the time-out with the cluster, because some faults handle the nodes one by one.
-        let step_max = STEP_MAX * cluster.nodes.len().div_ceil(node_names::FEW).max(1) as u32;
+        let grace = target.facts().stop_grace;
+        let step_max = grace + STEP_MAX * cluster.nodes.len().div_ceil(node_names::FEW).max(1) as u32;
         let mut drivers: Vec<Driver> = Vec::new();
         for nemesis in nemeses {
             let (fault, ops) = (nemesis.fault().to_owned(), nemesis.ops());
@@ -154,7 +155,8 @@ impl Chaos {
             let (rng, effects) = (stream(seed, &fault), nemesis.effects());
             // A procedure waits for each node, and may do so twice.
             let waits = if effects.is_procedure() { 2 * cluster.nodes.len() as u32 } else { 0 };
-            let nemesis = Box::new(Validate(Timeout::new(nemesis, step_max + waits * target.ready_within())));
+            let nemesis =
+                Box::new(Validate(Timeout::new(nemesis, step_max + waits * (target.ready_within() + grace))));
             drivers.push(Driver {
                 nemesis,
                 ops,

@@ -71,8 +71,10 @@ pub(in crate::report) fn lanes(
         for (_, crash) in
             crashes.iter().filter(|(_, crash)| crash.node == *node && crash.is_exit() && !has_left(crash))
         {
-            // A crashed node stays down until a fault that stops it is healed, or until the run ends.
-            let started = stops.iter().map(|span| span.2).filter(|&ns| ns > crash.time_ns).min();
+            // A crashed node stays down until its policy restarts it, a fault that stops it is healed, or the run ends.
+            let restarted = crash.restart.map(|restart| end_ns.min(crash.time_ns + restart.delay_ns));
+            let started =
+                stops.iter().map(|span| span.2).chain(restarted).filter(|&ns| ns > crash.time_ns).min();
             spans.push((State::Crashed, crash.time_ns, started.unwrap_or(end_ns)));
         }
         spans.extend(terms(roles, node, end_ns));

@@ -1,6 +1,5 @@
 //! Reaping, terminating and killing the processes of a node.
 
-use std::collections::BTreeMap;
 use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
 use std::thread::sleep;
@@ -19,15 +18,26 @@ use super::crashes::{Cause, Exit, is_fatal};
 use super::node::Node;
 use super::process_table;
 use crate::procfs::Stat;
+use crate::resolver::Absence;
 
 /// How long a killed process may take to disappear. It takes longer only in uninterruptible sleep or a frozen cgroup.
 const KILL_TIMEOUT: Duration = Duration::from_secs(10);
 /// The interval between checks whether a process is gone.
 const POLL: Duration = Duration::from_millis(2);
 
+/// A graceful stop: its beginning, its signal, and the processes that got it.
+pub(super) struct Stopping {
+    began: Instant,
+    stop: Signal,
+    asked: Vec<i32>,
+    /// The receipt for the case that no process ran.
+    otherwise: Receipt,
+}
+
 impl Node {
     /// Reaps the target's exited processes, including orphans. Faults reap their own processes.
     pub(super) fn reap(&mut self, cause: Cause) {
+        let cause = if self.stopping.is_some() { Cause::Terminated } else { cause };
         let own = getpid().as_raw();
         for entry in process_table::started().into_iter().filter(|e| e.is_zombie() && e.parent == own) {
             let status = match waitpid(Pid::from_raw(entry.pid), Some(WaitPidFlag::WNOHANG)) {
@@ -41,7 +51,13 @@ impl Node {
                 continue;
             }
             let name = self.spawned.remove(&entry.pid);
-            name.iter().for_each(|name| eprintln!("{name} (pid {}) ended: {status}", entry.pid));
+            let mut restart = None;
+            if let Some(name) = &name {
+                eprintln!("{name} (pid {}) ended: {status}", entry.pid);
+                let is_own_end = matches!(cause, Cause::Itself);
+                self.publish_end(name, if is_own_end { Absence::Exited } else { Absence::Stopped });
+                restart = is_own_end.then(|| self.restarts.ended(name, status.success())).flatten();
+            }
             let is_crash = match cause {
                 // No exit counts as a crash during a kill: a process may notice that another one was killed, and exit
                 // before its own SIGKILL arrives.
@@ -51,7 +67,11 @@ impl Node {
             };
             if is_crash && entry.session != 0 {
                 let is_last = process_table::target_pids().is_empty();
-                self.crashes.ended(&Exit { name, session: entry.session, status, is_last });
+                let is_init = name.as_ref().is_some_and(|name| self.namespace_of(name).is_some());
+                self.crashes.ended(&Exit { name, session: entry.session, status, is_last, is_init, restart });
+            }
+            if restart.is_some() {
+                process_table::kill_session(entry.session);
             }
             if is_fatal(status) {
                 self.collect_core();
@@ -60,12 +80,28 @@ impl Node {
         }
     }
 
+    /// Keeps the target from being restarted by a policy. Returns the receipt of a stop that finds no process.
+    fn cancel_restarts(&mut self) -> Receipt {
+        let names = self.restarts.cancel(|name| self.manners.by_name.get(name).is_none_or(|it| !it.spared));
+        for name in &names {
+            self.crashes.forget_exit(name);
+            self.publish_end(name, Absence::Stopped);
+        }
+        match names.is_empty() {
+            true => Receipt::unconfirmed("no process was running"),
+            false => {
+                Receipt::confirmed(format!("{} had exited, and is kept from restarting", text::list(names)))
+            }
+        }
+    }
+
     /// Kills every process of the target.
     pub(super) fn kill(&mut self) -> Result<Receipt> {
         self.ended.clear();
-        let killed = self.kill_all()?;
+        self.stopping = None;
+        let (otherwise, killed) = (self.cancel_restarts(), self.kill_all()?);
         if killed.is_empty() {
-            return Ok(Receipt::unconfirmed("no process was running"));
+            return Ok(otherwise);
         }
         let mut evidence = format!("{} gone (SIGKILL)", text::pids(&killed));
         for (pid, status) in std::mem::take(&mut self.ended) {
@@ -76,35 +112,48 @@ impl Node {
         Ok(Receipt::confirmed(evidence).with("pids", killed))
     }
 
-    /// Stops the target gracefully, as a service manager does: the stop signal goes to the top-level processes, not to
-    /// their children. Once those have exited or the grace period is over, all remaining processes are killed.
-    pub(super) fn terminate(&mut self, grace: Duration) -> Result<Receipt> {
-        self.ended.clear();
-        let own = getpid().as_raw();
-        let live = || process_table::target().into_iter().filter(|entry| !entry.is_zombie());
-        let first = |entry: &Stat| entry.parent == own || adopted::is_there();
-        let asked: Vec<i32> = live().filter(first).map(|entry| entry.pid).collect();
-        if asked.is_empty() {
-            return Ok(Receipt::unconfirmed("no process was running"));
-        }
-        let (began, stop) = (Instant::now(), self.stop_signal(asked[0]));
-        adopted::goes_down()?;
-        if !adopted::stop(grace)? {
-            for &pid in &asked {
-                signal(pid, self.stop_signal(pid))?;
+    /// Begins to stop the target, unless that has begun. As with a service manager, the stop signal goes to the
+    /// top-level processes, not to their children. Returns whether those have ended.
+    pub(super) fn ask_to_stop(&mut self, grace: Duration) -> Result<bool> {
+        if self.stopping.is_none() {
+            // A thread cannot handle a signal while it waits at a crash point.
+            self.points.iter().for_each(|points| points.release_all());
+            self.ended.clear();
+            let (own, began) = (getpid().as_raw(), Instant::now());
+            let live = process_table::target().into_iter().filter(|entry| !entry.is_zombie());
+            let asked =
+                Vec::from_iter(live.filter(|it| it.parent == own || adopted::is_there()).map(|it| it.pid));
+            if !asked.is_empty() {
+                adopted::goes_down()?;
+                if !adopted::stop(grace)? {
+                    asked.iter().try_for_each(|&pid| signal(pid, self.stop_signal(pid)).map(drop))?;
+                }
             }
+            let stop = asked.first().map_or(Signal::SIGTERM, |&pid| self.stop_signal(pid));
+            self.stopping = Some(Stopping { began, stop, asked, otherwise: self.cancel_restarts() });
         }
-        // A process is gone only once it is reaped: it may be a zombie while one of its threads still waits for the
-        // disk.
-        let is_gone = |ended: &BTreeMap<i32, ExitStatus>, pid: &i32| {
-            ended.contains_key(pid) || (adopted::is_there() && !process_table::lives(*pid))
-        };
-        while !asked.iter().all(|pid| is_gone(&self.ended, pid)) && began.elapsed() < grace {
+        Ok(self.stopping.iter().flat_map(|stopping| &stopping.asked).all(|&pid| self.is_gone(pid)))
+    }
+
+    /// A process is gone only once it is reaped: it may be a zombie while one of its threads still waits for the disk.
+    fn is_gone(&self, pid: i32) -> bool {
+        self.ended.contains_key(&pid) || (adopted::is_there() && !process_table::lives(pid))
+    }
+
+    /// Stops the target gracefully. Once its top-level processes have exited or the grace period is over, all remaining
+    /// processes are killed.
+    pub(super) fn terminate(&mut self, grace: Duration) -> Result<Receipt> {
+        while !self.ask_to_stop(grace)? && self.stopping.as_ref().is_some_and(|it| it.began.elapsed() < grace)
+        {
             sleep(POLL);
             self.reap(Cause::Terminated);
         }
+        let Stopping { began, stop, asked, otherwise } = self.stopping.take().expect("the stop has begun");
+        if asked.is_empty() {
+            return Ok(otherwise);
+        }
         let took_ms = began.elapsed().as_millis() as u64;
-        let late: Vec<i32> = asked.iter().copied().filter(|pid| !is_gone(&self.ended, pid)).collect();
+        let late: Vec<i32> = asked.iter().copied().filter(|&pid| !self.is_gone(pid)).collect();
         let mut phrases: Vec<String> = self
             .ended
             .iter()

@@ -2,9 +2,8 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
-use std::process::{ExitStatus, Stdio};
+use std::process::ExitStatus;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,32 +11,31 @@ use anyhow::{Context, Result, bail};
 use nix::sys::prctl;
 use nix::sys::signal::Signal;
 use nix::unistd::{dup2_stderr, dup2_stdout, getpid, setsid};
-use serde_json::{Value, json};
 use squall_history::Unknown;
 
 use super::adopted::{self, Adopted};
-use super::calls::{Calls, Observer};
+use super::calls::{Answers, Calls, Observer};
 use super::commands::Commands;
 use super::crashes::{Cause, Crashes};
+use super::ending::Stopping;
 use super::logs::stamps::{LogStamps, unix_ns};
-use super::logs::{self, cores, data, log, reopen};
+use super::logs::{self, cores, data, log};
 use super::points::{Points, Recording};
-use super::prepare::{SpawnSettings, check, output, prepare};
+use super::prepare::{SpawnSettings, check, output, prepare, save};
 use super::process_table;
 use super::protocol::DATA_DIR;
-use super::start::{BeforeFirst, Start};
-use super::{CommandRequest, Message, NodeFault, Reply, Request, Service, Setup, Spawn};
+use super::restarts::Restarts;
+use super::{CommandRequest, Message, NodeFault, Reply, Request, Service, Setup};
 use crate::containers::{ManagedContainer, Prepared, Root, remove};
 use crate::isolation::rights::{MachineDevices, Rights};
 use crate::isolation::routes;
-use crate::procfs::Process;
-use crate::{sdk, sys};
+use crate::sdk;
 
 pub(super) struct Node {
-    name: String,
-    data: PathBuf,
+    pub(super) name: String,
+    pub(super) data: PathBuf,
     /// The log folder. It is held open, because the node's own mounts may hide its path.
-    logs: File,
+    pub(super) logs: File,
     /// Records the times of log lines. `None` for a local node, where the controller does that.
     stamps: Option<LogStamps>,
     /// Names of the processes that were spawned and have not been reaped.
@@ -46,31 +44,32 @@ pub(super) struct Node {
     pub(super) ended: BTreeMap<i32, ExitStatus>,
     pub(super) crashes: Crashes,
     pub(super) commands: Commands,
-    manners: Manners,
+    pub(super) manners: Manners,
     /// `None` unless the node is local.
     devices: Option<MachineDevices>,
-    faults: Vec<Box<dyn NodeFault>>,
+    pub(super) faults: Vec<Box<dyn NodeFault>>,
     /// The number of I/O errors that the faults had returned when the target was last started.
-    io_errors_at_start: u64,
-    /// System calls of the target that faults answer.
-    calls: Calls,
-    /// The calls in `calls` plus those that are crash points. Used for every process that is not exempt from faults.
-    observed_calls: Calls,
+    pub(super) io_errors_at_start: u64,
+    /// The handlers of the target's system calls that faults answer.
+    pub(super) answers: Vec<Arc<dyn Answers>>,
+    pub(super) restarts: Restarts,
+    /// The graceful stop that is under way.
+    pub(super) stopping: Option<Stopping>,
     /// `None` unless the run records crash points.
-    points: Option<Arc<Points>>,
+    pub(super) points: Option<Arc<Points>>,
     /// `None` unless the adopted system is a container.
     pub(super) managed: Option<ManagedContainer>,
 }
 
 /// The start settings of each process, by process name.
-struct Manners {
-    by_name: BTreeMap<String, SpawnSettings>,
+pub(super) struct Manners {
+    pub(super) by_name: BTreeMap<String, SpawnSettings>,
     /// The capabilities of a process that asks for none.
     capabilities: Option<u64>,
 }
 
 impl Manners {
-    fn of(&mut self, name: &str) -> &mut SpawnSettings {
+    pub(super) fn of(&mut self, name: &str) -> &mut SpawnSettings {
         self.by_name.entry(name.to_owned()).or_insert_with(|| SpawnSettings::new(self.capabilities))
     }
 }
@@ -101,15 +100,14 @@ impl Node {
         let _ = setsid();
         eprintln!("agent of {} up as pid {}", setup.node, getpid());
         settle(&setup, &mut faults)?;
-        let calls = Calls::new(faults.iter().filter_map(|fault| fault.calls()))?;
+        let answers = Vec::from_iter(faults.iter().filter_map(|fault| fault.calls()));
         let recording = setup.prepare.iter().find_map(|kind| Recording::named(kind));
         let points = recording.map(|recording| Arc::new(Points::new(&setup.data, recording)));
         if points.is_some() && !crate::supervision::is_active() {
             Calls::probe().context("crash points cannot be recorded")?;
         }
         let observer = points.clone().map(|points| points as Arc<dyn Observer>);
-        let observed_calls = Calls::observed(faults.iter().filter_map(|fault| fault.calls()), observer)?;
-        observed_calls.serve_forwarded()?;
+        Calls::observed(answers.clone(), observer)?.serve_forwarded()?;
         if service.is_none() {
             cores::allow();
         }
@@ -129,8 +127,9 @@ impl Node {
             devices,
             faults,
             io_errors_at_start: 0,
-            calls,
-            observed_calls,
+            answers,
+            restarts: Restarts::default(),
+            stopping: None,
             points,
             managed: None,
         })
@@ -217,6 +216,25 @@ impl Node {
                 return Ok(Reply::Observed { what: serde_json::to_value(report)? });
             }
             Message::HasMetIoError => return Ok(Reply::Observed { what: self.has_met_io_error().into() }),
+            Message::Policy { name, restart } => {
+                let is_new = self.restarts.policies.insert(name.clone(), restart).is_none();
+                if let Some(exit) = self.crashes.exit_of(&name).filter(|_| is_new) {
+                    self.restarts.ended(&name, exit.exit_code == Some(0));
+                }
+                self.crashes.restartable.insert(name);
+                return Ok(Reply::Done);
+            }
+            Message::Restarts { hurry } => {
+                if hurry {
+                    self.restarts.hurry();
+                    self.restart_due();
+                }
+                return Ok(Reply::Observed { what: serde_json::to_value(self.restarts.states())? });
+            }
+            Message::AskToStop => {
+                return Ok(Reply::Observed { what: self.ask_to_stop(Duration::ZERO)?.into() });
+            }
+            Message::SaveData => return save(&self.data).context("syncing the data").map(|()| Reply::Done),
             Message::Time => return Ok(Reply::Observed { what: unix_ns().into() }),
             Message::StampLogs { offset_ns } => {
                 self.stamps = Some(LogStamps::start(vec![logs::path_of(&self.logs)], offset_ns)?);
@@ -250,11 +268,9 @@ impl Node {
         match request {
             Request::Setup(_) => bail!("the agent is already set up"),
             Request::Ping => Ok(Reply::Done),
-            Request::Spawn(spawn) => Ok(Reply::Pid { pid: self.spawn(&spawn)? }),
+            Request::Spawn(spawn) => Ok(Reply::Pid { pid: self.spawn(&spawn, false)? }),
             Request::Kill => Ok(Reply::Receipt(self.kill()?)),
             Request::Terminate { grace_ms } => {
-                // Release the calls that wait at crash points, because a thread cannot handle SIGTERM while it waits.
-                self.points.iter().for_each(|points| points.release_all());
                 Ok(Reply::Receipt(self.terminate(Duration::from_millis(grace_ms))?))
             }
             Request::Pids => Ok(Reply::Pids { pids: process_table::target_pids() }),
@@ -291,6 +307,7 @@ impl Node {
         if let Err(error) = self.end_spared() {
             eprintln!("ending the target: {error:#}");
         }
+        self.crashes.scan_logs();
         self.faults.clear();
         self.managed = None;
         self.stamps = None;
@@ -309,6 +326,7 @@ impl Node {
             return Ok(());
         }
         process_table::spare_none();
+        self.restarts.cancel(|_| true);
         self.kill().map(drop)
     }
 
@@ -328,103 +346,6 @@ impl Node {
 
     fn has_met_io_error(&mut self) -> bool {
         io_errors(&mut self.faults) > self.io_errors_at_start
-    }
-
-    fn spawn(&mut self, spawn: &Spawn) -> Result<i32> {
-        let manner = self.manners.of(&spawn.name);
-        if let Some((&pid, _)) = self.spawned.iter().find(|(_, name)| **name == spawn.name) {
-            if manner.spared {
-                return Ok(pid);
-            }
-            bail!("{} is already running as pid {pid}", spawn.name);
-        }
-        let is_spared = manner.spared;
-        let program = spawn.argv.first().with_context(|| format!("{}: no program", spawn.name))?;
-        let output = log(&self.logs, &spawn.name)?;
-        self.crashes.starts(&spawn.name, reopen(&output)?);
-        if !is_spared {
-            let io_errors = io_errors(&mut self.faults);
-            if io_errors > std::mem::replace(&mut self.io_errors_at_start, io_errors) {
-                self.crashes.waiting().for_each(|crash| crash.after_io_error = true);
-            }
-        }
-        let pid = self.start(spawn, &output, false)?;
-        // The arguments are not logged, because they may contain a secret.
-        eprintln!("{} started as pid {pid}: {program}", spawn.name);
-        self.crashes.leads(pid, &spawn.name);
-        self.spawned.insert(pid, spawn.name.clone());
-        Ok(pid)
-    }
-
-    /// Starts a process, or a command beside the process of that name.
-    fn start(&mut self, spawn: &Spawn, output: &File, is_command: bool) -> Result<i32> {
-        let (manner, data) = (self.manners.of(&spawn.name), self.data.to_string_lossy());
-        let argv: Vec<String> = spawn.argv.iter().map(|arg| arg.replace(DATA_DIR, &data)).collect();
-        let [program, arguments @ ..] = argv.as_slice() else { bail!("{}: no program", spawn.name) };
-        let mut command = manner.command(program);
-        command
-            .arg0(program)
-            .args(arguments)
-            .envs(spawn.env.iter().map(|(name, value)| (name, value.replace(DATA_DIR, &data))))
-            .env("SQUALL_NODE", &self.name)
-            .env("SQUALL_DATA", &self.data)
-            .current_dir(&self.data)
-            .stdin(Stdio::null())
-            .stdout(output.try_clone()?)
-            .stderr(output.try_clone()?);
-        if program == "squall" {
-            let folder = sys::pass_on(&mut command, self.logs.try_clone()?);
-            command.env(logs::FOLDER_VARIABLE, folder);
-        }
-        let mut start = Start::new(command)?;
-        if let Some(root) = manner.root.as_ref().filter(|_| !is_command) {
-            root.process().connect(start.command(), output)?;
-        }
-        let calls = if manner.spared || is_command { &self.calls } else { &self.observed_calls };
-        if !calls.is_empty() {
-            calls.watch(start.command())?;
-        }
-        self.points.iter().filter(|_| !is_command).for_each(|points| points.starting());
-        manner.apply(start.command());
-        let watched = self.faults.iter().any(|fault| fault.watches_starts());
-        let faults = &mut self.faults;
-        let started = start.run(watched.then(|| Box::new(|pid| show(pid, faults)) as BeforeFirst<'_>));
-        let pid = started.map_err(|error| manner.not_started(program, error))?;
-        if manner.spared {
-            process_table::spare(pid);
-        }
-        Ok(pid)
-    }
-
-    fn command(&mut self, request: CommandRequest) -> Result<Value> {
-        Ok(match request {
-            CommandRequest::Start { spawn, output } => {
-                // A server that has daemonized has no named process, so any process of the node may stand for it.
-                let named = self.spawned.iter().find(|(_, name)| **name == spawn.name).map(|(&pid, _)| pid);
-                let beside = named.or_else(|| process_table::target_pids().first().copied());
-                if beside.and_then(|pid| Process::of(pid).stat()).is_none_or(|stat| stat.state == 'T') {
-                    return Ok(Value::Null);
-                }
-                let pid = self.start(&spawn, &File::options().append(true).open(output)?, true)?;
-                self.commands.started(pid);
-                pid.into()
-            }
-            CommandRequest::Poll { pid } => json!(self.commands.poll(pid)),
-            CommandRequest::Kill { pid } => {
-                self.commands.kill(pid);
-                Value::Null
-            }
-            CommandRequest::List { process, folder } => {
-                json!(
-                    self.manners
-                        .of(&process)
-                        .root
-                        .as_ref()
-                        .map(|root| root.list(&folder))
-                        .unwrap_or_default()
-                )
-            }
-        })
     }
 
     /// Empties the data directory, which may be a mount point.
@@ -448,17 +369,8 @@ impl Node {
     }
 }
 
-fn io_errors(faults: &mut [Box<dyn NodeFault>]) -> u64 {
+pub(super) fn io_errors(faults: &mut [Box<dyn NodeFault>]) -> u64 {
     faults.iter_mut().map(|fault| fault.io_errors()).sum()
-}
-
-/// Lets the faults act on a process before its first instruction.
-fn show(pid: i32, faults: &mut [Box<dyn NodeFault>]) {
-    for fault in faults.iter_mut().filter(|fault| fault.watches_starts()) {
-        if let Err(error) = fault.starting(pid) {
-            eprintln!("{} on the new pid {pid}: {error:#}", fault.kind());
-        }
-    }
 }
 
 /// Calls `settle` on each fault, after checking that all the requested faults exist.

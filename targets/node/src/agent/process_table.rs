@@ -78,6 +78,15 @@ pub(super) fn family(roots: &[i32]) -> Vec<Stat> {
     all.into_iter().filter(is_one).collect()
 }
 
+/// Kills the processes of a session, and their descendants.
+pub(super) fn kill_session(session: i32) {
+    let members = started().into_iter().filter(|entry| entry.session == session);
+    for entry in family(&Vec::from_iter(members.map(|entry| entry.pid))) {
+        // The process may have exited meanwhile.
+        let _ = kill(Pid::from_raw(entry.pid), Signal::SIGKILL);
+    }
+}
+
 /// Whether a process exists and is not a zombie.
 pub(super) fn lives(pid: i32) -> bool {
     Process::of(pid).stat().is_some_and(|entry| !entry.is_zombie())

@@ -257,6 +257,26 @@ pub enum Message {
     /// Whether a fault has returned an I/O error to the target since it was last started. Reply: `Observed`.
     #[doc(hidden)]
     HasMetIoError,
+    /// Gives a process a restart policy, which also covers an exit since its last start.
+    #[doc(hidden)]
+    Policy {
+        /// The name of the process.
+        name: String,
+        /// The policy.
+        restart: crate::restart::Restart,
+    },
+    /// Asks for the state of the processes that have a restart policy.
+    #[doc(hidden)]
+    Restarts {
+        /// Whether those that wait for their restart are started first.
+        hurry: bool,
+    },
+    /// Begins a [`Request::Terminate`] without waiting, unless one has begun. Asks whether the processes have ended.
+    #[doc(hidden)]
+    AskToStop,
+    /// Makes the content of the data directory survive a power failure.
+    #[doc(hidden)]
+    SaveData,
     /// The agent's wall time in nanoseconds since 1970. Reply: `Observed`.
     Time,
     /// From now on, record when the logs grow. Reply: `Done`.

@@ -90,7 +90,7 @@ fn serve(
     loop {
         let mut ends =
             [PollFd::new(lines.input(), PollFlags::POLLIN), PollFd::new(signals.as_fd(), PollFlags::POLLIN)];
-        match poll(&mut ends, next_wake(lease, heard, node.crashes.has_logs())) {
+        match poll(&mut ends, next_wake(lease, heard, node)) {
             Ok(_) | Err(Errno::EINTR) => {}
             Err(errno) => return Err(errno.into()),
         }
@@ -108,6 +108,7 @@ fn serve(
         if signalled {
             node.reap(Cause::Itself);
         }
+        node.restart_due();
         node.crashes.scan_logs();
         if input {
             let Some(whole) = lines.read()? else { return Ok(()) };
@@ -118,11 +119,12 @@ fn serve(
     }
 }
 
-/// How long the main loop may sleep: until the lease expires, or the logs are due to be searched and trimmed.
-fn next_wake(lease: Option<Duration>, heard: Instant, has_logs: bool) -> PollTimeout {
-    // Rounded up, so that the lease has expired when the loop wakes.
-    let left = lease.map(|lease| lease.saturating_sub(heard.elapsed()) + Duration::from_millis(1));
-    let wake = left.into_iter().chain(has_logs.then_some(TEND_EVERY)).min();
+/// How long the main loop may sleep: until the lease expires, or a restart or a search of the logs is due.
+fn next_wake(lease: Option<Duration>, heard: Instant, node: &Node) -> PollTimeout {
+    let times = lease.map(|lease| heard + lease).into_iter().chain(node.restarts.next_due());
+    // Rounded up, so that the time has come when the loop wakes.
+    let left = times.map(|time| time.saturating_duration_since(Instant::now()) + Duration::from_millis(1));
+    let wake = left.chain(node.crashes.has_logs().then_some(TEND_EVERY)).min();
     wake.map_or(PollTimeout::NONE, |wake| PollTimeout::try_from(wake).unwrap_or(PollTimeout::MAX))
 }
 

@@ -3,7 +3,7 @@
 use std::io::{ErrorKind, Read as _, Write as _};
 use std::net::Shutdown;
 use std::os::unix::net::UnixStream;
-use std::process::Command;
+use std::process::{Child, Command};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -47,7 +47,11 @@ impl Start {
     }
 
     /// Starts the process and returns its pid. The process may already have exited by then.
-    pub(super) fn run(mut self, before_first: Option<BeforeFirst<'_>>) -> Result<i32> {
+    pub(super) fn run(
+        mut self,
+        spawn: impl FnOnce(&mut Command) -> std::io::Result<Child>,
+        before_first: Option<BeforeFirst<'_>>,
+    ) -> Result<i32> {
         // The child inherits this mask, which blocks all signals until the child has reset the agent's signal handlers.
         let mask = SigSet::all().thread_swap_mask(SigmaskHow::SIG_SETMASK)?;
         let line = &self.line;
@@ -59,7 +63,7 @@ impl Start {
                 Ok(attendant) => attendant,
                 Err(error) => return (Err(error), Ok(())),
             };
-            let spawned = self.command.spawn();
+            let spawned = spawn(&mut self.command);
             // The child will send nothing more, so unblock the supervising thread.
             let _ = line.shutdown(Shutdown::Both);
             let attended = attendant

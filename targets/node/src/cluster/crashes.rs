@@ -87,7 +87,9 @@ impl NodeHandle {
     pub async fn fetch_crashes(&self, last: bool) -> Result<()> {
         let mut report: CrashReport = self.observed("crashes", Message::Crashes { last }).await?;
         // Ignore set-up jobs, which had exited before the node was ready. They may fail when they are run again.
-        report.exits.retain(|(_, exit)| self.wanted.locked().misses(&exit.process, exit.exit_code));
+        report.exits.retain(|(_, exit)| {
+            exit.restart.is_some() || self.wanted.locked().misses(&exit.process, exit.exit_code)
+        });
         if self.forced_stop().is_some_and(|stop| stop != ForcedStop::Survived) {
             for (_, crash) in report.crashes.iter_mut().chain(&mut report.exits) {
                 if crash.excused.is_none() && crash.trap().is_none() {

@@ -39,10 +39,14 @@ impl NodeHandle {
         Ok(!names.is_empty())
     }
 
-    /// Whether no process runs on the node although one should, unless a fault holds it down.
+    /// Whether no process runs on the node although one should, unless a fault holds it down. None is about to restart.
     #[doc(hidden)]
     pub async fn is_down(&self) -> Result<bool> {
-        Ok(self.pids().await?.is_empty() && !self.has_finished().await?)
+        // A process may be restarted, or exit, between any two of these requests.
+        Ok(!self.awaits_restart().await?
+            && self.pids().await?.is_empty()
+            && !self.awaits_restart().await?
+            && !self.has_finished().await?)
     }
 
     /// The jobs that were running when the node was last healthy, and whose exit with 0 has been reported since.

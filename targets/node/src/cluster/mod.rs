@@ -4,6 +4,7 @@ pub(crate) mod crashes;
 mod evidence;
 mod files;
 mod jobs;
+mod life;
 pub mod local;
 mod pipe;
 pub mod ssh;
@@ -225,7 +226,8 @@ impl NodeHandle {
 
     /// Records the running processes of a healthy node, so that the later exit of any of them is noticed.
     pub async fn is_well(&self) -> Result<()> {
-        let pids = self.pids().await?;
+        let waiting = self.tended(false).await?.into_iter().filter(|it| it.is_waiting).map(|it| it.pid);
+        let pids = [self.pids().await?, waiting.collect()].concat();
         self.wanted.locked().is_well(&pids);
         Ok(())
     }
@@ -253,6 +255,9 @@ impl NodeHandle {
     pub async fn end_processes(&self, grace: Duration) -> Result<Receipt> {
         let grace_ms = grace.as_millis() as u64;
         self.wanted.locked().kills += 1;
+        if self.stop_grace().is_some() {
+            self.await_stop(grace).await?;
+        }
         self.receipt("terminate", Request::Terminate { grace_ms }).await
     }
 
@@ -304,6 +309,12 @@ impl NodeHandle {
             Reply::Pids { pids } => Ok(pids),
             other => self.unexpected("pids", &other),
         }
+    }
+
+    /// Makes the node's data survive a power failure.
+    #[doc(hidden)]
+    pub async fn save_data(&self) -> Result<()> {
+        self.accepted(self.agent.send_message(Message::SaveData).await?).map(drop)
     }
 
     /// Deletes the node's data.

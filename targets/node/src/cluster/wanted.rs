@@ -1,10 +1,11 @@
 //! The desired state of a node: the single source of truth for what should be running there.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use super::standing::{ForcedStop, Standings};
 use crate::agent::crashes::CrashReport;
+use crate::restart::Tended;
 
 /// The name recorded as keeping a node down when the caller that killed the node did not identify itself.
 const UNNAMED: &str = "another fault";
@@ -28,6 +29,9 @@ pub(super) struct Wanted {
     pub(super) late_jobs: Vec<String>,
     /// How often the node's processes were killed or terminated.
     pub(super) kills: u64,
+    /// The names of the processes that have a restart policy.
+    pub(super) restartable: BTreeSet<String>,
+    pub(super) stop_grace: Option<Duration>,
     pub(super) standings: Standings,
     pub(super) forced_stop: Option<ForcedStop>,
     /// The crashes that were fetched from the agent and not passed on yet, with the time of each report.
@@ -66,6 +70,11 @@ impl Wanted {
     pub(super) fn spawned(&mut self, name: String, pid: i32) {
         self.holders.remove(UNNAMED);
         self.spawned.insert(name, pid);
+    }
+
+    /// Records the pids of processes that the agent may have restarted.
+    pub(super) fn follow(&mut self, tended: &[Tended]) {
+        self.spawned.extend(tended.iter().map(|it| (it.name.clone(), it.pid)));
     }
 
     pub(super) fn process_names(&self) -> Vec<String> {

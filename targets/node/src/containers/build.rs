@@ -3,19 +3,39 @@
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::Write as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::sync::LazyLock;
+use std::time::SystemTime;
 
 use anyhow::{Context as _, Result, bail, ensure};
+use serde::{Deserialize, Serialize};
 use squall_history::shell_quoted;
 
 use super::engine::Engine;
 use super::image::{self, Image};
+use super::sources::fingerprint;
 use crate::supervision;
 use crate::unavailable::Unavailable;
 
 /// The number of lines that an error shows from the end of a build's output.
 const LINES_SHOWN: usize = 20;
+
+/// The variable that has the same value in all runs of one command, such as a hunt.
+const VARIABLE: &str = "SQUALL_BUILDS_FOR";
+
+static COMMAND: LazyLock<String> =
+    LazyLock::new(|| std::env::var(VARIABLE).unwrap_or_else(|_| format!("{:?}", SystemTime::now())));
+
+/// What is known about the latest build of an image.
+#[derive(Default, Serialize, Deserialize)]
+struct Stamp {
+    /// The fingerprint of its sources, and the id of its result, if squall has built it.
+    built: Option<(String, String)>,
+    /// The command that has last compared the sources, and the warning that it got.
+    command: String,
+    warning: Option<String>,
+}
 
 /// One call of `docker build` or `podman build`.
 #[derive(Clone, Debug, Default)]
@@ -28,29 +48,63 @@ pub struct Build {
     pub env: BTreeMap<String, String>,
     /// The text of the Dockerfile, if the arguments read it from the standard input.
     pub input: Option<String>,
-    /// Whether an existing image is built again.
+    /// The local files and folders that it reads.
+    pub sources: Vec<PathBuf>,
+    /// The images of other builds that it reads.
+    pub bases: Vec<String>,
+    /// Whether the image is built again although its sources are the same.
     pub is_forced: bool,
 }
 
 impl Build {
-    /// Builds the image if it is missing or the build is forced. Waits for any other process that is building it.
-    pub fn run(&self) -> Result<()> {
-        let is_needed = || !image::is_path(&self.image) && (self.is_forced || !Image::is_stored(&self.image));
+    /// The variable with which the runs of this command share one build, even if the sources change meanwhile.
+    pub fn variable_of_children() -> (&'static str, &'static str) {
+        (VARIABLE, &COMMAND)
+    }
+
+    /// Builds the image if it is missing, its sources have changed, or the build is forced. Waits for any other process
+    /// that is building it. Returns a warning if an image from elsewhere is used because the build is impossible.
+    pub fn run(&self) -> Result<Option<String>> {
         // The controller of a deterministic run is handed the images that were built before its clock started.
-        if supervision::is_active() || !is_needed() {
-            return Ok(());
+        if supervision::is_active() || image::is_path(&self.image) {
+            return Ok(None);
         }
-        let engine = Engine::running().map_err(|error| self.without_engine(&error))?;
         let log_path = image::build_log(&self.image)?;
         // The lock is on a descriptor of its own, which the engine's processes do not inherit.
         let lock = File::options().create(true).append(true).open(&log_path)?;
         lock.lock()?;
-        if !is_needed() {
-            return Ok(());
+        let stamp_path = log_path.with_extension("json");
+        let old: Stamp =
+            serde_json::from_slice(&fs::read(&stamp_path).unwrap_or_default()).unwrap_or_default();
+        if old.command == *COMMAND {
+            return Ok(old.warning);
         }
+        let id = |image: &String| Engine::storing(image).ok().map(|(_, id)| id);
+        let settings = (&self.arguments, &self.env, &self.input, Vec::from_iter(self.bases.iter().map(id)));
+        let (sources, stored) = (fingerprint(&format!("{settings:?}"), &self.sources), id(&self.image));
+        let built = old.built.filter(|(_, result)| Some(result) == stored.as_ref());
+        let mut new = Stamp { built, command: COMMAND.clone(), warning: None };
+        if self.is_forced || new.built.as_ref().is_none_or(|(earlier, _)| *earlier != sources) {
+            match self.build(&log_path) {
+                Ok(()) => new.built = id(&self.image).map(|result| (sources, result)),
+                Err(_) if !self.is_forced && new.built.is_none() && Image::is_stored(&self.image) => {
+                    let (image, log) = (&self.image, log_path.display());
+                    new.warning = Some(format!(
+                        "The image {image} may not have your current code, because it could not be built again: see {log}."
+                    ));
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        fs::write(stamp_path, serde_json::to_vec(&new)?)?;
+        Ok(new.warning)
+    }
+
+    fn build(&self, log_path: &Path) -> Result<()> {
+        let engine = Engine::running().map_err(|error| self.without_engine(&error))?;
         eprintln!("building {}", self.image);
-        if !self.succeeds(engine, &log_path)? {
-            let output = last_lines(&String::from_utf8_lossy(&fs::read(&log_path)?));
+        if !self.succeeds(engine, log_path)? {
+            let output = last_lines(&String::from_utf8_lossy(&fs::read(log_path)?));
             let (engine, log) = (engine.0, log_path.display());
             bail!("`{engine} build` failed for {}; its whole output is in {log}:\n{output}", self.image);
         }

@@ -10,7 +10,9 @@ use std::sync::Mutex;
 use anyhow::Result;
 use squall_history::parallel::Locked;
 
+use super::owners::Owners;
 use super::{Download, Image};
+use crate::isolation::ids;
 use crate::supervision;
 
 const VARIABLE: &str = "SQUALL_LOADED_IMAGES";
@@ -28,7 +30,13 @@ impl Image {
         }
         let image = Image::load(reference, folder, registry)?;
         LOADED.locked().insert(reference.to_owned(), image.root.with_file_name(""));
+        ids::want_subordinate();
         Ok(image)
+    }
+
+    /// In the cell, before the run begins: gives the files of the loaded images their owners.
+    pub fn apply_owners() -> Result<()> {
+        LOADED.locked().values().try_for_each(|place| Owners::applied(&place.join("root")).map(drop))
     }
 
     /// The variable that tells the controller of a deterministic run about the images, unless there are none.

@@ -14,12 +14,13 @@ use squall_history::text::hex;
 use super::archive::{Archive, Download, Part};
 use super::digests::Hashing;
 use super::engine::Engine;
+use super::owners::Owners;
 use super::{ARCHITECTURE, layers, paths};
-use crate::procfs::Process;
+use crate::isolation::ids;
 use crate::unavailable::Unavailable;
 
-/// The prefix of the cache's entries. Earlier versions did not check what they cached, and their entries lack it.
-const CHECKED: &str = "checked-";
+/// The prefix of the cache's entries. It changes when the entries of earlier versions can no longer be used.
+const CHECKED: &str = "checked-2-";
 
 /// An unpacked image.
 #[derive(Debug, Default)]
@@ -54,6 +55,11 @@ pub struct Config {
 #[serde(default, rename_all = "PascalCase")]
 pub struct Healthcheck {
     pub test: Vec<String>,
+    /// These three are in nanoseconds. 0 stands for the default, also in `retries`.
+    pub interval: u64,
+    pub timeout: u64,
+    pub start_period: u64,
+    pub retries: u32,
 }
 
 #[derive(Deserialize)]
@@ -137,7 +143,7 @@ pub fn cache_folder(name: &str) -> Result<PathBuf, Unavailable> {
         DirBuilder::new().recursive(true).mode(0o700).create(folder).is_ok()
             && fs::symlink_metadata(folder).is_ok_and(|it| it.is_dir() && it.uid() == geteuid().as_raw())
     };
-    let shared = PathBuf::from(format!("/var/tmp/squall-{name}-{}", outer_uid()));
+    let shared = PathBuf::from(format!("/var/tmp/squall-{name}-{}", ids::outer()[0]));
     let mut folders = own.map(|own| own.join("squall").join(name)).into_iter().chain([shared]);
     folders.find(is_usable).ok_or_else(|| {
         Unavailable::new(
@@ -199,11 +205,12 @@ impl Cache {
         );
         let place = self.entry(&hex(digest(&SHA256, &identity)));
         if !place.exists() {
-            let root = scratch.join("image/root");
-            fs::create_dir_all(&root)?;
+            let (root, mut owners) = (scratch.join("image/root"), Owners::default());
+            paths::make_folders(&root)?;
             for (layer, diff_id) in manifest.layers.iter().zip(&diff_ids) {
-                apply_checked(archive, layer, diff_id, &root)?;
+                apply_checked(archive, layer, diff_id, &root, &mut owners)?;
             }
+            owners.save(&root)?;
             fs::write(scratch.join("image/config.json"), config)?;
             fs::rename(scratch.join("image"), &place)?;
         }
@@ -254,9 +261,15 @@ impl Cache {
 }
 
 /// Unpacks a layer onto `root`. After an error, `root` must not be used.
-fn apply_checked(archive: &Archive, layer: &Part, diff_id: &str, root: &Path) -> Result<()> {
+fn apply_checked(
+    archive: &Archive,
+    layer: &Part,
+    diff_id: &str,
+    root: &Path,
+    owners: &mut Owners,
+) -> Result<()> {
     let mut content = Hashing::like(diff_id, archive.reader(layer)?)?;
-    let applied = layers::apply(&mut content, root);
+    let applied = layers::apply(&mut content, root, owners);
     // Damage is reported first, because it would explain any error of the unpacking.
     let (found, _) = content.finish().with_context(|| format!("{} is damaged", layer.name))?;
     ensure!(
@@ -265,13 +278,4 @@ fn apply_checked(archive: &Archive, layer: &Part, diff_id: &str, root: &Path) ->
         layer.name
     );
     applied.with_context(|| format!("unpacking {}", layer.name))
-}
-
-/// The uid of the user who started squall. Without root, squall's own uid is 0 inside a user namespace.
-fn outer_uid() -> String {
-    let map = Process::own().read("uid_map").unwrap_or_default();
-    match Vec::from_iter(map.split_whitespace()).as_slice() {
-        [_, outer, "1"] => (*outer).to_owned(),
-        _ => geteuid().to_string(),
-    }
 }

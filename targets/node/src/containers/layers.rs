@@ -1,4 +1,4 @@
-//! Applies an image's layer to a folder. All files belong to the current user, and none is setuid.
+//! Applies an image's layer to a folder. All files belong to the current user, and none is setuid: see [`Owners`].
 
 use std::collections::HashSet;
 use std::fs::{self, Permissions};
@@ -9,7 +9,8 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, Result, ensure};
 use tar::{Entry, EntryType};
 
-use super::paths::{normalized, remove, resolve};
+use super::owners::Owners;
+use super::paths::{make_folders, normalized, remove, resolve};
 
 /// A file `.wh.NAME` deletes `NAME` of the lower layers.
 const WHITEOUT: &str = ".wh.";
@@ -17,14 +18,14 @@ const WHITEOUT: &str = ".wh.";
 /// This file hides everything that the lower layers have in its folder.
 const OPAQUE: &str = ".wh..wh..opq";
 
-pub(super) fn apply(layer: impl Read, root: &Path) -> Result<()> {
+pub(super) fn apply(layer: impl Read, root: &Path, owners: &mut Owners) -> Result<()> {
     let mut written = HashSet::new();
     for entry in tar::Archive::new(layer).entries()? {
         let mut entry = entry?;
         let name = normalized(&entry.path()?);
         let Some((folder, file)) = name.parent().zip(name.file_name()) else { continue };
         let folder = resolve(root, folder)?;
-        fs::create_dir_all(&folder).with_context(|| format!("making the folder of /{}", name.display()))?;
+        make_folders(&folder).with_context(|| format!("making the folder of /{}", name.display()))?;
         written.extend(folder.ancestors().map(Path::to_owned));
         if file == OPAQUE {
             remove_lower(&folder, &written)?;
@@ -35,6 +36,7 @@ pub(super) fn apply(layer: impl Read, root: &Path) -> Result<()> {
             }
         } else {
             write(&mut entry, &folder.join(file), root).with_context(|| format!("/{}", name.display()))?;
+            owners.note(folder.join(file).strip_prefix(root)?, entry.header());
             written.insert(folder.join(file));
         }
     }
@@ -79,6 +81,10 @@ fn remove_lower(folder: &Path, written: &HashSet<PathBuf>) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn apply(layer: &[u8], root: &Path) -> Result<()> {
+        super::apply(layer, root, &mut Owners::default())
+    }
 
     /// Builds a layer, in which `a/` is a folder, `a -> b` a symbolic link, `a => b` a hard link,
     /// and `a = text` a file.

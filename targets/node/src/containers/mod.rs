@@ -6,11 +6,15 @@ mod digests;
 mod engine;
 mod handover;
 mod image;
+pub mod imitation;
 mod layers;
 mod managed;
+mod owners;
 mod paths;
+mod pids;
 mod process;
 mod root;
+mod sources;
 mod users;
 mod volumes;
 
@@ -25,10 +29,13 @@ pub use self::build::Build;
 pub use self::engine::{Engine, Replica};
 pub use self::image::{Image, cache_folder};
 pub(crate) use self::managed::ManagedContainer;
+pub use self::paths::make_folders;
 pub(crate) use self::paths::remove;
+pub(crate) use self::pids::PidNamespace;
 pub use self::process::ProcessSettings;
 pub(crate) use self::root::Root;
-pub use self::volumes::{Storage, Volume, fill, reclaim};
+pub use self::volumes::{Ownership, Storage, Volume, fill};
+pub use crate::isolation::ids::probe as probe_users;
 pub use crate::isolation::mounts::SHARED;
 
 /// This machine's architecture, as images name it.
@@ -39,6 +46,9 @@ pub const ARCHITECTURE: &str = if cfg!(target_arch = "aarch64") { "arm64" } else
 pub struct Container {
     /// The name of the process.
     pub name: String,
+    /// Whether it is a service of a compose file. The process of a target file shares its process ids and its data
+    /// directory with the others of its node, so its files have one owner.
+    pub is_service: bool,
     /// The unpacked image.
     pub image: PathBuf,
     pub uid: u32,

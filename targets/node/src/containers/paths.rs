@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::io::{self, ErrorKind};
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Component, Path, PathBuf};
 
 use nix::errno::Errno;
@@ -41,6 +42,16 @@ pub(super) fn resolve(root: &Path, path: &Path) -> io::Result<PathBuf> {
         }
         rest = next;
     }
+}
+
+/// Creates a folder and its missing parents, so that every user of a container can read them, whatever the umask.
+pub fn make_folders(path: &Path) -> io::Result<()> {
+    if !path.is_dir() {
+        path.parent().map(make_folders).transpose()?;
+        fs::create_dir(path)?;
+        fs::set_permissions(path, fs::Permissions::from_mode(0o755))?;
+    }
+    Ok(())
 }
 
 /// Removes a file, a link or a folder, if it exists.

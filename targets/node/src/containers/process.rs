@@ -10,11 +10,14 @@ use std::{io, thread};
 use anyhow::{Context as _, Result};
 use nix::pty::openpty;
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
+use nix::sys::stat::{Mode, fchmod};
 use nix::sys::termios::{OutputFlags, SetArg, tcgetattr, tcsetattr};
 use nix::unistd::{Gid, Uid};
 use serde::{Deserialize, Serialize};
 
+use super::imitation::Credentials;
 use crate::procfs::Process;
+use crate::sys::container;
 use crate::{supervision, sys};
 
 /// The resources that `ulimits` can name.
@@ -51,12 +54,12 @@ pub struct ProcessSettings {
     pub has_input: bool,
     /// The signal that asks the process to stop, if it is not SIGTERM.
     pub stop_signal: Option<i32>,
+    /// Whether an init is process 1, and the program its child.
+    pub has_init: bool,
 }
 
-/// Whether the cell has a user namespace of its own. Only one user and one group exist there.
-pub(super) fn has_one_user() -> bool {
-    Process::own().read("setgroups").is_ok_and(|text| text.trim() == "deny")
-}
+/// The limit on open files under Docker.
+const OPEN_FILES: u64 = 1 << 20;
 
 fn resource(name: &str) -> Option<Resource> {
     RESOURCES.iter().find(|(known, _)| *known == name).map(|(_, resource)| *resource)
@@ -67,10 +70,6 @@ impl ProcessSettings {
     /// compose keys that are not applied in full.
     pub(super) fn settle(&mut self) -> Vec<String> {
         let mut unmet = Vec::new();
-        if !self.groups.is_empty() && has_one_user() {
-            self.groups.clear();
-            unmet.push("group_add".to_owned());
-        }
         for (name, wanted) in &mut self.limits {
             let own = resource(name).and_then(|it| Some((it, getrlimit(it).ok()?)));
             // The process inherits the agent's hard limit, so raise that one.
@@ -80,6 +79,9 @@ impl ProcessSettings {
                 is_met
             });
             unmet.extend((!is_met).then(|| format!("ulimits.{name}")));
+        }
+        if let Ok((_, hard)) = getrlimit(Resource::RLIMIT_NOFILE) {
+            self.limits.entry("nofile".to_owned()).or_insert([hard.min(OPEN_FILES); 2]);
         }
         for (name, value) in &self.sysctls {
             // Other settings than those of the node's network would change the machine.
@@ -91,17 +93,31 @@ impl ProcessSettings {
         unmet
     }
 
+    fn groups_with(&self, gid: u32) -> impl Iterator<Item = u32> {
+        BTreeSet::from_iter(self.groups.iter().copied().chain([gid])).into_iter()
+    }
+
+    /// Makes the process begin with imitated credentials.
+    pub(super) fn imitate(&mut self, uid: u32, gid: u32) -> Result<()> {
+        let credentials = Credentials::new(uid, gid, self.groups_with(gid).collect());
+        let limit = match supervision::is_active() {
+            true => supervision::ask(&supervision::Request::Imitate(serde_json::to_value(credentials)?))?,
+            false => credentials.register(),
+        };
+        self.limits.insert("locks".to_owned(), [limit, u64::MAX]);
+        Ok(())
+    }
+
     /// Gives the child of `command` its limits, its user and its groups.
-    pub(super) fn apply(&self, command: &mut Command, uid: u32, gid: u32) {
+    pub(super) fn apply(&self, command: &mut Command, uid: u32, gid: u32, has_users: bool) {
         let limits = self.limits.iter().filter_map(|(name, limits)| Some((resource(name)?, *limits)));
-        let groups = BTreeSet::from_iter(self.groups.iter().flat_map(|&group| [gid, group]));
-        let (groups, is_root) = (Vec::from_iter(groups.into_iter().map(Gid::from_raw)), (uid, gid) == (0, 0));
-        sys::configure(command, if is_root { groups.clone() } else { Vec::new() }, limits.collect());
+        container::limit(command, limits.collect());
+        let groups = self.groups_with(gid).map(Gid::from_raw).collect();
         let (uid, gid) = (Uid::from_raw(uid), Gid::from_raw(gid));
-        match groups.is_empty() {
-            _ if is_root => {}
-            true => sys::appear_as(command, uid, gid),
-            false => sys::appear_in_groups(command, uid, gid, &groups),
+        if has_users {
+            container::change_user(command, uid, gid, groups);
+        } else if !uid.is_root() {
+            sys::appear_as(command, uid, gid);
         }
     }
 
@@ -111,7 +127,7 @@ impl ProcessSettings {
         if self.has_terminal && !supervision::is_active() {
             let terminal = terminal(log.try_clone()?).context("making a terminal")?;
             command.stdin(terminal.try_clone()?).stdout(terminal.try_clone()?).stderr(terminal);
-            sys::take_terminal(command);
+            container::take_terminal(command);
         } else if self.has_terminal || self.has_input {
             // A pipe that its reader also has open for writing never ends.
             let (reader, _writer) = io::pipe()?;
@@ -127,6 +143,8 @@ fn terminal(mut log: File) -> Result<OwnedFd> {
     let ends = openpty(None, None)?;
     // Unlike the descriptors of `openpty`, their copies are closed at an exec.
     let (mut master, slave) = (File::from(ends.master.try_clone()?), ends.slave.try_clone()?);
+    // Any user of the container may open it again, as `/dev/stderr`.
+    fchmod(&slave, Mode::from_bits_truncate(0o666))?;
     let mut settings = tcgetattr(&slave)?;
     settings.output_flags.remove(OutputFlags::ONLCR);
     tcsetattr(&slave, SetArg::TCSANOW, &settings)?;

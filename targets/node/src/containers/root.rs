@@ -5,24 +5,28 @@ use std::ffi::OsStr;
 use std::fs::{self, File, Permissions};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Child, Command};
 
 use anyhow::{Context as _, Result, ensure};
+use nix::sys::stat::{Mode, umask};
 use nix::unistd::{Pid, getpid, sethostname};
 use serde::{Deserialize, Serialize};
 
 use super::Container;
+use super::owners::Owners;
 use super::paths::{remove, resolve};
-use super::process::{ProcessSettings, has_one_user};
-use super::volumes::{Storage, Volume, fill};
-use crate::isolation::mounts;
-use crate::sys::{self, Bind};
+use super::pids::PidNamespace;
+use super::process::ProcessSettings;
+use super::volumes::{Ownership, Storage, Volume, fill};
+use crate::isolation::rights::MACHINE_SETTINGS;
+use crate::isolation::{ids, mounts, routes};
+use crate::sys::container::{Bind, enter_root, under_init};
 
 /// This folder has a subfolder for each process that runs in an image. It is in memory, and lasts as long as the node.
 const CONTAINERS: &str = "/run/containers";
 
 /// The folders that a process in an image shares with its node.
-const OF_NODE: [&str; 3] = ["/proc", "/dev", "/sys"];
+const OF_NODE: [&str; 2] = ["/dev", "/sys"];
 
 /// A file whose path contains one of these substrings need not survive a power failure.
 const TRANSIENT: [&str; 7] = ["/run/", "/var/log/", ".pid", ".lock", ".log", "hsperfdata", "__pycache__"];
@@ -40,7 +44,9 @@ pub(crate) struct Root {
     pub(crate) data_volumes: Vec<(PathBuf, PathBuf)>,
     /// The compose keys that cannot be applied in full.
     pub(crate) unmet: Vec<String>,
-    container: Container,
+    /// Whether its users and the owners of its files are real. Otherwise they are [imitated](super::imitation).
+    pub(crate) has_users: bool,
+    pub(crate) container: Container,
 }
 
 impl Root {
@@ -48,18 +54,35 @@ impl Root {
     pub(crate) fn prepare(mut container: Container, data: &Path) -> Result<Root> {
         ensure!(getpid() == Pid::from_raw(1), "images run on local nodes only");
         let own = Path::new(CONTAINERS).join(&container.name);
+        let has_users = container.is_service && ids::exist(container.uid, container.gid);
+        if !Path::new(CONTAINERS).exists() {
+            equip_node(data, has_users)?;
+        }
         if !own.join("files").exists() {
-            mounts::overlay(&container.image, &own)?;
+            let image = if has_users { Owners::applied(&container.image)? } else { container.image.clone() };
+            mounts::overlay(&image, &own)?;
             container.hostname.as_ref().map(sethostname).transpose().context("setting the host name")?;
-            // As in Docker, let any user listen on any port. Errors are ignored: they only affect ports below 1024.
-            let _ = fs::write("/proc/sys/net/ipv4/ip_unprivileged_port_start", "0");
+            // The image may have anything at these paths, even a link that leads out of it.
+            ["root/proc", "root/.dockerenv"]
+                .iter()
+                .try_for_each(|path| remove_unless_folder(&own.join(path)))?;
+            fs::create_dir_all(own.join("root/proc"))?;
+            File::create(own.join("root/.dockerenv"))?;
             fs::create_dir(own.join("files"))?;
         }
         container.files.entry("/etc/hosts".into()).or_insert(fs::read_to_string("/run/hosts")?);
         container.volumes.sort_by(|one, other| one.target.cmp(&other.target));
         let unmet = container.process.settle();
+        if !has_users {
+            container.process.imitate(container.uid, container.gid)?;
+        }
         let (path, binds, data_volumes) = (own.join("root"), Vec::new(), Vec::new());
-        let mut root = Root { path, binds, data_volumes, unmet, container: container.clone() };
+        let mut root = Root { path, binds, data_volumes, unmet, has_users, container: container.clone() };
+        for name in MACHINE_SETTINGS {
+            // The node's mounts of these are read-only.
+            let (source, at) = (Path::new("/proc").join(name), root.path.join("proc").join(name));
+            root.binds.extend(source.exists().then_some(Bind { source, at, is_read_only: false }));
+        }
         for (target, text) in &container.files {
             let file = own.join("files").join(flat_name(target));
             if !file.exists() {
@@ -107,7 +130,7 @@ impl Root {
         let in_image = resolve(&self.path, &volume.target)?;
         let is_below = |folder: &str| in_image.starts_with(self.path.join(&folder[1..]));
         ensure!(
-            is_below("/dev/shm") || !OF_NODE.into_iter().any(is_below),
+            is_below("/dev/shm") || !OF_NODE.into_iter().chain(["/proc"]).any(is_below),
             "a volume cannot be at {}: that folder belongs to the host",
             volume.target.display()
         );
@@ -130,7 +153,7 @@ impl Root {
             Storage::Data | Storage::Private => in_memory,
         };
         if !place.try_exists()? {
-            fill(&place, source, None)?;
+            fill(&place, source, if self.has_users { Ownership::Kept } else { Ownership::Dropped }, None)?;
         }
         Ok(place)
     }
@@ -227,14 +250,48 @@ impl Root {
     pub(crate) fn enter(&self, command: &mut Command, workdir: Option<&Path>) {
         let Container { uid, gid, is_read_only, process, .. } = &self.container;
         let workdir = workdir.unwrap_or(&self.container.workdir);
-        sys::enter_root(command, (&self.path, *is_read_only), &self.binds, workdir);
-        process.apply(command, *uid, *gid);
+        enter_root(command, (&self.path, *is_read_only), &self.binds, workdir);
+        process.apply(command, *uid, *gid, self.has_users);
     }
 
-    /// Whether the process is root, but cannot become another user or give files to one, because none exists.
-    pub(crate) fn is_sole_root(&self) -> bool {
-        self.container.uid == 0 && has_one_user()
+    /// `None` unless it is a service.
+    pub(crate) fn pids(&self) -> Option<PidNamespace> {
+        self.container.is_service.then(|| PidNamespace(self.path.with_file_name("pid")))
     }
+
+    /// Starts a command that has [entered](Self::enter) this root: the main process, or one beside it.
+    pub(crate) fn spawn(&self, command: &mut Command, is_main: bool) -> std::io::Result<Child> {
+        if is_main && self.container.process.has_init {
+            under_init(command, self.container.uid == 0);
+        }
+        match self.pids() {
+            Some(pids) if is_main => pids.create(command),
+            Some(pids) => pids.join(command),
+            None => command.spawn(),
+        }
+    }
+}
+
+/// Gives a node what every container has under Docker.
+fn equip_node(data: &Path, has_users: bool) -> Result<()> {
+    umask(Mode::from_bits_truncate(0o022));
+    let any_port =
+        fs::write("/proc/sys/net/ipv4/ip_unprivileged_port_start", "0").context("opening the low ports");
+    let route = routes::default_to_nowhere().context("adding the default route");
+    // Few programs need these, and some kernels and containers refuse them.
+    for error in
+        [any_port, route, mounts::own_links(), mounts::message_queues()].into_iter().filter_map(Result::err)
+    {
+        eprintln!("{error:#}");
+    }
+    if has_users {
+        fs::set_permissions(data, Permissions::from_mode(0o777))?;
+    }
+    Ok(())
+}
+
+fn remove_unless_folder(path: &Path) -> std::io::Result<()> {
+    if fs::symlink_metadata(path).is_ok_and(|found| found.is_dir()) { Ok(()) } else { remove(path) }
 }
 
 /// A file name that stands for a path.

@@ -1,21 +1,20 @@
 //! Determines the user that an image's program runs as.
 
-use std::fs::{self, File};
-use std::io::Read as _;
+use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result};
 
 use super::image::Image;
+use super::owners::Owners;
 use super::paths::resolve;
-
-/// The maximum number of bytes that are read from an entry point script.
-const SCRIPT_MAX: u64 = 1 << 20;
 
 #[derive(Debug, PartialEq, Eq)]
 pub struct Account {
     pub uid: u32,
     pub gid: u32,
+    /// The groups that list the user as a member. A group that is given with the user replaces them.
+    pub groups: Vec<u32>,
     pub home: String,
 }
 
@@ -32,7 +31,14 @@ impl Image {
             None => number(&entry, 3).unwrap_or(0),
             Some(group) => self.group(group)?,
         };
-        Ok(Account { uid, gid, home: entry.get(5).cloned().unwrap_or_else(|| "/".to_owned()) })
+        let is_member = |line: &Vec<String>| {
+            line.get(3)
+                .zip(entry.first())
+                .is_some_and(|(members, name)| members.split(',').any(|it| it == name))
+        };
+        let listing = self.table("/etc/group").into_iter().filter(|line| group.is_none() && is_member(line));
+        let groups = listing.filter_map(|line| number(&line, 2)).collect();
+        Ok(Account { uid, gid, groups, home: entry.get(5).cloned().unwrap_or_else(|| "/".to_owned()) })
     }
 
     /// The id of a group, by name or number.
@@ -41,42 +47,22 @@ impl Image {
         listed.or(group.parse().ok()).with_context(|| format!("the image has no group {group}"))
     }
 
-    /// Where a path of the image is on this machine.
+    /// In the cell: where a path of the image is, with its owner.
     pub fn path(&self, path: &Path) -> Result<PathBuf> {
-        Ok(resolve(&self.root, path)?)
+        Ok(resolve(&Owners::applied(&self.root)?, path)?)
     }
 
     /// The fields of the line with this name or id in the image's passwd or group file; empty if there is none.
     fn entry(&self, file: &str, wanted: &str) -> Vec<String> {
+        let is_wanted =
+            |fields: &Vec<String>| fields.len() > 2 && (fields[0] == wanted || fields[2] == wanted);
+        self.table(file).into_iter().find(is_wanted).unwrap_or_default()
+    }
+
+    fn table(&self, file: &str) -> Vec<Vec<String>> {
         let text = resolve(&self.root, file.as_ref()).and_then(fs::read_to_string).unwrap_or_default();
-        let mut lines = text.lines().map(|line| Vec::from_iter(line.split(':').map(str::to_owned)));
-        lines
-            .find(|fields| fields.len() > 2 && (fields[0] == wanted || fields[2] == wanted))
-            .unwrap_or_default()
+        text.lines().map(|line| line.split(':').map(str::to_owned).collect()).collect()
     }
-
-    /// The account that an entry point script switches to when it is started as root.
-    ///
-    /// When squall runs without root, its user namespace has only one user, so the switch would fail. Such scripts can
-    /// also be started as that account directly, and then skip the switch.
-    pub fn account_of_script(&self, program: &str, search_path: &str) -> Option<Account> {
-        let mut files = search_path.split(':').map(|folder| Path::new(folder).join(program));
-        let file = files.find_map(|file| File::open(resolve(&self.root, &file).ok()?).ok())?;
-        let mut script = String::new();
-        file.take(SCRIPT_MAX).read_to_string(&mut script).ok()?;
-        users_in(&script).into_iter().find_map(|user| self.account(user).ok())
-    }
-}
-
-/// Finds the users that a script switches to with `gosu`, `su-exec`, `setpriv` or `chroot`.
-fn users_in(script: &str) -> Vec<&str> {
-    let lines = script.lines().filter(|line| !line.trim_start().starts_with('#'));
-    let words =
-        lines.flat_map(|line| line.split([' ', '\t', '=', '"', '\''])).filter(|word| !word.is_empty());
-    let words = Vec::from_iter(words);
-    let changes =
-        |word: &str| ["gosu", "su-exec", "--reuid", "--userspec"].iter().any(|it| word.ends_with(it));
-    words.windows(2).filter(|pair| changes(pair[0])).map(|pair| pair[1]).collect()
 }
 
 #[cfg(test)]
@@ -84,25 +70,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn users_are_looked_up_in_the_image_and_found_in_its_entry_point() {
+    fn users_are_looked_up_in_the_image() {
         let root = tempfile::tempdir().unwrap();
         fs::create_dir(root.path().join("etc")).unwrap();
         let write = |name: &str, text: &str| fs::write(root.path().join(name), text).unwrap();
         write("etc/passwd", "db:x:70:71::/home/db:/bin/sh\n");
-        write("etc/group", "staff:x:50:\n");
+        write("etc/group", "staff:x:50:web,db\n");
         let image = Image { root: root.path().to_owned(), ..Image::default() };
         let ids = |user| image.account(user).ok().map(|it| (it.uid, it.gid));
         let expected = [Some((0, 0)), Some((70, 71)), Some((70, 50)), Some((5, 6)), None, None];
         assert_eq!(["", "db", "70:staff", "5:6", "postgres", "db:db"].map(ids), expected);
-        for (line, uid) in [
-            ("exec gosu db \"$0\"", Some(70)),
-            ("exec /sbin/su-exec 'db' x", Some(70)),
-            ("setpriv --reuid=db --regid db", Some(70)),
-            ("# exec gosu db", None),
-            ("exec gosu $USER", None),
-        ] {
-            write("etc/start", line);
-            assert_eq!(image.account_of_script("start", "/bin:/etc").map(|it| it.uid), uid, "{line}");
-        }
+        assert_eq!(
+            ["70", "db:71", ""].map(|user| image.account(user).unwrap().groups),
+            [vec![50], vec![], vec![]]
+        );
     }
 }

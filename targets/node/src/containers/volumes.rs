@@ -1,11 +1,18 @@
 //! The volumes of containers: where each is stored, and how it gets its first content.
 
-use std::fs::{self, File};
-use std::os::unix::fs::{MetadataExt as _, lchown, symlink};
+use std::ffi::OsStr;
+use std::fs::{self, File, Metadata, Permissions};
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, lchown, symlink};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result};
+use nix::fcntl::AT_FDCWD;
+use nix::sys::stat::{UtimensatFlags, utimensat};
+use nix::sys::time::TimeSpec;
 use serde::{Deserialize, Serialize};
+
+use super::paths::make_folders;
 
 /// A folder or file that is mounted in a container.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -32,15 +39,25 @@ pub enum Storage {
     Shared,
 }
 
+/// The owners of the copies of files.
+#[derive(Clone, Copy)]
+pub enum Ownership {
+    /// All belong to the cell's root.
+    Dropped,
+    Kept,
+    /// They are kept, but this user and this group take the place of the cell's root.
+    RootAs([u32; 2]),
+}
+
 /// Creates a volume as a copy of `source`, or empty if that is missing. It is synced, so it survives a power failure.
 /// The folder `left_out` is not copied.
-pub fn fill(place: &Path, source: &Path, left_out: Option<&Path>) -> Result<()> {
+pub fn fill(place: &Path, source: &Path, owners: Ownership, left_out: Option<&Path>) -> Result<()> {
     let folder = place.parent().context("the volume's path has no parent")?;
-    fs::create_dir_all(folder)?;
+    make_folders(folder)?;
     if source.exists() {
-        copy(&source.canonicalize()?, place, left_out)?
+        copy(&source.canonicalize()?, place, owners, left_out)?
     } else {
-        fs::create_dir(place)?
+        make_folders(place)?
     }
     for folder in folder.ancestors().take(2) {
         File::open(folder)?.sync_all()?;
@@ -49,37 +66,62 @@ pub fn fill(place: &Path, source: &Path, left_out: Option<&Path>) -> Result<()> 
 }
 
 /// Copies a file, a link or a folder. Sockets, pipes and devices are left out.
-fn copy(from: &Path, to: &Path, left_out: Option<&Path>) -> Result<()> {
+fn copy(from: &Path, to: &Path, owners: Ownership, left_out: Option<&Path>) -> Result<()> {
     let found = fs::symlink_metadata(from)?;
-    let context = || format!("copying {}", from.display());
-    if found.is_symlink() {
-        return Ok(symlink(fs::read_link(from)?, to)?);
-    } else if found.is_file() {
-        fs::copy(from, to).with_context(context)?;
-    } else if found.is_dir() {
-        fs::create_dir(to)?;
-        for entry in fs::read_dir(from).with_context(context)? {
-            let name = entry?.file_name();
-            if Some(&*from.join(&name)) != left_out {
-                copy(&from.join(&name), &to.join(&name), left_out)?;
-            }
-        }
-        fs::set_permissions(to, found.permissions())?;
-    } else {
+    if Some(from) == left_out || !(found.is_symlink() || found.is_file() || found.is_dir()) {
         return Ok(());
     }
-    Ok(File::open(to)?.sync_all()?)
-}
-
-/// Undoes changes of owner below `path`. Each process sees the files of the cell's root as its own, so a job that gives
-/// a volume to the user of a server would take it away from that server.
-pub fn reclaim(path: &Path) -> std::io::Result<()> {
-    let found = fs::symlink_metadata(path)?;
-    if (found.uid(), found.gid()) != (0, 0) {
-        lchown(path, Some(0), Some(0))?;
-    }
-    if found.is_dir() {
-        fs::read_dir(path)?.try_for_each(|entry| reclaim(&entry?.path()))?;
+    copy_entry(from, to, &found, |name| copy(&from.join(name), &to.join(name), owners, left_out))?;
+    let owner = match owners {
+        Ownership::Dropped => None,
+        Ownership::RootAs(owner) if found.uid() == 0 => Some(owner),
+        Ownership::Kept | Ownership::RootAs(_) => Some([found.uid(), found.gid()]),
+    };
+    set_attributes(to, &found, owner, None)?;
+    if !found.is_symlink() {
+        File::open(to)?.sync_all()?;
     }
     Ok(())
+}
+
+/// Copies a link or a file. For a folder, it creates an empty one and calls `each` with the name of every entry.
+pub(super) fn copy_entry(
+    from: &Path,
+    to: &Path,
+    found: &Metadata,
+    each: impl Fn(&OsStr) -> Result<()>,
+) -> Result<()> {
+    let explained = |error: io::Error| {
+        let remedy = match error.kind() {
+            ErrorKind::PermissionDenied => {
+                " (if a container has left it, move it away or mount a named volume there)"
+            }
+            _ => "",
+        };
+        anyhow::Error::new(error).context(format!("copying {}{remedy}", from.display()))
+    };
+    if found.is_symlink() {
+        Ok(symlink(fs::read_link(from)?, to)?)
+    } else if found.is_dir() {
+        fs::create_dir(to)?;
+        fs::read_dir(from).map_err(explained)?.try_for_each(|entry| each(&entry?.file_name()))
+    } else {
+        fs::copy(from, to).map(drop).map_err(explained)
+    }
+}
+
+/// Gives a copy its owner, the time of its original, and this mode or else that of its original.
+pub(super) fn set_attributes(
+    copy: &Path,
+    original: &Metadata,
+    owner: Option<[u32; 2]>,
+    mode: Option<u32>,
+) -> io::Result<()> {
+    // A file whose owner does not exist in the cell stays root's.
+    let _ = owner.map(|[uid, gid]| lchown(copy, Some(uid), Some(gid)));
+    if !original.is_symlink() {
+        fs::set_permissions(copy, Permissions::from_mode(mode.unwrap_or(original.mode())))?;
+    }
+    let time = TimeSpec::new(original.mtime(), original.mtime_nsec());
+    Ok(utimensat(AT_FDCWD, copy, &time, &time, UtimensatFlags::NoFollowSymlink)?)
 }

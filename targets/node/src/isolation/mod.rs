@@ -2,6 +2,7 @@
 //! controller and the agent use this module.
 
 pub(crate) mod cell;
+pub(crate) mod ids;
 pub(crate) mod mounts;
 pub(crate) mod namespaces;
 pub(crate) mod neighbours;

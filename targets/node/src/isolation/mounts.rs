@@ -115,10 +115,30 @@ pub(crate) fn overlay(lower: &Path, folder: &Path) -> anyhow::Result<()> {
     let root = folder.join("root");
     let overlay =
         |options: &str| mount(Some("overlay"), &root, Some("overlay"), MsFlags::empty(), Some(options));
-    overlay(&format!("{options},userxattr")).or_else(|_| overlay(&options)).map_err(|errno| {
+    // Before Linux 6.6, a tmpfs has only the attributes that the machine's root may set.
+    let attributes = if super::ids::maps()[0] == [[0, 0, u32::MAX]] { "" } else { ",userxattr" };
+    overlay(&format!("{options}{attributes}")).or_else(|_| overlay(&options)).map_err(|errno| {
         let what = format!("an overlay file system cannot be mounted: {errno}");
         Unavailable::new(what, "load the module overlay; without root, images need Linux 5.11").into()
     })
+}
+
+/// Makes `/sys` list the links of this network namespace instead of the machine's.
+pub(crate) fn own_links() -> anyhow::Result<()> {
+    const OWN: &str = "/run/sys";
+    fs::create_dir_all(OWN)?;
+    let flags = MsFlags::MS_RDONLY | MsFlags::MS_NOSUID | MsFlags::MS_NODEV | MsFlags::MS_NOEXEC;
+    mount(Some("sysfs"), OWN, Some("sysfs"), flags, None::<&str>).context("mounting a sysfs")?;
+    ["devices/virtual/net", "class/net"]
+        .iter()
+        .try_for_each(|it| bind(&Path::new(OWN).join(it), &format!("/sys/{it}")))
+}
+
+/// Mounts the POSIX message queues of this IPC namespace.
+pub(crate) fn message_queues() -> anyhow::Result<()> {
+    const AT: &str = "/dev/mqueue";
+    fs::create_dir_all(AT)?;
+    mount(Some("mqueue"), AT, Some("mqueue"), MsFlags::empty(), None::<&str>).context("mounting /dev/mqueue")
 }
 
 /// Undoes [`overlay`], and deletes what was written to it.

@@ -6,6 +6,7 @@ use nix::errno::Errno;
 use nix::sched::{CloneFlags, unshare};
 use nix::unistd::{getegid, geteuid};
 
+use super::ids::{self, Mapper};
 use crate::unavailable::Unavailable;
 
 /// Moves this process, which must have one thread, into new network and mount namespaces, and its future children into
@@ -21,14 +22,17 @@ pub(crate) fn unshare_cell() -> anyhow::Result<()> {
             Err(errno) => return Err(forbidden(errno).into()),
         }
     }
+    let mapper = Mapper::start()?;
     unshare(cell | CloneFlags::CLONE_NEWUSER).map_err(forbidden)?;
+    mapper.map(Mapper::map).transpose()?;
+    let [lacks_users, lacks_groups] = ids::maps().map(|map| map.is_empty());
     // user_namespaces(7): a group map may be written without privilege only once setgroups is off.
     let maps = [
-        ("/proc/self/setgroups", "deny".to_owned()),
-        ("/proc/self/uid_map", format!("0 {uid} 1")),
-        ("/proc/self/gid_map", format!("0 {gid} 1")),
+        (lacks_groups, "/proc/self/setgroups", "deny".to_owned()),
+        (lacks_users, "/proc/self/uid_map", format!("0 {uid} 1")),
+        (lacks_groups, "/proc/self/gid_map", format!("0 {gid} 1")),
     ];
-    for (file, map) in maps {
+    for (_, file, map) in maps.into_iter().filter(|(is_lacking, ..)| *is_lacking) {
         fs::write(file, map).map_err(|error| unwritten(file, error))?;
     }
     Ok(())

@@ -30,7 +30,7 @@ const DEFAULT: &str = "CHOWN DAC_OVERRIDE FOWNER FSETID KILL SETGID SETUID SETPC
 const DEVICES: [&str; 7] = ["null", "zero", "full", "random", "urandom", "tty", "fuse"];
 
 /// The entries of `/proc` through which root changes the machine without any capability.
-const MACHINE_SETTINGS: [&str; 8] =
+pub(crate) const MACHINE_SETTINGS: [&str; 8] =
     ["sys", "sys/net/netfilter", "sysrq-trigger", "irq", "bus", "fs", "acpi", "scsi"];
 
 /// The advice for a process that was denied something.
@@ -46,6 +46,14 @@ pub fn advice_on_denial(lines: &[String]) -> Option<&'static str> {
             || line.contains("/dev/") && line.contains("no such file")
     };
     lines.iter().map(|line| line.to_lowercase()).any(is_denial).then_some(HOW_TO_ASK)
+}
+
+/// Like [`advice_on_denial`], for a service. It has the rights that Docker would give it, but perhaps not its users.
+pub fn advice_for_service(lines: &[String]) -> Option<&'static str> {
+    advice_on_denial(lines).filter(|_| !super::ids::exist(0, 0)).and(Some(
+        "this user has no subordinate ids, so squall only imitates the image's users; `squall doctor` says how to \
+         get real ones",
+    ))
 }
 
 /// The rights that a process asks for in addition to the default ones.

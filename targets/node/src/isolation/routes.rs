@@ -5,7 +5,7 @@ use std::io;
 use super::neighbours::mac;
 use super::rtnl::Rtnl;
 use super::tolerate_no_ipv6;
-use crate::wiring::{Wiring, ip, ip6};
+use crate::wiring::{UNUSED_IP, Wiring, ip, ip6};
 
 /// Adds the further addresses of the node with this number, and makes the nodes of other networks unreachable.
 pub(crate) fn of_node(wiring: &Wiring, number: u8) -> io::Result<()> {
@@ -19,6 +19,13 @@ pub(crate) fn of_node(wiring: &Wiring, number: u8) -> io::Result<()> {
         tolerate_no_ipv6(links.add_route(ip6(other).into(), None))?;
     }
     add_neighbours(&mut links, "eth0", wiring, number).map(drop)
+}
+
+/// Adds a default route that leads nowhere. Programs find their own address by it, and a connection still fails at once.
+pub(crate) fn default_to_nowhere() -> io::Result<()> {
+    let mut links = Rtnl::open()?;
+    links.add_default_route(UNUSED_IP)?;
+    links.keep_tcp_from_default_route()
 }
 
 /// Lets the controller reach every further address through the bridge.

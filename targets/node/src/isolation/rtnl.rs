@@ -138,6 +138,50 @@ impl Rtnl {
         self.change(message)
     }
 
+    /// Adds the default route of IPv4.
+    pub(crate) fn add_default_route(&mut self, gateway: std::net::Ipv4Addr) -> io::Result<()> {
+        let mut message = Message::new(libc::RTM_NEWROUTE, libc::NLM_F_ACK | libc::NLM_F_CREATE);
+        message.bytes.extend([libc::AF_INET as u8, 0, 0, 0, libc::RT_TABLE_MAIN, libc::RTPROT_BOOT]);
+        message.bytes.extend([libc::RT_SCOPE_UNIVERSE, libc::RTN_UNICAST, 0, 0, 0, 0]);
+        message.attribute(libc::RTA_GATEWAY, &gateway.octets());
+        self.change(message)
+    }
+
+    /// Makes TCP over IPv4 ignore the default route, so that its addresses are unreachable.
+    pub(crate) fn keep_tcp_from_default_route(&mut self) -> io::Result<()> {
+        // From linux/fib_rules.h.
+        const FRA_PRIORITY: u16 = 6;
+        const FRA_SUPPRESS_PREFIXLEN: u16 = 14;
+        const FRA_IP_PROTO: u16 = 22;
+        const FR_ACT_TO_TBL: u8 = 1;
+        const FR_ACT_UNREACHABLE: u8 = 7;
+        for (priority, action) in (32_000_u32..).zip([FR_ACT_TO_TBL, FR_ACT_UNREACHABLE]) {
+            let mut message = Message::new(libc::RTM_NEWRULE, libc::NLM_F_ACK | libc::NLM_F_CREATE);
+            // A `struct fib_rule_hdr`.
+            message.bytes.extend([
+                libc::AF_INET as u8,
+                0,
+                0,
+                0,
+                libc::RT_TABLE_MAIN,
+                0,
+                0,
+                action,
+                0,
+                0,
+                0,
+                0,
+            ]);
+            message.attribute(FRA_PRIORITY, &priority.to_ne_bytes());
+            message.attribute(FRA_IP_PROTO, &[libc::IPPROTO_TCP as u8]);
+            if action == FR_ACT_TO_TBL {
+                message.attribute(FRA_SUPPRESS_PREFIXLEN, &0_u32.to_ne_bytes());
+            }
+            self.change(message)?;
+        }
+        Ok(())
+    }
+
     /// Sets whether a port of a bridge is isolated. A bridge forwards nothing between two isolated ports.
     pub(crate) fn isolate(&mut self, port: &str, isolated: bool) -> io::Result<()> {
         let mut message = Message::new(libc::RTM_NEWLINK, libc::NLM_F_ACK);

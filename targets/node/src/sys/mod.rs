@@ -1,34 +1,25 @@
 //! The crate's only unsafe code: operations for which neither the standard library nor `nix` has a safe interface.
 
+pub(crate) mod container;
 #[cfg(target_arch = "x86_64")]
 pub(crate) mod sdk_code;
 pub(crate) mod tcp;
 
-use std::ffi::{CStr, CString};
 use std::fs::File;
 use std::io;
 use std::os::fd::{AsRawFd, BorrowedFd, FromRawFd, IntoRawFd, OwnedFd};
-use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::process::CommandExt;
-use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::atomic::{AtomicI32, Ordering};
 
 use nix::errno::Errno;
-use nix::fcntl::{FcntlArg, FdFlag, OFlag, fcntl, open, openat};
+use nix::fcntl::{FcntlArg, FdFlag, OFlag, fcntl, open};
 use nix::libc;
-use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use nix::sched::{CloneFlags, unshare};
 use nix::sys::prctl;
-use nix::sys::resource::{Resource, setrlimit};
 use nix::sys::signal::{SaFlags, SigAction, SigHandler, SigSet, Signal, sigaction};
 use nix::sys::stat::Mode;
-use nix::sys::wait::waitpid;
-use nix::unistd::{
-    ForkResult, Gid, Uid, chdir, fork, getegid, geteuid, getpid, getppid, pivot_root, read, setgroups,
-    setsid, write,
-};
-use serde::{Deserialize, Serialize};
+use nix::unistd::{ForkResult, Gid, Uid, fork, getegid, geteuid, getpid, getppid, read, setsid, write};
 
 use crate::procfs::Process;
 
@@ -97,10 +88,17 @@ pub(crate) fn announce(command: &mut Command, socket: OwnedFd) {
     unsafe {
         command.pre_exec(move || {
             prctl::set_pdeathsig(Signal::SIGKILL)?;
-            if getppid() != parent {
-                return Err(Errno::ESRCH.into());
-            }
-            write(&socket, &getpid().as_raw().to_ne_bytes())?;
+            let pid = match getppid().as_raw() {
+                // The child is in another pid namespace, but still has its parent's `/proc`.
+                0 => {
+                    let mut digits = [0_u8; 16];
+                    Errno::result(libc::readlink(c"/proc/self".as_ptr(), digits.as_mut_ptr().cast(), 15))?;
+                    libc::atoi(digits.as_ptr().cast())
+                }
+                found if found == parent.as_raw() => getpid().as_raw(),
+                _ => return Err(Errno::ESRCH.into()),
+            };
+            write(&socket, &pid.to_ne_bytes())?;
             loop {
                 match read(&socket, &mut [0]) {
                     Ok(1) => return Ok(()),
@@ -149,46 +147,12 @@ pub(crate) fn appear_as(command: &mut Command, uid: Uid, gid: Gid) {
     }
 }
 
-/// Like [`appear_as`], with supplementary groups. The caller must be allowed to set any group.
-pub(crate) fn appear_in_groups(command: &mut Command, uid: Uid, gid: Gid, groups: &[Gid]) {
-    /// Each supplementary group needs a group outside the namespace. These own no files.
-    const UNUSED_GROUPS: u32 = 60_000;
-    let others = groups.iter().filter(|group| **group != gid).zip(UNUSED_GROUPS..);
-    let others = String::from_iter(others.map(|(group, outside)| format!("{group} {outside} 1\n")));
-    let maps = [
-        (c"uid_map", format!("{uid} {} 1", geteuid())),
-        (c"gid_map", format!("{gid} {} 1\n{others}", getegid())),
-    ];
-    let groups = groups.to_vec();
-    // SAFETY: the closure makes system calls and touches no memory but its own, which was made before the fork. Its
-    // process has one thread, and the child of that process only makes system calls too.
-    unsafe {
-        command.pre_exec(move || {
-            let own = open(c"/proc/self", OFlag::O_DIRECTORY | OFlag::O_CLOEXEC, Mode::empty())?;
-            let (reader, writer) = nix::unistd::pipe2(OFlag::O_CLOEXEC)?;
-            // Only a process outside a user namespace can map several groups into it.
-            let ForkResult::Parent { child } = fork()? else {
-                drop(writer);
-                let _ = read(&reader, &mut [0]);
-                for (file, map) in &maps {
-                    let file = openat(&own, *file, OFlag::O_WRONLY, Mode::empty());
-                    // Without the maps, `setgroups` fails below.
-                    let _ = file.and_then(|file| write(&file, map.as_bytes()));
-                }
-                libc::_exit(0)
-            };
-            unshare(CloneFlags::CLONE_NEWUSER)?;
-            drop(writer);
-            waitpid(child, None)?;
-            Ok(setgroups(&groups)?)
-        });
-    }
-}
+/// The version of the structures of capget(2).
+const CAPABILITIES_V3: u32 = 0x2008_0522;
 
 /// Makes the program of `command`, and all that it starts, lose the capabilities whose bits are not in `kept`. Later
 /// `pre_exec` steps still have them.
 pub(crate) fn limit_capabilities(command: &mut Command, kept: u64) {
-    const VERSION_3: u32 = 0x2008_0522;
     const INHERITABLE: usize = 2;
     // SAFETY: the closure makes system calls on memory of its own stack, which has the layout of capget(2).
     unsafe {
@@ -201,7 +165,7 @@ pub(crate) fn limit_capabilities(command: &mut Command, kept: u64) {
                 };
             }
             // An inheritable capability would survive the exec despite the bounding set.
-            let (mut header, mut sets) = ([VERSION_3, 0], [[0_u32; 3]; 2]);
+            let (mut header, mut sets) = ([CAPABILITIES_V3, 0], [[0_u32; 3]; 2]);
             Errno::result(libc::syscall(libc::SYS_capget, &raw mut header, &raw mut sets))?;
             sets[0][INHERITABLE] &= kept as u32;
             sets[1][INHERITABLE] &= (kept >> 32) as u32;
@@ -219,70 +183,6 @@ pub(crate) fn pass_on(command: &mut Command, file: File) -> String {
         command.pre_exec(move || Ok(fcntl(&file, FcntlArg::F_SETFD(FdFlag::empty())).map(drop)?));
     }
     path
-}
-
-/// A bind mount.
-#[derive(Serialize, Deserialize)]
-pub(crate) struct Bind {
-    pub(crate) source: PathBuf,
-    pub(crate) at: PathBuf,
-    pub(crate) is_read_only: bool,
-}
-
-/// Gives the child of `command` a private mount namespace, with these bind mounts and with `root` as its root, which
-/// may be read-only. Unlike after chroot(2), the child can still create a user namespace.
-pub(crate) fn enter_root(command: &mut Command, root: (&Path, bool), binds: &[Bind], workdir: &Path) {
-    // A path with a zero byte becomes an empty one, which the kernel refuses.
-    let text = |path: &Path| CString::new(path.as_os_str().as_bytes()).unwrap_or_default();
-    let binds = Vec::from_iter(binds.iter().map(|it| (text(&it.source), text(&it.at), it.is_read_only)));
-    let (root, is_read_only, workdir) = (text(root.0), root.1, text(workdir));
-    let protect = |at: &CStr| {
-        let flags = MsFlags::MS_BIND | MsFlags::MS_RDONLY | MsFlags::MS_NOSUID | MsFlags::MS_NODEV;
-        mount(None::<&str>, at, None::<&str>, flags | MsFlags::MS_REMOUNT, None::<&str>)
-    };
-    // SAFETY: the closure makes system calls and touches no memory but its own, which was made before the fork.
-    unsafe {
-        command.pre_exec(move || {
-            unshare(CloneFlags::CLONE_NEWNS)?;
-            for (source, at, is_read_only) in &binds {
-                let flags = MsFlags::MS_BIND | MsFlags::MS_REC;
-                mount(Some(&**source), &**at, None::<&str>, flags, None::<&str>)?;
-                is_read_only.then(|| protect(at)).transpose()?;
-            }
-            is_read_only.then(|| protect(&root)).transpose()?;
-            chdir(&*root)?;
-            pivot_root(c".", c".")?;
-            umount2(c".", MntFlags::MNT_DETACH)?;
-            Ok(chdir(&*workdir)?)
-        });
-    }
-}
-
-/// Gives the child of `command` these supplementary groups, if there are any, and these soft and hard limits.
-pub(crate) fn configure(command: &mut Command, groups: Vec<Gid>, limits: Vec<(Resource, [u64; 2])>) {
-    // SAFETY: the closure makes system calls and touches no memory but its own, which was made before the fork.
-    unsafe {
-        command.pre_exec(move || {
-            (!groups.is_empty()).then(|| setgroups(&groups)).transpose()?;
-            Ok(limits.iter().try_for_each(|&(resource, [soft, hard])| setrlimit(resource, soft, hard))?)
-        });
-    }
-}
-
-/// Makes the standard input of the child of `command` its controlling terminal. The child must lead a session by then.
-pub(crate) fn take_terminal(command: &mut Command) {
-    // SAFETY: the closure makes one system call, which takes only numbers.
-    unsafe {
-        command.pre_exec(|| Ok(Errno::result(libc::ioctl(0, libc::TIOCSCTTY, 0)).map(drop)?));
-    }
-}
-
-/// Installs a filter without a listener in the child of `command`, which must have `CAP_SYS_ADMIN` by then.
-pub(crate) fn filter_child(command: &mut Command, filter: Vec<libc::sock_filter>) {
-    // SAFETY: the closure makes one system call and touches no memory but its own, which was made before the fork.
-    unsafe {
-        command.pre_exec(move || filter_thread(&filter));
-    }
 }
 
 /// How a traced thread is resumed.

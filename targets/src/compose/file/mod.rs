@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
-use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use serde_json::{Map, Value, json};
@@ -48,9 +47,6 @@ const LISTS: [&str; 5] = ["clients", "spared", "once", "ignore", "driver"];
 
 /// The labels that list the faults from which a service is exempt.
 const EXEMPTIONS: [&str; 2] = ["com.antithesis.exclude_from_faults", "com.antithesis.exclude.faults"];
-
-/// The longest that the health checks of a file can extend the time for its start.
-const PATIENCE_MAX: Duration = Duration::from_secs(600);
 
 /// A compose project whose services are not translated yet.
 pub(crate) struct ComposeFile {
@@ -193,8 +189,9 @@ impl ComposeFile {
         spec.members.first = first_members;
         spec.spared_nodes = on(&self.spared);
         spec.nodes = Some(nodes.iter().filter(|node| !node.is_temporary()).count());
-        let patience = processes.iter().map(|it| service_of(it).health.patience).max().unwrap_or_default();
-        spec.ready.within = spec.ready.within.or(Some(patience.clamp(READY_MAX, PATIENCE_MAX)));
+        let patience = processes.iter().map(|it| service_of(it).health.patience()).max().unwrap_or_default();
+        let has_own_limit = spec.ready.within.is_some();
+        spec.ready.within = spec.ready.within.or(Some(patience.max(READY_MAX)));
         let replica = |process: &Process, id: &usize| Replica {
             process: process.clone(),
             node: nodes.iter().find(|node| usize::from(node.number) == *id).cloned().unwrap_or_default(),
@@ -207,8 +204,16 @@ impl ComposeFile {
         *containers.unmet.get_mut().expect("no thread has used it") = unmet;
         let no_client = spec.operating_client().is_none().then(|| no_client(&drivers));
         let ComposeFile { project, ignored, .. } = self;
-        containers.stack =
-            Some(Composition { project, replicas, networks, ignored, login, no_client, is_guessed });
+        containers.stack = Some(Composition {
+            project,
+            replicas,
+            networks,
+            ignored,
+            login,
+            no_client,
+            is_guessed,
+            has_own_limit,
+        });
         Ok((spec, containers))
     }
 
@@ -334,7 +339,7 @@ fn no_client(drivers: &BTreeSet<&str>) -> String {
             text::list(drivers)
         ),
         None => "squall needs a client for this system: name a built-in one, such as --driver etcd, or describe one \
-                 in x-squall. If its programs have assertions of their own, give -w commands"
+                 in x-squall. Health checks suffice too. If its programs have assertions of their own, give -w commands"
             .to_owned(),
     }
 }

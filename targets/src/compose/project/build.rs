@@ -31,19 +31,8 @@ struct Built<'a> {
 }
 
 impl Project {
-    /// Builds the missing images of the services that have a `build`, and every image with `pull_policy: build`.
-    /// Returns the names of the latter.
-    pub(in super::super) fn build_images(&self) -> Result<Vec<String>> {
-        let mut rebuilt = Vec::new();
-        for (name, build) in self.builds()? {
-            build.run().with_context(|| format!("service {name}"))?;
-            rebuilt.extend(build.is_forced.then_some(build.image));
-        }
-        Ok(rebuilt)
-    }
-
     /// One build for each image with the name of its service, after the builds that it needs.
-    pub(super) fn builds(&self) -> Result<Vec<(&str, Build)>> {
+    pub(in super::super) fn builds(&self) -> Result<Vec<(&str, Build)>> {
         let all = Vec::from_iter(self.services.iter().filter_map(|(name, keys)| {
             Some(Built { name, image: keys.get("build").and(keys.get("image"))?.as_str()?, keys })
         }));
@@ -59,6 +48,7 @@ impl Project {
             let mut sharing = all.iter().filter(|other| other.image == service.image);
             build.is_forced =
                 sharing.any(|it| it.keys.get("pull_policy").is_some_and(|policy| policy == "build"));
+            build.bases = waiting[next].1.iter().map(|&image| image.to_owned()).collect();
             waiting.retain(|(other, _)| other.image != service.image);
             builds.push((service.name, build));
         }
@@ -120,6 +110,9 @@ impl Project {
         let switches =
             [("no_cache", "--no-cache"), ("pull", "--pull")].into_iter().filter(|(key, _)| keys[key] == true);
         build.arguments.extend(switches.map(|(_, flag)| flag.to_owned()).chain(text(&keys["context"])));
+        let others = entries(&keys["additional_contexts"]).filter_map(|(_, context)| text(context));
+        let sources = text(&keys["context"]).into_iter().chain(service.dockerfile()).chain(others);
+        build.sources = sources.filter(|path| path.starts_with('/')).map(Into::into).collect();
         Ok(build)
     }
 }

@@ -38,6 +38,12 @@ impl Launcher<'_> {
         let why = || format!("it does not listen on port {port}");
         if found.is_empty() {
             if is_late || (silent.is_empty() && pending.is_empty()) {
+                // A server that listens nowhere has not started, and another port would not help.
+                if let Some(unit) =
+                    silent.iter().filter(should_listen).find(|it| it.state().listens.is_empty())
+                {
+                    bail!(unit.failure(&format!("runs, but does not listen on port {port} or any other")));
+                }
                 bail!(StartTimeout(nobody_listens(units, port)));
             }
             pending.extend(silent.iter().map(|unit| (*unit, why())));

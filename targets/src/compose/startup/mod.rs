@@ -14,28 +14,27 @@ use anyhow::{Result, bail};
 use futures_util::future::try_join_all;
 use squall_history::parallel::Locked;
 use squall_history::{Crash, text};
-use squall_node::containers::{Storage, reclaim};
+use squall_node::restart::{Backoff, Restart};
 use tokio::time::sleep;
 
 use self::unit::{LISTENS_WITHIN, STARTING, Stage, State, Unit};
-use super::{Composition, Replica, volumes};
+use super::{Composition, Replica, health, volumes};
 use crate::cluster::local::LocalCluster;
 use crate::cluster::{Cluster, NodeHandle};
 use crate::compose::launcher::Launcher;
 use crate::interface::{StartTimeout, TRY_EVERY};
-use crate::spec::service::{Condition, Dependency, Restart};
+use crate::spec::service::{Condition, Dependency};
 
 /// The interval between two looks at a replica.
 const POLL: Duration = Duration::from_millis(50);
 
-/// How long a stack with restart policies must stay up before an exit counts as a finding.
+/// How long a stack with restart policies must stay up before an exit needs a fault that explains it.
 const STAYS_UP: Duration = Duration::from_secs(1);
 
-/// The wait before the first restart. As in Docker, it doubles with each restart.
-const FIRST_DELAY: Duration = Duration::from_millis(100);
+/// The longest wait before a restart while the stack comes up.
 const DELAY_MAX: Duration = Duration::from_secs(2);
 
-/// A service that is always restarted is a job all the same if it has exited with 0 after this many restarts.
+/// A service that is always restarted no longer delays the stack if it has exited with 0 after this many restarts.
 const JOB_AFTER_RESTARTS: u32 = 3;
 
 /// Compose's interval between health checks.
@@ -54,9 +53,9 @@ impl Launcher<'_> {
         let (mut units, mut users) = (Vec::new(), Vec::new());
         for replica in &stack.replicas {
             let image = self.image_of(&replica.process, None)?;
-            let has_check = super::health_command(&replica.process, &image).is_some();
+            let health = health::of(&replica.process, &image);
             let node = cluster.nodes.get(usize::from(replica.node.number) - 1);
-            units.push(Unit { replica, node, has_check, state: Mutex::default() });
+            units.push(Unit { replica, node, health, state: Mutex::default() });
             users.push(volumes::User { service: replica.service(), image });
         }
         let created = volumes::create(&users).map_err(|error| StartTimeout(format!("{error:#}")))?;
@@ -70,12 +69,15 @@ impl Launcher<'_> {
         let mut serving = tokio::select! {
             biased;
             failed = tended => return failed.map(drop),
-            serving = self.await_stack(&units) => serving?,
+            serving = self.await_stack(stack, &units) => serving?,
         };
         for unit in &units {
             let (state, name) = (unit.state(), unit.name());
             if let Some(node) = unit.node.filter(|_| unit.may_be_job()) {
                 node.may_finish(&unit.replica.process.name);
+            }
+            if let Some(node) = unit.node.filter(|_| !unit.replica.service().must_finish) {
+                node.set_policy(&unit.replica.process.name, unit.replica.process.restart).await?;
             }
             if state.restarts > 0 {
                 let times = text::count(state.restarts, "time");
@@ -107,17 +109,15 @@ impl Launcher<'_> {
             Some(node) => node.clone(),
             None => LocalCluster::start_temporary(layout.number).await?,
         };
-        let mut delay = FIRST_DELAY;
+        let mut backoff = Backoff::default();
         let stage = loop {
             let started = self.start_container(process, &[], &node).await;
             started.map_err(|error| unit.failure(&format!("cannot start: {error:#}")))?;
             let exit = self.watch(unit, &node).await?;
             let (restarts, is_success) = (unit.state().restarts, exit.exit_code == Some(0));
-            let is_restarted = match service.restart {
-                Restart::Never => false,
-                Restart::OnFailure(most) => !is_success && restarts < most,
-                Restart::Always => !is_success || (restarts < JOB_AFTER_RESTARTS && !service.must_finish),
-            };
+            let is_done = is_success && (restarts >= JOB_AFTER_RESTARTS || service.must_finish);
+            let is_restarted = process.restart.covers(is_success, restarts) && !is_done;
+            let delay = backoff.after(unit.state().uptime().unwrap_or_default()).min(DELAY_MAX);
             // An exit at this stage is no finding, and neither is what the process has logged before it.
             node.crashes(&self.deployment.spec.crashes, true, Duration::default).await?;
             if !is_restarted {
@@ -134,22 +134,12 @@ impl Launcher<'_> {
                 format!("it {}, and was restarted {}", ending(&exit), text::count(restarts + 1, "time"));
             *unit.state.locked() =
                 State { stage: Stage::Restarting, restarts: restarts + 1, listens: Vec::new(), why };
-            if all.iter().filter(|other| other.id() == unit.id()).count() == 1 {
-                // A container ends with its first process.
-                node.kill_processes().await?;
-            }
             sleep(delay).await;
-            delay = (2 * delay).min(DELAY_MAX);
         };
         if stage == Stage::Failed {
             self.containers.note(format!("The optional service {} has failed.", unit.name()));
         }
         node.may_finish(&process.name);
-        let volumes = self.containers.volumes_of(&process.name, node.name()).into_iter();
-        for shared in volumes.filter(|it| it.storage == Storage::Shared).filter_map(|it| it.source) {
-            // Another service may be removing files meanwhile.
-            let _ = reclaim(&shared);
-        }
         if unit.node.is_none() {
             Cluster { nodes: vec![node], switch: None }.close().await;
         }
@@ -159,7 +149,7 @@ impl Launcher<'_> {
 
     /// Follows a replica that was just started until it exits.
     async fn watch(&self, unit: &Unit<'_>, node: &NodeHandle) -> Result<Crash> {
-        let (process, service) = (&unit.replica.process, unit.replica.service());
+        let process = &unit.replica.process;
         let (began, mut checked) = (Instant::now(), None::<Instant>);
         let mut asked = began;
         unit.state.locked().stage = Stage::Started(began);
@@ -179,12 +169,12 @@ impl Launcher<'_> {
             unit.state.locked().listens = serde_json::from_value(sockets["at"].take()).unwrap_or_default();
             let state = unit.state();
             let is_due = checked.is_none_or(|at| at.elapsed() >= TRY_EVERY);
-            if !unit.has_check || state.stage != Stage::Started(began) || !is_due {
+            if !unit.has_check() || state.stage != Stage::Started(began) || !is_due {
                 continue;
             }
             // The images of databases first run a server that only they can reach, to create the data. It may pass a
             // check that Compose, which checks less often, would not have run yet.
-            let interval = service.health.interval.unwrap_or(HEALTH_INTERVAL).min(LISTENS_WITHIN);
+            let interval = unit.health.interval.unwrap_or(HEALTH_INTERVAL).min(LISTENS_WITHIN);
             let is_early =
                 began.elapsed() < if sockets["listens"] == true { HEALTH_INTERVAL } else { interval };
             if unit.replica.driver.is_some() && !state.serves(None) && is_early {
@@ -200,9 +190,10 @@ impl Launcher<'_> {
     }
 
     /// Waits until the stack is up, and returns the numbers of the nodes that get clients.
-    async fn await_stack(&self, units: &[Unit<'_>]) -> Result<BTreeSet<usize>> {
-        let (within, began) = (self.deployment.ready_within(), Instant::now());
-        let has_policy = units.iter().any(|unit| unit.replica.service().restart != Restart::Never);
+    async fn await_stack(&self, stack: &Composition, units: &[Unit<'_>]) -> Result<BTreeSet<usize>> {
+        let of_checks = units.iter().filter(|_| !stack.has_own_limit).map(|unit| unit.health.patience());
+        let (within, began) = (of_checks.fold(self.deployment.ready_within(), Duration::max), Instant::now());
+        let has_policy = units.iter().any(|unit| unit.replica.process.restart != Restart::Never);
         let (mut up_since, mut served_since) = (None, None);
         loop {
             sleep(POLL).await;
@@ -247,10 +238,10 @@ impl Launcher<'_> {
             .dependencies_on(&service.name)
             .any(|it| it.is_required && it.condition == Condition::Healthy);
         let is_needed = gets_clients || is_awaited;
-        if unit.has_check && !is_needed {
+        if unit.has_check() && !is_needed {
             self.containers.note(format!("{} did not become healthy: {why}.", unit.name()));
         }
-        !unit.has_check || !is_needed
+        !unit.has_check() || !is_needed
     }
 }
 
@@ -262,11 +253,11 @@ async fn await_dependency(unit: &Unit<'_>, dependency: &Dependency, other: &Unit
         if dependency.is_required { Err(StartTimeout(what).into()) } else { Ok(()) }
     };
     // Compose stops waiting for an optional service once that counts as unhealthy.
-    let patience = Some(other.replica.service().health.patience).filter(|it| !it.is_zero());
+    let patience = Some(other.health.patience()).filter(|it| !it.is_zero());
     let patience = patience.unwrap_or(HEALTH_INTERVAL).min(HEALTH_INTERVAL);
     loop {
         match (dependency.condition, other.state().stage) {
-            (Condition::Healthy, _) if !other.has_check => return never("has no health check"),
+            (Condition::Healthy, _) if !other.has_check() => return never("has no health check"),
             (Condition::Healthy, Stage::Finished | Stage::Failed) => return never("has exited"),
             (Condition::Healthy, Stage::Started(at))
                 if !dependency.is_required && at.elapsed() > patience =>

@@ -6,12 +6,13 @@ use std::time::{Duration, Instant};
 
 use squall_history::parallel::Locked;
 use squall_node::agent::logs;
+use squall_node::restart::Restart;
 
 use super::Replica;
 use crate::cluster::NodeHandle;
 use crate::cluster::local::LocalCluster;
 use crate::interface::StartTimeout;
-use crate::spec::service::Restart;
+use crate::spec::service::Health;
 
 /// How long a replica that neither listens nor has a health check is given to finish or to fail.
 const SHOWS_ITSELF_WITHIN: Duration = Duration::from_secs(2);
@@ -24,7 +25,7 @@ pub(super) struct Unit<'a> {
     pub(super) replica: &'a Replica,
     /// `None` for a temporary node.
     pub(super) node: Option<&'a NodeHandle>,
-    pub(super) has_check: bool,
+    pub(super) health: Health,
     pub(super) state: Mutex<State>,
 }
 
@@ -73,6 +74,10 @@ impl Unit<'_> {
         if service.network.host.is_some() { &service.name } else { &self.replica.node.name }
     }
 
+    pub(super) fn has_check(&self) -> bool {
+        self.health.command().is_some()
+    }
+
     pub(super) fn id(&self) -> usize {
         self.replica.node.number.into()
     }
@@ -80,14 +85,15 @@ impl Unit<'_> {
     /// Why the replica is not up yet.
     pub(super) fn pending(&self) -> Option<String> {
         let (state, service) = (self.state(), self.replica.service());
-        let should_listen = service.restart != Restart::Never && !service.network.ports.is_empty();
+        let should_listen =
+            self.replica.process.restart != Restart::Never && !service.network.ports.is_empty();
         let within = if should_listen { LISTENS_WITHIN } else { SHOWS_ITSELF_WITHIN };
         match state.stage {
             Stage::Finished | Stage::Failed => None,
             Stage::Waiting | Stage::Restarting => Some(state.why),
             _ if service.must_finish => Some("it has not finished".to_owned()),
             Stage::Healthy(_) => None,
-            Stage::Started(_) if self.has_check => Some(state.why),
+            Stage::Started(_) if self.has_check() => Some(state.why),
             Stage::Started(at) if state.serves(None) || at.elapsed() >= within => None,
             Stage::Started(_) if state.restarts > 0 => Some(state.why),
             Stage::Started(_) => Some(STARTING.to_owned()),
@@ -97,8 +103,9 @@ impl Unit<'_> {
     /// Whether nothing shows that the replica is meant to keep running.
     pub(super) fn may_be_job(&self) -> bool {
         let service = self.replica.service();
-        let is_server = self.has_check || !service.network.ports.is_empty() || self.replica.driver.is_some();
-        !is_server && service.restart != Restart::Always && self.state().listens.is_empty()
+        let is_server =
+            self.has_check() || !service.network.ports.is_empty() || self.replica.driver.is_some();
+        !is_server && self.replica.process.restart != Restart::Always && self.state().listens.is_empty()
     }
 
     /// An error about the replica, with the lines of its log that give the cause.
@@ -106,7 +113,7 @@ impl Unit<'_> {
         let log = LocalCluster::log_dir().join(&self.replica.node.name);
         let log = log.join(format!("{}.log", self.replica.process.name));
         let causes = logs::error_line::of_start(&log);
-        let advice = squall_node::advice_on_denial(&causes).map(|advice| format!("\nNote that {advice}"));
+        let advice = squall_node::advice_for_service(&causes).map(|advice| format!("\nNote that {advice}"));
         let lines = String::from_iter(causes.iter().map(|line| format!("\n  {line}")).chain(advice));
         let place = if lines.is_empty() { String::new() } else { format!("; from {}:", log.display()) };
         StartTimeout(format!("the service {} {what}{place}{lines}", self.name()))

@@ -7,6 +7,7 @@ use std::time::Duration;
 use anyhow::Result;
 use async_trait::async_trait;
 use squall_history::parallel::Locked;
+use squall_node::restart::Restart;
 use squall_workloads::{Client, Node, Op};
 
 use super::FileTarget;
@@ -43,6 +44,18 @@ impl Target for FileTarget {
         Facts {
             layout: containers.layout().or_else(|| spec.layout()),
             is_stack: containers.stack.is_some(),
+            stop_grace: spec
+                .process
+                .iter()
+                .filter_map(|it| Some(it.service.as_ref()?.stop_grace))
+                .max()
+                .unwrap_or_default(),
+            without_policy: spec
+                .process
+                .iter()
+                .filter(|it| it.restart == Restart::Never)
+                .map(|it| it.name.clone())
+                .collect(),
             has_images: spec.has_images(),
             has_probes_on_nodes: spec.probes().any(Step::is_on_node),
             contents: containers.contents(),
@@ -84,6 +97,10 @@ impl Target for FileTarget {
 
     async fn set_up(&self, cluster: &Cluster) -> Result<()> {
         self.deployment().check_versions(cluster).await?;
+        if self.spec().has_images() {
+            // Like the data of `init`, that of an image's first start counts as written long before the run.
+            futures_util::future::try_join_all(cluster.nodes.iter().map(NodeHandle::save_data)).await?;
+        }
         self.servers.run_setup(cluster).await
     }
 

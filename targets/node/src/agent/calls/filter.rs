@@ -85,8 +85,9 @@ pub fn tracing_filter(watched: &[Watched], allowed: &[i64]) -> Vec<sock_filter> 
     program
 }
 
-/// A filter under which changes of user, of groups and of the owners of files succeed without an effect.
-pub(crate) fn one_user_filter() -> Vec<sock_filter> {
+/// A filter under which changes of the owners of files succeed without an effect. `with_users` adds changes of user
+/// and of groups, for a process whose calls no agent answers.
+pub(crate) fn one_user_filter(with_users: bool) -> Vec<sock_filter> {
     use libc::{SYS_fchown, SYS_fchownat, SYS_setgid, SYS_setgroups, SYS_setuid};
     use libc::{SYS_setregid, SYS_setresgid, SYS_setresuid, SYS_setreuid};
     #[cfg(target_arch = "x86_64")]
@@ -95,7 +96,8 @@ pub(crate) fn one_user_filter() -> Vec<sock_filter> {
     const OLD: &[i64] = &[];
     let users = [SYS_setuid, SYS_setreuid, SYS_setresuid];
     let groups = [SYS_setgid, SYS_setregid, SYS_setresgid, SYS_setgroups];
-    let calls = [&users[..], &groups, &[SYS_fchown, SYS_fchownat], OLD].concat();
+    let ids = if with_users { [&users[..], &groups].concat() } else { Vec::new() };
+    let calls = [&ids[..], &[SYS_fchown, SYS_fchownat], OLD].concat();
     // An error number of 0 is a success.
     let watched = Vec::from_iter(calls.into_iter().map(Watched::every));
     [selecting(&watched, libc::SECCOMP_RET_ERRNO, ALLOW), vec![ALLOW]].concat()

@@ -10,6 +10,7 @@ mod buffers;
 mod filter;
 mod forwarded;
 mod supervisor;
+mod users;
 
 use std::collections::BTreeMap;
 use std::io::{IoSlice, IoSliceMut};
@@ -31,6 +32,7 @@ pub(crate) use self::filter::one_user_filter;
 #[doc(hidden)]
 pub use self::filter::tracing_filter;
 pub use self::filter::{Test, Watched};
+pub(super) use self::users::ImitatedUsers;
 use crate::unavailable::Unavailable;
 use crate::{supervision, sys};
 

@@ -9,15 +9,18 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
+use std::sync::Arc;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail, ensure};
+use nix::libc::{CLD_DUMPED, CLD_EXITED, CLD_KILLED};
 use nix::unistd::{User, getpid};
 
 use self::files::path_in;
-use super::calls::one_user_filter;
+use super::calls::{Answers, Calls, ImitatedUsers, one_user_filter};
 use super::logs::log;
+use super::logs::output::Output;
 use super::protocol::DATA_DIR;
 use super::{Prepare, Spawn};
 use crate::containers::Root;
@@ -100,14 +103,36 @@ impl SpawnSettings {
         self.apply_in(command, None);
     }
 
+    /// The handler of the calls that set and read ids, if the process's users are imitated.
+    pub(super) fn imitation(&self) -> Option<Arc<dyn Answers>> {
+        self.root.as_ref().filter(|root| !root.has_users).map(|_| Arc::new(ImitatedUsers) as _)
+    }
+
+    /// Starts a command to which the settings were applied: the main process, or one beside it.
+    pub(super) fn spawn(&self, command: &mut Command, is_main: bool) -> io::Result<Child> {
+        match &self.root {
+            Some(root) => root.spawn(command, is_main),
+            None => command.spawn(),
+        }
+    }
+
+    /// Applies the settings to a command that no fault acts on, and starts it.
+    fn start_helper(&self, mut command: Command, workdir: Option<&Path>) -> Result<Child> {
+        if let Some(imitation) = self.imitation() {
+            Calls::new([imitation])?.watch(&mut command)?;
+        }
+        self.apply_in(&mut command, workdir);
+        Ok(self.spawn(&mut command, false)?)
+    }
+
     /// Like `apply`. In an image, `workdir` replaces the working directory.
     fn apply_in(&self, command: &mut Command, workdir: Option<&Path>) {
         if let Some(kept) = self.capabilities {
             sys::limit_capabilities(command, kept);
         }
         if let Some(root) = &self.root {
-            if root.is_sole_root() {
-                sys::filter_child(command, one_user_filter());
+            if !root.has_users {
+                sys::container::filter_child(command, one_user_filter(false));
             }
             root.enter(command, workdir);
         } else if let Some(user) = &self.user {
@@ -150,7 +175,7 @@ fn set_up_data(
     logs: &File,
 ) -> Result<()> {
     let [program, arguments @ ..] = argv else { return Ok(()) };
-    let output = log(logs, &wanted.name)?;
+    let (pipe, output) = Output::to(log(logs, &wanted.name)?)?;
     let mut command = manner.command(program);
     command
         .args(arguments)
@@ -160,9 +185,10 @@ fn set_up_data(
         .stdin(Stdio::null())
         .stdout(output.try_clone()?)
         .stderr(output);
-    manner.apply(&mut command);
-    match wait_within(command.spawn().map_err(|error| manner.not_started(program, error.into()))?, INIT_MAX)?
-    {
+    let child = manner.start_helper(command, None).map_err(|error| manner.not_started(program, error))?;
+    let status = wait_within(child, INIT_MAX)?;
+    pipe.flush();
+    match status {
         Some(status) if status.success() => Ok(()),
         Some(status) => {
             bail!("{program}, which sets up the data, failed ({status}): see {}.log", wanted.name)
@@ -179,14 +205,14 @@ pub(super) fn check(
     limit: Duration,
 ) -> Result<Option<String>> {
     let [program, arguments @ ..] = &spawn.argv[..] else { bail!("the command has no program") };
-    let output = File::create(CHECK_OUTPUT)?;
+    let (pipe, output) = Output::to(File::create(CHECK_OUTPUT)?)?;
     let mut command = manner.command(program);
     command.args(arguments).envs(&spawn.env).stdin(Stdio::null()).stdout(output.try_clone()?).stderr(output);
-    manner.apply_in(&mut command, workdir);
-    let child = command.spawn().with_context(|| format!("starting {program}"))?;
+    let child = manner.start_helper(command, workdir).with_context(|| format!("starting {program}"))?;
     Ok(match wait_within(child, limit)? {
         Some(status) if status.success() => None,
         Some(status) => {
+            pipe.flush();
             let output = fs::read(CHECK_OUTPUT)?;
             let output = String::from_utf8_lossy(&output);
             Some(format!(
@@ -211,8 +237,10 @@ pub(super) fn output(manner: &SpawnSettings, spawn: &Spawn, data: &Path, limit: 
         .stdin(Stdio::null())
         .stdout(OwnedFd::from(to_stdout))
         .stderr(OwnedFd::from(to_stderr));
-    manner.apply(&mut command);
-    let status = wait_within(command.spawn().with_context(|| format!("starting {program}"))?, limit)?;
+    let status = wait_within(
+        manner.start_helper(command, None).with_context(|| format!("starting {program}"))?,
+        limit,
+    )?;
     let status = status.with_context(|| format!("{program} took more than {} s", limit.as_secs()))?;
     let mut printed = Vec::new();
     for stream in [stdout, stderr] {
@@ -230,8 +258,9 @@ pub(super) fn output(manner: &SpawnSettings, spawn: &Spawn, data: &Path, limit: 
 fn wait_within(mut child: Child, limit: Duration) -> Result<Option<ExitStatus>> {
     let began = Instant::now();
     while began.elapsed() <= limit {
-        if let Some(status) = child.try_wait()? {
-            return Ok(Some(status));
+        // `try_wait` would also return a stop, while another thread of the agent traces the child.
+        if let Some((CLD_EXITED | CLD_KILLED | CLD_DUMPED, _)) = sys::child_state(child.id() as i32)? {
+            return Ok(Some(child.wait()?));
         }
         sleep(Duration::from_millis(5));
     }
@@ -255,15 +284,18 @@ fn make(data: &Path, name: &str, text: &str) -> Result<()> {
     }
 }
 
-/// Recursively fsyncs a folder and every file in it.
-fn save(folder: &Path) -> std::io::Result<()> {
+/// Recursively fsyncs a folder and every file in it. A running process may remove files meanwhile.
+pub(super) fn save(folder: &Path) -> std::io::Result<()> {
     for entry in fs::read_dir(folder)? {
         let (path, kind) = entry.and_then(|entry| Ok((entry.path(), entry.file_type()?)))?;
-        if kind.is_dir() {
-            save(&path)?;
-        } else if kind.is_file() {
-            File::open(&path)?.sync_all()?;
-        }
+        let saved = match kind {
+            kind if kind.is_dir() => save(&path),
+            kind if kind.is_file() => File::open(&path).and_then(|file| file.sync_all()),
+            _ => Ok(()),
+        };
+        saved.or_else(|error| {
+            if path.exists() && error.kind() != ErrorKind::NotFound { Err(error) } else { Ok(()) }
+        })?;
     }
     File::open(folder)?.sync_all()
 }

@@ -18,7 +18,7 @@ use crate::cluster::{AgentLink, Cluster, NodeHandle, PipeLink};
 use crate::containers;
 use crate::isolation::node::no_virtual_network;
 use crate::isolation::rtnl::Rtnl;
-use crate::isolation::{cell, mounts, neighbours, routes};
+use crate::isolation::{cell, ids, mounts, neighbours, routes};
 use crate::resolver::{self, Names};
 use crate::supervision;
 use crate::wiring::{CONTROLLER_IP, CONTROLLER_IP6, NODES_MAX, NodeLayout, Wiring, ip, ip6, numbered};
@@ -104,7 +104,9 @@ impl LocalCluster {
     /// every run, so they are left out.
     #[doc(hidden)]
     pub fn copy_in(source: &Path, place: &Path) -> Result<()> {
-        containers::fill(place, source, LocalCluster::log_dir().ancestors().nth(2))
+        // As under Docker, the user's files have the user's own ids.
+        let owners = containers::Ownership::RootAs(ids::outer());
+        containers::fill(place, source, owners, LocalCluster::log_dir().ancestors().nth(2))
     }
 
     /// Makes the controller, and the client programs that it starts, resolve these names.

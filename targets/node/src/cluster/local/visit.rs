@@ -13,6 +13,7 @@ use nix::sys::signal::Signal;
 use nix::sys::termios;
 
 use super::start::{NODE_DATA, NODE_VARIABLE};
+use crate::agent::calls::one_user_filter;
 use crate::containers::Root;
 use crate::isolation::rights::Rights;
 use crate::procfs::Process;
@@ -51,10 +52,14 @@ pub fn visit(controller: i32, node: &str, words: &[OsString], host_tools: bool) 
     }
     let root = Root::first().filter(|_| !host_tools);
     let in_image = root.as_ref().map(|root| command_in(root, words.first())).transpose()?.flatten();
+    let root = root.filter(|_| in_image.is_some());
     let mut command = in_image.unwrap_or_else(|| command_of_machine(words.first()));
     let terminal = termios::tcgetattr(stdin());
-    let child =
-        command.args(words.iter().skip(1)).env(NODE_VARIABLE, node).env("SQUALL_DATA", NODE_DATA).spawn();
+    command.args(words.iter().skip(1)).env(NODE_VARIABLE, node).env("SQUALL_DATA", NODE_DATA);
+    let child = match root {
+        Some(root) => root.spawn(&mut command, false),
+        None => command.spawn(),
+    };
     let mut child =
         child.with_context(|| format!("starting {} on {node}", command.get_program().display()))?;
     // The terminal sends these signals to the command too, so leave it to the command to handle them.
@@ -91,6 +96,9 @@ fn command_in(root: &Root, program: Option<&OsString>) -> Result<Option<Command>
     let mut command = root.command(found);
     command.envs(std::env::var_os("TERM").filter(|_| stdin().is_terminal()).map(|name| ("TERM", name)));
     sys::limit_capabilities(&mut command, Rights::default().capability_mask()?);
+    if !root.has_users {
+        sys::container::filter_child(&mut command, one_user_filter(true));
+    }
     root.enter(&mut command, None);
     Ok(Some(command))
 }

@@ -1,20 +1,25 @@
 //! Detects crashes on a node: processes that exit unexpectedly, and log lines that match a pattern.
 
+#[cfg(test)]
+mod tests;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fs::File;
 use std::os::unix::fs::FileExt as _;
 use std::os::unix::process::ExitStatusExt as _;
 use std::process::ExitStatus;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use memchr::memmem;
 use nix::sys::signal::Signal;
 use serde::{Deserialize, Serialize};
-use squall_history::Crash;
 use squall_history::text::printable;
+use squall_history::{Crash, Restarted};
 
 use super::logs;
 use super::logs::error_line::{self, End, is_fatal_error};
+use super::logs::output::Output;
 
 /// The most bytes of a log that are searched at a time. If a log grows faster, only the newest part is searched.
 const SEARCH_MAX: u64 = 4 << 20;
@@ -89,10 +94,13 @@ pub(super) struct Crashes {
     has_ended: bool,
     /// The end of each named process that has ended by itself since its last start.
     exits: BTreeMap<String, Crash>,
+    /// The processes that have a restart policy.
+    pub(super) restartable: BTreeSet<String>,
 }
 
 struct Log {
     file: File,
+    pipe: Option<Arc<Output>>,
     /// The offset in the log at which the output of the most recently started process begins.
     start: u64,
     /// The id of the session that the most recently started process leads.
@@ -201,6 +209,9 @@ pub(super) struct Exit {
     pub(super) status: ExitStatus,
     /// Whether no process of the target is left.
     pub(super) is_last: bool,
+    /// Whether it was process 1 of a service.
+    pub(super) is_init: bool,
+    pub(super) restart: Option<Restarted>,
 }
 
 /// Whether a process died of a signal that indicates a program failure, such as SIGSEGV.
@@ -217,6 +228,7 @@ impl Crashes {
         let (session, seen, unreported, exit_message) = Default::default();
         let log = Log {
             file,
+            pipe: None,
             start,
             session,
             searched: start,
@@ -232,9 +244,11 @@ impl Crashes {
         self.exits.remove(name);
     }
 
-    /// Records the session of the process that has just started.
-    pub(super) fn leads(&mut self, session: i32, name: &str) {
-        self.logs.get_mut(name).into_iter().for_each(|log| log.session = session);
+    /// Records the session and the output of the process that has just started.
+    pub(super) fn leads(&mut self, session: i32, name: &str, pipe: Arc<Output>) {
+        if let Some(log) = self.logs.get_mut(name) {
+            (log.session, log.pipe) = (session, Some(pipe));
+        }
     }
 
     /// The crashes that the controller has not fetched yet.
@@ -255,6 +269,7 @@ impl Crashes {
     /// With `is_final`, a match is reported without waiting for the lines after it.
     fn scan(&mut self, is_final: bool) {
         for (name, log) in &mut self.logs {
+            log.pipe.as_deref().map(Output::flush);
             let Ok(length) = log.file.metadata().map(|metadata| metadata.len()) else { continue };
             // The target may have emptied its log.
             let from = log.searched.min(length).max(length.saturating_sub(SEARCH_MAX));
@@ -302,7 +317,7 @@ impl Crashes {
 
     /// Records the end of a process.
     pub(super) fn ended(&mut self, exit: &Exit) {
-        let Exit { status, is_last, .. } = *exit;
+        let Exit { mut status, is_last, restart, .. } = *exit;
         // Ignore most exits of orphans: servers leave helper processes behind, and these may exit at any time.
         if exit.name.is_none() && !is_fatal(status) && (!is_last || self.has_ended) {
             return;
@@ -319,6 +334,16 @@ impl Crashes {
         let from = log.start.max(length.saturating_sub(CAUSE_MAX));
         let text = read(&log.file, from, length);
         let last = reports(&text, &self.patterns, &self.ignore).pop();
+        let message = log.exit_message.as_ref().filter(|(at, _)| at.elapsed() < MESSAGE_WITHIN);
+        // Process 1 ignores its own SIGABRT, so `abort` goes on to an invalid instruction.
+        let aborted = ExitStatus::from_raw(Signal::SIGABRT as i32);
+        if exit.is_init
+            && status.signal() == Some(Signal::SIGSEGV as i32)
+            && (message.is_some() || last.is_some_and(|at| !log.has_outlived(&text[at..], aborted)))
+            && !may_end_with(&String::from_utf8_lossy(&text[last.unwrap_or(0)..]), Signal::SIGSEGV)
+        {
+            status = aborted;
+        }
         let mut crash = crash(name, log.cause(&text, last, status));
         let end = End {
             recent: log.growth.front().map_or(length, |(_, before)| *before).saturating_sub(from) as usize,
@@ -331,14 +356,17 @@ impl Crashes {
         (crash.signal, crash.exit_code) = (status.signal().map(signal), status.code());
         // Only a normal exit or SIGABRT can be intentional.
         let may_be_meant = status.signal().is_none_or(|signal| signal == Signal::SIGABRT as i32);
-        let message =
-            log.exit_message.as_ref().filter(|(at, _)| may_be_meant && at.elapsed() < MESSAGE_WITHIN);
-        crash.excused = message.map(|(_, line)| format!("after: {line}"));
+        crash.excused = message.filter(|_| may_be_meant).map(|(_, line)| format!("after: {line}"));
         if status.success() && !is_last {
             crash.excused = Some("while other processes kept running".to_owned());
         }
+        crash.restart = restart;
+        if restart.is_some() && crash.is_ordinary_exit() {
+            // The exit stands for the error with which the runtime has ended the program.
+            self.waiting.retain(|(_, logged, _)| logged.process != *name || !is_uncaught_error(logged));
+        }
         self.exits.extend(exit.name.clone().map(|name| (name, crash.clone())));
-        self.has_ended |= !status.success() || is_last;
+        self.has_ended |= !status.success() || is_last || restart.is_some();
         self.waiting.push((Instant::now(), crash, exit.name.is_some() && status.code().is_some()));
     }
 
@@ -347,17 +375,35 @@ impl Crashes {
         self.exits.get(name)
     }
 
+    pub(super) fn forget_exit(&mut self, name: &str) {
+        self.exits.remove(name);
+    }
+
     /// Returns the crashes detected since the last call. After the last call, none is held back.
     pub(super) fn take(&mut self, is_last: bool) -> CrashReport {
         self.scan(is_last);
         let trimmed = self.logs.iter().filter(|(_, log)| log.is_trimmed).map(|(name, _)| name.clone());
         let mut noticed = CrashReport { trimmed: trimmed.collect(), ..CrashReport::default() };
-        for (at, crash, is_exit) in self.waiting.drain(..) {
+        let may_exit = |(at, crash, _): &mut (Instant, Crash, bool)| {
+            self.restartable.contains(&crash.process) && is_uncaught_error(crash) && at.elapsed() < RECENT
+        };
+        for (at, crash, is_exit) in self.waiting.extract_if(.., |waiting| is_last || !may_exit(waiting)) {
             let list = if is_exit { &mut noticed.exits } else { &mut noticed.crashes };
             list.push((at.elapsed().as_millis() as u64, crash));
         }
         noticed
     }
+}
+
+/// Whether a logged report is that of an error which the program did not handle, such as a refused connection. Programs
+/// in Go, Rust and Java often exit so on purpose. A failed assertion or a defect that the runtime has found is none.
+fn is_uncaught_error(crash: &Crash) -> bool {
+    const UNCAUGHT: [&str; 3] = ["panic: ", " panicked at ", "exception in thread "];
+    const DEFECTS: [&str; 6] =
+        ["assert", "runtime error", "nullpointer", "bounds", "overflow", "outofmemory"];
+    let text = headings(&crash.log).join(" ").to_lowercase();
+    let has = |word: &&str| text.contains(word);
+    !crash.is_exit() && UNCAUGHT.iter().any(has) && !DEFECTS.iter().any(has)
 }
 
 fn crash(process: &str, log: Vec<String>) -> Crash {
@@ -455,118 +501,4 @@ fn last_error(text: &str) -> Vec<String> {
 
 fn shortened(line: &str) -> String {
     printable(&squall_history::text::shortened(line.trim(), LINE_MAX)).into_owned()
-}
-
-#[cfg(test)]
-mod tests {
-    use std::io::Write as _;
-
-    use super::*;
-
-    #[test]
-    fn the_first_line_with_a_pattern_is_found_unless_it_is_ignored() {
-        let texts = |texts: &[&str]| Vec::from_iter(texts.iter().map(|text| (*text).to_owned()));
-        let log = b"no panic: fine\nok: BUG 1 (known)\npanic: nil map\n\ngoroutine 1\nBUG 2\nmore\n";
-        let found = |ignore| quoted(&log[reports(log, &texts(&["BUG", "^panic: "]), &texts(ignore))[0]..]);
-        assert_eq!(found(&[])[0], "ok: BUG 1 (known)");
-        assert_eq!(found(&["known"]), ["panic: nil map", "goroutine 1", "BUG 2"]);
-    }
-
-    /// Regression: only the first line was quoted if the log was searched between two writes.
-    #[test]
-    fn a_report_that_is_written_in_parts_is_quoted_whole_and_never_lost() {
-        for (rest, is_last, expected) in [
-            ("map\nat a.go:7\nmore\n", false, &["panic: x", "nil map", "at a.go:7"][..]),
-            ("map\n", true, &["panic: x", "nil map"]),
-            ("", true, &["panic: x", "nil"]),
-        ] {
-            let mut file = tempfile::tempfile().unwrap();
-            let mut crashes = Crashes { patterns: vec!["panic: ".to_owned()], ..Crashes::default() };
-            crashes.starts("db", file.try_clone().unwrap());
-            file.write_all(b"panic: x\nnil ").unwrap();
-            let begun = Instant::now();
-            // The second search takes the unfinished line, because it has not grown.
-            crashes.scan_logs();
-            let early = crashes.take(false).crashes;
-            assert!(early.is_empty() || begun.elapsed() > NEXT_LINES_WITHIN);
-            file.write_all(rest.as_bytes()).unwrap();
-            if early.is_empty() {
-                assert_eq!(crashes.take(is_last).crashes[0].1.log, expected);
-            }
-            assert!(crashes.take(true).crashes.is_empty());
-        }
-    }
-
-    #[test]
-    fn the_cause_of_an_exit_is_the_last_error_and_not_the_last_line() {
-        assert_eq!(last_error("ERROR old\nERROR bad page\nclosing\nbye\n"), ["ERROR bad page"]);
-        assert_eq!(last_error("FATAL bad page\nerror: aborting\n"), ["FATAL bad page"]);
-        assert_eq!(last_error("a\nb\n\nc\n\u{1b}d\n"), ["b", "c", "\\u001bd"]);
-    }
-
-    const HARMLESS: &str = "AssertionError: a negative gauge\n";
-    const EXIT_1: i32 = 1 << 8;
-
-    /// The first quoted line of each crash of a process that logs `earlier`, runs on, logs `last`, and ends with the
-    /// wait status `status`. The exit comes last.
-    fn first_lines(earlier: &str, last: &str, status: i32) -> Vec<String> {
-        let mut file = tempfile::tempfile().unwrap();
-        let patterns = ["^AssertionError", "panic", "Sanitizer: "].map(String::from).into();
-        let mut crashes = Crashes { patterns, ..Crashes::default() };
-        crashes.starts("db", file.try_clone().unwrap());
-        let mut log = |crashes: &mut Crashes, text: &str, time: Instant| {
-            let known = crashes.logs["db"].seen.clone();
-            file.write_all(text.as_bytes()).unwrap();
-            crashes.scan(true);
-            let seen = crashes.logs.get_mut("db").unwrap().seen.iter_mut();
-            seen.filter(|(name, _)| !known.contains_key(*name)).for_each(|(_, times)| times.0 = time);
-        };
-        log(&mut crashes, earlier, Instant::now().checked_sub(2 * DIES_WITHIN).unwrap());
-        // A time in the future keeps these reports recent on a slow machine.
-        log(&mut crashes, last, Instant::now() + Duration::from_secs(3600));
-        let status = ExitStatus::from_raw(status);
-        crashes.ended(&Exit { name: Some("db".to_owned()), session: 0, status, is_last: true });
-        let CrashReport { crashes, exits, .. } = crashes.take(true);
-        assert!(crashes.iter().chain(&exits).last().unwrap().1.is_exit());
-        crashes.into_iter().chain(exits).map(|(_, it)| it.log.first().cloned().unwrap_or_default()).collect()
-    }
-
-    /// Regression: an exit quoted the first matching line since the start, so a known finding hid a new crash.
-    #[test]
-    fn an_exit_quotes_a_report_only_if_the_process_died_of_it() {
-        let (segv, abort) = (Signal::SIGSEGV as i32, Signal::SIGABRT as i32);
-        let after = |rest: &str| format!("{HARMLESS}{rest}\n");
-        for (earlier, last, status, expected) in [
-            (HARMLESS, "fatal: index 7\n".to_owned(), segv, "fatal: index 7"),
-            (HARMLESS, "ERROR no space\nbye\n".to_owned(), EXIT_1, "ERROR no space"),
-            (HARMLESS, String::new(), abort, ""),
-            (HARMLESS, HARMLESS.to_owned(), EXIT_1, ""),
-            ("", HARMLESS.to_owned(), segv, ""),
-            ("", after("INFO installed signal handlers\nERROR bad index"), segv, "ERROR bad index"),
-            ("", after("[FATAL] bad page"), EXIT_1, "[FATAL] bad page"),
-            ("", after("panic: nil map"), EXIT_1, "panic: nil map"),
-            ("", HARMLESS.to_owned(), EXIT_1, HARMLESS.trim()),
-            ("", HARMLESS.to_owned(), abort, HARMLESS.trim()),
-            ("", after("got signal 11"), segv, HARMLESS.trim()),
-            ("", after("runtime.fatal(0x1)\n\tpanic.go:7"), EXIT_1, HARMLESS.trim()),
-        ] {
-            assert_eq!(
-                first_lines(earlier, &last, status).last().unwrap(),
-                expected,
-                "{earlier}{last}{status}"
-            );
-        }
-    }
-
-    /// Regression: a report within a second after another was dropped, and many reports displaced an exit.
-    #[test]
-    fn each_distinct_report_is_recorded_and_its_further_lines_are_not() {
-        let log =
-            format!("{}ERROR: Sanitizer: overflow\n #0 panic\nSUMMARY: Sanitizer: x\n", HARMLESS.repeat(99));
-        let overflow = "ERROR: Sanitizer: overflow";
-        assert_eq!(first_lines("", &log, EXIT_1), [HARMLESS.trim(), overflow, overflow]);
-        assert_eq!(first_lines("", "panicked at a.rs:\nexplicit panic\n", EXIT_1), ["panicked at a.rs:"; 2]);
-        let flood = String::from_iter((0..99).map(|length| format!("panic {}\n", "x".repeat(length))));
-        assert_eq!(first_lines("", &flood, EXIT_1).len(), WAITING_MAX + 1);
-    }
 }

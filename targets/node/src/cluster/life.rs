@@ -1,0 +1,101 @@
+//! How a node's processes are restarted and stopped, if their file says so.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, bail};
+use squall_history::parallel::Locked as _;
+
+use super::NodeHandle;
+use crate::agent::Message;
+use crate::restart::{Restart, Tended};
+
+/// The interval between two looks at processes that are stopping or restarting.
+const POLL: Duration = Duration::from_millis(20);
+
+impl NodeHandle {
+    /// Makes the agent start a process again when it has ended by itself.
+    #[doc(hidden)]
+    pub async fn set_policy(&self, name: &str, restart: Restart) -> Result<()> {
+        if restart != Restart::Never {
+            self.wanted.locked().restartable.insert(name.to_owned());
+            self.accepted(
+                self.agent.send_message(Message::Policy { name: name.to_owned(), restart }).await?,
+            )?;
+        }
+        Ok(())
+    }
+
+    /// The processes with a policy, whose latest pids are noted.
+    pub(super) async fn tended(&self, hurry: bool) -> Result<Vec<Tended>> {
+        if self.wanted.locked().restartable.is_empty() {
+            return Ok(Vec::new());
+        }
+        let all: Vec<Tended> = self.observed("restarts", Message::Restarts { hurry }).await?;
+        self.wanted.locked().follow(&all);
+        Ok(all)
+    }
+
+    /// Starts the processes that wait for their restart. Returns whether the node then lacks no process that its
+    /// policies would not bring back.
+    #[doc(hidden)]
+    pub async fn restart_now(&self) -> Result<bool> {
+        let before = self.tended(true).await?;
+        let mut pids = self.pids().await?;
+        // One may have exited again meanwhile.
+        let has_exited = |it: &Tended| it.is_waiting || before.iter().all(|earlier| earlier.pid != it.pid);
+        pids.extend(self.tended(false).await?.into_iter().filter(has_exited).map(|it| it.pid));
+        Ok(self.is_whole(&pids))
+    }
+
+    /// Waits until each process that its policy has restarted after a failure has stayed up.
+    ///
+    /// # Errors
+    /// One fails again after the deadline.
+    #[doc(hidden)]
+    pub async fn await_steadiness(&self, deadline: Instant) -> Result<()> {
+        let mut last_tries: Option<Vec<i32>> = None;
+        loop {
+            // A long wait for a restart is no failure of the process, so at the deadline it gets one more try.
+            let hurry = last_tries.is_none() && Instant::now() >= deadline;
+            let all = self.tended(hurry).await?;
+            if hurry {
+                last_tries = Some(all.iter().map(|it| it.pid).collect());
+            }
+            let Some(unsteady) = all.iter().find(|it| it.is_unsteady) else { return Ok(()) };
+            if last_tries.as_ref().is_some_and(|pids| unsteady.is_waiting || !pids.contains(&unsteady.pid)) {
+                bail!("{} does not stay up, although its policy restarts it", unsteady.name);
+            }
+            tokio::time::sleep(POLL).await;
+        }
+    }
+
+    /// Whether a process waits for its restart.
+    #[doc(hidden)]
+    pub async fn awaits_restart(&self) -> Result<bool> {
+        Ok(self.tended(false).await?.iter().any(|it| it.is_waiting))
+    }
+
+    /// Declares that a service of this node may take this long to stop.
+    #[doc(hidden)]
+    pub fn allow_to_stop_for(&self, grace: Duration) {
+        let longest = &mut self.wanted.locked().stop_grace;
+        *longest = Some(grace).max(*longest);
+    }
+
+    /// How long the node's services may take to stop. `None` if it has none.
+    #[doc(hidden)]
+    pub fn stop_grace(&self) -> Option<Duration> {
+        self.wanted.locked().stop_grace
+    }
+
+    /// Asks the services to stop, and waits for that without keeping the agent busy.
+    pub(super) async fn await_stop(&self, grace: Duration) -> Result<()> {
+        let began = Instant::now();
+        while !self.observed::<bool>("ask-to-stop", Message::AskToStop).await?
+            && began.elapsed() + POLL < grace
+        {
+            tokio::time::sleep(POLL).await;
+        }
+        Ok(())
+    }
+}
