@@ -81,7 +81,7 @@ pub use journal::rule::{Evaluation, Rule, RuleKind, RuleTotals, Standing, Truth}
 #[doc(hidden)]
 pub use journal::{fault_names, faults::JournalEffects};
 #[doc(hidden)]
-pub use meaning::keying::{Keying, Kind, PEEKS, adds};
+pub use meaning::keying::{Keying, Kind, PEEKS, adds, stores};
 pub use meaning::keys::oks_by_key;
 #[doc(hidden)]
 pub use meaning::keys::{split_input, split_output};

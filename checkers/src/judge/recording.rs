@@ -2,7 +2,7 @@
 //! meaningless.
 
 use crate::history::text::list;
-use crate::history::{Does, Kind, OpRef, Raw, Scan, adds, split_output};
+use crate::history::{Does, OpRef, Raw, Scan, split_output, stores};
 use crate::{History, Type};
 
 /// A reason to distrust an imported history, if there is one. Histories of squall runs are exempt, because a run
@@ -19,8 +19,7 @@ pub(super) fn doubt(history: &History) -> Option<String> {
 fn missing_values(history: &History) -> Option<String> {
     let events =
         || history.iter().filter(|event| event.is_client() && !["acquire", "release"].contains(&event.f()));
-    let is_null =
-        |event: OpRef<'_>| split_output(history.keys_are_stated(), None, event.raw()).1 == Raw::Null;
+    let is_null = |event: OpRef<'_>| split_output(true, None, event.raw()).1 == Raw::Null;
     if !is_null(events().next()?) || !events().all(is_null) {
         return None;
     }
@@ -30,8 +29,6 @@ fn missing_values(history: &History) -> Option<String> {
             "no event has a value, and {names} was skipped; if that holds the values: --field value={first}"
         ));
     }
-    let stores =
-        |f: &str| Kind::of(f) == Some(Kind::Write) || adds(f) || ["append", "enqueue", "push"].contains(&f);
     let f = events().map(OpRef::f).find(|f| stores(f))?;
     Some(format!("no event has a value, not even a {f}: the history has lost its values"))
 }

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import ast
 import builtins
 import contextlib
 import http.client
 import inspect
 import json
+import linecache
 import logging
 import os
 import random
@@ -216,10 +218,12 @@ class _Scope:
             frames = list(zip(traceback.walk_tb(inner.__traceback__), traceback.extract_tb(inner.__traceback__)))
             if not frames:
                 continue
-            (frame, _), last = ([it for it in frames if _is_own(it[1].filename)] or frames)[-1]
+            *outer, ((frame, _), last) = [it for it in frames if _is_own(it[1].filename)] or frames[-1:]
             source, raised_in = _place(last.filename, last.lineno), frames[-1][1].filename
             if _is_assertion(inner, raised_in):
-                self._fail({"holds": False, "details": _explain(inner, frame, last.line or ""), "source": source})
+                caller = _place(outer[-1][1].filename, outer[-1][1].lineno) if outer else None
+                details = _explain(inner, frame, last.line or "")
+                self._fail({"holds": False, "details": details, "source": source, "caller": caller})
             elif inner in _errors_in(error, set(), causes=False) and _is_mistake(inner, raised_in):
                 traceback.print_exception(type(inner), inner, inner.__traceback__)
                 _send({"bug": f"{type(inner).__name__}: {inner} ({source})"})
@@ -324,8 +328,24 @@ def _errors_in(error: BaseException | None, seen: set[int], causes: bool = True)
     is_group = any(base.__name__ == "BaseExceptionGroup" for base in type(error).__mro__)
     inner = list(getattr(error, "exceptions", ())) if is_group else []
     if causes and not isinstance(error, (AssertionError, Failed)):
-        inner.append(error.__cause__ if error.__suppress_context__ else error.__context__)
+        inner.append(error.__cause__ if error.__suppress_context__ or _is_from_handler(error) else error.__context__)
     return ([] if is_group else [error]) + [found for it in inner for found in _errors_in(it, seen, causes)]
+
+
+def _is_from_handler(error: BaseException) -> bool:
+    """Whether the test's own `except` had caught the error before this one, which a `finally` would have let pass."""
+    caught = error.__context__.__traceback__ if error.__context__ else None
+    if not caught or not _is_own(caught.tb_frame.f_code.co_filename):
+        return False
+    lines = [line for frame, line in traceback.walk_tb(error.__traceback__) if frame is caught.tb_frame]
+    nodes = list(ast.walk(ast.parse("".join(linecache.getlines(caught.tb_frame.f_code.co_filename)))))
+
+    def is_in(kind: Any) -> bool:
+        found: list[Any] = [node for node in nodes if isinstance(node, kind)]
+        return any(node.lineno <= line <= node.end_lineno for node in found for line in lines)
+
+    # A `raise` in the handler only passes the error on under another name.
+    return is_in(ast.ExceptHandler) and not is_in(ast.Raise)
 
 
 def _is_assertion(error: BaseException, raised_in: str) -> bool:

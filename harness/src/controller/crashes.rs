@@ -117,7 +117,7 @@ impl CrashWatch {
     fn advice(&self, crash: &Crash) -> Option<String> {
         let Crash { process, excused, .. } = crash;
         (excused.is_none() && crash.is_ordinary_exit() && self.without_policy.contains(process)).then(|| {
-            format!("If {process} is meant to exit and be started again, set its `restart` to \"always\" or \"on-failure\".")
+            format!("If {process} is meant to exit and start again, set its `restart` to \"always\" or \"on-failure\".")
         })
     }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use rand::Rng as _;
 use squall_checkers::history::Subject;
@@ -13,10 +13,14 @@ use squall_targets::user_test::Obligations;
 use squall_targets::user_test::commands::KILLED_AT_END;
 use squall_workloads::{Context, Generator, Next};
 
+use super::replicas::Replicas;
 use crate::chance;
 
 /// The error of an operation that got no answer from its client in time.
 pub(crate) const TIMEOUT: &str = "timeout";
+
+/// The words for an action that the faults may have broken, although it reports its failures on purpose.
+pub(crate) const STILL_REFUSED: &str = "nor after the faults; if its refusal is correct, let it return";
 
 /// Failures after the faults are a violation if chance explains them with at most this probability.
 const VIOLATION_CHANCE: f64 = 0.01;
@@ -39,6 +43,8 @@ const ERROR_CHARS: usize = 300;
 pub(crate) struct OwnOperations {
     subject: Subject,
     by_name: Arc<Mutex<BTreeMap<String, Outcomes>>>,
+    /// Set once the nodes of the clients are known.
+    pub(crate) replicas: Arc<OnceLock<Replicas>>,
 }
 
 /// The outcomes of one action or load.
@@ -97,17 +103,20 @@ impl Outcomes {
     /// Whether it has used something up, for all that its failures show: they did not begin with a fault, and are
     /// deliberate or came after only a few successes.
     fn is_exhausted(&self, faults_ns: Option<&Range<u64>>) -> bool {
-        match self.has_stopped_alone(faults_ns) {
-            true => self.is_refused || self.oks < REPEATABLE_MIN,
-            false => self.is_refused && faults_ns.is_some_and(|faults| self.last_ok_ns > faults.end),
-        }
+        self.has_stopped_alone(faults_ns) && (self.is_refused || self.oks < REPEATABLE_MIN)
     }
 }
 
 impl OwnOperations {
     pub(crate) fn new(subject: Subject, names: impl IntoIterator<Item = String>) -> OwnOperations {
         let by_name = names.into_iter().map(|name| (name, Outcomes::default())).collect();
-        OwnOperations { subject, by_name: Arc::new(Mutex::new(by_name)) }
+        OwnOperations { subject, by_name: Arc::new(Mutex::new(by_name)), replicas: Arc::default() }
+    }
+
+    /// Also follows the outcomes on each of these nodes, in the order in which clients are given them.
+    pub(crate) fn on_nodes(&self, nodes: Vec<String>) -> &OwnOperations {
+        self.replicas.get_or_init(|| Replicas::new(self.subject, nodes));
+        self
     }
 
     /// The same operations, whose outcomes are noted.
@@ -130,7 +139,7 @@ impl OwnOperations {
         self.due()
     }
 
-    fn due(&self) -> Vec<String> {
+    pub(crate) fn due(&self) -> Vec<String> {
         let by_name = self.by_name.locked();
         by_name
             .iter()
@@ -169,9 +178,9 @@ impl OwnOperations {
                     ("before any fault".to_owned(), is_excused)
                 }
                 Some(_) if outcomes.is_refused && self.subject == Subject::Action => {
-                    ("nor after the faults; if its refusal is correct, let it return".to_owned(), is_excused)
+                    (STILL_REFUSED.to_owned(), is_excused)
                 }
-                Some(_) if error == TIMEOUT => {
+                Some(failed) if error == TIMEOUT || failed == 0 => {
                     ("because either it or the system hangs".to_owned(), is_excused)
                 }
                 Some(failed) if outcomes.chance_of(failed) > VIOLATION_CHANCE => {
@@ -241,6 +250,7 @@ impl Generator for Watched {
             && let Some(outcomes) = self.1.by_name.locked().get_mut(&*event.f)
         {
             outcomes.add(event);
+            self.1.replicas.get().inspect(|replicas| replicas.note(event, ctx));
         }
     }
 }

@@ -11,6 +11,7 @@ use squall_results::{Run, RunData, Store, shell_quoted};
 
 use super::behaviour::Behaviour;
 use crate::TestSpec;
+use crate::controller::own_operations::STILL_REFUSED;
 use crate::runner::{ChildRun, RunError};
 
 /// A hunt under way.
@@ -165,12 +166,14 @@ pub(super) fn record(child: &ChildRun, after: Duration) -> HuntRun {
     };
     match verdict.valid {
         Valid::True => HuntRun { outcome: Outcome::Valid, ..run },
-        Valid::Unknown if child.test_error().is_some() => HuntRun {
-            outcome: Outcome::Error,
-            again: child.again().to_owned(),
-            reason: verdict.summary.clone(),
-            ..run
-        },
+        Valid::Unknown if child.test_error().is_some() || verdict.summary.contains(STILL_REFUSED) => {
+            HuntRun {
+                outcome: Outcome::Error,
+                again: child.again().to_owned(),
+                reason: verdict.summary.clone(),
+                ..run
+            }
+        }
         Valid::Unknown => {
             let lacks_faults = child.lacks_only_faults();
             HuntRun { outcome: Outcome::Unknown, reason: verdict.summary.clone(), lacks_faults, ..run }

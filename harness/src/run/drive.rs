@@ -82,7 +82,11 @@ impl<'a> Driver<'a> {
                 allow_unrecovered: spec.allow_unrecovered,
                 restarted: Vec::new(),
             },
-            operations: Operations::new(owed.operations.watching(workload.generator)),
+            operations: Operations::new(
+                owed.operations
+                    .on_nodes(connected.nodes.iter().map(|node| node.name.clone()).collect())
+                    .watching(workload.generator),
+            ),
             start,
             time_limit: Duration::from_secs_f64(run.config.time_limit_s),
         };
@@ -161,6 +165,7 @@ impl<'a> Driver<'a> {
         {
             events.send(event)?;
         }
+        super::procedures::failed_restore(self.run).map(|event| events.send(event)).transpose()?;
         self.interpreter.record_observed(self.sink);
         let stored = super::procedures::store_standings(
             self.run,

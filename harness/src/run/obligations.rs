@@ -1,6 +1,6 @@
 //! Lists what a run owes before it begins, and gathers the evidence when it is over. The judge decides on the result.
 //!
-//! Everything that the user has asked for is listed here, apart from the code that performs it. A part of a test that is
+//! Everything that the user asked for is listed here, apart from the code that performs it. A part of a test that is
 //! dropped on the way, or that reports nothing, therefore makes the verdict unknown.
 
 use std::collections::BTreeSet;

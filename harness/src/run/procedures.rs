@@ -5,12 +5,16 @@ use std::future::pending;
 use std::time::Instant;
 
 use anyhow::{Error, Result, bail};
-use squall_checkers::history::{Fault, FaultEvent, JournalEffects, Subject, faults, node_names};
+use futures_util::FutureExt as _;
+use squall_checkers::history::{
+    Fault, FaultEvent, JournalEffects, Obligation, Op, Subject, faults, node_names,
+};
 use squall_nemeses::Effects;
 use squall_results::Standing;
 use squall_targets::Cluster;
 use squall_targets::cluster::{ForcedStop, Standing as OfNode};
 use squall_targets::target::{FailedStep, Gate};
+use squall_targets::user_test::Obligations;
 use squall_workloads::op_set::{Clients, OpSet};
 
 use super::{Context, System};
@@ -74,6 +78,13 @@ pub(super) fn gate(run: &Context) -> Option<&Gate> {
 pub(super) async fn failure(gate: Option<Gate>) -> Error {
     let Some(gate) = gate else { return pending().await };
     gate.failure().await.context(NotRestored)
+}
+
+/// The event that keeps the history of a run whose restore has failed from being valid by itself.
+pub(super) fn failed_restore(run: &Context) -> Option<Op> {
+    let (failure, owed) = (failure(gate(run).cloned()).now_or_never()?, Obligations::default());
+    owed.lack(Subject::Procedure, "restore", &hidden(doubt(run, &failure)));
+    Some(Obligation::event(&owed.all()))
 }
 
 /// Why a run has no verdict that ended with this failure of a restore.

@@ -199,5 +199,25 @@ async fn retry(driver: &mut Driver<'_>, last: &mut FinalRecovery, healed_ns: u64
     };
     let broken = own.conclude(faults_ns.as_ref(), expected.allowed, &driver.run.ledger.obligations());
     expected.write_error = broken.first().map(|(_, error)| error.clone());
+    if let Some(faults_ns) = faults_ns.filter(|_| own.due().is_empty()) {
+        retry_on_replicas(driver, faults_ns.start).await?;
+    }
     Ok(broken.into_iter().map(|(name, _)| name).collect())
+}
+
+/// Repeats the actions or loads on each node where they have worked before the faults, and failed since.
+async fn retry_on_replicas(driver: &mut Driver<'_>, first_fault_ns: u64) -> Result<()> {
+    let NemesisClient { recovery_wait: wait, operations, .. } = &driver.nemesis;
+    let replicas =
+        driver.owed.operations.replicas.get().filter(|_| wait.cluster.nodes.iter().all(|it| it.is_member()));
+    let Some(replicas) = replicas.filter(|replicas| replicas.begin_retries(first_fault_ns)) else {
+        return Ok(());
+    };
+    let actions = driver.clients.commands.is_none().then(|| operations.clone().boxed());
+    driver.clients.commands.iter().for_each(|commands| commands.begin_retries(wait.within));
+    driver.interpreter.return_to_nodes()?;
+    let retries = replicas.retrying(actions).rate(write_probe::RATE_HZ).time_limit(wait.within);
+    driver.interpreter.run(&mut clients(retries), driver.sink).await?;
+    replicas.conclude(wait.allow_unrecovered, &driver.run.ledger.obligations());
+    Ok(())
 }

@@ -188,7 +188,7 @@ fn a_fault_is_injected_right_after_another_node_was_elected() {
         (kill + 100_000_000..kill + 3_500_000_000).contains(&pause)
     };
     let args = "test --nodes 3 --time-limit 6s --op-timeout 1s --schedule succession.toml";
-    let said = folder.squall_until(args, is_in_order).code(0);
+    let said = folder.squall_until(args, is_in_order).code(2);
     let run = folder.run();
     let injected = intents(&run);
     let of = |kind: &str| injected.iter().find(|it| it.fault == kind).unwrap_or_else(|| panic!("{said:#?}"));
@@ -202,7 +202,7 @@ fn a_fault_is_injected_right_after_another_node_was_elected() {
     println!("{elected} was paused {waited_s:.3} s after the leader was killed");
     assert!((0.1..4.0).contains(&waited_s), "{waited_s}");
     assert!(run.text("report.html").contains("became leader"));
-    let vain = "The event `log:no node says this` never occurred: kill:one was not injected.";
+    let vain = "the event `log:no node says this` never occurred: kill:one was not injected";
     assert!(said.stdout.contains(vain), "{said:#?}");
 
     // A replay injects the same faults without waiting for their triggering events.

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use anyhow::Result;
-use squall_history::{Crash, FaultEvent, JournalEffects, Valid, faults};
+use squall_history::{Crash, FaultEvent, JournalEffects, RuleKind, RuleTotals, Valid, faults};
 
 use super::{Cause, Hunt, Inquiry, Need, Status, Symptom};
 use crate::anomalies::CRASH;
@@ -23,10 +23,12 @@ pub struct Sought {
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct NeededFaults {
-    /// Those that trials have established, or else those that are blamed.
+    /// The faults that trials have established, or else those that are blamed.
     pub in_each_run: BTreeSet<String>,
     /// The faults at calls, if any one of several may be the cause.
     pub in_some_run: BTreeSet<String>,
+    /// The broken rule, if it is one that also reports when it holds.
+    pub rule: Option<String>,
 }
 
 impl NeededFaults {
@@ -50,7 +52,11 @@ impl NeededFaults {
             needed.in_each_run.append(&mut needed.in_some_run);
         }
         let shown = NeededFaults::shown_by(journal);
-        NeededFaults { in_each_run: &needed.in_each_run & &shown, in_some_run: &needed.in_some_run & &shown }
+        NeededFaults {
+            in_each_run: &needed.in_each_run & &shown,
+            in_some_run: &needed.in_some_run & &shown,
+            rule: None,
+        }
     }
 
     /// The faults of a journal that took effect, in the same words.
@@ -102,7 +108,13 @@ impl Sought {
         let trials = hunt.as_ref().and_then(|hunt| hunt.trials_on(run, &symptom));
         let inquiry = trials.as_ref().map(|(inquiry, _)| inquiry);
         let smallest = hunt.as_ref().zip(inquiry).and_then(|(hunt, inquiry)| hunt.sighted(&inquiry.smallest));
-        let needed = NeededFaults::of(smallest.map_or(cause, |(_, cause)| cause), inquiry, &data.faults);
+        let mut needed = NeededFaults::of(smallest.map_or(cause, |(_, cause)| cause), inquiry, &data.faults);
+        let reports = |it: &RuleTotals| {
+            !it.rule.optional && (it.true_count > 0 || it.rule.kind == RuleKind::Eventually)
+        };
+        let mut broken =
+            data.verdict.iter().flat_map(RuleTotals::in_verdict).filter(|it| it.broken && reports(it));
+        needed.rule = broken.find(|it| cause.signature.rule() == Some(&it.rule.name)).map(|it| it.rule.name);
         Ok(Some(Sought { symptom, trials, needed }))
     }
 }

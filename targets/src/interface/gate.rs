@@ -77,7 +77,7 @@ impl Gate {
         Box::new(Guarded { gate: self.clone(), client, node: None })
     }
 
-    /// Lets a restore read the data with this client, which does not pass the gate. `probe` is any read of the workload.
+    /// Lets a restore read the data with this client, which skips the gate. `probe` is any read of the workload.
     pub fn read_with(&self, client: Arc<dyn Client>, probe: Op) {
         *self.1.sampler.locked() = Some(Sampler::new(client, probe));
     }

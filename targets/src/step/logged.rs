@@ -62,7 +62,13 @@ const CANNOT_RUN: [&str; 13] = [
 
 fn line_of_mistake(output: &str) -> Option<&str> {
     // JavaScript also reports a response that is no JSON as a SyntaxError.
-    output.lines().find(|line| CANNOT_RUN.iter().any(|words| line.contains(words)) && !line.contains("JSON"))
+    let is_of_runtime =
+        |line: &str| CANNOT_RUN.iter().any(|words| line.contains(words)) && !line.contains("JSON");
+    // In a pipeline, the shell's exit code does not show a missing program.
+    let is_of_shell = |line: &str| {
+        line.contains("sh: ") && (line.ends_with(": not found") || line.ends_with(": command not found"))
+    };
+    output.lines().find(|line| is_of_runtime(line) || is_of_shell(line))
 }
 
 /// The destination of a command's output.

@@ -48,6 +48,12 @@ pub fn adds(f: &str) -> bool {
     matches!(f, "add" | "broadcast")
 }
 
+/// Whether this function stores its argument.
+#[doc(hidden)]
+pub fn stores(f: &str) -> bool {
+    Kind::of(f) == Some(Kind::Write) || adds(f) || matches!(f, "append" | "enqueue" | "push")
+}
+
 /// Whether values are `[key, value]` (for a cas, `[key, [old, new]]`). This holds for all operations or for none.
 ///
 /// A client that reads one of several objects must name it, so the invocations decide: if no read names a key, pairs

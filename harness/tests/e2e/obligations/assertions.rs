@@ -203,3 +203,35 @@ fn a_command_that_cannot_run_breaks_no_rule() {
     run("import no_such_module").code(2).says("never held, and cannot run: ModuleNotFoundError");
     run("exit(\"7 is missing\")").code(1).says("7 is missing; it never held");
 }
+
+#[test]
+fn an_assertion_that_the_test_has_caught_does_not_count() {
+    if !has(&["python3"]) {
+        return;
+    }
+    let folder = shelf("test = 'test.py'");
+    for (clause, code) in [("except AssertionError", 0), ("finally", 1)] {
+        let body =
+            format!("    if t.unique() % 3: return\n    try: assert False\n    {clause}: open('/no/file')");
+        folder.write("test.py", program(&format!("@action\ndef poll(t):\n{body}")));
+        folder.squall(TEST).code(code);
+    }
+}
+
+#[test]
+fn one_healthy_replica_does_not_settle_the_recovery() {
+    if !has(&["python3"]) {
+        return;
+    }
+    for test in
+        ["test = 'test.py'", "load = [{ name = 'order', copies = 2, url = 'http://{ip}:8080/order' }]"]
+    {
+        let folder = shelf(test);
+        folder.write("test.py", program("@action\ndef order(t): t.http('GET', ':8080/order')"));
+        folder.write("kill.toml", "step = [{ at = '1500ms', for = '100ms', fault = 'kill@n2' }]");
+        let args = format!("{TEST} --nodes 2 --schedule kill.toml");
+        folder.squall(&args).code(0);
+        let said = folder.squall(&format!("{args} -o flaw=jams --recover-within 8s"));
+        said.code(2).says("order worked on n2 before the faults, but not after them");
+    }
+}

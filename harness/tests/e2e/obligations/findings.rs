@@ -125,7 +125,8 @@ fn thousands_of_broken_rules_are_one_finding() {
         return;
     }
     let folder = shelf("test = 'test.py'");
-    let test = "@setup\ndef a(t):\n    for n in range(8000): t.always(False, f'order {n} is paid')\n@action\ndef b(t): pass";
+    let test = "@setup\ndef a(t):\n    for n in range(8000): t.always(False, f'order {n} is paid')
+@action\ndef b(t): pass";
     folder.write("test.py", program(test));
     hunt(&folder, "-n none --trials 0").code(1).says("1 new finding").says("Move ids");
 }

@@ -22,7 +22,7 @@ enum Way {
     Program(&'static str),
 }
 
-/// Those that ask for `/order` notice a system that `jams`, and the others one that `spoils`.
+/// The ways that ask for `/order` notice a system that `jams`, and the others one that `spoils`.
 const WAYS: [Way; 17] = [
     Way::Rule("in = 'shelf', run = 'bash {folder}/get {ip} PORT audit'"),
     Way::Rule("exec = 'bash {folder}/get {ip} PORT audit', within = '2s'"),

@@ -142,7 +142,7 @@ fn a_wrong_test_is_neither_valid_nor_invalid() {
         (
             action("import threading; threading.Thread(target=lambda: {}[1]).start()"),
             2,
-            "KeyError in a thread",
+            "KeyError: 1 (test.py:",
         ),
         (rule("t.unique() == 0 or int('x')"), 2, "ValueError"),
         (rule("return []"), 2, "must use assert, or return True or False"),

@@ -100,8 +100,8 @@ fn held_calls_wait_for_their_time_and_do_not_block_a_pause_or_the_end_of_the_run
     ];
     folder.write("holds.toml", steps.concat());
     let args = "test -t store.toml -w set -c 1 --rate 100 --time-limit 2s --schedule holds.toml";
-    let said = folder.squall_until(args, |_| hits(&folder.latest()).len() == 4).code(0);
-    assert!(said.stdout.contains("The event `point:mkdir:never` never occurred"), "{said:#?}");
+    let said = folder.squall_until(args, |_| hits(&folder.latest()).len() == 4).code(2);
+    assert!(said.stdout.contains("the event `point:mkdir:never` never occurred"), "{said:#?}");
     let run = folder.run();
     let mut injected: Vec<String> =
         hits(&run).iter().map(|(kind, hit)| format!("{kind} {}", hit.call)).collect();

@@ -90,7 +90,7 @@ impl Build {
                 Err(_) if !self.is_forced && new.built.is_none() && Image::is_stored(&self.image) => {
                     let (image, log) = (&self.image, log_path.display());
                     new.warning = Some(format!(
-                        "The image {image} may not have your current code, because it could not be built again: see {log}."
+                        "The image {image} may lack your current code, because it could not be built again: see {log}."
                     ));
                 }
                 Err(error) => return Err(error),

@@ -21,7 +21,7 @@ pub(crate) fn of_node(wiring: &Wiring, number: u8) -> io::Result<()> {
     add_neighbours(&mut links, "eth0", wiring, number).map(drop)
 }
 
-/// Adds a default route that leads nowhere. Programs find their own address by it, and a connection still fails at once.
+/// Adds a default route that leads nowhere. Programs find their own address by it, and connections still fail at once.
 pub(crate) fn default_to_nowhere() -> io::Result<()> {
     let mut links = Rtnl::open()?;
     links.add_default_route(UNUSED_IP)?;

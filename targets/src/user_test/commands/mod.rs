@@ -125,9 +125,14 @@ impl Session {
         Box::new(Ending(main, self.clone()))
     }
 
+    /// Lets loads run again after the main phase. `within` is the time for the recovery.
+    pub fn begin_retries(&self, within: Duration) {
+        self.0.progress().recover_within = Some(within);
+    }
+
     /// After the main phase: repeats each of these loads until it works. `within` is the time for the recovery.
     pub fn retries(&self, mut loads: Vec<String>, within: Duration) -> Box<dyn Generator> {
-        self.0.progress().recover_within = Some(within);
+        self.begin_retries(within);
         loads.retain(|name| !self.0.is_endless(name));
         Box::new(Retries::new(self.0.clone(), loads))
     }

@@ -248,13 +248,16 @@ struct Assertion {
     #[serde(default)]
     details: Value,
     source: Option<String>,
+    /// The line that called the helper with the assertion.
+    caller: Option<String>,
 }
 
 impl Assertion {
     fn evaluation(self, mut rule: Rule, sources: &Sources) -> Evaluation {
         let holds = self.holds && rule.kind != RuleKind::Never;
         let place = self.source.as_deref().filter(|_| !holds && rule.kind != RuleKind::Sometimes);
-        let assertion = place.map(|place| sources.line_at(place)).unwrap_or_default();
+        let places = place.into_iter().flat_map(|place| self.caller.as_deref().into_iter().chain([place]));
+        let assertion = Vec::from_iter(places.map(|place| sources.line_at(place))).join(" > ");
         rule.source = self.source.or(rule.source);
         let mut evaluation = Evaluation::new(rule, if holds { Truth::True } else { Truth::False });
         (evaluation.details, evaluation.assertion) = (self.details, assertion);

@@ -445,7 +445,7 @@ impl Loader {
         }
         if let (names, operations @ 1..) = &self.synonyms.unknown_outcomes {
             self.warnings.push(format!(
-                "the status of {} is unknown ({}) and is read as info, which may hide a violation: use ok, fail or info",
+                "the status of {} is unknown ({}) and read as info, which may hide a violation: use ok, fail or info",
                 crate::text::count(operations, "operation"),
                 names.join(", ")
             ));
