@@ -211,6 +211,14 @@ pub(crate) fn random_moments(n: u64, within: Duration) -> impl Iterator<Item = D
 }
 
 impl Said {
+    /// Asserts that the output has a text, wherever its lines are wrapped.
+    #[track_caller]
+    pub(crate) fn says(self, text: &str) -> Said {
+        let words: Vec<&str> = self.stdout.split_whitespace().chain(self.stderr.split_whitespace()).collect();
+        assert!(words.join(" ").contains(text), "{text:?} is not in {self:#?}");
+        self
+    }
+
     /// Asserts the exit code.
     #[track_caller]
     pub(crate) fn code(self, code: i32) -> Said {

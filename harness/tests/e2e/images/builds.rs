@@ -63,7 +63,7 @@ impl Drop for Project {
 }
 
 #[test]
-fn runs_that_start_together_build_a_missing_image_once() {
+fn runs_that_start_together_build_an_image_once_and_a_change_builds_it_again() {
     if !has_docker() {
         return;
     }
@@ -75,10 +75,12 @@ fn runs_that_start_together_build_a_missing_image_once() {
     assert_eq!(printed.matches("building ").count(), 2, "{printed}");
     assert!(project.has_said("first hidden /own\n"));
 
-    project.test(&[("WORD", "second")]).code(0);
-    assert!(project.has_said("first hidden"));
-    project.test(&[("WORD", "second"), ("POLICY", "build")]).code(0);
+    let builds = |env: &[(&str, &str)]| project.test(env).code(0).stderr.matches("building ").count();
+    assert_eq!([builds(&[]), builds(&[("POLICY", "build")]), builds(&[("WORD", "second")])], [0, 1, 1]);
     assert!(project.has_said("second hidden"));
+    project.0.folder.write("sh.root/own-fix", "");
+    assert_eq!(builds(&[("WORD", "second")]), 2);
+    assert!(project.has_said("/own /own-fix"));
 }
 
 #[test]

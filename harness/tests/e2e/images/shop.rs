@@ -4,7 +4,7 @@ use squall_testkit::{has_fuse, runs_long_tests};
 
 use super::builder::Images;
 use crate::guide::{follow_in, page, section};
-use crate::squall::Said;
+use crate::squall::{SQUALL, Said};
 
 const VARIABLES: &str = "POSTGRES_IMAGE=./postgres.tar\nREDIS_IMAGE=./redis.tar\nNATS_IMAGE=./nats.tar
 PYTHON_IMAGE=./python.tar\n";
@@ -129,4 +129,24 @@ fn the_correct_shop_survives_kills_pauses_partitions_and_power_failures() {
     let kinds = ["kill", "pause", "partition", "power"];
     test(&images, "-o var.BUG=none", &faults, |_| images.folder.latest().confirms(&kinds)).code(0);
     assert!(images.folder.latest().confirms(&kinds));
+}
+
+#[test]
+fn a_shop_that_exits_on_every_error_and_relies_on_its_policies_has_no_finding() {
+    if !runs_long_tests() {
+        return;
+    }
+    let Some(images) = shop_or_skip() else { return };
+    images.shell(
+        r#"sed -i 's/unless-stopped/always/' compose.yaml
+        sed -i 's/status, result = 503.*/__import__("os")._exit(1)/' app/web.py
+        sed -i 's/print(f"starting again.*/raise/' app/worker.py
+        sed -i 's/contextlib.suppress(OSError), //' app/api.py"#,
+    );
+    let mut hunt =
+        images.with_cache(images.folder.command(SQUALL), "hunt -t compose.yaml --for 10m --keep-runs");
+    let output = hunt.output().unwrap();
+    println!("{}", String::from_utf8_lossy(&output.stdout));
+    assert!(output.status.success(), "{output:?}");
+    assert!(images.folder.runs().iter().any(|run| run.holds("verdict.json", "restarted by its policy")));
 }

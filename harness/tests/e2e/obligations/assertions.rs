@@ -226,7 +226,8 @@ fn one_healthy_replica_does_not_settle_the_recovery() {
     for test in
         ["test = 'test.py'", "load = [{ name = 'order', copies = 2, url = 'http://{ip}:8080/order' }]"]
     {
-        let folder = shelf(test);
+        let folder = shelf("");
+        folder.write("shelf.toml", [super::SHELF, test].concat());
         folder.write("test.py", program("@action\ndef order(t): t.http('GET', ':8080/order')"));
         folder.write("kill.toml", "step = [{ at = '1500ms', for = '100ms', fault = 'kill@n2' }]");
         let args = format!("{TEST} --nodes 2 --schedule kill.toml");

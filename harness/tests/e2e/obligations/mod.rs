@@ -6,7 +6,7 @@ mod findings;
 mod procedures;
 mod sabotage;
 
-use crate::squall::{Folder, Said};
+use crate::squall::Folder;
 
 /// The target of `shelf.py`, without its number of nodes.
 const SHELF: &str = "
@@ -28,14 +28,4 @@ fn shelf(more: &str) -> Folder {
 /// The text of a test program in Python.
 fn program(body: &str) -> String {
     format!("from squall import *\n{body}\nrun()\n")
-}
-
-impl Said {
-    /// Asserts that the output has a text, wherever its lines are wrapped.
-    #[track_caller]
-    fn says(self, text: &str) -> Said {
-        let words: Vec<&str> = self.stdout.split_whitespace().chain(self.stderr.split_whitespace()).collect();
-        assert!(words.join(" ").contains(text), "{text:?} is not in {self:#?}");
-        self
-    }
 }
