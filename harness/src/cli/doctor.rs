@@ -127,7 +127,7 @@ fn this_machine() -> Vec<Check> {
         needed: true,
     });
     let users = squall_node::containers::probe_users().map(str::to_owned).map_err(Into::into);
-    let lost = "owners of files and setuid programs in images; changes of user are imitated";
+    let lost = "owners of files and setuid programs in images";
     probes.chain([Check::of("this machine", "users of containers", lost, users, false)]).collect()
 }
 

@@ -14,7 +14,6 @@ pub(crate) mod port_owner;
 pub(crate) mod preopened;
 pub(crate) mod readiness;
 pub(crate) mod recorder;
-pub(crate) mod replicas;
 pub(crate) mod results_disk;
 pub(crate) mod rules;
 pub(crate) mod run_log;

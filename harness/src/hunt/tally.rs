@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use anyhow::Result;
 use squall_checkers::Valid;
+use squall_checkers::history::{Obligation, Subject};
 use squall_nemeses::maintenance_errors;
 use squall_results::hunt::{Cause, Finding, Header, HuntRun, HuntWriter, Outcome, Setup, State, Status};
 use squall_results::{Run, RunData, Store, shell_quoted};
 
 use super::behaviour::Behaviour;
 use crate::TestSpec;
-use crate::controller::own_operations::STILL_REFUSED;
 use crate::runner::{ChildRun, RunError};
 
 /// A hunt under way.
@@ -166,7 +166,10 @@ pub(super) fn record(child: &ChildRun, after: Duration) -> HuntRun {
     };
     match verdict.valid {
         Valid::True => HuntRun { outcome: Outcome::Valid, ..run },
-        Valid::Unknown if child.test_error().is_some() || verdict.summary.contains(STILL_REFUSED) => {
+        // An action that is refused for good shows a bug of either the system or the test.
+        Valid::Unknown
+            if child.test_error().is_some() || Obligation::is_lacking(verdict, Subject::Acceptance) =>
+        {
             HuntRun {
                 outcome: Outcome::Error,
                 again: child.again().to_owned(),

@@ -66,11 +66,11 @@ impl<'a> Driver<'a> {
         let start = Instant::now();
         config.set_zero(SystemTime::now());
         supervised::begin_history()?;
-        let folder = run.folder.clone();
+        let (folder, has_faults) = (run.folder.clone(), !nemeses.is_empty());
         // On another thread, because the file is synced and the clients must not start late.
         let storing_config = Some(tokio::task::spawn_blocking(move || folder.write_config(&config)));
-        let has_faults = !nemeses.is_empty();
         let journal = Journal::create(&run.folder.faults_path(), start)?;
+        let watched = owed.operations.on_nodes(&connected.nodes).watching(workload.generator);
         let nemesis = NemesisClient {
             chaos: Chaos::new(nemeses, journal, cluster.clone(), target.clone(), seed)?,
             recovery_wait: RecoveryWait {
@@ -82,11 +82,7 @@ impl<'a> Driver<'a> {
                 allow_unrecovered: spec.allow_unrecovered,
                 restarted: Vec::new(),
             },
-            operations: Operations::new(
-                owed.operations
-                    .on_nodes(connected.nodes.iter().map(|node| node.name.clone()).collect())
-                    .watching(workload.generator),
-            ),
+            operations: Operations::new(watched),
             start,
             time_limit: Duration::from_secs_f64(run.config.time_limit_s),
         };

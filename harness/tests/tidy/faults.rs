@@ -58,7 +58,7 @@ const SEARCHES: [(&str, &str); 8] = [
     ("results::hunt::merge", "\"--schedule "),
     // Markers that are part of the format of a history.
     ("", "CLIENT_MISTAKE"),
-    ("", "Recovery::UNSETTLED"),
+    ("", "Recovery::"),
     // A hint that depends on the error of a `Model`, which the released trait returns as a `String`.
     ("::hints", "&format!(\"`{}`\""),
 ];

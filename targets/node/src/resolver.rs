@@ -241,6 +241,7 @@ mod tests {
         let [one, two] = [1, 2].map(|last| Ipv4Addr::new(10, 0, 0, last));
         let addresses = [("my_db", vec![one, two]), ("my_db.inner", vec![one]), ("my_db2", vec![two])];
         Names {
+            nodes: Vec::new(),
             addresses: addresses.map(|(name, all)| (name.to_owned(), all)).into(),
             owners: [(two, "shop-my_db-2.shop_default".to_owned())].into(),
         }

@@ -21,6 +21,8 @@ pub enum Subject {
     Command,
     /// An action or a load still worked at the end.
     Recovery,
+    /// An action that reports its failures on purpose has stopped doing so after the faults.
+    Acceptance,
     /// A rule was true or false.
     Rule,
 }
@@ -28,7 +30,7 @@ pub enum Subject {
 impl Subject {
     /// The word in sentences.
     pub fn noun(self) -> &'static str {
-        ["procedure", "fault", "action", "load", "command", "recovery", "rule"][self as usize]
+        ["procedure", "fault", "action", "load", "command", "recovery", "acceptance", "rule"][self as usize]
     }
 }
 
@@ -91,5 +93,11 @@ impl Obligation {
         let only_faults = serde_json::json!([Subject::Fault]);
         let mut open = verdict.parts.iter().filter(|part| part.valid != Valid::True).peekable();
         open.peek().is_some() && open.all(|part| part.stats.get(Obligation::LACKS) == Some(&only_faults))
+    }
+
+    /// Whether a verdict names an open obligation of this kind.
+    pub fn is_lacking(verdict: &Verdict, subject: Subject) -> bool {
+        let mut lacks = verdict.parts.iter().filter_map(|part| part.stats.get(Obligation::LACKS)?.as_array());
+        lacks.any(|subjects| subjects.contains(&serde_json::json!(subject)))
     }
 }

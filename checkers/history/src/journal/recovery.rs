@@ -65,10 +65,11 @@ pub enum Silence<'a> {
 impl Silence<'_> {
     /// Decodes a stored reason.
     pub fn decode(reason: &str) -> Silence<'_> {
-        match reason {
-            Recovery::ENDED => Silence::Ended,
-            _ if reason.starts_with(Recovery::UNWELL) => Silence::Unwell(&reason[Recovery::UNWELL.len()..]),
-            _ => reason.strip_prefix(Recovery::UNSETTLED).map_or(Silence::Error(reason), Silence::Unsettled),
+        match (reason.strip_prefix(Recovery::UNSETTLED), reason.strip_prefix(Recovery::UNWELL)) {
+            (Some(why), _) => Silence::Unsettled(why),
+            (_, Some(why)) => Silence::Unwell(why),
+            _ if reason == Recovery::ENDED => Silence::Ended,
+            _ => Silence::Error(reason),
         }
     }
 }

@@ -1,5 +1,7 @@
 //! Follows the outcomes of each action or load, to tell whether it still works at the end of a run.
 
+mod replicas;
+
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::{Arc, Mutex, OnceLock};
@@ -11,16 +13,13 @@ use squall_checkers::parallel::Locked as _;
 use squall_checkers::{Op, Type};
 use squall_targets::user_test::Obligations;
 use squall_targets::user_test::commands::KILLED_AT_END;
-use squall_workloads::{Context, Generator, Next};
+use squall_workloads::{Context, Generator, Next, Node};
 
-use super::replicas::Replicas;
+use self::replicas::Replicas;
 use crate::chance;
 
 /// The error of an operation that got no answer from its client in time.
 pub(crate) const TIMEOUT: &str = "timeout";
-
-/// The words for an action that the faults may have broken, although it reports its failures on purpose.
-pub(crate) const STILL_REFUSED: &str = "nor after the faults; if its refusal is correct, let it return";
 
 /// Failures after the faults are a violation if chance explains them with at most this probability.
 const VIOLATION_CHANCE: f64 = 0.01;
@@ -114,8 +113,10 @@ impl OwnOperations {
     }
 
     /// Also follows the outcomes on each of these nodes, in the order in which clients are given them.
-    pub(crate) fn on_nodes(&self, nodes: Vec<String>) -> &OwnOperations {
-        self.replicas.get_or_init(|| Replicas::new(self.subject, nodes));
+    pub(crate) fn on_nodes(&self, nodes: &[Node]) -> &OwnOperations {
+        self.replicas.get_or_init(|| {
+            Replicas::new(self.subject, nodes.iter().map(|node| node.name.clone()).collect())
+        });
         self
     }
 
@@ -166,6 +167,7 @@ impl OwnOperations {
         for (name, outcomes) in self.by_name.locked().iter().filter(|(_, outcomes)| outcomes.oks > 0) {
             let (named, error) = (format!("the {} {name}", self.subject.noun()), &outcomes.last_error);
             let stopped = format!("did not succeed after {:.1} s", outcomes.last_ok_ns as f64 / 1e9);
+            let mut subject = Subject::Recovery;
             let (why, is_waived) = match outcomes.failed_retries {
                 None if outcomes.is_exhausted(faults_ns) && outcomes.has_stopped_alone(None) => {
                     ("as if it had used something up".to_owned(), true)
@@ -178,7 +180,8 @@ impl OwnOperations {
                     ("before any fault".to_owned(), is_excused)
                 }
                 Some(_) if outcomes.is_refused && self.subject == Subject::Action => {
-                    (STILL_REFUSED.to_owned(), is_excused)
+                    subject = Subject::Acceptance;
+                    ("nor after the faults; if its refusal is correct, let it return".to_owned(), is_excused)
                 }
                 Some(failed) if error == TIMEOUT || failed == 0 => {
                     ("because either it or the system hangs".to_owned(), is_excused)
@@ -198,7 +201,7 @@ impl OwnOperations {
                 }
             };
             let sentence = format!("{named} {stopped}, {why}; the last error was: {error}");
-            obligations.explain(Subject::Recovery, name, &sentence, is_waived);
+            obligations.explain(subject, name, &sentence, is_waived);
         }
         broken
     }

@@ -15,7 +15,7 @@ use squall_history::text;
 
 use super::adopted;
 use super::crashes::{Cause, Exit, is_fatal};
-use super::node::Node;
+use super::node::{Node, Stopping};
 use super::process_table;
 use crate::procfs::Stat;
 use crate::resolver::Absence;
@@ -24,15 +24,6 @@ use crate::resolver::Absence;
 const KILL_TIMEOUT: Duration = Duration::from_secs(10);
 /// The interval between checks whether a process is gone.
 const POLL: Duration = Duration::from_millis(2);
-
-/// A graceful stop: its beginning, its signal, and the processes that got it.
-pub(super) struct Stopping {
-    began: Instant,
-    stop: Signal,
-    asked: Vec<i32>,
-    /// The receipt for the case that no process ran.
-    otherwise: Receipt,
-}
 
 impl Node {
     /// Reaps the target's exited processes, including orphans. Faults reap their own processes.

@@ -5,19 +5,18 @@ use std::fs::{self, File};
 use std::path::PathBuf;
 use std::process::ExitStatus;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
 use nix::sys::prctl;
 use nix::sys::signal::Signal;
 use nix::unistd::{dup2_stderr, dup2_stdout, getpid, setsid};
-use squall_history::Unknown;
+use squall_history::{Receipt, Unknown};
 
 use super::adopted::{self, Adopted};
 use super::calls::{Answers, Calls, Observer};
 use super::commands::Commands;
 use super::crashes::{Cause, Crashes};
-use super::ending::Stopping;
 use super::logs::stamps::{LogStamps, unix_ns};
 use super::logs::{self, cores, data, log};
 use super::points::{Points, Recording};
@@ -59,6 +58,15 @@ pub(super) struct Node {
     pub(super) points: Option<Arc<Points>>,
     /// `None` unless the adopted system is a container.
     pub(super) managed: Option<ManagedContainer>,
+}
+
+/// A graceful stop: its beginning, its signal, and the processes that got it.
+pub(super) struct Stopping {
+    pub(super) began: Instant,
+    pub(super) stop: Signal,
+    pub(super) asked: Vec<i32>,
+    /// The receipt for the case that no process ran.
+    pub(super) otherwise: Receipt,
 }
 
 /// The start settings of each process, by process name.

@@ -25,7 +25,7 @@ struct Life {
     record: Record,
 }
 
-/// What has happened since the controller last started a process.
+/// The restarts since the controller last started a process.
 #[derive(Clone, Copy, Default)]
 struct Record {
     restarts: u32,

@@ -27,7 +27,7 @@ const VARIABLE: &str = "SQUALL_BUILDS_FOR";
 static COMMAND: LazyLock<String> =
     LazyLock::new(|| std::env::var(VARIABLE).unwrap_or_else(|_| format!("{:?}", SystemTime::now())));
 
-/// What is known about the latest build of an image.
+/// The record of the latest build of an image.
 #[derive(Default, Serialize, Deserialize)]
 struct Stamp {
     /// The fingerprint of its sources, and the id of its result, if squall has built it.

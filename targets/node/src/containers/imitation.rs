@@ -80,7 +80,7 @@ pub fn perform(thread: i32, number: i64, args: [u64; 6]) -> Option<Imitated> {
 }
 
 impl Credentials {
-    /// Those of a new process, which begins in a user namespace unless it is root.
+    /// The credentials of a new process, which begins in a user namespace unless it is root.
     pub(super) fn new(uid: u32, gid: u32, groups: Vec<u32>) -> Credentials {
         Credentials { uids: [uid; 3], gids: [gid; 3], groups, has_namespace: uid != 0 }
     }

@@ -67,13 +67,14 @@ fn subordinate() -> Result<[[u32; 2]; 2], Unavailable> {
     let [users, groups] = KINDS.map(|(_, file, program)| {
         let range = range_in(&fs::read_to_string(file).unwrap_or_default(), [&name, &uid]).ok_or_else(|| {
             let remedy = format!(
-                "install uidmap, and run with a range that nobody has: sudo usermod --add-subuids 200000-265535 \
-                 --add-subgids 200000-265535 {name}"
+                "install uidmap, and add unused ranges: sudo usermod -v 200000-265535 -w 200000-265535 {name}"
             );
             Unavailable::new(format!("{file} has no range of 65536 ids for {name}"), remedy)
         })?;
         let found = programs::find_in(&std::env::var("PATH").unwrap_or_default(), program);
-        found.map(|_| range).ok_or_else(|| Unavailable::new(format!("{program} is missing"), "install uidmap"))
+        found
+            .map(|_| range)
+            .ok_or_else(|| Unavailable::new(format!("{program} is missing"), "install uidmap"))
     });
     Ok([users?, groups?])
 }

@@ -97,7 +97,11 @@ impl Target for FileTarget {
 
     async fn set_up(&self, cluster: &Cluster) -> Result<()> {
         self.deployment().check_versions(cluster).await?;
-        if self.spec().has_images() {
+        // Without a probe, a node is ready at a random moment of its start.
+        let is_up = self.servers.containers.stack.is_some()
+            || self.spec().ready.probe.is_some()
+            || self.deployment().driver().is_some();
+        if is_up && self.spec().has_images() {
             // Like the data of `init`, that of an image's first start counts as written long before the run.
             futures_util::future::try_join_all(cluster.nodes.iter().map(NodeHandle::save_data)).await?;
         }
