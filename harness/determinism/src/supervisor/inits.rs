@@ -59,7 +59,7 @@ impl Supervisor {
             let init = &mut self.inits[at];
             let mut threads = Vec::from_iter(self.world.threads_of(init.pid));
             let is_quiet =
-                |id: &Tid| id.procfs().stat().is_none_or(|stat| stat.state == 'S' || stat.is_zombie());
+                |id: &Tid| id.procfs().stat().is_none_or(|stat| matches!(stat.state, 'S' | 'I') || stat.is_zombie());
             let has_ended = |id: &Tid| !self.world.processes.contains_key(id);
             if !threads.is_empty()
                 && init.has_guests()

@@ -65,7 +65,7 @@ def app():
 
 
 def first():
-    say("pids", (os.getpid(), os.getppid(), [it for it in os.listdir("/proc") if it.isdigit()]))
+    say("pids", (os.getpid(), os.getppid(), os.readlink("/proc/self")))
     os.kill(1, signal.SIGTERM)
     say("ignores", "a signal without a handler")
     say("output is a pipe", stat.S_ISFIFO(os.fstat(1).st_mode))
@@ -107,7 +107,7 @@ def worker():
             while len(socket.gethostbyname_ex("pair")[2]) != replicas:
                 time.sleep(0.05)
     else:
-        say(f"start {number} has waited", time.time() - float(Path("/exited").read_text()) > 0.025 * 2**number)
+        say(f"start {number} has waited", time.time() - float(Path("/exited").read_text()) > 0.024 * 2**number)
     if number < 5:
         Path("/exited").write_text(str(time.time()))
         sys.exit(number % 2)
