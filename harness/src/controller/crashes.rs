@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
 use squall_checkers::Op;
-use squall_checkers::history::{Crash, node_names};
+use squall_checkers::history::{Crash, node_names, text};
 use squall_nemeses::{Effects, excuse, journal};
 use squall_targets::Cluster;
 use squall_targets::cluster::CrashRules;
@@ -70,6 +70,7 @@ impl CrashWatch {
         let interval = INTERVAL * self.cluster.nodes.len().div_ceil(node_names::FEW) as u32;
         let (mut recorded, mut trimmed) = (BTreeMap::<_, usize>::new(), BTreeSet::new());
         let (mut is_last, mut warnings) = (false, BTreeSet::new());
+        let mut restarts = BTreeMap::<String, usize>::new();
         // Many systems exit when their node is removed.
         let changes_members = self.effects.iter().any(|(_, it)| it.contains(Effects::CHANGES_MEMBERS));
         while !is_last {
@@ -83,6 +84,9 @@ impl CrashWatch {
                 trimmed.extend(logs.iter().map(|process| format!("{}/{process}.log", node.name())));
                 for crash in crashes.into_iter().map(|crash| self.with_excuse(crash)) {
                     let is_restart = crash.restart.is_some() && crash.excused.is_some();
+                    if is_restart && crash.exit_code != Some(0) {
+                        *restarts.entry(crash.node.clone()).or_default() += 1;
+                    }
                     warnings.extend(self.advice(&crash));
                     if crash.exit_code == Some(0)
                         && crash.excused.is_some()
@@ -105,6 +109,12 @@ impl CrashWatch {
                     }
                 }
             }
+        }
+        if !restarts.is_empty() {
+            let nodes = text::list(
+                restarts.iter().map(|(node, times)| format!("{node} {}", text::count(times, "time"))),
+            );
+            warnings.insert(format!("After exits with errors, policies restarted {nodes}."));
         }
         if !trimmed.is_empty() {
             let logs = node_names::brief(&Vec::from_iter(&trimmed), ", ");

@@ -8,7 +8,10 @@ use async_trait::async_trait;
 use rand_chacha::ChaCha8Rng;
 use serde_json::Value;
 use squall_history::{Effects, Receipt};
+use squall_targets::NodeHandle;
+use tokio::sync::watch;
 
+use crate::context::Context;
 use crate::entry::{Entry, Package, Setting, constant};
 use crate::faults::settings;
 use crate::injection::Injection;
@@ -58,6 +61,18 @@ fn grace(text: &str) -> Result<Duration> {
     Ok(Duration::from_secs_f64(ms / 1e3))
 }
 
+/// Stops a node, within this period or else its own.
+async fn end(node: &NodeHandle, grace: Option<Duration>, mut stop: watch::Receiver<bool>) -> Result<Receipt> {
+    let Some(own) = node.stop_grace() else { return node.end_processes(grace.unwrap_or(GRACE)).await };
+    // A service's period may be minutes, which a run that is told to stop does not wait for.
+    let is_stopped = async { stop.wait_for(|&stop| stop).await.is_ok() };
+    tokio::select! {
+        biased;
+        ended = node.end_processes(grace.unwrap_or(own)) => ended,
+        true = is_stopped => node.kill_processes().await,
+    }
+}
+
 #[async_trait]
 impl Nemesis for Term {
     fn fault(&self) -> &str {
@@ -92,10 +107,8 @@ impl Nemesis for Term {
     async fn inject(&mut self, plan: &Plan, on: &Scene<'_>) -> Result<Receipt> {
         let grace = plan.args.as_u64().map(Duration::from_millis);
         hold_down("term", &plan.nodes, &mut self.ended, on);
-        on.each_live(&plan.nodes, &mut self.ended, |node| {
-            node.end_processes(grace.or(node.stop_grace()).unwrap_or(GRACE))
-        })
-        .await
+        let stop = &Context::current().stop.unwrap_or_else(|| watch::channel(false).1);
+        on.each_live(&plan.nodes, &mut self.ended, |node| end(node, grace, stop.clone())).await
     }
 
     async fn heal(&mut self, on: &Scene<'_>) -> Result<Receipt> {

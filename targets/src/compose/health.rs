@@ -79,7 +79,9 @@ impl Launcher<'_> {
             while !node.is_finished_job(&process.name).await? {
                 match self.check_health(process, node).await {
                     Ok(()) => break,
-                    Err(error) if began.elapsed() > limit => bail!("for {} s {error:#}", limit.as_secs_f64()),
+                    Err(error) if began.elapsed() > limit => {
+                        bail!("{error:#} (it had {} s to pass)", limit.as_secs_f64())
+                    }
                     Err(_) => sleep(TRY_EVERY).await,
                 }
                 failed_for = began.elapsed();

@@ -58,8 +58,9 @@ impl Supervisor {
         for at in 0..self.inits.len() {
             let init = &mut self.inits[at];
             let mut threads = Vec::from_iter(self.world.threads_of(init.pid));
-            let is_quiet =
-                |id: &Tid| id.procfs().stat().is_none_or(|stat| matches!(stat.state, 'S' | 'I') || stat.is_zombie());
+            let is_quiet = |id: &Tid| {
+                id.procfs().stat().is_none_or(|stat| matches!(stat.state, 'S' | 'I') || stat.is_zombie())
+            };
             let has_ended = |id: &Tid| !self.world.processes.contains_key(id);
             if !threads.is_empty()
                 && init.has_guests()

@@ -118,6 +118,7 @@ fn a_policy_excuses_an_error_after_a_fault_but_no_defect() {
     once("echo 'panic: dial tcp: connection refused'; exit 2").code(0).says("Only health checks and crashes");
     once("kill -SEGV $$").code(1).says("exited with code 139");
     once("echo '==1==ERROR: LeakSanitizer: detected memory leaks'; exit 23").code(1).says("LeakSanitizer");
+    worker_that("exit 0").code(1).says("worker does not stay up");
     worker_that("sleep 0.3; exit 1").code(1).says("worker does not stay up");
 }
 
@@ -169,6 +170,21 @@ fn the_data_of_the_first_start_survives_a_power_failure() {
     images.folder.write("power.toml", "step = [{ at = '1s', for = '100ms', fault = 'power:lost@all' }]");
     let args = "test -t compose.yaml -w set --rate 50 --schedule power.toml --time-limit 3s";
     images.folder.repeated(args, |_| true, |args| images.squall(args)).code(0);
+}
+
+#[test]
+fn faults_reach_a_service_with_its_own_user_under_an_init() {
+    let images = Images::new();
+    images.build("sh", &["/bin/sh", "sleep"], &[], &json!({}));
+    let service = "image: ./sh.tar, command: sleep 600, user: '7', init: true, healthcheck: { test: 'true' }";
+    images.folder.write("compose.yaml", format!("services: {{ app: {{ {service} }} }}"));
+    let clock = cfg!(target_arch = "x86_64").then_some("clock:hour");
+    let faults = ["memory", "pause", "term"].into_iter().chain(clock).enumerate();
+    let steps =
+        faults.map(|(at, fault)| format!("[[step]]\nat = '{at}s'\nfor = '300ms'\nfault = '{fault}@app'\n"));
+    images.folder.write("faults.toml", String::from_iter(steps));
+    images.squall("test -t compose.yaml --schedule faults.toml --time-limit 5s").code(0);
+    assert!(images.folder.latest().holds("faults.jsonl", "exit status: 143"));
 }
 
 #[test]

@@ -61,6 +61,24 @@ pub(crate) fn fork_sleeper() -> io::Result<i32> {
 
 /// Sets a process's soft data limit (RLIMIT_DATA, in bytes), capped at its hard limit. Returns the previous soft limit.
 pub(crate) fn limit_data(pid: i32, bytes: u64) -> io::Result<u64> {
+    // Root in a container lacks CAP_SYS_RESOURCE, and may then only limit a process that has its own real ids.
+    let as_owner = || {
+        let status = squall_node::procfs::Process::of(pid).status().unwrap_or_default();
+        for (call, field) in [(libc::SYS_setresgid, "Gid"), (libc::SYS_setresuid, "Uid")] {
+            // SAFETY: the call takes only numbers. Unlike the C library's function, it changes only this thread.
+            unsafe { libc::syscall(call, status.numbers(field).first().copied().unwrap_or(-1), -1, -1) };
+        }
+        swap_data_limit(pid, bytes)
+    };
+    match swap_data_limit(pid, bytes) {
+        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
+            std::thread::scope(|scope| scope.spawn(as_owner).join().unwrap_or(Err(error)))
+        }
+        done => done,
+    }
+}
+
+fn swap_data_limit(pid: i32, bytes: u64) -> io::Result<u64> {
     let mut before = libc::rlimit64 { rlim_cur: 0, rlim_max: 0 };
     // SAFETY: both structures live on this stack for the call; a null pointer asks for no change.
     let read = unsafe { libc::prlimit64(pid, libc::RLIMIT_DATA, std::ptr::null(), &raw mut before) };

@@ -22,6 +22,9 @@ struct Life {
     spawn: Spawn,
     pid: i32,
     started: Instant,
+    /// How long it ran, if it has ended by itself, and the longest of the lives before.
+    lasted: Option<Duration>,
+    longest: Duration,
     record: Record,
 }
 
@@ -37,21 +40,32 @@ struct Record {
 
 impl Restarts {
     pub(super) fn started(&mut self, spawn: &Spawn, pid: i32, is_restart: bool) {
-        let earlier = self.lives.get(&spawn.name).filter(|_| is_restart).map(|life| life.record);
-        let life =
-            Life { spawn: spawn.clone(), pid, started: Instant::now(), record: earlier.unwrap_or_default() };
+        let last = self.lives.get(&spawn.name);
+        let longest =
+            last.map_or(Duration::ZERO, |it| it.longest.max(it.lasted.unwrap_or(it.started.elapsed())));
+        let earlier = last.filter(|_| is_restart).map(|life| life.record);
+        let life = Life {
+            spawn: spawn.clone(),
+            pid,
+            started: Instant::now(),
+            lasted: None,
+            longest,
+            record: earlier.unwrap_or_default(),
+        };
         self.lives.insert(spawn.name.clone(), life);
     }
 
     /// Plans the restart of a process that has ended by itself, if its policy asks for one.
     pub(super) fn ended(&mut self, name: &str, is_success: bool) -> Option<Restarted> {
-        let Life { started, record, .. } =
+        let Life { started, lasted, longest, record, .. } =
             self.lives.get_mut(name).filter(|life| life.record.due.is_none())?;
+        let uptime = *lasted.get_or_insert(started.elapsed());
         self.policies.get(name)?.covers(is_success, record.restarts).then_some(())?;
-        let uptime = started.elapsed();
         let delay = record.backoff.after(uptime);
         let before = if uptime < STEADY && record.restarts > 0 { uptime } else { Duration::ZERO };
-        record.probation = (!is_success).then(|| STEADY.min(STAYS_UP + 2 * before));
+        // A process that used to run for long, and now ends at once, has not done its work either.
+        let gives_up = uptime < STAYS_UP && *longest > STAYS_UP.max(10 * uptime);
+        record.probation = (!is_success || gives_up).then(|| STEADY.min(STAYS_UP + 2 * before));
         (record.restarts, record.due) = (record.restarts + 1, Some(Instant::now() + delay));
         Some(Restarted { uptime_ns: uptime.as_nanos() as u64, delay_ns: delay.as_nanos() as u64 })
     }

@@ -61,12 +61,21 @@ impl NodeHandle {
             if hurry {
                 last_tries = Some(all.iter().map(|it| it.pid).collect());
             }
-            let Some(unsteady) = all.iter().find(|it| it.is_unsteady) else { return Ok(()) };
+            let jobs = self.wanted.locked().brief_jobs.clone();
+            let Some(unsteady) = all.iter().find(|it| it.is_unsteady && !jobs.contains(&it.name)) else {
+                return Ok(());
+            };
             if last_tries.as_ref().is_some_and(|pids| unsteady.is_waiting || !pids.contains(&unsteady.pid)) {
                 bail!("{} does not stay up, although its policy restarts it", unsteady.name);
             }
             tokio::time::sleep(POLL).await;
         }
+    }
+
+    /// Declares that a process is not meant to stay up, although its policy starts it again and again.
+    #[doc(hidden)]
+    pub fn need_not_stay_up(&self, name: &str) {
+        self.wanted.locked().brief_jobs.insert(name.to_owned());
     }
 
     /// Whether a process waits for its restart.

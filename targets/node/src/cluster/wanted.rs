@@ -31,6 +31,8 @@ pub(super) struct Wanted {
     pub(super) kills: u64,
     /// The names of the processes that have a restart policy.
     pub(super) restartable: BTreeSet<String>,
+    /// The names of the processes that had finished before the run began.
+    pub(super) brief_jobs: BTreeSet<String>,
     pub(super) stop_grace: Option<Duration>,
     pub(super) standings: Standings,
     pub(super) forced_stop: Option<ForcedStop>,

@@ -71,6 +71,17 @@ impl Root {
             fs::create_dir(own.join("files"))?;
         }
         container.files.entry("/etc/hosts".into()).or_insert(fs::read_to_string("/run/hosts")?);
+        if container.is_service
+            && container.volumes.iter().all(|volume| volume.target != Path::new("/dev/shm"))
+        {
+            let storage = Storage::Temporary { mode: 0o1777 };
+            container.volumes.push(Volume {
+                target: "/dev/shm".into(),
+                source: None,
+                storage,
+                is_read_only: false,
+            });
+        }
         container.volumes.sort_by(|one, other| one.target.cmp(&other.target));
         let unmet = container.process.settle();
         if !has_users {

@@ -114,7 +114,8 @@ pub(crate) fn under_init(command: &mut Command, is_root: bool) {
             libc::syscall(libc::SYS_close_range, 3, u32::MAX, 0);
             loop {
                 let (signal, mut status) = (libc::sigwaitinfo(all.as_ref(), ptr::null_mut()), 0);
-                if signal > 0 && signal != libc::SIGCHLD {
+                // Faults stop and resume each process by itself.
+                if signal > 0 && ![libc::SIGCHLD, libc::SIGCONT].contains(&signal) {
                     libc::kill(child.as_raw(), signal);
                 }
                 while let ended @ 1.. = libc::waitpid(-1, &raw mut status, libc::WNOHANG) {

@@ -140,6 +140,7 @@ impl Launcher<'_> {
             self.containers.note(format!("The optional service {} has failed.", unit.name()));
         }
         node.may_finish(&process.name);
+        node.need_not_stay_up(&process.name);
         if unit.node.is_none() {
             Cluster { nodes: vec![node], switch: None }.close().await;
         }

@@ -100,7 +100,8 @@ def slow():
 
 def worker():
     number = starts()
-    say(f"start {number} has an empty tmpfs", not os.listdir("/scratch"))
+    say(f"start {number} has an empty tmpfs", not os.listdir("/scratch") + os.listdir("/dev/shm"))
+    Path("/dev/shm/used").touch()
     Path("/scratch/used").touch()
     if number == 1:
         for replicas in (2, 1):
