@@ -55,7 +55,7 @@ pub use kinds::replace::Replace;
 pub use kinds::restart::Restart;
 pub use kinds::term::Term;
 pub use kinds::throttle::{Lack, Throttle};
-pub use nemesis::{Nemesis, Ops, Plan, Scene};
+pub use nemesis::{Nemesis, Ops, PARTIAL, Plan, Scene};
 pub use nodes::NodeChoice;
 pub use recovery::{RECOVER, await_ready, ended, recovery};
 #[doc(hidden)]

@@ -424,6 +424,10 @@ pub(crate) async fn nodes_of(
     on.choose(Injection::of(value, nothing)?.nodes, choices, rng).await
 }
 
+/// The key, among the measurements of an unconfirmed receipt, that marks an effect on only some of the nodes.
+#[doc(hidden)]
+pub const PARTIAL: &str = "is_partial";
+
 /// Joins the receipts of several nodes: `n1: pid 17 gone; n2: pid 12 gone`. Measurements are kept per node.
 ///
 /// A fault on several nodes is confirmed if it took effect on all of them. If it took effect on only some, the others
@@ -462,7 +466,8 @@ pub(crate) fn joined_with(
     if evidence.is_empty() {
         evidence.push(NO_PROCESS.to_owned());
     }
-    if !failed.is_empty() && failed.len() < receipts.len() {
+    let is_partial = !failed.is_empty() && failed.len() < receipts.len();
+    if is_partial {
         evidence.insert(0, format!("no effect on {}", words::nodes(&failed)));
     }
     evidence.extend(phrases(&others, 1));
@@ -475,6 +480,7 @@ pub(crate) fn joined_with(
             measured.insert(name, receipt.measured.into());
         }
     }
+    measured.extend(is_partial.then(|| (PARTIAL.to_owned(), true.into())));
     if is_many {
         measured.insert(EVIDENCE_BY_NODE.to_owned(), by_node.into());
     }

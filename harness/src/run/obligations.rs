@@ -10,7 +10,7 @@ use std::io::Read as _;
 use squall_checkers::history::text::{count, list};
 use squall_checkers::history::{Obligation, Subject, faults};
 use squall_checkers::{FaultEvent, Op, Phase, Unknown};
-use squall_nemeses::{Attempts, Schedule, Trigger, Triggers};
+use squall_nemeses::{Attempts, PARTIAL, Schedule, Trigger, Triggers};
 use squall_results::target_logs;
 use squall_targets::user_test::commands::COMMANDS;
 use squall_targets::user_test::program::ACTIONS;
@@ -117,7 +117,9 @@ impl Owed {
         let mut receipts =
             own.iter().filter(|event| event.phase == Phase::Injected).flat_map(|event| &event.receipt);
         let obligations = run.ledger.obligations();
-        if receipts.any(|receipt| receipt.confirmed || receipt.pending) {
+        if receipts
+            .any(|receipt| receipt.confirmed || receipt.pending || receipt.measured.contains_key(PARTIAL))
+        {
             obligations.show(Subject::Fault, kind);
         } else if let Some(why) =
             faults(&own, 0).last().map(|last| last.evidence()).or(attempts.obstacle.clone())
@@ -155,6 +157,9 @@ fn nearest(run: &Context, event: &Trigger) -> String {
     };
     match Unknown::new(noun, &wanted, seen.iter().map(String::as_str)).closest(NEAREST).as_slice() {
         [] => format!(" (no {noun} were seen)"),
+        [same, ..] if *same == wanted.trim_start_matches("reply:") => {
+            " (it was seen only at other times)".to_owned()
+        }
         names => {
             format!(" (the nearest {noun} seen: {})", list(names.iter().map(|name| format!("`{name}`"))))
         }

@@ -103,7 +103,8 @@ impl Folder {
                     || new.iter().any(|run| run.holds("verdict.json", text))
             };
             let is_starved = says("too few to say anything")
-                || said.code == 2 && (says(" was ok") || says("the run was too short"));
+                || said.code == 2
+                    && [" was ok", "the run was too short", "never took effect"].into_iter().any(says);
             let is_open = match said.code {
                 0 | 2 => true,
                 // A suite exits with 1 for an unknown verdict too.

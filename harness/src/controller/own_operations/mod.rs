@@ -320,7 +320,7 @@ mod tests {
             (["iiiiiiiio", "ii", "ii", "iiiii"], "unknown"),
             ([&expires, "ii", "ii", &errors], "unknown"),
             ([&works, "ii", "ff", &refusals], "unknown"),
-            ([&works, "ii", "ooffff", &refusals], "warning"),
+            ([&works, "ii", "ooffff", &refusals], "unknown"),
             (["oiiiiiii", "ii", "ii", &errors], "warning"),
         ] {
             assert_eq!(conclusion(phases), expected, "{phases:?}");

@@ -47,6 +47,7 @@ fn passes_only_on_a_correct_store(folder: &Folder, argv: &[&str]) {
         command
             .args(&argv[1..])
             .env("PATH", &path)
+            .env("SQUALL_INTERVAL", "500ms")
             .env("SQUALL_TIME_LIMIT", args.rsplit(' ').next().unwrap());
         let said = ended(command.env("GOCACHE", folder.path().join("go-cache")));
         // Map an unknown verdict to squall's exit code 2, so that a run with too few operations is repeated.

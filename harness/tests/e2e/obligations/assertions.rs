@@ -232,7 +232,7 @@ fn one_healthy_replica_does_not_settle_the_recovery() {
         folder.write("kill.toml", "step = [{ at = '1500ms', for = '100ms', fault = 'kill@n2' }]");
         let args = format!("{TEST} --nodes 2 --schedule kill.toml");
         folder.squall(&args).code(0);
-        let said = folder.squall(&format!("{args} -o flaw=jams --recover-within 8s"));
+        let said = folder.squall_once(&format!("{args} -o flaw=jams --recover-within 8s"));
         said.code(2).says("order worked on n2 before the faults, but not after them");
     }
 }

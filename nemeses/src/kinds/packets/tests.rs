@@ -64,8 +64,13 @@ async fn a_packet_fault_is_confirmed_only_if_it_affects_every_requested_node() {
         packets.inject(&plan, &on).await.unwrap();
         let receipt = packets.heal(&on).await.unwrap();
         assert_eq!(receipt.confirmed, confirmed, "{text}: {receipt:?}");
-        assert_eq!(receipt.measured.len(), 4, "the others are told too: {receipt:?}");
+        assert_eq!(
+            receipt.measured.values().filter(|it| it.is_object()).count(),
+            4,
+            "the others are told too: {receipt:?}"
+        );
         let named = receipt.evidence.starts_with("no effect on n3; ");
+        assert_eq!(receipt.measured.contains_key(crate::PARTIAL), named, "{receipt:?}");
         assert_eq!(named, ["n1+n3", "n1>n2+n3"].contains(&text), "{text}: {receipt:?}");
     }
 }

@@ -58,6 +58,9 @@ pub(in crate::report) fn lanes(
     let intents = data.faults.iter().filter(|event| event.phase == Phase::Intent);
     let intents: HashMap<u64, u64> = intents.map(|event| (event.id, event.time_ns)).collect();
     let start_ns = |fault: &Fault| intents.get(&fault.id).copied().unwrap_or(fault.start_ns);
+    // The last healing ends the wait for a restart.
+    let healed_ns =
+        faults.iter().map(|it| it.end_ns).fold((data.config.time_limit_s * 1e9) as u64, u64::max).min(end_ns);
     let lane = |node: &String| {
         let own = faults.iter().filter(|fault| !fault.failed && fault.nodes.contains(node));
         let mut spans: Vec<Span> =
@@ -72,7 +75,13 @@ pub(in crate::report) fn lanes(
             crashes.iter().filter(|(_, crash)| crash.node == *node && crash.is_exit() && !has_left(crash))
         {
             // A crashed node stays down until its policy restarts it, a fault that stops it is healed, or the run ends.
-            let restarted = crash.restart.map(|restart| end_ns.min(crash.time_ns + restart.delay_ns));
+            let restarted = crash.restart.map(|restart| {
+                (crash.time_ns + restart.delay_ns).min(if crash.time_ns < healed_ns {
+                    healed_ns
+                } else {
+                    end_ns
+                })
+            });
             let started =
                 stops.iter().map(|span| span.2).chain(restarted).filter(|&ns| ns > crash.time_ns).min();
             spans.push((State::Crashed, crash.time_ns, started.unwrap_or(end_ns)));
