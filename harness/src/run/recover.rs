@@ -186,14 +186,9 @@ async fn retry(driver: &mut Driver<'_>, last: &mut FinalRecovery, healed_ns: u64
     let (own, journal) = (&driver.owed.operations, &driver.record.faults);
     let faults_ns = journal.first().zip(journal.last()).map(|(first, last)| first.time_ns..last.time_ns);
     let within = if faults_ns.is_some() { driver.nemesis.recovery_wait.within } else { RETRIES_MAX };
-    let due = own.begin_retries(faults_ns.as_ref(), healed_ns);
-    if !due.is_empty() {
-        let retries = match &driver.clients.commands {
-            Some(commands) => own.watching(commands.retries(due, within)),
-            None => own.retrying(driver.nemesis.operations.clone().rate(write_probe::RATE_HZ)).boxed(),
-        };
-        driver.interpreter.run(&mut clients(retries.time_limit(within)), driver.sink).await?;
-    }
+    own.begin_retries(faults_ns.as_ref(), healed_ns);
+    repeat_due(driver, within).await?;
+    let own = &driver.owed.operations;
     let Some(expected) = last.expected.as_mut().filter(|_| !*driver.ending.now.borrow()) else {
         return Ok(Vec::new());
     };
@@ -207,17 +202,29 @@ async fn retry(driver: &mut Driver<'_>, last: &mut FinalRecovery, healed_ns: u64
 
 /// Repeats the actions or loads on each node where they have worked before the faults, and failed since.
 async fn retry_on_replicas(driver: &mut Driver<'_>, first_fault_ns: u64) -> Result<()> {
-    let NemesisClient { recovery_wait: wait, operations, .. } = &driver.nemesis;
-    let replicas =
-        driver.owed.operations.replicas.get().filter(|_| wait.cluster.nodes.iter().all(|it| it.is_member()));
-    let Some(replicas) = replicas.filter(|replicas| replicas.begin_retries(first_fault_ns)) else {
+    let (own, wait) = (driver.owed.operations.clone(), &driver.nemesis.recovery_wait);
+    let (within, is_excused) = (wait.within, wait.allow_unrecovered);
+    let Some(replicas) = own.replicas.get().filter(|_| wait.cluster.nodes.iter().all(|it| it.is_member()))
+    else {
         return Ok(());
     };
-    let actions = driver.clients.commands.is_none().then(|| operations.clone().boxed());
-    driver.clients.commands.iter().for_each(|commands| commands.begin_retries(wait.within));
-    driver.interpreter.return_to_nodes()?;
-    let retries = replicas.retrying(actions).rate(write_probe::RATE_HZ).time_limit(wait.within);
-    driver.interpreter.run(&mut clients(retries), driver.sink).await?;
-    replicas.conclude(wait.allow_unrecovered, &driver.run.ledger.obligations());
+    replicas.begin_retries(first_fault_ns);
+    if !own.due().is_empty() {
+        driver.interpreter.return_to_nodes()?;
+        repeat_due(driver, within).await?;
+        replicas.conclude(is_excused, &driver.run.ledger.obligations());
+    }
+    Ok(())
+}
+
+/// Repeats the actions or loads that are due, until they have succeeded or the time is over.
+async fn repeat_due(driver: &mut Driver<'_>, within: Duration) -> Result<()> {
+    let own = &driver.owed.operations;
+    let retries = match (own.due(), &driver.clients.commands) {
+        (due, _) if due.is_empty() => return Ok(()),
+        (due, Some(commands)) => own.watching(commands.retries(due, within)),
+        (_, None) => own.retrying(driver.nemesis.operations.clone().rate(write_probe::RATE_HZ)).boxed(),
+    };
+    driver.interpreter.run(&mut clients(retries.time_limit(within)), driver.sink).await?;
     Ok(())
 }

@@ -112,7 +112,7 @@ impl Servers {
         if let Some(progress) = self.containers.progress(node.name()) {
             return progress.map_err(anyhow::Error::msg);
         }
-        if node.pids().await?.is_empty() && !node.awaits_restart().await? {
+        if !node.has_processes().await? {
             ensure!(node.has_finished().await?, "{}: no process is running; its log says why", node.name());
             return Ok(());
         }

@@ -12,7 +12,7 @@ use squall_checkers::history::text::{count, one_line, thousands};
 use squall_checkers::parallel::Locked as _;
 use squall_checkers::{Op, Type};
 use squall_targets::user_test::Obligations;
-use squall_targets::user_test::commands::KILLED_AT_END;
+use squall_targets::user_test::commands::{KILLED_AT_END, Retry};
 use squall_workloads::{Context, Generator, Next, Node};
 
 use self::replicas::Replicas;
@@ -127,7 +127,7 @@ impl OwnOperations {
 
     /// Chooses the operations that must be tried again. The faults lasted for `faults_ns`, and a success from
     /// `healed_ns` on needs no repetition.
-    pub(crate) fn begin_retries(&self, faults_ns: Option<&Range<u64>>, healed_ns: u64) -> Vec<String> {
+    pub(crate) fn begin_retries(&self, faults_ns: Option<&Range<u64>>, healed_ns: u64) {
         for outcomes in self.by_name.locked().values_mut() {
             let is_due = match outcomes.oks {
                 // A long load may have met a fault every time.
@@ -137,20 +137,20 @@ impl OwnOperations {
             };
             outcomes.failed_retries = is_due.then_some(0);
         }
-        self.due()
     }
 
-    pub(crate) fn due(&self) -> Vec<String> {
+    pub(crate) fn due(&self) -> Vec<Retry> {
         let by_name = self.by_name.locked();
         by_name
             .iter()
             .filter(|(_, outcomes)| outcomes.failed_retries.is_some())
-            .map(|(name, _)| name.clone())
+            .map(|(name, _)| Retry { name: name.clone(), node: None })
+            .chain(self.replicas.get().into_iter().flat_map(Replicas::due))
             .collect()
     }
 
     /// Continues a generator of actions, which is being watched, until those that are due have succeeded. They make up
-    /// half of the operations, since they may depend on the others.
+    /// most of the operations, but not all, since they may depend on the others.
     pub(crate) fn retrying(&self, actions: impl Generator + 'static) -> impl Generator + 'static {
         Retrying(Box::new(actions), self.clone())
     }
@@ -262,13 +262,19 @@ struct Retrying(Box<dyn Generator>, OwnOperations);
 
 impl Generator for Retrying {
     fn next(&mut self, ctx: &mut Context<'_>) -> Next {
-        let due = self.1.due();
+        let mut due = self.1.due();
         if due.is_empty() {
             return Next::Done;
         }
         match self.0.next(ctx) {
-            Next::Op(op) if ctx.rng.random_bool(0.5) => {
-                Next::Op(Op { f: ctx.choose(&due).clone().into(), ..op })
+            Next::Op(op) if ctx.rng.random_bool(0.6) => {
+                let node = self.1.replicas.get().and_then(|replicas| replicas.node_of(&op, ctx));
+                due.retain(|retry| retry.node.is_none() || retry.node == node);
+                Next::Op(if due.is_empty() {
+                    op
+                } else {
+                    Op { f: ctx.choose(&due).name.clone().into(), ..op }
+                })
             }
             next => next,
         }

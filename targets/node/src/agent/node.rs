@@ -217,7 +217,7 @@ impl Node {
                 return Ok(Reply::Done);
             }
             Message::Crashes { last } => {
-                let mut report = self.crashes.take(last);
+                let mut report = self.crashes.take(last, |name| self.restarts.policies.contains_key(name));
                 for (_, crash) in report.crashes.iter_mut().chain(&mut report.exits) {
                     crash.after_io_error |= self.has_met_io_error();
                 }
@@ -229,7 +229,6 @@ impl Node {
                 if let Some(exit) = self.crashes.exit_of(&name).filter(|_| is_new) {
                     self.restarts.ended(&name, exit.exit_code == Some(0));
                 }
-                self.crashes.restartable.insert(name);
                 return Ok(Reply::Done);
             }
             Message::Restarts { hurry } => {
@@ -237,7 +236,10 @@ impl Node {
                     self.restarts.hurry();
                     self.restart_due();
                 }
-                return Ok(Reply::Observed { what: serde_json::to_value(self.restarts.states())? });
+                // In this order, a process that exits meanwhile is either listed or waiting.
+                let pids = process_table::target_pids();
+                self.reap(Cause::Itself);
+                return Ok(Reply::Observed { what: serde_json::to_value((self.restarts.states(), pids))? });
             }
             Message::AskToStop => {
                 return Ok(Reply::Observed { what: self.ask_to_stop(Duration::ZERO)?.into() });

@@ -265,7 +265,7 @@ pub enum Message {
         /// The policy.
         restart: crate::restart::Restart,
     },
-    /// Asks for the state of the processes that have a restart policy.
+    /// Asks for the state of the processes that have a restart policy, and for the pids of all.
     #[doc(hidden)]
     Restarts {
         /// Whether those that wait for their restart are started first.

@@ -42,11 +42,7 @@ impl NodeHandle {
     /// Whether no process runs on the node although one should, unless a fault holds it down. None is about to restart.
     #[doc(hidden)]
     pub async fn is_down(&self) -> Result<bool> {
-        // A process may be restarted, or exit, between any two of these requests.
-        Ok(!self.awaits_restart().await?
-            && self.pids().await?.is_empty()
-            && !self.awaits_restart().await?
-            && !self.has_finished().await?)
+        Ok(!self.has_processes().await? && !self.has_finished().await?)
     }
 
     /// The jobs that were running when the node was last healthy, and whose exit with 0 has been reported since.

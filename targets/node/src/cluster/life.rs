@@ -17,7 +17,7 @@ impl NodeHandle {
     #[doc(hidden)]
     pub async fn set_policy(&self, name: &str, restart: Restart) -> Result<()> {
         if restart != Restart::Never {
-            self.wanted.locked().restartable.insert(name.to_owned());
+            self.wanted.locked().has_policy = true;
             self.accepted(
                 self.agent.send_message(Message::Policy { name: name.to_owned(), restart }).await?,
             )?;
@@ -25,26 +25,28 @@ impl NodeHandle {
         Ok(())
     }
 
-    /// The processes with a policy, whose latest pids are noted.
-    pub(super) async fn tended(&self, hurry: bool) -> Result<Vec<Tended>> {
-        if self.wanted.locked().restartable.is_empty() {
-            return Ok(Vec::new());
+    /// The processes with a policy, whose latest pids are noted, and the pids of all that run.
+    async fn tended(&self, hurry: bool) -> Result<(Vec<Tended>, Vec<i32>)> {
+        if !self.wanted.locked().has_policy {
+            return Ok((Vec::new(), self.pids().await?));
         }
-        let all: Vec<Tended> = self.observed("restarts", Message::Restarts { hurry }).await?;
+        let (all, pids): (Vec<Tended>, _) = self.observed("restarts", Message::Restarts { hurry }).await?;
         self.wanted.locked().follow(&all);
-        Ok(all)
+        Ok((all, pids))
+    }
+
+    /// The pids of the processes that run or wait for their restart.
+    pub(super) async fn living(&self, hurry: bool) -> Result<Vec<i32>> {
+        let (all, mut pids) = self.tended(hurry).await?;
+        pids.extend(all.iter().filter(|it| it.is_waiting).map(|it| it.pid));
+        Ok(pids)
     }
 
     /// Starts the processes that wait for their restart. Returns whether the node then lacks no process that its
     /// policies would not bring back.
     #[doc(hidden)]
     pub async fn restart_now(&self) -> Result<bool> {
-        let before = self.tended(true).await?;
-        let mut pids = self.pids().await?;
-        // One may have exited again meanwhile.
-        let has_exited = |it: &Tended| it.is_waiting || before.iter().all(|earlier| earlier.pid != it.pid);
-        pids.extend(self.tended(false).await?.into_iter().filter(has_exited).map(|it| it.pid));
-        Ok(self.is_whole(&pids))
+        Ok(self.is_whole(&self.living(true).await?))
     }
 
     /// Waits until each process that its policy has restarted after a failure has stayed up.
@@ -54,22 +56,23 @@ impl NodeHandle {
     #[doc(hidden)]
     pub async fn await_steadiness(&self, deadline: Instant) -> Result<()> {
         let mut last_tries: Option<Vec<i32>> = None;
-        loop {
+        while self.wanted.locked().has_policy {
             // A long wait for a restart is no failure of the process, so at the deadline it gets one more try.
             let hurry = last_tries.is_none() && Instant::now() >= deadline;
-            let all = self.tended(hurry).await?;
+            let (all, _) = self.tended(hurry).await?;
             if hurry {
                 last_tries = Some(all.iter().map(|it| it.pid).collect());
             }
             let jobs = self.wanted.locked().brief_jobs.clone();
             let Some(unsteady) = all.iter().find(|it| it.is_unsteady && !jobs.contains(&it.name)) else {
-                return Ok(());
+                break;
             };
             if last_tries.as_ref().is_some_and(|pids| unsteady.is_waiting || !pids.contains(&unsteady.pid)) {
                 bail!("{} does not stay up, although its policy restarts it", unsteady.name);
             }
             tokio::time::sleep(POLL).await;
         }
+        Ok(())
     }
 
     /// Declares that a process is not meant to stay up, although its policy starts it again and again.
@@ -78,10 +81,10 @@ impl NodeHandle {
         self.wanted.locked().brief_jobs.insert(name.to_owned());
     }
 
-    /// Whether a process waits for its restart.
+    /// Whether a process runs, or waits for its restart.
     #[doc(hidden)]
-    pub async fn awaits_restart(&self) -> Result<bool> {
-        Ok(self.tended(false).await?.iter().any(|it| it.is_waiting))
+    pub async fn has_processes(&self) -> Result<bool> {
+        Ok(!self.living(false).await?.is_empty())
     }
 
     /// Declares that a service of this node may take this long to stop.

@@ -226,8 +226,7 @@ impl NodeHandle {
 
     /// Records the running processes of a healthy node, so that the later exit of any of them is noticed.
     pub async fn is_well(&self) -> Result<()> {
-        let waiting = self.tended(false).await?.into_iter().filter(|it| it.is_waiting).map(|it| it.pid);
-        let pids = [self.pids().await?, waiting.collect()].concat();
+        let pids = self.living(false).await?;
         self.wanted.locked().is_well(&pids);
         Ok(())
     }

@@ -160,42 +160,56 @@ fn invocation(state: &State, command: usize, ctx: &Context<'_>) -> Op {
     Op::new(command.task.name.clone()).value(command.value()).process(ctx.process(thread)).at(ctx.time_ns)
 }
 
+/// An action or a load that must succeed once more.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Retry {
+    /// Its name.
+    pub name: String,
+    /// The node on which it must succeed, unless any will do.
+    pub node: Option<String>,
+}
+
 /// Repeats one copy of each of some loads until it works.
 pub(super) struct Retries {
     state: Arc<State>,
-    /// The loads that have not worked yet, each with the time of its next attempt. That is `None` while one runs.
-    due_ns: BTreeMap<String, Option<u64>>,
+    /// The loads that have not worked yet, each with the time of its next attempt.
+    due_ns: BTreeMap<Retry, u64>,
+    running: BTreeMap<Process, Retry>,
 }
 
 impl Retries {
-    pub(super) fn new(state: Arc<State>, loads: Vec<String>) -> Retries {
-        Retries { state, due_ns: loads.into_iter().map(|name| (name, Some(0))).collect() }
+    pub(super) fn new(state: Arc<State>, loads: Vec<Retry>) -> Retries {
+        Retries { state, due_ns: loads.into_iter().map(|load| (load, 0)).collect(), running: BTreeMap::new() }
     }
 }
 
 impl Generator for Retries {
     fn next(&mut self, ctx: &mut Context<'_>) -> Next {
-        if self.due_ns.is_empty() {
+        if self.due_ns.is_empty() && self.running.is_empty() {
             return Next::Done;
         }
-        let due =
-            self.due_ns.iter_mut().find(|(_, due_ns)| due_ns.is_some_and(|due_ns| due_ns <= ctx.time_ns));
-        let Some((name, due_ns)) = due.filter(|_| !ctx.free.is_empty()) else {
+        let due = self.due_ns.iter().find(|(_, due_ns)| **due_ns <= ctx.time_ns && !ctx.free.is_empty());
+        let Some(load) = due.map(|(load, _)| load.clone()) else {
             return Next::Pending(Some(ctx.time_ns + IDLE_NS));
         };
-        *due_ns = None;
-        let commands = &self.state.commands;
-        let of_nodes: Vec<usize> =
-            (0..commands.len()).filter(|&at| commands[at].task.name == *name).collect();
-        let command = *ctx.choose(&of_nodes);
-        Next::Op(invocation(&self.state, command, ctx))
+        self.due_ns.remove(&load);
+        let is_meant = |&at: &usize| {
+            let task = &self.state.commands[at].task;
+            task.name == load.name && load.node.as_ref().is_none_or(|node| node == task.node.name())
+        };
+        let command = *ctx.choose(&Vec::from_iter((0..self.state.commands.len()).filter(is_meant)));
+        let op = invocation(&self.state, command, ctx);
+        self.running.insert(op.process, load);
+        Next::Op(op)
     }
 
     fn update(&mut self, ctx: &mut Context<'_>, event: &Op) {
-        if event.kind == Type::Ok || self.state.is_endless(&event.f) {
-            self.due_ns.remove(&*event.f);
-        } else if event.kind != Type::Invoke {
-            self.due_ns.insert(event.f.to_string(), Some(ctx.time_ns + RETRY_NS));
+        if event.kind != Type::Invoke
+            && let Some(load) = self.running.remove(&event.process)
+            && event.kind != Type::Ok
+            && !self.state.is_endless(&load.name)
+        {
+            self.due_ns.insert(load, ctx.time_ns + RETRY_NS);
         }
     }
 }

@@ -22,6 +22,7 @@ use tokio::sync::watch;
 use tokio::time::{sleep, sleep_until};
 
 pub(crate) use self::command::{Command, Role};
+pub use self::generator::Retry;
 use self::generator::{Ending, Last, Main, Retries};
 use self::results::{LAST, Results};
 pub(crate) use self::templates::{TEMPLATES, Templates};
@@ -125,15 +126,10 @@ impl Session {
         Box::new(Ending(main, self.clone()))
     }
 
-    /// Lets loads run again after the main phase. `within` is the time for the recovery.
-    pub fn begin_retries(&self, within: Duration) {
-        self.0.progress().recover_within = Some(within);
-    }
-
     /// After the main phase: repeats each of these loads until it works. `within` is the time for the recovery.
-    pub fn retries(&self, mut loads: Vec<String>, within: Duration) -> Box<dyn Generator> {
-        self.begin_retries(within);
-        loads.retain(|name| !self.0.is_endless(name));
+    pub fn retries(&self, mut loads: Vec<Retry>, within: Duration) -> Box<dyn Generator> {
+        self.0.progress().recover_within = Some(within);
+        loads.retain(|load| !self.0.is_endless(&load.name));
         Box::new(Retries::new(self.0.clone(), loads))
     }
 }

@@ -94,8 +94,6 @@ pub(super) struct Crashes {
     has_ended: bool,
     /// The end of each named process that has ended by itself since its last start.
     exits: BTreeMap<String, Crash>,
-    /// The processes that have a restart policy.
-    pub(super) restartable: BTreeSet<String>,
 }
 
 struct Log {
@@ -380,12 +378,12 @@ impl Crashes {
     }
 
     /// Returns the crashes detected since the last call. After the last call, none is held back.
-    pub(super) fn take(&mut self, is_last: bool) -> CrashReport {
+    pub(super) fn take(&mut self, is_last: bool, has_policy: impl Fn(&str) -> bool) -> CrashReport {
         self.scan(is_last);
         let trimmed = self.logs.iter().filter(|(_, log)| log.is_trimmed).map(|(name, _)| name.clone());
         let mut noticed = CrashReport { trimmed: trimmed.collect(), ..CrashReport::default() };
         let may_exit = |(at, crash, _): &mut (Instant, Crash, bool)| {
-            self.restartable.contains(&crash.process) && is_uncaught_error(crash) && at.elapsed() < RECENT
+            has_policy(&crash.process) && is_uncaught_error(crash) && at.elapsed() < RECENT
         };
         for (at, crash, is_exit) in self.waiting.extract_if(.., |waiting| is_last || !may_exit(waiting)) {
             let list = if is_exit { &mut noticed.exits } else { &mut noticed.crashes };

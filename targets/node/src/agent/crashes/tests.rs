@@ -28,13 +28,13 @@ fn a_report_that_is_written_in_parts_is_quoted_whole_and_never_lost() {
         let begun = Instant::now();
         // The second search takes the unfinished line, because it has not grown.
         crashes.scan_logs();
-        let early = crashes.take(false).crashes;
+        let early = crashes.take(false, |_| false).crashes;
         assert!(early.is_empty() || begun.elapsed() > NEXT_LINES_WITHIN);
         file.write_all(rest.as_bytes()).unwrap();
         if early.is_empty() {
-            assert_eq!(crashes.take(is_last).crashes[0].1.log, expected);
+            assert_eq!(crashes.take(is_last, |_| false).crashes[0].1.log, expected);
         }
-        assert!(crashes.take(true).crashes.is_empty());
+        assert!(crashes.take(true, |_| false).crashes.is_empty());
     }
 }
 
@@ -74,7 +74,7 @@ fn first_lines(earlier: &str, last: &str, status: i32) -> Vec<String> {
         is_init: false,
         restart: None,
     });
-    let CrashReport { crashes, exits, .. } = crashes.take(true);
+    let CrashReport { crashes, exits, .. } = crashes.take(true, |_| false);
     assert!(crashes.iter().chain(&exits).last().unwrap().1.is_exit());
     crashes.into_iter().chain(exits).map(|(_, it)| it.log.first().cloned().unwrap_or_default()).collect()
 }
