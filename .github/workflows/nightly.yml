@@ -109,6 +109,7 @@ jobs:
       - run: ./setup.sh --all --heavy --qemu
       - uses: mamba-org/setup-micromamba@v2
       - run: .ci/histories
+      - run: .ci/clients
       - run: harness/known-bugs/install --newest
       - run: harness/known-bugs/install consul-1.7.3 nats-2.12.1 nats-2.15.1 redis-7.0.12 redis-7.2.11
       - run: |
@@ -148,6 +149,13 @@ jobs:
       - run: |
           SQUALL_LONG=$(date +%Y%m%d) CARGO_TARGET_X86_64_UNKNOWN_LINUX_GNU_RUNNER="sudo -E" \
             cargo test --locked -p squall-faults --lib disk::tests::ext4 -- --nocapture
+  # No input makes a decoder of calls panic or change the bytes.
+  fuzz:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 110
+    steps:
+      - uses: actions/checkout@v6
+      - run: .ci/fuzz 600
   # The linters can be installed, and each rejects a bad file.
   linters:
     runs-on: ubuntu-24.04

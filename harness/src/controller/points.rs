@@ -1,6 +1,6 @@
 //! Crash points during a run: passes the armed points to the agents, reports held calls, and writes `points.json`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result};
 use futures_util::future::{join_all, try_join_all};
 use squall_checkers::FaultEvent;
+use squall_checkers::history::call_acts::covers;
 use squall_checkers::history::node_names;
 use squall_nemeses::Triggers;
 use squall_results::{CallRecord, CrashPoint, PointHit, Run};
@@ -33,8 +34,8 @@ const READY_MAX: Duration = Duration::from_secs(1);
 pub(crate) struct Points {
     pub(crate) triggers: Triggers,
     pub(crate) target: Arc<dyn Target>,
-    /// The nodes on which faults act.
-    pub(crate) cluster: Cluster,
+    /// The nodes on which faults act, and the handle for the calls of the test.
+    pub(crate) callers: Vec<NodeHandle>,
     /// The time at which the clients began.
     pub(crate) start: Instant,
 }
@@ -52,12 +53,12 @@ impl Points {
             node.points::<()>(PointsRequest::Introduce(peers)).await?;
             node.points::<Status>(PointsRequest::Arm { arms: self.triggers.arms(node.name()) }).await
         };
-        try_join_all(self.cluster.nodes.iter().map(arm)).await.map(drop).context("arming crash points")
+        try_join_all(self.callers.iter().map(arm)).await.map(drop).context("arming crash points")
     }
 
     /// Polls the agents until the future is dropped. Disarms all points at the time limit, before the final healing.
     pub(crate) async fn watch(self, time_limit: Duration) {
-        let nodes = self.cluster.nodes.iter().map(async |node| {
+        let nodes = self.callers.iter().map(async |node| {
             let is_restarting = AtomicBool::new(false);
             tokio::join!(self.poll(node, &is_restarting), self.end_restarts(node, &is_restarting));
         });
@@ -71,7 +72,7 @@ impl Points {
     /// Polls one agent. Errors are ignored here: the faults and [`store`](Points::store) report an agent that does not
     /// answer.
     async fn poll(&self, node: &NodeHandle, is_restarting: &AtomicBool) {
-        let scale = self.cluster.nodes.len().div_ceil(node_names::FEW) as u32;
+        let scale = (self.callers.len() - 1).max(1).div_ceil(node_names::FEW) as u32;
         let (mut sent, mut sent_at): (Vec<Arm>, _) = (Vec::new(), Instant::now());
         loop {
             let arms = self.triggers.arms(node.name());
@@ -106,24 +107,29 @@ impl Points {
 
     /// Releases all held calls. No call is held afterwards.
     pub(crate) async fn disarm(&self) {
-        join_all(self.cluster.nodes.iter().map(|node| node.points::<()>(PointsRequest::Disarm))).await;
+        join_all(self.callers.iter().map(|node| node.points::<()>(PointsRequest::Disarm))).await;
     }
 
-    /// Writes `points.json`. Returns a warning for each node whose points are missing, and one if the file cannot be
-    /// written.
+    /// Writes `points.json`. Returns a warning for each link whose calls were not read, for each node whose points are
+    /// missing, and if the file cannot be written.
     pub(crate) async fn store(&self, run: &Run, faults: &[FaultEvent]) -> Vec<String> {
-        let nodes = &self.cluster.nodes;
+        let nodes = &self.callers;
         let lists =
             join_all(nodes.iter().map(|node| node.points::<Vec<PointCount>>(PointsRequest::List))).await;
         let (mut points, mut errors) = (BTreeMap::<String, CrashPoint>::new(), Vec::new());
+        // A call that was seen before its parameters were learnt, or on another node, has its own words in their places.
+        let calls = lists.iter().flatten().flatten().filter_map(|count| count.point.remote.as_ref());
+        let general =
+            BTreeSet::from_iter(calls.filter(|call| call.name.contains('*')).map(|call| hidden(call.key())));
+        let listed = |key: String| general.iter().find(|it| covers(it, &key)).cloned().unwrap_or(key);
         for (node, list) in nodes.iter().zip(lists) {
             for count in list.map_err(|error| errors.push(error)).unwrap_or_default() {
                 let Point { key, call, file, stack, remote, .. } = count.point;
-                let (key, file) = (hidden(key), hidden(file));
+                let (key, file) = (listed(hidden(key)), listed(hidden(file)));
                 let point = points.entry(key.clone()).or_default();
                 (point.key, point.call, point.file, point.stack) = (key, call, file, stack);
                 if let Some(mut call) = remote {
-                    call.name = hidden(call.name);
+                    call.name = point.key.split_once(' ').unwrap_or_default().1.to_owned();
                     point.remote.get_or_insert_with(|| call.clone()).merge(&call);
                 }
                 *point.calls.entry(node.name().to_owned()).or_default() +=
@@ -139,24 +145,28 @@ impl Points {
         for (hit, _) in hits.values() {
             // A call has one entry for its request and its reply.
             let key = if hit.remote.is_some() { &hit.file } else { &hit.key };
-            points.entry(key.clone()).and_modify(|point| point.hits += 1);
+            points.entry(listed(key.clone())).and_modify(|point| point.hits += 1);
         }
         let times = hits.values().filter(|(hit, _)| hit.remote.is_some()).map(|(_, time_ns)| *time_ns);
         let calls = self.calls_around(times).await.map_err(|error| errors.push(error)).unwrap_or_default();
         errors.extend(run.write_points(points.into_values().collect(), calls).err());
-        errors.iter().map(|error| format!("Crash points are missing from points.json: {error:#}.")).collect()
+        let unread =
+            join_all(nodes.iter().map(|node| node.points::<Vec<String>>(PointsRequest::Unread))).await;
+        let missing =
+            errors.iter().map(|error| format!("Crash points are missing from points.json: {error:#}."));
+        BTreeSet::from_iter(unread.into_iter().flatten().flatten()).into_iter().chain(missing).collect()
     }
 
     /// The calls between nodes that are close to these times of the run, in order.
     async fn calls_around(&self, times: impl Iterator<Item = u64>) -> Result<Vec<CallRecord>> {
         let start_ns = unix_ns() - self.start.elapsed().as_nanos() as i64;
         let (around, mut records) = (Vec::from_iter(times.map(|it| start_ns + it as i64)), Vec::new());
-        for node in self.cluster.nodes.iter().filter(|_| !around.is_empty()) {
+        for node in self.callers.iter().filter(|_| !around.is_empty()) {
             let calls: Vec<LoggedCall> = node.points(PointsRequest::Calls { around: around.clone() }).await?;
-            for LoggedCall { unix_ns, to, name, thread, arm } in calls {
+            for LoggedCall { unix_ns, from, to, name, thread, arm } in calls {
                 let Ok(time_ns) = u64::try_from(unix_ns - start_ns) else { continue };
                 let mut record = CallRecord::default();
-                (record.time_ns, record.from, record.to) = (time_ns, node.name().to_owned(), to);
+                (record.time_ns, record.from, record.to) = (time_ns, from, to);
                 (record.name, record.thread, record.arm) = (hidden(name), thread, arm);
                 records.push(record);
             }

@@ -8,6 +8,7 @@ use squall_checkers::{FaultEvent, Op};
 use squall_nemeses::{Chaos, Effects, Schedule, Triggers};
 use squall_results::Run;
 use squall_targets::Cluster;
+use squall_targets::cluster::test_calls;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::{JoinHandle, JoinSet};
 
@@ -41,10 +42,13 @@ impl Monitors {
     /// Arms the crash points that the first operation of a client may reach.
     pub(super) async fn arm(run: &Context, cluster: &Cluster, schedule: &Schedule) -> Result<Monitors> {
         let (triggers, target) = (schedule.triggers(), &run.system.target);
+        let (exposed, spared) =
+            cluster.nodes.split_at(cluster.without_last(target.spared_nodes()).nodes.len());
+        let test = test_calls::node().inspect(|_| test_calls::include(spared));
         let points = schedule.recording().map(|_| Points {
             triggers: triggers.clone(),
             target: target.clone(),
-            cluster: cluster.without_last(target.spared_nodes()),
+            callers: exposed.iter().chain(test).cloned().collect(),
             start: Instant::now(),
         });
         if let Some(points) = &points {

@@ -8,7 +8,7 @@ use std::fs::File;
 use std::io::Read as _;
 
 use squall_checkers::history::text::{count, list};
-use squall_checkers::history::{Obligation, Subject, faults};
+use squall_checkers::history::{Obligation, RemoteCall, Subject, faults};
 use squall_checkers::{FaultEvent, Op, Phase, Unknown};
 use squall_nemeses::{Attempts, PARTIAL, Schedule, Trigger, Triggers};
 use squall_results::target_logs;
@@ -147,6 +147,16 @@ fn nearest(run: &Context, event: &Trigger) -> String {
         Trigger::Point(pattern) => {
             let points = run.folder.points().unwrap_or_default().into_iter();
             let alike = points.filter(|point| point.remote.is_some() == pattern.remote().is_some());
+            if let Some((calls, edit)) = pattern.remote().and_then(|calls| Some((calls, calls.edit?))) {
+                let suits = |call: &RemoteCall| call.resolve(edit, calls.is_reply).is_some();
+                let keys =
+                    alike.filter(|point| point.remote.as_ref().is_some_and(suits)).map(|point| point.key);
+                return nearest_of(
+                    &format!("calls suitable for {edit}"),
+                    &pattern.to_string(),
+                    &keys.collect(),
+                );
+            }
             let noun = if pattern.remote().is_some() { "calls" } else { "crash points" };
             (noun, pattern.to_string(), alike.map(|point| point.key).collect())
         }
@@ -155,7 +165,11 @@ fn nearest(run: &Context, event: &Trigger) -> String {
         }
         _ => return String::new(),
     };
-    match Unknown::new(noun, &wanted, seen.iter().map(String::as_str)).closest(NEAREST).as_slice() {
+    nearest_of(noun, &wanted, &seen)
+}
+
+fn nearest_of(noun: &str, wanted: &str, seen: &BTreeSet<String>) -> String {
+    match Unknown::new("event", wanted, seen.iter().map(String::as_str)).closest(NEAREST).as_slice() {
         [] => format!(" (no {noun} were seen)"),
         [same, ..] if *same == wanted.trim_start_matches("reply:") => {
             " (it was seen only at other times)".to_owned()

@@ -11,8 +11,8 @@ use anyhow::{Context as _, Error, Result, ensure};
 use async_trait::async_trait;
 use rand_chacha::ChaCha8Rng;
 use serde_json::Value;
-use squall_history::call_acts::{Act, Deed, STATUS, acts};
-use squall_history::{Effects, FaultEvent, Receipt, Unknown, node_names};
+use squall_history::call_acts::{Act, CallError, Deed, Edit, STATUS, TEST, acts};
+use squall_history::{Effects, FaultEvent, Receipt, RemoteCall, Unknown, node_names};
 use squall_targets::agent::points::{Break, Pattern, PointsRequest};
 
 use crate::context::NodeNames;
@@ -29,8 +29,8 @@ pub(crate) const ENTRY: Entry = Entry {
     about: "Makes one call from a node to a service fail: call:lose-reply@api>db COMMIT. Without @, any call.",
     ops: ("start-call", "stop-call"),
     parameters: &PARAMETERS,
-    receipt: "the call, and whether its reply had arrived; after healing, when the caller gave up",
-    mechanism: "the caller's agent discards the `send`, or filters the reply out of the caller's socket",
+    receipt: "the call, and the status of its reply; after healing, when the caller gave up",
+    mechanism: "the caller's agent relays the connection, and holds, resets or answers the call",
     heals: "a delayed reply arrives, and a silent connection is reset",
     build,
 };
@@ -52,8 +52,8 @@ pub struct CallAct {
     name: &'static str,
     is_at_reply: bool,
     deed: Deed,
-    /// The HTTP status of an error.
-    status: u16,
+    /// The error, if one is chosen.
+    error: Option<CallError>,
 }
 
 impl CallAct {
@@ -63,7 +63,7 @@ impl CallAct {
             name,
             is_at_reply,
             deed,
-            status: STATUS,
+            error: None,
         })
     }
 
@@ -81,9 +81,26 @@ impl CallAct {
         self.is_at_reply
     }
 
-    /// Whether it works only for HTTP/1.
-    pub fn needs_http(self) -> bool {
-        self.deed == Deed::Status
+    /// The forms of this act that suit a call: one for each error, and otherwise at most one.
+    pub fn for_call(self, call: &RemoteCall) -> Vec<CallAct> {
+        let chosen =
+            |&error| CallAct { error: Some(error).filter(|&it| it != CallError::Status(STATUS)), ..self };
+        let mut forms = match self.deed {
+            // The other statuses say that the call was refused.
+            Deed::Error if self.is_at_reply => call.errors.iter().take(1).map(chosen).collect(),
+            Deed::Error => call.errors.iter().map(chosen).collect(),
+            Deed::Repeat if call.is_read_only => Vec::new(),
+            _ => vec![self],
+        };
+        forms.retain(|act| {
+            (call.has_reply || !act.is_at_reply)
+                && act.edit().is_none_or(|edit| call.resolve(edit, act.is_at_reply).is_some())
+        });
+        forms
+    }
+
+    fn edit(self) -> Option<Edit> {
+        if let Some(Break::Edit(edit)) = self.on_connection() { Some(edit) } else { None }
     }
 
     /// Whether its effect depends on how long it lasts.
@@ -94,7 +111,7 @@ impl CallAct {
     /// The kind of fault that is injected at the call.
     pub fn kind(self) -> &'static str {
         match self.deed {
-            Deed::Reset | Deed::Silence | Deed::Delay | Deed::Status => NAME,
+            Deed::Reset | Deed::Silence | Deed::Delay | Deed::Error | Deed::Repeat => NAME,
             Deed::Kill => "kill",
             Deed::Pause => "pause",
         }
@@ -110,7 +127,8 @@ impl CallAct {
             Deed::Reset => Some(Break::Reset),
             Deed::Silence => Some(Break::Silence),
             Deed::Delay => Some(Break::Delay),
-            Deed::Status => Some(Break::Status(self.status)),
+            Deed::Error => Some(Break::Edit(Edit::Error(self.error))),
+            Deed::Repeat => Some(Break::Edit(Edit::Repeat)),
             Deed::Kill | Deed::Pause => None,
         }
     }
@@ -125,24 +143,27 @@ impl FromStr for CallAct {
     type Err = Error;
 
     fn from_str(text: &str) -> Result<CallAct> {
-        let (name, status) = text.split_once('=').map_or((text, None), |(name, status)| (name, Some(status)));
+        let (name, error) = text.split_once('=').map_or((text, None), |(name, error)| (name, Some(error)));
         let act = CallAct::all().find(|act| act.name == name || name.is_empty());
         let act =
             act.ok_or_else(|| Unknown::new("fault at a call", name, PARAMETERS.map(|(name, _)| name)))?;
-        let Some(status) = status else { return Ok(act) };
-        ensure!(act.needs_http(), "{act} takes no value");
-        let status = status.parse().ok().filter(|status| (400..600).contains(status));
-        let status =
-            status.with_context(|| format!("{act} takes a status from 400 to 599, as in {act}=500"))?;
-        Ok(CallAct { status, ..act })
+        let Some(error) = error else { return Ok(act) };
+        ensure!(act.deed == Deed::Error, "{act} takes no value");
+        let error: CallError = error.parse().map_err(Error::msg)?;
+        ensure!(
+            error.may_follow_effect() || !act.is_at_reply,
+            "no server sends {} after a call has taken effect: use error={error}",
+            error.words()
+        );
+        Ok(CallAct { error: Some(error), ..act })
     }
 }
 
 impl fmt::Display for CallAct {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.status {
-            STATUS => f.write_str(self.name),
-            status => write!(f, "{}={status}", self.name),
+        match self.error {
+            None => f.write_str(self.name),
+            Some(error) => write!(f, "{}={error}", self.name),
         }
     }
 }
@@ -164,7 +185,15 @@ impl FromStr for AtCall {
         let mut point = point.transpose()?.with_context(wrong)?;
         let pattern = point.remote_mut().with_context(wrong)?;
         ensure!(act.is_at_reply || !pattern.is_reply, "{act} happens before the reply: leave out reply:");
-        (pattern.is_reply, pattern.is_http) = (act.is_at_reply, pattern.is_http || act.needs_http());
+        (pattern.is_reply, pattern.edit) = (act.is_at_reply, act.edit().or(pattern.edit));
+        // With no hint of a protocol, an error is one of HTTP/1.
+        pattern.is_http |= act.edit() == Some(Edit::Error(None)) && pattern.is_broad();
+        let is_test =
+            |word| word == TEST && !node_names::with_groups(NodeNames::current().all()).contains(&TEST);
+        ensure!(
+            !act.is_on_caller() || !pattern.nodes().any(is_test),
+            "{act} would hit the test itself: use lose-request, lose-reply or delay-reply"
+        );
         check_names(&point)?;
         Ok(AtCall { act, point })
     }
@@ -174,7 +203,7 @@ impl FromStr for AtCall {
 pub(crate) fn check_names(point: &Pattern) -> Result<()> {
     let names = NodeNames::current();
     let named = point.remote().into_iter().flat_map(|pattern| pattern.nodes());
-    for word in named.filter(|_| !names.all().is_empty()) {
+    for word in named.filter(|word| *word != TEST && !names.all().is_empty()) {
         let known = node_names::with_groups(names.all());
         ensure!(known.contains(&word), Unknown::new("service", word, known));
     }
@@ -253,9 +282,12 @@ mod tests {
             ("", "lose-reply: call at reply:*>*"),
             ("lose-request@api>db COMMIT#3", "lose-request: call at api>db COMMIT#3"),
             ("kill-after@api-2>db", "kill-after: kill at reply:api-2>db"),
-            ("error-after=500@api>*", "error-after=500: call at reply:http:api>*"),
+            ("error-after=500@api>*", "error-after=500: call at reply:error=500:api>*"),
+            ("error", "error: call at http:error:*>*"),
+            ("error=READONLY@api>db", "error=readonly: call at error=readonly:api>db"),
+            ("error-after=deadlock", "no server sends a deadlock error after"),
             ("lose-repl", "there is no fault at a call `lose-repl`, did you mean `lose-reply`?"),
-            ("error=200", "error takes a status from 400 to 599"),
+            ("error=200", "an error is a status from 400 to 599"),
             ("delay-reply=2s", "delay-reply takes no value"),
             ("error@db", "`db` is no call: write FROM>TO NAME"),
             ("error@reply:api>db", "error happens before the reply"),

@@ -10,6 +10,7 @@ use rand_chacha::ChaCha8Rng;
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 use squall_history::Effects;
+use squall_history::call_acts::TEST_NODE;
 use squall_targets::agent::points::{Pattern, Recording};
 
 use super::trigger::{Seen, Trigger, Triggers};
@@ -194,7 +195,7 @@ impl<'a> Builder<'a> {
 
     /// Gives a fault the value `SETTINGS@NODE`, with the node that holds a call.
     fn on_the_holding_node(&mut self, fault: usize, settings: impl Display) {
-        let nodes = names(self.setting.nodes).into_iter().chain([EVENT.to_owned()]);
+        let nodes = names(self.setting.nodes).into_iter().chain([EVENT, TEST_NODE].map(str::to_owned));
         self.faults[fault].at_event =
             nodes.map(|node| (node.clone(), constant(format!("{settings}@{node}")))).collect();
     }

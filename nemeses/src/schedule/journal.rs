@@ -4,8 +4,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Result, bail};
+use squall_history::call_acts::TEST_NODE;
 use squall_history::text::count;
 use squall_history::{FaultEvent, Phase, node_names};
+use squall_targets::agent::points::Pattern;
 
 use super::builder::Builder;
 use super::trigger::Trigger;
@@ -63,7 +65,7 @@ impl Schedule {
         let mut steps: Vec<ReplayStep> = Vec::new();
         for event in events.iter().filter(|event| event.phase == Phase::Intent) {
             let FaultEvent { what, nodes, args, .. } = event.clone();
-            if let Some(node) = nodes.iter().find(|node| name_now(node).is_none()) {
+            if let Some(node) = nodes.iter().find(|node| *node != TEST_NODE && name_now(node).is_none()) {
                 if node_names::order(node).0 != "n" {
                     let nodes = node_names::brief(&names, ", ");
                     bail!("the journal has a {} at {node}, and the nodes are {nodes}", event.fault);
@@ -141,11 +143,15 @@ impl ReplayStep {
             // The `#N` count included calls at other points, so select the call by its time instead.
             Some(_) => (&point.key, self.at_ns),
         };
+        let mut pattern: Pattern = pattern.parse()?;
+        if let Some((calls, armed)) = pattern.remote_mut().zip(call.pattern.parse::<Pattern>()?.remote()) {
+            calls.restrict_like(armed);
+        }
         builder.reached_by(&step.faults, &call.node);
         Ok(Step {
             at: Duration::from_nanos(at_ns),
             took: Duration::ZERO,
-            when: Some(builder.trigger(Trigger::Point(pattern.parse()?), &step.faults)),
+            when: Some(builder.trigger(Trigger::Point(pattern), &step.faults)),
             hold: Duration::from_millis(call.hold_ms),
             ..step
         })

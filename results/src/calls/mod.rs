@@ -6,7 +6,7 @@ mod tests;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
-use squall_history::call_acts::{Deed, STATUS, acts};
+use squall_history::call_acts::{CallError, Deed, STATUS, acts};
 use squall_history::text::{count, list, one_line, printable};
 use squall_history::{Anomaly, FaultEvent};
 
@@ -23,6 +23,7 @@ pub(crate) enum Act {
     DelayReply,
     Error,
     ErrorAfter,
+    Duplicate,
     Kill,
     Pause,
     /// Any other fault that a schedule injected at the call.
@@ -38,8 +39,9 @@ impl Act {
             (Deed::Reset | Deed::Silence, false) => Act::LoseRequest,
             (Deed::Reset | Deed::Silence, true) => Act::LoseReply,
             (Deed::Delay, _) => Act::DelayReply,
-            (Deed::Status, false) => Act::Error,
-            (Deed::Status, true) => Act::ErrorAfter,
+            (Deed::Error, false) => Act::Error,
+            (Deed::Error, true) => Act::ErrorAfter,
+            (Deed::Repeat, _) => Act::Duplicate,
             (Deed::Kill, _) => Act::Kill,
             (Deed::Pause, _) => Act::Pause,
         }
@@ -82,6 +84,9 @@ pub struct CallFault {
     pub nodes: Vec<String>,
     /// When the request or its reply was held, in nanoseconds since the start of the run.
     pub time_ns: u64,
+    /// Whether the call is a message that a broker pushes.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_pushed: bool,
     /// The fault's number in the journal.
     #[serde(skip)]
     pub(crate) id: u64,
@@ -98,11 +103,21 @@ impl CallFault {
         let time_ns = entries.clone().map(|entry| entry.time_ns).min()?;
         let named = entries.find_map(|entry| entry.args.as_str().filter(|it| Act::of(it) != Act::Other));
         let side = if hit.call == PointHit::REPLY { "after" } else { "before" };
+        let mut act = named.map_or_else(|| format!("{}-{side}", event.fault), str::to_owned);
+        if let Some(error) = remote.errors.first().filter(|&&error| error != CallError::Status(STATUS))
+            && matches!(Act::of(&act), Act::Error | Act::ErrorAfter)
+            && !act.contains('=')
+        {
+            act += &format!("={error}");
+        }
+        let (own, peer, is_pushed) = (hit.node, hit.peer.unwrap_or(remote.to), remote.is_pushed);
+        let (caller, callee) = if is_pushed { (peer, own) } else { (own, peer) };
         Some(CallFault {
-            act: named.map_or_else(|| format!("{}-{side}", event.fault), str::to_owned),
+            act,
             call: hit.file,
-            caller: hit.node,
-            callee: hit.peer.unwrap_or(remote.to),
+            caller,
+            callee,
+            is_pushed,
             kind: event.fault.clone(),
             nodes: event.nodes.clone(),
             time_ns,
@@ -117,7 +132,7 @@ impl CallFault {
 
     /// Whether the fault came after the called service had replied.
     pub(crate) fn is_at_reply(&self) -> bool {
-        matches!(self.effect(), Act::LoseReply | Act::DelayReply | Act::ErrorAfter)
+        matches!(self.effect(), Act::LoseReply | Act::DelayReply | Act::ErrorAfter | Act::Duplicate)
             || self.act.ends_with("-after")
     }
 
@@ -133,13 +148,15 @@ impl CallFault {
 
     /// The effect as a participle, which follows "was": `lost`, `killed`.
     pub(crate) fn participle(&self) -> String {
-        let status = self.act.split_once('=').map_or(STATUS.to_string(), |(_, status)| status.to_owned());
+        let error = self.act.split_once('=').and_then(|(_, error)| error.parse().ok());
+        let status = error.unwrap_or(CallError::Status(STATUS)).words();
         match self.effect() {
             Act::LoseRequest | Act::LoseReply if self.act.ends_with("+silent") => "lost silently".to_owned(),
             Act::LoseRequest | Act::LoseReply => "lost".to_owned(),
             Act::DelayReply => "delayed".to_owned(),
             Act::Error => format!("answered with {status} without taking effect"),
             Act::ErrorAfter => format!("answered with {status} after it had taken effect"),
+            Act::Duplicate => "delivered twice".to_owned(),
             Act::Kill => "killed".to_owned(),
             Act::Pause => "paused".to_owned(),
             Act::Other => format!("given the fault {}", self.kind),
@@ -149,13 +166,17 @@ impl CallFault {
     /// The fault in words, with these names for the caller and the callee.
     fn words(&self, caller: &str, callee: &str) -> String {
         let name = shown(parts(&self.call).map_or(self.call.as_str(), |[.., name]| name));
-        let request = format!("the call `{name}` from {caller} to {callee}");
+        let noun = if self.is_pushed { "message" } else { "call" };
+        let request = format!("the {noun} `{name}` from {caller} to {callee}");
         let reply = format!("the reply to `{name}` from {callee} to {caller}");
         let (done, victims) = (self.participle(), self.victims());
         let verb = if self.nodes.len() > 1 { "were" } else { "was" };
         let text = match (self.effect(), victims == self.caller, self.is_at_reply()) {
-            (Act::LoseRequest | Act::Error | Act::ErrorAfter, ..) => format!("{request} was {done}"),
+            (Act::LoseRequest | Act::Error | Act::ErrorAfter | Act::Duplicate, ..) => {
+                format!("{request} was {done}")
+            }
             (Act::LoseReply | Act::DelayReply, ..) => format!("{reply} was {done}"),
+            (_, false, true) if self.is_pushed => format!("{victims} {verb} {done} just before {reply}"),
             (_, true, false) => format!("{caller} was {done} just before its call `{name}` to {callee}"),
             (_, true, true) => format!("{caller} was {done} just after the reply to `{name}` from {callee}"),
             (_, false, false) => format!("{victims} {verb} {done} just before {request}"),

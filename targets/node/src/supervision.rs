@@ -28,6 +28,8 @@ pub const FETCH: u64 = 2;
 /// The operation that makes the supervisor forward the crash points (selected system calls) of the calling process and
 /// its descendants to the node's agent.
 pub const OBSERVE: u64 = 3;
+/// The same for a test program or a load.
+pub const OBSERVE_TEST: u64 = 4;
 
 /// The wall-clock time at which every deterministic run begins: 2027-01-01 00:00:00 UTC.
 pub const EPOCH_UNIX_S: u64 = 1_798_761_600;
@@ -84,9 +86,8 @@ pub enum Request {
         /// The value that the call returns instead of being executed.
         returns: Option<i64>,
     },
-    /// Acts on the TCP socket with this inode number. Returns how much it has withheld so far, which only grows, or
-    /// null if the socket is not connected.
-    Socket(u64, SocketAct),
+    /// Sets whether the listener with this inode number ignores handshakes.
+    Deafen(u64, bool),
     /// Starts recording the scheduler's steps in this file.
     Record(PathBuf),
     /// The history begins now.
@@ -107,19 +108,6 @@ pub enum Request {
     Hold,
 }
 
-/// An act on the calling end of a TCP connection.
-#[derive(Debug, Serialize, Deserialize)]
-pub enum SocketAct {
-    /// Changes nothing.
-    Look,
-    /// Sets whether the bytes that arrive are withheld from the program. It gets them when this is switched off.
-    Withhold(bool),
-    /// Resets both ends.
-    Reset,
-    /// The program receives this text instead of the withheld bytes, and then the end of the stream.
-    Answer(String),
-}
-
 /// A system call that waits until its agent releases it.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct ObservedCall {
@@ -131,6 +119,8 @@ pub struct ObservedCall {
     pub number: i64,
     /// Its arguments.
     pub args: [u64; 6],
+    /// Whether its process belongs to the test.
+    pub is_test: bool,
 }
 
 /// The result of a recording.

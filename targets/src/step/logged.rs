@@ -160,7 +160,9 @@ async fn start<'a>(command: &Command<'a>, output: &Path) -> Result<Option<Runnin
         return Ok(node.command::<Option<i32>>(request).await?.map(|pid| Running::OnNode(node, pid)));
     }
     let output = File::options().append(true).open(output)?;
-    let child = command.on_controller().process_group(0).stdout(output.try_clone()?).stderr(output).spawn();
+    let mut process = command.on_controller();
+    crate::cluster::test_calls::watch(process.as_std_mut())?;
+    let child = process.process_group(0).stdout(output.try_clone()?).stderr(output).spawn();
     let child = child.with_context(|| format!("starting {}", command.program()))?;
     Ok(Some(Running::OnController(Group::of(&child)?, child)))
 }

@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::call_acts::{CallError, Edit};
+
 /// A kind of call from one service to another. Its crash point has the key `FROM>TO NAME`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -22,6 +24,22 @@ pub struct RemoteCall {
     /// The longest expiry time that such a request has set, as for a lock, in milliseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lease_ms: Option<u64>,
+    /// The errors with which the callee could answer it, beginning with the most usual.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub errors: Vec<CallError>,
+    /// Whether its protocol allows it to be delivered twice.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub can_repeat: bool,
+    /// Whether it is a message that a broker pushes, on a connection that the callee has opened.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_pushed: bool,
+    /// Whether a test program or a load has opened its connection.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_of_test: bool,
 }
 
 impl RemoteCall {
@@ -30,10 +48,33 @@ impl RemoteCall {
         format!("{}>{} {}", self.from, self.to, self.name)
     }
 
+    /// The service that has opened its connection, and the one that has accepted it.
+    #[doc(hidden)]
+    pub fn link(&self) -> [&String; 2] {
+        if self.is_pushed { [&self.to, &self.from] } else { [&self.from, &self.to] }
+    }
+
+    /// The edit with its error chosen, if it suits the request or the reply of this call.
+    #[doc(hidden)]
+    pub fn resolve(&self, edit: Edit, is_at_reply: bool) -> Option<Edit> {
+        let Edit::Error(wanted) = edit else { return (self.can_repeat && is_at_reply).then_some(edit) };
+        let error = wanted.or(self.errors.first().copied())?;
+        // A call that can get one status can get any.
+        let is_possible =
+            self.errors.iter().any(|it| std::mem::discriminant(it) == std::mem::discriminant(&error));
+        (is_possible && (error.may_follow_effect() || !is_at_reply)).then_some(Edit::Error(Some(error)))
+    }
+
     /// Adds another observation of the same call.
     #[doc(hidden)]
     pub fn merge(&mut self, other: &RemoteCall) {
         self.has_reply |= other.has_reply;
+        self.can_repeat |= other.can_repeat;
+        for error in &other.errors {
+            if !self.errors.contains(error) {
+                self.errors.push(*error);
+            }
+        }
         self.is_read_only &= other.is_read_only;
         self.lease_ms = self.lease_ms.max(other.lease_ms);
     }

@@ -1,7 +1,124 @@
 //! The table of the ways in which a call between services can be made to fail. Nemeses and reports both read it.
 
+use std::fmt;
+use std::str::FromStr;
+
+use serde::{Deserialize, Serialize};
+
 /// The HTTP status of an injected error, unless the fault names another.
 pub const STATUS: u16 = 503;
+/// The caller in the keys of the calls that test programs and loads make.
+pub const TEST: &str = "test";
+/// Stands in a journal for the node of such a call, if it was made outside the nodes. No node can have this name.
+pub const TEST_NODE: &str = "the test";
+/// The characters between the words of a call's name.
+pub const WORD_ENDS: [char; 4] = [' ', '/', ':', '.'];
+
+/// An error with which a service can answer a call.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(into = "String", try_from = "String")]
+#[non_exhaustive]
+pub enum CallError {
+    /// Of HTTP.
+    Status(u16),
+    Unavailable,
+    Serialization,
+    Deadlock,
+    Shutdown,
+    ReadOnly,
+    Loading,
+}
+
+/// The errors that have names, each with its words in a sentence.
+const ERRORS: [(CallError, &str, &str); 6] = [
+    (CallError::Unavailable, "unavailable", "UNAVAILABLE"),
+    (CallError::Serialization, "serialization", "a serialization failure"),
+    (CallError::Deadlock, "deadlock", "a deadlock error"),
+    (CallError::Shutdown, "shutdown", "a shutdown error"),
+    (CallError::ReadOnly, "readonly", "READONLY"),
+    (CallError::Loading, "loading", "LOADING"),
+];
+
+impl CallError {
+    /// Whether a caller can get it although its call has taken effect. A gateway's errors can; a database's cannot.
+    pub fn may_follow_effect(self) -> bool {
+        matches!(self, CallError::Status(_) | CallError::Unavailable)
+    }
+
+    /// The words that follow "answered with".
+    pub fn words(self) -> String {
+        ERRORS.iter().find(|it| it.0 == self).map_or_else(|| self.to_string(), |it| it.2.to_owned())
+    }
+}
+
+impl fmt::Display for CallError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            CallError::Status(status) => status.fmt(f),
+            _ => ERRORS.iter().filter(|it| it.0 == *self).try_for_each(|it| f.write_str(it.1)),
+        }
+    }
+}
+
+impl FromStr for CallError {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<CallError, String> {
+        let status = text.parse().ok().filter(|status| (400..600).contains(status)).map(CallError::Status);
+        let named = ERRORS.iter().find(|it| it.1.eq_ignore_ascii_case(text)).map(|it| it.0);
+        status.or(named).ok_or_else(|| {
+            format!("an error is a status from 400 to 599, or one of {}", ERRORS.map(|it| it.1).join(", "))
+        })
+    }
+}
+
+impl From<CallError> for String {
+    fn from(error: CallError) -> String {
+        error.to_string()
+    }
+}
+
+impl TryFrom<String> for CallError {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<CallError, String> {
+        text.parse()
+    }
+}
+
+/// A fault that changes the messages of a call, and so suits only some calls.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Edit {
+    /// This error, or else the first that the call can get.
+    Error(Option<CallError>),
+    /// The call is delivered twice.
+    Repeat,
+}
+
+impl Edit {
+    /// Parses the text that it is displayed as.
+    pub fn named(text: &str) -> Option<Edit> {
+        let error = || Some(Edit::Error(Some(text.strip_prefix("error=")?.parse().ok()?)));
+        [Edit::Error(None), Edit::Repeat].into_iter().find(|edit| edit.to_string() == text).or_else(error)
+    }
+}
+
+impl fmt::Display for Edit {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Edit::Error(Some(error)) => write!(f, "error={error}"),
+            Edit::Error(None) => f.write_str("error"),
+            Edit::Repeat => f.write_str("duplicate"),
+        }
+    }
+}
+
+/// Whether a name or a key equals this one, in which a `*` stands for one word.
+pub fn covers(general: &str, name: &str) -> bool {
+    let mut words = general.split(WORD_ENDS).zip(name.split(WORD_ENDS));
+    words.all(|(wanted, word)| wanted == word || wanted == "*")
+        && general.matches(WORD_ENDS).eq(name.matches(WORD_ENDS))
+}
 
 /// The thing that is done to a connection or to its caller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -9,7 +126,8 @@ pub enum Deed {
     Reset,
     Silence,
     Delay,
-    Status,
+    Error,
+    Repeat,
     Kill,
     Pause,
 }
@@ -62,21 +180,26 @@ const ACTS: &[Act] = &[
     ),
     at_request(
         "error",
-        Deed::Status,
-        "an HTTP/1 request is not sent, and gets the status 503; error=500 chooses another",
+        Deed::Error,
+        "the call has no effect, and gets an error of its protocol: error=429, error=deadlock, error=readonly",
     ),
     at_reply(
         "error-after",
-        Deed::Status,
-        "an HTTP/1 request takes effect, and gets the status 503; also with =STATUS",
+        Deed::Error,
+        "a call of HTTP or gRPC takes effect, and gets 503 or UNAVAILABLE; also with =STATUS",
     ),
-    at_request("kill-before", Deed::Kill, "the caller is killed just before it sends the request"),
+    at_reply(
+        "duplicate",
+        Deed::Repeat,
+        "a broker's message or an idempotent HTTP request is delivered twice",
+    ),
+    at_request("kill-before", Deed::Kill, "the caller is killed, and its request never leaves"),
     at_reply(
         "kill-after",
         Deed::Kill,
         "the caller is killed when the reply has arrived, before it acts on it",
     ),
-    at_request("pause-before", Deed::Pause, "the caller is paused just before it sends the request"),
+    at_request("pause-before", Deed::Pause, "the caller is paused, and its request leaves after the pause"),
     at_reply(
         "pause-after",
         Deed::Pause,

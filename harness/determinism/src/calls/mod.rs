@@ -240,9 +240,9 @@ pub(crate) fn enter(world: &mut World, id: Tid) -> Next {
 
 /// Whether the node's agent must see a call: a crash point, or a sync for its faulty disk.
 fn concerns_agent(world: &mut World, call: &Call) -> bool {
-    let &mut Process { is_observed, role, host, .. } = world.process_of(call.thread);
+    let &mut Process { observed_by, role, host, .. } = world.process_of(call.thread);
     let is_point = || world.points.iter().any(|point| point.matches(call.number(), &call.args()));
-    is_observed && call.progress.is_none() && is_point()
+    observed_by.is_some() && call.progress.is_none() && is_point()
         || role == Role::Target && SYNCS.contains(&call.number()) && world.observers.contains_key(&host)
 }
 

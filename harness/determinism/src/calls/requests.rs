@@ -6,10 +6,10 @@ use nix::sys::ptrace;
 use nix::sys::signal::{Signal, kill};
 use serde_json::{Value, json};
 use squall_node::containers::imitation::Credentials;
-use squall_node::supervision::{ASK, FETCH, MARK, OBSERVE, ObservedCall, Recorded, Request};
+use squall_node::supervision::{ASK, FETCH, MARK, OBSERVE, OBSERVE_TEST, ObservedCall, Recorded, Request};
 
 use super::{Entry, Handled, Interruption, Outcome, Wait, entries};
-use crate::network::Host;
+use crate::network::{CONTROLLER, Host};
 use crate::state::{Call, Phase, Role, State, World};
 use crate::tracee::Tid;
 
@@ -32,7 +32,7 @@ fn prctl(world: &mut World, call: &Call) -> Handled {
             };
             world.thread(thread).answer = serde_json::to_vec(&answer).map_err(|_| Errno::EINVAL)?;
         }
-        OBSERVE => world.process_of(thread).is_observed = true,
+        OBSERVE | OBSERVE_TEST => world.process_of(thread).observed_by = Some(operation),
         FETCH => thread.write(address, &std::mem::take(&mut world.thread(thread).answer))?,
         _ => {}
     }
@@ -85,7 +85,10 @@ fn perform(world: &mut World, thread: Tid, request: Request) -> Result<Option<Va
         }
         Request::NextCall => return Ok(next_call(world, thread).map(|call| json!(call))),
         Request::ReleaseCall { id, returns } => release_call(world, Tid(id as i32), returns),
-        Request::Socket(inode, act) => return Ok(Some(json!(world.network.perform(inode, act)))),
+        Request::Deafen(inode, is_deaf) => {
+            let id = world.network.find(inode).context("no such socket")?;
+            world.network.sockets[id].is_deaf = is_deaf;
+        }
         Request::Hold => hold(world),
     }
     Ok(Some(Value::Null))
@@ -108,8 +111,15 @@ fn next_call(world: &mut World, agent: Tid) -> Option<ObservedCall> {
     while let Some(id) = observer.callers.pop_front() {
         if let Some(State::Observed(call)) = world.threads.get(&id).map(|thread| &thread.state) {
             // `NSpid` lists the thread's id in the supervisor's pid namespace first, then its id in the node's.
-            let thread = id.status().numbers("NSpid").get(1).copied().unwrap_or_default();
-            return Some(ObservedCall { id: id.0 as u64, thread, number: call.number(), args: call.args() });
+            let thread = id
+                .status()
+                .numbers("NSpid")
+                .get(usize::from(host != CONTROLLER))
+                .copied()
+                .unwrap_or_default();
+            let (number, args) = (call.number(), call.args());
+            let is_test = world.process_of(id).observed_by == Some(OBSERVE_TEST);
+            return Some(ObservedCall { id: id.0 as u64, thread, number, args, is_test });
         }
     }
     observer.waiting = Some(agent);

@@ -1,13 +1,13 @@
 //! The calls that create, address and connect TCP sockets. Reads and writes go to the Unix socket that stands for a
 //! TCP socket: see [`network`](crate::network).
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 
 use nix::errno::Errno;
 use nix::libc::{self, user_regs_struct};
 use nix::poll::PollFlags;
 use nix::sys::socket::{getsockopt, sockopt};
-use squall_node::agent::points::socket_address;
+use squall_node::agent::points::{address_bytes, socket_address};
 
 use super::descriptors::{
     CREATION_FLAGS, blocks, copy, create_stand_in, drain, is_detached, kind_of, progress_of, ready,
@@ -85,13 +85,7 @@ pub(super) fn write_sized(thread: Tid, [address, length_at]: [u64; 2], value: &[
 
 /// Stores an address at a call's second and third arguments, in the form of the socket's family.
 fn write_address(call: &Call, address: SocketAddr, is_ipv6: bool) -> nix::Result<()> {
-    let (family, rest) = match address.ip() {
-        IpAddr::V4(ip) if !is_ipv6 => (libc::AF_INET, [&ip.octets()[..], &[0; 8]].concat()),
-        IpAddr::V4(ip) => (libc::AF_INET6, [&[0; 4][..], &ip.to_ipv6_mapped().octets(), &[0; 4]].concat()),
-        IpAddr::V6(ip) => (libc::AF_INET6, [&[0; 4][..], &ip.octets(), &[0; 4]].concat()),
-    };
-    let bytes = [&(family as u16).to_ne_bytes()[..], &address.port().to_be_bytes(), &rest].concat();
-    write_sized(call.thread, [call.args()[1], call.args()[2]], &bytes)
+    write_sized(call.thread, [call.args()[1], call.args()[2]], &address_bytes(address, is_ipv6))
 }
 
 fn bind(world: &mut World, call: &Call) -> Handled {

@@ -59,10 +59,8 @@ pub(crate) struct Socket {
     /// Received bytes that do not yet fit into the buffer of the program's socket.
     pub(super) inbox: VecDeque<u8>,
     pub(crate) has_received_fin: bool,
-    /// Whether a crash point or a fault keeps the inbox from the program.
-    pub(super) withholds: bool,
-    /// The number of bytes that have arrived while it did.
-    pub(super) withheld: u64,
+    /// Whether a listener ignores handshakes.
+    pub(crate) is_deaf: bool,
     /// The end of the state TIME_WAIT, in which a closed socket keeps its port.
     pub(super) keeps_port_until_ns: u64,
 }
@@ -102,8 +100,7 @@ impl Socket {
             sending: Sending::default(),
             inbox: VecDeque::new(),
             has_received_fin: false,
-            withholds: false,
-            withheld: 0,
+            is_deaf: false,
             keeps_port_until_ns: 0,
         }
     }

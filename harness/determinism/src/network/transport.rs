@@ -9,7 +9,6 @@ use nix::libc;
 use nix::sys::epoll::{EpollEvent, EpollFlags};
 use squall_faults::simulated::{Fate, Route};
 use squall_node::cluster::local::TCP_RTO_MAX_MS;
-use squall_node::supervision::SocketAct;
 
 use super::{CONTROLLER, Event, Network, Segment, SendContext, Socket, SocketId, Stage};
 use crate::chance::{self, mix};
@@ -19,6 +18,8 @@ use crate::sys;
 const LATENCY_NS: u64 = 50_000;
 const LOOPBACK_NS: u64 = 10_000;
 
+/// The interval at which a SYN is offered to a listener that ignores it.
+const DEAF_EVERY_NS: u64 = 10_000_000;
 /// The first retransmission time-out, as in Linux. It doubles up to [`TCP_RTO_MAX_MS`].
 const RTO_NS: u64 = 200_000_000;
 
@@ -128,7 +129,7 @@ impl Network {
         let socket = &mut self.sockets[id];
         let Some(end) = &mut socket.end else { return };
         let before = socket.inbox.len();
-        while !socket.inbox.is_empty() && !socket.withholds {
+        while !socket.inbox.is_empty() {
             match end.write(socket.inbox.as_slices().0) {
                 Ok(written) => drop(socket.inbox.drain(..written)),
                 Err(error) if error.kind() == ErrorKind::WouldBlock => break,
@@ -153,7 +154,7 @@ impl Network {
         let is_full = sends && socket.is_window_full();
         let mut events = EpollFlags::empty();
         events.set(EpollFlags::EPOLLIN, sends && !is_full);
-        events.set(EpollFlags::EPOLLOUT, !socket.inbox.is_empty() && !socket.withholds);
+        events.set(EpollFlags::EPOLLOUT, !socket.inbox.is_empty());
         events.set(EpollFlags::EPOLLRDHUP, matches!(socket.stage, Stage::Listening(_)));
         // Epoll reports a hang-up even if not asked to. Unregister while the window is full, so that the hang-up is not
         // handled before the data that precedes it.
@@ -198,23 +199,6 @@ impl Network {
 
     pub(super) fn reset_both_ends(&mut self, id: SocketId) {
         self.sockets[id].peer.into_iter().chain([id]).for_each(|end| self.reset(end));
-    }
-
-    /// Acts on a socket for its node's agent: see [`Request::Socket`](squall_node::supervision::Request::Socket).
-    pub(crate) fn perform(&mut self, inode: u64, act: SocketAct) -> Option<u64> {
-        let id = self.find(inode).filter(|&id| self.sockets[id].stage != Stage::Closed)?;
-        let socket = &mut self.sockets[id];
-        match act {
-            SocketAct::Look => {}
-            SocketAct::Withhold(withholds) => socket.withholds = withholds,
-            SocketAct::Reset => self.reset_both_ends(id),
-            SocketAct::Answer(text) => {
-                let mut end = socket.end.as_ref()?;
-                end.write_all(text.as_bytes()).and_then(|()| end.shutdown(Shutdown::Write)).ok()?;
-            }
-        }
-        self.flush(id);
-        Some(self.sockets[id].withheld)
     }
 
     pub(super) fn send(&mut self, id: SocketId, segment: Segment, around: &mut SendContext<'_>) {
@@ -292,10 +276,7 @@ impl Network {
                 }
                 socket.stage = Stage::Connected;
             }
-            (Segment::Data(data), _) => {
-                socket.withheld += if socket.withholds { data.len() as u64 } else { 0 };
-                socket.inbox.extend(data);
-            }
+            (Segment::Data(data), _) => socket.inbox.extend(data),
             (Segment::Fin, _) => socket.has_received_fin = true,
             (Segment::Syn | Segment::SynAck, _) => {}
         }
@@ -312,6 +293,9 @@ impl Network {
             listeners.retain(|listener| self.listeners.contains(listener));
         }
         let listener = listeners.get(self.sockets[client].key as usize % listeners.len().max(1)).copied();
+        if listener.is_some_and(|listener| self.sockets[listener].is_deaf) {
+            return self.schedule(around.now_ns + DEAF_EVERY_NS, Event::Arrival(client, Segment::Syn));
+        }
         let is_ipv6 = listener.is_some_and(|listener| self.sockets[listener].is_ipv6);
         let id = self.create(host, !self.sockets[client].key, is_ipv6);
         self.sockets[client].peer = Some(id);

@@ -130,8 +130,8 @@ pub(crate) struct Process {
     /// Whether one of its threads was preempted because it spun, and because it computed for too long.
     pub(crate) has_spun: bool,
     pub(crate) has_overrun: bool,
-    /// Whether the node's agent is told when this process reaches a crash point.
-    pub(crate) is_observed: bool,
+    /// The operation by which it has asked that its crash points go to the node's agent.
+    pub(crate) observed_by: Option<u64>,
     /// The thread that called `vfork`, and waits until this process starts a program or ends.
     pub(crate) suspended_parent: Option<Tid>,
     /// The numbers of threads, child processes and sockets that it has created.
@@ -160,7 +160,7 @@ impl Process {
             breakpoints: Breakpoints::default(),
             has_spun: false,
             has_overrun: false,
-            is_observed: false,
+            observed_by: None,
             suspended_parent: None,
             threads: 0,
             children: 0,

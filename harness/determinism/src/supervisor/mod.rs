@@ -383,7 +383,7 @@ impl Supervisor {
             let forked = Process {
                 host: parent.host,
                 role: parent.role,
-                is_observed: parent.is_observed,
+                observed_by: parent.observed_by,
                 is_squall: parent.is_squall,
                 clock_page: parent.clock_page,
                 syscall_instruction: parent.syscall_instruction,

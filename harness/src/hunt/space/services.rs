@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use squall_checkers::history::RemoteCall;
+use squall_checkers::history::call_acts::covers;
 use squall_checkers::{FaultEvent, Phase};
 use squall_nemeses::CallAct;
 use squall_results::{CrashPoint, PointHit};
@@ -26,13 +27,19 @@ pub(crate) struct Services {
 impl Services {
     pub(crate) fn add(&mut self, points: &[CrashPoint], journal: &[FaultEvent]) {
         for (point, call) in points.iter().filter_map(|point| Some((point, point.remote.as_ref()?))) {
-            *self.links.entry((call.from.clone(), call.to.clone())).or_default() |=
+            if call.is_of_test {
+                continue;
+            }
+            let [client, server] = call.link();
+            *self.links.entry((client.clone(), server.clone())).or_default() |=
                 call.protocol.starts_with("http");
-            self.third_party.extend(THIRD_PARTY.contains(&&*call.protocol).then(|| call.to.clone()));
+            self.third_party.extend(THIRD_PARTY.contains(&&*call.protocol).then(|| server.clone()));
             if point.while_running > 0 {
                 self.seen.insert(point.key.clone(), call.clone());
             }
         }
+        let general = Vec::from_iter(self.seen.keys().filter(|key| key.contains('*')).cloned());
+        self.seen.retain(|key, _| general.iter().all(|other| other == key || !covers(other, key)));
         for healed in journal.iter().filter(|event| event.phase == Phase::Healed) {
             // Brief faults that were healed at the same time share the receipt.
             let waits = |event: &&FaultEvent| CallAct::of(event, journal).is_some_and(CallAct::takes_time);
@@ -48,11 +55,23 @@ impl Services {
         }
     }
 
-    /// The calls that the user's own services make to other services.
+    /// The calls that the user's own services make to other services, and the messages that they get from brokers.
     pub(crate) fn own(&self) -> impl Iterator<Item = (&String, &RemoteCall)> {
-        self.seen
-            .iter()
-            .filter(|(_, call)| !self.is_third_party(&call.from) && !self.are_peers(&call.from, &call.to))
+        self.seen.iter().filter(|(_, call)| {
+            let [client, server] = call.link();
+            !self.is_third_party(client) && !self.are_peers(client, server)
+        })
+    }
+
+    /// The pattern that selects a call and no other: its key, unless that may also select calls with longer names.
+    pub(crate) fn pattern(&self, key: &str) -> String {
+        let is_longer =
+            |other: &String| other != key && key.split(' ').all(|word| other.split(' ').any(|it| it == word));
+        if key.contains('*') || self.seen.keys().any(is_longer) {
+            key.replacen(' ', " =", 1)
+        } else {
+            key.to_owned()
+        }
     }
 
     pub(crate) fn is_third_party(&self, service: &str) -> bool {

@@ -1,11 +1,10 @@
 //! Faults at single calls between real processes, and the hunt that finds them.
 
-use serde_json::Value;
 use squall_nemeses::CallAct;
 use squall_results::Run;
 use squall_testkit::has;
 
-use super::{hits, points};
+use super::{hits, json_lines, points};
 use crate::commands::files::fits;
 use crate::squall::{Folder, RunDir, ended};
 
@@ -59,7 +58,13 @@ fn path(act: &str) -> String {
 
 /// A folder whose schedule has each act at a call of its own.
 fn every_act() -> Folder {
-    assert!(CallAct::all().map(|act| act.to_string()).eq(EXPECTED.map(|(act, ..)| act)));
+    // A POST is not delivered twice: see `libraries`.
+    assert!(
+        CallAct::all()
+            .map(|act| act.to_string())
+            .filter(|act| act != "duplicate")
+            .eq(EXPECTED.map(|(act, ..)| act))
+    );
     let paths = EXPECTED.map(|(act, ..)| path(act));
     let folder =
         services(&Vec::from_iter(["probe"].into_iter().chain(paths.iter().map(|it| &**it))), "ledger");
@@ -72,10 +77,7 @@ fn every_act() -> Folder {
 
 #[track_caller]
 fn assert_every_act_had_its_effect(run: &RunDir) {
-    let lines = |log: &str| -> Vec<Value> {
-        run.text(log).lines().filter_map(|line| serde_json::from_str(line).ok()).collect()
-    };
-    let (probe, ledger) = (lines("nodes/probe/probe.log"), lines("nodes/ledger/ledger.log"));
+    let (probe, ledger) = (json_lines(run, "probe"), json_lines(run, "ledger"));
     for (act, outcome, takes_effect) in EXPECTED {
         let names = probe.iter().filter_map(|line| line["began"].as_str());
         let seen = names.filter(|name| name.starts_with(&format!("{} ", path(act)))).map(|name| {
@@ -104,7 +106,7 @@ fn each_fault_at_a_call_has_its_effect_also_for_an_ordinary_user() {
         .code(0);
     let run = folder.latest();
     assert_every_act_had_its_effect(&run);
-    let points = points(&run);
+    let points = Vec::from_iter(points(&run).into_iter().filter(|point| !point.key.starts_with("test>")));
     assert!(points.len() == EXPECTED.len() && points.iter().all(|point| point.hits == 1), "{points:#?}");
     fits("points.json", &[run.text("points.json").parse().unwrap()]);
     fits("faults.jsonl", &Vec::from_iter(run.text("faults.jsonl").lines().map(|line| line.parse().unwrap())));
@@ -146,6 +148,37 @@ fn a_lost_reply_in_a_list_finds_a_retry_and_a_replay_finds_it_again() {
     assert_eq!(hits(&folder.latest())[0].1.key, "reply:front>ledger POST /charges");
     let said = folder.squall(&format!("{test} -n call@front>leger")).code(254);
     assert!(said.stderr.contains("did you mean `ledger`?"), "{said:#?}");
+}
+
+#[test]
+fn the_calls_of_the_test_fail_only_if_a_pattern_names_it() {
+    if !has(&["python3"]) {
+        return;
+    }
+    let folder = services(&["front"], "front");
+    let test = "test -t app.toml --rate 20 --time-limit 2s --interval 200ms -n call:error@";
+    for args in [format!("{test}test>front"), "test --replay latest --time-limit 2s".to_owned()] {
+        folder.squall_with_faults(&args, &["call"]).code(0);
+        let run = folder.latest();
+        assert_eq!(hits(&run)[0].1.key, "test>front POST /pay");
+        assert!(run.history().iter().any(|op| op.error().is_some_and(|error| error.contains("503"))));
+    }
+    folder.squall_once(&format!("{test}*>front")).code(2);
+    let said = folder.squall("test -t app.toml -n call:kill-before@test>front").code(254);
+    assert!(said.stderr.contains("the test itself"), "{said:#?}");
+}
+
+#[test]
+fn the_calls_of_a_spared_node_are_those_of_the_test() {
+    if !has(&["python3"]) {
+        return;
+    }
+    let folder = services(&["probe", "error"], "ledger");
+    let target = std::fs::read_to_string(folder.path().join("app.toml")).unwrap();
+    folder.write("app.toml", format!("spared-nodes = [2]\n{target}"));
+    folder.write("acts.toml", "[[step]]\nfault = 'call:error@test>ledger POST /error'\nfor = '10ms'");
+    folder.squall_with_faults("test -t app.toml --time-limit 2s --schedule acts.toml", &["call"]).code(0);
+    assert!(json_lines(&folder.latest(), "probe").iter().any(|line| line["outcome"] == "503"));
 }
 
 #[test]

@@ -1,7 +1,10 @@
 //! Crash points of real programs: recording them, and injecting faults at them.
 
 mod calls;
+mod libraries;
+mod peers;
 
+use serde_json::Value;
 use squall_checkers::Phase;
 use squall_results::{CrashPoint, PointHit, Run};
 use squall_testkit::{has, has_fuse};
@@ -26,6 +29,21 @@ fn store(flags: &[&str]) -> Folder {
     "#;
     folder.write("store.toml", target);
     folder
+}
+
+/// The lines of JSON that the process with the name of its node has printed so far.
+fn json_lines(run: &RunDir, node: &str) -> Vec<Value> {
+    let log = std::fs::read_to_string(run.path(&format!("nodes/{node}/{node}.log"))).unwrap_or_default();
+    log.lines().filter_map(|line| serde_json::from_str(line).ok()).collect()
+}
+
+/// Makes `key.pem`, and the self-signed `cert.pem` for a host.
+fn make_certificate(folder: &Folder, host: &str) {
+    let script = format!(
+        "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 9999 -subj /CN={host} \
+         -addext subjectAltName=DNS:{host} -keyout key.pem -out cert.pem && chmod a+r key.pem"
+    );
+    ended(folder.command("sh").args(["-c", &script])).code(0);
 }
 
 fn points(run: &RunDir) -> Vec<CrashPoint> {

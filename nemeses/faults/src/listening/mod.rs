@@ -7,6 +7,7 @@ use std::fs;
 use std::net::{IpAddr, SocketAddr};
 
 use serde_json::{Value, json};
+use squall_node::agent::points::is_entrance;
 use squall_node::procfs::Process;
 use squall_node::supervision::{self, Request};
 
@@ -15,14 +16,16 @@ use squall_node::supervision::{self, Request};
 pub(super) fn observe(pids: &[i32]) -> Value {
     // The sockets of a deterministic run are known to its supervisor, not to the kernel.
     if supervision::is_active() {
-        let at: Vec<SocketAddr> = supervision::ask(&Request::Listeners).unwrap_or_default();
+        let mut at: Vec<SocketAddr> = supervision::ask(&Request::Listeners).unwrap_or_default();
+        at.retain(|&address| !is_entrance(address));
         return json!({ "listens": !at.is_empty(), "at": at, "others_listen": false, "others_at": [] });
     }
     let own: BTreeSet<String> = pids.iter().flat_map(|pid| sockets_of(*pid)).collect();
     // The processes may be in a separate network namespace.
     let net = pids.first().map_or_else(Process::own, Process::of);
     let is_own = |socket: &Socket| own.contains(&socket.inode);
-    let (ours, others): (Vec<_>, Vec<_>) = tcp_listeners(&net).into_iter().partition(is_own);
+    let (ours, others): (Vec<_>, Vec<_>) =
+        tcp_listeners(&net).into_iter().filter(|it| !it.address.is_some_and(is_entrance)).partition(is_own);
     // proc_pid_net(5): a listening Unix socket has this flag. Any UDP socket counts.
     let has_unix = || sockets(&net, "unix", 6, |row| row[3] == "00010000").iter().any(is_own);
     let has_udp = |table| sockets(&net, table, 9, |_| true).iter().any(is_own);

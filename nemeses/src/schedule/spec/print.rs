@@ -22,7 +22,7 @@ impl Serialize for ScheduleSpec {
         match self.points {
             None => {}
             Some(Recording::All) => table.serialize_entry("points", &true)?,
-            Some(Recording::Calls) => table.serialize_entry("points", "calls")?,
+            Some(Recording::Calls | Recording::Sends) => table.serialize_entry("points", "calls")?,
         }
         match self.repeat {
             Repeat::Times(1) => {}

@@ -45,7 +45,12 @@ impl Triggers {
     /// The crash points that agents must see for the steps that wait for one.
     pub(in crate::schedule) fn recording(&self) -> Option<Recording> {
         let patterns = (0..self.0.triggers.len()).filter_map(|at| self.pattern(at));
-        patterns.map(|it| if it.remote().is_some() { Recording::Calls } else { Recording::All }).max()
+        let needed = |pattern: &Pattern| match pattern.remote() {
+            Some(calls) if calls.is_positional() => Recording::Sends,
+            Some(_) => Recording::Calls,
+            None => Recording::All,
+        };
+        patterns.map(needed).max()
     }
 
     pub(in crate::schedule) fn is_point(&self, at: usize) -> bool {

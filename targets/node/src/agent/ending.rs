@@ -47,6 +47,12 @@ impl Node {
                 eprintln!("{name} (pid {}) ended: {status}", entry.pid);
                 let is_own_end = matches!(cause, Cause::Itself);
                 self.publish_end(name, if is_own_end { Absence::Exited } else { Absence::Stopped });
+                // An error that squall has caused by accident is no finding.
+                if is_own_end && status.code().is_some_and(|code| code != 0) && self.has_spoilt_connection() {
+                    process_table::kill_session(entry.session);
+                    self.restarts.grant(name);
+                    continue;
+                }
                 restart = is_own_end.then(|| self.restarts.ended(name, status.success())).flatten();
             }
             let is_crash = match cause {
@@ -71,6 +77,10 @@ impl Node {
         }
     }
 
+    pub(super) fn has_spoilt_connection(&self) -> bool {
+        self.points.as_ref().is_some_and(|points| points.has_spoilt_connection())
+    }
+
     /// Keeps the target from being restarted by a policy. Returns the receipt of a stop that finds no process.
     fn cancel_restarts(&mut self) -> Receipt {
         let names = self.restarts.cancel(|name| self.manners.by_name.get(name).is_none_or(|it| !it.spared));
@@ -90,6 +100,7 @@ impl Node {
     pub(super) fn kill(&mut self) -> Result<Receipt> {
         self.ended.clear();
         self.stopping = None;
+        self.points.iter().for_each(|points| points.killing());
         let (otherwise, killed) = (self.cancel_restarts(), self.kill_all()?);
         if killed.is_empty() {
             return Ok(otherwise);

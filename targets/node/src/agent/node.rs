@@ -110,12 +110,16 @@ impl Node {
         settle(&setup, &mut faults)?;
         let answers = Vec::from_iter(faults.iter().filter_map(|fault| fault.calls()));
         let recording = setup.prepare.iter().find_map(|kind| Recording::named(kind));
-        let points = recording.map(|recording| Arc::new(Points::new(&setup.data, recording)));
+        let points = recording.map(|recording| Points::new(&setup.data, recording)).transpose()?;
+        points
+            .iter()
+            .filter(|_| setup.enter.is_some())
+            .try_for_each(|points| points.serve_keys(&setup.node))?;
         if points.is_some() && !crate::supervision::is_active() {
             Calls::probe().context("crash points cannot be recorded")?;
         }
         let observer = points.clone().map(|points| points as Arc<dyn Observer>);
-        Calls::observed(answers.clone(), observer)?.serve_forwarded()?;
+        Calls::observed(answers.clone(), observer, false)?.serve_forwarded()?;
         if service.is_none() {
             cores::allow();
         }
@@ -218,6 +222,10 @@ impl Node {
             }
             Message::Crashes { last } => {
                 let mut report = self.crashes.take(last, |name| self.restarts.policies.contains_key(name));
+                if self.has_spoilt_connection() {
+                    let is_about_it = |line: &String| line.to_lowercase().contains("certificate");
+                    report.crashes.retain(|(_, crash)| crash.is_exit() || !crash.log.iter().any(is_about_it));
+                }
                 for (_, crash) in report.crashes.iter_mut().chain(&mut report.exits) {
                     crash.after_io_error |= self.has_met_io_error();
                 }

@@ -70,6 +70,14 @@ impl Restarts {
         Some(Restarted { uptime_ns: uptime.as_nanos() as u64, delay_ns: delay.as_nanos() as u64 })
     }
 
+    /// Plans one restart of a process, whatever its policy.
+    pub(super) fn grant(&mut self, name: &str) {
+        self.policies.entry(name.to_owned()).or_default();
+        self.lives.get_mut(name).into_iter().for_each(|Life { record, .. }| {
+            record.due = Some(Instant::now() + record.backoff.after(Duration::ZERO))
+        });
+    }
+
     pub(super) fn next_due(&self) -> Option<Instant> {
         self.lives.values().filter_map(|life| life.record.due).min()
     }

@@ -102,13 +102,14 @@ impl Node {
         if let Some(root) = manner.root.as_ref().filter(|_| !is_command) {
             root.process().connect(start.command(), output)?;
         }
-        let observer = self.points.clone().filter(|_| !manner.spared && !is_command);
+        let observer = self.points.clone().map(|points| points as Arc<dyn Observer>);
         let answers = self.answers.iter().cloned().chain(manner.imitation());
-        let calls = Calls::observed(answers, observer.map(|points| points as Arc<dyn Observer>))?;
+        let calls = Calls::observed(answers, observer, manner.spared || is_command)?;
         if !calls.is_empty() {
             calls.watch(start.command())?;
         }
-        self.points.iter().filter(|_| !is_command).for_each(|points| points.starting());
+        let words = argv.iter().chain(spawn.env.values()).map(|word| word.replace(DATA_DIR, &data));
+        self.points.iter().filter(|_| !is_command).for_each(|points| points.starting(words.clone()));
         manner.apply(start.command());
         // An init starts no program itself, so faults meet its child as they do any other.
         let has_init = !is_command && manner.root.as_ref().is_some_and(|root| root.process().has_init);

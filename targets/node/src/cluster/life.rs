@@ -17,7 +17,7 @@ impl NodeHandle {
     #[doc(hidden)]
     pub async fn set_policy(&self, name: &str, restart: Restart) -> Result<()> {
         if restart != Restart::Never {
-            self.wanted.locked().has_policy = true;
+            self.wanted.locked().may_restart = true;
             self.accepted(
                 self.agent.send_message(Message::Policy { name: name.to_owned(), restart }).await?,
             )?;
@@ -27,7 +27,7 @@ impl NodeHandle {
 
     /// The processes with a policy, whose latest pids are noted, and the pids of all that run.
     async fn tended(&self, hurry: bool) -> Result<(Vec<Tended>, Vec<i32>)> {
-        if !self.wanted.locked().has_policy {
+        if !self.wanted.locked().may_restart {
             return Ok((Vec::new(), self.pids().await?));
         }
         let (all, pids): (Vec<Tended>, _) = self.observed("restarts", Message::Restarts { hurry }).await?;
@@ -56,7 +56,7 @@ impl NodeHandle {
     #[doc(hidden)]
     pub async fn await_steadiness(&self, deadline: Instant) -> Result<()> {
         let mut last_tries: Option<Vec<i32>> = None;
-        while self.wanted.locked().has_policy {
+        while self.wanted.locked().may_restart {
             // A long wait for a restart is no failure of the process, so at the deadline it gets one more try.
             let hurry = last_tries.is_none() && Instant::now() >= deadline;
             let (all, _) = self.tended(hurry).await?;

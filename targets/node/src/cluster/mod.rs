@@ -9,6 +9,8 @@ pub mod local;
 mod pipe;
 pub mod ssh;
 mod standing;
+#[doc(hidden)]
+pub mod test_calls;
 mod unwatched;
 mod wanted;
 
@@ -85,7 +87,9 @@ impl Cluster {
     pub fn node(&self, name: &str) -> Option<&NodeHandle> {
         let named = |name: &str| self.nodes.iter().find(|handle| handle.node.name == name);
         let (wiring, is_meant) = (Wiring::current(), |node: &&NodeLayout| numbered(node.number) == name);
-        named(name).or_else(|| named(&wiring.0.iter().find(is_meant)?.name))
+        named(name)
+            .or_else(|| named(&wiring.0.iter().find(is_meant)?.name))
+            .or_else(|| test_calls::node().filter(|it| it.name() == name))
     }
 
     /// The cluster as faults see it: without the last `spared` nodes.

@@ -29,8 +29,8 @@ pub(super) struct Wanted {
     pub(super) late_jobs: Vec<String>,
     /// How often the node's processes were killed or terminated.
     pub(super) kills: u64,
-    /// Whether some process has a restart policy.
-    pub(super) has_policy: bool,
+    /// Whether the agent may restart a process by itself.
+    pub(super) may_restart: bool,
     /// The names of the processes that had finished before the run began.
     pub(super) brief_jobs: BTreeSet<String>,
     pub(super) stop_grace: Option<Duration>,

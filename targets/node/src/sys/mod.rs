@@ -3,7 +3,6 @@
 pub(crate) mod container;
 #[cfg(target_arch = "x86_64")]
 pub(crate) mod sdk_code;
-pub(crate) mod tcp;
 
 use std::fs::File;
 use std::io;
@@ -274,13 +273,6 @@ impl Descriptor {
 /// A marker in the unused fourth argument of the `sendmsg` that hands over a seccomp listener. A filter must let that
 /// call pass, because no process can answer it yet.
 pub(crate) const OWN_SEND: u32 = 0x5371_616c;
-
-/// Sends SIGSTOP to one thread. Its process stops, as after any SIGSTOP.
-pub(crate) fn stop_thread(thread: i32) -> io::Result<()> {
-    // SAFETY: the call takes only numbers.
-    Errno::result(unsafe { libc::syscall(libc::SYS_tkill, thread, libc::SIGSTOP) })?;
-    Ok(())
-}
 
 /// A copy of a descriptor of another process (Linux 5.6).
 pub(crate) fn copy_descriptor(process: i32, descriptor: i32) -> io::Result<OwnedFd> {

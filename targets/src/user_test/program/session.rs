@@ -85,6 +85,7 @@ impl TestProgram {
         let (argv, mut command) = self.launch.command()?;
         // Ctrl-C must reach only squall, or the end of the program would count as its failure.
         command.env("SQUALL_NODES", json!(addresses(nodes, &locate, |_| true)).to_string()).process_group(0);
+        crate::cluster::test_calls::watch(&mut command)?;
         let program = Program::start(&argv, &mut command.into(), Some(logs.join(&first.name).join(LOG)))?;
         let sources = Sources::of(&self.launch);
         let program =

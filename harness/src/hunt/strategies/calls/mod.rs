@@ -74,7 +74,7 @@ impl Strategy for SingleCalls {
         if faults.is_empty() {
             return None;
         }
-        let (steps, length) = steps(&faults);
+        let (steps, length) = steps(&faults, &space.services);
         let outline = turn.outline(space.usual_size()).at_calls(steps, Duration::from_secs_f64(length));
         self.planned.insert(outline.seed, faults);
         Some(outline)
@@ -146,14 +146,17 @@ fn item(act: CallAct, key: &str) -> String {
 
 /// The steps of a run with these faults, and its length in seconds. Faults on connections follow each other, and so
 /// do those on callers: each kind is healed only when its last fault ends.
-fn steps(faults: &[PlannedFault]) -> (Vec<Step>, f64) {
+fn steps(faults: &[PlannedFault], services: &Services) -> (Vec<Step>, f64) {
     let (mut lanes, mut steps) = ([FIRST_S; 2], Vec::<Step>::new());
     for fault in faults {
         let lane = &mut lanes[usize::from(fault.act.is_on_caller())];
         let at = steps.last().filter(|_| fault.follows).map_or(*lane, |before| before.at + EVERY_S / 10.0);
         let is_brief = !fault.act.takes_time() && !fault.act.is_on_caller();
         let repeats = is_brief.then_some((EVERY_S, TIMES));
-        steps.push(Step { repeats, ..Step::new(at, fault.lasts, fault.act.at(&fault.key)) });
+        steps.push(Step {
+            repeats,
+            ..Step::new(at, fault.lasts, fault.act.at(&services.pattern(&fault.key)))
+        });
         *lane = lane.max(at + fault.slot());
     }
     (steps, lanes[0].max(lanes[1]) + TAIL_S)
@@ -169,10 +172,7 @@ impl Sweep<'_> {
     /// Each call of the sweep with each act that suits it.
     fn all(&self) -> impl Iterator<Item = (CallAct, &String, &RemoteCall)> {
         self.services.own().flat_map(move |(key, call)| {
-            let suits = |act: &&CallAct| {
-                (call.has_reply || !act.is_at_reply()) && (call.protocol == "http" || !act.needs_http())
-            };
-            self.acts.iter().filter(suits).map(move |&act| (act, key, call))
+            self.acts.iter().flat_map(|act| act.for_call(call)).map(move |act| (act, key, call))
         })
     }
 

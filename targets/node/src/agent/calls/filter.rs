@@ -1,4 +1,4 @@
-//! Builds BPF programs: those that select the system calls to intercept, and a filter for sockets.
+//! Builds the BPF programs that select the system calls to intercept.
 
 use std::mem::offset_of;
 
@@ -101,26 +101,6 @@ pub(crate) fn one_user_filter(with_users: bool) -> Vec<sock_filter> {
     // An error number of 0 is a success.
     let watched = Vec::from_iter(calls.into_iter().map(Watched::every));
     [selecting(&watched, libc::SECCOMP_RET_ERRNO, ALLOW), vec![ALLOW]].concat()
-}
-
-/// A filter for a TCP socket that drops the segments with data. It sees a segment from the start of its TCP header.
-pub(in crate::agent) fn data_dropping_filter() -> [sock_filter; 8] {
-    use libc::{
-        BPF_ABS, BPF_ALU, BPF_B, BPF_JGT, BPF_JMP, BPF_LD, BPF_LEN, BPF_LSH, BPF_MISC, BPF_RSH, BPF_TAX,
-        BPF_X,
-    };
-    [
-        // The upper half of this byte is the header's length in words.
-        statement(BPF_LD | BPF_B | BPF_ABS, 12),
-        statement(BPF_ALU | BPF_RSH, 4),
-        statement(BPF_ALU | BPF_LSH, 2),
-        statement(BPF_MISC | BPF_TAX, 0),
-        statement(BPF_LD | BPF_LEN, 0),
-        sock_filter { jf: 1, ..statement(BPF_JMP | BPF_JGT | BPF_X, 0) },
-        // The result is the number of bytes to keep.
-        verdict(0),
-        verdict(u32::MAX),
-    ]
 }
 
 const ALLOW: sock_filter = verdict(libc::SECCOMP_RET_ALLOW);

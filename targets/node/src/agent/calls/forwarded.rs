@@ -6,7 +6,7 @@ use std::thread;
 
 use anyhow::{Context as _, Result};
 
-use super::{Answer, Call, Release, Table};
+use super::{Answer, Call, Observed, Release, Table};
 use crate::supervision::{self, ObservedCall, Request};
 
 /// Starts the thread, which lasts as long as the agent.
@@ -23,18 +23,19 @@ pub(super) fn start(table: Arc<Table>) -> Result<()> {
 
 /// A handler can only act before a forwarded call, and cannot answer it.
 fn observe_next(table: &Table) -> Result<()> {
-    let ObservedCall { id, thread, number, args } = supervision::ask(&Request::NextCall)?;
+    let ObservedCall { id, thread, number, args, is_test } = supervision::ask(&Request::NextCall)?;
     let release = move |how| {
-        // The supervisor runs no thread of a paused process, so no call has to be restarted.
         let returns = if let Release::Return(value) = how { Some(value) } else { None };
         supervision::tell(&Request::ReleaseCall { id, returns })
     };
-    let call = Call { number, args, thread, id, listener: None };
+    let call = Call { number, args, thread, is_test, id, listener: None };
     if let Some(Answer::PassAfter(act)) = table.answers.get(&number).map(|handler| handler.answer(&call)) {
         act();
     }
-    let Some(wait) = table.observer.as_ref().and_then(|observer| observer.observe(&call)) else {
-        return release(Release::Pass);
+    let wait = match table.observer.as_ref().and_then(|observer| observer.observe(&call)) {
+        None => return release(Release::Pass),
+        Some(Observed::Now(how)) => return release(how),
+        Some(Observed::Later(wait)) => wait,
     };
     let held = move || {
         release(wait()).unwrap_or_else(|error| eprintln!("releasing a held system call: {error:#}"));

@@ -27,7 +27,6 @@ use nix::unistd::Pid;
 
 #[doc(hidden)]
 pub use self::buffers::buffers_of;
-pub(super) use self::filter::data_dropping_filter;
 pub(crate) use self::filter::one_user_filter;
 #[doc(hidden)]
 pub use self::filter::tracing_filter;
@@ -44,6 +43,8 @@ pub struct Call<'a> {
     pub args: [u64; 6],
     /// The thread that made it.
     pub thread: i32,
+    /// Whether its process belongs to the test, and not to the target.
+    pub(crate) is_test: bool,
     id: u64,
     /// The seccomp listener. `None` in a deterministic run, where nothing else runs while a call is observed.
     listener: Option<BorrowedFd<'a>>,
@@ -59,18 +60,13 @@ impl Call<'_> {
         if read == N { Ok(bytes) } else { Err(Errno::EFAULT) }
     }
 
-    /// The first `most` bytes of these buffers in the caller's memory, or fewer if a mapping ends before.
-    pub(super) fn read_buffers(&self, from: &[RemoteIoVec], most: usize) -> Option<Vec<u8>> {
-        let mut bytes = vec![0; most];
-        let read =
-            process_vm_readv(Pid::from_raw(self.thread), &mut [IoSliceMut::new(&mut bytes)], from).ok()?;
-        bytes.truncate(read);
-        Some(bytes)
-    }
-
     /// The first `most` bytes at this address of the caller's memory, or fewer if its mapping ends before.
     pub(super) fn read_bytes(&self, address: u64, most: usize) -> Option<Vec<u8>> {
-        self.read_buffers(&[RemoteIoVec { base: address as usize, len: most }], most)
+        let (mut bytes, from) = (vec![0; most], [RemoteIoVec { base: address as usize, len: most }]);
+        let read =
+            process_vm_readv(Pid::from_raw(self.thread), &mut [IoSliceMut::new(&mut bytes)], &from).ok()?;
+        bytes.truncate(read);
+        Some(bytes)
     }
 
     /// The NUL-terminated path at this address of the caller's memory.
@@ -121,26 +117,31 @@ pub trait Answers: Send + Sync {
 }
 
 /// A closure that delays an intercepted call, and then says how the call continues.
-pub(super) type Wait = Box<dyn FnOnce() -> Release + Send>;
+pub(crate) type Wait = Box<dyn FnOnce() -> Release + Send>;
 
 /// The way in which a delayed call continues.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Release {
+pub(crate) enum Release {
     /// As if it had not been delayed.
     Pass,
-    /// The call returns this value, without the kernel executing it.
+    /// The call returns this value or negated error number, without the kernel executing it.
     Return(i64),
-    /// The thread stops with its process, which is being paused, and makes the call again afterwards.
-    Restart,
+}
+
+/// An observer's decision about a call.
+pub(crate) enum Observed {
+    Now(Release),
+    /// The wait runs on a separate thread.
+    Later(Wait),
 }
 
 /// Sees calls before they are answered, and may hold them.
-pub(super) trait Observer: Send + Sync {
-    /// The calls that this observer receives.
-    fn watched(&self) -> Vec<Watched>;
+pub(crate) trait Observer: Send + Sync {
+    /// The calls that this observer receives from the test, or from the target.
+    fn watched(&self, is_test: bool) -> Vec<Watched>;
 
-    /// Observes a call. A returned [`Wait`] runs on a separate thread, and the call is answered after it returns.
-    fn observe(&self, call: &Call<'_>) -> Option<Wait>;
+    /// Observes a call. `None` lets it pass.
+    fn observe(&self, call: &Call<'_>) -> Option<Observed>;
 }
 
 /// The handlers and the observer to which intercepted calls are dispatched.
@@ -149,6 +150,8 @@ struct Table {
     /// The handlers, by system call number.
     answers: BTreeMap<i64, Arc<dyn Answers>>,
     observer: Option<Arc<dyn Observer>>,
+    /// See [`Call::is_test`].
+    is_test: bool,
 }
 
 /// The calls that are watched in every process of a node.
@@ -164,15 +167,16 @@ impl Calls {
     /// # Errors
     /// If two handlers watch the same system call.
     pub fn new(all: impl IntoIterator<Item = Arc<dyn Answers>>) -> Result<Calls> {
-        Calls::observed(all, None)
+        Calls::observed(all, None, false)
     }
 
     /// Like `new`, with an observer. The observer may watch calls that a fault also answers.
-    pub(super) fn observed(
+    pub(crate) fn observed(
         all: impl IntoIterator<Item = Arc<dyn Answers>>,
         observer: Option<Arc<dyn Observer>>,
+        is_test: bool,
     ) -> Result<Calls> {
-        let mut watched = observer.as_ref().map(|observer| observer.watched()).unwrap_or_default();
+        let mut watched = observer.as_ref().map(|observer| observer.watched(is_test)).unwrap_or_default();
         let mut answers = BTreeMap::new();
         for one in all {
             let calls = one.watched();
@@ -185,11 +189,14 @@ impl Calls {
             answers.extend(calls.iter().map(|call| (call.number, one.clone())));
             watched.extend(calls);
         }
-        Ok(Calls { filter: filter::program(&watched), answers: Arc::new(Table { answers, observer }) })
+        Ok(Calls {
+            filter: filter::program(&watched),
+            answers: Arc::new(Table { answers, observer, is_test }),
+        })
     }
 
     /// In a deterministic run, starts to handle the calls that the supervisor forwards. Call this once in an agent.
-    pub(super) fn serve_forwarded(&self) -> Result<()> {
+    pub(crate) fn serve_forwarded(&self) -> Result<()> {
         if supervision::is_active() && !self.is_empty() {
             forwarded::start(self.answers.clone())?;
         }
@@ -205,7 +212,9 @@ impl Calls {
     pub fn watch(&self, command: &mut Command) -> Result<()> {
         if supervision::is_active() {
             if self.answers.observer.is_some() {
-                sys::be_observed(command, supervision::MARK, supervision::OBSERVE);
+                let operation =
+                    if self.answers.is_test { supervision::OBSERVE_TEST } else { supervision::OBSERVE };
+                sys::be_observed(command, supervision::MARK, operation);
             }
             return Ok(());
         }

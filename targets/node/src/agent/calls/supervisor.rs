@@ -9,7 +9,7 @@ use nix::errno::Errno;
 use nix::libc::seccomp_notif;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 
-use super::{Answer, Call, Release, Table};
+use super::{Answer, Call, Observed, Release, Table};
 use crate::sys::{self, Reply};
 
 /// Starts the thread, which first receives the seccomp listener descriptor over `socket`.
@@ -42,9 +42,12 @@ fn serve(listener: Arc<OwnedFd>, answers: &Arc<Table>) -> std::io::Result<()> {
         }
         // `None` if the calling thread was killed or interrupted in the meantime.
         let Some(waiting) = sys::next_call(listener.as_fd())? else { continue };
-        let wait =
-            answers.observer.as_ref().and_then(|observer| observer.observe(&call(&listener, &waiting)));
-        if let Some(wait) = wait {
+        let observed =
+            answers.observer.as_ref().and_then(|it| it.observe(&call(&listener, &waiting, answers)));
+        if let Some(Observed::Now(how)) = observed {
+            release(&listener, answers, &waiting, how)?;
+            continue;
+        } else if let Some(Observed::Later(wait)) = observed {
             let (listener, answers) = (listener.clone(), answers.clone());
             let held = move || {
                 if let Err(error) = release(&listener, &answers, &waiting, wait()) {
@@ -58,11 +61,12 @@ fn serve(listener: Arc<OwnedFd>, answers: &Arc<Table>) -> std::io::Result<()> {
     }
 }
 
-fn call<'a>(listener: &'a OwnedFd, waiting: &seccomp_notif) -> Call<'a> {
+fn call<'a>(listener: &'a OwnedFd, waiting: &seccomp_notif, table: &Table) -> Call<'a> {
     Call {
         number: i64::from(waiting.data.nr),
         args: waiting.data.args,
         thread: waiting.pid as i32,
+        is_test: table.is_test,
         id: waiting.id,
         listener: Some(listener.as_fd()),
     }
@@ -74,20 +78,14 @@ fn release(
     held: &seccomp_notif,
     how: Release,
 ) -> std::io::Result<()> {
-    /// The kernel's internal error that repeats a call after a signal has been handled.
-    const ERESTARTNOINTR: i32 = 513;
     match how {
         Release::Return(value) => reply(listener, held.id, Answer::Return(value)),
-        // Without a signal for this very thread, the program would see the error.
-        Release::Restart if sys::stop_thread(held.pid as i32).is_ok() => {
-            sys::answer_call(listener.as_fd(), held.id, Reply::Error(ERESTARTNOINTR))
-        }
-        Release::Pass | Release::Restart => answer(listener, table, held),
+        Release::Pass => answer(listener, table, held),
     }
 }
 
 fn answer(listener: &Arc<OwnedFd>, table: &Table, waiting: &seccomp_notif) -> std::io::Result<()> {
-    let call = call(listener, waiting);
+    let call = call(listener, waiting, table);
     reply(listener, call.id, table.answers.get(&call.number).map_or(Answer::Pass, |who| who.answer(&call)))
 }
 

@@ -1,25 +1,19 @@
 //! The crash points that the controller has armed, and the calls that are held at them: a system call is kept
-//! blocked, and a reply is withheld.
+//! blocked, and the relay keeps a request or a reply.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering::SeqCst;
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
-use std::thread;
 use std::time::{Duration, Instant};
 
 use squall_history::parallel::Locked;
 
-use anyhow::{Context as _, Result};
+use anyhow::Result;
 use nix::sys::signal::Signal;
-use squall_history::Receipt;
 
 use super::pattern::Pattern;
-use super::remote::{Breaks, Sent};
-use super::request::{Arm, Break, Point};
+use super::request::{Arm, CallNumber, Point};
 use crate::agent::calls::{Release, Wait};
 use crate::procfs::{Process, Stat};
-use crate::supervision;
 
 /// A held call continues if the controller does not claim it within this time. The controller may be busy with another
 /// fault that waits for this very node, which would otherwise deadlock.
@@ -56,34 +50,22 @@ struct Armed {
     calls: u64,
     /// The key of the point at which a call was held.
     reached: Option<String>,
-    /// Whether a matching request has been sent, and its reply has yet to arrive.
-    awaits_reply: bool,
-}
-
-/// A call to a service.
-#[derive(Clone)]
-pub(super) struct Outgoing {
-    pub(super) sent: Sent,
-    /// Its number in the node's log of calls.
-    pub(super) number: usize,
 }
 
 struct Held {
     point: Point,
     subject: Subject,
     until: Instant,
+    is_claimed: bool,
 }
 
-/// A call at an armed point. Its [`Held`] entry and its [`Waiter`] share it.
-#[derive(Clone)]
-struct Subject {
-    /// The blocked thread. `None` at a reply, where bytes are withheld instead.
-    thread: Option<i32>,
-    outgoing: Option<Outgoing>,
-    since: Instant,
-    is_claimed: Arc<AtomicBool>,
-    /// Whether a fault has broken the call, and has taken over its connection.
-    is_broken: Arc<AtomicBool>,
+/// The thing that waits at an armed point.
+#[derive(Clone, Copy)]
+pub(super) enum Subject {
+    /// A thread in a system call.
+    Thread(i32),
+    /// A request or a reply in the relay.
+    Call(CallNumber),
 }
 
 /// Removes a held call from the state when the call continues, also if no thread could be started for the wait.
@@ -99,77 +81,59 @@ impl Holds {
         let state = &mut *self.state.locked();
         let arms = if state.is_disarmed { &[] } else { arms };
         state.armed.retain(|id, _| arms.iter().any(|arm| arm.id == *id));
-        state.held.retain(|id, held| held.subject.is_claimed.load(SeqCst) || state.armed.contains_key(id));
+        state.held.retain(|id, held| held.is_claimed || state.armed.contains_key(id));
         for arm in arms {
             if let std::collections::btree_map::Entry::Vacant(entry) = state.armed.entry(arm.id) {
-                entry.insert(Armed {
-                    pattern: arm.pattern.parse()?,
-                    calls: 0,
-                    reached: None,
-                    awaits_reply: false,
-                });
+                entry.insert(Armed { pattern: arm.pattern.parse()?, calls: 0, reached: None });
             }
         }
         self.changed.notify_all();
         Ok(state.armed.iter().filter_map(|(id, armed)| Some((*id, armed.reached.clone()?))).collect())
     }
 
+    /// Whether such a point is armed, and not reached yet.
+    pub(super) fn awaits(&self, is_meant: impl Fn(&Pattern) -> bool) -> bool {
+        self.state.locked().armed.values().any(|armed| armed.reached.is_none() && is_meant(&armed.pattern))
+    }
+
     /// Counts a call for each armed point that it matches. If a point reaches its count, returns the wait that holds
-    /// the call, or lets the call go and holds its reply.
+    /// the call. For a pattern that selects the call, `matches` says whether it can be held now.
     pub(super) fn hold(
         self: &Arc<Self>,
-        thread: i32,
-        matches: impl Fn(&Pattern) -> bool,
-        point: impl FnOnce() -> Point,
-        outgoing: Option<Outgoing>,
+        subject: Subject,
+        matches: impl Fn(&Pattern) -> Option<bool>,
+        point: impl FnOnce(&Pattern) -> Point,
     ) -> Option<Wait> {
-        let mut state = self.state.locked();
-        let mut due = None;
-        for (id, armed) in &mut state.armed {
-            if armed.reached.is_none() && !armed.awaits_reply && matches(&armed.pattern) {
-                armed.calls += 1;
-                if due.is_none() && armed.calls >= armed.pattern.nth() {
-                    due = Some((*id, armed));
-                }
+        let (state, mut due) = (&mut *self.state.locked(), None);
+        for (id, armed) in state.armed.iter_mut().filter(|(_, armed)| armed.reached.is_none()) {
+            let Some(can_hold) = matches(&armed.pattern) else { continue };
+            armed.calls += 1;
+            if can_hold && due.is_none() && armed.calls >= armed.pattern.nth() {
+                due = Some((*id, armed));
             }
         }
-        let (arm, armed) = due.filter(|_| outgoing.as_ref().is_none_or(|call| call.sent.take()))?;
-        armed.awaits_reply = armed.pattern.remote().is_some_and(|pattern| pattern.is_reply);
-        let (thread, (is_claimed, is_broken)) = ((!armed.awaits_reply).then_some(thread), Default::default());
-        let subject = Subject { thread, outgoing, since: Instant::now(), is_claimed, is_broken };
+        let (arm, armed) = due?;
+        let point = point(&armed.pattern);
+        armed.reached = Some(point.key.clone());
+        state
+            .held
+            .insert(arm, Held { point, subject, until: Instant::now() + UNCLAIMED_MAX, is_claimed: false });
         let waiter = Waiter { holds: self.clone(), arm, subject };
-        if thread.is_some() {
-            state.reach(&waiter, point());
-            return Some(Box::new(move || waiter.wait()));
-        }
-        // The waiter takes the lock when it is dropped.
-        drop(state);
-        let (before, point) = (waiter.subject.outgoing.as_ref()?.sent.withhold()?, point().at_reply());
-        // Without a thread, the point waits for the next call.
-        let _ = thread::Builder::new().name("reply".into()).spawn(move || waiter.await_reply(before, point));
-        None
+        Some(Box::new(move || waiter.wait()))
     }
 
-    /// Keeps the call that is held for this arm id waiting. Returns its point, and its number if it goes to a service.
-    /// `None` if the call no longer waits.
-    pub(super) fn claim(&self, arm: u64) -> Option<(Point, Option<usize>)> {
+    /// Keeps the call that is held for this arm id waiting. `None` if it no longer waits.
+    pub(super) fn claim(&self, arm: u64) -> Option<(Point, Subject)> {
         let state = &mut *self.state.locked();
         let held = state.held.get_mut(&arm).filter(|held| held.subject.can_wait())?;
-        held.subject.is_claimed.store(true, SeqCst);
-        (held.until, state.claimed) = (Instant::now() + CLAIMED_MAX, Some(arm));
-        Some((held.point.clone(), held.subject.outgoing.as_ref().map(|call| call.number)))
+        (held.until, held.is_claimed, state.claimed) = (Instant::now() + CLAIMED_MAX, true, Some(arm));
+        Some((held.point.clone(), held.subject))
     }
 
-    /// Breaks the call to a service that was claimed last.
-    pub(super) fn break_call(&self, how: Break, breaks: &Breaks) -> Result<Receipt> {
+    /// The call that was claimed last, if it is still held.
+    pub(super) fn claimed(&self) -> Option<(Point, Subject)> {
         let state = self.state.locked();
-        let Some(Held { point, subject, .. }) = state.claimed.and_then(|arm| state.held.get(&arm)) else {
-            return Ok(Receipt::unconfirmed("the call had ended"));
-        };
-        let call = subject.outgoing.as_ref().context("the held call goes to no service")?;
-        let receipt = breaks.inject(how, (point, &call.sent), subject.since)?;
-        subject.is_broken.store(receipt.confirmed, SeqCst);
-        Ok(receipt)
+        state.held.get(&state.claimed?).map(|held| (held.point.clone(), held.subject))
     }
 
     pub(super) fn release(&self, arm: u64, after: Duration) {
@@ -190,88 +154,44 @@ impl Holds {
     }
 }
 
-impl State {
-    /// Records that a call has reached its point, and is held there.
-    fn reach(&mut self, waiter: &Waiter, point: Point) {
-        if let Some(armed) = self.armed.get_mut(&waiter.arm) {
-            armed.reached = Some(point.key.clone());
-            let (subject, until) = (waiter.subject.clone(), Instant::now() + UNCLAIMED_MAX);
-            self.held.insert(waiter.arm, Held { point, subject, until });
-        }
-    }
-}
-
 impl Subject {
-    fn can_wait(&self) -> bool {
-        match self.thread {
-            Some(thread) => can_wait(thread),
-            None => self.outgoing.as_ref().is_some_and(|call| call.sent.withheld().is_some()),
-        }
+    /// A thread cannot stop while its call is held, and the faults that pause a process or skew its clock wait until
+    /// every thread has stopped.
+    fn can_wait(self) -> bool {
+        let Subject::Thread(thread) = self else { return true };
+        !Process::of(thread).thread(thread).stat().is_none_or(Stat::is_zombie) && !is_paused(thread)
     }
 }
 
 impl Waiter {
-    /// Holds a reply once the connection has withheld more than `before`.
-    fn await_reply(self, before: u64, point: Point) -> Option<Release> {
-        while self.subject.outgoing.as_ref()?.sent.withheld()? == before {
-            self.holds.state.locked().armed.get(&self.arm)?;
-            // Most replies come at once, but that of a blocking call may take minutes.
-            thread::sleep((self.subject.since.elapsed() / 4).clamp(CHECK_EVERY / 10, CHECK_EVERY));
-        }
-        self.holds.state.locked().reach(&self, point);
-        Some(self.wait())
-    }
-
     fn wait(self) -> Release {
-        let is_interrupted = loop {
-            if !self.subject.can_wait() {
-                break true;
-            }
+        while self.subject.can_wait() {
             let mut state = self.holds.state.locked();
             let left =
                 state.held.get(&self.arm).and_then(|it| it.until.checked_duration_since(Instant::now()));
             let Some(left) = left else {
                 // Removed under the same lock, so that no claim succeeds for a call that continues.
                 state.held.remove(&self.arm);
-                break false;
+                break;
             };
             let waited = self.holds.changed.wait_timeout(state, left.min(CHECK_EVERY));
             drop(waited.unwrap_or_else(PoisonError::into_inner));
-        };
-        let Subject { thread, outgoing, is_claimed, is_broken, .. } = &self.subject;
-        match outgoing.as_ref().filter(|_| thread.is_some()) {
-            Some(call) if is_broken.load(SeqCst) => call.sent.lost(),
-            // A pause before a call must come before its request.
-            Some(call) if is_interrupted && is_claimed.load(SeqCst) && !supervision::is_active() => {
-                call.sent.restart()
-            }
-            _ => Release::Pass,
         }
+        Release::Pass
     }
 }
 
 impl Drop for Waiter {
     fn drop(&mut self) {
-        let mut state = self.holds.state.locked();
-        state.held.remove(&self.arm);
-        state.armed.entry(self.arm).and_modify(|armed| armed.awaits_reply = false);
-        if let Some(call) = self.subject.outgoing.as_ref().filter(|_| !self.subject.is_broken.load(SeqCst)) {
-            call.sent.give_back();
-        }
+        self.holds.state.locked().held.remove(&self.arm);
     }
 }
 
-/// Whether a thread is alive and its process is not being stopped. A thread cannot stop while its call is held, and the
-/// faults that pause a process or skew its clock wait until every thread has stopped.
-fn can_wait(thread: i32) -> bool {
+/// Whether the process of a thread is stopped, or is being stopped.
+pub(super) fn is_paused(thread: i32) -> bool {
     let process = Process::of(thread);
-    let stat = |thread| process.thread(thread).stat();
-    if stat(thread).is_none_or(Stat::is_zombie)
-        || process.status().is_none_or(|status| status.has_signal("ShdPnd", Signal::SIGSTOP))
-    {
-        return false;
-    }
-    // SIGSTOP is no longer pending if another thread has received it. In that case all other threads are stopped.
-    let other = process.threads().unwrap_or_default().into_iter().find(|other| *other != thread);
-    other.and_then(stat).is_none_or(|other| other.state != 'T')
+    let is_stopped = |thread| process.thread(thread).stat().is_some_and(|stat| stat.state == 'T');
+    // SIGSTOP is no longer pending once a thread has received it. All threads then stop, except one that is held.
+    process.status().is_some_and(|status| status.has_signal("ShdPnd", Signal::SIGSTOP))
+        || process.threads().unwrap_or_default().into_iter().take(2).any(is_stopped)
 }

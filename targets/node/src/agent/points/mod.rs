@@ -12,41 +12,45 @@ mod holds;
 mod key;
 mod module;
 mod pattern;
-mod protocols;
+mod relay;
 mod remote;
 mod request;
 mod site;
 mod stack;
+mod watching;
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use anyhow::Result;
-use nix::libc;
+use anyhow::{Context as _, Result};
 use serde_json::{Value, json};
+use squall_history::Receipt;
 use squall_history::parallel::Locked;
 
 pub use self::code::Code;
-use self::holds::{Holds, Outgoing};
+use self::holds::Subject;
 pub use self::key::current_key;
 pub use self::pattern::Pattern;
 use self::pattern::Selects;
-use self::protocols::Request;
-use self::remote::{Breaks, Connections, Log, Sent};
-pub use self::remote::{CallPattern, GAVE_UP_MS, socket_address};
+use self::relay::{Diversion, Links};
+pub use self::relay::{GAVE_UP_MS, address_bytes, is_entrance, socket_address};
+pub use self::remote::CallPattern;
 use self::request::Stage;
 pub use self::request::{Arm, Break, LoggedCall, Peer, Peers, Point, PointCount, PointsRequest, Status};
 use self::site::{Site, Sites};
 use self::stack::{Stack, Stacks};
-use super::calls::{Call, Observer, Wait, Watched};
+use self::watching::Watching;
+use super::calls::{Call, Observed, Observer, Watched};
 
 /// The crash points that a run records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Recording {
-    /// Only the calls to services. No stack is unwound, and fewer system calls are intercepted.
+    /// Only the calls to services. No stack is unwound, and no write is intercepted.
     Calls,
+    /// The same, but each send is intercepted, so that calls are named by their exact positions.
+    Sends,
     /// All points.
     All,
 }
@@ -56,23 +60,27 @@ impl Recording {
     pub fn name(self) -> &'static str {
         match self {
             Recording::Calls => "calls",
+            Recording::Sends => "sends",
             Recording::All => "points",
         }
     }
 
-    pub(super) fn named(name: &str) -> Option<Recording> {
-        [Recording::Calls, Recording::All].into_iter().find(|recording| recording.name() == name)
+    pub(crate) fn named(name: &str) -> Option<Recording> {
+        [Recording::Calls, Recording::Sends, Recording::All]
+            .into_iter()
+            .find(|recording| recording.name() == name)
     }
 
     /// The system calls that an agent must see.
     pub fn watched(self) -> Vec<Watched> {
         let mut watched = site::watched();
-        watched.retain(|call| self == Recording::All || remote::sends().contains(&call.number));
-        watched.push(Watched::every(libc::SYS_connect));
-        watched
+        watched.retain(|call| self == Recording::All || self == Recording::Sends && site::sends(call.number));
+        [watched, relay::watched()].concat()
     }
 }
 
+/// A process that reacts to a failed connection does so within this time.
+const AFTERMATH: Duration = Duration::from_secs(2);
 /// A node records at most this many points.
 const POINTS_MAX: usize = 2000;
 
@@ -80,33 +88,41 @@ const POINTS_MAX: usize = 2000;
 const STACKS_MAX: usize = 100;
 
 /// The crash points of one node.
-pub(super) struct Points {
+pub(crate) struct Points {
     recording: Recording,
     /// The caches for decoding calls and unwinding stacks. Only the threads that answer calls take this lock, because
     /// they read the target's files while holding it, which can block.
     inspection: Mutex<(Sites, Stacks)>,
-    connections: Mutex<Connections>,
     counts: Mutex<Counts>,
-    holds: Arc<Holds>,
-    breaks: Breaks,
+    watching: Arc<Watching>,
+    diversion: Arc<Diversion>,
 }
 
 #[derive(Default)]
 struct Counts {
-    stage: Stage,
     by_key: HashMap<String, PointCount>,
     /// The number of distinct stacks recorded for each pair of call and file.
     stacks: HashMap<String, usize>,
-    remote: Log,
 }
 
 impl Points {
     /// The points of a node with this data directory.
-    pub(super) fn new(data: &Path, recording: Recording) -> Points {
+    pub(crate) fn new(data: &Path, recording: Recording) -> Result<Arc<Points>> {
         let data: PathBuf = data.canonicalize().unwrap_or_else(|_| data.to_owned());
         let inspection = Mutex::new((Sites::new(data), Stacks::default()));
-        let (connections, counts, holds, breaks) = Default::default();
-        Points { recording, inspection, connections, counts, holds, breaks }
+        let (counts, watching): (_, Arc<Watching>) = Default::default();
+        let diversion = Diversion::new(Links::start(watching.clone()).context("starting the relay")?);
+        Ok(Arc::new(Points { recording, inspection, counts, watching, diversion }))
+    }
+
+    /// Lets the other agents of the cell decrypt their calls to the node with this numbered name.
+    pub(super) fn serve_keys(&self, node: &str) -> Result<()> {
+        self.diversion.links.decryption.keys.serve(node).context("offering the node's TLS keys to the relays")
+    }
+
+    /// Whether a process has just lost a connection to the relay's attempt to decrypt it.
+    pub(super) fn has_spoilt_connection(&self) -> bool {
+        self.diversion.links.decryption.spoilt.locked().is_some_and(|time| time.elapsed() < AFTERMATH)
     }
 
     /// Records the paths at which a process in an image sees folders of the data directory.
@@ -114,109 +130,117 @@ impl Points {
         self.inspection.locked().0.volumes.extend(volumes.iter().cloned());
     }
 
-    /// Notes that a process of the target is about to start.
-    pub(super) fn starting(&self) {
-        self.counts.locked().advance(Stage::Running, Stage::Restart);
+    /// Notes that a process of the target is about to start, with these arguments and variables.
+    pub(super) fn starting(&self, words: impl IntoIterator<Item = String>) {
+        self.diversion.links.decryption.keys.words.locked().extend(words);
+        self.advance(Stage::Running, Stage::Restart);
+    }
+
+    /// Notes that the processes of the target are about to be killed.
+    pub(super) fn killing(&self) {
+        self.diversion.links.kill();
+    }
+
+    /// Returns the stage from now on.
+    fn advance(&self, from: Stage, to: Stage) -> Stage {
+        let stage = &mut self.watching.log.locked().stage;
+        if *stage == from {
+            *stage = to;
+        }
+        *stage
     }
 
     /// Lets all held calls continue.
     pub(super) fn release_all(&self) {
-        self.holds.release_all();
+        self.watching.holds.release_all();
     }
 
-    pub(super) fn perform(&self, request: PointsRequest) -> Result<Value> {
+    pub(crate) fn perform(&self, request: PointsRequest) -> Result<Value> {
+        let Watching { log, holds } = &*self.watching;
         match request {
             PointsRequest::Arm { arms } => {
-                let held = self.holds.arm(&arms)?;
-                let mut counts = self.counts.locked();
-                counts.advance(Stage::Startup, Stage::Running);
-                return Ok(json!(Status { held, is_restarting: counts.stage == Stage::Restart }));
+                let is_restarting = self.advance(Stage::Startup, Stage::Running) == Stage::Restart;
+                return Ok(json!(Status { held: holds.arm(&arms)?, is_restarting }));
             }
-            PointsRequest::Introduce(peers) => self.counts.locked().remote.peers = peers,
-            PointsRequest::Claim { arm } => {
-                let Some((point, number)) = self.holds.claim(arm) else { return Ok(Value::Null) };
-                number.into_iter().for_each(|number| self.counts.locked().remote.mark(number, arm));
-                return Ok(json!(point));
+            PointsRequest::Introduce(peers) => log.locked().peers = peers,
+            PointsRequest::Claim { arm } => return Ok(json!(self.claim(arm))),
+            PointsRequest::Break { how } => {
+                return Ok(json!(
+                    self.break_call(how).unwrap_or_else(|| Receipt::unconfirmed("the call had ended"))
+                ));
             }
-            PointsRequest::Break { how } => return Ok(json!(self.holds.break_call(how, &self.breaks)?)),
-            PointsRequest::Mend => return Ok(json!(self.breaks.mend())),
+            PointsRequest::Mend => return Ok(json!(self.diversion.links.mend())),
             PointsRequest::List => {
-                let counts = self.counts.locked();
-                let all = counts.by_key.values().cloned().chain(counts.remote.counts());
-                return Ok(json!(Vec::from_iter(all)));
+                let mut all = Vec::from_iter(self.counts.locked().by_key.values().cloned());
+                all.extend(log.locked().counts());
+                return Ok(json!(all));
             }
-            PointsRequest::Calls { around } => return Ok(json!(self.counts.locked().remote.around(&around))),
-            PointsRequest::Release { arm, after_ms } => {
-                self.holds.release(arm, Duration::from_millis(after_ms));
-            }
-            PointsRequest::Ready => self.counts.locked().advance(Stage::Restart, Stage::Running),
-            PointsRequest::Disarm => self.holds.disarm(),
+            PointsRequest::Unread => return Ok(log.locked().unread().collect()),
+            PointsRequest::Calls { around } => return Ok(json!(log.locked().around(&around))),
+            PointsRequest::Release { arm, after_ms } => holds.release(arm, Duration::from_millis(after_ms)),
+            PointsRequest::Ready => _ = self.advance(Stage::Restart, Stage::Running),
+            PointsRequest::Disarm => holds.disarm(),
         }
         Ok(Value::Null)
     }
 
-    /// Counts a call to a service, and holds it or its reply if that is armed.
-    fn observe_request(&self, thread: i32, sent: Sent, mut request: Request) -> Option<Wait> {
-        let Counts { stage, remote, .. } = &mut *self.counts.locked();
-        let number = remote.add((sent.peer, thread), &mut request, *stage)?;
-        let (peer, peers) = (sent.peer, &remote.peers);
-        let matches =
-            |pattern: &Pattern| pattern.remote().is_some_and(|it| it.matches(peers, peer, &request));
-        self.holds.hold(
-            thread,
-            matches,
-            || peers.point(peer, request.call()),
-            Some(Outgoing { sent, number }),
+    fn claim(&self, arm: u64) -> Option<Point> {
+        let (point, subject) = self.watching.holds.claim(arm)?;
+        if let Subject::Call(number @ (link, _)) = subject {
+            self.diversion.links.claim(link)?;
+            self.watching.log.locked().mark(number, arm);
+        }
+        Some(point)
+    }
+
+    /// Breaks the call to a service that was claimed last.
+    fn break_call(&self, how: Break) -> Option<Receipt> {
+        let (Point { remote, peer, .. }, Subject::Call((link, _))) = self.watching.holds.claimed()? else {
+            return None;
+        };
+        self.diversion.links.inject(
+            link,
+            how,
+            &remote.filter(|call| call.is_pushed).map(|call| call.to).or(peer)?,
         )
     }
 }
 
 impl Observer for Points {
-    fn watched(&self) -> Vec<Watched> {
-        self.recording.watched()
+    fn watched(&self, is_test: bool) -> Vec<Watched> {
+        if is_test { Recording::Calls } else { self.recording }.watched()
     }
 
-    fn observe(&self, call: &Call<'_>) -> Option<Wait> {
-        if call.number == libc::SYS_connect {
-            self.connections.locked().connect(call);
+    fn observe(&self, call: &Call<'_>) -> Option<Observed> {
+        let Some((kind, path)) = site::operand(call) else { return self.diversion.observe(call) };
+        let peer = self.diversion.before_send(call.thread, &path);
+        if self.recording != Recording::All || call.is_test {
             return None;
-        }
-        let (kind, path) = site::operand(call)?;
-        let sent = self.connections.locked().send(call, &path);
-        let at_call = match sent {
-            Some((sent, _)) if sent.is_cut() => return Some(Box::new(move || sent.lost())),
-            Some((sent, Some(request))) => self.observe_request(call.thread, sent, request),
-            _ => None,
-        };
-        if at_call.is_some() || self.recording == Recording::Calls {
-            return at_call;
         }
         let (site, stack) = {
             let (sites, stacks) = &mut *self.inspection.locked();
-            (sites.of(call, kind, path)?, stacks.of(call.thread)?)
+            (sites.of(call, kind, path, peer)?, stacks.of(call.thread)?)
         };
         // The stack of a thread that was killed meanwhile may be incomplete.
         call.still_waits().ok()?;
         let key = key::key(site.call, &site.file, stack.hash());
-        self.counts.locked().add(&key, &site, &stack);
+        let stage = self.watching.log.locked().stage;
+        self.counts.locked().add(&key, &site, &stack, stage);
         let matches = |pattern: &Pattern| match &pattern.selects {
-            Selects::System(pattern) => pattern.matches(site.call, &site.file, stack.hash()),
-            Selects::Remote(_) => false,
+            Selects::System(pattern) => pattern.matches(site.call, &site.file, stack.hash()).then_some(true),
+            Selects::Remote(_) => None,
         };
-        self.holds.hold(call.thread, matches, || point(&key, &site, &stack), None)
+        self.watching
+            .holds
+            .hold(Subject::Thread(call.thread), matches, |_| point(&key, &site, &stack))
+            .map(Observed::Later)
     }
 }
 
 impl Counts {
-    fn advance(&mut self, from: Stage, to: Stage) {
-        if self.stage == from {
-            self.stage = to;
-        }
-    }
-
-    fn add(&mut self, key: &str, site: &Site, stack: &Stack) {
+    fn add(&mut self, key: &str, site: &Site, stack: &Stack, stage: Stage) {
         if let Some(count) = self.by_key.get_mut(key) {
-            return count.add(self.stage);
+            return count.add(stage);
         }
         if self.by_key.len() >= POINTS_MAX {
             return;
@@ -225,13 +249,13 @@ impl Counts {
             let without_stack = key::key(site.call, &site.file, None);
             let stacks = self.stacks.entry(without_stack.clone()).or_default();
             if *stacks >= STACKS_MAX {
-                return self.add(&without_stack, site, &Stack::default());
+                return self.add(&without_stack, site, &Stack::default(), stage);
             }
             *stacks += 1;
         }
         self.by_key
             .insert(key.to_owned(), PointCount { point: point(key, site, stack), ..Default::default() });
-        self.add(key, site, stack);
+        self.add(key, site, stack, stage);
     }
 }
 

@@ -1,9 +1,10 @@
 //! The requests about crash points that an agent serves, and their replies.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use serde::{Deserialize, Serialize};
 use squall_history::RemoteCall;
+use squall_history::call_acts::Edit;
 
 /// A request about crash points. The reply is `Observed`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -43,6 +44,8 @@ pub enum PointsRequest {
     Disarm,
     /// Reply: a [`PointCount`] for each point that was reached.
     List,
+    /// Reply: a sentence for each link on which some calls were not read.
+    Unread,
     /// Reply: a [`LoggedCall`] for each of the node's calls to services that is close to one of these times.
     Calls {
         /// Nanoseconds since 1970.
@@ -60,8 +63,8 @@ pub enum Break {
     Silence,
     /// The caller hears nothing until the connection is mended.
     Delay,
-    /// The caller gets an HTTP response with this status, and then the end of the stream.
-    Status(u16),
+    /// Changes the messages of the call.
+    Edit(Edit),
 }
 
 /// A call that a node has made to a service.
@@ -69,11 +72,13 @@ pub enum Break {
 pub struct LoggedCall {
     /// Nanoseconds since 1970.
     pub unix_ns: i64,
+    /// The calling node.
+    pub from: String,
     /// The called node.
     pub to: String,
     /// See [`RemoteCall::name`].
     pub name: String,
-    /// The calling thread.
+    /// The thread that opened its connection.
     pub thread: i32,
     /// The [`Arm::id`] under which the call was claimed.
     pub arm: Option<u64>,
@@ -129,7 +134,7 @@ pub struct Point {
     /// The call to a service, if the point is one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub remote: Option<RemoteCall>,
-    /// For a call to a service, the called node.
+    /// For a call to a service, the node at the other end of the connection.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub peer: Option<String>,
 }
@@ -165,3 +170,14 @@ pub(super) enum Stage {
     Running,
     Restart,
 }
+
+/// The two ends of an outgoing connection.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Route {
+    pub(super) peer: SocketAddr,
+    /// Whether a test program or a load opened it, and not the target.
+    pub(super) is_test: bool,
+}
+
+/// The number of a connection on its node, and that of a call on the connection.
+pub(super) type CallNumber = (u64, u64);

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::ffi::OsString;
 use std::fs;
-use std::net::TcpStream;
+use std::net::{SocketAddr, TcpStream};
 use std::os::fd::OwnedFd;
 use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
 use std::path::{Component, PathBuf};
@@ -83,6 +83,11 @@ const CALLS: &[(i64, &str, Operand)] = &[
     (libc::SYS_mkdir, "mkdir", Operand::FirstPath),
 ];
 
+/// Whether a system call can send on a TCP socket.
+pub(super) fn sends(number: i64) -> bool {
+    [libc::SYS_write, libc::SYS_writev, libc::SYS_sendto, libc::SYS_sendmsg].contains(&number)
+}
+
 /// The argument that holds the flags, if the call opens a file.
 fn open_flags(number: i64) -> Option<usize> {
     match number {
@@ -123,7 +128,14 @@ impl Sites {
     }
 
     /// Decodes a call on this [`operand`]. `None` unless that is in the data directory, or is an internet socket.
-    pub(super) fn of(&mut self, call: &Call<'_>, mut kind: &'static str, path: PathBuf) -> Option<Site> {
+    /// `peer` is the real peer of a relayed socket.
+    pub(super) fn of(
+        &mut self,
+        call: &Call<'_>,
+        mut kind: &'static str,
+        path: PathBuf,
+        peer: Option<SocketAddr>,
+    ) -> Option<Site> {
         let is_socket = path.as_os_str().as_bytes().starts_with(b"socket:");
         if is_socket {
             kind = "send";
@@ -133,7 +145,7 @@ impl Sites {
         if let Some(file) = self.names.get(path.as_os_str()) {
             return Some(Site { call: kind, file: file.clone()? });
         }
-        let file = if is_socket { socket_name(call) } else { self.file_name(&path) }.map(Arc::from);
+        let file = if is_socket { socket_name(call, peer) } else { self.file_name(&path) }.map(Arc::from);
         if self.names.len() >= NAMES_MAX {
             self.names.clear();
         }
@@ -193,19 +205,19 @@ pub(super) fn process_of(thread: i32) -> Option<i32> {
 }
 
 /// Names a socket after its server-side port, such as `port-2380`. `None` if it is not an internet socket.
-fn socket_name(call: &Call<'_>) -> Option<String> {
+fn socket_name(call: &Call<'_>, peer: Option<SocketAddr>) -> Option<String> {
     let Ok(socket) = sys::copy_descriptor(process_of(call.thread)?, call.args[0] as i32) else {
         return Some("socket".to_owned());
     };
-    Some(match service_port(socket)? {
+    Some(match service_port(socket, peer)? {
         port @ 1..EPHEMERAL => format!("port-{port}"),
         _ => "socket".to_owned(),
     })
 }
 
 /// The lower of the two ports of an internet socket.
-fn service_port(socket: OwnedFd) -> Option<u16> {
+fn service_port(socket: OwnedFd, peer: Option<SocketAddr>) -> Option<u16> {
     let socket = TcpStream::from(socket);
     let local = socket.local_addr().ok()?.port();
-    Some(socket.peer_addr().map_or(local, |peer| peer.port().min(local)))
+    Some(peer.or(socket.peer_addr().ok()).map_or(local, |peer| peer.port().min(local)))
 }

@@ -13,8 +13,9 @@ use tokio::process::Command;
 use tokio::task::JoinSet;
 
 use super::LocalNode;
+use crate::agent::points::Recording;
 use crate::agent::{self, Message, Reply, Request, Setup};
-use crate::cluster::{AgentLink, Cluster, NodeHandle, PipeLink};
+use crate::cluster::{AgentLink, Cluster, NodeHandle, PipeLink, test_calls};
 use crate::containers;
 use crate::isolation::node::no_virtual_network;
 use crate::isolation::rtnl::Rtnl;
@@ -68,6 +69,7 @@ impl LocalCluster {
         build_bridge(&wiring)?;
         supervision::tell(&supervision::Request::Wire(wiring.clone()))?;
         wiring.install();
+        test_calls::set_up(watches_calls(prepare))?;
 
         let mut starting = JoinSet::new();
         let is_taken = layout.iter().any(|node| node.name == "switch");
@@ -125,6 +127,10 @@ impl LocalCluster {
     }
 }
 
+fn watches_calls(prepare: &[String]) -> bool {
+    prepare.iter().any(|kind| Recording::named(kind).is_some())
+}
+
 fn build_bridge(wiring: &Wiring) -> Result<()> {
     let mut links = Rtnl::open().context("opening a netlink socket")?;
     // The kernel may not have removed the interfaces of an earlier cluster yet.
@@ -171,6 +177,8 @@ async fn start_agent(node: Node, number: Option<u8>, setup: Setup) -> Result<Nod
     command.arg0("squall").arg(agent::COMMAND).env("PATH", super::path_with_sbin());
     command.env(NODE_VARIABLE, &setup.node);
     let (link, wiring) = (PipeLink::start(&node.name, &mut command)?, Wiring::current());
+    // A process that exits because the relay has spoilt its connection is restarted.
+    let may_restart = watches_calls(&setup.prepare);
     let wire = wiring.has_networks().then(|| Message::Wire { wiring: (*wiring).clone(), number });
     for message in [Message::Request(Request::Setup(setup))].into_iter().chain(wire) {
         match link.send_message(message).await? {
@@ -182,7 +190,9 @@ async fn start_agent(node: Node, number: Option<u8>, setup: Setup) -> Result<Nod
             other => bail!("{}: the agent answered setup with {other:?}", node.name),
         }
     }
-    Ok(NodeHandle::new(node, Arc::new(link)))
+    let handle = NodeHandle::new(node, Arc::new(link));
+    handle.wanted.locked().may_restart = may_restart;
+    Ok(handle)
 }
 
 /// The hosts file of a node. Each node is listed under its number first, which is its host name.

@@ -1,20 +1,15 @@
 //! The calls that a node has made to services: how many of each kind, and the latest in order.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::net::SocketAddr;
 
 use squall_history::RemoteCall;
+use squall_wire::{Call, Vocabulary};
 
 use crate::agent::logs::stamps::unix_ns;
-use crate::agent::points::protocols::Request;
-use crate::agent::points::request::{LoggedCall, Peers, PointCount, Stage};
+use crate::agent::points::request::{CallNumber, LoggedCall, Peers, PointCount, Route, Stage};
 
 /// The most kinds of call on a node.
-const KINDS_MAX: usize = 2000;
-
-/// The most names with the same first word that one callee gets. The others probably contain an id that was not
-/// recognized, so they are all named by that word alone.
-const NAMES_MAX: usize = 32;
+const KINDS_MAX: usize = 10_000;
 
 /// The most calls that are remembered.
 const CALLS_MAX: usize = 200_000;
@@ -27,7 +22,7 @@ const AROUND_NS: i64 = 3_000_000_000;
 const OF_THREAD: usize = 8;
 
 struct Kind {
-    peer: SocketAddr,
+    route: Route,
     call: RemoteCall,
     count: PointCount,
 }
@@ -35,6 +30,7 @@ struct Kind {
 struct Entry {
     unix_ns: i64,
     kind: usize,
+    number: CallNumber,
     thread: i32,
     arm: Option<u64>,
 }
@@ -43,63 +39,84 @@ struct Entry {
 #[derive(Default)]
 pub(in crate::agent::points) struct Log {
     pub(in crate::agent::points) peers: Peers,
+    pub(in crate::agent::points) stage: Stage,
     kinds: Vec<Kind>,
     /// The indices of the kinds.
-    by_name: BTreeMap<(SocketAddr, String), usize>,
+    by_name: BTreeMap<(Route, String), usize>,
+    vocabularies: BTreeMap<Route, Vocabulary>,
     calls: VecDeque<Entry>,
-    /// The number of calls that were dropped from the front of `calls`.
-    forgotten: usize,
+    /// The first reason for which calls on a route were not read.
+    unread: BTreeMap<Route, String>,
 }
 
 impl Log {
-    /// Counts a call, and returns its number. The name is shortened if there are too many like it.
     pub(in crate::agent::points) fn add(
         &mut self,
-        (peer, thread): (SocketAddr, i32),
-        request: &mut Request,
-        stage: Stage,
-    ) -> Option<usize> {
-        let kind = self.kind(peer, request)?;
-        let Kind { call, count, .. } = &mut self.kinds[kind];
-        count.add(stage);
-        call.merge(&request.call());
+        route: Route,
+        (number, thread): (CallNumber, i32),
+        call: &Call,
+    ) {
+        let Some(kind) = self.kind(route, call) else { return };
+        self.kinds[kind].count.add(self.stage);
+        self.kinds[kind].call.merge(&call.recorded());
         if self.calls.len() == CALLS_MAX {
             self.calls.pop_front();
-            self.forgotten += 1;
         }
-        self.calls.push_back(Entry { unix_ns: unix_ns(), kind, thread, arm: None });
-        Some(self.forgotten + self.calls.len() - 1)
+        self.calls.push_back(Entry { unix_ns: unix_ns(), kind, number, thread, arm: None });
     }
 
-    fn kind(&mut self, peer: SocketAddr, request: &mut Request) -> Option<usize> {
-        let key = (peer, request.name.clone());
-        if let Some(&kind) = self.by_name.get(&key) {
+    /// Notes that a call has had a reply, although it need not have one.
+    pub(in crate::agent::points) fn add_reply(&mut self, route: Route, call: &Call) {
+        self.kind(route, call).into_iter().for_each(|kind| self.kinds[kind].call.has_reply = true);
+    }
+
+    fn kind(&mut self, route: Route, call: &Call) -> Option<usize> {
+        if let Some(&kind) = self.by_name.get(&(route, call.name.clone())) {
             return Some(kind);
         }
-        if let Some((verb, _)) = key.1.split_once(' ')
-            && self.by_name.range((peer, format!("{verb} "))..(peer, format!("{verb}!"))).count() >= NAMES_MAX
-        {
-            request.name.truncate(verb.len());
-            return self.kind(peer, request);
+        let key = (route, self.vocabularies.entry(route).or_default().name(call));
+        if !self.by_name.contains_key(&key) {
+            if self.kinds.len() == KINDS_MAX {
+                self.warn(
+                    route,
+                    &format!(
+                        "a node lists at most {KINDS_MAX} different calls. Patterns still select the others"
+                    ),
+                );
+                return None;
+            }
+            let mut call = call.recorded();
+            call.name.clone_from(&key.1);
+            self.by_name.insert(key.clone(), self.kinds.len());
+            self.kinds.push(Kind { route, call, count: PointCount::default() });
         }
-        let kind = Some(self.kinds.len()).filter(|&kinds| kinds < KINDS_MAX)?;
-        self.kinds.push(Kind { peer, call: request.call(), count: PointCount::default() });
-        self.by_name.insert(key, kind);
-        Some(kind)
+        self.by_name.get(&key).copied()
     }
 
-    /// Notes that the call with this number was claimed for faults.
-    pub(in crate::agent::points) fn mark(&mut self, number: usize, arm: u64) {
-        if let Some(call) = number.checked_sub(self.forgotten).and_then(|at| self.calls.get_mut(at)) {
-            call.arm = Some(arm);
-        }
+    /// Notes that a call was claimed under this arm id.
+    pub(in crate::agent::points) fn mark(&mut self, number: CallNumber, arm: u64) {
+        self.calls
+            .iter_mut()
+            .rfind(|call| call.number == number)
+            .into_iter()
+            .for_each(|call| call.arm = Some(arm));
     }
 
-    /// The counts. A key occurs once for each address that was called.
+    pub(in crate::agent::points) fn warn(&mut self, route: Route, reason: &str) {
+        self.unread.entry(route).or_insert_with(|| reason.to_owned());
+    }
+
+    pub(in crate::agent::points) fn unread(&self) -> impl Iterator<Item = String> {
+        self.unread.iter().map(|(&route, reason)| {
+            let [(from, _), (to, _)] = self.peers.ends(route, false);
+            format!("Calls on {from}>{to} were not read: {reason}.")
+        })
+    }
+
     pub(in crate::agent::points) fn counts(&self) -> impl Iterator<Item = PointCount> {
-        let named =
-            |kind: &Kind| PointCount { point: self.peers.point(kind.peer, kind.call.clone()), ..kind.count };
-        self.kinds.iter().map(named)
+        self.kinds
+            .iter()
+            .map(|kind| PointCount { point: self.peers.point(kind.route, kind.call.clone()), ..kind.count })
     }
 
     /// The calls that are close to these times, or to a claimed call of the same thread.
@@ -117,27 +134,11 @@ impl Log {
             choose(middle, OF_THREAD, &|call| call.thread == claimed.thread);
         }
         let logged = |at: usize| {
-            let Entry { unix_ns, kind, thread, arm } = calls[at];
-            let Kind { peer, call, .. } = &self.kinds[kind];
-            LoggedCall { unix_ns, to: self.peers.callee(*peer).1, name: call.name.clone(), thread, arm }
+            let Entry { unix_ns, kind, thread, arm, .. } = calls[at];
+            let Kind { route, call, .. } = &self.kinds[kind];
+            let [(_, from), (_, to)] = self.peers.ends(*route, call.is_pushed);
+            LoggedCall { unix_ns, from, to, name: call.name.clone(), thread, arm }
         };
         chosen.into_iter().map(logged).collect()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn names_that_never_recur_share_one_point() {
-        let (mut log, peer) = (Log::default(), SocketAddr::from(([127, 0, 0, 1], 80)));
-        for number in 0..1000 {
-            let name = format!("GET /users/{}", "x".repeat(number));
-            let mut request = Request { name, ..Request::default() };
-            assert_eq!(log.add((peer, 1), &mut request, Stage::Running), Some(number));
-        }
-        let counts = Vec::from_iter(log.counts().map(|count| (count.point.key, count.while_running)));
-        assert_eq!(counts[NAMES_MAX..], [("node>localhost:80 GET".to_owned(), 1000 - NAMES_MAX as u64)]);
     }
 }

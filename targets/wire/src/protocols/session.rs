@@ -1,0 +1,107 @@
+//! Follows the transactions of an SQL connection: a commit's name, and the errors of a statement, depend on them.
+
+use std::mem::take;
+
+use squall_history::call_acts::CallError;
+
+use super::sql::{Dialect, Isolation, Role, Statement};
+use crate::call::{Call, Changes, Effect};
+use crate::ledger::Recent;
+use crate::names;
+
+#[derive(Default)]
+pub(super) struct Session {
+    /// Prepared statements by id.
+    pub(super) prepared: Recent<u64, Vec<Statement>>,
+    pub(super) default: Isolation,
+    transaction: Transaction,
+}
+
+#[derive(Default)]
+struct Transaction {
+    changes: Changes,
+    /// The former name of the last change.
+    last_change: String,
+    isolation: Option<Isolation>,
+    /// Whether it has failed, or is distributed. A plain rollback then cannot stand for a conflict.
+    is_exempt: bool,
+}
+
+impl Session {
+    /// The server has said that no transaction is open.
+    pub(super) fn is_idle(&mut self) {
+        self.transaction = Transaction::default();
+    }
+
+    /// The server has said whether the open transaction has failed.
+    pub(super) fn has_failed(&mut self, has_failed: bool) {
+        self.transaction.is_exempt = has_failed;
+    }
+
+    pub(super) fn execute(&mut self, id: u64, dialect: Dialect) -> Call {
+        let statements = self.prepared.get(&id).cloned();
+        self.run(statements.unwrap_or_else(|| Statement::unknown("EXECUTE")), dialect)
+    }
+
+    /// Names a request after its commit, or else after the first of its most significant statements.
+    pub(super) fn run(&mut self, statements: Vec<Statement>, dialect: Dialect) -> Call {
+        let mut errors =
+            if let [only] = &statements[..] { self.conflicts(only.role, dialect) } else { Vec::new() };
+        errors.push(CallError::Shutdown);
+        let calls =
+            Vec::from_iter(statements.into_iter().map(|it| (it.role == Role::Commit, self.follow(it))));
+        let first = calls
+            .iter()
+            .map(|(_, call)| call)
+            .reduce(|best, it| if it.effect > best.effect { it } else { best });
+        let commit = calls.iter().find(|(commits, call)| *commits && call.effect == Effect::Write);
+        let mut call = match (commit, first) {
+            (Some((_, commit)), Some(first)) => {
+                Call { aliases: vec![names::finished_formerly(&first.former)], ..commit.clone() }
+            }
+            (None, Some(first)) => first.clone(),
+            // Drivers check a connection with an empty query.
+            (_, None) => Call::new(Effect::Setup, "PING"),
+        };
+        call.errors = errors;
+        call
+    }
+
+    fn follow(&mut self, Statement { mut call, role, isolation }: Statement) -> Call {
+        match role {
+            Role::Commit => {
+                let Transaction { changes, last_change, .. } = take(&mut self.transaction);
+                let Some(changes) = changes.listed() else { return Call { effect: Effect::Read, ..call } };
+                (call.name, call.former) =
+                    (format!("COMMIT after {changes}"), format!("COMMIT after {last_change}"));
+            }
+            Role::Begin | Role::Rollback => {
+                self.transaction = Transaction { isolation, ..Transaction::default() }
+            }
+            Role::SetsDefault => self.default = isolation.unwrap_or(self.default),
+            _ if call.effect == Effect::Write => {
+                self.transaction.changes.add(&call);
+                self.transaction.last_change.clone_from(&call.former);
+                self.transaction.is_exempt |= call.name.starts_with("XA ");
+            }
+            _ => self.transaction.isolation = isolation.or(self.transaction.isolation),
+        }
+        call
+    }
+
+    /// The errors that other transactions can cause at a statement.
+    fn conflicts(&self, role: Role, dialect: Dialect) -> Vec<CallError> {
+        use CallError::{Deadlock, Serialization};
+        let Transaction { last_change, isolation, is_exempt, .. } = &self.transaction;
+        match (dialect, role, isolation.unwrap_or(self.default)) {
+            _ if *is_exempt => Vec::new(),
+            (Dialect::Mysql, Role::Locks, _) => vec![Deadlock, Serialization],
+            (Dialect::Mysql, ..) => Vec::new(),
+            (_, Role::Locks, Isolation::ReadCommitted) => vec![Deadlock],
+            (_, Role::Locks, _) => vec![Serialization, Deadlock],
+            (_, Role::Reads, Isolation::Serializable) => vec![Serialization],
+            (_, Role::Commit, Isolation::Serializable) if !last_change.is_empty() => vec![Serialization],
+            _ => Vec::new(),
+        }
+    }
+}
