@@ -117,7 +117,7 @@ impl Points {
         let lists =
             join_all(nodes.iter().map(|node| node.points::<Vec<PointCount>>(PointsRequest::List))).await;
         let (mut points, mut errors) = (BTreeMap::<String, CrashPoint>::new(), Vec::new());
-        // A call that was seen before its parameters were learnt, or on another node, has its own words in their places.
+        // A call that a node saw before it had learnt the parameters has its own words in their places.
         let calls = lists.iter().flatten().flatten().filter_map(|count| count.point.remote.as_ref());
         let general =
             BTreeSet::from_iter(calls.filter(|call| call.name.contains('*')).map(|call| hidden(call.key())));

@@ -255,6 +255,13 @@ impl Conversation {
         }
     }
 
+    /// Whether the server is in the body of a reply, and more of it can be received.
+    pub fn is_replying(&self) -> bool {
+        let is_in_body = !self.flows.server.is_between_messages()
+            || self.parser.as_ref().is_some_and(|it| it.is_in_body());
+        is_in_body && self.has_room(Side::Server)
+    }
+
     /// Whether an error has ended the conversation. Both streams end after the bytes that are left to forward.
     pub fn is_over(&self) -> bool {
         self.flows.server.is_cut

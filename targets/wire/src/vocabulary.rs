@@ -14,6 +14,9 @@ use crate::names::is_camel_case;
 const IN_DATA: usize = 6;
 const IN_EITHER: usize = 20;
 const IN_OPERATIONS: usize = 200;
+/// Words that name an operation wherever they stand.
+const OPERATIONS: &str = "add all batch cancel confirm count create delete edit export get import list login logout \
+                          me new pay register remove reset search set stats status submit update";
 /// The most places whose words are counted.
 const PLACES_MAX: usize = 50_000;
 
@@ -68,7 +71,7 @@ fn places(name: &str) -> Vec<(Range<usize>, usize)> {
         let (before, place) = (name[..at].chars().next_back(), at..at + word.len());
         let follows_noun = !is_among(previous, " N * api rpc graphql internal admin v1 v2 v3");
         let needed = match before {
-            _ if ["", "N", "*"].contains(&word) || is_camel_case(word) => None,
+            _ if ["", "N", "*"].contains(&word) || is_camel_case(word) || is_among(word, OPERATIONS) => None,
             None => None,
             Some(' ') if !word.contains(char::is_lowercase) => None,
             Some(' ') => Some(IN_OPERATIONS),

@@ -240,6 +240,10 @@ pub(crate) fn enter(world: &mut World, id: Tid) -> Next {
 
 /// Whether the node's agent must see a call: a crash point, or a sync for its faulty disk.
 fn concerns_agent(world: &mut World, call: &Call) -> bool {
+    // A further `connect` only asks for the outcome, or is repeated with a new socket.
+    if call.number() == libc::SYS_connect && !sockets::is_new(world, call) {
+        return false;
+    }
     let &mut Process { observed_by, role, host, .. } = world.process_of(call.thread);
     let is_point = || world.points.iter().any(|point| point.matches(call.number(), &call.args()));
     observed_by.is_some() && call.progress.is_none() && is_point()

@@ -35,6 +35,12 @@ pub(super) fn find(world: &World, kind: Descriptor) -> Option<SocketId> {
     world.network.find(inode)
 }
 
+/// Whether a call is on a TCP socket that has never been asked to connect.
+pub(super) fn is_new(world: &mut World, call: &Call) -> bool {
+    let id = kind_of(world, call).ok().and_then(|kind| find(world, kind));
+    id.is_some_and(|id| world.network.sockets[id].stage == Stage::New)
+}
+
 /// Runs `handler` for a TCP socket, and leaves other descriptors to the kernel.
 pub(super) fn on_socket(
     world: &mut World,

@@ -48,6 +48,13 @@ def reset(link):
     link.close()
 
 
+def await_partition():
+    with contextlib.suppress(TimeoutError):
+        while True:
+            socket.create_connection(("callee", 7000), 0.5).close()
+            time.sleep(0.1)
+
+
 def request(name, length=0):
     return f"{'PUT' if name == 'duplicate' else 'POST'} /{name} HTTP/1.1\r\nContent-Length: {length}\r\n\r\n".encode()
 
@@ -58,15 +65,16 @@ def call(port, name, actor):
     if name == "bound":
         link.bind(("", 6000))
     if name == "unreachable":
-        time.sleep(2)
+        await_partition()
     link.setblocking(name == "bound")
     seen = [attempt(link.connect, address)]
     if name == "unreachable":
         seen += [events(link, select.POLLOUT, 1), attempt(link.connect, address), attempt(link.getpeername)]
+        link = link.dup()
     seen += [bool(events(link, select.POLLOUT, 30)), attempt(link.connect, address)]
     link.setblocking(True)
     if name == "refused":
-        return seen
+        return seen + [attempt(link.connect, it) for it in (address, address, (address[0], 7000))]
     if name in ("mapped", "bound", "unreachable"):
         own = link.getsockname()
         return seen + [link.getpeername()[:2], own[0], int(link.recv(99)) == own[1], own[1] == 6000]
@@ -92,7 +100,7 @@ def call(port, name, actor):
             link.setsockopt(socket.IPPROTO_TCP, option, 1)
     elif name == "user-time-out":
         link.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, 500)
-        time.sleep(2)
+        await_partition()
         link.sendall(request(name))
     elif actor != "caller":
         link.sendall(request(name))

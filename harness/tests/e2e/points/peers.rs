@@ -14,7 +14,7 @@ const WATCHED: &str = "points = 'calls'\n";
 /// The observations of each side in each scene of `peers.py`.
 type Seen = BTreeMap<(&'static str, String), Value>;
 
-fn folder() -> Option<Folder> {
+fn folder_or_skip() -> Option<Folder> {
     let folder = has(&["python3", "openssl"]).then(Folder::new)?;
     folder.write("peers.py", include_str!("peers.py"));
     make_certificate(&folder, "callee");
@@ -30,8 +30,7 @@ fn write_target(folder: &Folder, script: &str, arguments: &[&str]) {
             [&["python3", &script, name], arguments].concat()
         )
     };
-    let load =
-        "load = [{ name = 'begin', run = ['bash', '-c', 'echo >/dev/tcp/10.92.0.2/7000; sleep 0.05'] }]";
+    let load = "load = [{ name = 'a', copies = 2, run = ['bash', '-c', 'echo >/dev/tcp/10.92.0.2/7000; sleep 0.05'] }]";
     folder.write(
         "app.toml",
         format!(
@@ -67,7 +66,7 @@ fn faults_are_those_of_real_peers(flags: &str) {
         "error-after",
         "duplicate",
     ];
-    let Some(folder) = folder() else { return };
+    let Some(folder) = folder_or_skip() else { return };
     let names = ACTS.map(|act| act.replace('+', "-"));
     let scenes = Vec::from_iter(
         names.iter().flat_map(|name| ["caller", "callee"].map(|side| format!("{name}.{side}"))),
@@ -99,9 +98,9 @@ fn each_fault_looks_as_if_the_other_side_had_really_failed_so() {
 #[cfg(target_arch = "x86_64")]
 fn also_in_a_deterministic_run() {
     faults_are_those_of_real_peers(DETERMINISTIC);
-    let Some(folder) = folder() else { return };
+    let Some(folder) = folder_or_skip() else { return };
     let scenes = ["refused", "mapped", "bound", "garbage", "unreachable"];
-    assert_invisible(&folder, &scenes, &step("partition:one", 3), (7, DETERMINISTIC), 9);
+    assert_invisible(&folder, &scenes, &step("partition:one", 4), (8, DETERMINISTIC), 9);
 }
 
 fn step(fault: &str, seconds: u32) -> String {
@@ -125,9 +124,9 @@ fn assert_invisible(
 
 #[test]
 fn watching_changes_nothing_without_a_fault() {
-    let Some(folder) = folder() else { return };
+    let Some(folder) = folder_or_skip() else { return };
     let scenes = ["refused", "mapped", "bound", "garbage", "large.50", "tls", "tls-old", "tls-ragged"];
-    assert_invisible(&folder, &scenes, "", (4, ""), 15);
+    assert_invisible(&folder, &scenes, "", (6, ""), 15);
     let keys = Vec::from_iter(points(&folder.run()).into_iter().map(|point| point.key));
     assert!(
         ["tls", "tls-old", "large"].iter().all(|it| keys.contains(&format!("caller>callee POST /{it}"))),
@@ -137,12 +136,12 @@ fn watching_changes_nothing_without_a_fault() {
 
 #[test]
 fn nor_during_a_partition() {
-    let Some(folder) = folder() else { return };
+    let Some(folder) = folder_or_skip() else { return };
     let seen = assert_invisible(
         &folder,
         &["unreachable", "keep-alive", "user-time-out"],
-        &step("partition:one", 3),
-        (8, ""),
+        &step("partition:one", 4),
+        (9, ""),
         4,
     );
     assert_eq!(format!("{seen:?}").matches("ETIMEDOUT").count(), 2, "{seen:#?}");
@@ -150,9 +149,9 @@ fn nor_during_a_partition() {
 
 #[test]
 fn nor_when_either_side_dies() {
-    let Some(folder) = folder().filter(|_| has_fuse()) else { return };
+    let Some(folder) = folder_or_skip().filter(|_| has_fuse()) else { return };
     for fault in ["kill:caller", "kill:callee", "power:caller", "power:callee"] {
-        assert_invisible(&folder, &["idle", "unread"], &step(fault, 1), (2, ""), 2);
+        assert_invisible(&folder, &["idle", "unread"], &step(fault, 1), (3, ""), 2);
     }
 }
 
@@ -177,7 +176,7 @@ while True:
 
 #[test]
 fn without_the_key_a_link_is_read_unless_its_caller_verifies() {
-    let Some(folder) = folder() else { return };
+    let Some(folder) = folder_or_skip() else { return };
     let encrypt = "openssl pkey -in key.pem -aes128 -passout pass:secret -out new && mv new key.pem";
     crate::squall::ended(folder.command("sh").args(["-c", encrypt])).code(0);
     folder.write("tls.py", WITHOUT_KEY);

@@ -274,6 +274,29 @@ impl Descriptor {
 /// call pass, because no process can answer it yet.
 pub(crate) const OWN_SEND: u32 = 0x5371_616c;
 
+/// Whether a thread belongs to a process.
+pub(crate) fn has_thread(process: i32, thread: i32) -> bool {
+    // SAFETY: the call takes only numbers, and signal 0 is not sent.
+    unsafe { libc::syscall(libc::SYS_tgkill, process, thread, 0) == 0 }
+}
+
+/// The number that identifies the network namespace of a socket (Linux 5.14).
+pub(crate) fn network_of(socket: BorrowedFd<'_>) -> Option<u64> {
+    const SO_NETNS_COOKIE: i32 = 71;
+    let (mut cookie, mut length) = (0_u64, 8);
+    // SAFETY: the kernel writes at most `length` bytes.
+    let result = unsafe {
+        libc::getsockopt(
+            socket.as_raw_fd(),
+            libc::SOL_SOCKET,
+            SO_NETNS_COOKIE,
+            (&raw mut cookie).cast(),
+            &raw mut length,
+        )
+    };
+    (result == 0).then_some(cookie)
+}
+
 /// A copy of a descriptor of another process (Linux 5.6).
 pub(crate) fn copy_descriptor(process: i32, descriptor: i32) -> io::Result<OwnedFd> {
     let owned = |result: libc::c_long| {

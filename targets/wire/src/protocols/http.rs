@@ -1,4 +1,4 @@
-//! HTTP/1. The reply is the head of the final response. An error is that of a gateway, which then closes the connection.
+//! HTTP/1. The reply is the head of the final response. An error is that of a gateway, which then hangs up.
 
 use std::collections::VecDeque;
 
@@ -203,6 +203,10 @@ impl Parser for Http {
 
     fn is_next(&self, id: Id) -> bool {
         self.next.server == Part::Head && self.awaited.front().is_none_or(|first| first.id == id)
+    }
+
+    fn is_in_body(&self) -> bool {
+        self.next.server != Part::Head
     }
 
     fn repeat(&mut self, event: &Event, flows: &mut Sides<Flow>) {

@@ -44,6 +44,8 @@ pub(super) struct Http2 {
     /// The streams whose frames are dropped.
     failed: Recent<u32, ()>,
     is_uncompressed: bool,
+    /// The stream of the latest response, until its body ends.
+    body: Option<u32>,
 }
 
 struct Stream {
@@ -224,6 +226,8 @@ impl Parser for Http2 {
             found.end(id, "SETTINGS");
             found.appended.server.extend(waiting);
         }
+        let ends = head.kind == RST_STREAM || head.flags & END_STREAM != 0;
+        self.body.take_if(|stream| *stream == head.stream && ends);
         let Some(stream) = self.streams.get(&head.stream) else { return Ok(end) };
         let status = match (head.kind, headers.get(":status"), headers.get("grpc-status")) {
             (RST_STREAM, ..) => "RST_STREAM".to_owned(),
@@ -239,8 +243,13 @@ impl Parser for Http2 {
             (DATA, ..) if !stream.is_request_complete => "the first message of a stream".to_owned(),
             _ => return Ok(end),
         };
+        self.body = (head.kind == HEADERS && !ends).then_some(head.stream);
         found.end(self.streams.remove(&head.stream).map(|stream| stream.id), status);
         Ok(end)
+    }
+
+    fn is_in_body(&self) -> bool {
+        self.body.is_some()
     }
 
     fn fail(

@@ -60,6 +60,11 @@ pub(crate) trait Parser: Send {
         true
     }
 
+    /// Whether the latest reply has a body that has not ended.
+    fn is_in_body(&self) -> bool {
+        false
+    }
+
     /// Drops the reply to a call that can be repeated, and has the call delivered again.
     fn repeat(&mut self, _event: &Event, _flows: &mut Sides<Flow>) {}
 }

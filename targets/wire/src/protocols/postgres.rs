@@ -113,7 +113,6 @@ impl Postgres {
 
     /// Ends the calls up to the message that `ReadyForQuery` answers.
     fn ready(&mut self, state: u8, found: &mut Ledger) {
-        let error = self.error.take();
         // After an error in the extended protocol, the server skips everything up to a `Sync`.
         let skips = self.awaited.front().is_some_and(|first| !SYNCING.contains(&first.kind));
         while let Some(Awaited { kind, id, .. }) = self.awaited.pop_front() {
@@ -122,11 +121,18 @@ impl Postgres {
                 break;
             }
         }
-        for (id, tag) in take(&mut self.done) {
-            let status = error.as_ref().filter(|_| tag != "COMMIT").unwrap_or(&tag);
-            let status = if status.is_empty() { "ReadyForQuery" } else { status };
-            found.end(id, format!("{status}{}", if state == b'T' { ", not committed yet" } else { "" }));
+        // The fate of a statement is that of its transaction, which a later one in the batch may have ended.
+        let (mut error, mut remark) =
+            (self.error.take(), if state == b'T' { ", not committed yet" } else { "" });
+        for tag in self.done.values_mut().rev() {
+            match &**tag {
+                "COMMIT" => (error, remark) = (None, ", committed"),
+                "ROLLBACK" => remark = ", rolled back",
+                "" => *tag = error.clone().unwrap_or("ReadyForQuery".to_owned()),
+                _ => *tag = error.clone().unwrap_or(format!("{tag}{remark}")),
+            }
         }
+        take(&mut self.done).into_iter().for_each(|(id, status)| found.end(id, status));
         match state {
             _ if !self.awaited.is_empty() => {}
             b'I' => self.session.is_idle(),
@@ -218,7 +224,10 @@ impl Parser for Postgres {
             _ if first.is_ours => found.drop_message(),
             _ => first.id.into_iter().for_each(|id| found.part(id)),
         }
-        if let Some(id) = first.id.filter(|_| b"C12".contains(&kind)) {
+        if let Some(id) = first
+            .id
+            .filter(|id| b"C12".contains(&kind) && self.done.get(id).is_none_or(|tag| tag != "COMMIT"))
+        {
             self.done.insert(id, code(body.bytes));
         }
         match (kind, first.kind) {

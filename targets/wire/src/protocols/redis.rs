@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::mem::take;
 
-use squall_history::call_acts::CallError;
+use squall_history::call_acts::{CallError, Edit};
 
 use super::{PIPELINE_MAX, Parser};
 use crate::call::{Call, Changes, Effect};
@@ -30,7 +30,9 @@ const WRITES: &str = "SET SETNX SETEX PSETEX MSET MSETNX GETSET GETDEL GETEX APP
                       HDEL HINCRBY HINCRBYFLOAT LPUSH RPUSH LPUSHX RPUSHX LPOP RPOP BLPOP BRPOP LMPOP BLMPOP LMOVE \
                       BLMOVE RPOPLPUSH BRPOPLPUSH LINSERT LREM LSET LTRIM SADD SREM SPOP SMOVE ZADD ZREM ZINCRBY \
                       ZPOPMIN ZPOPMAX BZPOPMIN BZPOPMAX ZMPOP BZMPOP ZREMRANGEBYSCORE ZREMRANGEBYRANK XADD XDEL XTRIM \
-                      XACK XCLAIM XAUTOCLAIM XREADGROUP PFADD GEOADD FLUSHALL FLUSHDB";
+                      XACK XCLAIM XAUTOCLAIM XREADGROUP PFADD GEOADD FLUSHALL FLUSHDB BITFIELD BITOP COPY MOVE \
+                      RENAMENX RESTORE PFMERGE SDIFFSTORE SINTERSTORE SUNIONSTORE ZDIFFSTORE ZINTERSTORE ZUNIONSTORE \
+                      ZRANGESTORE ZREMRANGEBYLEX XGROUP";
 const SCRIPTS: &str = "EVAL EVALSHA FCALL";
 /// Commands that get one confirmation for each channel.
 const SUBSCRIPTIONS: &str = "SUBSCRIBE PSUBSCRIBE SSUBSCRIBE UNSUBSCRIBE PUNSUBSCRIBE SUNSUBSCRIBE";
@@ -62,6 +64,7 @@ struct Transaction {
 struct Awaited {
     id: Id,
     kind: Kind,
+    is_script: bool,
     /// The errors that it can get, and the one that it does get.
     errors: Vec<CallError>,
     error: Option<CallError>,
@@ -312,7 +315,13 @@ impl Parser for Redis {
         self.is_streaming |= is_among(&verb, "MONITOR SYNC PSYNC")
             || verb == "CLIENT" && arguments.first().is_some_and(|word| is_among(word, "REPLY"));
         found.switch = self.is_streaming.then_some(Switch::Unpair);
-        self.awaited.extend((!self.is_streaming).then_some(Awaited { id, kind, errors, error: None }));
+        self.awaited.extend((!self.is_streaming).then_some(Awaited {
+            id,
+            kind,
+            is_script: is_among(&verb, SCRIPTS),
+            errors,
+            error: None,
+        }));
         Ok(end)
     }
 
@@ -334,6 +343,13 @@ impl Parser for Redis {
         }
         self.left.server = reply.elements;
         self.skip(Side::Server, input, reply.end)
+    }
+
+    /// A replica refuses a script only if that writes, which cannot be known.
+    fn allows(&self, event: &Event, edit: Edit) -> bool {
+        let mut later = self.awaited.iter().rev().take_while(|it| it.id > event.id);
+        edit != Edit::Error(Some(CallError::ReadOnly))
+            || !later.any(|it| it.is_script && it.kind == Kind::Plain)
     }
 
     /// The server's condition also holds for the commands that follow in the pipeline.

@@ -78,6 +78,7 @@ impl Session {
             Role::Begin | Role::Rollback => {
                 self.transaction = Transaction { isolation, ..Transaction::default() }
             }
+            Role::ResetsDefault => self.default = Isolation::default(),
             Role::SetsDefault => self.default = isolation.unwrap_or(self.default),
             _ if call.effect == Effect::Write => {
                 self.transaction.changes.add(&call);

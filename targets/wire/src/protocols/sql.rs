@@ -42,6 +42,7 @@ pub(super) enum Role {
     Reads,
     /// It sets something for all later transactions.
     SetsDefault,
+    ResetsDefault,
     Other,
 }
 
@@ -81,6 +82,7 @@ pub(super) fn isolation(text: &[u8]) -> Option<Isolation> {
 fn role(call: &Call, tokens: &[Token]) -> Role {
     let has = |words| tokens.iter().any(|token| token.is(words));
     match call.name.split_once(' ').unwrap_or((&call.name, "")) {
+        ("DISCARD" | "RESET", _) if has("ALL default_transaction_isolation") => Role::ResetsDefault,
         ("BEGIN", _) => Role::Begin,
         ("COMMIT", "") => Role::Commit,
         ("ROLLBACK", "") if !has("TO") => Role::Rollback,

@@ -148,6 +148,10 @@ fn a_statement_gets_only_the_errors_that_its_isolation_allows() {
             &[Serialization, Deadlock, Shutdown],
         ),
         (&[SERIALIZABLE, "UPDATE a", "COMMIT"], &[Serialization, Shutdown]),
+        (
+            &["SET default_transaction_isolation = serializable", "DISCARD ALL", "SELECT * FROM a"],
+            &[Shutdown],
+        ),
         (&[SERIALIZABLE, "COMMIT", "SELECT * FROM a"], &[Shutdown]),
         (
             &["SET default_transaction_isolation = 'serializable'", "BEGIN", "SELECT * FROM a"],
@@ -181,6 +185,14 @@ fn an_error_in_a_pipeline_is_the_outcome_of_its_whole_batch() {
             "UPDATE c = UPDATE 1; NOTIFY jobs (no reply)",
         ),
     ]);
+}
+
+#[test]
+fn a_commit_stands_whatever_follows_it() {
+    let tags = ["BEGIN", "UPDATE 1", "COMMIT", "BEGIN"].map(|tag| postgres(b'C', tag)).concat();
+    let query = postgres(b'Q', "BEGIN; UPDATE a; COMMIT; BEGIN");
+    let events = play(&[(C, STARTUP), (S, READY), (C, &query), (S, &tags), (S, b"Z\0\0\0\x05T")]);
+    assert_eq!(describe(events.last().unwrap()), "COMMIT after UPDATE a = COMMIT");
 }
 
 #[test]

@@ -218,10 +218,12 @@ def count(place, n):
             return sum(it["version"] for it in found.get("kvs", []))
         case "mongodb":
             return mongodb()[place].count_documents({"n": n})
-    # A message that is not expected gets less time.
-    for _ in range(1000 if place == "lost" else 10):
-        if place != "lost" or not received[n]:
-            consumer()()
+    deadline = time.monotonic() + 10
+    while not received[n] and time.monotonic() < deadline:
+        consumer()()
+    # The first few may be delivered again.
+    for _ in range(100 if place == "twice" and n < 30 else 0):
+        consumer()()
     return received[n]
 
 
@@ -238,6 +240,7 @@ while socket.socket().connect_ex(("server", 7000)):
 write = connect()
 for place in places:
     write(place, 0)
+count(places[-1], 0)
 ready = socket.create_server(("", 7000))
 # The first place has by far the most faults.
 for n, place in enumerate(itertools.cycle(places[:1] * 5 + places[1:]), 1):
@@ -245,7 +248,7 @@ for n, place in enumerate(itertools.cycle(places[:1] * 5 + places[1:]), 1):
     try:
         write(place, n)
     except Exception as failure:  # noqa: BLE001
-        error = repr(failure)
+        error = f"{failure!r}: {failure}"
         write = write if isinstance(failure, Refused) else connect()
     if error or place != places[0]:
         print(json.dumps({"place": place, "error": error, "count": count(place, n)}), flush=True)

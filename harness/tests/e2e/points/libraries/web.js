@@ -7,13 +7,14 @@ const readline = require("node:readline");
 
 const counts = {};
 
-// A request takes effect only if its caller is still there after an interim response.
+// A request takes effect only if its caller is still there after an interim response, or the start of the body.
 function handle(request, response) {
   if (request.method === "GET") return response.end(String(counts[request.url] ?? 0));
   if (request.httpVersion === "2.0") response.writeContinue();
+  response.setHeader("x-path", request.url);
+  if (request.url.startsWith("/lost")) response.write("x");
   const timer = setTimeout(() => {
     counts[request.url] = (counts[request.url] ?? 0) + 1;
-    response.setHeader("x-path", request.url);
     response.end("x".repeat(9000));
   }, 10);
   request.resume();
@@ -31,7 +32,8 @@ const clients = {
     new Promise((resolve, reject) => {
       if (!session || session.destroyed) session = http2.connect("http://server:7002").on("error", reject);
       const stream = session.request({ ":method": "PUT", ":path": `/${path}` }).on("error", reject);
-      stream.on("response", (headers) => resolve(headers[":status"])).on("close", () => reject("closed"));
+      stream.on("response", (headers) => stream.on("end", () => resolve(headers[":status"])));
+      stream.on("close", () => reject("closed"));
       stream.resume().end("x".repeat(30000));
     }),
 };

@@ -1,5 +1,6 @@
 //! Decodes a system call into its kind and the file or socket that it acts on.
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, HashMap};
 use std::ffi::OsString;
 use std::fs;
@@ -14,7 +15,7 @@ use nix::libc;
 use super::key::normalized;
 use crate::agent::calls::{Call, Test, Watched};
 use crate::procfs::Process;
-use crate::sys;
+use crate::{supervision, sys};
 
 /// The cache of names is emptied when it has this many entries.
 const NAMES_MAX: usize = 4096;
@@ -176,7 +177,7 @@ pub(super) fn operand(call: &Call<'_>) -> Option<(&'static str, PathBuf)> {
     Some((kind, path))
 }
 
-pub(super) fn descriptor(call: &Call<'_>, descriptor: i32) -> Option<PathBuf> {
+fn descriptor(call: &Call<'_>, descriptor: i32) -> Option<PathBuf> {
     let link = match descriptor {
         libc::AT_FDCWD => Process::of(call.thread).path("cwd"),
         _ => Process::of(call.thread).path(format_args!("fd/{descriptor}")),
@@ -201,7 +202,12 @@ fn path(call: &Call<'_>, directory: i32, address: u64) -> Option<PathBuf> {
 
 /// The process that a thread belongs to.
 pub(super) fn process_of(thread: i32) -> Option<i32> {
-    Process::of(thread).status()?.numbers("Tgid").first().copied()
+    thread_local!(static LAST: Cell<i32> = const { Cell::new(0) });
+    // Reading the status takes far longer than this check, except under a supervisor, which simulates signals.
+    if supervision::is_active() || !sys::has_thread(LAST.get(), thread) {
+        LAST.set(*Process::of(thread).status()?.numbers("Tgid").first()?);
+    }
+    Some(LAST.get())
 }
 
 /// Names a socket after its server-side port, such as `port-2380`. `None` if it is not an internet socket.

@@ -3,9 +3,10 @@
 //! At a `connect`, the agent first connects a socket of its own to the callee. It then connects the caller's socket to
 //! an [`Entrance`] that answers as the callee has. From then on it answers the caller's questions about addresses.
 
-use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
+use std::os::fd::AsFd as _;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::{fs, io, thread};
@@ -25,8 +26,9 @@ use super::socket::{
 };
 use crate::agent::calls::{Call, Observed, Release, Watched};
 use crate::agent::points::request::Route;
-use crate::agent::points::site::{descriptor, process_of};
+use crate::agent::points::site::process_of;
 use crate::procfs::Process;
+use crate::sys;
 
 /// A `connect` call is held for this many milliseconds while the callee has not answered: first together with the
 /// other calls of its process, and then alone.
@@ -55,6 +57,8 @@ pub(in crate::agent::points) struct Diversion {
     entrances: Mutex<BTreeMap<(Greeting, bool), Entrance>>,
     /// The callers' sockets by inode number.
     diverted: Mutex<BTreeMap<u64, Diverted>>,
+    /// The callees that did not answer the last handshake at once. No `connect` is held for them.
+    silent: Mutex<BTreeSet<SocketAddr>>,
 }
 
 #[derive(Clone, Copy)]
@@ -77,27 +81,36 @@ struct Attempt {
 
 impl Diversion {
     pub(in crate::agent::points) fn new(links: Arc<Links>) -> Arc<Diversion> {
-        Arc::new(Diversion { links, entrances: Mutex::default(), diverted: Mutex::default() })
+        Arc::new(Diversion {
+            links,
+            entrances: Mutex::default(),
+            diverted: Mutex::default(),
+            silent: Mutex::default(),
+        })
     }
 
     /// Handles a call if it is one of the [`watched`], and concerns a connection that can be relayed.
     pub(in crate::agent::points) fn observe(self: &Arc<Self>, call: &Call<'_>) -> Option<Observed> {
-        let inode = inode(&descriptor(call, call.args[0] as i32)?)?;
-        let caller =
-            || Some(Foreign { process: process_of(call.thread)?, descriptor: call.args[0] as i32, inode });
+        let address =
+            || socket_address(&call.read_bytes(call.args[1], (call.args[2] as u32).min(24) as usize)?);
+        let peer = if call.number == libc::SYS_connect { Some(address()?) } else { None };
+        // Most servers make no connections.
+        (peer.is_some() || !self.diverted.locked().is_empty()).then_some(())?;
+        let (caller @ Foreign { inode, .. }, copy) =
+            Foreign::open(process_of(call.thread)?, call.args[0] as i32)?;
         let known = self.diverted.locked().get(&inode).copied();
         match (call.number, known) {
-            (libc::SYS_connect, None) => self.connect(call, caller()?),
+            (libc::SYS_connect, None) => self.connect(call, caller, copy, peer?),
             (libc::SYS_connect, Some(Diverted { has_failed: true, .. })) => {
                 self.diverted.locked().remove(&inode).and(None)
             }
             (libc::SYS_getsockname, Some(known)) => tell_address(call, known.addresses.client),
             (libc::SYS_getpeername, Some(known)) => {
-                caller()?.copy()?.peer_addr().ok()?;
+                copy.peer_addr().ok()?;
                 tell_address(call, known.addresses.server)
             }
             (libc::SYS_setsockopt, Some(known)) => {
-                set_option(call, &caller()?.copy()?).ok()?;
+                set_option(call, &copy).ok()?;
                 self.links.with(known.link, |link| link.copy_time_outs()).and(None)
             }
             _ => None,
@@ -113,15 +126,18 @@ impl Diversion {
         Some(addresses.server)
     }
 
-    fn connect(self: &Arc<Self>, call: &Call<'_>, caller: Foreign) -> Option<Observed> {
-        let peer = socket_address(&call.read_bytes(call.args[1], (call.args[2] as u32).min(24) as usize)?)?;
-        let (copy, namespace) =
-            (caller.copy()?, |process: Process| fs::read_link(process.path("ns/net")).ok());
+    fn connect(
+        self: &Arc<Self>,
+        call: &Call<'_>,
+        caller: Foreign,
+        copy: Socket,
+        peer: SocketAddr,
+    ) -> Option<Observed> {
         let is_plain =
             copy.r#type().ok()? == Type::STREAM && copy.peer_addr().is_err() && copy.device().ok()?.is_none();
-        (is_plain && namespace(Process::of(call.thread)) == namespace(Process::own())).then_some(())?;
+        is_plain.then_some(())?;
         // Without a route, the caller's own attempt fails in the same way.
-        let outgoing = dial(&copy, peer).ok()?;
+        let outgoing = dial(&copy, call.thread, peer).ok()?;
         let origin = Origin {
             link: self.links.next_number(),
             route: Route { peer, is_test: call.is_test },
@@ -136,7 +152,7 @@ impl Diversion {
             })
         };
         Some(match connected(&attempt.outgoing, PROMPT_MS) {
-            None => Observed::Later(Box::new(move || {
+            None if !self.silent.locked().contains(&peer) => Observed::Later(Box::new(move || {
                 let outcome = connected(&attempt.outgoing, HELD_MS);
                 divert(attempt, outcome)
             })),
@@ -179,12 +195,20 @@ impl Diversion {
                 Entry::Occupied(entry) => entry.into_mut(),
                 Entry::Vacant(entry) => entry.insert(Entrance::new(greeting, is_ipv6)?),
             };
-            let from = enter(entrance)?;
+            // Two sockets that share their port cannot connect to the same address.
+            let from = enter(entrance).or_else(|error| {
+                if error.kind() != io::ErrorKind::AddrNotAvailable {
+                    return Err(error);
+                }
+                *entrance = Entrance::new(greeting, is_ipv6)?;
+                enter(entrance)
+            })?;
             let incoming = (greeting == Greeting::Accept).then(|| entrance.accept(from)).transpose()?;
             self.finish(attempt, incoming, outcome)?;
         } else {
             let (entrance, diversion) = (Entrance::new(Greeting::Ignore, is_ipv6)?, self.clone());
             let from = enter(&entrance)?;
+            self.silent.locked().insert(origin.route.peer);
             thread::Builder::new()
                 .name("connect".into())
                 .spawn(move || diversion.await_callee(attempt, entrance, from))?;
@@ -197,7 +221,9 @@ impl Diversion {
         let outcome = loop {
             match connected(&attempt.outgoing, CHECK_EVERY_MS) {
                 Some(outcome) => break outcome,
-                None => drop(attempt.caller.copy()?),
+                // The caller may have moved its socket to another descriptor.
+                None if attempt.caller.copy().is_some() || is_in_use(from) => {}
+                None => return None,
             }
         };
         if outcome.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::TimedOut) {
@@ -213,6 +239,7 @@ impl Diversion {
 
     fn finish(&self, attempt: Attempt, incoming: Option<Socket>, outcome: io::Result<()>) -> io::Result<()> {
         let Attempt { origin, caller, blocks, outgoing } = attempt;
+        self.silent.locked().remove(&origin.route.peer);
         match incoming {
             Some(client) => {
                 let mut link = Link::new(origin, caller, Sides { client, server: outgoing })?;
@@ -234,22 +261,37 @@ impl Diversion {
     }
 }
 
+fn is_in_use(address: SocketAddr) -> bool {
+    Socket::new(Domain::for_address(address), Type::STREAM, None)
+        .is_ok_and(|socket| socket.bind(&address.into()).is_err())
+}
+
 /// Whether the callee had accepted a connection before it failed in this way.
 fn was_accepted(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::ConnectionReset | io::ErrorKind::BrokenPipe)
 }
 
 /// Begins the connection that the caller's socket would have made.
-fn dial(caller: &Socket, peer: SocketAddr) -> io::Result<Socket> {
+fn dial(caller: &Socket, thread: i32, peer: SocketAddr) -> io::Result<Socket> {
     let bound = local_address(caller)?;
     let socket = Socket::new(Domain::for_address(bound), Type::STREAM.nonblocking(), None)?;
+    let namespace = |process: Process| fs::read_link(process.path("ns/net")).ok();
+    let networks = sys::network_of(caller.as_fd()).zip(sys::network_of(socket.as_fd()));
+    if networks
+        .map_or_else(|| namespace(Process::of(thread)) != namespace(Process::own()), |(its, own)| its != own)
+    {
+        return Err(io::ErrorKind::NetworkUnreachable.into());
+    }
     if bound.port() != 0 || !bound.ip().is_unspecified() {
         // Both sockets must allow the sharing of their port.
         let was_shared = caller.reuse_address()?;
         caller.set_reuse_address(true).and_then(|()| socket.set_reuse_address(true))?;
+        socket.set_reuse_port(caller.reuse_port()?)?;
         socket.bind(&bound.into()).and(caller.set_reuse_address(was_shared))?;
     }
-    copy_time_outs(caller, &socket)?;
+    if caller.keepalive()? || caller.tcp_user_timeout()?.is_some() {
+        copy_time_outs(caller, &socket)?;
+    }
     begin_connect(&socket, in_family(peer, bound.is_ipv6())).map(|()| socket)
 }
 

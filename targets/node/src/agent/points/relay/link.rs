@@ -14,6 +14,8 @@ use crate::agent::points::request::{Break, Route};
 
 /// While a point is armed, the start of a request or a reply waits this long for its rest.
 const PATIENCE: Duration = Duration::from_millis(20);
+/// A reset waits at most this long for the rest of a reply.
+const REPLY_MAX: Duration = Duration::from_secs(2);
 /// After this many reads, the other connections get their turn.
 const ROUNDS_MAX: usize = 8;
 
@@ -35,8 +37,10 @@ pub(in crate::agent::points) struct Link {
     pub(super) held: Option<Held>,
     /// The times until which each side's incomplete message waits.
     pub(super) waits_until: Sides<Option<Instant>>,
-    /// Whether the caller was shown a certificate that is not the callee's, and has made no call since.
-    pub(super) is_on_trial: bool,
+    /// Whether each side may object to the relay's TLS, and has yet to show that it does not.
+    pub(super) is_on_trial: Sides<bool>,
+    /// The latest time of a reset that waits for the rest of a reply.
+    pub(super) resets_by: Option<Instant>,
     pub(super) is_reset: bool,
 }
 
@@ -66,8 +70,8 @@ pub(super) enum Turn {
 impl Link {
     pub(super) fn new(origin: Origin, caller: Foreign, sockets: Sides<Socket>) -> io::Result<Link> {
         let ends = Sides { client: End::new(sockets.client)?, server: End::new(sockets.server)? };
-        let (conversation, held, waits_until, is_on_trial, is_reset) = Default::default();
-        Ok(Link { origin, caller, ends, conversation, held, waits_until, is_on_trial, is_reset })
+        let (conversation, held, waits_until, is_on_trial, resets_by, is_reset) = Default::default();
+        Ok(Link { origin, caller, ends, conversation, held, waits_until, is_on_trial, resets_by, is_reset })
     }
 
     pub(super) fn copy_time_outs(&self) {
@@ -81,7 +85,9 @@ impl Link {
             held.gave_up.get_or_insert_with(|| held.since.elapsed());
         }
         for _ in 0..ROUNDS_MAX {
-            if self.is_reset {
+            let is_due =
+                |by| Instant::now() > by || self.ends.server.received.fin || !self.conversation.is_replying();
+            if self.is_reset || self.resets_by.is_some_and(is_due) {
                 return self.reset();
             }
             let mut has_read = false;
@@ -157,7 +163,9 @@ impl Link {
 
     /// Whether a request or a reply can be held, for this edit if there is one.
     pub(in crate::agent::points) fn can_hold(&self, event: &Event, edit: Option<Edit>) -> bool {
-        self.held.is_none() && edit.is_none_or(|edit| self.conversation.allows(event, edit))
+        self.held.is_none()
+            && self.resets_by.is_none()
+            && edit.is_none_or(|edit| self.conversation.allows(event, edit))
     }
 
     /// Returns the time that identifies this hold.
@@ -202,6 +210,11 @@ impl Link {
             ),
         };
         let done = match how {
+            // A callee that streams its reply may still be at work.
+            Break::Reset if held.event.side == Side::Server && self.conversation.is_replying() => {
+                (self.held, self.resets_by) = (None, Some(Instant::now() + REPLY_MAX));
+                format!("the connection was reset after the body, or after {} s", REPLY_MAX.as_secs())
+            }
             Break::Reset => {
                 self.is_reset = true;
                 "the connection was reset".to_owned()
@@ -222,7 +235,7 @@ impl Link {
                 self.release();
                 match edit {
                     Edit::Error(error) => format!("the caller got {}", error?.words()),
-                    Edit::Repeat => "the call is delivered again".to_owned(),
+                    Edit::Repeat => "that reply was dropped, and the call is sent again".to_owned(),
                 }
             }
         };

@@ -103,18 +103,12 @@ impl Links {
         let Some(link) = state.open.get_mut(&number) else { return };
         let is_armed = self.watcher.is_armed(&link.origin);
         let turn = link.turn(&mut state.buffer, is_armed, |link, event| self.see(link, event));
-        if link.is_on_trial
-            && link.ends.client.has_hung_up
-            && link.ends.client.received.fin
-            && link.held.is_none()
-        {
-            self.decryption.refused(link).into_iter().for_each(|reason| self.warn(&link.origin, reason));
-        }
+        self.decryption.judge(link).into_iter().for_each(|reason| self.warn(&link.origin, reason));
         match turn {
             Turn::Idle => {
-                return state
-                    .waiting
-                    .extend(link.waits_until.client.or(link.waits_until.server).map(|_| number));
+                return state.waiting.extend(
+                    link.waits_until.client.or(link.waits_until.server).or(link.resets_by).map(|_| number),
+                );
             }
             Turn::Busy => return self.wake(link),
             _ => {}
@@ -234,7 +228,7 @@ impl Links {
     /// The node's processes are being killed.
     pub(in crate::agent::points) fn kill(&self) {
         for link in self.state.locked().open.values_mut() {
-            link.is_on_trial = false;
+            link.is_on_trial.client = false;
             if link.holds_callers_bytes() {
                 link.retract();
             }

@@ -23,10 +23,17 @@ pub(super) struct Foreign {
 }
 
 impl Foreign {
+    /// The socket that a process has under this descriptor now, and a copy of the descriptor.
+    pub(super) fn open(process: i32, descriptor: i32) -> Option<(Foreign, Socket)> {
+        let copy = sys::copy_descriptor(process, descriptor).ok()?;
+        Some((Foreign { process, descriptor, inode: fstat(&copy).ok()?.st_ino }, copy.into()))
+    }
+
     /// A copy of the descriptor. `None` if the program has closed it, or has ended.
     pub(super) fn copy(self) -> Option<Socket> {
-        let copy = sys::copy_descriptor(self.process, self.descriptor).ok()?;
-        (fstat(&copy).ok()?.st_ino == self.inode).then(|| copy.into())
+        Foreign::open(self.process, self.descriptor)
+            .filter(|(now, _)| now.inode == self.inode)
+            .map(|(_, copy)| copy)
     }
 
     /// Makes the kernel end the connection with `ETIMEDOUT` within two seconds. `peer` is its other end.

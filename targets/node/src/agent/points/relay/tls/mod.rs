@@ -18,7 +18,7 @@ use rustls::pki_types::PrivatePkcs8KeyDer;
 use rustls::sign::CertifiedKey;
 use socket2::{Domain, Socket, Type};
 use squall_history::parallel::Locked as _;
-use squall_wire::{Event, Side};
+use squall_wire::{Event, Side, Sides};
 use x509_cert::der::Decode as _;
 
 use self::handshake::{Callee, OF_TLS, complete, patiently};
@@ -33,7 +33,11 @@ const REFUSED: &str = "the caller refused squall's TLS certificate, so one conne
 const NO_CALLERS_KEY: &str = "squall found no key for the caller's TLS certificate, so one connection failed. Name it \
                               as an unencrypted PEM file in the caller's arguments or variables";
 const UNSUPPORTED: &str =
-    "squall does not support their kind of TLS. Allow TLS 1.3, or 1.2 with ECDHE and AES-GCM";
+    "squall does not support their kind of TLS. Allow TLS 1.2 or 1.3 with AES-GCM and P-256";
+const LATE_LOGIN: &str = "the callee hung up on the first decrypted connection. If it asks for the caller's \
+                          certificate after the TLS handshake, let it ask during the handshake";
+/// The extension of a `ClientHello` that allows this (RFC 8446, section 4.2.6). The relay cannot pass it on.
+const POST_HANDSHAKE_AUTH: [u8; 4] = [0, 49, 0, 0];
 const SEVERAL: &str = "the caller changed its TLS certificate, so one connection failed. Let it use only one";
 const REDIAL_MAX: Duration = Duration::from_secs(5);
 
@@ -56,8 +60,8 @@ pub(in crate::agent::points) struct Decryption {
 #[derive(Clone, Default)]
 struct Experience {
     is_unreadable: bool,
-    /// Whether a caller has made a call after it was shown the stand-in.
-    accepts_stand_in: bool,
+    /// Whether each side has passed a [trial](Link::is_on_trial).
+    accepts: Sides<bool>,
     /// The certificate that a caller showed last.
     identity: Option<Arc<CertifiedKey>>,
 }
@@ -125,7 +129,7 @@ impl Decryption {
         let mut incoming = handshake::server(accepted, &outgoing, &callee, key)?;
         if let Err(error) = complete(&mut incoming, [&link.ends.client.socket; 2]) {
             let is_refused =
-                is_stand_in && (error.kind() == OF_TLS || !self.experience(link, |it| it.accepts_stand_in));
+                is_stand_in && (error.kind() == OF_TLS || !self.experience(link, |it| it.accepts.client));
             return Err(if is_refused { Failure::Spoilt(Some(REFUSED)) } else { Failure::Genuine });
         }
         let shown = incoming.peer_certificates().filter(|chain| !chain.is_empty());
@@ -141,24 +145,29 @@ impl Decryption {
         }
         outcome.or(Err(Failure::Genuine))?;
         (link.ends.client.tls, link.ends.server.tls) = (Some(Box::new(incoming)), Some(Box::new(outgoing)));
-        link.is_on_trial = is_stand_in;
+        let offers_late_login = memchr::memmem::find(hello, &POST_HANDSHAKE_AUTH).is_some();
+        link.is_on_trial = Sides { client: is_stand_in, server: offers_late_login };
         Ok(())
     }
 
-    /// Ends the trial of the stand-in with the first call after the login. Some clients verify only then.
+    /// A side passes its trial with its first message after the login. Some clients verify only then.
     pub(super) fn follow(&self, link: &mut Link, event: &Event) {
-        if link.is_on_trial && !["handshake", "connect", "AUTH"].contains(&&*event.call.name) {
-            link.is_on_trial = false;
-            self.experience(link, |it| it.accepts_stand_in = true);
+        if link.is_on_trial[event.side] && !["handshake", "connect", "AUTH"].contains(&&*event.call.name) {
+            link.is_on_trial[event.side] = false;
+            self.experience(link, |it| it.accepts[event.side] = true);
         }
     }
 
-    /// The caller has hung up during that trial. Returns the reason if its connections are no longer decrypted.
-    pub(super) fn refused(&self, link: &mut Link) -> Option<&'static str> {
-        link.is_on_trial = false;
-        self.experience(link, |it| (!it.accepts_stand_in).then(|| it.is_unreadable = true))?;
+    /// A side fails its trial if it hangs up first. Returns the reason if the link is then no longer decrypted.
+    pub(super) fn judge(&self, link: &mut Link) -> Option<&'static str> {
+        let side = Side::both()
+            .into_iter()
+            .find(|&side| link.ends[side].received.fin || link.ends[side].received.alert)?;
+        (std::mem::take(&mut link.is_on_trial)[side] && link.held.is_none() && !link.conversation.is_over())
+            .then_some(())?;
+        self.experience(link, |it| (!it.accepts[side]).then(|| it.is_unreadable = true))?;
         *self.spoilt.locked() = Some(Instant::now());
-        Some(REFUSED)
+        Some(if side == Side::Client { REFUSED } else { LATE_LOGIN })
     }
 }
 
