@@ -264,6 +264,7 @@ fn totals(hunt: &Hunt) -> String {
 fn warnings(hunt: &Hunt) -> Vec<String> {
     let mut warnings = hunt.header.warnings.clone();
     warnings.extend(hunt.failed_maintenance());
+    warnings.extend(hunt.unread_links());
     warnings.extend(hunt.ids_in_rules());
     if let Some(more @ 1..) = hunt.runs_with(Outcome::Error).count().checked_sub(ERRORS_MAX) {
         warnings.push(format!("{} had no verdict", count(more, "more run")));

@@ -333,6 +333,7 @@ fn covered() -> Hunt {
         let acts = acts()
             .iter()
             .map(|act| (act.name, Act::of(act.name)))
+            .filter(|(_, act)| *act != Act::Duplicate)
             .filter(|(_, act)| call.contains("POST") || ![Act::Error, Act::ErrorAfter].contains(act));
         for ((act, _), at) in acts.zip(nth..) {
             let item = format!("{act}@{call}");
@@ -357,4 +358,12 @@ fn coverage_is_a_map_of_links_with_a_table_for_each() {
     assert_eq!([number("class=\"service\""), number("class=\"wire\""), number("marker-start")], [5, 7, 1]);
     assert!(page.contains("SELECT &lt;b&gt;") && page.contains("api → db: 15 of 18 faults injected"));
     assert!(!page.contains("lose-reply@"), "the items are not listed again");
+}
+
+#[test]
+fn a_hunt_names_the_links_that_it_could_not_read() {
+    let mut hunt = covered();
+    assert_eq!(hunt.unread_links(), None);
+    hunt.header.coverage.expect(Coverage::CALLS, "lose-reply@api>vault send 1");
+    assert!(hunt.unread_links().unwrap().starts_with("calls on api>vault could not be read"));
 }

@@ -25,7 +25,7 @@ mod symptom;
 mod tests;
 mod variants;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::path::PathBuf;
 
@@ -285,6 +285,17 @@ impl Hunt {
             format!("{what} in {}, because a frequent finding needs it", count(runs, "run"))
         };
         self.header.avoided.iter().map(sentence).collect()
+    }
+
+    /// A warning that names the links whose calls were swept only by their positions.
+    #[doc(hidden)]
+    pub fn unread_links(&self) -> Option<String> {
+        let items = self.header.coverage.items(Coverage::CALLS);
+        let links = BTreeSet::from_iter(
+            items.filter_map(|(item, _)| Some(item.split_once('@')?.1.split_once(" send ")?.0)),
+        );
+        let remedy = "if that is because of TLS, `squall test --points` gives the remedy";
+        (!links.is_empty()).then(|| format!("calls on {} could not be read; {remedy}", list(links)))
     }
 
     /// A warning for each maintenance operation that was started but never succeeded in any run.

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use anyhow::Result;
-use squall_history::{Crash, FaultEvent, JournalEffects, RuleKind, RuleTotals, Valid, faults};
+use squall_history::{Crash, FaultEvent, JournalEffects, RemoteCall, RuleKind, RuleTotals, Valid, faults};
 
 use super::{Cause, Hunt, Inquiry, Need, Status, Symptom};
 use crate::anomalies::CRASH;
@@ -68,6 +68,7 @@ impl NeededFaults {
             shown.insert(need.words());
             let hit = journal.iter().filter(|event| event.id == fault.id).find_map(PointHit::of);
             shown.extend(hit.as_ref().map(place));
+            shown.extend(journal.iter().filter(|event| event.id == fault.id).find_map(selected_as));
         }
         shown
     }
@@ -76,6 +77,13 @@ impl NeededFaults {
 /// The stack of a crash point is left out, because a fix changes it.
 fn place(hit: &PointHit) -> String {
     if hit.remote.is_some() { at_place(&hit.file) } else { at_place(&format!("{}:{}", hit.call, hit.file)) }
+}
+
+/// The place by the name in its pattern. A run of an earlier release may know a call only by that coarser name.
+fn selected_as(event: &FaultEvent) -> Option<String> {
+    let RemoteCall { from, to, .. } = PointHit::of(event)?.remote?;
+    let pattern = event.receipt.as_ref()?.measured.get("point")?["pattern"].as_str()?;
+    Some(at_place(&format!("{from}>{to} {}", pattern.split('#').next()?.split_once(' ')?.1)))
 }
 
 fn at_place(place: &str) -> String {

@@ -140,9 +140,11 @@ impl PointHit {
 /// Formats the hit as in `n1 was about to fsync member/wal/N-N.wal`.
 impl fmt::Display for PointHit {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if let Some(RemoteCall { name, to, .. }) = &self.remote {
+        if let Some(RemoteCall { name, to, is_pushed, .. }) = &self.remote {
             let (node, peer) = (&self.node, self.peer.as_ref().unwrap_or(to));
             return match self.call.as_str() {
+                PointHit::REPLY if *is_pushed => write!(f, "{node} was about to answer `{name}` from {peer}"),
+                _ if *is_pushed => write!(f, "{node} was about to read `{name}` from {peer}"),
                 PointHit::REPLY => write!(f, "{node} was about to read the reply to `{name}` from {peer}"),
                 _ => write!(f, "{node} was about to send `{name}` to {peer}"),
             };

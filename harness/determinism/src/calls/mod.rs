@@ -3,6 +3,7 @@
 //! A thread that must wait stays stopped at the entry of its call. The call's handler runs again each time that the
 //! thread is woken, and decides anew, so the kernel only ever executes calls that return at once.
 
+mod buffers;
 mod counter;
 mod descriptors;
 mod files;

@@ -10,8 +10,8 @@ use nix::fcntl::{FcntlArg, OFlag, fcntl};
 use nix::libc::{self, user_regs_struct};
 use nix::poll::PollFlags;
 use nix::sys::socket::{MsgFlags, SockType, getsockopt, recv, sockopt};
-use squall_node::agent::calls::buffers_of;
 
+use super::buffers::buffers_of;
 use super::descriptors::{is_detached, kind_of, open_file, progress_of, wait_for};
 use super::{
     Entry, Handled, Interruption, Next, Outcome, Then, Wait, entries, notifiers, refuse, restarted, sockets,

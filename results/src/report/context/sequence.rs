@@ -82,7 +82,9 @@ impl<'a> Sequence<'a> {
         let (at, more) = match self.fault.effect() {
             Act::LoseRequest => (hit, vec![]),
             Act::Error => (hit + 1, vec![Row::Reply]),
-            Act::LoseReply | Act::DelayReply | Act::ErrorAfter => (replied, vec![Row::Reply]),
+            Act::LoseReply | Act::DelayReply | Act::ErrorAfter | Act::Duplicate => {
+                (replied, vec![Row::Reply])
+            }
             _ if self.fault.is_at_reply() => (replied, vec![Row::Reply, Row::Mark]),
             _ => (hit, vec![Row::Mark]),
         };
@@ -186,6 +188,7 @@ impl<'a> Sequence<'a> {
                     }
                     Act::DelayReply => ("reply bad", [callee, caller], format!("reply {done}")),
                     Act::Error => ("reply bad", [partway(caller, callee), caller], done),
+                    Act::Duplicate => ("reply bad", [caller, callee], done),
                     Act::ErrorAfter => ("reply bad", [callee, caller], done),
                     _ => ("reply", [callee, caller], "reply".to_owned()),
                 };

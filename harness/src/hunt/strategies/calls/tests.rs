@@ -17,6 +17,7 @@ fn calls(lines: &[&str]) -> Services {
         let remote = json!({
             "from": from, "to": to, "protocol": protocol, "name": name, "has_reply": name != "basic.ack",
             "lease_ms": name.contains("lock").then_some(7000),
+            "errors": if protocol == "http" { vec!["503"] } else { vec![] },
         });
         let mut point = CrashPoint::default();
         (point.key, point.while_running) = (format!("{from}>{to} {name}"), 1);
@@ -67,4 +68,14 @@ fn every_fault_comes_once_before_any_comes_in_a_pair() {
     let paired = deal(&tried);
     let is_pair = |two: &[PlannedFault]| two[1].follows && two[0].key[..3] == two[1].key[..3];
     assert!(paired.len() >= 2 && paired.chunks_exact(2).all(is_pair), "{paired:#?}");
+}
+
+#[test]
+fn a_key_that_would_select_other_calls_too_is_made_exact() {
+    let names = ["COMMIT after INSERT b", "COMMIT after INSERT a and INSERT b"];
+    let services = calls(&names.map(|name| format!("api db postgres {name}")).each_ref().map(String::as_str));
+    assert_eq!(
+        names.map(|name| services.pattern(&format!("api>db {name}")).contains(" =COMMIT")),
+        [true, false]
+    );
 }

@@ -6,7 +6,6 @@
 //! removed, so an inactive fault lets calls pass. If the agent dies, selected calls fail with ENOSYS. That is harmless,
 //! because the target dies with its agent.
 
-mod buffers;
 mod filter;
 mod forwarded;
 mod supervisor;
@@ -25,8 +24,6 @@ use nix::sys::socket::{AddressFamily, SockFlag, SockType, socketpair};
 use nix::sys::uio::{RemoteIoVec, process_vm_readv, process_vm_writev};
 use nix::unistd::Pid;
 
-#[doc(hidden)]
-pub use self::buffers::buffers_of;
 pub(crate) use self::filter::one_user_filter;
 #[doc(hidden)]
 pub use self::filter::tracing_filter;

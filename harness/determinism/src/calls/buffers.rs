@@ -5,7 +5,7 @@ use nix::libc;
 
 /// The address and the length of each buffer of a call that transfers one message. `read` returns exactly the given
 /// number of bytes at an address of the caller.
-pub fn buffers_of(
+pub(super) fn buffers_of(
     number: i64,
     [_, second, third, ..]: [u64; 6],
     read: impl Fn(u64, usize) -> nix::Result<Vec<u8>>,
