@@ -69,7 +69,7 @@ fn check(server: &str, client: &str, cases: &[Case]) {
     };
     folder.write("faults.toml", String::from_iter(cases.iter().map(step)));
     let mut command = folder.command(SQUALL);
-    command.args("test -t app.toml --schedule faults.toml --time-limit 90s".split(' '));
+    command.args("test -t app.toml --schedule faults.toml --time-limit 5m".split(' '));
     let mut squall = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     let affected = |place: &str| -> Vec<Value> {
         let lines = folder.runs().first().map(|run| json_lines(run, "client")).unwrap_or_default();

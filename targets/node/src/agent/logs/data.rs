@@ -13,6 +13,8 @@ use serde::{Deserialize, Serialize};
 /// preallocate their logs.
 const BLOCK: usize = 4096;
 const CHUNK: u64 = 1 << 20;
+/// A key is sought in this many bytes at the start of a file.
+const PEM_MAX: u64 = 16 << 10;
 
 /// The time limit of a copy, below the 30 s for which the controller waits.
 const COPY_MAX: Duration = Duration::from_secs(15);
@@ -26,7 +28,7 @@ pub struct CopiedData {
     pub files: u64,
     /// Their size, without blocks of zeros.
     pub bytes: u64,
-    /// The files that did not fit or could not be read.
+    /// The files that did not fit, could not be read, or are private keys.
     pub left_out: Vec<String>,
 }
 
@@ -36,6 +38,10 @@ pub(in crate::agent) fn copy(data: &Path, to: &Path, bytes_max: u64) -> CopiedDa
     list(data, Path::new(""), &mut files);
     files.sort_by_key(|(_, metadata)| Reverse(metadata.modified().ok()));
     for (file, _) in files {
+        if is_private_key(&data.join(&file)) {
+            copied.left_out.push(file.display().to_string());
+            continue;
+        }
         match copy_file(&data.join(&file), &to.join(&file), bytes_max - copied.bytes, deadline) {
             Ok(bytes) => (copied.files, copied.bytes) = (copied.files + 1, copied.bytes + bytes),
             Err(_) => copied.left_out.push(file.display().to_string()),
@@ -43,6 +49,13 @@ pub(in crate::agent) fn copy(data: &Path, to: &Path, bytes_max: u64) -> CopiedDa
     }
     copied.left_out.sort();
     copied
+}
+
+/// Whether it is a PEM file with a private key. Runs get shared, so they keep none.
+fn is_private_key(path: &Path) -> bool {
+    let mut text = String::new();
+    let read = File::open(path).and_then(|file| file.take(PEM_MAX).read_to_string(&mut text));
+    read.is_ok() && text.lines().any(|line| line.starts_with("-----BEGIN ") && line.contains("PRIVATE KEY-"))
 }
 
 fn list(data: &Path, folder: &Path, files: &mut Vec<(PathBuf, Metadata)>) {
@@ -87,6 +100,15 @@ mod tests {
     use std::time::SystemTime;
 
     use super::*;
+
+    #[test]
+    fn a_private_key_is_left_out() {
+        let [data, to] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        fs::write(data.path().join("c"), "-----BEGIN CERTIFICATE-----\n").unwrap();
+        fs::write(data.path().join("k"), "-----BEGIN EC PRIVATE KEY-----\n").unwrap();
+        assert_eq!(copy(data.path(), to.path(), 5000).left_out, ["k"]);
+        assert!(to.path().join("c").exists() && !to.path().join("k").exists());
+    }
 
     #[test]
     fn the_newest_files_that_fit_are_copied_whole_and_zeros_do_not_count() {
