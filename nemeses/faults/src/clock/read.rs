@@ -3,9 +3,9 @@
 use std::fs::File;
 use std::os::unix::fs::FileExt as _;
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use anyhow::{Context as _, Result, anyhow, ensure};
 use nix::sys::ptrace;
 use squall_node::agent::Tracee;
 use squall_node::procfs::Process;
@@ -13,16 +13,13 @@ use squall_node::procfs::Process;
 use super::hook::now;
 use super::vdso::{self, Vdso};
 
-/// The maximum number of instructions for reading a clock.
-const STEPS: usize = 5_000;
-
-/// The time-out for stopping the thread and for the read. A thread that waits for a disk, or for a child that has not
+/// The time-out for stopping the thread. A thread that waits for a disk, or for a child that has not
 /// yet called `exec`, cannot be stopped until that wait ends.
-const READS_MAX: Duration = Duration::from_secs(2);
+const STOP_MAX: Duration = Duration::from_secs(2);
 
-/// The time-out for a single instruction. A thread that is abandoned in the middle of the call crashes, so this is
+/// The time-out for the call. A thread that is abandoned in the middle of it crashes, so this is
 /// longer than any delay on a busy machine.
-const STEP_MAX: Duration = Duration::from_secs(60);
+const CALL_MAX: Duration = Duration::from_secs(60);
 
 /// The return address of the call, at which no code can be mapped.
 const NOWHERE: u64 = 0x10;
@@ -36,7 +33,7 @@ pub(super) fn clock(pid: i32, vdso: &Vdso, clock: u64) -> Result<i64> {
     let entry = vdso::find(&Process::of(pid))?.start + vdso.functions[0].start as u64;
     let read = || {
         let thread = Tracee::seize(pid)?;
-        thread.interrupt(READS_MAX)?;
+        thread.interrupt(STOP_MAX)?;
         thread.without_signals(|| call(&thread, entry, clock))
     };
     // Trace from a separate thread: when that thread exits, the kernel detaches the process in any state.
@@ -72,7 +69,7 @@ fn call(thread: &Tracee, entry: u64, clock: u64) -> Result<i64> {
     registers.orig_rax = u64::MAX;
     memory.write_all_at(&NOWHERE.to_le_bytes(), result - 8)?;
     ptrace::setregs(id, registers)?;
-    let called = step_through(thread);
+    let called = run_to_return(thread);
     let word = |at: u64| ptrace::read(id, at as ptrace::AddressType);
     let time = called.and_then(|()| Ok(word(result)? * 1_000_000_000 + word(result + 8)?));
     ptrace::setregs(id, saved)?;
@@ -80,17 +77,12 @@ fn call(thread: &Tracee, entry: u64, clock: u64) -> Result<i64> {
     time
 }
 
-fn step_through(thread: &Tracee) -> Result<()> {
-    let began = Instant::now();
-    for _ in 0..STEPS {
-        thread.step(STEP_MAX)?;
-        if ptrace::getregs(thread.id())?.rip == NOWHERE {
-            return Ok(());
-        }
-        // Give up only between two steps: the thread's registers can be restored only while it is stopped.
-        ensure!(began.elapsed() < READS_MAX, "clock_gettime takes too long");
-    }
-    bail!("clock_gettime does not return")
+/// The call must run at full speed: the vDSO starts over if the kernel has updated the time meanwhile, which happens at
+/// every tick.
+fn run_to_return(thread: &Tracee) -> Result<()> {
+    thread.run_to_fault(CALL_MAX)?;
+    ensure!(ptrace::getregs(thread.id())?.rip == NOWHERE, "clock_gettime has crashed");
+    Ok(())
 }
 
 #[cfg(test)]
@@ -99,6 +91,7 @@ mod tests {
     use std::os::unix::process::ExitStatusExt as _;
     use std::process::{Command, Stdio};
     use std::sync::atomic::{AtomicBool, Ordering};
+    use std::time::Instant;
 
     use nix::sys::signal::{Signal, kill};
     use nix::unistd::Pid;

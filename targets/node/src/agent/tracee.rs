@@ -117,11 +117,21 @@ impl Tracee {
     /// Executes one instruction and waits for it to finish. Call this inside
     /// [`without_signals`](Tracee::without_signals). A SIGSTOP takes effect when the thread is detached.
     pub fn step(&self, within: Duration) -> Result<()> {
+        self.resume_until(Resume::Step, libc::SIGTRAP, within)
+    }
+
+    /// Like [`step`](Tracee::step), but runs until the thread raises SIGSEGV, which is not delivered.
+    #[doc(hidden)]
+    pub fn run_to_fault(&self, within: Duration) -> Result<()> {
+        self.resume_until(Resume::Run, libc::SIGSEGV, within)
+    }
+
+    fn resume_until(&self, how: Resume, expected: i32, within: Duration) -> Result<()> {
         let mut signal = 0;
         loop {
-            sys::resume(self.0.as_raw(), Resume::Step, signal)?;
+            sys::resume(self.0.as_raw(), how, signal)?;
             signal = match self.wait(within)? {
-                Stop::Signal(libc::SIGTRAP) => return Ok(()),
+                Stop::Signal(signal) if signal == expected => return Ok(()),
                 Stop::Signal(libc::SIGSTOP) => libc::SIGSTOP,
                 Stop::Signal(signal) => bail!("pid {} got signal {signal}", self.0),
                 Stop::Interrupt | Stop::Exec => 0,
