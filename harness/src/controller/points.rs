@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result};
 use futures_util::future::{join_all, try_join_all};
 use squall_checkers::FaultEvent;
-use squall_checkers::history::call_acts::covers;
+use squall_checkers::history::call_acts::GeneralKeys;
 use squall_checkers::history::node_names;
 use squall_nemeses::Triggers;
 use squall_results::{CallRecord, CrashPoint, PointHit, Run};
@@ -117,11 +117,9 @@ impl Points {
         let lists =
             join_all(nodes.iter().map(|node| node.points::<Vec<PointCount>>(PointsRequest::List))).await;
         let (mut points, mut errors) = (BTreeMap::<String, CrashPoint>::new(), Vec::new());
-        // A call that a node saw before it had learnt the parameters has its own words in their places.
         let calls = lists.iter().flatten().flatten().filter_map(|count| count.point.remote.as_ref());
-        let general =
-            BTreeSet::from_iter(calls.filter(|call| call.name.contains('*')).map(|call| hidden(call.key())));
-        let listed = |key: String| general.iter().find(|it| covers(it, &key)).cloned().unwrap_or(key);
+        let general = GeneralKeys::among(calls.map(|call| hidden(call.key())));
+        let listed = |key: String| general.listed(&key).to_owned();
         for (node, list) in nodes.iter().zip(lists) {
             for count in list.map_err(|error| errors.push(error)).unwrap_or_default() {
                 let Point { key, call, file, stack, remote, .. } = count.point;

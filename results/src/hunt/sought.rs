@@ -68,7 +68,7 @@ impl NeededFaults {
             shown.insert(need.words());
             let hit = journal.iter().filter(|event| event.id == fault.id).find_map(PointHit::of);
             shown.extend(hit.as_ref().map(place));
-            shown.extend(journal.iter().filter(|event| event.id == fault.id).find_map(selected_as));
+            shown.extend(hit.as_ref().and_then(selected_as));
         }
         shown
     }
@@ -80,9 +80,8 @@ fn place(hit: &PointHit) -> String {
 }
 
 /// The place by the name in its pattern. A run of an earlier release may know a call only by that coarser name.
-fn selected_as(event: &FaultEvent) -> Option<String> {
-    let RemoteCall { from, to, .. } = PointHit::of(event)?.remote?;
-    let pattern = event.receipt.as_ref()?.measured.get("point")?["pattern"].as_str()?;
+fn selected_as(PointHit { remote, pattern, .. }: &PointHit) -> Option<String> {
+    let RemoteCall { from, to, .. } = remote.as_ref()?;
     Some(at_place(&format!("{from}>{to} {}", pattern.split('#').next()?.split_once(' ')?.1)))
 }
 

@@ -95,6 +95,9 @@ pub struct PointHit {
     #[serde(default, skip_serializing)]
     #[doc(hidden)]
     pub arm: u64,
+    /// The pattern that selected the call.
+    #[serde(default, skip_serializing)]
+    pub(crate) pattern: String,
 }
 
 impl PointHit {

@@ -86,8 +86,14 @@ impl Call {
 
     /// The call as runs record it, without its caller and its callee.
     pub fn recorded(&self) -> RemoteCall {
-        let mut call = RemoteCall::default();
+        let mut call = self.traits();
         (call.name, call.protocol) = (self.name.clone(), self.protocol.to_owned());
+        call
+    }
+
+    /// The same without its name and its protocol.
+    pub fn traits(&self) -> RemoteCall {
+        let mut call = RemoteCall::default();
         (call.has_reply, call.is_read_only) = (self.has_reply, self.effect != Effect::Write);
         (call.lease_ms, call.errors) = (self.lease_ms, self.errors.clone());
         (call.is_pushed, call.can_repeat) = (self.is_pushed, self.can_repeat);

@@ -120,6 +120,22 @@ pub fn covers(general: &str, name: &str) -> bool {
         && general.matches(WORD_ENDS).eq(name.matches(WORD_ENDS))
 }
 
+/// The keys of calls that have parameters. A call that was seen before they were learnt has its own words there.
+pub struct GeneralKeys(Vec<String>);
+
+impl GeneralKeys {
+    pub fn among(keys: impl IntoIterator<Item = String>) -> GeneralKeys {
+        let mut keys = Vec::from_iter(keys.into_iter().filter(|key| key.contains('*')));
+        keys.sort_by_cached_key(|key| (std::cmp::Reverse(key.matches('*').count()), key.clone()));
+        GeneralKeys(keys)
+    }
+
+    /// The most general key that covers this one, or else the key itself.
+    pub fn listed<'a>(&'a self, key: &'a str) -> &'a str {
+        self.0.iter().find(|general| covers(general, key)).map_or(key, String::as_str)
+    }
+}
+
 /// The thing that is done to a connection or to its caller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Deed {

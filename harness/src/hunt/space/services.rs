@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use squall_checkers::history::RemoteCall;
-use squall_checkers::history::call_acts::covers;
+use squall_checkers::history::call_acts::GeneralKeys;
 use squall_checkers::{FaultEvent, Phase};
 use squall_nemeses::CallAct;
 use squall_results::{CrashPoint, PointHit};
@@ -38,8 +38,8 @@ impl Services {
                 self.seen.insert(point.key.clone(), call.clone());
             }
         }
-        let general = Vec::from_iter(self.seen.keys().filter(|key| key.contains('*')).cloned());
-        self.seen.retain(|key, _| general.iter().all(|other| other == key || !covers(other, key)));
+        let general = GeneralKeys::among(self.seen.keys().cloned());
+        self.seen.retain(|key, _| general.listed(key) == key);
         for healed in journal.iter().filter(|event| event.phase == Phase::Healed) {
             // Brief faults that were healed at the same time share the receipt.
             let waits = |event: &&FaultEvent| CallAct::of(event, journal).is_some_and(CallAct::takes_time);

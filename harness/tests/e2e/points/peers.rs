@@ -99,8 +99,11 @@ fn each_fault_looks_as_if_the_other_side_had_really_failed_so() {
 fn also_in_a_deterministic_run() {
     faults_are_those_of_real_peers(DETERMINISTIC);
     let Some(folder) = folder_or_skip() else { return };
-    let scenes = ["refused", "mapped", "bound", "garbage", "unreachable"];
-    assert_invisible(&folder, &scenes, &step("partition:one", 4), (8, DETERMINISTIC), 9);
+    let scenes = ["refused", "mapped", "bound", "garbage", "unreachable", "tls", "tls-old"];
+    assert_invisible(&folder, &scenes, &step("partition:one", 4), (8, DETERMINISTIC), 13);
+    for fault in ["kill:caller", "kill:callee", "power:caller", "power:callee"] {
+        assert_invisible(&folder, &["idle", "unread"], &step(fault, 1), (3, DETERMINISTIC), 2);
+    }
 }
 
 fn step(fault: &str, seconds: u32) -> String {
@@ -188,5 +191,43 @@ fn without_the_key_a_link_is_read_unless_its_caller_verifies() {
         assert_eq!(format!("{said:?}").matches("caller>callee were not read").count(), warnings, "{said:#?}");
         assert!(points(&run).iter().any(|point| point.key == format!("caller>callee {name}")), "{said:#?}");
         assert!(json_lines(&run, "caller").contains(&200.into()));
+    }
+}
+
+/// The callee asks for a certificate after the handshake. If it cannot, it stays silent or forbids the request.
+const LATE_LOGIN: &str = r#"
+import contextlib, http.client, os, socket, ssl, sys, time
+here, (role, refusal), links = os.path.dirname(__file__), sys.argv[1:3], []
+context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER if role == "callee" else ssl.PROTOCOL_TLS_CLIENT)
+context.load_cert_chain(f"{here}/cert.pem", f"{here}/key.pem")
+context.load_verify_locations(f"{here}/cert.pem")
+context.post_handshake_auth, context.verify_mode, listener = True, ssl.CERT_REQUIRED, socket.create_server(("", 7000))
+while True:
+    with contextlib.suppress(OSError):
+        if role == "caller":
+            time.sleep(0.1)
+            with contextlib.closing(http.client.HTTPSConnection("callee", 7000, timeout=1, context=context)) as link:
+                link.request("GET", "/")
+                print(link.getresponse().status, flush=True)
+            continue
+        links.append(link := context.wrap_socket(listener.accept()[0], server_side=True))
+        link.recv(999)
+        try:
+            link.verify_client_post_handshake()
+            link.sendall(b"HTTP/1.1 204 OK\r\n\r\n")
+        except ssl.SSLError:
+            link.sendall(b"HTTP/1.1 403 Forbidden\r\n\r\n" * (refusal == "forbidden"))
+"#;
+
+#[test]
+fn a_link_is_passed_through_if_its_callee_asks_for_a_certificate_after_the_handshake() {
+    let Some(folder) = folder_or_skip() else { return };
+    folder.write("tls.py", LATE_LOGIN);
+    folder.write("faults.toml", WATCHED);
+    for refusal in ["silent", "forbidden"] {
+        write_target(&folder, "tls.py", &[refusal]);
+        let said = folder.squall_once("test -t app.toml --schedule faults.toml --time-limit 4s").code(0);
+        assert!(format!("{said:?}").contains("let it ask during the handshake"), "{said:#?}");
+        assert!(json_lines(&folder.latest(), "caller").contains(&204.into()));
     }
 }

@@ -16,7 +16,7 @@ use squall_workloads::Node;
 
 use super::{AgentLink, NodeHandle};
 use crate::agent::calls::Calls;
-use crate::agent::points::{Pattern, Points, PointsRequest, Recording};
+use crate::agent::points::{NOTHING_TO_MEND, Pattern, Points, PointsRequest, Recording};
 use crate::agent::{Message, Reply, Request};
 use crate::wiring::CONTROLLER_IP;
 
@@ -99,6 +99,7 @@ fn joined(request: &PointsRequest, mut first: Value, mut second: Value) -> Value
         PointsRequest::Unread | PointsRequest::Calls { .. } => {
             items(&mut first).chain(items(&mut second)).collect()
         }
+        PointsRequest::Mend if second["evidence"] == NOTHING_TO_MEND => first,
         _ => second,
     }
 }

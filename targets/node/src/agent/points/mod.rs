@@ -34,6 +34,7 @@ use self::holds::Subject;
 pub use self::key::current_key;
 pub use self::pattern::Pattern;
 use self::pattern::Selects;
+pub(crate) use self::relay::NOTHING_TO_MEND;
 use self::relay::{Diversion, Links};
 pub use self::relay::{GAVE_UP_MS, address_bytes, is_entrance, socket_address};
 pub use self::remote::CallPattern;

@@ -110,8 +110,15 @@ impl Diversion {
                 tell_address(call, known.addresses.server)
             }
             (libc::SYS_setsockopt, Some(known)) => {
-                set_option(call, &copy).ok()?;
-                self.links.with(known.link, |link| link.copy_time_outs()).and(None)
+                let value = u32::from_ne_bytes(call.read(call.args[3]).ok()?);
+                // A link that is still being set up copies the options of the caller's socket later.
+                set_option(call, &copy, value).ok()?;
+                self.links.change(known.link, |link| match call.args[1] as i32 {
+                    // The periods of the probes may have been set before they were switched on.
+                    libc::SOL_SOCKET => _ = copy_time_outs(&copy, &link.ends.server.socket),
+                    _ => _ = set_option(call, &link.ends.server.socket, value),
+                });
+                None
             }
             _ => None,
         }
@@ -122,7 +129,7 @@ impl Diversion {
     pub(in crate::agent::points) fn before_send(&self, thread: i32, socket: &Path) -> Option<SocketAddr> {
         let Diverted { link, addresses, .. } = *self.diverted.locked().get(&inode(socket)?)?;
         self.links.with(link, |link| link.ends.client.is_readable = true);
-        self.links.with(link, |link| link.origin.thread = thread);
+        self.links.change(link, |link| link.origin.thread = thread);
         Some(addresses.server)
     }
 
@@ -305,8 +312,7 @@ fn tell_address(call: &Call<'_>, address: SocketAddr) -> Option<Observed> {
 }
 
 /// Does what a watched `setsockopt` is about to do.
-fn set_option(call: &Call<'_>, socket: &Socket) -> nix::Result<()> {
-    let value = u32::from_ne_bytes(call.read(call.args[3])?);
+fn set_option(call: &Call<'_>, socket: &Socket, value: u32) -> nix::Result<()> {
     match (call.args[1] as i32, call.args[2] as i32) {
         (libc::SOL_SOCKET, _) => setsockopt(socket, sockopt::KeepAlive, &(value != 0)),
         (_, libc::TCP_KEEPIDLE) => setsockopt(socket, sockopt::TcpKeepIdle, &value),

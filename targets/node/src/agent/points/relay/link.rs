@@ -39,6 +39,8 @@ pub(in crate::agent::points) struct Link {
     pub(super) waits_until: Sides<Option<Instant>>,
     /// Whether each side may object to the relay's TLS, and has yet to show that it does not.
     pub(super) is_on_trial: Sides<bool>,
+    /// Whether the caller has sent a request after its login.
+    pub(super) has_asked: bool,
     /// The latest time of a reset that waits for the rest of a reply.
     pub(super) resets_by: Option<Instant>,
     pub(super) is_reset: bool,
@@ -70,8 +72,20 @@ pub(super) enum Turn {
 impl Link {
     pub(super) fn new(origin: Origin, caller: Foreign, sockets: Sides<Socket>) -> io::Result<Link> {
         let ends = Sides { client: End::new(sockets.client)?, server: End::new(sockets.server)? };
-        let (conversation, held, waits_until, is_on_trial, resets_by, is_reset) = Default::default();
-        Ok(Link { origin, caller, ends, conversation, held, waits_until, is_on_trial, resets_by, is_reset })
+        let (conversation, held, waits_until, is_on_trial, has_asked, resets_by, is_reset) =
+            Default::default();
+        Ok(Link {
+            origin,
+            caller,
+            ends,
+            conversation,
+            held,
+            waits_until,
+            is_on_trial,
+            has_asked,
+            resets_by,
+            is_reset,
+        })
     }
 
     pub(super) fn copy_time_outs(&self) {

@@ -21,6 +21,8 @@ use crate::agent::points::request::Break;
 
 /// The key in a healing's receipt for the longest time that a caller waited before it closed its connection.
 pub const GAVE_UP_MS: &str = "gave_up_ms";
+/// The evidence of a healing that has found no broken call.
+pub(crate) const NOTHING_TO_MEND: &str = "nothing to undo";
 /// How often to look at incomplete messages and at paused callers.
 const CHECK_EVERY_MS: u8 = 5;
 /// With this many links, the usual limit on open files is raised. Processes that start later inherit that.
@@ -139,7 +141,7 @@ impl Links {
     }
 
     fn see(self: &Arc<Self>, link: &mut Link, event: Event) {
-        self.decryption.follow(link, &event);
+        self.decryption.follow(link, &event).into_iter().for_each(|reason| self.warn(&link.origin, reason));
         let Some(wait) = self.watcher.see(link, &event) else { return };
         let (links, number, process, since) =
             (self.clone(), link.origin.link, link.caller.process, link.hold(event));
@@ -201,6 +203,11 @@ impl Links {
         self.watcher.warn(origin, reason);
     }
 
+    /// Changes a link, if it is open, in a way that moves no bytes.
+    pub(super) fn change(&self, number: u64, act: impl FnOnce(&mut Link)) {
+        self.state.locked().open.entry(number).and_modify(|link| act(link));
+    }
+
     /// Acts on a link if it is open, and gives it a turn.
     pub(super) fn with<T>(self: &Arc<Self>, number: u64, act: impl FnOnce(&mut Link) -> T) -> Option<T> {
         let state = &mut *self.state.locked();
@@ -228,7 +235,7 @@ impl Links {
     /// The node's processes are being killed.
     pub(in crate::agent::points) fn kill(&self) {
         for link in self.state.locked().open.values_mut() {
-            link.is_on_trial.client = false;
+            link.is_on_trial = Default::default();
             if link.holds_callers_bytes() {
                 link.retract();
             }
@@ -251,7 +258,7 @@ impl Links {
         let gave_up = longest.map(|time| format!("a caller gave up after {:.1} s", time.as_secs_f64()));
         let waited = (waited > 0).then(|| format!("{} had stayed open", count(waited, "connection")));
         let evidence = Vec::from_iter(gave_up.into_iter().chain(waited)).join("; ");
-        let receipt = Receipt::confirmed(if evidence.is_empty() { "nothing to undo" } else { &evidence });
+        let receipt = Receipt::confirmed(if evidence.is_empty() { NOTHING_TO_MEND } else { &evidence });
         match longest {
             Some(time) => receipt.with(GAVE_UP_MS, time.as_millis() as u64),
             None => receipt,

@@ -16,5 +16,6 @@ pub(super) use self::diversion::{Diversion, watched};
 pub use self::entrance::is_entrance;
 pub(super) use self::link::{Link, Origin};
 pub use self::links::GAVE_UP_MS;
+pub(crate) use self::links::NOTHING_TO_MEND;
 pub(super) use self::links::{Links, Watcher};
 pub use self::socket::{address_bytes, socket_address};

@@ -58,7 +58,7 @@ impl Log {
     ) {
         let Some(kind) = self.kind(route, call) else { return };
         self.kinds[kind].count.add(self.stage);
-        self.kinds[kind].call.merge(&call.recorded());
+        self.kinds[kind].call.merge(&call.traits());
         if self.calls.len() == CALLS_MAX {
             self.calls.pop_front();
         }

@@ -168,7 +168,7 @@ impl CallPattern {
             && (call.protocol == "http" || !self.is_http)
             && is_named()
             && self.is_on(peers, route, call.is_pushed)
-            && self.edit.is_none_or(|edit| call.recorded().resolve(edit, self.is_reply).is_some())
+            && self.edit.is_none_or(|edit| call.traits().resolve(edit, self.is_reply).is_some())
     }
 }
 

@@ -18,7 +18,7 @@ use rustls::pki_types::PrivatePkcs8KeyDer;
 use rustls::sign::CertifiedKey;
 use socket2::{Domain, Socket, Type};
 use squall_history::parallel::Locked as _;
-use squall_wire::{Event, Side, Sides};
+use squall_wire::{Event, Side, Sides, Stage};
 use x509_cert::der::Decode as _;
 
 use self::handshake::{Callee, OF_TLS, complete, patiently};
@@ -34,7 +34,7 @@ const NO_CALLERS_KEY: &str = "squall found no key for the caller's TLS certifica
                               as an unencrypted PEM file in the caller's arguments or variables";
 const UNSUPPORTED: &str =
     "squall does not support their kind of TLS. Allow TLS 1.2 or 1.3 with AES-GCM and P-256";
-const LATE_LOGIN: &str = "the callee hung up on the first decrypted connection. If it asks for the caller's \
+const LATE_LOGIN: &str = "the callee did not serve the first decrypted connection. If it asks for the caller's \
                           certificate after the TLS handshake, let it ask during the handshake";
 /// The extension of a `ClientHello` that allows this (RFC 8446, section 4.2.6). The relay cannot pass it on.
 const POST_HANDSHAKE_AUTH: [u8; 4] = [0, 49, 0, 0];
@@ -150,21 +150,31 @@ impl Decryption {
         Ok(())
     }
 
-    /// A side passes its trial with its first message after the login. Some clients verify only then.
-    pub(super) fn follow(&self, link: &mut Link, event: &Event) {
-        if link.is_on_trial[event.side] && !["handshake", "connect", "AUTH"].contains(&&*event.call.name) {
-            link.is_on_trial[event.side] = false;
-            self.experience(link, |it| it.accepts[event.side] = true);
+    /// A side passes its trial with its first message after the login. Some clients verify only then. A web server that
+    /// misses a certificate answers 403. Returns the reason if the link is no longer decrypted.
+    pub(super) fn follow(&self, link: &mut Link, event: &Event) -> Option<&'static str> {
+        (!["handshake", "connect", "AUTH"].contains(&&*event.call.name)).then_some(())?;
+        link.has_asked |= event.call.has_reply;
+        std::mem::take(&mut link.is_on_trial[event.side]).then_some(())?;
+        if matches!(&event.stage, Stage::Reply(status) if status == "403") {
+            return self.give_up(link, event.side);
         }
+        self.experience(link, |it| it.accepts[event.side] = true);
+        None
     }
 
-    /// A side fails its trial if it hangs up first. Returns the reason if the link is then no longer decrypted.
+    /// A side fails its trial if it hangs up first, and a callee also if the caller gives up waiting for it. Returns the
+    /// reason if the link is then no longer decrypted.
     pub(super) fn judge(&self, link: &mut Link) -> Option<&'static str> {
-        let side = Side::both()
-            .into_iter()
-            .find(|&side| link.ends[side].received.fin || link.ends[side].received.alert)?;
+        let has_hung_up = |&side: &Side| link.ends[side].received.fin || link.ends[side].received.alert;
+        let first = Side::both().into_iter().find(has_hung_up)?;
+        let side = if link.has_asked { Side::Server } else { first };
         (std::mem::take(&mut link.is_on_trial)[side] && link.held.is_none() && !link.conversation.is_over())
             .then_some(())?;
+        self.give_up(link, side)
+    }
+
+    fn give_up(&self, link: &Link, side: Side) -> Option<&'static str> {
         self.experience(link, |it| (!it.accepts[side]).then(|| it.is_unreadable = true))?;
         *self.spoilt.locked() = Some(Instant::now());
         Some(if side == Side::Client { REFUSED } else { LATE_LOGIN })
