@@ -32,13 +32,15 @@ pub(super) struct Bug {
     #[serde(default)]
     point: String,
     #[serde(default)]
+    call: String,
+    #[serde(default)]
     log: String,
     pub(super) tuned: String,
 }
 
 impl Bug {
     /// Whether a run of a hunt shows this bug rather than another one.
-    fn is_shown_by(&self, run: &HuntRun) -> bool {
+    pub(super) fn is_shown_by(&self, run: &HuntRun) -> bool {
         let fits_workload = self.workloads.is_empty() || self.workloads.contains(&run.workload);
         let mut causes = run.causes.iter();
         fits_workload
@@ -55,7 +57,9 @@ impl Bug {
                 };
                 let is_at_point = self.point.is_empty()
                     || cause.point.as_ref().is_some_and(|hit| hit.key.contains(&self.point));
-                has_fault && is_at_point && self.finds.iter().any(is_kind)
+                let mut calls = cause.calls.iter().map(|fault| format!("{}@{}", fault.act, fault.call));
+                let is_at_call = self.call.is_empty() || calls.any(|call| call.contains(&self.call));
+                has_fault && is_at_point && is_at_call && self.finds.iter().any(is_kind)
             })
     }
 }

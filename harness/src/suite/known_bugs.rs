@@ -23,7 +23,7 @@ macro_rules! files {
     ($($name:literal),*) => { &[$(($name, include_str!(concat!("../../known-bugs/", $name)))),*] };
 }
 
-/// The target files and schedules that the table names. They are written to the folder in which the hunts run.
+/// The table's target files, programs and schedules. They are written to the folder in which the hunts run.
 const FILES: &[(&str, &str)] = files![
     "consul.toml",
     "influxdb.toml",
@@ -38,7 +38,28 @@ const FILES: &[(&str, &str)] = files![
     "kill-at-log-rename.toml",
     "kill-in-update.toml",
     "restart-apart.toml",
-    "slow-sync-power.toml"
+    "slow-sync-power.toml",
+    "applications/celery/celery.toml",
+    "applications/celery/invoices.py",
+    "applications/celery/test.py",
+    "applications/dbos/checkout.py",
+    "applications/dbos/dbos.toml",
+    "applications/dbos/fail-child-record.toml",
+    "applications/dbos/fail-recovery.toml",
+    "applications/dbos/fail-result-then-kill.toml",
+    "applications/dbos/test.py",
+    "applications/delta/delta.toml",
+    "applications/delta/test.py",
+    "applications/delta/writer.py",
+    "applications/gitea/fail-merge.toml",
+    "applications/gitea/gitea.toml",
+    "applications/gitea/test.py",
+    "applications/sidekiq/mailer.rb",
+    "applications/sidekiq/sidekiq.toml",
+    "applications/sidekiq/test.py",
+    "applications/synapse/fail-renaming.toml",
+    "applications/synapse/synapse.toml",
+    "applications/synapse/test.py"
 ];
 
 /// The schema of `bugs.toml`.
@@ -49,7 +70,7 @@ struct Table {
     bug: Vec<Bug>,
 }
 
-/// Where a version of a system comes from.
+/// Where a version of a system comes from. In `Conda`, the packages after ` + ` come from PyPI.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "lowercase")]
 enum Source {
@@ -86,9 +107,11 @@ pub(crate) fn run(selection: &Selection<'_>, options: Options<'_>) -> Result<Exi
         }
     }
     if !options.dry_run {
-        std::fs::create_dir_all(&folder).with_context(|| format!("cannot create {}", folder.display()))?;
         for (name, text) in FILES {
-            std::fs::write(folder.join(name), text).with_context(|| format!("cannot write {name}"))?;
+            let file = folder.join(name);
+            let parent = file.parent().unwrap_or(&folder);
+            std::fs::create_dir_all(parent).with_context(|| format!("cannot create {}", parent.display()))?;
+            std::fs::write(&file, text).with_context(|| format!("cannot write {name}"))?;
         }
     }
     let columns = vec!["test", "version", "expected"];
@@ -127,7 +150,10 @@ impl Source {
         let dir = shell_quoted(&prefix.to_string_lossy());
         let install = match self {
             Source::Conda(_) | Source::Pip(_) if prefix.join("bin").is_dir() => return None,
-            Source::Conda(package) => format!("micromamba create -y -p {dir} -c conda-forge {package}"),
+            Source::Conda(packages) => {
+                let packages = packages.replace(" + ", &format!(" && {dir}/bin/pip install "));
+                format!("micromamba create -y -p {dir} -c conda-forge {packages}")
+            }
             Source::Pip(package) => format!("python3 -m venv {dir} && {dir}/bin/pip install {package}"),
             Source::Debian { packages, prints_version } => {
                 let wanted = format!("{}.", version.rsplit('-').next().unwrap_or_default());
@@ -215,12 +241,16 @@ mod tests {
                     .all(|name| table.versions.contains_key(name)),
                 "{bug:?}"
             );
-            assert!(bug.finds.iter().all(|kind| crate::explain::topic(kind).is_some()), "{bug:?}");
+            let mut kinds = bug.finds.iter().filter_map(|kind| kind.split(':').next());
+            assert!(kinds.all(|kind| crate::explain::topic(kind).is_some()), "{bug:?}");
             let word = |word: &str| match FILES.iter().any(|(name, _)| *name == word) {
                 true => format!("{}/known-bugs/{word}", env!("CARGO_MANIFEST_DIR")),
-                false => word.trim_matches('\'').to_owned(),
+                false => word.to_owned(),
             };
-            let words = ["-t", &bug.target].into_iter().chain(bug.tuned.split(' ')).map(word);
+            // Every second part is between quotes, and so is one word.
+            let parts = bug.tuned.split('\'').zip([' ', '\''].into_iter().cycle());
+            let flags = parts.flat_map(|(part, gap)| part.split(gap)).filter(|flag| !flag.is_empty());
+            let words = ["-t", &bug.target].into_iter().chain(flags).map(word);
             let spec = TestSpec::from_flags(Vec::from_iter(words)).unwrap();
             plan(&squall, &spec, &store, 0).unwrap_or_else(|error| panic!("{}: {error:#}", bug.name));
         }
@@ -255,6 +285,22 @@ mod tests {
             let done = record(name, false, &[hit, miss, hit]);
             assert_eq!((done.right, done.found_after_s), (true, Some((20.0, 20.0))));
         }
+    }
+
+    #[test]
+    fn a_bug_of_an_application_needs_its_rule_and_its_call() {
+        let bug = chosen(&table(), &["sidekiq-lost-fetch".to_owned()]).unwrap()[0].clone();
+        let is_shown = |rule: &str, call: &str| {
+            let cause = serde_json::json!({
+                "signature": { "anomaly": format!("broken-rule:{rule}") },
+                "calls": [{ "act": "lose-reply", "call": call }],
+            });
+            let causes = vec![serde_json::from_value(cause).unwrap()];
+            bug.is_shown_by(&HuntRun { causes, ..HuntRun::default() })
+        };
+        assert!(is_shown("every mail is sent", "worker>redis BRPOP queue:default"));
+        assert!(!is_shown("every mail is sent", "worker>redis EVALSHA schedule"));
+        assert!(!is_shown("no mail is sent twice", "worker>redis BRPOP queue:default"));
     }
 
     #[test]
