@@ -18,6 +18,7 @@ mod serve;
 mod setup;
 mod stats;
 mod store;
+mod traces;
 mod trend;
 
 pub use calls::{CallFault, CallStory};
@@ -58,5 +59,6 @@ pub use store::summary::{ListedRun, RunStatus};
 #[doc(hidden)]
 pub use store::tested::Tested;
 pub use store::timestamp::Timestamp;
+pub use store::traces::Suspicion;
 pub use store::{FindError, Store};
 pub use trend::{Change, ChangeKind, Point, TestTrend, Trend};

@@ -65,8 +65,6 @@ pub use excerpt::{EventCount, Omitted};
 pub use format::FileFormat;
 #[doc(hidden)]
 pub use journal::call::RemoteCall;
-#[doc(hidden)]
-pub use journal::call_acts;
 pub use journal::crash::{Crash, Restarted};
 pub use journal::effects::Effects;
 pub use journal::event::{FaultEvent, Phase, Receipt};
@@ -78,6 +76,8 @@ pub use journal::recovery::{ErrorLine, Silence};
 pub use journal::recovery::{Expected, FinalRecovery, Recovery};
 #[doc(hidden)]
 pub use journal::rule::{Evaluation, Rule, RuleKind, RuleTotals, Standing, Truth};
+#[doc(hidden)]
+pub use journal::{call_acts, exchanges};
 #[doc(hidden)]
 pub use journal::{fault_names, faults::JournalEffects};
 #[doc(hidden)]

@@ -58,12 +58,13 @@ pub(super) fn hunt(squall: &Squall, args: HuntArgs, store: &Store, json: bool, q
     crate::run::fetch_to_plan(squall, &base)?;
     // Report invalid arguments once, before the first run.
     let space = Space::new(squall, store, base, given, &without)?;
-    let target = space.target_name().to_owned();
+    let (target, project) = (space.target_name().to_owned(), space.project());
     let planner = Planner::new(space, &strategies)?;
     let mut known = known::entries(squall, stored.known.as_deref())?.unwrap_or_default();
     known.retain(|known| known.applies_to(&target));
     let header = Header {
         target,
+        project,
         command,
         seed: seed_hex(given_seed.unwrap_or_else(seed::fresh)),
         started: Timestamp::now(),
@@ -90,7 +91,7 @@ pub(super) fn hunt(squall: &Squall, args: HuntArgs, store: &Store, json: bool, q
         introduce(hunt, stored.resume);
     }
     let more = if grows { " or more" } else { "" };
-    let title = format!("hunting in {}, {}{more} side by side", hunt.header.target, count(least, "run"));
+    let title = format!("hunting in {}, {}{more} side by side", hunt.header.name(), count(least, "run"));
     let mut table = Table::new(title, max, quiet || json);
     let seed = u64::from_str_radix(&hunt.header.seed, 16).context("the stored hunt has no seed")?;
     // The runs on a running cluster share its state, so one proves nothing about another.

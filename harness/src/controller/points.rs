@@ -2,29 +2,29 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
 use futures_util::future::{join_all, try_join_all};
 use squall_checkers::FaultEvent;
 use squall_checkers::history::call_acts::GeneralKeys;
-use squall_checkers::history::node_names;
+use squall_checkers::history::exchanges::Exchanges;
 use squall_nemeses::Triggers;
 use squall_results::{CallRecord, CrashPoint, PointHit, Run};
 use squall_targets::agent::logs::stamps::unix_ns;
-use squall_targets::agent::points::{Arm, LoggedCall, Peer, Peers, Point, PointCount, PointsRequest, Status};
+use squall_targets::agent::points::{Peer, Peers, Point, PointCount, PointsRequest, Status};
 use squall_targets::{Cluster, NodeHandle, Target};
 use squall_workloads::Node;
+use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
 use super::secrets::hidden;
 
-/// How often the agent of a node with armed points is asked for held calls.
-const ARMED_EVERY: Duration = Duration::from_millis(5);
+/// How often a restarting node is probed, and an agent that has failed is asked again.
+const RETRY_EVERY: Duration = Duration::from_millis(50);
 
-/// How often the other agents are asked whether their node is restarting, and how often a restarting node is probed.
-const IDLE_EVERY: Duration = Duration::from_millis(25);
+/// The number of latest calls of each node that are related to actions.
+const TRACED_MAX: usize = 20_000;
 
 /// The time-out of the probe of a restarting node.
 const READY_MAX: Duration = Duration::from_secs(1);
@@ -56,11 +56,11 @@ impl Points {
         try_join_all(self.callers.iter().map(arm)).await.map(drop).context("arming crash points")
     }
 
-    /// Polls the agents until the future is dropped. Disarms all points at the time limit, before the final healing.
+    /// Follows the agents until the future is dropped. Disarms all points at the time limit, before the last healing.
     pub(crate) async fn watch(self, time_limit: Duration) {
         let nodes = self.callers.iter().map(async |node| {
-            let is_restarting = AtomicBool::new(false);
-            tokio::join!(self.poll(node, &is_restarting), self.end_restarts(node, &is_restarting));
+            let is_restarting = watch::Sender::new(false);
+            tokio::join!(self.follow(node, &is_restarting), self.end_restarts(node, &is_restarting));
         });
         let disarm = async {
             sleep(time_limit.saturating_sub(self.start.elapsed())).await;
@@ -69,17 +69,16 @@ impl Points {
         tokio::join!(join_all(nodes.collect::<Vec<_>>()), disarm);
     }
 
-    /// Polls one agent. Errors are ignored here: the faults and [`store`](Points::store) report an agent that does not
-    /// answer.
-    async fn poll(&self, node: &NodeHandle, is_restarting: &AtomicBool) {
-        let scale = (self.callers.len() - 1).max(1).div_ceil(node_names::FEW) as u32;
-        let (mut sent, mut sent_at): (Vec<Arm>, _) = (Vec::new(), Instant::now());
+    /// Passes each change of the armed points to one agent, and reports its held calls. Errors are ignored here: the
+    /// faults and [`store`](Points::store) report an agent that does not answer.
+    async fn follow(&self, node: &NodeHandle, is_restarting: &watch::Sender<bool>) {
+        let await_news = || Box::pin(node.points::<()>(PointsRequest::Await));
+        let (mut changes, mut news, mut sent) = (self.triggers.changes(), await_news(), None);
         loop {
             let arms = self.triggers.arms(node.name());
-            if !arms.is_empty() || !sent.is_empty() || sent_at.elapsed() >= IDLE_EVERY * scale {
-                (sent, sent_at) = (arms.clone(), Instant::now());
+            if sent.replace(arms.clone()).is_none_or(|before| before != arms) {
                 let status: Status = node.points(PointsRequest::Arm { arms }).await.unwrap_or_default();
-                is_restarting.store(status.is_restarting, Ordering::Relaxed);
+                is_restarting.send_replace(status.is_restarting);
                 for (arm, key) in status.held {
                     self.triggers.reached(
                         self.start.elapsed().as_nanos() as u64,
@@ -89,17 +88,25 @@ impl Points {
                     );
                 }
             }
-            sleep(ARMED_EVERY * scale).await;
+            tokio::select! {
+                biased;
+                heard = &mut news => {
+                    if heard.is_err() {
+                        sleep(RETRY_EVERY).await;
+                    }
+                    (news, sent) = (await_news(), None);
+                }
+                _ = changes.changed() => {}
+            }
         }
     }
 
     /// Informs the agent when its restarted node answers again.
-    async fn end_restarts(&self, node: &NodeHandle, is_restarting: &AtomicBool) {
-        loop {
-            sleep(IDLE_EVERY).await;
-            if is_restarting.load(Ordering::Relaxed)
-                && let Ok(Ok(())) = timeout(READY_MAX, self.target.ready(node)).await
-            {
+    async fn end_restarts(&self, node: &NodeHandle, is_restarting: &watch::Sender<bool>) {
+        while is_restarting.subscribe().wait_for(|&is_restarting| is_restarting).await.is_ok() {
+            sleep(RETRY_EVERY).await;
+            if let Ok(Ok(())) = timeout(READY_MAX, self.target.ready(node)).await {
+                is_restarting.send_replace(false);
                 let _ = node.points::<()>(PointsRequest::Ready).await;
             }
         }
@@ -110,9 +117,14 @@ impl Points {
         join_all(self.callers.iter().map(|node| node.points::<()>(PointsRequest::Disarm))).await;
     }
 
-    /// Writes `points.json`. Returns a warning for each link whose calls were not read, for each node whose points are
-    /// missing, and if the file cannot be written.
-    pub(crate) async fn store(&self, run: &Run, faults: &[FaultEvent]) -> Vec<String> {
+    /// Writes `points.json`. Returns the calls of a run that `has_actions`. Also returns a warning for each link whose
+    /// calls were not read, for each node whose points are missing, and if the file cannot be written.
+    pub(crate) async fn store(
+        &self,
+        run: &Run,
+        faults: &[FaultEvent],
+        has_actions: bool,
+    ) -> (Exchanges, Vec<String>) {
         let nodes = &self.callers;
         let lists =
             join_all(nodes.iter().map(|node| node.points::<Vec<PointCount>>(PointsRequest::List))).await;
@@ -146,30 +158,42 @@ impl Points {
             points.entry(listed(key.clone())).and_modify(|point| point.hits += 1);
         }
         let times = hits.values().filter(|(hit, _)| hit.remote.is_some()).map(|(_, time_ns)| *time_ns);
-        let calls = self.calls_around(times).await.map_err(|error| errors.push(error)).unwrap_or_default();
-        errors.extend(run.write_points(points.into_values().collect(), calls).err());
+        let mut calls = async |times: Vec<u64>, latest| {
+            let mut calls =
+                self.calls(times, latest).await.map_err(|error| errors.push(error)).unwrap_or_default();
+            for (call, _) in &mut calls.kinds {
+                call.name = listed(hidden(call.key())).split_once(' ').unwrap_or_default().1.to_owned();
+            }
+            calls
+        };
+        let (around, latest) =
+            (calls(times.collect(), 0).await, calls(Vec::new(), TRACED_MAX * usize::from(has_actions)).await);
+        errors.extend(run.write_points(points.into_values().collect(), CallRecord::all(&around)).err());
         let unread =
             join_all(nodes.iter().map(|node| node.points::<Vec<String>>(PointsRequest::Unread))).await;
         let missing =
             errors.iter().map(|error| format!("Crash points are missing from points.json: {error:#}."));
-        BTreeSet::from_iter(unread.into_iter().flatten().flatten()).into_iter().chain(missing).collect()
+        (
+            latest,
+            BTreeSet::from_iter(unread.into_iter().flatten().flatten()).into_iter().chain(missing).collect(),
+        )
     }
 
-    /// The calls between nodes that are close to these times of the run, in order.
-    async fn calls_around(&self, times: impl Iterator<Item = u64>) -> Result<Vec<CallRecord>> {
-        let start_ns = unix_ns() - self.start.elapsed().as_nanos() as i64;
-        let (around, mut records) = (Vec::from_iter(times.map(|it| start_ns + it as i64)), Vec::new());
-        for node in self.callers.iter().filter(|_| !around.is_empty()) {
-            let calls: Vec<LoggedCall> = node.points(PointsRequest::Calls { around: around.clone() }).await?;
-            for LoggedCall { unix_ns, from, to, name, thread, arm } in calls {
-                let Ok(time_ns) = u64::try_from(unix_ns - start_ns) else { continue };
-                let mut record = CallRecord::default();
-                (record.time_ns, record.from, record.to) = (time_ns, from, to);
-                (record.name, record.thread, record.arm) = (hidden(name), thread, arm);
-                records.push(record);
-            }
+    /// The calls that are close to these times, and this many latest of each node, on the clock of the run.
+    async fn calls(&self, times: Vec<u64>, latest: usize) -> Result<Exchanges> {
+        let (start_ns, mut all) = (unix_ns() - self.start.elapsed().as_nanos() as i64, Exchanges::default());
+        let request =
+            PointsRequest::Calls { around: times.iter().map(|&it| start_ns + it as i64).collect(), latest };
+        for node in self.callers.iter().filter(|_| !times.is_empty() || latest > 0) {
+            node.points::<Vec<Exchanges>>(request.clone())
+                .await?
+                .into_iter()
+                .for_each(|calls| all.merge(calls));
         }
-        records.sort_by_key(|record| record.time_ns);
-        Ok(records)
+        for call in &mut all.calls {
+            (call.start_ns, call.end_ns) =
+                (call.start_ns - start_ns, call.end_ns.map(|end_ns| end_ns - start_ns));
+        }
+        Ok(all)
     }
 }

@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 use std::path::Path;
+use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use squall_nemeses::{FaultSpec, Injections, Length, Mention, ScheduleSpec};
@@ -12,6 +13,11 @@ use crate::spec::{Faults, TestSpec};
 
 /// More operations per key than a run ever makes, so that each group of clients stays on its first key.
 pub(super) const ONE_KEY: u32 = 1_000_000;
+
+/// A hastened step begins at this time. Unless it lasts, it comes this often at this interval, since its harm may depend
+/// on the data of the call.
+const HASTENED: Duration = Duration::from_secs(1);
+const REPEATS: (u32, Duration) = (3, Duration::from_millis(600));
 
 /// The need that a fault meets. The effects of a user's nemesis are known only from a run.
 pub(super) fn need_of(fault: &FaultSpec) -> Need {
@@ -80,6 +86,22 @@ impl Candidate {
         } else {
             copy
         }
+    }
+
+    /// For a schedule with a single step, which met its call at `met`: a copy in which it comes early, and which ends
+    /// `tail` after it.
+    pub(super) fn hastened(&self, met: Duration, tail: Duration) -> Option<Candidate> {
+        let mut copy = self.clone();
+        let [phase] = &mut copy.schedule.as_mut()?.phases[..] else { return None };
+        let [step] = &mut phase.injections.steps[..] else { return None };
+        let (waited, lasts) = (met.checked_sub(step.at)?, step.lasts?);
+        step.at = step.at.min(HASTENED);
+        if lasts < REPEATS.1 / 2 && step.every.is_none() {
+            (step.times, step.every) = (Some(REPEATS.0), Some(REPEATS.1));
+        }
+        let length = Duration::from_secs((step.at + waited + lasts + tail).as_secs() + 1);
+        copy.spec.time_limit = length.min(copy.spec.time_limit);
+        Some(copy)
     }
 
     /// The text of the schedule; empty if there is none.

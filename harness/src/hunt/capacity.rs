@@ -14,7 +14,7 @@ const IDLE_MIN: f64 = 0.2;
 
 /// The number of heavy runs that are active whatever the load, and the length of a sample of the load for more.
 const HEAVY_MIN: usize = 2;
-const HEAVY_SAMPLE: Duration = Duration::from_secs(4);
+const HEAVY_SAMPLE: Duration = Duration::from_secs(3);
 
 /// Decides whether another run may start.
 pub(crate) struct Capacity {

@@ -138,7 +138,7 @@ impl Outputs<'_> {
 
     fn markdown(&self, hunt: &Hunt, findings: &[Finding]) -> String {
         let shard = hunt.header.shard.as_ref().map(|shard| format!(", shard {shard}")).unwrap_or_default();
-        let (target, assessment) = (markdown(&hunt.header.target), hunt.assessment(findings));
+        let (target, assessment) = (markdown(hunt.header.name()), hunt.assessment(findings));
         let (headline, conclusion) = (hunt.headline_with_runs(findings, &assessment), assessment.conclusion);
         let mut text = format!("## Hunt in {target}{shard}: {headline} ({conclusion})\n\n");
         let facts = [assessment.reach(), totals(hunt)].into_iter().filter(|fact| !fact.is_empty());

@@ -192,6 +192,9 @@ impl<'a> Search<'a> {
         let (hunt, header) = (&tally.stored.hunt, &tally.stored.hunt.header);
         plan.planner.store_schedules_in(hunt.schedules_dir(), plan.keep_runs);
         plan.planner.resume(&header.coverage);
+        let earlier =
+            store.hunts(|other| other.command == header.command).find(|other| other.dir != hunt.dir);
+        plan.planner.space.earlier = earlier.map(|hunt| hunt.header.coverage).unwrap_or_default();
         if let Some(shard) = &header.shard {
             plan.planner.space.shard(shard.index - 1, shard.count);
         }
@@ -245,6 +248,8 @@ impl<'a> Search<'a> {
     fn draw(&mut self) -> Result<Option<(Purpose, TestSpec)>> {
         let mut skipped = Vec::new();
         while let Some((strategy, mut spec)) = self.plan.planner.draw(&mut self.rng)? {
+            // A start is dear, and a rule that breaks early would keep the others from being evaluated.
+            spec.keep_going |= self.plan.keep_going && self.plan.planner.space.is_application();
             let mut traits = self.traits(&spec).unwrap_or_default();
             let advice = self.avoidance.advise(&mut spec, &mut traits, &mut self.rng);
             match advice.skip {
@@ -286,6 +291,8 @@ impl<'a> Search<'a> {
                     self.avoidance.add(run.id.clone(), traits);
                 }
                 self.searched += 1;
+                self.tally.sweep = self.plan.planner.progress();
+                self.tally.stored.hunt.header.warnings.append(&mut self.plan.planner.space.warnings);
                 counts
             }
             Purpose::Trial(trial) => {

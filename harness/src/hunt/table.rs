@@ -52,6 +52,7 @@ impl Table {
             },
             format!("  findings    {:>10}", tally.seen().count()),
         ];
+        lines.splice(4..4, tally.sweep.iter().map(|sweep| format!("  sweep       {sweep}")));
         let line = |finding: &Finding| {
             let runs = finding.counted(hunt);
             format!("    {:<5}  {} ({runs})", finding.status, finding.title(hunt))
@@ -73,7 +74,8 @@ impl Table {
             self.told_at = elapsed;
             if !self.quiet {
                 let (runs, findings) = (count(runs, "run"), count(tally.seen().count(), "finding"));
-                eprintln!("{:>5}  {runs}, {findings}", seconds(elapsed));
+                let sweep = String::from_iter(tally.sweep.iter().map(|sweep| format!("; swept {sweep}")));
+                eprintln!("{:>5}  {runs}, {findings}{sweep}", seconds(elapsed));
             }
         }
         if self.quiet || std::mem::replace(&mut self.told_runs, runs) == runs {

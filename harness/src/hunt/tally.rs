@@ -21,6 +21,8 @@ pub(crate) struct Tally {
     pub(crate) behaviour: Behaviour,
     /// The time from the start of the hunt at which new behaviour was last seen.
     pub(crate) news: Duration,
+    /// The progress of the sweep, in words.
+    pub(super) sweep: Option<String>,
     /// For each run that was stopped, what it was waiting for if its clients had not begun.
     stopped: Vec<Option<String>>,
 }
@@ -69,7 +71,7 @@ impl Tally {
             stored.hunt.runs.iter().rfind(|run| run.behaviour.as_ref().is_some_and(|new| !new.is_empty()));
         let news_s = last.map_or(stored.hunt.header.elapsed_s, |run| run.after_s);
         let news = Duration::try_from_secs_f64(news_s).unwrap_or_default();
-        Tally { behaviour: Behaviour::of(&stored.hunt.runs), stored, news, stopped: Vec::new() }
+        Tally { behaviour: Behaviour::of(&stored.hunt.runs), stored, news, sweep: None, stopped: Vec::new() }
     }
 
     /// The findings that a run of this hunt has shown.

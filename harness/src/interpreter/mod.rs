@@ -43,6 +43,8 @@ pub struct Interpreter {
     branches: Vec<Branch>,
     stop: watch::Receiver<bool>,
     healed: Option<watch::Receiver<bool>>,
+    /// Signals that the generator may have an operation before the time that it has named.
+    news: watch::Receiver<()>,
     /// The time at which a stopped run gives up on in-flight operations.
     abandon_at: Option<Instant>,
     threads: Threads,
@@ -126,6 +128,7 @@ impl Interpreter {
             branches: Vec::new(),
             stop,
             healed: None,
+            news: watch::channel(()).1,
             abandon_at: None,
             threads,
             free: threads,
@@ -168,6 +171,11 @@ impl Interpreter {
     /// Chooses the operations with another seed from the time of each branch on.
     pub(crate) fn branching(self, branches: &[Branch]) -> Interpreter {
         Interpreter { branches: branches.to_vec(), ..self }
+    }
+
+    /// Also asks the generator after each of these signals.
+    pub(crate) fn woken_by(self, news: watch::Receiver<()>) -> Interpreter {
+        Interpreter { news, ..self }
     }
 
     /// Passes each error through `error_as` before it is recorded.
@@ -249,6 +257,7 @@ impl Interpreter {
                 Some(done) = self.done.recv() => self.complete(done, generator, sink)?,
                 () = sleep_until(until), if until.is_some() => {}
                 Ok(()) = self.stop.changed() => {}
+                Ok(()) = self.news.changed() => {}
                 _ = tick.tick() => {
                     self.record_observed(sink);
                     sink.event(Event::Tick { time_ns: self.now_ns() });

@@ -153,7 +153,7 @@ impl<'a> Driver<'a> {
         }
         self.record.notes.extend(self.run.system.test.sdk().iter().flat_map(|sdk| sdk.drain()));
         let events = self.monitors.events.clone();
-        let warnings = self.monitors.finish(&self.run.folder, &self.record.faults).await?;
+        let warnings = self.monitors.finish(self.run, self.record).await?;
         self.record.notes.extend(warnings.into_iter().chain(self.run.ledger.finish()));
         if !self.ending.is_stopped()
             && !self.ending.is_violated()

@@ -25,6 +25,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
+use squall_checkers::history::exchanges::Exchanges;
 use squall_checkers::{FaultEvent, History, Judge, Valid};
 use squall_nemeses::Effects;
 use squall_results::{Run, RunConfig, RunData, Store};
@@ -74,6 +75,7 @@ pub(crate) async fn run(
     if run.system.spec.has_pauses() {
         supervised::store_pauses(&run.folder, verdict.valid == Valid::False).unwrap_or_else(warn);
     }
+    store::traces(&run, &mut record, &verdict).unwrap_or_else(warn);
     let hold = examine::hold(squall, &run, &mut cluster, &mut record, &verdict, print).await;
     let evidence = examine::examine(&run, &mut cluster, &record, &verdict, hold.as_ref()).await;
     cluster.close(&mut record).await;
@@ -148,6 +150,8 @@ struct Record {
     history: Option<History>,
     /// The fault journal.
     faults: Vec<FaultEvent>,
+    /// The latest calls between services, if the run has actions and watches calls.
+    calls: Exchanges,
     /// Warnings for the user.
     notes: Vec<String>,
     /// The nemeses that never injected a fault because a machine lacks a feature, each with the missing feature.

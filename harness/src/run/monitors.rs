@@ -4,15 +4,15 @@
 use std::time::Instant;
 
 use anyhow::Result;
-use squall_checkers::{FaultEvent, Op};
+use squall_checkers::Op;
 use squall_nemeses::{Chaos, Effects, Schedule, Triggers};
-use squall_results::Run;
 use squall_targets::Cluster;
 use squall_targets::cluster::test_calls;
+use squall_targets::user_test::program::ACTIONS;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::{JoinHandle, JoinSet};
 
-use super::{Context, commands};
+use super::{Context, Record, commands};
 use crate::controller::clocks;
 use crate::controller::crashes::CrashWatch;
 use crate::controller::ending::Ending;
@@ -63,7 +63,7 @@ impl Monitors {
     pub(super) fn report_to(&mut self, interpreter: Interpreter) -> Interpreter {
         let observed;
         (self.events, observed) = mpsc::unbounded_channel();
-        interpreter.healed(self.healed.subscribe()).observing(observed)
+        interpreter.healed(self.healed.subscribe()).observing(observed).woken_by(self.triggers.changes())
     }
 
     /// Adds an event to the history.
@@ -142,10 +142,10 @@ impl Monitors {
     }
 
     /// Stores the crash points, and looks for crashes a last time. Returns warnings.
-    pub(super) async fn finish(self, folder: &Run, faults: &[FaultEvent]) -> Result<Vec<String>> {
+    pub(super) async fn finish(self, run: &Context, record: &mut Record) -> Result<Vec<String>> {
         let mut warnings = Vec::new();
         if let Some(points) = &self.points {
-            warnings.extend(points.store(folder, faults).await);
+            (record.calls, warnings) = points.store(&run.folder, &record.faults, run.op_set == ACTIONS).await;
         }
         if let Some((crashes, end)) = self.crashes {
             drop(end);

@@ -7,6 +7,7 @@ use squall_checkers::{Valid, Verdict};
 use squall_results::{Evidence, Run, RunConfig, RunData};
 
 use super::{Context, Print, Record, warn};
+use crate::controller::secrets::hidden;
 use crate::exit::Exit;
 
 /// Completes the folder of a run whose cluster is closed, and prints the summary unless a hold has `printed` it.
@@ -48,6 +49,14 @@ pub(super) fn finish(
         if is_invalid || record.lacking.is_empty() { verdict.valid.into() } else { Exit::Environment };
     // A held cluster normally ends with a signal, so in that case the verdict decides the exit code.
     Ok(run.stop.signal().filter(|_| !was_held).unwrap_or(judged))
+}
+
+/// Relates the calls of a run to its actions, and stores the traces that matter for its verdict.
+pub(super) fn traces(run: &Context, record: &mut Record, verdict: &Verdict) -> Result<()> {
+    let calls = std::mem::take(&mut record.calls);
+    let history = record.history.as_ref().filter(|_| !calls.calls.is_empty());
+    history
+        .map_or(Ok(()), |history| run.folder.write_traces(history, &record.faults, verdict, &calls, hidden))
 }
 
 /// Writes the verdict and the report. Returns the run, which takes the record's history, and the report's path. A write

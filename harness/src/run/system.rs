@@ -131,6 +131,12 @@ impl System {
         waits.max().unwrap_or_default()
     }
 
+    /// The shortest time that a rule of the kind `eventually` may have.
+    pub(crate) fn shortest_within(&self) -> Duration {
+        let times = self.test.rule_timings().into_iter().filter_map(|timing| timing.within);
+        times.fold(self.eventually_within(), Duration::min)
+    }
+
     /// How long the cluster may take to recover after the last fault.
     pub(super) fn recover_within(&self) -> Duration {
         self.spec.recover_within.unwrap_or_else(|| self.target.ready_within() / 2)

@@ -81,6 +81,16 @@ impl CallAct {
         self.is_at_reply
     }
 
+    /// The thing that it does.
+    pub fn deed(self) -> Deed {
+        self.deed
+    }
+
+    /// Its error, if one is chosen.
+    pub fn error(self) -> Option<CallError> {
+        self.error
+    }
+
     /// The forms of this act that suit a call: one for each error, and otherwise at most one.
     pub fn for_call(self, call: &RemoteCall) -> Vec<CallAct> {
         let chosen =

@@ -89,6 +89,11 @@ impl Lane {
         }
     }
 
+    /// The time from which a step waits for its event, from the start of the phase.
+    pub(super) fn waits_ns(&self) -> Option<u64> {
+        if let Lane::Step(step) = self { step.waits_ns } else { None }
+    }
+
     /// Records that the previous operation completed, which may determine the time of the next one.
     pub(super) fn completed(&mut self, now_ns: u64, steps: &[Step]) {
         match self {

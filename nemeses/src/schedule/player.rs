@@ -19,8 +19,9 @@ use crate::runner::roles::{Exchange, FIND_LEADER};
 use crate::runner::together::{TOGETHER, Together};
 use crate::streams::stream;
 
-/// How often the player is polled while it waits for an event.
+/// How often the player is polled while it waits for an event, and how often if each event has it polled anyway.
 const LOOK_EVERY_NS: u64 = 5_000_000;
+const FOLLOWED_EVERY_NS: u64 = 1_000_000_000;
 
 /// How often the player checks whether a crash point is due to be armed.
 const ARM_EVERY_NS: u64 = 1_000_000;
@@ -264,12 +265,24 @@ impl Player {
         if self.foresees || self.plot.triggers.is_empty() {
             return self.fill_by_time(now_ns);
         }
-        if now_ns >= self.arm_ns {
+        let is_armed = now_ns >= self.arm_ns;
+        if is_armed {
             self.arm_points(now_ns);
         }
         self.heed_events();
         let until_ns = self.fill_by_time(now_ns);
-        let look_ns = now_ns.saturating_add(LOOK_EVERY_NS);
+        let look_ns = match (self.plot.triggers.is_followed(), is_armed) {
+            (false, _) => now_ns.saturating_add(LOOK_EVERY_NS),
+            (true, false) => self.arm_ns,
+            (true, true) => {
+                let waits = self.current.iter().flat_map(|Current { begun_ns, lanes, .. }| {
+                    lanes.iter().filter_map(|lane| Some(begun_ns.saturating_add(lane.waits_ns()?)))
+                });
+                waits
+                    .filter(|&from_ns| from_ns > now_ns)
+                    .fold(now_ns.saturating_add(FOLLOWED_EVERY_NS), u64::min)
+            }
+        };
         Some(until_ns.map_or(look_ns, |until_ns| until_ns.min(look_ns)))
     }
 

@@ -1,16 +1,17 @@
 //! Faults at calls between services: their wording, and the choice of the one that explains an anomaly.
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 use squall_history::call_acts::{CallError, Deed, STATUS, acts};
 use squall_history::text::{count, list, one_line, printable};
-use squall_history::{Anomaly, FaultEvent};
+use squall_history::{Anomaly, Evaluation, FaultEvent, Phase};
 
-use crate::{PointHit, RunData};
+use crate::{PointHit, RunData, Suspicion};
 
 /// The maximum length of a call's name in a sentence.
 const NAME_CHARS: usize = 80;
@@ -87,17 +88,24 @@ pub struct CallFault {
     /// Whether the call is a message that a broker pushes.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_pushed: bool,
+    /// Its relation to the actions that the broken rule names.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub suspicion: Option<Suspicion>,
+    /// See [`Suspect::stage`](crate::store::traces::Suspect::stage).
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub(crate) stage: String,
     /// The fault's number in the journal.
     #[serde(skip)]
     pub(crate) id: u64,
     /// See [`PointHit::arm`].
     #[serde(skip)]
-    pub(crate) arm: u64,
+    pub arm: u64,
 }
 
 impl CallFault {
     /// The fault of an `injected` entry of the journal, if its crash point is a call.
-    fn of(event: &FaultEvent, hit: PointHit, journal: &[FaultEvent]) -> Option<CallFault> {
+    fn of(event: &FaultEvent, journal: &[FaultEvent]) -> Option<CallFault> {
+        let hit = PointHit::of(event)?;
         let remote = hit.remote?;
         let mut entries = journal.iter().filter(|entry| entry.id == event.id);
         let time_ns = entries.clone().map(|entry| entry.time_ns).min()?;
@@ -123,7 +131,25 @@ impl CallFault {
             time_ns,
             id: event.id,
             arm: hit.arm,
+            ..CallFault::default()
         })
+    }
+
+    /// The faults at calls in a journal.
+    pub fn all(journal: &[FaultEvent]) -> Vec<CallFault> {
+        journal.iter().filter_map(|event| CallFault::of(event, journal)).collect()
+    }
+
+    /// Whether it acts on other nodes than the one that has opened the connection.
+    pub fn is_on_others(&self) -> bool {
+        self.nodes.iter().any(|node| node != if self.is_pushed { &self.callee } else { &self.caller })
+    }
+
+    /// Whether both have met the same mistake, if their traces tell.
+    pub(crate) fn meets_same_mistake(&self, other: &CallFault) -> Option<bool> {
+        let is_same = self.stage == other.stage || self.is_on_others() && self.nodes == other.nodes;
+        (!self.stage.is_empty() && !other.stage.is_empty())
+            .then(|| self.is_like(other) || is_same && self.is_on_others() == other.is_on_others())
     }
 
     pub(crate) fn effect(&self) -> Act {
@@ -131,14 +157,14 @@ impl CallFault {
     }
 
     /// Whether the fault came after the called service had replied.
-    pub(crate) fn is_at_reply(&self) -> bool {
+    pub fn is_at_reply(&self) -> bool {
         matches!(self.effect(), Act::LoseReply | Act::DelayReply | Act::ErrorAfter | Act::Duplicate)
             || self.act.ends_with("-after")
     }
 
     /// Whether both are the same act at the same call, on whichever nodes.
     pub(crate) fn is_like(&self, other: &CallFault) -> bool {
-        self.act == other.act && self.call == other.call
+        self.act == other.act && self.call == other.call && self.is_on_others() == other.is_on_others()
     }
 
     /// The nodes of the fault, as a list in words.
@@ -210,29 +236,47 @@ pub struct CallStory {
     pub faults: Vec<CallFault>,
     /// The fault that explains the anomaly.
     pub cause: Option<CallFault>,
+    /// The kinds of the other faults before the anomaly.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    others: BTreeSet<String>,
 }
 
 impl CallStory {
     /// The story of an anomaly, from its run alone.
     pub fn before(anomaly: &Anomaly, data: &RunData) -> CallStory {
-        let hits = PointHit::entries_before(anomaly, data);
-        let mut faults =
-            Vec::from_iter(hits.filter_map(|(event, hit)| CallFault::of(event, hit, &data.faults)));
+        let (mut faults, mut others) = (Vec::new(), BTreeSet::new());
+        for event in PointHit::entries_before(anomaly, data).filter(|event| event.phase == Phase::Injected) {
+            match CallFault::of(event, &data.faults) {
+                Some(fault) => faults.push(fault),
+                None => _ = others.insert(event.fault.clone()),
+            }
+        }
         faults.sort_by_key(|fault| (fault.time_ns, fault.id));
-        CallStory::of(faults, &[])
+        let event = anomaly.witness.first().filter(|&&event| event < data.history.len());
+        let broken_ns = event.and_then(|&event| Evaluation::of(data.history.get(event))).map(|it| it.time_ns);
+        for suspect in data.config.suspects().into_iter().filter(|it| Some(it.broken_ns) == broken_ns) {
+            for fault in
+                faults.iter_mut().filter(|it| it.arm == suspect.arm && it.suspicion < Some(suspect.suspicion))
+            {
+                (fault.suspicion, fault.stage) = (Some(suspect.suspicion), suspect.stage.clone());
+            }
+        }
+        CallStory { others, ..CallStory::of(faults, &[]) }
     }
 
     /// The story of a run with these faults. `others` holds the faults of other runs with the same violation.
     ///
-    /// The cause is the only fault that all runs have in common, or else the only one that some run had alone.
+    /// The cause is the only fault that all runs have in common, or else the only one that some run had alone, or else
+    /// the only one in the traces of the actions that the rule names.
     pub(crate) fn of(faults: Vec<CallFault>, others: &[&[CallFault]]) -> CallStory {
         let is_common = |it: &&CallFault| others.iter().all(|run| run.iter().any(|other| other.is_like(it)));
         let suffices =
             |it: &&CallFault| others.iter().any(|run| only(*run).is_some_and(|one| one.is_like(it)));
         let cause = only(&faults)
             .or_else(|| only(faults.iter().filter(is_common)))
-            .or_else(|| only(faults.iter().filter(suffices)));
-        CallStory { cause: cause.cloned(), faults }
+            .or_else(|| only(faults.iter().filter(suffices)))
+            .or_else(|| only(faults.iter().filter(|it| it.suspicion == Some(Suspicion::InTrace))));
+        CallStory { cause: cause.cloned(), faults, others: BTreeSet::new() }
     }
 
     /// Whether no fault at a call came before the anomaly.
@@ -259,7 +303,12 @@ impl CallStory {
     /// For example ``after api-1 was killed just before its call `COMMIT` to db``. `None` without faults.
     pub fn clause(&self) -> Option<String> {
         let clause = self.clause_with(CallFault::to_string)?;
+        let is_traced = self.cause.as_ref().is_some_and(|it| it.suspicion == Some(Suspicion::InTrace));
         Some(match self.faults.len() {
+            _ if is_traced && self.others.is_empty() => clause,
+            _ if !self.others.is_empty() => {
+                format!("{clause}, and after other faults ({})", list(&self.others))
+            }
             all @ 2.. if self.cause.is_some() => {
                 format!("{clause} (one of {all} faults at calls in this run)")
             }
@@ -273,22 +322,27 @@ impl CallStory {
         self.clause().map_or_else(|| sentence.to_owned(), continued)
     }
 
-    /// One line for each of the first `max` [`candidates`](Self::candidates), and one that counts the rest.
+    /// One line for each of the first `max` most suspect [`candidates`](Self::candidates), and one that counts the rest.
     pub fn lines(&self, max: usize) -> Vec<String> {
         let line = |fault: &CallFault| format!("at {:.3} s, {fault}", fault.time_ns as f64 / 1e9);
-        let more = self.candidates().len().checked_sub(max).filter(|&more| more > 0);
-        self.candidates()
-            .iter()
-            .take(max)
-            .map(line)
-            .chain(more.map(|more| format!("and {more} more")))
-            .collect()
+        let mut lines = Vec::from_iter(most_suspect(self.candidates()).take(max).map(line));
+        let more = self.candidates().len() - lines.len();
+        lines.extend((more > 0).then(|| format!("and {more} more")));
+        lines
     }
 }
 
-/// The last of these faults, if all are alike.
+/// The faults with the strongest suspicion. That is all of them if none has any.
+pub(crate) fn most_suspect(faults: &[CallFault]) -> impl Iterator<Item = &CallFault> {
+    let most = faults.iter().filter_map(|fault| fault.suspicion).max();
+    faults.iter().filter(move |fault| fault.suspicion == most)
+}
+
+/// The last of the most suspect of these faults, if all are alike.
 pub(crate) fn only<'a>(faults: impl IntoIterator<Item = &'a CallFault>) -> Option<&'a CallFault> {
     let mut faults = faults.into_iter();
     let first = faults.next()?;
-    faults.try_fold(first, |earlier, fault| fault.is_like(earlier).then_some(fault))
+    faults.try_fold(first, |earlier, fault| {
+        fault.is_like(earlier).then(|| std::cmp::max_by_key(earlier, fault, |it| it.suspicion))
+    })
 }

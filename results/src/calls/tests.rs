@@ -20,7 +20,7 @@ const LOST: &str = "the reply to `POST /charges` from payments to api-2 was lost
 type Injected<'a> = (&'a str, &'a str, u64);
 
 /// The journal's entries for a fault at a call of the second replica of a service. The fault's id is also its arm.
-fn entries((act, call, ms): Injected<'_>, id: u64) -> [FaultEvent; 3] {
+pub(crate) fn entries((act, call, ms): Injected<'_>, id: u64) -> [FaultEvent; 3] {
     let [from, to, name] = parts(call).unwrap();
     let is_ordinary = matches!(Act::of(act), Act::Kill | Act::Pause | Act::Other);
     let (kind, args) =
@@ -81,7 +81,7 @@ fn calls(arm: u64) -> Vec<CallRecord> {
         to: to.into(),
         name: name.into(),
         thread,
-        arm: None,
+        ..CallRecord::default()
     };
     let mut calls = vec![
         call(1950, "api-2", "redis", "SET lock:N", 7),

@@ -13,7 +13,7 @@ use squall_history::{
 use super::Need;
 use super::signature::{Signature, codes, without_numbers};
 use crate::anomalies::{CRASH, LOST_WRITE, NOT_RECOVERED, STALE_READ, family, may_follow_loss, without_edge};
-use crate::calls::only;
+use crate::calls::{most_suspect, only};
 use crate::report::{Witnesses, lost_data, with_parts};
 use crate::{CallFault, CallStory, PointHit, RunData, broken_evaluation, one_line};
 
@@ -247,10 +247,18 @@ impl Cause {
 
     /// Whether this violation came after a fault at the crash point or the only call of another, if that has one.
     pub fn has_place_of(&self, other: &Cause) -> bool {
-        let has_call =
-            |needed: &CallFault| self.calls.iter().any(|it| it.call == needed.call && it.kind == needed.kind);
+        let has_call = |needed: &CallFault| {
+            self.meets_mistake_of(needed).unwrap_or_else(|| {
+                self.calls.iter().any(|it| it.call == needed.call && it.kind == needed.kind)
+            })
+        };
         let point = &other.signature.point;
         only(&other.calls).is_none_or(has_call) && (point.is_empty() || *point == self.signature.point)
+    }
+
+    /// Whether one of its most suspect faults has met the same mistake as this fault, if their traces tell.
+    pub(super) fn meets_mistake_of(&self, fault: &CallFault) -> Option<bool> {
+        most_suspect(&self.calls).filter_map(|own| own.meets_same_mistake(fault)).max()
     }
 
     /// The classes of the faults that this run alone suggests.

@@ -164,10 +164,16 @@ impl Evidence<'_> {
     pub(super) fn explains(&self, cause: &Cause) -> bool {
         let signature = self.signature();
         let has_faults = || {
-            self.needs().iter().all(|need| need.is_met_by(&cause.earlier))
-                && self.inquiry.actions.iter().all(|name| cause.operations.contains(name))
+            self.has_mistake_of(cause) == Some(true)
+                || self.needs().iter().all(|need| need.is_met_by(&cause.earlier))
+                    && self.inquiry.actions.iter().all(|name| cause.operations.contains(name))
         };
         Symptom::of_finding(&signature).is_shown_by(cause) && (!signature.log.is_empty() || has_faults())
+    }
+
+    /// Whether a violation comes from the same mistake, if their traces tell.
+    fn has_mistake_of(&self, cause: &Cause) -> Option<bool> {
+        cause.meets_mistake_of(only(&self.cause.calls)?)
     }
 
     /// Whether a violation came after a fault at the same crash point or call, if the smallest test has one.
@@ -177,6 +183,9 @@ impl Evidence<'_> {
 
     /// Whether this evidence, which comes later in the order of [`Hunt::evidence`], is about the defect of `other`.
     pub(super) fn agrees_with(&self, other: &Evidence<'_>) -> bool {
+        if let Some(is_same) = only(&self.cause.calls).and(other.has_mistake_of(self.cause)) {
+            return is_same && other.explains(self.cause);
+        }
         if !self.inquiry.is_established || !self.cause.signature.log.is_empty() {
             return other.explains(self.cause);
         }

@@ -73,6 +73,9 @@ pub struct Header {
     pub version: String,
     /// The name of the target.
     pub target: String,
+    /// The name of the compose project.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub project: Option<String>,
     /// The command line, without the flags that only set how long and where the hunt runs. Secrets are redacted.
     pub command: String,
     /// The seed, in hexadecimal.
@@ -119,6 +122,13 @@ pub struct Header {
     /// Whether a rule that no run has reached makes the hunt fail.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub fail_on_gaps: bool,
+}
+
+impl Header {
+    /// The name under which pages show the system.
+    pub fn name(&self) -> &str {
+        self.project.as_ref().unwrap_or(&self.target)
+    }
 }
 
 // Format 1 stores the flags of a hunt only as its command line.

@@ -127,7 +127,7 @@ impl Hunt {
         html! {
             section.hero.(assessment.conclusion.class()) {
                 span.verdict { (assessment.conclusion) }
-                h1 { "Hunt in " (header.target) ": " (headline) }
+                h1 { "Hunt in " (header.name()) ": " (headline) }
                 @if !reach.is_empty() { p.lead { (capitalized(&reach)) "." } }
                 @if !assessment.doubts.is_empty() {
                     div.warning {

@@ -11,7 +11,7 @@ use super::context::Context;
 use super::html::{capitalized, percent_encoded, prose};
 use super::ops::Ops;
 use super::words::Words;
-use super::{graph, rules, sketch, units};
+use super::{graph, header, rules, sketch, units};
 use crate::{PointHit, RunData};
 
 /// The number of causes that are listed before the "N more" toggle.
@@ -79,6 +79,7 @@ pub(crate) fn section(
             @if !rest.is_empty() {
                 details.rest { summary { (rest.len()) " more" } @for group in rest { (cause(group)) } }
             }
+            @for note in header::waived(data) { p.quiet { (prose(&note)) } }
         }
     }
 }

@@ -123,7 +123,10 @@ pub(crate) fn render(
                     data.id
                 ))) }
             }
-            @for warning in warnings(data, status, bands) { p.warning { (prose(&warning)) } }
+            @let below = if worst.is_some() { waived(data) } else { Vec::new() };
+            @for warning in warnings(data, status, bands).iter().filter(|it| !below.contains(it)) {
+                p.warning { (prose(warning)) }
+            }
         }
     }
 }
@@ -196,11 +199,9 @@ fn leads(data: &RunData, verdict: Option<&Verdict>, status: RunStatus) -> Vec<St
     leads
 }
 
-/// Warnings that the run is weaker evidence than its verdict suggests.
-pub(crate) fn warnings(data: &RunData, status: RunStatus, bands: &[Fault]) -> Vec<String> {
-    let mut warnings = data.notes.clone();
-    let asked = !data.config.nemeses.is_empty() || !bands.is_empty();
-    let obligations = Obligation::all(&data.history);
+/// The parts of the test that did not take place, and did not have to.
+pub(crate) fn waived(data: &RunData) -> Vec<String> {
+    let (obligations, mut warnings) = (Obligation::all(&data.history), Vec::new());
     let (_, waived) = Obligation::unmet(&obligations);
     let sentences = waived.iter().take(WAIVED_MAX).flat_map(|owed| &owed.missing);
     warnings.extend(sentences.map(|sentence| format!("{}.", capitalized(&printable(sentence)))));
@@ -208,6 +209,15 @@ pub(crate) fn warnings(data: &RunData, status: RunStatus, bands: &[Fault]) -> Ve
         warnings
             .push(format!("The history's event `obligations` lists {more} more that did not take place."));
     }
+    warnings
+}
+
+/// Warnings that the run is weaker evidence than its verdict suggests.
+pub(crate) fn warnings(data: &RunData, status: RunStatus, bands: &[Fault]) -> Vec<String> {
+    let mut warnings = data.notes.clone();
+    let asked = !data.config.nemeses.is_empty() || !bands.is_empty();
+    let obligations = Obligation::all(&data.history);
+    warnings.extend(waived(data));
     if asked && bands.is_empty() && status != RunStatus::Invalid && obligations.is_empty() {
         warnings.push(
             "No fault was injected: the run was too short for its --interval, or squall.log says why."

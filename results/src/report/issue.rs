@@ -36,7 +36,11 @@ impl Run {
         let worst = found.first().with_context(|| format!("{} has no anomaly to report", data.id))?;
         let context = Context::of(Some(self), data, Some(worst));
         let ((headline, _), [rest, calls]) = (worst.headline(), worst.lead());
-        let mut text = format!("# {}: {}\n\n", markdown(&data.config.target), markdown(&headline));
+        let mut text = format!(
+            "# {}: {}\n\n",
+            markdown(&data.config.tested().project.unwrap_or(data.config.target.clone())),
+            markdown(&headline)
+        );
         if !rest.is_empty() || !calls.is_empty() {
             writeln!(text, "{}{}.\n", markdown(&rest), with_code(&calls))?;
         }
@@ -169,7 +173,7 @@ fn write_calls(text: &mut String, found: &Found<'_>, context: &Context<'_>) -> s
         writeln!(text, "\n## The faults at calls\n\nThis run does not show which is the cause.\n")?;
         lines.iter().try_for_each(|line| writeln!(text, "- {}", with_code(line)))?;
     }
-    match found.calls.cause.as_ref().and_then(|fault| Sequence::around(fault, &context.calls)) {
+    match found.calls.cause.as_ref().and_then(|fault| Sequence::around(fault, &context.points.calls)) {
         Some(calls) => {
             writeln!(text, "\n## The calls around the fault\n\n{}", fenced("text", &calls.lines()))
         }

@@ -1,9 +1,9 @@
 //! The configuration of a run: `run.toml`.
 
 use serde::{Deserialize, Serialize};
-use squall_history::Origin;
-use squall_history::Process;
+use squall_history::{Origin, Process, node_names};
 
+use super::traces::Suspect;
 use crate::Timestamp;
 
 /// Everything needed to repeat a run: `run.toml`. Unknown fields, such as those of a newer squall, are kept in `extra`.
@@ -75,6 +75,13 @@ mod hex {
 
 /// A key in [`RunConfig::extra`]: see [`RunConfig::client_nodes`].
 const CLIENT_NODES: &str = "client_nodes";
+
+/// The key of the run whose violation a trial examines.
+const TRIAL_OF: &str = "trial_of";
+
+/// The keys of the conclusions from traces.
+const SUSPECTS: &str = "suspects";
+const CALLED: &str = "called_service";
 
 /// A key in [`RunConfig::extra`]: see [`RunConfig::clients_move`].
 const CLIENTS_MOVE: &str = "clients_move";
@@ -239,8 +246,39 @@ impl RunConfig {
         }
     }
 
-    /// The node that a process talks to.
+    /// Records that the run is a trial on a violation of the run with this id.
+    #[doc(hidden)]
+    pub fn set_trial_of(&mut self, origin: &str) {
+        self.extra.insert(TRIAL_OF.to_owned(), origin.into());
+    }
+
+    pub(crate) fn trial_of(&self) -> Option<&str> {
+        self.extra.get(TRIAL_OF)?.as_str()
+    }
+
+    /// Records the conclusions from the traces: the suspect faults, and the only service that the actions call.
+    pub(crate) fn set_traced(&mut self, suspects: &[Suspect], called: Option<&str>) {
+        let suspects = toml::Value::try_from(suspects).ok().filter(|_| !suspects.is_empty());
+        self.extra.extend(suspects.map(|all| (SUSPECTS.to_owned(), all)));
+        self.extra.extend(called.map(|service| (CALLED.to_owned(), service.into())));
+    }
+
+    pub(crate) fn suspects(&self) -> Vec<Suspect> {
+        self.extra.get(SUSPECTS).and_then(|all| all.clone().try_into().ok()).unwrap_or_default()
+    }
+
+    /// Whether the clients are actions that choose among several services, so that their own nodes say nothing.
+    fn has_roaming_clients(&self) -> bool {
+        let stem = |node| node_names::order(node).0;
+        self.workload == Origin::ACTIONS
+            && self.client_nodes().windows(2).any(|two| stem(two[0]) != stem(two[1]))
+    }
+
+    /// The node that a process talks to. For actions among several services, the one that they call, if it is known.
     pub fn node_of(&self, process: Process) -> Option<&str> {
+        if process != Process::Nemesis && self.has_roaming_clients() {
+            return self.extra.get(CALLED)?.as_str();
+        }
         Some(&self.nodes[self.node_index_of(process)?])
     }
 
@@ -249,6 +287,9 @@ impl RunConfig {
         let Process::Client(id) = process else { return None };
         if self.concurrency == 0 || self.nodes.is_empty() {
             return None;
+        }
+        if self.has_roaming_clients() {
+            return self.nodes.iter().position(|node| Some(node.as_str()) == self.node_of(process));
         }
         let id = if self.clients_move() { id } else { id % self.concurrency };
         if !self.extra.contains_key(CLIENT_NODES) {

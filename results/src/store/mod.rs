@@ -292,3 +292,4 @@ pub(crate) mod tested;
 #[cfg(test)]
 mod tests;
 pub(crate) mod timestamp;
+pub(crate) mod traces;

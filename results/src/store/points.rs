@@ -1,6 +1,6 @@
 //! Crash points: those that a run reached (`points.json`), and those at which faults were injected (`faults.jsonl`).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::fs;
 use std::io::ErrorKind;
@@ -8,11 +8,13 @@ use std::path::PathBuf;
 
 use anyhow::{Context as _, Result};
 use serde::{Deserialize, Serialize};
+use squall_history::exchanges::{Exchange, Exchanges};
 use squall_history::{Anomaly, FaultEvent, Phase, RemoteCall};
 
 use super::data::RunData;
 use super::files;
 use super::run::Run;
+use super::traces::Comparison;
 
 /// A place at which a node writes, syncs, renames, deletes or sends: a system call, a file and a stack.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -41,6 +43,9 @@ pub struct CrashPoint {
     /// The call to a service, if the point is one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub remote: Option<RemoteCall>,
+    /// The names of the actions that have caused this call.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub actions: BTreeSet<String>,
 }
 
 /// A call from one node to another, close in time to a fault at a call.
@@ -61,6 +66,28 @@ pub struct CallRecord {
     /// The [`PointHit::arm`] of the faults that were injected at this call or at its reply.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub arm: Option<u64>,
+    /// For a call with a fault, the names of the actions that have caused it.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub actions: BTreeSet<String>,
+}
+
+impl CallRecord {
+    /// The calls after the start-up, without their contents.
+    pub fn all(log: &Exchanges) -> Vec<CallRecord> {
+        let record = |&Exchange { kind, start_ns, thread, arm, .. }: &Exchange| {
+            let (RemoteCall { name, .. }, [from, to]) = log.kinds[kind].clone();
+            Some(CallRecord {
+                time_ns: start_ns.try_into().ok()?,
+                from,
+                to,
+                name,
+                thread,
+                arm,
+                actions: BTreeSet::new(),
+            })
+        };
+        log.calls.iter().filter_map(record).collect()
+    }
 }
 
 impl CrashPoint {
@@ -112,7 +139,7 @@ impl PointHit {
     /// The distinct points at which faults were injected before an anomaly of this run was complete, the latest first.
     pub fn before(anomaly: &Anomaly, data: &RunData) -> Vec<PointHit> {
         let mut hits: Vec<PointHit> = Vec::new();
-        for (_, hit) in PointHit::entries_before(anomaly, data) {
+        for hit in PointHit::entries_before(anomaly, data).filter_map(PointHit::of) {
             if hits.iter().all(|later| later.key != hit.key) {
                 hits.push(hit);
             }
@@ -120,11 +147,11 @@ impl PointHit {
         hits
     }
 
-    /// The journal's entries with a crash point before an anomaly was complete, the latest first.
+    /// The journal's entries of the faults before an anomaly was complete, the latest first.
     pub(crate) fn entries_before<'a>(
         anomaly: &Anomaly,
         data: &'a RunData,
-    ) -> impl Iterator<Item = (&'a FaultEvent, PointHit)> + use<'a> {
+    ) -> impl Iterator<Item = &'a FaultEvent> + use<'a> {
         let witness = anomaly.witness.iter().filter(|&&at| at < data.history.len());
         let seen_ns = witness.map(|&at| data.history.get(at).time_ns()).max().unwrap_or(u64::MAX);
         // An evaluation may be recorded some time after it was made.
@@ -135,8 +162,7 @@ impl PointHit {
         let intents =
             data.faults.iter().filter(|event| event.phase == Phase::Intent && event.time_ns <= seen_ns);
         let last_id = intents.map(|event| event.id).max().unwrap_or_default();
-        let earlier = data.faults.iter().rev().filter(move |event| event.id <= last_id);
-        earlier.filter_map(|event| Some((event, PointHit::of(event)?)))
+        data.faults.iter().rev().filter(move |event| event.id <= last_id)
     }
 }
 
@@ -163,10 +189,12 @@ impl fmt::Display for PointHit {
 
 /// The contents of `points.json`.
 #[derive(Default, Serialize, Deserialize)]
-struct PointsFile {
-    points: Vec<CrashPoint>,
+pub(crate) struct PointsFile {
+    pub(crate) points: Vec<CrashPoint>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    calls: Vec<CallRecord>,
+    pub(crate) calls: Vec<CallRecord>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) traces: Vec<Comparison>,
 }
 
 impl Run {
@@ -192,7 +220,7 @@ impl Run {
         Ok(self.points_file()?.calls)
     }
 
-    fn points_file(&self) -> Result<PointsFile> {
+    pub(crate) fn points_file(&self) -> Result<PointsFile> {
         let path = self.points_path();
         let read = || match fs::read(&path) {
             Err(error) if error.kind() == ErrorKind::NotFound => anyhow::Ok(PointsFile::default()),
@@ -207,6 +235,10 @@ impl Run {
     /// The file cannot be written.
     #[doc(hidden)]
     pub fn write_points(&self, points: Vec<CrashPoint>, calls: Vec<CallRecord>) -> Result<()> {
-        files::replace_json(&self.points_path(), &PointsFile { points, calls })
+        self.write_points_file(&PointsFile { points, calls, traces: Vec::new() })
+    }
+
+    pub(crate) fn write_points_file(&self, file: &PointsFile) -> Result<()> {
+        files::replace_json(&self.points_path(), file)
     }
 }

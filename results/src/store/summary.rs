@@ -99,6 +99,12 @@ pub struct ListedRun {
     /// See [`ListedRun::is_cut_off`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     cut_off: bool,
+    /// The name of the compose project.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    project: Option<String>,
+    /// For a trial of a hunt, the run whose violation it examines.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    trial_of: Option<String>,
 }
 
 impl ListedRun {
@@ -144,6 +150,8 @@ impl ListedRun {
             summary: verdict
                 .map_or(refused.unwrap_or_default(), |verdict| format!("{prefix}{}", verdict.summary)),
             started: if known { config.started.to_string() } else { String::new() },
+            project: config.tested().project,
+            trial_of: config.trial_of().map(str::to_owned),
             target: config.target,
             workload: config.workload,
             nemeses: config.nemeses,

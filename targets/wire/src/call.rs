@@ -33,6 +33,10 @@ pub struct Call {
     pub is_pushed: bool,
     /// Whether a reply is certain to follow.
     pub has_reply: bool,
+    /// Whether it leaves a transaction open, so that its changes do not count yet.
+    pub is_in_transaction: bool,
+    /// The start of its content: the target of a request, or the literals of a statement.
+    pub opening: String,
     /// The coarser name that release 0.3 gave it.
     pub(crate) former: String,
     /// Further names under which patterns select it.
@@ -96,6 +100,7 @@ impl Call {
         let mut call = RemoteCall::default();
         (call.has_reply, call.is_read_only) = (self.has_reply, self.effect != Effect::Write);
         (call.lease_ms, call.errors) = (self.lease_ms, self.errors.clone());
+        (call.is_in_transaction, call.is_setup) = (self.is_in_transaction, self.effect == Effect::Setup);
         (call.is_pushed, call.can_repeat) = (self.is_pushed, self.can_repeat);
         call
     }

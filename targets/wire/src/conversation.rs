@@ -5,6 +5,7 @@ use std::mem::take;
 use squall_history::call_acts::{CallError, Edit};
 
 use crate::call::Call;
+use crate::content::Quote;
 use crate::flow::{Flow, Frame, Id, Side, Sides};
 use crate::input::{Input, PREFIX_MAX, Parsed, Stop, valid};
 use crate::ledger::{Event, Ledger, Stage, Switch};
@@ -50,8 +51,14 @@ impl Conversation {
         if side == Side::Client {
             self.ledger.encrypted_sends = self.ledger.encrypted_sends.map(|sends| sends.saturating_add(1));
         }
+        self.ledger.quotes.clear();
         self.scan(side, bytes);
         take(&mut self.ledger.events)
+    }
+
+    /// The contents of calls in the bytes that were received last.
+    pub fn quotes(&self) -> &[Quote] {
+        &self.ledger.quotes
     }
 
     fn scan(&mut self, side: Side, bytes: &[u8]) {

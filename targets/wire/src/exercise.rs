@@ -6,7 +6,7 @@
 use squall_history::call_acts::Edit;
 
 use crate::names::NAME_MAX;
-use crate::{Conversation, Event, Side, Sides, Vocabulary};
+use crate::{CONTENT_MAX, Conversation, Event, Quote, Side, Sides, Vocabulary};
 
 const STEP: &[u8] = b"\n@@";
 
@@ -20,7 +20,7 @@ pub fn steps(script: &[u8]) -> Vec<(u8, &[u8])> {
 /// Returns all events.
 ///
 /// # Panics
-/// A name is malformed, or the bytes have changed without an edit.
+/// A name or a quote is malformed, or the bytes have changed without an edit.
 pub fn play(steps: &[(u8, &[u8])]) -> Vec<Event> {
     let (mut conversation, mut vocabulary) = (Conversation::default(), Vocabulary::default());
     let (mut sent, mut forwarded) = (Sides::<Vec<u8>>::default(), Sides::<Vec<u8>>::default());
@@ -30,6 +30,8 @@ pub fn play(steps: &[(u8, &[u8])]) -> Vec<Event> {
             (Side::both()[usize::from(letter & 1)], letter & 2 != 0, letter >> 2 & 7);
         sent[side].extend(bytes);
         let events = conversation.receive(side, bytes);
+        let is_tidy = |it: &Quote| it.text.len() <= 3 * CONTENT_MAX && !it.text.contains(char::is_control);
+        assert!(conversation.quotes().iter().all(is_tidy), "{:?}", conversation.quotes());
         if let Some(event) = events.last().filter(|_| fault > 0) {
             let error = event.call.errors.get(usize::from(fault) - 1);
             conversation.hold(event);

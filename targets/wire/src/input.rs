@@ -28,6 +28,11 @@ pub(crate) struct Input<'a> {
 }
 
 impl<'a> Input<'a> {
+    /// The bytes between two offsets, as far as they have arrived.
+    pub(crate) fn visible(self, start: usize, end: usize) -> &'a [u8] {
+        self.bytes.get(start..end.min(self.bytes.len())).unwrap_or_default()
+    }
+
     pub(crate) fn of(bytes: &'a [u8]) -> Input<'a> {
         Input { bytes: &bytes[..bytes.len().min(PREFIX_MAX)], is_cut: bytes.len() >= PREFIX_MAX }
     }

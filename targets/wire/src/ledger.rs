@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::call::{Call, Effect};
+use crate::content::{CONTENT_MAX, Quote};
 use crate::flow::{Frame, Id, Side, Sides};
 use crate::names;
 
@@ -76,6 +77,9 @@ pub(crate) struct Ledger {
     pub(crate) position: u8,
     /// Under TLS, the number of times that the client has sent something.
     pub(crate) encrypted_sends: Option<u8>,
+    pub(crate) quotes: Vec<Quote>,
+    /// The call to which the latest message of each side belongs, and the length that was quoted for it.
+    subjects: Sides<(Id, usize)>,
     open: BTreeMap<Id, Open>,
     last: Id,
 }
@@ -85,6 +89,23 @@ fn by_position(position: u8) -> String {
 }
 
 impl Ledger {
+    /// This message, and those that follow it, belong to this call.
+    pub(crate) fn concerns(&mut self, id: Id) {
+        let subject = &mut self.subjects[self.place.0];
+        if subject.0 != id {
+            *subject = (id, 0);
+        }
+    }
+
+    /// Adds to the content of the call that this message was last reported for.
+    pub(crate) fn quote(&mut self, text: impl FnOnce() -> String) {
+        let (side, (id, length)) = (self.place.0, &mut self.subjects[self.place.0]);
+        if let Some(text) = (*length < CONTENT_MAX).then(text).filter(|text| !text.is_empty()) {
+            *length += text.len();
+            self.quotes.push(Quote { id: *id, side, text });
+        }
+    }
+
     /// A request begins with this message, and will be named later.
     pub(crate) fn begin(&mut self) -> Id {
         if let Some(&oldest) = self.open.keys().next().filter(|_| self.open.len() >= OPEN_MAX) {
@@ -128,6 +149,7 @@ impl Ledger {
 
     /// This message belongs to a reply, and does not tell the outcome yet.
     pub(crate) fn part(&mut self, id: Id) {
+        self.concerns(id);
         if let Some(open) = self.open.get_mut(&id).filter(|open| open.begun.is_none()) {
             open.begun = Some(self.place);
             self.incomplete[self.place.0].insert((self.place.1, id));
@@ -137,6 +159,7 @@ impl Ledger {
     /// This message tells the outcome of a call.
     pub(crate) fn end(&mut self, id: impl Into<Option<Id>>, status: impl Into<String>) {
         if let Some(id) = id.into() {
+            self.concerns(id);
             self.close(id, Stage::Reply(status.into()));
         }
     }

@@ -5,6 +5,7 @@
 #![forbid(unsafe_code)]
 
 mod call;
+mod content;
 mod conversation;
 pub mod exercise;
 mod flow;
@@ -17,6 +18,7 @@ mod tests;
 mod vocabulary;
 
 pub use call::{Call, Effect};
+pub use content::{CONTENT_MAX, Quote};
 pub use conversation::Conversation;
 pub use flow::{Side, Sides};
 pub use ledger::{Event, Stage};

@@ -40,6 +40,14 @@ pub struct RemoteCall {
     #[doc(hidden)]
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_of_test: bool,
+    /// Whether it has always left a transaction open.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_in_transaction: bool,
+    /// Whether it only sets up or checks its connection.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_setup: bool,
 }
 
 impl RemoteCall {
@@ -52,6 +60,12 @@ impl RemoteCall {
     #[doc(hidden)]
     pub fn link(&self) -> [&String; 2] {
         if self.is_pushed { [&self.to, &self.from] } else { [&self.from, &self.to] }
+    }
+
+    /// Whether it may make a change that others can see.
+    #[doc(hidden)]
+    pub fn commits(&self) -> bool {
+        !self.is_read_only && !self.is_in_transaction
     }
 
     /// The edit with its error chosen, if it suits the request or the reply of this call.
@@ -75,6 +89,7 @@ impl RemoteCall {
                 self.errors.push(*error);
             }
         }
+        self.is_in_transaction &= other.is_in_transaction;
         self.is_read_only &= other.is_read_only;
         self.lease_ms = self.lease_ms.max(other.lease_ms);
     }

@@ -6,6 +6,8 @@ pub mod call_acts;
 pub(crate) mod crash;
 pub(crate) mod effects;
 pub(crate) mod event;
+#[doc(hidden)]
+pub mod exchanges;
 pub mod fault_names;
 pub(crate) mod faults;
 pub(crate) mod obligation;

@@ -179,11 +179,15 @@ impl Evaluation {
         }
     }
 
-    /// The values in the details that may also occur in operations and logs: the words that have a digit.
+    /// The values in the details that may also occur in operations and logs: the words that have a digit, except for
+    /// exit codes.
     pub fn values(&self) -> Vec<String> {
         let mut values: Vec<String> = Vec::new();
-        for word in words(&self.details_text()).filter(|word| word.contains(|c: char| c.is_ascii_digit())) {
-            if values.len() < VALUES_MAX && !values.iter().any(|value| value == word) {
+        let mut before = ["", ""];
+        for word in words(&self.details_text()) {
+            let is_value = word.contains(|c: char| c.is_ascii_digit()) && before != ["exit", "code"];
+            before = [before[1], word];
+            if is_value && values.len() < VALUES_MAX && !values.iter().any(|value| value == word) {
                 values.push(word.to_owned());
             }
         }

@@ -96,7 +96,8 @@ impl Planner<'_> {
         if !space.is_given("time_limit") || outline.measures == Some(Measurement::Failover) {
             // A run on a cluster that is slow to start should not consist mostly of start-up.
             let shortest = if is_plain { Duration::ZERO } else { space.calibration.shortest_run() };
-            let time_limit = outline.time_limit.max(shortest);
+            let for_actions = if space.has_actions() { space.pace.survey().1 } else { Duration::ZERO };
+            let time_limit = outline.time_limit.max(shortest).max(for_actions);
             spec.time_limit = Duration::from_secs(time_limit.as_secs_f64().round() as u64);
         }
         if !space.is_given("time_limit") && space.has_commands() {
@@ -141,7 +142,7 @@ impl Planner<'_> {
             true => Clients::of_commands(space.base.op_timeout, rng),
             false => Clients::draw(load, &fit, rng),
         };
-        if outline.has_all_actions {
+        if outline.has_all_actions || space.pace.needs_all_actions {
             spec.actions = spec.actions.take().filter(|actions| actions != SWARM);
         }
         if let Some(ops) = outline.ops_per_register
@@ -154,10 +155,12 @@ impl Planner<'_> {
             spec.concurrency = clients.concurrency;
         }
         if !space.is_given("rate") {
-            spec.rate = Some(clients.rate.min(outline.rate_max));
+            let (rate, most) = (clients.rate.min(outline.rate_max), space.pace.rate_max(spec.time_limit));
+            spec.rate = Some(most.filter(|&most| rate == 0.0 || most < rate).unwrap_or(rate));
         }
-        // `overload` treats a time-out at the end of the run as a violation.
-        if !space.is_given("op_timeout") && workload != OVERLOAD {
+        // `overload` treats a time-out at the end of the run as a violation. Only the user knows how long an action
+        // may take.
+        if !space.is_given("op_timeout") && workload != OVERLOAD && !space.has_actions() {
             spec.op_timeout = clients.op_timeout;
         }
         if !space.is_given("sticky") {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use squall_checkers::Valid;
-use squall_checkers::history::{FaultSummary, faults};
+use squall_checkers::history::{FaultSummary, Obligation, RuleTotals, Subject, faults};
 use squall_nemeses::Aim;
 use squall_results::{Coverage, Run, RunData};
 
@@ -16,6 +16,7 @@ use crate::hunt::space::outline::Measurement;
 use crate::hunt::space::{Shape, SingleNode};
 use crate::hunt::strategies::{Drawn, Observed};
 use crate::runner::{ChildRun, RunError};
+use crate::spec::SWARM;
 
 /// The usual number of faults in the first round of a run.
 const FIRST_ROUND: usize = 2;
@@ -28,7 +29,7 @@ impl Planner<'_> {
         let is_invalid = child.verdict(Valid::False).is_some();
         let counts = match &child.outcome {
             Err(RunError::Stopped) => true,
-            _ if self.is_impossible(child, &drawn) => false,
+            _ if self.is_impossible(child, &drawn) || self.is_unfair(child, &drawn) => false,
             _ => {
                 self.measure(child, &drawn, took);
                 true
@@ -83,6 +84,29 @@ impl Planner<'_> {
         true
     }
 
+    /// Learns from the actions of a run. Returns whether it may have failed only because the hunt chose too high a load,
+    /// too short a time or too few actions, which it will not do again.
+    fn is_unfair(&mut self, child: &ChildRun, drawn: &Drawn) -> bool {
+        let space = &mut self.space;
+        let judged = child.run.as_ref().filter(|_| space.has_actions() && child.test_error().is_none());
+        let (Some(Ok(data)), Ok(outcome)) = (judged.map(Run::load), &child.outcome) else { return false };
+        let anomalies = outcome.verdict.all_anomalies();
+        let lacks_action = outcome.verdict.valid == Valid::Unknown
+            && Obligation::is_lacking(&outcome.verdict, Subject::Action);
+        if drawn.outline.measures == Some(Measurement::Survey) {
+            let has_only_rules = anomalies.iter().all(|anomaly| anomaly.kind == RuleTotals::ANOMALY);
+            if has_only_rules && space.pace.repeats_survey(&data.history, !space.is_given("rate")) {
+                return true;
+            } else if lacks_action {
+                space.leave_out(&data.history, &outcome.verdict.summary);
+            }
+        }
+        space.pace.learn(&data.history, child.spec.time_limit, !data.faults.is_empty());
+        let is_partial = lacks_action && child.spec.actions.as_deref() == Some(SWARM);
+        space.pace.needs_all_actions |= is_partial;
+        is_partial
+    }
+
     fn measure(&mut self, child: &ChildRun, drawn: &Drawn, took: Duration) {
         let is_decided = child.has_worked();
         self.space.coverage.add(Coverage::RUNS, drawn.strategy, is_decided);
@@ -102,15 +126,20 @@ impl Planner<'_> {
         if let Some((_, data)) = &judged
             && self.space.shape != Shape::Store
         {
-            self.space.services.add(&points, &data.faults);
+            self.space.services.add(&points, &data.faults, child.totals.ops);
         }
         // A run that did not start has shown nothing, so the survey is repeated.
         if drawn.outline.measures == Some(Measurement::Survey) && child.outcome.is_ok() {
             self.end_survey();
+            if self.space.has_actions() && !self.space.calibration.is_virtual {
+                let ran = Duration::from_nanos(child.totals.duration_ns);
+                self.space.calibration.start_up.get_or_insert(took.saturating_sub(ran));
+            }
         }
         if let Some((run, data)) = judged {
             if drawn.outline.measures == Some(Measurement::Speed)
                 && !self.space.has_commands()
+                && !self.space.has_backlog()
                 && let Some(figures) = run.figures()
             {
                 self.space.calibration.add_speed(&figures, child.spec.time_limit, took);
@@ -118,7 +147,7 @@ impl Planner<'_> {
             let is_invalid = child.verdict(Valid::False).is_some();
             for strategy in &mut self.strategies {
                 strategy.learn(
-                    &Observed { drawn, is_invalid, journal: &data.faults, points: &points },
+                    &Observed { folder: run, drawn, is_invalid, journal: &data.faults, points: &points },
                     &mut self.space,
                 );
             }

@@ -161,6 +161,11 @@ impl<'a> Planner<'a> {
         }
     }
 
+    /// A line on the progress of the sweep.
+    pub(super) fn progress(&self) -> Option<String> {
+        self.strategies.iter().find_map(|strategy| strategy.progress(&self.space))
+    }
+
     /// Forgets a run that was drawn, so that another can take its place. Returns `false` if the run has to be made,
     /// because it measures the system.
     pub(super) fn discard(&mut self, spec: &TestSpec) -> bool {

@@ -1,12 +1,15 @@
 //! One violation under examination: turns its test into parts, and sets of parts into trials.
 
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::Result;
+use squall_checkers::history::call_acts::covers;
 use squall_nemeses::{Effects, Mention};
-use squall_results::Store;
 use squall_results::hunt::{Cause, HuntRun, Inquiry, Need, Outcome, Symptom};
+use squall_results::{CallFault, Store, Suspicion};
 
 use super::experiments::{Answer, Budget, Experiments, Part, Parts, Size};
 use crate::Squall;
@@ -19,6 +22,12 @@ const SMALL_CLUSTER: usize = 5;
 
 /// Runs with the same faults differ in length by about this much.
 const JITTER: Duration = Duration::from_millis(500);
+
+/// The clients of a suspect's first trial go on for this long after its fault. The rules then get their usual time.
+const TAIL: Duration = Duration::from_secs(2);
+
+/// A fault in the trace of the action that failed is evidence only if there were this many actions for each fault.
+const ACTIONS_PER_FAULT: u64 = 5;
 
 /// A violation that is being examined.
 pub(super) struct Case {
@@ -35,6 +44,8 @@ pub(super) struct Case {
     active: Duration,
     /// The number of the first trial that goes on after a violation.
     keeps_going_from: Option<usize>,
+    /// The short forms of the tests with one suspect, and of their control, until a trial of theirs is clean.
+    hastened: BTreeMap<Parts, Candidate>,
 }
 
 /// A test that has shown a violation, and the facts that are needed to vary it.
@@ -101,7 +112,41 @@ impl Case {
         // Only the final reads tell a lost write from a stale read.
         let keeps_going_from = (test.spec.keep_going || cause.may_be_stale).then_some(0);
         let active = Duration::try_from_secs_f64(cause.active_s).unwrap_or_default();
-        Ok(Case { symptom, experiments, names_all_faults, test, faults, kill, active, keeps_going_from })
+        let hastened = BTreeMap::new();
+        let mut case = Case {
+            symptom,
+            experiments,
+            names_all_faults,
+            test,
+            faults,
+            kill,
+            active,
+            keeps_going_from,
+            hastened,
+        };
+        case.suspect(cause, budget == Budget::Hunt);
+        Ok(case)
+    }
+
+    /// Puts the faults first that the traces point to. Among equals, one that leaves a change in doubt is the likelier.
+    fn suspect(&mut self, cause: &Cause, hastens: bool) {
+        let mut suspects = Vec::from_iter(cause.calls.iter().filter(|seen| seen.suspicion.is_some()));
+        suspects.sort_by_key(|seen| Reverse((seen.suspicion, seen.is_on_others(), seen.is_at_reply())));
+        for seen in suspects {
+            let meant = (0..self.faults.len()).filter(|&at| is_seen_as(&self.faults[at].0, seen));
+            let at = meant.max_by_key(|&at| self.faults[at].0.call.as_ref().map(String::len));
+            let Some(at) = at.filter(|at| !self.experiments.suspects.contains(at)) else { continue };
+            self.experiments.suspects.push(at);
+            let alone = self.experiments.with_faults(&[at]);
+            if let Some(short) =
+                self.candidate(&alone).hastened(Duration::from_nanos(seen.time_ns), TAIL).filter(|_| hastens)
+            {
+                self.hastened
+                    .entry(self.experiments.with_faults(&[]))
+                    .or_insert_with(|| short.with_entries(|_, _| None));
+                self.hastened.insert(alone, short);
+            }
+        }
     }
 
     /// Takes over what a hunt's trials have shown to be needed.
@@ -151,6 +196,13 @@ impl Case {
 
     /// The test with only these parts.
     fn candidate(&self, kept: &Parts) -> Candidate {
+        // A control must last as long as the test that has shown the violation.
+        let best = &self.experiments.best;
+        let is_fair = self.experiments.rate().0 == 0 || self.hastened.contains_key(best);
+        if let Some(mut short) = self.hastened.get(kept).filter(|_| is_fair).cloned() {
+            short.spec.keep_going = self.keeps_going_from.is_some();
+            return short;
+        }
         let all = self.experiments.parts.iter().enumerate();
         let [has, lacks]: [Vec<&Part>; 2] = [true, false].map(|is_kept| {
             all.clone().filter(|(at, _)| kept.contains(at) == is_kept).map(|(_, part)| part).collect()
@@ -213,6 +265,14 @@ impl Case {
             if self.names_all_faults {
                 test = reached(&self.faults, &test, &run.causes[at], |need| experiments.need_in(&test, need));
             }
+            let calls = &run.causes[at].calls;
+            if test.range(..self.faults.len()).count() == 1
+                && run.ops >= ACTIONS_PER_FAULT * calls.len() as u64
+                && let Some(suspicion) = calls.iter().filter_map(|seen| seen.suspicion).max()
+            {
+                experiments.traced =
+                    Some((test.clone(), if suspicion == Suspicion::InTrace { 1 } else { 2 }));
+            }
             return experiments.hit(trial, &test).then_some(at);
         }
         let is_whole = match run.outcome {
@@ -223,6 +283,10 @@ impl Case {
             Outcome::Unknown => run.lacks_faults,
             Outcome::Error => false,
         };
+        if experiments.traced.is_none() && experiments.test(trial).range(..self.faults.len()).next().is_some()
+        {
+            self.hastened.remove(experiments.test(trial));
+        }
         experiments.miss(trial, if is_whole { Answer::Clean } else { Answer::Void });
         None
     }
@@ -272,16 +336,25 @@ fn scale(test: &Candidate) -> Vec<Part> {
     parts
 }
 
+/// Whether a fault of a schedule may be the one that a run has had.
+fn is_seen_as(Mention { fault, call, .. }: &Mention, seen: &CallFault) -> bool {
+    let has_act = match fault.act() {
+        Some(act) => seen.act.parse().ok() == Some(act) && !seen.is_on_others(),
+        None => fault.kind() == seen.kind && seen.is_on_others(),
+    };
+    let has_call =
+        |call: &String| seen.call.starts_with(call) || covers(&call.replacen(" =", " ", 1), &seen.call);
+    has_act && call.as_ref().is_some_and(has_call)
+}
+
 /// The parts of a test, without the faults that cannot have come before its violation. `met` gives the need that a
 /// fault met in this test.
 fn reached(faults: &[(Mention, Need)], test: &Parts, cause: &Cause, met: impl Fn(&Need) -> Need) -> Parts {
-    let is_reached = |(Mention { fault, .. }, need): &(Mention, Need)| {
+    let is_reached = |(mention, need): &(Mention, Need)| {
         let need = met(need);
-        let has_call = |call: &str| {
-            cause.calls.iter().any(|seen| seen.act.parse().ok() == fault.act() && seen.call.starts_with(call))
-        };
         cause.earlier.iter().any(|earlier| earlier.class() == need.class())
-            && fault.exact_call().is_none_or(has_call)
+            && (mention.fault.exact_call().is_none()
+                || cause.calls.iter().any(|seen| is_seen_as(mention, seen)))
     };
     test.iter().copied().filter(|&at| faults.get(at).is_none_or(is_reached)).collect()
 }

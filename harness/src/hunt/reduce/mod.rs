@@ -17,7 +17,7 @@ use rand_chacha::ChaCha8Rng;
 use squall_results::hunt::{
     Cause, Finding, Header, Hunt, HuntRun, HuntWriter, Inquiry, Need, Sighting, Status, Symptom,
 };
-use squall_results::{Store, seed_hex};
+use squall_results::{Run, Store, seed_hex};
 
 use self::case::{Case, Origin};
 use self::experiments::{Budget, Part};
@@ -286,6 +286,12 @@ impl<'a> Cases<'a> {
             record.smallest = Sighting { run: run.id.clone(), cause };
         }
         record.trials += 1;
+        let folder = Run::at(self.store.dir().join(&run.id));
+        if let Ok(mut config) = folder.config() {
+            config.set_trial_of(&record.origin.run);
+            // It only groups the runs in lists.
+            let _ = folder.write_config(&config);
+        }
         examined.describe(record);
         record.is_done = !self.is_active(&self.cases[trial.case]);
         self.cases[trial.case].is_done = record.is_done;

@@ -12,6 +12,7 @@ mod exclusions;
 pub(super) mod failovers;
 mod options;
 pub(super) mod outline;
+mod pace;
 mod rounds;
 pub(super) mod script;
 pub(super) mod services;
@@ -23,7 +24,9 @@ use std::time::Duration;
 use anyhow::Result;
 use rand::Rng as _;
 use rand_chacha::ChaCha8Rng;
+use squall_checkers::History;
 use squall_checkers::history::node_names::FEW;
+use squall_checkers::history::text::list;
 use squall_nemeses::registry::items;
 use squall_nemeses::{CallAct, Effects, FaultSpec, Setting, Theme};
 use squall_results::{Coverage, Store};
@@ -38,11 +41,12 @@ use self::cards::Cards;
 use self::clients::Workloads;
 use self::exclusions::Exclusions;
 use self::options::Variations;
+use self::pace::Pace;
 use self::services::Services;
 use crate::Squall;
 use crate::environment::Environment;
 use crate::exit::BadArgument;
-use crate::run::{Plan, plan};
+use crate::run::{Plan, action_name, plan};
 use crate::spec::{SWARM, TestSpec};
 
 /// The sizes of the replicated clusters that a hunt chooses from. A repeated size is chosen more often.
@@ -109,7 +113,12 @@ pub(crate) struct Space<'a> {
     pub(super) calibration: Calibration,
     /// Whether the run that measures latency and rate has not finished yet.
     pub(super) awaits_speed: bool,
+    pub(super) pace: Pace,
     pub(super) coverage: Coverage,
+    /// The coverage of the previous hunt with the same command.
+    pub(super) earlier: Coverage,
+    /// Facts that keep the hunt from being a pass.
+    pub(super) warnings: Vec<String>,
     /// The index of this shard from 0, and the number of shards.
     pub(super) shard: (usize, usize),
 }
@@ -145,6 +154,8 @@ impl<'a> Space<'a> {
         // With actions of their own, users want those tested, and not the servers behind their application.
         base.actions = base.actions.or((first.workload.op_set == ACTIONS).then(|| SWARM.to_owned()));
         first.programs.try_out()?;
+        let names = first.actions.iter().map(|action| action_name(action).to_owned());
+        let pace = Pace::new(names.collect(), first.system.shortest_within());
         let has_one_workload = has_one_workload(&first);
         let (target, name, nodes) = (first.system.target, first.config.target, first.config.nodes.len());
         // From here on, `nodes` counts only those on which faults act.
@@ -184,7 +195,10 @@ impl<'a> Space<'a> {
             cards: BTreeMap::new(),
             services: Services::default(),
             acts: Vec::new(),
+            pace,
             coverage: Coverage::default(),
+            earlier: Coverage::default(),
+            warnings: Vec::new(),
         };
         space.check_without(without)?;
         space.check_maintenance()?;
@@ -254,6 +268,9 @@ impl<'a> Space<'a> {
             (true, true) => Shape::Replicated,
             (true, false) => Shape::Application,
         };
+        if self.has_actions() && self.is_application() || self.has_backlog() {
+            self.awaits_speed = false;
+        }
         if self.shape == Shape::Application {
             self.calibration.give_up_failover();
             // A list of the faults that the system survives asks for them.
@@ -265,6 +282,17 @@ impl<'a> Space<'a> {
             self.coverage.forget_untried();
         }
         self.shuffle_cards();
+    }
+
+    /// Names the actions that did not succeed in the survey, and goes on without them, so that runs have verdicts.
+    pub(super) fn leave_out(&mut self, survey: &History, why: &str) {
+        let failing = self.pace.failing(survey);
+        let working = Vec::from_iter(self.pace.actions.difference(&failing).cloned());
+        if !working.is_empty() && !self.is_given("actions") {
+            self.base.actions = Some(working.join(","));
+            self.warnings
+                .push(format!("the hunt left out {}, since without any fault {why}", list(&failing)));
+        }
     }
 
     /// Rebuilds the lists of faults that are currently allowed.
@@ -297,6 +325,11 @@ impl<'a> Space<'a> {
         &self.name
     }
 
+    /// The name of the compose project.
+    pub(crate) fn project(&self) -> Option<String> {
+        self.target.facts().contents.project
+    }
+
     /// Makes this the shard `index` (from 0) of `count`. No two shards have a run in common.
     pub(crate) fn shard(&mut self, index: usize, count: usize) {
         self.shard = (index, count.max(1));
@@ -320,6 +353,16 @@ impl<'a> Space<'a> {
     /// Whether the runs have test commands or loads in place of clients.
     pub(super) fn has_commands(&self) -> bool {
         self.base.workload.as_deref() == Some(COMMANDS)
+    }
+
+    /// Whether the clients perform the actions of a test program.
+    pub(super) fn has_actions(&self) -> bool {
+        self.base.workload.as_deref() == Some(ACTIONS)
+    }
+
+    /// Whether a rule waits for work that the actions leave behind, so that the load must be limited.
+    pub(super) fn has_backlog(&self) -> bool {
+        self.pace.rate_max(self.base.time_limit).is_some()
     }
 
     /// Whether the user has named the faults of all runs.

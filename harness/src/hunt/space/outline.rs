@@ -19,7 +19,7 @@ const LOADS: [Load; 5] = [Load::Light, Load::Busy, Load::Busy, Load::Crowd, Load
 pub(crate) const RUN_MIN: Duration = Duration::from_secs(4);
 
 /// The most operations per second in a run at calls.
-const CALLS_RATE_MAX: f64 = 40.0;
+pub(crate) const CALLS_RATE_MAX: f64 = 30.0;
 
 /// The faults of a run.
 pub(crate) enum Faults {

@@ -17,6 +17,8 @@ const THIRD_PARTY: [&str; 7] = ["postgres", "mysql", "redis", "amqp", "nats", "k
 pub(crate) struct Services {
     /// The calls after the start-up, by key.
     pub(crate) seen: BTreeMap<String, RemoteCall>,
+    /// For each of them, the circumstances in which it is made.
+    pub(crate) uses: BTreeMap<String, Uses>,
     /// The callers and callees of all calls, and whether any of their calls is HTTP.
     links: BTreeMap<(String, String), bool>,
     third_party: BTreeSet<String>,
@@ -24,8 +26,20 @@ pub(crate) struct Services {
     pub(crate) time_outs: BTreeMap<(String, String), f64>,
 }
 
+/// The circumstances in which a call is made.
+#[derive(Default)]
+pub(crate) struct Uses {
+    /// The actions that cause it.
+    pub(crate) actions: BTreeSet<String>,
+    /// The number of calls for each operation. 0 for a call that has appeared only in retries and recoveries.
+    pub(crate) per_operation: f64,
+    /// Whether it was made while its caller started.
+    pub(crate) is_at_restart: bool,
+}
+
 impl Services {
-    pub(crate) fn add(&mut self, points: &[CrashPoint], journal: &[FaultEvent]) {
+    /// Learns from a run with this many operations.
+    pub(crate) fn add(&mut self, points: &[CrashPoint], journal: &[FaultEvent], operations: u64) {
         for (point, call) in points.iter().filter_map(|point| Some((point, point.remote.as_ref()?))) {
             if call.is_of_test {
                 continue;
@@ -34,8 +48,15 @@ impl Services {
             *self.links.entry((client.clone(), server.clone())).or_default() |=
                 call.protocol.starts_with("http");
             self.third_party.extend(THIRD_PARTY.contains(&&*call.protocol).then(|| server.clone()));
-            if point.while_running > 0 {
-                self.seen.insert(point.key.clone(), call.clone());
+            if point.is_reachable() {
+                self.seen.entry(point.key.clone()).or_insert_with(|| call.clone()).merge(call);
+                let uses = self.uses.entry(point.key.clone()).or_default();
+                uses.actions.extend(point.actions.iter().cloned());
+                uses.is_at_restart |= point.at_restart + point.at_startup > 0;
+                // A call that is much more frequent than the faults does not need them.
+                if point.while_running > journal.len() as u64 / 3 {
+                    uses.per_operation = point.while_running as f64 / operations.max(1) as f64;
+                }
             }
         }
         let general = GeneralKeys::among(self.seen.keys().cloned());

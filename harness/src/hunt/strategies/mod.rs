@@ -21,7 +21,7 @@ use std::path::PathBuf;
 use rand::seq::IndexedRandom as _;
 use rand_chacha::ChaCha8Rng;
 use squall_checkers::FaultEvent;
-use squall_results::{Coverage, CrashPoint};
+use squall_results::{Coverage, CrashPoint, Run};
 
 use crate::hunt::space::dealer::Dealer;
 use crate::hunt::space::outline::Outline;
@@ -58,6 +58,11 @@ pub(super) trait Strategy {
 
     /// Learns from a run that was judged, whichever strategy drew it.
     fn learn(&mut self, _: &Observed<'_>, _: &mut Space<'_>) {}
+
+    /// A line on its progress, if it works through a list.
+    fn progress(&self, _: &Space<'_>) -> Option<String> {
+        None
+    }
 
     /// Reacts to a run of its own that this machine has refused. Returns whether it draws no more such runs.
     fn gives_up(&mut self, _: &Outline, _: &mut Coverage) -> bool {
@@ -102,6 +107,7 @@ pub(super) struct Drawn {
 
 /// A run that was judged.
 pub(super) struct Observed<'a> {
+    pub(super) folder: &'a Run,
     pub(super) drawn: &'a Drawn,
     pub(super) is_invalid: bool,
     pub(super) journal: &'a [FaultEvent],

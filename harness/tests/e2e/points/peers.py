@@ -80,6 +80,8 @@ def call(port, name, actor):
         return seen + [link.getpeername()[:2], own[0], int(link.recv(99)) == own[1], own[1] == 6000]
     if name.startswith("tls"):
         context = ssl.create_default_context(cafile=f"{here}/cert.pem")
+        # X509_V_FLAG_NO_CHECK_TIME, since a deterministic run begins in the past.
+        context.verify_flags |= 0x200000
         if name == "tls-old":
             context.maximum_version = ssl.TLSVersion.TLSv1_2
         context.set_alpn_protocols(["other", "http/1.1"])

@@ -17,12 +17,16 @@ pub struct Mention {
     pub phase: usize,
     /// Whether it waits for a crash point or a call.
     pub waits: bool,
+    /// The call for which it waits, as `FROM>TO NAME`.
+    #[doc(hidden)]
+    pub call: Option<String>,
 }
 
 impl Mention {
     /// The mention of a fault in a list.
     pub fn of(fault: FaultSpec) -> Mention {
-        Mention { waits: fault.is_at_call(), phase: 0, fault }
+        let call = fault.nodes().filter(|_| fault.is_at_call()).map(str::to_owned);
+        Mention { waits: fault.is_at_call(), phase: 0, call, fault }
     }
 }
 
@@ -79,10 +83,15 @@ impl Injections {
 impl StepSpec {
     /// Returns whether anything is left of the step.
     fn edit(&mut self, change: &mut Change<'_>) -> bool {
-        let is_at_point = matches!(self.when, Some(Trigger::Point(_)));
+        let point = if let Some(Trigger::Point(pattern)) = &self.when { Some(pattern) } else { None };
+        let call = point.and_then(|it| it.remote()).map(|it| it.to_string().replacen("reply:", "", 1));
         let mut change = |fault| {
             let mention = Mention::of(fault);
-            change(Mention { waits: mention.waits || is_at_point, ..mention })
+            change(Mention {
+                waits: mention.waits || point.is_some(),
+                call: mention.call.or(call.clone()),
+                ..mention
+            })
         };
         if self.faults.is_empty() {
             return change(Hold::KIND.into()).is_some();

@@ -3,6 +3,7 @@
 mod points;
 
 use std::fmt;
+use std::panic::AssertUnwindSafe;
 use std::str::FromStr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -11,6 +12,7 @@ use anyhow::{Error, Result, bail, ensure};
 use squall_history::Unknown;
 use squall_history::parallel::Locked;
 use squall_targets::agent::points::Pattern;
+use tokio::sync::watch;
 
 pub(super) use self::points::Armed;
 use crate::spec::EVENT;
@@ -114,6 +116,7 @@ struct TriggerState {
     /// How many times a crash point was armed.
     arms: AtomicU64,
     steps: Mutex<Vec<Waiting>>,
+    changes: AssertUnwindSafe<watch::Sender<()>>,
 }
 
 /// The state of a waiting step.
@@ -211,7 +214,23 @@ impl Triggers {
                 step.last = Some(seen.clone());
             }
         }
+        self.count_event();
+    }
+
+    fn count_event(&self) {
         self.0.events.fetch_add(1, Ordering::Release);
+        self.0.changes.send_replace(());
+    }
+
+    /// Signals each event, and each change of the armed points. While this is held, the schedule's generator does not
+    /// ask to be polled for events: poll it after each signal.
+    #[doc(hidden)]
+    pub fn changes(&self) -> watch::Receiver<()> {
+        self.0.changes.subscribe()
+    }
+
+    pub(super) fn is_followed(&self) -> bool {
+        self.0.changes.receiver_count() > 0
     }
 
     /// How many events were reported so far.

@@ -37,7 +37,7 @@ impl Triggers {
             if step.armed.is_some_and(|armed| armed.id == arm) {
                 let what = format!("{node} reached {key}");
                 step.last = Some(Arc::new(Seen { time_ns, node: node.to_owned(), what, held: step.armed }));
-                self.0.events.fetch_add(1, Ordering::Release);
+                self.count_event();
             }
         }
     }
@@ -68,6 +68,7 @@ impl Triggers {
         if self.is_point(at) && step.armed.is_none() {
             let id = self.0.arms.fetch_add(1, Ordering::Relaxed) + 1;
             (step.armed, step.last) = (Some(Armed { id, since_ns }), None);
+            self.0.changes.send_replace(());
         }
     }
 
@@ -75,6 +76,7 @@ impl Triggers {
     pub(in crate::schedule) fn disarm(&self, selects: impl Fn(Armed) -> bool) {
         for step in self.0.steps.locked().iter_mut().filter(|step| step.armed.is_some_and(&selects)) {
             (step.armed, step.last) = (None, None);
+            self.0.changes.send_replace(());
         }
     }
 }

@@ -205,7 +205,7 @@ impl<'a> Listing<'a> {
             Some(Entry {
                 time_ns: row.start_ns as i64,
                 kind: "op",
-                node: node.map(|node| config.nodes[node].clone()),
+                node: config.node_of(process).map(str::to_owned),
                 status: Some(match row.outcome {
                     Outcome::Ok => "ok",
                     Outcome::Fail => "fail",

@@ -10,6 +10,7 @@ pub(crate) mod listing;
 pub(super) mod mentions;
 pub(crate) mod reread;
 pub(super) mod sequence;
+mod traces;
 
 use std::collections::BTreeSet;
 
@@ -22,7 +23,8 @@ use super::html::{capitalized, prose};
 use crate::store::evidence::Evidence;
 use crate::store::evidence::logs::Logs;
 use crate::store::evidence::traffic::Traffic;
-use crate::{CallRecord, RoleChange, Run, RunData};
+use crate::store::points::PointsFile;
+use crate::{RoleChange, Run, RunData};
 
 /// How far the context of an anomaly extends before and after its operations.
 const BEFORE_NS: i64 = 1_000_000_000;
@@ -43,8 +45,8 @@ pub(super) struct Context<'a> {
     pub(super) logs: Logs,
     pub(super) roles: Vec<RoleChange>,
     pub(super) traffic: Option<Traffic>,
-    /// The calls around the faults at calls.
-    pub(super) calls: Vec<CallRecord>,
+    /// The calls around the faults at calls, and the traces.
+    pub(super) points: PointsFile,
     clues: Clues,
 }
 
@@ -107,7 +109,7 @@ impl<'a> Context<'a> {
             logs,
             roles: run.roles(),
             traffic: run.traffic(&data.config),
-            calls: worst.and_then(|_| run.calls().ok()).unwrap_or_default(),
+            points: worst.and_then(|_| run.points_file().ok()).unwrap_or_default(),
             clues,
         }
     }
@@ -120,7 +122,14 @@ impl<'a> Context<'a> {
     /// The faults at calls in the `nth` most important card, from 1.
     pub(super) fn calls(&self, found: &Found<'_>, nth: usize) -> Markup {
         let cards = if found.calls.faults.len() == 1 { CARDS_WITH_CONTEXT } else { CARDS_WITH_DIAGRAM };
-        sequence::render(found, if nth <= cards { &self.calls } else { &[] })
+        let faults = sequence::render(found, if nth <= cards { &self.points.calls } else { &[] });
+        let broken_ns = found.rule.as_ref().map(|evaluation| evaluation.time_ns);
+        let traced = self.points.traces.iter().find(|it| Some(it.broken_ns) == broken_ns);
+        let Some(traced) = traced.filter(|it| !it.failed.steps.is_empty()) else { return faults };
+        html! {
+            (traces::render(traced, &found.calls.faults))
+            @if !found.calls.is_empty() { details { summary { "All faults at calls before it" } (faults) } }
+        }
     }
 
     /// The context in the `nth` most important card, from 1.

@@ -1,6 +1,6 @@
 //! The faults at calls in a card, each with a sequence diagram of the calls around it.
 //!
-//! Only requests are recorded, and nothing links a request to those that it causes. The diagram therefore follows
+//! Unlike a trace, the diagram needs no action, and also serves workloads and crashes. It follows
 //! threads: that of the caller, and the one of the callee that was the first to make a call after the request.
 
 use std::collections::BTreeSet;
@@ -264,7 +264,7 @@ pub(super) fn render(found: &Found<'_>, calls: &[CallRecord]) -> Markup {
     let is_met =
         |it: &CallFault| found.rows.iter().any(|row| (row.start_ns..=row.end_ns).contains(&it.time_ns));
     let mut listed = Vec::from_iter(&story.faults);
-    listed.sort_by_key(|fault| !is_met(fault));
+    listed.sort_by_key(|fault| std::cmp::Reverse((fault.suspicion, is_met(fault))));
     listed.truncate(FAULTS_MAX);
     listed.sort_by_key(|fault| fault.time_ns);
     let open =

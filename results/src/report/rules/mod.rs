@@ -38,6 +38,7 @@ pub(super) fn facts(evaluation: &Evaluation) -> Markup {
             @if let Some(node) = node { div { dt { "node" } dd { (one_line(node)) } } }
             @if let Some(source) = &rule.source { div { dt { "source" } dd { code { (one_line(source)) } } } }
         }
+        @if !evaluation.assertion.is_empty() { p.assertion { code { (one_line(&evaluation.assertion)) } } }
         @if !details.is_empty() { pre.details tabindex="0" { (details) } }
     }
 }

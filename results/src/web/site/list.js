@@ -7,7 +7,7 @@ const view = { sort: "id", down: true, text: query.get("q") ?? "", hidden: new S
 let runs = [], shown = [], last = "";
 
 const SORTS = {
-  status: run => SEVERITY[run.status], target: run => `${run.target} ${run.workload}`, summary: run => run.summary,
+  status: run => SEVERITY[run.status], target: run => `${run.project ?? run.target} ${run.workload}`, summary: run => run.summary,
   nemeses: run => run.nemeses.join(), ops: run => run.totals?.ops ?? -1, p99: run => run.p99_ns ?? -1,
   duration: run => run.totals?.duration_ns ?? -1, id: run => run.id,
 };
@@ -22,11 +22,18 @@ function found(run) {
   return parts;
 }
 
+/** A link to the trials on a run, which the list leaves out unless it is searched. */
+function trials(run) {
+  const number = runs.filter(other => other.trial_of === run.id).length;
+  const href = `/?${new URLSearchParams({ q: run.id })}`;
+  return number ? [make("a", { className: "label", href, textContent: `${number} ${number === 1 ? "trial" : "trials"}` })] : [];
+}
+
 function row(run) {
   // A report says little of a run without a verdict.
   const judged = run.cut_off || ["valid", "invalid", "unknown"].includes(run.status);
   const href = judged ? reportPath(run.id) : runPath(run.id);
-  const link = make("a", { className: "run", href, textContent: run.target ? `${run.target} · ${run.workload}` : "unreadable run.toml" });
+  const link = make("a", { className: "run", href, textContent: run.target ? `${run.project ?? run.target} · ${run.workload}` : "unreadable run.toml" });
   const choice = make("input", { type: "checkbox", checked: view.chosen.has(run.id), ariaLabel: `Select ${run.id}` });
   choice.addEventListener("change", () => {
     if (choice.checked) view.chosen.add(run.id); else view.chosen.delete(run.id);
@@ -36,7 +43,7 @@ function row(run) {
   const tr = make("tr", {},
     make("td", {}, choice),
     make("td", {}, word(run.status)),
-    make("td", {}, link, " ", ...labels(run), make("a", { className: "id", href: runPath(run.id), textContent: run.id, title: "Notes, files and the command of this run" }),
+    make("td", {}, link, " ", ...labels(run), ...trials(run), make("a", { className: "id", href: runPath(run.id), textContent: run.id, title: "Notes, files and the command of this run" }),
       make("span", { className: "narrow" }, ...(run.status === "valid" ? [] : found(run)))),
     make("td", { className: "wide" }, ...found(run)),
     make("td", { className: "wide", textContent: run.nemeses.join(", ") }),
@@ -49,7 +56,7 @@ function row(run) {
 }
 
 function matches(run, words) {
-  const texts = [run.id, run.status, run.summary, run.sentence ?? "", run.target, run.workload, run.seed, run.note ?? "", ...(run.labels ?? []), ...run.nemeses, ...run.anomalies];
+  const texts = [run.id, run.trial_of ?? "", run.project ?? "", run.status, run.summary, run.sentence ?? "", run.target, run.workload, run.seed, run.note ?? "", ...(run.labels ?? []), ...run.nemeses, ...run.anomalies];
   const text = texts.join(" ").toLowerCase();
   return words.every(word => text.includes(word));
 }
@@ -66,7 +73,8 @@ function showChosen() {
 
 function show() {
   const words = view.text.toLowerCase().split(/\s+/).filter(Boolean), by = SORTS[view.sort], sign = view.down ? -1 : 1;
-  const found = runs.filter(run => matches(run, words));
+  const ids = new Set(runs.map(run => run.id));
+  const found = runs.filter(run => words.length ? matches(run, words) : !ids.has(run.trial_of));
   for (const button of document.querySelectorAll("[data-status]")) {
     const number = found.filter(run => run.status === button.dataset.status).length;
     button.querySelector("span").textContent = number;

@@ -3,14 +3,16 @@
 use std::fs::{File, OpenOptions};
 use std::io::{self, Read, Write};
 use std::os::fd::{AsFd, BorrowedFd};
+use std::sync::{Arc, Mutex};
 
 use nix::unistd::{dup2_stdin, dup2_stdout};
 use serde::Serialize;
+use squall_history::parallel::Locked as _;
 
 /// Reads and writes lines on the agent's original standard input and output.
 pub(super) struct Lines {
     input: File,
-    output: File,
+    pub(super) output: Output,
     /// Bytes that have been read but do not form a complete line yet.
     partial: Vec<u8>,
 }
@@ -23,7 +25,7 @@ impl Lines {
         let output = File::from(io::stdout().as_fd().try_clone_to_owned()?);
         dup2_stdin(OpenOptions::new().read(true).open("/dev/null")?)?;
         dup2_stdout(io::stderr())?;
-        Ok(Lines { input, output, partial: Vec::new() })
+        Ok(Lines { input, output: Output(Arc::new(output.into())), partial: Vec::new() })
     }
 
     /// The descriptor to poll for input.
@@ -50,11 +52,17 @@ impl Lines {
         }
         Ok(Some(lines))
     }
+}
 
-    pub(super) fn write(&mut self, message: &impl Serialize) -> io::Result<()> {
+/// The writing half, which threads share.
+#[derive(Clone)]
+pub(super) struct Output(Arc<Mutex<File>>);
+
+impl Output {
+    pub(super) fn write(&self, message: &impl Serialize) -> io::Result<()> {
         let mut line = serde_json::to_vec(message)?;
         line.push(b'\n');
-        self.output.write_all(&line)
+        self.0.locked().write_all(&line)
     }
 }
 
@@ -71,7 +79,11 @@ mod tests {
             let mut input = tempfile::tempfile().unwrap();
             input.write_all(format!("{long}\n\na\n{long}\nunfinished").as_bytes()).unwrap();
             input.rewind().unwrap();
-            let mut lines = Lines { input, output: tempfile::tempfile().unwrap(), partial: Vec::new() };
+            let mut lines = Lines {
+                input,
+                output: Output(Arc::new(tempfile::tempfile().unwrap().into())),
+                partial: Vec::new(),
+            };
             let read: Vec<Vec<u8>> = std::iter::from_fn(|| lines.read().unwrap()).flatten().collect();
             assert!(read == [long.as_bytes(), b"a", long.as_bytes()], "{first}");
         }

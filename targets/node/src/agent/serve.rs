@@ -14,6 +14,7 @@ use nix::sys::signal::Signal;
 use super::crashes::Cause;
 use super::lines::Lines;
 use super::node::Node;
+use super::points::PointsRequest;
 use super::watchdog::Watchdog;
 use super::{Message, NodeFault, Numbered, Reply, Request, helper};
 use crate::sys;
@@ -75,7 +76,7 @@ fn settle(lines: &mut Lines, faults: Vec<Box<dyn NodeFault>>) -> Result<Option<S
         Ok(node) => (Some((node, lease, early)), Reply::Done),
         Err(error) => (None, refusal(&error)),
     };
-    lines.write(&Numbered { id, message: reply })?;
+    lines.output.write(&Numbered { id, message: reply })?;
     Ok(settled)
 }
 
@@ -140,9 +141,15 @@ fn only_children(signals: &mut File) -> bool {
 
 fn answer(lines: &mut Lines, node: &mut Node, watchdog: &Watchdog, line: &[u8]) -> Result<()> {
     let Numbered { id, message } = parse(line)?;
+    if let (Message::Points(PointsRequest::Await), Some(points)) = (&message, &node.points) {
+        let (output, message) = (lines.output.clone(), Reply::Observed { what: serde_json::Value::Null });
+        // The main loop notices a controller that is gone.
+        points.listen(Box::new(move || _ = output.write(&Numbered { id, message })));
+        return Ok(());
+    }
     let what = String::from_utf8_lossy(line);
     let reply = watchdog.over(&what, || node.perform(message)).unwrap_or_else(|error| refusal(&error));
-    lines.write(&Numbered { id, message: reply }).context("answering the controller")
+    lines.output.write(&Numbered { id, message: reply }).context("answering the controller")
 }
 
 fn parse(line: &[u8]) -> Result<Numbered<Message>> {

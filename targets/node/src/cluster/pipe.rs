@@ -16,6 +16,7 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::AgentLink;
+use crate::agent::points::PointsRequest;
 use crate::agent::{Message, Numbered, Reply, Request};
 
 /// How long an agent may take to answer. It allows for a kill request, which may wait 10 s for processes to exit.
@@ -51,6 +52,8 @@ struct Sent {
     /// The request as shown in error messages.
     request: String,
     at: Instant,
+    /// Whether it waits for an event, so that a missing reply does not show a hung agent.
+    is_patient: bool,
     caller: oneshot::Sender<Reply>,
 }
 
@@ -97,7 +100,7 @@ impl PipeLink {
         let began = Instant::now();
         loop {
             let busy = self.waiting.locked().as_ref().and_then(|waiting| {
-                let (_, first) = waiting.first_key_value()?;
+                let first = waiting.values().find(|sent| !sent.is_patient)?;
                 let (since, what) = (first.at.elapsed(), &first.request);
                 let error =
                     || anyhow!("{}: the agent has hung for {} s in {what}", self.node, since.as_secs());
@@ -152,11 +155,12 @@ impl AgentLink for PipeLink {
         let mut line = serde_json::to_vec(&Numbered { id, message: &request })?;
         line.push(b'\n');
         let (caller, receiver) = oneshot::channel();
+        let is_patient = matches!(request, Message::Points(PointsRequest::Await));
         let request = match request {
             Message::Request(request) => format!("{request:?}"),
             other => format!("{other:?}"),
         };
-        let sent = Sent { request, at: Instant::now(), caller };
+        let sent = Sent { request, at: Instant::now(), is_patient, caller };
         self.waiting.locked().as_mut().ok_or_else(|| self.gone())?.insert(id, sent);
         let sent = self.lines.locked().as_ref().map(|lines| lines.send(line));
         sent.ok_or_else(|| anyhow!("{}: its agent was ended", self.node))?.map_err(|_| self.gone())?;

@@ -13,6 +13,8 @@ use serde_json::Value;
 use squall_history::call_acts::TEST_NODE;
 use squall_history::parallel::Locked as _;
 use squall_workloads::Node;
+use tokio::sync::oneshot;
+use tokio::task::JoinSet;
 
 use super::{AgentLink, NodeHandle};
 use crate::agent::calls::Calls;
@@ -69,6 +71,16 @@ impl AgentLink for InProcess {
         let (Message::Points(mut request), Some(points)) = (message, points) else {
             bail!("faults act on the calls of the test, but not on its processes")
         };
+        if request == PointsRequest::Await {
+            let ((tell, told), mut waits) = (oneshot::channel(), JoinSet::new());
+            points.listen(Box::new(move || _ = tell.send(())));
+            waits.spawn(async { Ok(told.await?) });
+            for node in SPARED.locked().clone() {
+                waits.spawn(async move { node.points::<()>(PointsRequest::Await).await });
+            }
+            waits.join_next().await.transpose()?.transpose()?;
+            return Ok(Reply::Observed { what: Value::Null });
+        }
         if let PointsRequest::Arm { arms } = &mut request {
             arms.retain(|arm| arm.pattern.parse::<Pattern>().is_ok_and(|pattern| pattern.remote().is_some()));
         }

@@ -7,11 +7,13 @@ use squall_history::call_acts::Edit;
 use super::{PIPELINE_MAX, Parser};
 use crate::call::Effect::{Setup, Write};
 use crate::call::{Call, Effect};
+use crate::content;
 use crate::flow::{Flow, Id, Side, Sides};
 use crate::input::{Input, Parsed, Stop, hash, valid};
 use crate::ledger::{Event, Ledger, Recent, Stage};
 
 const METHOD_FRAME: usize = 1;
+const BODY_FRAME: usize = 3;
 const FRAME_END: u8 = 0xce;
 const ACK: &str = "basic.ack";
 
@@ -207,6 +209,8 @@ impl Amqp {
             let (channel, ids) =
                 (self.channels.entry(channel).or_default(), (method.big(0, 2)?, method.big(2, 2)?));
             handle(channel, ids, method, found).or(Err(Stop::Invalid))?;
+        } else if kind == BODY_FRAME {
+            found.quote(|| content::text(input.visible(7, end)));
         }
         Ok(end + 1)
     }

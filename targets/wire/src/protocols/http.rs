@@ -8,6 +8,7 @@ use squall_history::call_acts::{CallError, Edit};
 use super::operation;
 use super::{PIPELINE_MAX, Parser};
 use crate::call::{Call, Effect};
+use crate::content;
 use crate::flow::{Flow, Id, Sides};
 use crate::input::{Input, PREFIX_MAX, Parsed, Stop, is_among, number, valid};
 use crate::ledger::{Event, Ledger, Switch};
@@ -79,7 +80,7 @@ impl Part {
     fn parse(self, input: Input) -> Parsed<([usize; 2], usize, Part)> {
         Ok(match self {
             Part::Body(length) => ([0, length], length, Part::Head),
-            Part::Head | Part::Rest => ([0, 0], input.bytes.len(), self),
+            Part::Head | Part::Rest => ([0, input.bytes.len()], input.bytes.len(), self),
             Part::Trailer => input
                 .line(0)
                 .map(|(line, end)| ([0, 0], end, if line.is_empty() { Part::Head } else { self }))?,
@@ -109,9 +110,10 @@ impl Http {
         let awaited =
             Awaited { id: found.begin(), is_head: method == b"HEAD", is_connect: method == b"CONNECT" };
         let mut call = operation::call(method, target.as_bytes());
+        let key = header(headers, "idempotency-key");
+        call.opening = operation::opening(target.as_bytes(), key.unwrap_or_default());
         // RFC 9110, section 9.2.2: only idempotent requests may be sent again.
-        call.can_repeat = (is_among(method, "GET PUT DELETE")
-            || header(headers, "idempotency-key").is_some())
+        call.can_repeat = (is_among(method, "GET PUT DELETE") || key.is_some())
             && matches!(next, Part::Head | Part::Body(..PREFIX_MAX))
             && keeps_open(request.version, headers)
             && !waits;
@@ -171,6 +173,7 @@ impl Parser for Http {
                 .into_iter()
                 .for_each(|(id, call)| found.name(id, operation::with_body(call, body)));
         }
+        found.quote(|| content::text(input.visible(start, end)));
         self.next.client = next;
         Ok(length)
     }
@@ -179,7 +182,8 @@ impl Parser for Http {
         if self.next.server == Part::Head {
             return self.response(input, found);
         }
-        let (_, length, next) = self.next.server.parse(input)?;
+        let ([start, end], length, next) = self.next.server.parse(input)?;
+        found.quote(|| content::text(input.visible(start, end)));
         (self.next.server, found.substitute) = (next, self.drops_response.then(Vec::new));
         Ok(length)
     }

@@ -10,6 +10,7 @@ use squall_history::call_acts::CallError;
 use super::Parser;
 use super::operation;
 use crate::call::{Call, Effect};
+use crate::content;
 use crate::flow::{Flow, Id, Side, Sides};
 use crate::input::{Input, Parsed, Stop, code, contains, valid};
 use crate::ledger::{Event, Ledger, Recent};
@@ -54,6 +55,16 @@ struct Stream {
     /// A request that is named once its body begins.
     unnamed: Option<Call>,
     is_request_complete: bool,
+}
+
+impl Stream {
+    fn quote(&self, head: Head, input: Input, found: &mut Ledger) {
+        if head.kind == DATA {
+            let read = if self.is_grpc { content::grpc } else { content::text };
+            found.concerns(self.id);
+            found.quote(|| read(input.visible(HEAD, HEAD + head.length)));
+        }
+    }
 }
 
 #[derive(Clone, Copy)]
@@ -169,6 +180,8 @@ impl Http2 {
         };
         if is_grpc {
             call.errors = vec![CallError::Unavailable];
+        } else {
+            call.opening = operation::opening(path, headers.get("idempotency-key"));
         }
         let mut stream = Stream {
             id: found.begin(),
@@ -210,6 +223,7 @@ impl Parser for Http2 {
                     .take()
                     .into_iter()
                     .for_each(|call| found.name(stream.id, operation::with_body(call, body)));
+                stream.quote(head, input, found);
                 stream.is_request_complete |= head.flags & END_STREAM != 0;
             }
             (RST_STREAM, _) => {
@@ -227,8 +241,12 @@ impl Parser for Http2 {
             found.appended.server.extend(waiting);
         }
         let ends = head.kind == RST_STREAM || head.flags & END_STREAM != 0;
+        if head.kind == DATA && self.body == Some(head.stream) {
+            found.quote(|| content::text(input.visible(HEAD, end)));
+        }
         self.body.take_if(|stream| *stream == head.stream && ends);
         let Some(stream) = self.streams.get(&head.stream) else { return Ok(end) };
+        stream.quote(head, input, found);
         let status = match (head.kind, headers.get(":status"), headers.get("grpc-status")) {
             (RST_STREAM, ..) => "RST_STREAM".to_owned(),
             (HEADERS, _, status @ [_, ..]) => format!("grpc-status {}", code(status)),

@@ -3,6 +3,7 @@
 use super::Parser;
 use crate::call::Effect::{Read, Setup, Write};
 use crate::call::{Call, Effect};
+use crate::content;
 use crate::flow::Id;
 use crate::input::{Input, MESSAGE_MAX, Parsed, valid};
 use crate::ledger::{Ledger, Recent};
@@ -114,6 +115,9 @@ impl Parser for Kafka {
         } else {
             call
         });
+        if key == PRODUCE {
+            found.quote(|| content::text(input.visible(at, end)));
+        }
         self.has_started = true;
         self.awaited.insert(input.big(8, 4)?, (id, key, version));
         Ok(end)
@@ -125,6 +129,7 @@ impl Parser for Kafka {
         if let Some((id, key, version)) = response.big(4, 4).ok().and_then(|it| self.awaited.remove(&it)) {
             let error = produce_error(response, version).ok().filter(|_| key == PRODUCE);
             found.end(id, error.map_or("a response".to_owned(), |error| format!("error code {error}")));
+            found.quote(|| content::text(input.visible(8, end)));
         }
         Ok(end)
     }

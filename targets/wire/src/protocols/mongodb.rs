@@ -2,6 +2,7 @@
 
 use super::Parser;
 use crate::call::{Call, Effect};
+use crate::content;
 use crate::input::{Input, MESSAGE_MAX, Parsed, Stop, contains, is_among, valid};
 use crate::ledger::{Ledger, Recent};
 
@@ -77,6 +78,7 @@ impl Parser for Mongodb {
         };
         if let Some(call) = call.unwrap_or_else(|_| Some(Call::positional())) {
             self.awaited.insert(input.little(4, 4)?, found.add(call));
+            found.quote(|| content::text(message.visible(20, length)));
         }
         Ok(length)
     }
@@ -95,7 +97,10 @@ impl Parser for Mongodb {
             _ if has(b"\x03writeConcernError\0") => "writeConcernError",
             _ => "ok: 1",
         };
-        found.end(self.awaited.remove(&input.little(8, 4)?), status);
+        if let Some(id) = self.awaited.remove(&input.little(8, 4)?) {
+            found.end(id, status);
+            found.quote(|| content::text(input.visible(20, length)));
+        }
         Ok(length)
     }
 }

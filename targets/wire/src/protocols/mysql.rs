@@ -11,6 +11,7 @@ use super::session::Session;
 use super::sql::{self, Dialect, Statement};
 use super::{PIPELINE_MAX, Parser};
 use crate::call::{Call, Effect};
+use crate::content;
 use crate::flow::{Flow, Id, Sides};
 use crate::input::{Input, Parsed, Stop, valid};
 use crate::ledger::{Event, Ledger, Switch};
@@ -22,6 +23,7 @@ const DEPRECATE_EOF: usize = 1 << 24;
 const QUERY_ATTRIBUTES: usize = 1 << 27;
 /// The flags of the server's status.
 const IN_TRANSACTION: usize = 1;
+const AUTOCOMMIT: usize = 2;
 const MORE_RESULTS: usize = 8;
 const CURSOR_EXISTS: usize = 0x40;
 /// A packet of this length is continued by the next.
@@ -30,6 +32,9 @@ const FULL: usize = 0xff_ffff;
 const LAST_STATEMENT: u64 = 0xffff_ffff;
 const QUERY: u8 = 3;
 const ROLLBACK: &str = "ROLLBACK AND NO CHAIN NO RELEASE";
+
+/// The start of the definition of a column.
+const COLUMN: &[u8] = b"\x03def";
 
 #[derive(Default)]
 pub(super) struct Mysql {
@@ -184,6 +189,9 @@ impl Mysql {
         if is_last && flags & (IN_TRANSACTION | MORE_RESULTS) == 0 {
             self.session.is_idle();
         }
+        if is_last {
+            self.session.is_open = flags & (IN_TRANSACTION | AUTOCOMMIT) != AUTOCOMMIT;
+        }
         let remark = if flags & IN_TRANSACTION == 0 { "" } else { ", not committed yet" };
         Ok((flags & MORE_RESULTS == 0).then(|| format!("{status}{remark}")))
     }
@@ -219,6 +227,9 @@ impl Parser for Mysql {
             } else if let Some((mut call, next)) = self.command(command, body.bytes) {
                 call.errors.retain(|&error| !body.is_cut || error == CallError::Shutdown);
                 self.awaited.push_back(Awaited { id: Some(found.add(call)), next, substitute: None });
+                if command != QUERY {
+                    found.quote(|| content::text(body.bytes));
+                }
             }
         }
         self.continues.client = length == FULL;
@@ -247,6 +258,8 @@ impl Parser for Mysql {
         } else if let Some(Awaited { id, substitute, .. }) = self.awaited.front_mut() {
             found.substitute = substitute.as_mut().map(take);
             id.iter().for_each(|&id| found.part(id));
+            let read = if body.bytes.starts_with(COLUMN) { content::warning } else { content::text };
+            found.quote(|| read(body.bytes));
             if !self.continues.server
                 && let Some(status) = self.reply(body, length).or(Err(Stop::Invalid))?
             {

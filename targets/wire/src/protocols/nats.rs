@@ -9,6 +9,7 @@ use squall_history::call_acts::Edit;
 
 use super::{PIPELINE_MAX, Parser};
 use crate::call::{Call, Effect};
+use crate::content;
 use crate::flow::{Flow, Id, Sides};
 use crate::input::{Input, Parsed, Stop, code, contains, hash, is_among, number, valid, words};
 use crate::ledger::{Event, Ledger, Recent, Stage};
@@ -42,6 +43,12 @@ struct Message<'a> {
 }
 
 impl<'a> Message<'a> {
+    /// Its headers begin at offset `at`.
+    fn quote(&self, input: Input, at: usize, found: &mut Ledger) {
+        let payload = input.visible(at + self.headers.len(), self.end);
+        found.quote(|| content::joined([self.subject, payload].map(content::text), " "));
+    }
+
     /// `rest` has the words of its line from the reply subject on. Its headers begin at offset `at`.
     fn parse(
         input: Input<'a>,
@@ -176,6 +183,7 @@ impl Parser for Nats {
             (b"PUB" | b"HPUB", [subject, rest @ ..]) => {
                 let message = Message::parse(input, verb, subject, rest, end)?;
                 self.publish(&message, found);
+                message.quote(input, end, found);
                 return Ok(message.end);
             }
             _ => return Err(Stop::Invalid),
@@ -191,6 +199,7 @@ impl Parser for Nats {
             [verb @ (b"MSG" | b"HMSG"), subject, subscription, ref rest @ ..] => {
                 let message = Message::parse(input, verb, subject, rest, end)?;
                 self.deliver(&message, subscription, found);
+                message.quote(input, end, found);
                 return Ok(message.end);
             }
             _ => return Err(Stop::Invalid),

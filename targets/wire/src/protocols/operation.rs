@@ -4,6 +4,7 @@ use serde_json::Value;
 use squall_history::call_acts::{CallError, STATUS};
 
 use crate::call::{Call, Effect};
+use crate::content;
 use crate::input::{contains, is_among};
 
 pub(super) fn call(method: &[u8], target: &[u8]) -> Call {
@@ -81,4 +82,9 @@ fn graphql(document: &str) -> Option<(&str, Effect)> {
     };
     let name = [word(rest).0, word(rest.split_once('{')?.1).0].into_iter().find(|name| !name.is_empty())?;
     Some((name, effect))
+}
+
+/// The content of a request's head: its target, and its idempotency key if it has one.
+pub(super) fn opening(target: &[u8], key: &[u8]) -> String {
+    content::joined([target, key].map(content::text), " Idempotency-Key: ")
 }

@@ -12,6 +12,7 @@ use super::session::Session;
 use super::sql::{self, Dialect};
 use super::{PIPELINE_MAX, Parser};
 use crate::call::{Call, Effect};
+use crate::content;
 use crate::flow::{Flow, Frame, Id, Sides};
 use crate::input::{Input, Parsed, code, hash, valid};
 use crate::ledger::{Event, Ledger, Switch};
@@ -103,7 +104,11 @@ impl Postgres {
         let second = body.string(first.len() + 1);
         match kind {
             b'P' => self.session.prepared.insert(hash(first), sql::parse(second, Dialect::Postgres)),
-            b'B' => found.name(id, self.session.execute(hash(second), Dialect::Postgres)),
+            b'B' => {
+                found.name(id, self.session.execute(hash(second), Dialect::Postgres));
+                let formats = first.len() + second.len() + 2;
+                found.quote(|| content::fields(body, formats + 2 + 2 * body.big(formats, 2).unwrap_or(0)));
+            }
             _ if is_named => {}
             _ => found.name(id, Call::new(Effect::Read, "FETCH")),
         }
@@ -223,6 +228,12 @@ impl Parser for Postgres {
             b'N' | b'S' | b'G' | b'W' => {}
             _ if first.is_ours => found.drop_message(),
             _ => first.id.into_iter().for_each(|id| found.part(id)),
+        }
+        match kind {
+            b'A' => found.quote(|| content::text(input.visible(9, end))),
+            b'T' => found.quote(|| content::warning(input.visible(5, end))),
+            b'D' => found.quote(|| content::fields(Input::of(input.visible(5, end)), 0)),
+            _ => {}
         }
         if let Some(id) = first
             .id

@@ -9,6 +9,7 @@ use squall_history::call_acts::{CallError, Edit};
 
 use super::{PIPELINE_MAX, Parser};
 use crate::call::{Call, Changes, Effect};
+use crate::content;
 use crate::flow::{Flow, Id, Side, Sides};
 use crate::input::{Input, Parsed, Stop, code, contains, is_among, number, valid, words};
 use crate::ledger::{Event, Ledger, Switch};
@@ -88,6 +89,12 @@ struct Value<'a> {
     start: usize,
     end: usize,
     elements: usize,
+}
+
+impl Value<'_> {
+    fn text(&self, input: Input) -> String {
+        content::text(if self.marker == b':' { self.line } else { input.visible(self.start, self.end) })
+    }
 }
 
 fn value(input: Input<'_>, at: usize) -> Parsed<Value<'_>> {
@@ -222,10 +229,11 @@ impl Redis {
     }
 
     /// Passes over the values of the current message that have begun to arrive, from offset `end` on.
-    fn skip(&mut self, side: Side, input: Input, mut end: usize) -> Parsed {
+    fn skip(&mut self, side: Side, input: Input, mut end: usize, found: &mut Ledger) -> Parsed {
         while self.left[side] > 0 {
             match value(input, end) {
                 Ok(next) => {
+                    found.quote(|| next.text(input));
                     (self.left[side], end) = ((self.left[side] - 1).saturating_add(next.elements), next.end)
                 }
                 Err(stop) if end == 0 => return Err(stop),
@@ -277,7 +285,7 @@ impl Parser for Redis {
 
     fn client(&mut self, input: Input, found: &mut Ledger) -> Parsed {
         if self.left.client > 0 {
-            let end = self.skip(Side::Client, input, 0)?;
+            let end = self.skip(Side::Client, input, 0, found)?;
             (found.frame.owner, found.substitute) = (self.latest, self.drops_arguments.then(Vec::new));
             return Ok(end);
         }
@@ -309,7 +317,13 @@ impl Parser for Redis {
         if verb == "QUIT" {
             return Ok(end);
         }
-        let (call, kind) = self.command(&verb, arguments);
+        let (mut call, kind) = self.command(&verb, arguments);
+        call.is_in_transaction = self.transaction.is_some();
+        // The first argument of a script is its source.
+        let values = arguments.iter().skip(usize::from(is_among(&verb, SCRIPTS)));
+        if call.effect != Effect::Setup {
+            call.opening = content::joined(values.map(|value| content::text(value)), " ");
+        }
         let (errors, id) = (call.errors.clone(), found.add(call));
         (self.latest, found.frame.owner) = (Some(id), Some(id));
         self.is_streaming |= is_among(&verb, "MONITOR SYNC PSYNC")
@@ -327,7 +341,7 @@ impl Parser for Redis {
 
     fn server(&mut self, input: Input, found: &mut Ledger) -> Parsed {
         if self.left.server > 0 {
-            return self.skip(Side::Server, input, 0);
+            return self.skip(Side::Server, input, 0, found);
         }
         let reply = value(input, 0)?;
         let subscribes =
@@ -342,7 +356,8 @@ impl Parser for Redis {
             self.reply(&reply, found);
         }
         self.left.server = reply.elements;
-        self.skip(Side::Server, input, reply.end)
+        found.quote(|| reply.text(input));
+        self.skip(Side::Server, input, reply.end, found)
     }
 
     /// A replica refuses a script only if that writes, which cannot be known.

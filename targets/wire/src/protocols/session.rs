@@ -6,6 +6,7 @@ use squall_history::call_acts::CallError;
 
 use super::sql::{Dialect, Isolation, Role, Statement};
 use crate::call::{Call, Changes, Effect};
+use crate::content;
 use crate::ledger::Recent;
 use crate::names;
 
@@ -14,6 +15,8 @@ pub(super) struct Session {
     /// Prepared statements by id.
     pub(super) prepared: Recent<u64, Vec<Statement>>,
     pub(super) default: Isolation,
+    /// Whether the next statement will be part of a transaction.
+    pub(super) is_open: bool,
     transaction: Transaction,
 }
 
@@ -30,7 +33,7 @@ struct Transaction {
 impl Session {
     /// The server has said that no transaction is open.
     pub(super) fn is_idle(&mut self) {
-        self.transaction = Transaction::default();
+        (self.transaction, self.is_open) = Default::default();
     }
 
     /// The server has said whether the open transaction has failed.
@@ -63,11 +66,13 @@ impl Session {
             // Drivers check a connection with an empty query.
             (_, None) => Call::new(Effect::Setup, "PING"),
         };
-        call.errors = errors;
+        (call.errors, call.is_in_transaction) = (errors, self.is_open && commit.is_none());
+        call.opening = content::joined(calls.into_iter().map(|(_, call)| call.opening), "; ");
         call
     }
 
     fn follow(&mut self, Statement { mut call, role, isolation }: Statement) -> Call {
+        self.is_open = role == Role::Begin || self.is_open && ![Role::Commit, Role::Rollback].contains(&role);
         match role {
             Role::Commit => {
                 let Transaction { changes, last_change, .. } = take(&mut self.transaction);

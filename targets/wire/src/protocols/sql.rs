@@ -1,6 +1,7 @@
 //! Names SQL statements by their verb and their first table.
 
 use crate::call::{Call, Effect};
+use crate::content;
 use crate::input::{contains, is_among};
 
 /// Words that can come between a verb and its table.
@@ -62,8 +63,12 @@ impl Statement {
 }
 
 pub(crate) fn parse(text: &[u8], dialect: Dialect) -> Vec<Statement> {
+    let warning = content::warning(text);
     let parsed = |tokens: &[Token]| {
-        let call = statement(tokens)?;
+        let is_value = |pair: &&[Token]| pair[1].kind == Kind::Literal && !pair[0].is("$");
+        let values = tokens.windows(2).filter(is_value).map(|pair| content::field(pair[1].text));
+        let opening = content::joined([warning.clone()].into_iter().chain(values), ", ");
+        let call = Call { opening, ..statement(tokens)? };
         let text = || Vec::from_iter(tokens.iter().flat_map(|token| token.text).copied());
         let isolation = tokens[0].is("BEGIN START SET").then(|| isolation(&text())).flatten();
         Some(Statement { role: role(&call, tokens), isolation, call })

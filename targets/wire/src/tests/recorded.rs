@@ -131,3 +131,16 @@ fn damaged_streams_pass_unchanged_and_have_valid_names() {
         play(&steps);
     }
 }
+
+#[test]
+fn every_protocol_has_its_values_quoted() {
+    let mut protocols = std::collections::BTreeSet::new();
+    for (_, script) in conversations() {
+        let mut conversation = Conversation::default();
+        for (letter, bytes) in steps(&script) {
+            conversation.receive(Side::both()[usize::from(letter & 1)], bytes);
+            protocols.extend(conversation.protocol().filter(|_| !conversation.quotes().is_empty()));
+        }
+    }
+    assert_eq!(protocols.len(), 9, "{protocols:?}");
+}

@@ -36,6 +36,9 @@ const CLEAN_MAX: usize = 30;
 /// A test is not tried again after this many trials that ended without an answer.
 const VOID_MAX: usize = 3;
 
+/// The most suspects that are tried alone.
+const SUSPECTS_MAX: usize = 4;
+
 /// How much effort the trials may take.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Budget {
@@ -114,6 +117,11 @@ pub(super) struct Experiments {
     pub(super) best: Parts,
     /// The classes of the faults that are most likely to suffice, if any are.
     guess: Option<Vec<Need>>,
+    /// The faults that the traces point to, the likeliest first.
+    pub(super) suspects: Vec<usize>,
+    /// A test with one fault whose trial has had it in or near the trace of the action that failed, and the number of
+    /// hits and of clean trials without it that suffice because of this.
+    pub(super) traced: Option<(Parts, usize)>,
     budget: Budget,
     trials: Vec<(Parts, Answer)>,
     /// The tests that cannot be run.
@@ -129,9 +137,18 @@ impl Experiments {
         guess: Option<Vec<Need>>,
         budget: Budget,
     ) -> Experiments {
-        let (best, trials, impossible) = Default::default();
-        let mut experiments =
-            Experiments { parts, best, guess, budget, trials, impossible, established: None };
+        let (best, suspects, traced, trials, impossible) = Default::default();
+        let mut experiments = Experiments {
+            parts,
+            best,
+            guess,
+            suspects,
+            traced,
+            budget,
+            trials,
+            impossible,
+            established: None,
+        };
         experiments.best = experiments.only(reached, |_, _| true);
         experiments.conclude();
         experiments
@@ -250,17 +267,26 @@ impl Experiments {
         (self.count(&self.best, &[Answer::Hit]), self.count(&self.best, &[Answer::Hit, Answer::Clean]))
     }
 
+    fn traced_trials(&self) -> Option<usize> {
+        self.traced.as_ref().filter(|(test, _)| *test == self.best).map(|(_, trials)| *trials)
+    }
+
+    fn hits_needed(&self) -> usize {
+        self.traced_trials().unwrap_or(self.budget.hits())
+    }
+
     /// The number of clean trials which show that a smaller test lacks something.
     fn enough(&self) -> usize {
         let (hits, runs) = self.rate();
-        clean_runs_needed(hits, runs).max(if self.budget == Budget::ShrinkExactly { SEEDS_MIN } else { 0 })
+        let least = if self.budget == Budget::ShrinkExactly { SEEDS_MIN } else { 0 };
+        self.traced_trials().unwrap_or_else(|| clean_runs_needed(hits, runs).max(least))
     }
 
     /// The number of trials for a test that would be smaller, but whose failure would say nothing about the cause.
     fn few(&self, enough: usize) -> usize {
         match self.budget {
             _ if self.rate().0 == 0 => GIVE_UP,
-            Budget::Hunt => (enough / 2).max(2),
+            Budget::Hunt => (enough / 2).max(2).min(enough),
             Budget::Shrink | Budget::ShrinkExactly => enough.min(CLEAN_MAX),
         }
     }
@@ -268,7 +294,7 @@ impl Experiments {
     /// Whether a smaller test is known not to show the violation. The hit that selected the smallest test may have been
     /// luck, so it takes more to estimate a rate.
     fn is_refuted(&self, smaller: &Parts) -> bool {
-        self.rate().0 >= self.budget.hits() && self.count(smaller, &[Answer::Clean]) >= self.enough()
+        self.rate().0 >= self.hits_needed() && self.count(smaller, &[Answer::Clean]) >= self.enough()
     }
 
     /// The options and actions that the violation is known to need.
@@ -301,6 +327,21 @@ impl Experiments {
 
     fn waiting(&self) -> impl Iterator<Item = usize> {
         self.best.iter().copied().filter(|&at| matches!(self.parts[at], Part::Fault { waits: true, .. }))
+    }
+
+    /// The smallest test with only these faults.
+    pub(super) fn with_faults(&self, faults: &[usize]) -> Parts {
+        self.only(&self.best, |at, part| !matches!(part, Part::Fault { .. }) || faults.contains(&at))
+    }
+
+    /// The tests that come before any halving, each with its number of trials: every suspect alone, the first once more,
+    /// and all of them together.
+    fn of_suspects(&self) -> Vec<(Parts, usize)> {
+        let left = Vec::from_iter(self.suspects.iter().copied().filter(|at| self.best.contains(at)));
+        let alone = left.chunks(1).take(SUSPECTS_MAX).map(|one| (one, 1));
+        let further = left.get(..1).into_iter().flat_map(|first| [(first, 2), (&left[..], 1)]);
+        let tests = alone.chain(further).map(|(faults, trials)| (self.with_faults(faults), trials));
+        tests.filter(|(test, _)| *test != self.best && !self.impossible.contains(test)).collect()
     }
 
     /// Tests that are much smaller, the likeliest first. A run ends at a violation, so later faults are the likelier.
@@ -337,7 +378,7 @@ impl Experiments {
         let enough = self.enough();
         let few = self.few(enough);
         let mut wanted: Vec<_> = self.shortcuts().into_iter().map(|test| (test, 3.0, few)).collect();
-        let repeats = self.count(&self.best, &[Answer::Clean]) + self.budget.hits();
+        let repeats = self.count(&self.best, &[Answer::Clean]) + self.hits_needed();
         wanted.push((self.best.clone(), if hits == 1 { 3.0 } else { 2.0 }, repeats));
         if !self.is_established() {
             let weight = if hits == 0 { 1.0 } else { 2.0 };
@@ -377,6 +418,16 @@ impl Experiments {
     pub(super) fn next(&self) -> Option<Parts> {
         if self.trials.len() >= GIVE_UP && self.trials.iter().all(|(_, answer)| *answer != Answer::Hit) {
             return None;
+        }
+        for (test, trials) in self.of_suspects() {
+            let answers = Vec::from_iter(self.answers(&test));
+            if answers.contains(&Answer::Pending) {
+                // Its control is needed whatever its answer.
+                return Some(self.with_faults(&[]))
+                    .filter(|it| !self.has_tried(it) && !self.impossible.contains(it));
+            } else if answers.len() < trials {
+                return Some(test);
+            }
         }
         let due = self.most_due(self.wanted());
         // A smaller test is useful even if the cause stays open.

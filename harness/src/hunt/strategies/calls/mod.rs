@@ -1,51 +1,145 @@
-//! The sweep: runs that give every call of the user's own services every fault that suits it.
+//! The sweep: runs that give every call of the user's own services every fault that can make a difference there.
 
+mod faults;
 #[cfg(test)]
 mod tests;
+mod timetable;
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
 
 use rand::Rng as _;
-use rand::seq::IndexedRandom as _;
+use rand::seq::SliceRandom as _;
 use rand_chacha::ChaCha8Rng;
-use squall_checkers::FaultEvent;
-use squall_checkers::history::RemoteCall;
-use squall_nemeses::CallAct;
-use squall_results::{Coverage, PointHit};
+use squall_checkers::history::call_acts::Deed;
+use squall_results::hunt::Cause;
+use squall_results::{CallFault, Coverage, Suspicion};
 
+use self::faults::{Act, Fault, Rank, Sweep, item_of};
+use self::timetable::Timetable;
 use super::{Observed, Strategy, Turn};
 use crate::hunt::space::Space;
-use crate::hunt::space::outline::Outline;
-use crate::hunt::space::script::Step;
-use crate::hunt::space::services::Services;
+use crate::hunt::space::outline::{CALLS_RATE_MAX, Outline};
 
-/// The least length of a run, in seconds.
-const RUN_MIN_S: f64 = 10.0;
+/// The least time that a run has for its faults.
+const ROOM_MIN: Duration = Duration::from_secs(10);
 
-/// The time of a run's first fault, in seconds.
-const FIRST_S: f64 = 0.5;
-
-/// The time after the last fault, in which the application retries and its clients see the result.
-const TAIL_S: f64 = 2.0;
-
-/// A fault without a duration is repeated, since the harm may depend on the data of the call.
-const TIMES: u32 = 3;
-const EVERY_S: f64 = 0.25;
-
-/// The time that a killed service gets before the next fault on a caller.
-const RESTART_S: f64 = 1.5;
-
-/// How long a caller waits or is paused if no time-out or lease is known. It doubles with each sweep.
-const WAIT_S: f64 = 2.0;
-
-/// No wait is longer. A lease that is longer is taken for the lifetime of a cache's entry.
-const WAIT_MAX_S: f64 = 32.0;
+/// The number of [ranks](Rank) by which a run puts a fault back: if it was harmless in each action that makes its call,
+/// if that is still open, and if it was in the trace of an action that failed.
+const PASSED: u64 = 4;
+const OPEN: u64 = 2;
+const GUILTY: u64 = 8;
 
 #[derive(Default)]
 pub(super) struct SingleCalls {
-    /// The faults of the active runs, by their seeds.
-    planned: HashMap<u64, Vec<PlannedFault>>,
+    /// The items of the active runs, by their seeds.
+    planned: HashMap<u64, BTreeSet<String>>,
+    outcomes: BTreeMap<String, Outcomes>,
+    /// The called services that may be killed.
+    mortal: Vec<String>,
+    /// The operations per second that runs have reached, as far as the sweep uses them.
+    rate: f64,
+}
+
+/// The results of one fault.
+#[derive(Default)]
+struct Outcomes {
+    /// The number of ranks by which it was put back.
+    delay: u64,
+    /// The actions in which it was harmless.
+    actions: BTreeSet<String>,
+}
+
+impl SingleCalls {
+    fn sweep<'a>(&'a self, space: &'a Space<'_>) -> Sweep<'a> {
+        Sweep { services: &space.services, acts: &space.acts, mortal: &self.mortal }
+    }
+
+    /// The place of a fault in the order of the sweep. Those that the previous hunt has injected yield to the others.
+    fn turn_of(&self, fault: &Fault<'_>, turn: &Turn<'_>) -> u64 {
+        let (item, space) = (fault.item(), turn.space);
+        let is_active =
+            self.planned.iter().any(|(seed, items)| turn.active.contains_key(seed) && items.contains(&item));
+        let resumed = || PASSED * space.coverage.get(Coverage::CALLS, &item).tried;
+        fault.rank as u64
+            + self.outcomes.get(&item).map_or_else(resumed, |outcomes| outcomes.delay)
+            + PASSED * u64::from(is_active)
+            + space.earlier.get(Coverage::CALLS, &item).reached.min(1) * OPEN
+    }
+
+    /// Notes the results of the faults that a run has planned.
+    fn judge(&mut self, planned: BTreeSet<String>, run: &Observed<'_>, space: &mut Space<'_>) {
+        let (injected, calls) = (CallFault::all(run.journal), run.folder.calls().unwrap_or_default());
+        let data = run.is_invalid.then(|| run.folder.load().ok()).flatten();
+        let mut guilty = Vec::from_iter(data.iter().flat_map(Cause::of_run).flat_map(|cause| cause.calls));
+        guilty.retain(|fault| fault.suspicion == Some(Suspicion::InTrace));
+        for item in planned {
+            let own = Vec::from_iter(injected.iter().filter(|fault| item_of(fault) == item));
+            // A run that ends at a broken rule has not tried its later faults.
+            if own.is_empty() && run.is_invalid {
+                continue;
+            }
+            space.coverage.add(Coverage::CALLS, &item, !own.is_empty());
+            let is_guilty = guilty.iter().any(|fault| item_of(fault) == item);
+            let outcomes = self.outcomes.entry(item).or_default();
+            let hit = calls.iter().filter(|call| own.iter().any(|fault| call.arm == Some(fault.arm)));
+            outcomes.actions.extend(hit.flat_map(|call| call.actions.clone()).filter(|_| !run.is_invalid));
+            let uses = own.first().and_then(|fault| space.services.uses.get(&fault.call));
+            outcomes.delay += match uses {
+                _ if is_guilty => GUILTY,
+                // A rule names only its first failure, which may have hidden this one.
+                _ if run.is_invalid => OPEN / 2,
+                Some(uses) if uses.actions.is_subset(&outcomes.actions) => PASSED,
+                _ => OPEN,
+            };
+        }
+    }
+}
+
+/// Fills a run of about `room` seconds from the start of a queue, and returns the items of its faults. With `in_pairs`,
+/// every other fault comes during the recovery from the one before it.
+fn fill<'a>(
+    table: &mut Timetable<'a>,
+    queue: &[(u64, Fault<'a>)],
+    (room, in_pairs): (f64, bool),
+    tried: &dyn Fn(&str) -> u64,
+) -> BTreeSet<String> {
+    let mut items = BTreeSet::new();
+    let mut add = |fault: &Fault<'a>, follows, room| {
+        let item = fault.item();
+        !items.contains(&item) && table.add(fault, tried(&item), follows, room) && items.insert(item)
+    };
+    let mut restarted = BTreeSet::new();
+    // The first faults get a run of their own, which is short and which no outage disturbs.
+    let last = queue.first().map_or(0, |&(first, _)| if first == 0 { 0 } else { first + OPEN });
+    for (_, fault) in queue.iter().take_while(|(turn, _)| *turn <= last) {
+        let caller = fault.call.link()[0];
+        let mut others = queue
+            .iter()
+            .map(|(_, it)| it)
+            .filter(|it| it.call.link()[0] == caller && it.uses.per_operation > 0.0);
+        if !add(fault, false, room) {
+            continue;
+        } else if fault.uses.per_operation == 0.0 && fault.uses.is_at_restart && restarted.insert(caller) {
+            let kills = |it: &Fault<'_>| matches!(it.act, Act::AtCall(act) if act.deed() == Deed::Kill);
+            others.any(|it| kills(it) && add(it, false, f64::MAX));
+        } else if in_pairs {
+            others.any(|it| add(it, true, f64::MAX));
+        }
+    }
+    items
+}
+
+/// The faults in the order of their turns, and otherwise in random order, since close faults can hide each other.
+fn queue<'a>(
+    sweep: &Sweep<'a>,
+    turn_of: impl Fn(&Fault<'a>) -> u64,
+    rng: &mut ChaCha8Rng,
+) -> Vec<(u64, Fault<'a>)> {
+    let mut queue = Vec::from_iter(sweep.all().into_iter().map(|fault| (turn_of(&fault), fault)));
+    queue.shuffle(rng);
+    queue.sort_by_key(|(turn, _)| *turn);
+    queue
 }
 
 impl Strategy for SingleCalls {
@@ -61,206 +155,60 @@ impl Strategy for SingleCalls {
         (!space.acts.is_empty()).then_some(14.0)
     }
 
+    fn is_urgent(&self, turn: &Turn<'_>) -> bool {
+        self.sweep(turn.space).all().iter().any(|fault| self.turn_of(fault, turn) == Rank::Brief as u64)
+    }
+
     fn draw(&mut self, turn: &mut Turn<'_>) -> Option<Outline> {
-        let space = turn.space;
-        // The slower the system starts, the more faults share a run.
-        let length = space.room(Duration::from_secs_f64(RUN_MIN_S)).as_secs_f64();
         self.planned.retain(|seed, _| turn.active.contains_key(seed));
-        let active: BTreeSet<String> = self.planned.values().flatten().map(PlannedFault::item).collect();
-        let tried =
-            |item: &str| space.coverage.get(Coverage::CALLS, item).tried + u64::from(active.contains(item));
-        let sweep = Sweep { services: &space.services, acts: &space.acts };
-        let faults = sweep.deal(length, turn.rng.random_bool(0.5), &tried, turn.rng);
-        if faults.is_empty() {
-            return None;
-        }
-        let (steps, length) = steps(&faults, &space.services);
-        let outline = turn.outline(space.usual_size()).at_calls(steps, Duration::from_secs_f64(length));
-        self.planned.insert(outline.seed, faults);
+        let (space, rng) = (turn.space, &mut turn.rng.clone());
+        // The slower the system starts, the more faults share a run.
+        let (room, sweep) = (space.room(ROOM_MIN), self.sweep(space));
+        let queue = queue(&sweep, |fault| self.turn_of(fault, turn), rng);
+        let in_pairs = queue.first()?.0 >= PASSED && rng.random_bool(0.5);
+        let mut table =
+            Timetable::new(&sweep, self.rate.min(space.pace.rate_max(room).unwrap_or(CALLS_RATE_MAX)));
+        let tried = |item: &str| space.coverage.get(Coverage::CALLS, item).tried;
+        let items = fill(&mut table, &queue, (room.as_secs_f64(), in_pairs), &tried);
+        let length = Duration::from_secs_f64(table.length());
+        let outline = turn.outline(space.usual_size()).at_calls(table.steps, length);
+        self.planned.insert(outline.seed, items);
         Some(outline)
     }
 
     fn learn(&mut self, run: &Observed<'_>, space: &mut Space<'_>) {
         if let Some(planned) = self.planned.remove(&run.drawn.outline.seed) {
-            let injected = PlannedFault::injected(&planned, run.journal);
-            for fault in &injected {
-                space.coverage.add(Coverage::CALLS, &fault.item(), true);
-            }
-            // A run that ends at a broken rule has not tried its later faults.
-            for fault in planned.iter().filter(|fault| !run.is_invalid && !injected.contains(fault)) {
-                space.coverage.add(Coverage::CALLS, &fault.item(), false);
-            }
+            self.judge(planned, run, space);
         }
-        let sweep = Sweep { services: &space.services, acts: &space.acts };
-        for (act, key, _) in sweep.all() {
-            space.coverage.expect(Coverage::CALLS, &item(act, key));
-        }
-    }
-}
-
-/// A fault at a call, as a run of the sweep plans it.
-#[derive(Clone, Debug, PartialEq)]
-struct PlannedFault {
-    act: CallAct,
-    /// The key of the call.
-    key: String,
-    /// In seconds.
-    lasts: f64,
-    /// Whether it waits from the same time as the fault before it, so that it comes during the recovery.
-    follows: bool,
-}
-
-impl PlannedFault {
-    /// Its item in [`Coverage::CALLS`].
-    fn item(&self) -> String {
-        item(self.act, &self.key)
-    }
-
-    /// The time until the next fault of its lane.
-    fn slot(&self) -> f64 {
-        match (self.act.takes_time(), self.act.is_on_caller()) {
-            (true, _) => self.lasts + EVERY_S,
-            (false, true) => RESTART_S,
-            (false, false) => 2.0 * EVERY_S,
+        let operations = run.folder.totals().unwrap_or_default().ops as f64;
+        self.rate =
+            self.rate.max(operations / run.drawn.outline.time_limit.as_secs_f64()).min(CALLS_RATE_MAX);
+        let callees = BTreeSet::from_iter(space.services.own().map(|(_, call)| call.to.clone()));
+        let is_mortal = |to: &String| {
+            space.services.is_third_party(to) && space.allows(space.usual_size(), &format!("kill@{to}"))
+        };
+        self.mortal = callees.into_iter().filter(|to| !space.acts.is_empty() && is_mortal(to)).collect();
+        for item in Vec::from_iter(self.sweep(space).all().iter().map(Fault::item)) {
+            space.coverage.expect(Coverage::CALLS, &item);
         }
     }
 
-    /// The distinct faults among `drawn` that a journal has, in its order.
-    fn injected(drawn: &[PlannedFault], journal: &[FaultEvent]) -> Vec<PlannedFault> {
-        let mut injected: Vec<PlannedFault> = Vec::new();
-        for (event, hit) in journal.iter().filter_map(|event| Some((event, PointHit::of(event)?))) {
-            let Some(act) = CallAct::of(event, journal) else { continue };
-            // A key of one word also selects the calls with longer names.
-            let is_meant = |fault: &&PlannedFault| fault.act == act && hit.file.starts_with(&fault.key);
-            let fault = drawn.iter().filter(is_meant).max_by_key(|fault| fault.key.len());
-            let fault = fault.map(|fault| PlannedFault { key: hit.file.clone(), ..fault.clone() });
-            injected.extend(fault.filter(|fault| !injected.contains(fault)));
+    fn progress(&self, space: &Space<'_>) -> Option<String> {
+        let sweep = self.sweep(space);
+        let (all, mut table) = (sweep.all(), Timetable::new(&sweep, self.rate));
+        for fault in all.iter().filter(|fault| space.coverage.get(Coverage::CALLS, &fault.item()).tried == 0)
+        {
+            table.add(fault, 0, false, f64::MAX);
         }
-        injected
-    }
-}
-
-fn item(act: CallAct, key: &str) -> String {
-    format!("{act}@{key}")
-}
-
-/// The steps of a run with these faults, and its length in seconds. Faults on connections follow each other, and so
-/// do those on callers: each kind is healed only when its last fault ends.
-fn steps(faults: &[PlannedFault], services: &Services) -> (Vec<Step>, f64) {
-    let (mut lanes, mut steps) = ([FIRST_S; 2], Vec::<Step>::new());
-    for fault in faults {
-        let lane = &mut lanes[usize::from(fault.act.is_on_caller())];
-        let at = steps.last().filter(|_| fault.follows).map_or(*lane, |before| before.at + EVERY_S / 10.0);
-        let is_brief = !fault.act.takes_time() && !fault.act.is_on_caller();
-        let repeats = is_brief.then_some((EVERY_S, TIMES));
-        steps.push(Step {
-            repeats,
-            ..Step::new(at, fault.lasts, fault.act.at(&services.pattern(&fault.key)))
-        });
-        *lane = lane.max(at + fault.slot());
-    }
-    (steps, lanes[0].max(lanes[1]) + TAIL_S)
-}
-
-/// The calls of an application, and the ways in which they may be made to fail.
-struct Sweep<'a> {
-    services: &'a Services,
-    acts: &'a [CallAct],
-}
-
-impl Sweep<'_> {
-    /// Each call of the sweep with each act that suits it.
-    fn all(&self) -> impl Iterator<Item = (CallAct, &String, &RemoteCall)> {
-        self.services.own().flat_map(move |(key, call)| {
-            self.acts.iter().flat_map(|act| act.for_call(call)).map(move |act| (act, key, call))
-        })
-    }
-
-    /// Chooses faults for a run of about `length` seconds, the least `tried` first. When all have been tried, they come
-    /// in pairs on one caller if `may_pair` is set.
-    fn deal(
-        &self,
-        length: f64,
-        may_pair: bool,
-        tried: &dyn Fn(&str) -> u64,
-        rng: &mut ChaCha8Rng,
-    ) -> Vec<PlannedFault> {
-        let card = |(act, key, call): (_, &String, _)| (tried(&item(act, key)), act, key.clone(), call);
-        let mut left: Vec<_> = self.all().map(card).collect();
-        let is_paired = may_pair && left.iter().all(|(tried, ..)| *tried > 0);
-        let (mut faults, mut lanes) = (Vec::<PlannedFault>::new(), [FIRST_S; 2]);
-        loop {
-            let first = faults.last().filter(|last| is_paired && !last.follows);
-            let caller = first.map(|first| &self.services.seen[&first.key].from);
-            let fits = |&at: &usize| match (caller, &left[at]) {
-                (Some(caller), (.., call)) => call.from == *caller,
-                (None, (_, act, ..)) => lanes[usize::from(act.is_on_caller())] + TAIL_S < length,
-            };
-            let mut fitting: Vec<_> = (0..left.len()).filter(fits).collect();
-            let least = fitting.iter().map(|&at| left[at].0).min();
-            fitting.retain(|&at| Some(left[at].0) == least);
-            let Ok(&at) = fitting.choose_weighted(rng, |&at| self.weight(left[at].1, left[at].3)) else {
-                return faults;
-            };
-            let (tried, act, key, call) = left.swap_remove(at);
-            let fault =
-                PlannedFault { act, key, lasts: self.lasts(act, call, tried), follows: caller.is_some() };
-            lanes[usize::from(act.is_on_caller())] += fault.slot();
-            faults.push(fault);
-        }
-    }
-
-    /// How early in a sweep a fault comes. An application is most often wrong about a change whose outcome it does not
-    /// know, or that it makes under a lease.
-    fn weight(&self, act: CallAct, call: &RemoteCall) -> f64 {
-        let commits = |other: &RemoteCall| other.name.starts_with("COMMIT");
-        let is_on_link = |other: &RemoteCall| (&other.from, &other.to) == (&call.from, &call.to);
-        // A failure inside a transaction only rolls it back.
-        let is_inside =
-            !commits(call) && self.services.seen.values().any(|other| is_on_link(other) && commits(other));
-        let of_call = if call.is_read_only {
-            0.02
-        } else if is_inside {
-            0.1
+        let room = space.room(ROOM_MIN);
+        let runs =
+            (table.length() / room.as_secs_f64() / (self.planned.len() + 1).max(2) as f64).ceil() as u32;
+        let left = (room + space.calibration.start_up.unwrap_or_default()) * runs;
+        let left = if table.steps.is_empty() {
+            String::new()
         } else {
-            1.0
+            format!(", about {} s for the rest", left.as_secs())
         };
-        let of_act = match (act.takes_time(), act.is_on_caller()) {
-            (false, _) => 1.0,
-            (true, true) if self.lease(&call.from).is_some() => 10.0,
-            (true, _) => 0.2,
-        };
-        of_call * of_act
-    }
-
-    /// The longest lease that a service has taken, in seconds.
-    fn lease(&self, service: &str) -> Option<f64> {
-        let leases =
-            self.services.seen.values().filter(|call| call.from == service).filter_map(|call| call.lease_ms);
-        leases.map(|ms| ms as f64 / 1e3).filter(|&seconds| seconds < WAIT_MAX_S).reduce(f64::max)
-    }
-
-    /// How long a fault lasts in seconds: beyond the time-outs and leases that matter for it.
-    fn lasts(&self, act: CallAct, call: &RemoteCall, tried: u64) -> f64 {
-        let time_outs = |is_meant: &dyn Fn(&String, &String) -> bool| {
-            let meant = self.services.time_outs.iter().filter(|((from, to), _)| is_meant(from, to));
-            meant.map(|(_, seconds)| *seconds).reduce(f64::max)
-        };
-        let known = match (act.takes_time(), act.is_on_caller()) {
-            (false, _) => return EVERY_S / 10.0,
-            (true, false) => time_outs(&|from, to| (from, to) == (&call.from, &call.to)),
-            (true, true) => time_outs(&|_, to| *to == call.from)
-                .into_iter()
-                .chain(self.lease(&call.from))
-                .reduce(f64::max),
-        };
-        let guess = WAIT_S * 2_f64.powi(tried.min(8) as i32);
-        let wait = match known {
-            // The next holder of a lease needs time to notice and to act.
-            Some(seconds) if act.is_on_caller() => guess.max(seconds + 1.5 * WAIT_S),
-            Some(seconds) => seconds + 2.0 * EVERY_S,
-            None => guess,
-        };
-        wait.min(WAIT_MAX_S)
+        (!all.is_empty()).then(|| format!("{} of {} faults{left}", all.len() - table.steps.len(), all.len()))
     }
 }

@@ -1,14 +1,15 @@
 //! Tests of the sweep of calls.
 
-use std::collections::BTreeMap;
-
 use rand::SeedableRng as _;
 use serde_json::json;
+use squall_nemeses::CallAct;
 use squall_results::CrashPoint;
 
 use super::*;
+use crate::hunt::space::services::Services;
 
-/// Takes each call as `FROM TO PROTOCOL NAME`. A name with `lock` sets a lease of 7 s.
+/// Takes each call as `FROM TO PROTOCOL NAME`. A name with `lock` sets a lease of 7 s, and no action causes one with
+/// `alive`.
 fn calls(lines: &[&str]) -> Services {
     let point = |line: &&str| {
         let [from, to, protocol, name] = line.splitn(4, ' ').collect::<Vec<_>>()[..] else {
@@ -16,16 +17,18 @@ fn calls(lines: &[&str]) -> Services {
         };
         let remote = json!({
             "from": from, "to": to, "protocol": protocol, "name": name, "has_reply": name != "basic.ack",
+            "is_in_transaction": name.starts_with("INSERT"), "is_read_only": name.starts_with("GET"),
             "lease_ms": name.contains("lock").then_some(7000),
             "errors": if protocol == "http" { vec!["503"] } else { vec![] },
         });
         let mut point = CrashPoint::default();
         (point.key, point.while_running) = (format!("{from}>{to} {name}"), 1);
+        point.actions.extend((!name.contains("alive")).then(|| "buy".to_owned()));
         point.remote = serde_json::from_value(remote).unwrap();
         point
     };
     let mut calls = Services::default();
-    calls.add(&lines.iter().map(point).collect::<Vec<_>>(), &[]);
+    calls.add(&lines.iter().map(point).collect::<Vec<_>>(), &[], 1);
     calls
 }
 
@@ -41,33 +44,41 @@ fn calls_show_the_kind_of_system() {
 }
 
 #[test]
-fn every_fault_comes_once_before_any_comes_in_a_pair() {
-    let calls =
-        calls(&["api pay http POST /charges", "job queue amqp basic.ack", "job cache redis SET lock:N"]);
-    let (acts, rng) = (CallAct::all().collect::<Vec<_>>(), &mut ChaCha8Rng::seed_from_u64(1));
-    let mut tried = BTreeMap::<String, u64>::new();
-    let mut deal = |tried: &BTreeMap<String, u64>| {
-        Sweep { services: &calls, acts: &acts }.deal(
-            10.0,
-            true,
-            &|item| tried.get(item).copied().unwrap_or(0),
-            rng,
-        )
-    };
-    // HTTP has all 11 faults, Redis no error status, and a call without a reply only the four at its request.
-    let mut runs = 0;
-    while tried.len() < 11 + 9 + 4 {
-        runs += 1;
-        for fault in deal(&tried) {
-            let outlasts_lease =
-                fault.act.kind() != "pause" || fault.key.starts_with("api") || fault.lasts > 7.0;
-            assert!(runs <= 8 && !fault.follows && outlasts_lease, "run {runs}: {fault:?}");
-            *tried.entry(fault.item()).or_default() += 1;
-        }
+fn brief_faults_at_changes_come_first_and_a_transaction_fails_only_at_its_commit() {
+    let services = calls(&[
+        "api db postgres INSERT orders",
+        "api db postgres COMMIT",
+        "api pay http POST /charges",
+        "job cache redis SET lock:N",
+        "job cache redis GET price",
+        "job cache redis GET alive",
+    ]);
+    let (acts, rng) = (Vec::from_iter(CallAct::all()), &mut ChaCha8Rng::seed_from_u64(1));
+    let sweep = Sweep { services: &services, acts: &acts, mortal: &["db".to_owned()] };
+    let (mut left, mut runs, mut steps) =
+        (queue(&sweep, |fault| fault.rank as u64, rng), Vec::new(), Vec::new());
+    assert!(left.last().unwrap().1.key.ends_with("alive"));
+    while !left.is_empty() {
+        let mut table = Timetable::new(&sweep, 20.0);
+        let items = fill(&mut table, &left, (10.0, false), &|_| 0);
+        left.retain(|(_, fault)| !items.contains(&fault.item()));
+        runs.push((items, table.length()));
+        steps.extend(table.steps);
     }
-    let paired = deal(&tried);
-    let is_pair = |two: &[PlannedFault]| two[1].follows && two[0].key[..3] == two[1].key[..3];
-    assert!(paired.len() >= 2 && paired.chunks_exact(2).all(is_pair), "{paired:#?}");
+    assert!(runs[0].0.len() == 2 + 4 + 2 && runs[0].1 < 4.0 && runs.len() <= 10, "{runs:#?}");
+    let lasts =
+        |fault: &str| steps.iter().find(|step| step.faults[0].contains(fault)).and_then(|step| step.lasts);
+    assert!(lasts("pause-after@job") > Some(7.0) && lasts("kill@db").is_some());
+    assert_eq!(
+        ["INSERT", "kill-after@job>cache GET", "delay-reply@job>cache GET"].map(lasts),
+        [None, None, Some(0.2)]
+    );
+
+    let mut table = Timetable::new(&sweep, 20.0);
+    fill(&mut table, &queue(&sweep, |_| PASSED, rng), (10.0, true), &|_| 1);
+    assert!(
+        table.steps.len() >= 2 && table.steps.chunks_exact(2).all(|two| (two[1].at - two[0].at).abs() < 0.1)
+    );
 }
 
 #[test]

@@ -1,7 +1,8 @@
 // A track of the stack, and the colours that all of them share.
 
 const theme = {};
-const FAULT_HUES = { partition: 345, kill: 12, pause: 38, clock: 205, disk: 88, packets: 268, membership: 172 };
+// No fault is green, which is the colour of success.
+const FAULT_HUES = { partition: 345, kill: 12, pause: 38, clock: 205, disk: 55, packets: 268, membership: 235, call: 305 };
 
 function readTheme() {
   const style = getComputedStyle(document.documentElement);
@@ -18,7 +19,7 @@ function faultHue(kind) {
   if (known) return FAULT_HUES[known];
   let hash = 7;
   for (const char of kind) hash = (hash * 31 + char.charCodeAt(0)) % 360;
-  return hash;
+  return (200 + hash % 215) % 360;
 }
 
 const faultColour = (kind, alpha = 1) => `hsl(${faultHue(kind)} ${theme.dark ? "65% 64%" : "58% 44%"} / ${alpha})`;

@@ -42,6 +42,18 @@ struct State {
     /// The arm id of the call that was claimed last.
     claimed: Option<u64>,
     is_disarmed: bool,
+    /// Whether the controller has yet to learn of a change, and the means to tell it if it waits for one.
+    has_news: bool,
+    listener: Option<Listener>,
+}
+
+pub(crate) type Listener = Box<dyn FnOnce() + Send>;
+
+impl State {
+    fn announce(&mut self) {
+        self.has_news = true;
+        self.listener.take().into_iter().for_each(|tell| tell());
+    }
 }
 
 struct Armed {
@@ -80,6 +92,7 @@ impl Holds {
     pub(super) fn arm(&self, arms: &[Arm]) -> Result<Vec<(u64, String)>> {
         let state = &mut *self.state.locked();
         let arms = if state.is_disarmed { &[] } else { arms };
+        state.has_news = false;
         state.armed.retain(|id, _| arms.iter().any(|arm| arm.id == *id));
         state.held.retain(|id, held| held.is_claimed || state.armed.contains_key(id));
         for arm in arms {
@@ -89,6 +102,19 @@ impl Holds {
         }
         self.changed.notify_all();
         Ok(state.armed.iter().filter_map(|(id, armed)| Some((*id, armed.reached.clone()?))).collect())
+    }
+
+    /// Calls the listener as soon as there is news. An earlier one is called now.
+    pub(super) fn listen(&self, listener: Listener) {
+        let state = &mut *self.state.locked();
+        state.listener.replace(listener).into_iter().for_each(|tell| tell());
+        if state.has_news {
+            state.announce();
+        }
+    }
+
+    pub(super) fn announce(&self) {
+        self.state.locked().announce();
     }
 
     /// Whether such a point is armed, and not reached yet.
@@ -118,6 +144,7 @@ impl Holds {
         state
             .held
             .insert(arm, Held { point, subject, until: Instant::now() + UNCLAIMED_MAX, is_claimed: false });
+        state.announce();
         let waiter = Waiter { holds: self.clone(), arm, subject };
         Some(Box::new(move || waiter.wait()))
     }
@@ -149,7 +176,8 @@ impl Holds {
     }
 
     pub(super) fn disarm(&self) {
-        *self.state.locked() = State { is_disarmed: true, ..State::default() };
+        let state = &mut *self.state.locked();
+        *state = State { is_disarmed: true, listener: state.listener.take(), ..State::default() };
         self.changed.notify_all();
     }
 }

@@ -30,7 +30,7 @@ use squall_history::Receipt;
 use squall_history::parallel::Locked;
 
 pub use self::code::Code;
-use self::holds::Subject;
+use self::holds::{Listener, Subject};
 pub use self::key::current_key;
 pub use self::pattern::Pattern;
 use self::pattern::Selects;
@@ -39,7 +39,7 @@ use self::relay::{Diversion, Links};
 pub use self::relay::{GAVE_UP_MS, address_bytes, is_entrance, socket_address};
 pub use self::remote::CallPattern;
 use self::request::Stage;
-pub use self::request::{Arm, Break, LoggedCall, Peer, Peers, Point, PointCount, PointsRequest, Status};
+pub use self::request::{Arm, Break, Peer, Peers, Point, PointCount, PointsRequest, Status};
 use self::site::{Site, Sites};
 use self::stack::{Stack, Stacks};
 use self::watching::Watching;
@@ -135,6 +135,12 @@ impl Points {
     pub(super) fn starting(&self, words: impl IntoIterator<Item = String>) {
         self.diversion.links.decryption.keys.words.locked().extend(words);
         self.advance(Stage::Running, Stage::Restart);
+        self.watching.holds.announce();
+    }
+
+    /// Calls the listener when the reply to [`PointsRequest::Await`] is due.
+    pub(crate) fn listen(&self, listener: Listener) {
+        self.watching.holds.listen(listener);
     }
 
     /// Notes that the processes of the target are about to be killed.
@@ -177,7 +183,11 @@ impl Points {
                 return Ok(json!(all));
             }
             PointsRequest::Unread => return Ok(log.locked().unread().collect()),
-            PointsRequest::Calls { around } => return Ok(json!(log.locked().around(&around))),
+            PointsRequest::Calls { around, latest } => {
+                let calls = log.locked().around(&around, latest);
+                return Ok(json!([calls]));
+            }
+            PointsRequest::Await => {}
             PointsRequest::Release { arm, after_ms } => holds.release(arm, Duration::from_millis(after_ms)),
             PointsRequest::Ready => _ = self.advance(Stage::Restart, Stage::Running),
             PointsRequest::Disarm => holds.disarm(),

@@ -19,6 +19,9 @@ pub enum PointsRequest {
         /// An entry whose id the agent already has keeps its state.
         arms: Vec<Arm>,
     },
+    /// Waits until the [`Status`] has changed since the last `Arm`, or until the next such request. The agent serves
+    /// other requests meanwhile.
+    Await,
     /// Keeps a held call waiting until it is released. Reply: its [`Point`], or `null` if the call no longer waits.
     Claim {
         /// See [`Arm::id`].
@@ -46,10 +49,12 @@ pub enum PointsRequest {
     List,
     /// Reply: a sentence for each link on which some calls were not read.
     Unread,
-    /// Reply: a [`LoggedCall`] for each of the node's calls to services that is close to one of these times.
+    /// Reply: a list of `Exchanges`, with the node's calls to services that are close to one of these times.
     Calls {
         /// Nanoseconds since 1970.
         around: Vec<i64>,
+        /// The number of latest calls that are wanted too.
+        latest: usize,
     },
 }
 
@@ -65,23 +70,6 @@ pub enum Break {
     Delay,
     /// Changes the messages of the call.
     Edit(Edit),
-}
-
-/// A call that a node has made to a service.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LoggedCall {
-    /// Nanoseconds since 1970.
-    pub unix_ns: i64,
-    /// The calling node.
-    pub from: String,
-    /// The called node.
-    pub to: String,
-    /// See [`RemoteCall::name`].
-    pub name: String,
-    /// The thread that opened its connection.
-    pub thread: i32,
-    /// The [`Arm::id`] under which the call was claimed.
-    pub arm: Option<u64>,
 }
 
 /// The nodes of a cluster, as one of them needs to know them.

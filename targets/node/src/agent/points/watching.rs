@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex};
 
 use squall_history::parallel::Locked as _;
-use squall_wire::{Event, Stage};
+use squall_wire::{Event, Quote, Stage};
 
 use super::holds::{Holds, Subject};
 use super::pattern::Pattern;
@@ -31,10 +31,10 @@ impl Watcher for Watching {
     fn see(&self, link: &Link, event: &Event) -> Option<Wait> {
         let (log, Origin { route, thread, .. }) = (&mut *self.log.locked(), link.origin);
         let number = (link.origin.link, event.id);
-        match event.stage {
+        match &event.stage {
             Stage::Request => log.add(route, (number, thread), &event.call),
-            _ if event.call.has_reply => {}
-            _ => log.add_reply(route, &event.call),
+            Stage::Reply(status) => log.add_reply(number, status),
+            Stage::Unpaired => log.add_reply(number, ""),
         }
         let matches = |pattern: &Pattern| {
             let pattern = pattern
@@ -49,6 +49,10 @@ impl Watcher for Watching {
             if event.stage == Stage::Request { point } else { point.at_reply() }
         };
         self.holds.hold(Subject::Call(number), matches, point)
+    }
+
+    fn read(&self, origin: &Origin, quotes: &[Quote]) {
+        quotes.iter().for_each(|quote| self.log.locked().quote(origin.link, quote));
     }
 
     fn warn(&self, origin: &Origin, reason: &str) {

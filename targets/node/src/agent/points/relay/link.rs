@@ -93,8 +93,13 @@ impl Link {
         let _ = self.caller.copy().map(|copy| copy_time_outs(&copy, &self.ends.server.socket));
     }
 
-    /// Moves bytes in both directions. `see` gets each event before its bytes are forwarded.
-    pub(super) fn turn(&mut self, buffer: &mut [u8], is_armed: bool, see: impl Fn(&mut Link, Event)) -> Turn {
+    /// Moves bytes in both directions. `see` gets the events of each read before its bytes are forwarded.
+    pub(super) fn turn(
+        &mut self,
+        buffer: &mut [u8],
+        is_armed: bool,
+        see: impl Fn(&mut Link, Vec<Event>),
+    ) -> Turn {
         if let Some(held) = self.held.as_mut().filter(|_| self.ends.client.has_hung_up) {
             held.gave_up.get_or_insert_with(|| held.since.elapsed());
         }
@@ -108,10 +113,8 @@ impl Link {
             for side in Side::both() {
                 let length = if self.can_read(side) { self.ends[side].read(buffer) } else { 0 };
                 if length > 0 {
-                    self.conversation
-                        .receive(side, &buffer[..length])
-                        .into_iter()
-                        .for_each(|event| see(self, event));
+                    let events = self.conversation.receive(side, &buffer[..length]);
+                    see(self, events);
                 }
                 self.forward(side, is_armed);
                 has_read |= length > 0;

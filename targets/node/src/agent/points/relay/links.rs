@@ -11,7 +11,7 @@ use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use squall_history::Receipt;
 use squall_history::parallel::Locked as _;
 use squall_history::text::count;
-use squall_wire::{Event, Side};
+use squall_wire::{Event, Quote, Side};
 
 use super::link::{Link, Origin, Turn};
 use super::tls::Decryption;
@@ -37,6 +37,9 @@ pub(in crate::agent::points) trait Watcher: Send + Sync {
 
     /// A returned wait runs on a separate thread, and the request or the reply is held until it returns.
     fn see(&self, link: &Link, event: &Event) -> Option<Wait>;
+
+    /// Sees the contents of calls.
+    fn read(&self, origin: &Origin, quotes: &[Quote]);
 
     /// Some calls of this caller to this callee are not read, for this reason.
     fn warn(&self, origin: &Origin, reason: &str);
@@ -104,7 +107,10 @@ impl Links {
     fn turn(self: &Arc<Self>, state: &mut State, number: u64) {
         let Some(link) = state.open.get_mut(&number) else { return };
         let is_armed = self.watcher.is_armed(&link.origin);
-        let turn = link.turn(&mut state.buffer, is_armed, |link, event| self.see(link, event));
+        let turn = link.turn(&mut state.buffer, is_armed, |link, events| {
+            events.into_iter().for_each(|event| self.see(link, event));
+            self.watcher.read(&link.origin, link.conversation.quotes());
+        });
         self.decryption.judge(link).into_iter().for_each(|reason| self.warn(&link.origin, reason));
         match turn {
             Turn::Idle => {

@@ -3,16 +3,20 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use squall_history::RemoteCall;
-use squall_wire::{Call, Vocabulary};
+use squall_history::exchanges::{Exchange, Exchanges};
+use squall_wire::{CONTENT_MAX, Call, Quote, Side, Vocabulary};
 
 use crate::agent::logs::stamps::unix_ns;
-use crate::agent::points::request::{CallNumber, LoggedCall, Peers, PointCount, Route, Stage};
+use crate::agent::points::request::{CallNumber, Peers, PointCount, Route, Stage};
 
 /// The most kinds of call on a node.
 const KINDS_MAX: usize = 10_000;
 
-/// The most calls that are remembered.
-const CALLS_MAX: usize = 200_000;
+/// The memory for the latest calls, in bytes.
+const BYTES_MAX: usize = 32 << 20;
+
+/// The reply and the content of a call are recorded until this many later calls have begun.
+const RECENT: usize = 4096;
 
 /// The number of calls that are reported before and after a time, and how many seconds away they may be.
 const AROUND: usize = 30;
@@ -27,12 +31,8 @@ struct Kind {
     count: PointCount,
 }
 
-struct Entry {
-    unix_ns: i64,
-    kind: usize,
-    number: CallNumber,
-    thread: i32,
-    arm: Option<u64>,
+fn size(call: &Exchange) -> usize {
+    size_of::<(u64, Exchange)>() + call.request.len() + call.status.len() + call.reply.len()
 }
 
 /// The calls are kept by address, because the agent learns the names of the nodes only after they have started.
@@ -44,7 +44,9 @@ pub(in crate::agent::points) struct Log {
     /// The indices of the kinds.
     by_name: BTreeMap<(Route, String), usize>,
     vocabularies: BTreeMap<Route, Vocabulary>,
-    calls: VecDeque<Entry>,
+    /// Each call with its number on its connection.
+    calls: VecDeque<(u64, Exchange)>,
+    bytes: usize,
     /// The first reason for which calls on a route were not read.
     unread: BTreeMap<Route, String>,
 }
@@ -53,21 +55,62 @@ impl Log {
     pub(in crate::agent::points) fn add(
         &mut self,
         route: Route,
-        (number, thread): (CallNumber, i32),
+        ((link, id), thread): (CallNumber, i32),
         call: &Call,
     ) {
         let Some(kind) = self.kind(route, call) else { return };
         self.kinds[kind].count.add(self.stage);
-        self.kinds[kind].call.merge(&call.traits());
-        if self.calls.len() == CALLS_MAX {
-            self.calls.pop_front();
+        let traits = call.traits();
+        self.kinds[kind].call.merge(&traits);
+        while let Some((_, oldest)) = (self.bytes > BYTES_MAX).then(|| self.calls.pop_front()).flatten() {
+            self.bytes -= size(&oldest);
         }
-        self.calls.push_back(Entry { unix_ns: unix_ns(), kind, number, thread, arm: None });
+        let request = if self.kinds[kind].call.is_setup { String::new() } else { call.opening.clone() };
+        let (start_ns, is_in_transaction, commits) =
+            (unix_ns(), call.is_in_transaction, traits.commits() && call.has_reply);
+        let call = Exchange {
+            kind,
+            start_ns,
+            link,
+            thread,
+            is_in_transaction,
+            commits,
+            request,
+            ..Exchange::default()
+        };
+        self.bytes += size(&call);
+        self.calls.push_back((id, call));
     }
 
-    /// Notes that a call has had a reply, although it need not have one.
-    pub(in crate::agent::points) fn add_reply(&mut self, route: Route, call: &Call) {
-        self.kind(route, call).into_iter().for_each(|kind| self.kinds[kind].call.has_reply = true);
+    /// Changes a call and its kind, if it is among this many latest.
+    fn change(
+        &mut self,
+        number: CallNumber,
+        latest: usize,
+        act: impl FnOnce(&mut Exchange, &mut RemoteCall),
+    ) {
+        let mut recent = self.calls.iter_mut().rev().take(latest);
+        if let Some((_, call)) = recent.find(|(id, call)| (call.link, *id) == number) {
+            self.bytes -= size(call);
+            act(call, &mut self.kinds[call.kind].call);
+            self.bytes += size(call);
+        }
+    }
+
+    pub(in crate::agent::points) fn add_reply(&mut self, number: CallNumber, status: &str) {
+        self.change(number, RECENT, |call, kind| {
+            (call.end_ns, call.status, kind.has_reply) = (Some(unix_ns()), status.to_owned(), true);
+        });
+    }
+
+    pub(in crate::agent::points) fn quote(&mut self, link: u64, Quote { id, side, text }: &Quote) {
+        self.change((link, *id), RECENT, |call, kind| {
+            let content =
+                if kind.is_pushed == (*side == Side::Server) { &mut call.request } else { &mut call.reply };
+            if !kind.is_setup && content.len() < CONTENT_MAX {
+                content.extend([if content.is_empty() { "" } else { " " }, text]);
+            }
+        });
     }
 
     fn kind(&mut self, route: Route, call: &Call) -> Option<usize> {
@@ -95,11 +138,7 @@ impl Log {
 
     /// Notes that a call was claimed under this arm id.
     pub(in crate::agent::points) fn mark(&mut self, number: CallNumber, arm: u64) {
-        self.calls
-            .iter_mut()
-            .rfind(|call| call.number == number)
-            .into_iter()
-            .for_each(|call| call.arm = Some(arm));
+        self.change(number, usize::MAX, |call, _| call.arm = Some(arm));
     }
 
     pub(in crate::agent::points) fn warn(&mut self, route: Route, reason: &str) {
@@ -119,26 +158,49 @@ impl Log {
             .map(|kind| PointCount { point: self.peers.point(kind.route, kind.call.clone()), ..kind.count })
     }
 
-    /// The calls that are close to these times, or to a claimed call of the same thread.
-    pub(in crate::agent::points) fn around(&self, times: &[i64]) -> Vec<LoggedCall> {
-        let (calls, mut chosen) = (&self.calls, BTreeSet::new());
-        let mut choose = |middle: usize, most: usize, is_meant: &dyn Fn(&Entry) -> bool| {
-            chosen.extend((0..middle).rev().filter(|&at| is_meant(&calls[at])).take(most));
-            chosen.extend((middle..calls.len()).filter(|&at| is_meant(&calls[at])).take(most + 1));
+    /// This many latest calls, and those that are close to these times or to a claimed call of the same thread.
+    pub(in crate::agent::points) fn around(&self, times: &[i64], latest: usize) -> Exchanges {
+        let calls = Vec::from_iter(self.calls.iter().map(|(_, call)| call));
+        let mut chosen = BTreeSet::from_iter(calls.len().saturating_sub(latest)..calls.len());
+        let mut choose = |middle: usize, most: usize, is_meant: &dyn Fn(&Exchange) -> bool| {
+            chosen.extend((0..middle).rev().filter(|&at| is_meant(calls[at])).take(most));
+            chosen.extend((middle..calls.len()).filter(|&at| is_meant(calls[at])).take(most + 1));
         };
         for &time in times {
-            let middle = calls.partition_point(|call| call.unix_ns < time);
-            choose(middle, AROUND, &|call| (call.unix_ns - time).abs() <= AROUND_NS);
+            let middle = calls.partition_point(|call| call.start_ns < time);
+            choose(middle, AROUND, &|call| (call.start_ns - time).abs() <= AROUND_NS);
         }
         for (middle, claimed) in calls.iter().enumerate().filter(|(_, call)| call.arm.is_some()) {
             choose(middle, OF_THREAD, &|call| call.thread == claimed.thread);
         }
-        let logged = |at: usize| {
-            let Entry { unix_ns, kind, thread, arm, .. } = calls[at];
-            let Kind { route, call, .. } = &self.kinds[kind];
-            let [(_, from), (_, to)] = self.peers.ends(*route, call.is_pushed);
-            LoggedCall { unix_ns, from, to, name: call.name.clone(), thread, arm }
+        let kind = |Kind { route, call, .. }: &Kind| {
+            (
+                self.peers.placed(*route, call.clone()),
+                self.peers.ends(*route, call.is_pushed).map(|(_, node)| node),
+            )
         };
-        chosen.into_iter().map(logged).collect()
+        Exchanges {
+            kinds: self.kinds.iter().map(kind).collect(),
+            calls: chosen.into_iter().map(|at| calls[at].clone()).collect(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_oldest_calls_make_room_and_still_count() {
+        let (mut log, mut call) = (Log::default(), Call::default());
+        let route = Route { peer: ([10, 0, 0, 1], 80).into(), is_test: false };
+        (call.effect, call.opening) = (squall_wire::Effect::Write, "x".repeat(CONTENT_MAX));
+        for id in 0..20_000 {
+            log.add(route, ((1, id), 0), &call);
+            (0..3).for_each(|_| log.quote(1, &Quote { id, side: Side::Server, text: call.opening.clone() }));
+        }
+        assert!((7000..=BYTES_MAX / CONTENT_MAX / 2).contains(&log.calls.len()));
+        assert_eq!(log.counts().map(|count| count.at_startup).sum::<u64>(), 20_000);
+        assert_eq!(log.around(&[], 5).calls[4].reply, call.opening);
     }
 }

@@ -63,10 +63,16 @@ impl Peers {
         }
     }
 
-    /// The point at the request of a call.
-    pub(in crate::agent::points) fn point(&self, route: Route, mut call: RemoteCall) -> Point {
+    /// The call with its caller and its callee.
+    pub(super) fn placed(&self, route: Route, mut call: RemoteCall) -> RemoteCall {
         [(call.from, _), (call.to, _)] = self.ends(route, call.is_pushed);
         call.is_of_test = self.is_test(route);
+        call
+    }
+
+    /// The point at the request of a call.
+    pub(in crate::agent::points) fn point(&self, route: Route, call: RemoteCall) -> Point {
+        let call = self.placed(route, call);
         let (key, remote, peer) = (call.key(), Some(call), Some(self.at(route.peer).1));
         Point { file: key.clone(), key, call: "request".to_owned(), stack: Vec::new(), remote, peer }
     }

@@ -1,0 +1,53 @@
+//! Single calls with their contents, as agents report them to the controller. Not a stable interface.
+
+use serde::{Deserialize, Serialize};
+
+/// The place of the first word in a call's content that suggests a secret. A JSON Web Token begins with `eyJ`.
+pub fn secret_in(text: &str) -> Option<std::ops::Range<usize>> {
+    const WORDS: &str = "passw passphrase pwd secret token credential cookie session authoriz bearer signature apikey \
+                         api_key api-key accesskey access_key private eyj";
+    let text = text.to_ascii_lowercase();
+    let found = WORDS.split(' ').filter(|word| text.contains(word));
+    found.filter_map(|word| text.find(word).map(|at| at..at + word.len())).min_by_key(|place| place.start)
+}
+
+/// One call, with the content of its request and its reply. It may hold secrets.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Exchange {
+    /// The index of its kind in a list that comes with it.
+    pub kind: usize,
+    /// The times of the request and of the reply.
+    pub start_ns: i64,
+    pub end_ns: Option<i64>,
+    /// The number of its connection on the node that has opened it, and the thread that did.
+    pub link: u64,
+    pub thread: i32,
+    pub is_in_transaction: bool,
+    /// Whether its reply acknowledges a change that others can see.
+    pub commits: bool,
+    pub request: String,
+    pub status: String,
+    pub reply: String,
+    /// The id under which a fault was injected at it.
+    pub arm: Option<u64>,
+}
+
+/// Calls in order of time.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Exchanges {
+    /// Each with its calling and its called node.
+    pub kinds: Vec<(crate::RemoteCall, [String; 2])>,
+    pub calls: Vec<Exchange>,
+}
+
+impl Exchanges {
+    /// Adds the calls of another node.
+    pub fn merge(&mut self, other: Exchanges) {
+        let links = self.calls.iter().map(|call| call.link).max().unwrap_or(0);
+        let moved =
+            |call: Exchange| Exchange { kind: call.kind + self.kinds.len(), link: call.link + links, ..call };
+        self.calls.extend(other.calls.into_iter().map(moved));
+        self.kinds.extend(other.kinds);
+        self.calls.sort_by_key(|call| call.start_ns);
+    }
+}

@@ -1,0 +1,135 @@
+//! Learns how many actions a second an application finishes, so that a hunt accuses no queue of a backlog of its own.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use squall_checkers::history::{Evaluation, RuleKind, Truth};
+use squall_checkers::{History, Type};
+
+/// The rate of the first survey, and that of another if the first may have left a backlog.
+const SURVEY_RATES: [f64; 2] = [20.0, 1.0];
+
+/// The length of the first survey, and that of another if some action has not succeeded in the first.
+const SURVEY_TIMES: [Duration; 2] = [Duration::from_secs(3), Duration::from_secs(15)];
+
+/// The share of its time that a rule of the kind `eventually` may need for the backlog. The rest is for the faults.
+const FOR_BACKLOG: f64 = 0.3;
+
+/// A system that needs longer than this many seconds to finish its work was probably given all that it can do. It then
+/// gets only a share of that.
+const PROMPT_S: f64 = 2.0;
+const OF_CAPACITY: f64 = 0.5;
+
+/// The lessons of the runs of a test program's actions.
+#[derive(Default)]
+pub(crate) struct Pace {
+    /// The names of the actions.
+    pub(super) actions: BTreeSet<String>,
+    /// The shortest time of a rule, and whether a run has had one of the kind `eventually`.
+    within: Duration,
+    has_awaited: bool,
+    /// The most actions a second that a run has finished.
+    finished: f64,
+    is_saturated: bool,
+    is_slowed: bool,
+    is_prolonged: bool,
+    /// Whether an action has failed because others were left out.
+    pub(crate) needs_all_actions: bool,
+}
+
+impl Pace {
+    pub(crate) fn new(actions: BTreeSet<String>, within: Duration) -> Pace {
+        Pace { actions, within, ..Pace::default() }
+    }
+
+    /// The rate and the length of the next survey. No later run should be shorter.
+    pub(crate) fn survey(&self) -> (f64, Duration) {
+        (SURVEY_RATES[usize::from(self.is_slowed)], SURVEY_TIMES[usize::from(self.is_prolonged)])
+    }
+
+    /// Whether a survey has to be repeated more gently, if the hunt `may_slow` it, or for longer.
+    pub(crate) fn repeats_survey(&mut self, history: &History, may_slow: bool) -> bool {
+        let broken = Vec::from_iter(Evaluation::all(history).into_iter().filter(|(_, it)| it.breaks_rule()));
+        let is_due = match &broken[..] {
+            [] if !self.failing(history).is_empty() => &mut self.is_prolonged,
+            [_, ..] if may_slow && broken.iter().all(|(_, it)| it.rule.kind == RuleKind::Eventually) => {
+                &mut self.is_slowed
+            }
+            _ => return false,
+        };
+        !std::mem::replace(is_due, true)
+    }
+
+    /// The actions that have not succeeded in a run.
+    pub(crate) fn failing(&self, history: &History) -> BTreeSet<String> {
+        let ok =
+            Vec::from_iter(history.labels_of_clients().into_iter().filter(|label| label.kind == Type::Ok));
+        self.actions.iter().filter(|name| ok.iter().all(|label| label.f != **name)).cloned().collect()
+    }
+
+    /// Learns from a run whose clients acted for `time`.
+    pub(crate) fn learn(&mut self, history: &History, time: Duration, has_faults: bool) {
+        let mut awaited = Evaluation::all(history);
+        awaited.retain(|(_, it)| it.rule.kind == RuleKind::Eventually);
+        self.has_awaited |= !awaited.is_empty();
+        let held_ns =
+            awaited.iter().filter(|(_, it)| it.result == Truth::True).map(|(_, it)| it.time_ns).max();
+        let Some(held_ns) = held_ns.filter(|_| awaited.iter().all(|(_, it)| !it.breaks_rule())) else {
+            return;
+        };
+        let done = history.iter().filter(|op| op.is_client() && op.kind() == Type::Ok).count();
+        let (held_s, time_s) = (held_ns as f64 / 1e9, time.as_secs_f64());
+        self.finished = self.finished.max(done as f64 / held_s.max(time_s));
+        if !has_faults {
+            self.is_saturated = held_s > time_s + PROMPT_S;
+        }
+    }
+
+    /// The highest rate for a run of this length; `None` if no rule waits for a backlog.
+    pub(crate) fn rate_max(&self, time: Duration) -> Option<f64> {
+        let growth = 1.0 + FOR_BACKLOG * self.has_awaited.then_some(self.within)?.div_duration_f64(time);
+        let rate = self.finished * if self.is_saturated { OF_CAPACITY } else { growth.min(2.0) };
+        Some(if rate > 0.0 { (10.0 * rate).ceil() / 10.0 } else { self.survey().0 })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use squall_checkers::Op;
+    use squall_checkers::history::Rule;
+
+    use super::*;
+
+    const WITHIN: Duration = Duration::from_secs(5);
+
+    /// A run of a queue that accepts everything at once, and finishes `capacity` items a second.
+    fn run(capacity: f64, rate: f64, time: Duration) -> History {
+        let items = (rate * time.as_secs_f64()).ceil();
+        let held = Duration::from_secs_f64(items / capacity).max(time);
+        let is_late = held > time + WITHIN;
+        let mut last = Evaluation::new(
+            Rule::new("sent", RuleKind::Eventually),
+            if is_late { Truth::False } else { Truth::True },
+        );
+        (last.time_ns, last.deadline_s) = (held.as_nanos() as u64, is_late.then_some(5.0));
+        let ops = (0..items as usize).flat_map(|_| [Op::new("mail"), Op::new("mail").kind(Type::Ok)]);
+        ops.chain([last.event()]).collect()
+    }
+
+    #[test]
+    fn the_load_approaches_the_capacity_and_never_breaks_a_rule() {
+        for capacity in [0.5, 3.0, 9.0, 50.0, 400.0] {
+            let mut pace = Pace::new(["mail".to_owned()].into(), WITHIN);
+            while pace.repeats_survey(&run(capacity, pace.survey().0, pace.survey().1), true) {}
+            let (mut rate, mut time) = pace.survey();
+            for _ in 0..40 {
+                let history = run(capacity, rate, time);
+                assert!(!Evaluation::all(&history)[0].1.breaks_rule(), "{rate} of {capacity}");
+                pace.learn(&history, time, false);
+                time = Duration::from_secs(10);
+                rate = pace.rate_max(time).unwrap();
+            }
+            assert!(rate >= OF_CAPACITY * capacity, "{rate} of {capacity}");
+        }
+    }
+}

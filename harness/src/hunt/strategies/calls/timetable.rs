@@ -1,0 +1,101 @@
+//! Packs faults into one run, as closely as they can come without meeting the same action.
+
+use std::collections::HashMap;
+
+use squall_checkers::history::call_acts::Deed;
+
+use super::faults::{Act, Fault, Sweep};
+use crate::hunt::space::script::Step;
+
+/// In seconds: the time of the first fault, and the time after the last, in which the application retries.
+const FIRST_S: f64 = 0.5;
+const TAIL_S: f64 = 2.0;
+
+/// The least time between two faults, and between two of one caller.
+const APART_S: f64 = 0.05;
+const OF_CALLER_S: f64 = 0.2;
+
+/// The longest time that is left for a call to come.
+const PERIOD_MAX_S: f64 = 1.0;
+
+/// The time that a killed service gets before the next fault.
+const RESTART_S: f64 = 1.5;
+
+/// A read is held for the time in which this many others like it are made.
+const OVERTAKERS: f64 = 4.0;
+
+/// A fault is repeated for each action that makes its call, up to this number.
+const TIMES_MAX: usize = 3;
+
+pub(super) struct Timetable<'a> {
+    sweep: &'a Sweep<'a>,
+    /// The operations per second.
+    rate: f64,
+    pub(super) steps: Vec<Step>,
+    /// The times from which any fault may come, one of each caller, and one of each kind that lasts. A kind is healed
+    /// only when its last fault ends.
+    free: f64,
+    callers: HashMap<&'a str, f64>,
+    kinds: HashMap<&'static str, f64>,
+}
+
+impl<'a> Timetable<'a> {
+    pub(super) fn new(sweep: &'a Sweep<'a>, rate: f64) -> Timetable<'a> {
+        let (steps, callers, kinds) = Default::default();
+        Timetable { sweep, rate, steps, free: FIRST_S, callers, kinds }
+    }
+
+    /// The length of the run in seconds.
+    pub(super) fn length(&self) -> f64 {
+        self.callers.values().copied().fold(self.free, f64::max) + TAIL_S
+    }
+
+    /// Adds a fault that has been `tried` this often, unless it would begin after `room`. With `follows`, it waits from
+    /// the same time as the caller's last fault, and so comes during the recovery from that.
+    pub(super) fn add(&mut self, fault: &Fault<'a>, tried: u64, follows: bool, room: f64) -> bool {
+        let Fault { act, key, call, uses, .. } = *fault;
+        let (caller, pattern) = (call.link()[0].as_str(), self.sweep.services.pattern(key));
+        let period = (1.0 / (self.rate * uses.per_operation)).clamp(APART_S, PERIOD_MAX_S);
+        let lasts = if fault.is_race() {
+            (OVERTAKERS * period).min(PERIOD_MAX_S)
+        } else {
+            self.sweep.lasts(fault, tried)
+        };
+        let (kind, deed) =
+            if let Act::AtCall(act) = act { (act.kind(), act.deed()) } else { ("kill", Deed::Kill) };
+        let is_brief = matches!(deed, Deed::Reset | Deed::Error | Deed::Repeat);
+        let busy = self.callers.get(caller).into_iter().chain(self.kinds.get(kind).filter(|_| !is_brief));
+        let at = busy.copied().fold(self.free, f64::max);
+        if at + TAIL_S > room && !self.steps.is_empty() {
+            return false;
+        }
+        let mut step = match act {
+            Act::AtCall(act) => Step::new(at, lasts, act.at(&pattern)),
+            Act::KillCallee => {
+                let when = format!("point:reply:{pattern}").parse().ok();
+                Step { when, ..Step::new(at, lasts, format!("kill@{}", call.to)) }
+            }
+        };
+        let slot = lasts + if deed == Deed::Kill { RESTART_S } else { (2.0 * period).max(OF_CALLER_S) };
+        let times = if fault.is_race() {
+            TIMES_MAX
+        } else if is_brief && tried > 0 {
+            uses.actions.len().clamp(2, TIMES_MAX)
+        } else {
+            1
+        };
+        step.repeats = (times > 1).then_some((slot, times as u32));
+        let mut end = at + slot * times as f64;
+        if uses.per_operation == 0.0 && is_brief {
+            // Any other fault of the run may bring its call about.
+            (step.at, end) = (FIRST_S, at + APART_S);
+        } else if let Some(last) = self.steps.last().filter(|_| follows) {
+            (step.at, end) = (last.at + APART_S, end - OF_CALLER_S);
+        }
+        self.callers.insert(caller, end);
+        self.kinds.extend((!is_brief).then_some((kind, end)));
+        self.free = if act == Act::KillCallee { end } else { self.free + APART_S };
+        self.steps.push(step);
+        true
+    }
+}

@@ -1,0 +1,76 @@
+//! The stored traces of actions, in `points.json`, and the conclusions from them, in `run.toml`.
+
+use serde::{Deserialize, Serialize};
+
+/// The reason for which a call counts as part of an action, from the weakest to the strongest.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Basis {
+    /// Its caller was at work on the action, and on something else.
+    #[default]
+    Overlap,
+    /// Its caller was at work on nothing else.
+    Time,
+    /// Another call of its transaction has a value of the action.
+    Transaction,
+    /// It has the action's number, or an id that first appeared in the action.
+    Value,
+}
+
+/// The trace of the action that a broken rule names, and that of a similar action without a fault.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Comparison {
+    /// The time of the rule's evaluation.
+    pub(crate) broken_ns: u64,
+    pub(crate) failed: Trace,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) good: Option<Trace>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Trace {
+    pub(crate) action: String,
+    pub(crate) number: u64,
+    pub(crate) steps: Vec<Step>,
+    /// The number of further calls.
+    pub(crate) left_out: usize,
+}
+
+/// A call in a trace.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Step {
+    /// The time since the start of the action.
+    pub(crate) after_ns: u64,
+    pub(crate) from: String,
+    pub(crate) to: String,
+    pub(crate) name: String,
+    pub(crate) request: String,
+    pub(crate) status: String,
+    pub(crate) reply: String,
+    pub(crate) basis: Basis,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) arm: Option<u64>,
+}
+
+/// The relation of a fault to an action that a broken rule names.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+#[doc(hidden)]
+pub enum Suspicion {
+    /// It hit a node that had just been at work on the action.
+    Near,
+    /// It hit a call of the action.
+    InTrace,
+}
+
+/// A fault that may have broken the rule that was evaluated at `broken_ns`.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Suspect {
+    pub(crate) broken_ns: u64,
+    pub(crate) arm: u64,
+    pub(crate) suspicion: Suspicion,
+    /// The action's last change before the fault, and whether another followed. One mistake usually shows at all calls
+    /// between two changes, and with several acts.
+    pub(crate) stage: String,
+}

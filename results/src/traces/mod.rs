@@ -1,0 +1,150 @@
+//! The *trace* of an action: the calls that it caused, through services, queues and workers, with their replies.
+//!
+//! A run stores only the traces that explain its broken rules, and for each kind of call the actions that make it.
+
+mod relate;
+mod suspects;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+
+use anyhow::Result;
+use squall_history::exchanges::{Exchange, Exchanges, secret_in};
+use squall_history::text::shortened;
+use squall_history::{Anomaly, Evaluation, FaultEvent, History, Verdict};
+
+use self::relate::Relation;
+use crate::store::points::PointsFile;
+use crate::store::traces::{Basis, Comparison, Step, Trace};
+use crate::{CallFault, Run, broken_evaluation};
+
+/// The most broken rules that are traced, and the most actions of each in which suspects are sought.
+const RULES_MAX: usize = 8;
+const ACTIONS_MAX: usize = 3;
+/// The most calls of a stored trace, and the length of each request and reply.
+const STEPS_MAX: usize = 60;
+const CONTENT_CHARS: usize = 300;
+
+/// Hides the secrets that a run knows of.
+type Hide = fn(String) -> String;
+
+impl Run {
+    /// Adds the traces to `points.json`, and the suspect faults of each broken rule to `run.toml`.
+    ///
+    /// # Errors
+    /// One of these files cannot be read or written.
+    #[doc(hidden)]
+    pub fn write_traces(
+        &self,
+        history: &History,
+        journal: &[FaultEvent],
+        verdict: &Verdict,
+        calls: &Exchanges,
+        hide: Hide,
+    ) -> Result<()> {
+        let (relation, faults) = (Relation::of(history, calls), CallFault::all(journal));
+        let (mut file, mut config, mut suspects) = (self.points_file()?, self.config()?, Vec::new());
+        let broken =
+            verdict.all_anomalies().into_iter().filter_map(|it| Some((it, broken_evaluation(history, it)?)));
+        for (anomaly, evaluation) in broken.take(RULES_MAX) {
+            let (named, broken_ns) = (relation.named_by(anomaly, &evaluation), evaluation.time_ns);
+            suspects.extend(
+                named.iter().take(ACTIONS_MAX).flat_map(|&it| relation.suspects(it, &faults, broken_ns)),
+            );
+            file.traces.extend(named.first().map(|&failed| Comparison {
+                broken_ns,
+                failed: relation.stored(failed, hide),
+                good: relation.good_like(&named).map(|good| relation.stored(good, hide)),
+            }));
+        }
+        config.set_traced(&suspects, relation.note_actions(&mut file));
+        self.write_config(&config).and_then(|()| self.write_points_file(&file))
+    }
+}
+
+impl<'a> Relation<'a> {
+    /// The actions that a broken rule names, in its order.
+    fn named_by(&self, anomaly: &Anomaly, evaluation: &Evaluation) -> Vec<usize> {
+        let mut named = Vec::from_iter(self.named_in(&evaluation.details_text()));
+        let action = |event: &usize| self.actions.binary_search_by_key(event, |action| action.event).ok();
+        named.extend(anomaly.witness.iter().filter_map(action));
+        let mut seen = BTreeSet::new();
+        named.retain(|&action| seen.insert(action));
+        named
+    }
+
+    /// An action of the same name as the first `named` that succeeded without a fault. It has as many of the same calls
+    /// as possible, and comes early, since rules tend to name their first failure.
+    fn good_like(&self, named: &[usize]) -> Option<usize> {
+        let mut calls = vec![BTreeSet::new(); self.actions.len()];
+        let mut bad = BTreeSet::from_iter(named.iter().copied());
+        for (call, owners) in self.log.calls.iter().zip(&self.owners) {
+            bad.extend(owners.actions.iter().filter(|_| call.arm.is_some()));
+            for &action in owners.actions.iter().filter(|_| !self.kind(call).is_read_only) {
+                calls[action].insert(&self.kind(call).name);
+            }
+        }
+        let is_good = |(at, action): &(usize, &relate::Action<'_>)| {
+            action.is_ok && action.name == self.actions[named[0]].name && !bad.contains(at)
+        };
+        let good = self.actions.iter().enumerate().filter(is_good).map(|(at, _)| at);
+        good.min_by_key(|&at| calls[named[0]].difference(&calls[at]).count())
+    }
+
+    fn stored(&self, action: usize, hide: Hide) -> Trace {
+        let mut calls = self.trace(action);
+        calls.retain(|(call, basis)| {
+            call.arm.is_some() || !self.kind(call).is_setup && *basis > Basis::Overlap
+        });
+        let left_out = calls.len().saturating_sub(STEPS_MAX);
+        calls.sort_by_key(|(call, _)| (call.arm.is_none(), !call.commits, self.kind(call).is_read_only));
+        calls.truncate(STEPS_MAX);
+        calls.sort_by_key(|(call, _)| call.start_ns);
+        let relate::Action { name, number, start_ns, .. } = self.actions[action];
+        let step = |(call, basis): (&Exchange, Basis)| {
+            let [request, reply] = without_secrets(call).map(|text| shortened(&hide(text), CONTENT_CHARS));
+            let ([from, to], name) = (self.nodes(call).clone(), self.kind(call).name.clone());
+            let (after_ns, status) = ((call.start_ns - start_ns).max(0) as u64, hide(call.status.clone()));
+            Step { after_ns, from, to, name, request, status, reply, basis, arm: call.arm }
+        };
+        Trace { action: name.to_owned(), number, steps: calls.into_iter().map(step).collect(), left_out }
+    }
+
+    /// Gives each point, and each call with a fault, the names of its actions. Returns the service that the actions
+    /// call, if there is only one.
+    fn note_actions(&self, file: &mut PointsFile) -> Option<&'a str> {
+        let (mut by_kind, mut by_arm) = (BTreeMap::<usize, BTreeSet<&str>>::new(), HashMap::new());
+        for (call, owners) in self.log.calls.iter().zip(&self.owners).filter(|(_, it)| !it.actions.is_empty())
+        {
+            let names = || owners.actions.iter().map(|&action| self.actions[action].name);
+            by_kind.entry(call.kind).or_default().extend(names());
+            by_arm.extend(call.arm.map(|arm| (arm, BTreeSet::from_iter(names().map(str::to_owned)))));
+        }
+        let mut called = BTreeSet::new();
+        for (kind, names) in by_kind {
+            let (kind, _) = &self.log.kinds[kind];
+            if let Ok(at) = file.points.binary_search_by_key(&&kind.key(), |point| &point.key) {
+                file.points[at].actions.extend(names.into_iter().map(str::to_owned));
+            }
+            called.extend(kind.is_of_test.then_some(kind.link()[1].as_str()));
+        }
+        for call in &mut file.calls {
+            call.actions = call.arm.and_then(|arm| by_arm.remove(&arm)).unwrap_or_default();
+        }
+        called.pop_first().filter(|_| called.is_empty())
+    }
+}
+
+/// The request and the reply, up to the first word in either that suggests a secret.
+fn without_secrets(call: &Exchange) -> [String; 2] {
+    let mut is_cut = false;
+    [&call.request, &call.reply].map(|text| match secret_in(text) {
+        _ if is_cut && !text.is_empty() => "***".to_owned(),
+        Some(word) => {
+            is_cut = true;
+            format!("{} ***", &text[..word.end])
+        }
+        None => text.clone(),
+    })
+}

@@ -1,0 +1,110 @@
+//! Tests of the relation of calls to actions, and of the blame that follows from it.
+
+use squall_checkers::{Budget, Judge};
+use squall_history::{Op, Origin, RemoteCall, Rule, RuleKind, Truth, Type};
+
+use super::*;
+use crate::calls::tests::entries;
+use crate::{CallStory, Report, RunConfig, RunData, Suspicion};
+
+const MS: u64 = 1_000_000;
+const FIRST: u64 = 100_001;
+
+/// The calls of an order: start and end in milliseconds, connection, key, request and reply. `#` is its number, and `@`
+/// the id of its job.
+const ORDER: [(i64, i64, u64, &str, &str, &str); 9] = [
+    (1, 20, 1, "test>api POST /orders", "{\"id\": #}", ""),
+    (2, 3, 2, "api>cache GET price", "price", "3"),
+    (4, 5, 3, "api>db INSERT orders", "order-#", ""),
+    (6, 7, 3, "api>db COMMIT", "", ""),
+    (8, 9, 4, "api>queue LPUSH jobs", "@", ""),
+    (30, 31, 5, "worker>queue RPOP jobs", "", "@"),
+    (32, 33, 6, "worker>pay POST /charges", "@ known Token=hunter", "hunter"),
+    (50, 51, 5, "worker>queue SET alive", "17.# worker-1a2b3c4d", ""),
+    (60, 61, 7, "test>api GET /orders", "", "#"),
+];
+
+/// An order every 100 ms, and a rule that names the third. Each fault is (order, index in `ORDER`).
+fn traced(orders: u64, faults: &[(u64, usize)]) -> (RunData, PointsFile, String) {
+    let (mut log, mut events, mut journal) = (Exchanges::default(), Vec::new(), Vec::new());
+    for (.., key, _, _) in ORDER {
+        let mut call = RemoteCall::default();
+        [call.from, call.to, call.name] = crate::calls::parts(key).unwrap().map(str::to_owned);
+        (call.is_of_test, call.is_read_only) = (call.from == "test", call.name.starts_with("GET"));
+        log.kinds.push((call.clone(), [call.from + "-2", call.to + "-2"]));
+    }
+    for nth in 0..orders {
+        let order = Op::new("order").value(FIRST + nth);
+        events.extend([order.clone().at(100 * nth * MS), order.kind(Type::Ok).at((100 * nth + 21) * MS)]);
+        for (kind, (start, end, link, key, request, reply)) in ORDER.into_iter().enumerate() {
+            let fill =
+                |it: &str| it.replace('#', &(FIRST + nth).to_string()).replace('@', &format!("f{nth:08x}"));
+            let [start_ns, end_ns] = [start, end].map(|ms| (100 * nth as i64 + ms) * MS as i64);
+            let arm = faults.iter().position(|&it| it == (nth, kind)).map(|at| at as u64 + 1);
+            journal.extend(arm.iter().flat_map(|&arm| entries(("lose-reply", key, end_ns as u64 / MS), arm)));
+            let (request, reply, end_ns) = (fill(request), fill(reply), Some(end_ns));
+            let (is_in_transaction, commits) = (kind == 2, (3..8).contains(&kind));
+            let call = Exchange { kind, start_ns, end_ns, link, request, reply, arm, ..Exchange::default() };
+            log.calls.push(Exchange { is_in_transaction, commits, ..call });
+        }
+    }
+    let mut broken = Evaluation::new(Rule::new("paid once", RuleKind::Always), Truth::False);
+    (broken.time_ns, broken.details) = (100 * orders * MS, "order 100003 was paid twice".into());
+    let mut history: History = events.into_iter().chain([broken.event().at(broken.time_ns)]).collect();
+    history.set_origin(Origin { workload: Origin::ACTIONS.into(), model: None });
+    let (verdict, folder) =
+        (Judge::new(Vec::new()).judge(&history, &Budget::default()), tempfile::tempdir().unwrap());
+    let (run, nodes) = (Run::at(folder.path()), ["db-2", "api-2"].map(String::from).into());
+    run.write_config(&RunConfig {
+        workload: Origin::ACTIONS.into(),
+        nodes,
+        concurrency: 1,
+        ..RunConfig::default()
+    })
+    .unwrap();
+    run.write_traces(&history, &journal, &verdict, &log, |text| text.replace("known", "***")).unwrap();
+    let config = run.config().unwrap();
+    let data = RunData { history, faults: journal, verdict: Some(verdict), config, ..RunData::default() };
+    let page = Report::new(&data).with_evidence_of(&run).render();
+    (data, run.points_file().unwrap(), page)
+}
+
+fn story(faults: &[(u64, usize)]) -> CallStory {
+    let (data, ..) = traced(20, faults);
+    CallStory::before(data.verdict.as_ref().unwrap().all_anomalies()[0], &data)
+}
+
+#[test]
+fn a_trace_leads_through_a_queue_and_has_neither_heartbeats_nor_secrets() {
+    use Basis::{Time, Transaction, Value};
+    let (data, file, page) = traced(20, &[(0, 3), (2, 6)]);
+    let Comparison { failed, good, .. } = &file.traces[0];
+    let bases = Vec::from_iter(failed.steps.iter().map(|step| step.basis));
+    assert_eq!(bases, [Value, Time, Value, Transaction, Value, Value, Value]);
+    assert_eq!([failed.number, good.as_ref().unwrap().number], [FIRST + 2, FIRST + 1]);
+    assert_eq!([&failed.steps[6].request, &failed.steps[6].reply], ["f00000002 *** Token ***", "***"]);
+    assert_eq!(page.matches("<small>inferred").count(), 2);
+    assert_eq!(data.config.node_of(squall_history::Process::Client(0)), Some("api"));
+}
+
+#[test]
+fn the_fault_in_the_trace_is_blamed_among_many() {
+    let story = story(&[(1, 6), (2, 6), (3, 5), (15, 3)]);
+    let suspicions = Vec::from_iter(story.faults.iter().map(|fault| fault.suspicion));
+    assert_eq!(suspicions, [None, Some(Suspicion::InTrace), Some(Suspicion::Near), None]);
+    assert_eq!(story.cause.unwrap().arm, 2);
+    assert_eq!(self::story(&[(2, 3), (2, 6), (15, 4)]).lines(9).last().unwrap(), "and 1 more");
+}
+
+#[test]
+fn faults_between_the_same_two_changes_meet_one_mistake() {
+    let [read, insert, commit] = [1, 2, 3].map(|call| story(&[(2, call)]).cause.unwrap());
+    assert_eq!([&insert, &commit].map(|other| read.meets_same_mistake(other)), [Some(true), Some(false)]);
+}
+
+#[test]
+fn the_stored_traces_do_not_grow_with_the_number_of_calls() {
+    let [few, many] =
+        [200, 900].map(|orders| serde_json::to_string(&traced(orders, &[(2, 6)]).1).unwrap().len());
+    assert_eq!(few, many);
+}
