@@ -14,8 +14,8 @@ use crate::spec::{Faults, TestSpec};
 /// More operations per key than a run ever makes, so that each group of clients stays on its first key.
 pub(super) const ONE_KEY: u32 = 1_000_000;
 
-/// A hastened step begins at this time. Unless it lasts, it comes this often at this interval, since its harm may depend
-/// on the data of the call.
+/// A hastened step begins at this time. Unless it lasts, it comes this often at this interval, since its harm may
+/// depend on the data of the call.
 const HASTENED: Duration = Duration::from_secs(1);
 const REPEATS: (u32, Duration) = (3, Duration::from_millis(600));
 

@@ -66,6 +66,10 @@ impl Monitors {
         interpreter.healed(self.healed.subscribe()).observing(observed).woken_by(self.triggers.changes())
     }
 
+    pub(super) fn watches_calls(&self) -> bool {
+        self.points.is_some()
+    }
+
     /// Adds an event to the history.
     pub(super) fn observe(&self, event: Op) {
         // The receiver lives as long as the interpreter.

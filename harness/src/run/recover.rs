@@ -22,6 +22,9 @@ use crate::event::Event;
 /// How long an action or a load that has stopped working is tried again, in a run without faults.
 const RETRIES_MAX: Duration = Duration::from_secs(5);
 
+/// A run that only lists calls goes on for this many time-outs of an operation, until every action has succeeded.
+const SURVEY_TIMEOUTS: u32 = 3;
+
 /// How long a test program may take for an action that has timed out, in a run without faults.
 const ANSWER_MAX: Duration = Duration::from_secs(10);
 
@@ -64,6 +67,10 @@ pub(super) async fn recover(
 ) -> Result<()> {
     if driver.ending.is_stopped() || driver.ending.is_violated() {
         return Ok(());
+    }
+    if driver.monitors.watches_calls() && !driver.has_faults {
+        driver.owed.operations.await_first_successes();
+        repeat_due(driver, SURVEY_TIMEOUTS * driver.run.system.spec.op_timeout).await?;
     }
     let silent = await_recovery(driver, unhealed).await?;
     if let Some(reads) = reads {

@@ -57,7 +57,7 @@ impl Bug {
                 };
                 let is_at_point = self.point.is_empty()
                     || cause.point.as_ref().is_some_and(|hit| hit.key.contains(&self.point));
-                let mut calls = cause.calls.iter().map(|fault| format!("{}@{}", fault.act, fault.call));
+                let mut calls = cause.chief_suspects().map(|fault| format!("{}@{}", fault.act, fault.call));
                 let is_at_call = self.call.is_empty() || calls.any(|call| call.contains(&self.call));
                 has_fault && is_at_point && is_at_call && self.finds.iter().any(is_kind)
             })

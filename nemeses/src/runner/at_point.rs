@@ -24,6 +24,9 @@ pub(crate) struct AtPoint {
     /// The operation that injects the faults, and its value.
     pub(crate) f: String,
     pub(crate) value: Value,
+    /// Whether the call is passed over if its action has had a fault.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) once_per_action: bool,
 }
 
 /// A system call of the target that is held at a crash point for a step of the schedule.

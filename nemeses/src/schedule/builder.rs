@@ -79,6 +79,7 @@ pub(super) struct Builder<'a> {
     pub(super) skips: bool,
     /// The crash points that are recorded even if no step waits for one.
     pub(super) points: Option<Recording>,
+    pub(super) once_per_action: bool,
     /// The events that steps wait for, each with the text of the step's faults.
     triggers: Vec<(Trigger, String)>,
 }
@@ -93,6 +94,7 @@ impl<'a> Builder<'a> {
             faults: Vec::new(),
             skips: false,
             points: None,
+            once_per_action: false,
             triggers: Vec::new(),
         }
     }
@@ -341,13 +343,22 @@ impl<'a> Builder<'a> {
         self.kinds.sort_by_key(is_procedure);
         let count = self.setting.nodes.max(NodeNames::current().all().len());
         let names = NodeNames::new(names(count));
-        let Builder { kinds, faults, nemeses, skips, points, triggers, .. } = self;
+        let Builder { kinds, faults, nemeses, skips, points, once_per_action, triggers, .. } = self;
         let triggers = Triggers::new(triggers);
         Schedule {
             nemeses,
             points,
             prepares_disks: false,
-            plot: Arc::new(ScheduleData { kinds, faults, phases, rounds, skips, triggers, names }),
+            plot: Arc::new(ScheduleData {
+                kinds,
+                faults,
+                phases,
+                rounds,
+                skips,
+                once_per_action,
+                triggers,
+                names,
+            }),
         }
     }
 }

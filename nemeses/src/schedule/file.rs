@@ -49,6 +49,7 @@ impl Compiler<'_> {
     fn schedule(mut self, spec: &ScheduleSpec) -> Result<Schedule, Mistake> {
         let top = Place::default();
         (self.builder.skips, self.builder.points) = (spec.skips_unavailable, spec.points);
+        self.builder.once_per_action = spec.once_per_action;
         if spec.phases.is_empty() {
             let mut phase = self.injections(&spec.top, Length::Endless, top)?;
             if let Some(swarm) = &mut phase.swarm {

@@ -69,6 +69,8 @@ struct ScheduleData {
     rounds: Option<u32>,
     /// Whether unavailable faults are skipped instead of causing an error.
     skips: bool,
+    /// Whether faults at calls pass over the calls of an action that has had one.
+    once_per_action: bool,
     /// The events for which steps wait.
     triggers: Triggers,
     /// The names of the nodes for which the schedule was built.

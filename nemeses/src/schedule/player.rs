@@ -220,8 +220,13 @@ impl Player {
             armed_ns: armed.since_ns,
             hold_ms: nanos(step.hold).div_ceil(1_000_000),
         };
-        let (op, _) = self.queue.back_mut()?;
-        *op = Op::new(AT_POINT).value(json!(AtPoint { call, f: op.f.to_string(), value: op.value.take() }));
+        let ((op, _), once_per_action) = (self.queue.back_mut()?, self.plot.once_per_action);
+        *op = Op::new(AT_POINT).value(json!(AtPoint {
+            call,
+            f: op.f.to_string(),
+            value: op.value.take(),
+            once_per_action
+        }));
         self.at_points.push_back((when, armed.id));
         Some(())
     }

@@ -294,9 +294,15 @@ impl CallStory {
         self.candidates().iter().any(|fault| fault.id == id)
     }
 
-    /// `after` and the cause in these `words`, or else `after 7 faults at calls`.
+    /// `after` and the cause in these `words`, or the two faults in a trace, or else `after 7 faults at calls`.
     pub(crate) fn clause_with(&self, words: fn(&CallFault) -> String) -> Option<String> {
-        let all = || format!("{} at calls", count(self.faults.len(), "fault"));
+        let all =
+            || match Vec::from_iter(self.faults.iter().filter(|it| it.suspicion == Some(Suspicion::InTrace)))
+                [..]
+            {
+                [first, second] => format!("{} and then {}", words(first), words(second)),
+                _ => format!("{} at calls", count(self.faults.len(), "fault")),
+            };
         (!self.is_empty()).then(|| format!("after {}", self.cause.as_ref().map_or_else(all, words)))
     }
 
@@ -322,7 +328,8 @@ impl CallStory {
         self.clause().map_or_else(|| sentence.to_owned(), continued)
     }
 
-    /// One line for each of the first `max` most suspect [`candidates`](Self::candidates), and one that counts the rest.
+    /// One line for each of the first `max` most suspect [`candidates`](Self::candidates), and one that counts the
+    /// rest.
     pub fn lines(&self, max: usize) -> Vec<String> {
         let line = |fault: &CallFault| format!("at {:.3} s, {fault}", fault.time_ns as f64 / 1e9);
         let mut lines = Vec::from_iter(most_suspect(self.candidates()).take(max).map(line));

@@ -256,9 +256,14 @@ impl Cause {
         only(&other.calls).is_none_or(has_call) && (point.is_empty() || *point == self.signature.point)
     }
 
+    /// Its faults at calls with the strongest suspicion; all of them if the traces tell nothing.
+    pub fn chief_suspects(&self) -> impl Iterator<Item = &CallFault> {
+        most_suspect(&self.calls)
+    }
+
     /// Whether one of its most suspect faults has met the same mistake as this fault, if their traces tell.
     pub(super) fn meets_mistake_of(&self, fault: &CallFault) -> Option<bool> {
-        most_suspect(&self.calls).filter_map(|own| own.meets_same_mistake(fault)).max()
+        self.chief_suspects().filter_map(|own| own.meets_same_mistake(fault)).max()
     }
 
     /// The classes of the faults that this run alone suggests.

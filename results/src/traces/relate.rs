@@ -2,14 +2,12 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use squall_history::exchanges::{Exchange, Exchanges};
+use squall_history::exchanges::{Exchange, Exchanges, numbers_in};
 use squall_history::{History, RemoteCall, Type};
 
 use crate::stats::operations::client_operations;
 use crate::store::traces::Basis;
 
-/// The unique numbers of one action differ by multiples of this.
-const STRIDE: u64 = 1_000_000_000;
 /// The least length of an id that the system has made up, such as that of a job.
 const ID_MIN: usize = 8;
 /// A node is taken to work for this long on a call that has no reply.
@@ -43,12 +41,6 @@ pub(super) struct Relation<'a> {
     by_number: HashMap<u64, usize>,
     /// `None` for a word that several actions have.
     by_id: HashMap<&'a str, Option<usize>>,
-}
-
-/// The integers in a text, also those inside words, but not the fractions of decimals.
-fn numbers(text: &str) -> impl Iterator<Item = u64> {
-    text.split(|c: char| !c.is_ascii_digit() && c != '.')
-        .filter_map(|word| word.trim_start_matches('.').split('.').next()?.parse().ok())
 }
 
 fn ids(text: &str) -> impl Iterator<Item = &str> {
@@ -90,7 +82,7 @@ impl<'a> Relation<'a> {
 
     /// The actions whose values a text has.
     pub(super) fn named_in(&self, text: &str) -> impl Iterator<Item = usize> {
-        let by_number = numbers(text).filter_map(|number| self.by_number.get(&(number % STRIDE)).copied());
+        let by_number = numbers_in(text).filter_map(|number| self.by_number.get(&number).copied());
         by_number.chain(ids(text).filter_map(|id| *self.by_id.get(id)?))
     }
 
@@ -106,11 +98,6 @@ impl<'a> Relation<'a> {
         };
         trace.truncate(trace.iter().rposition(matters).map_or(0, |last| last + 1));
         trace
-    }
-
-    /// The parts of a call's content that tell whose it is. Anybody may read what an action has written.
-    fn telling(&self, call: &'a Exchange) -> [&'a str; 2] {
-        [&call.request, if self.kind(call).is_read_only { "" } else { &call.reply }]
     }
 
     fn relate(&mut self, under_way: &[Vec<usize>]) {
@@ -138,7 +125,7 @@ impl<'a> Relation<'a> {
             let is_late = self.kind(call).is_of_test && call.start_ns > end_ns;
             !is_late && call.end_ns.is_none_or(|replied_ns| start_ns <= replied_ns)
         };
-        let named = self.telling(call).into_iter().flat_map(|text| self.named_in(text));
+        let named = call.telling(self.kind(call)).into_iter().flat_map(|text| self.named_in(text));
         Owners { actions: named.filter(is_possible).collect(), basis: Basis::Value }
     }
 
@@ -194,7 +181,7 @@ impl<'a> Relation<'a> {
         let mut first_ns = HashMap::new();
         for (call, Owners { actions, basis }) in self.log.calls.iter().zip(&self.owners) {
             let only = actions.first().copied().filter(|_| actions.len() == 1 && *basis > Basis::Overlap);
-            for id in self.telling(call).into_iter().flat_map(ids) {
+            for id in call.telling(self.kind(call)).into_iter().flat_map(ids) {
                 let seen_ns = *first_ns.entry(id).or_insert(call.end_ns.unwrap_or(call.start_ns));
                 let Some(action) = only else { continue };
                 let owner =

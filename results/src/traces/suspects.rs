@@ -1,6 +1,9 @@
 //! Finds the faults in and near the trace of an action.
 
+use std::collections::BTreeSet;
+
 use squall_history::exchanges::Exchange;
+use squall_history::node_names::service;
 
 use super::relate::Relation;
 use crate::CallFault;
@@ -24,22 +27,30 @@ impl Relation<'_> {
                 Some(_) => Suspicion::Near,
                 None => trace.iter().any(is_near).then_some(Suspicion::Near)?,
             };
-            Some(Suspect { broken_ns, arm: fault.arm, suspicion, stage: self.stage(action, &trace, time_ns) })
+            Some(Suspect { broken_ns, arm: fault.arm, suspicion, stage: self.stage(action, &trace, fault) })
         };
         faults.iter().filter(|fault| fault.time_ns <= broken_ns).filter_map(suspect).collect()
     }
 
-    /// See [`Suspect::stage`].
-    fn stage(&self, action: usize, trace: &[(&Exchange, Basis)], time_ns: i64) -> String {
-        let is_change = |(call, basis): &&(&Exchange, Basis)| {
-            call.commits && call.end_ns.is_some() && *basis > Basis::Overlap && !self.kind(call).is_of_test
-        };
-        let mut changes = trace.iter().filter(is_change).map(|(call, _)| call);
-        let last = changes.clone().rfind(|call| call.end_ns <= Some(time_ns));
-        let last = last.map_or(self.actions[action].name.to_owned(), |call| self.kind(call).key());
-        format!(
-            "{} after {last}",
-            if changes.any(|call| call.start_ns > time_ns) { "goes on" } else { "stops" }
-        )
+    /// See [`Suspect::stage`]. Other services work on the action at the same time, so the changes of those that had to
+    /// handle the fault count first.
+    fn stage(&self, action: usize, trace: &[(&Exchange, Basis)], fault: &CallFault) -> String {
+        let calls =
+            trace.iter().filter(|(call, basis)| *basis > Basis::Overlap && !self.kind(call).is_of_test);
+        let (calls, time_ns) = (calls.map(|(call, _)| (call, self.kind(call))), fault.time_ns as i64);
+        let mut involved = BTreeSet::from([service(&fault.caller)]);
+        for (_, kind) in calls.clone().rev().filter(|(_, kind)| !kind.is_pushed && !fault.is_pushed) {
+            involved.extend(involved.contains(&*kind.to).then_some(&*kind.from));
+        }
+        involved.insert(service(&fault.callee));
+        let changes = calls.filter(|(call, _)| call.commits && call.end_ns.is_some());
+        let (before, after): (Vec<_>, Vec<_>) = changes.partition(|(call, _)| call.end_ns <= Some(time_ns));
+        let last = before.iter().max_by_key(|(_, kind)| involved.contains(&*kind.from));
+        let goes_on = after.iter().any(|(call, kind)| {
+            let is_new = before.iter().all(|(_, earlier)| earlier.name != kind.name);
+            call.start_ns > time_ns && involved.contains(&*kind.from) && is_new
+        });
+        let last = last.map_or(self.actions[action].name.to_owned(), |(_, kind)| kind.key());
+        format!("{} after {last}", if goes_on { "goes on" } else { "stops" })
     }
 }

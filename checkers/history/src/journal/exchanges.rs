@@ -2,6 +2,22 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::call::RemoteCall;
+
+/// The number of the first action. Numbers of this size are seldom mistaken for counts, ports or status codes.
+pub const FIRST_NUMBER: u64 = 100_001;
+
+/// The unique numbers of one action differ by multiples of this.
+const STRIDE: u64 = 1_000_000_000;
+
+/// The numbers of the actions that a text may name: its integers, also inside words, but no fraction of a decimal.
+pub fn numbers_in(text: &str) -> impl Iterator<Item = u64> {
+    let words = text.split(|c: char| !c.is_ascii_digit() && c != '.').filter(|word| word.len() > 5);
+    let integers =
+        words.filter_map(|word| word.trim_start_matches('.').split('.').next()?.parse::<u64>().ok());
+    integers.map(|number| number % STRIDE).filter(|&number| number >= FIRST_NUMBER)
+}
+
 /// The place of the first word in a call's content that suggests a secret. A JSON Web Token begins with `eyJ`.
 pub fn secret_in(text: &str) -> Option<std::ops::Range<usize>> {
     const WORDS: &str = "passw passphrase pwd secret token credential cookie session authoriz bearer signature apikey \
@@ -32,11 +48,18 @@ pub struct Exchange {
     pub arm: Option<u64>,
 }
 
+impl Exchange {
+    /// The parts of its content that tell whose it is. Anybody may read what an action has written.
+    pub fn telling(&self, kind: &RemoteCall) -> [&str; 2] {
+        [&self.request, if kind.is_read_only { "" } else { &self.reply }]
+    }
+}
+
 /// Calls in order of time.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Exchanges {
     /// Each with its calling and its called node.
-    pub kinds: Vec<(crate::RemoteCall, [String; 2])>,
+    pub kinds: Vec<(RemoteCall, [String; 2])>,
     pub calls: Vec<Exchange>,
 }
 

@@ -204,6 +204,7 @@ pub(crate) fn enter(world: &mut World, id: Tid) -> Next {
     let (since_ns, progress) = (world.now_ns, world.thread(id).continued.take());
     let (has_waited, is_woken, awaits_agent, returns) = Default::default();
     let mut call = Box::new(Call {
+        blocks: 0,
         thread: id,
         registers,
         since_ns,
@@ -329,6 +330,9 @@ fn begin_wait(world: &mut World, mut call: Box<Call>, wait: Wait, name: &str) ->
     if world.thread(thread).may_be_signalled || wait.mask.is_some() {
         let signals = thread.signals();
         world.thread(thread).may_be_signalled = signals.pending != 0;
+        if call.number() != libc::SYS_rt_sigtimedwait {
+            call.blocks = wait.mask.unwrap_or(signals.blocked);
+        }
         let (entry, remaining_ns) =
             (call.registers, wait.until_ns.unwrap_or_default().saturating_sub(world.now_ns));
         match wait.interruption {

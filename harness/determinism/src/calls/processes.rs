@@ -7,7 +7,7 @@ use super::time::{deadline, read_time};
 use super::{ERESTARTSYS, Entry, Handled, Interruption, Next, Outcome, Then, Wait, entries, restarted};
 use crate::network::CONTROLLER;
 use crate::state::{Call, State, World};
-use crate::tracee::Tid;
+use crate::tracee::{Tid, bit};
 
 /// The offset of `si_pid` in `siginfo_t`.
 const SI_PID: u64 = 16;
@@ -42,10 +42,13 @@ fn send_signal(world: &mut World, call: &Call) -> Handled {
     // Go constantly signals its own threads, so recognize that case. The last id in `NStgid` is the pid as the process
     // itself sees it.
     let is_own = is_for_thread && own.status().numbers("NStgid").pop() == Some(first as i32);
+    let is_plain = call.number() == libc::SYS_kill
+        && (1..=64).contains(&signal)
+        && ![libc::SIGKILL, libc::SIGSTOP, libc::SIGCONT].contains(&signal);
     let finish = move |world: &mut World, thread, _| {
-        world.notice_signals(
-            |id, process| if is_own { id == own } else { host == CONTROLLER || process.host == host },
-        );
+        world.notice_signal(if is_plain { bit(signal) } else { 0 }, |id, process| {
+            if is_own { id == own } else { host == CONTROLLER || process.host == host }
+        });
         if !world.process_of(thread).is_paused {
             return Next::Resume;
         }

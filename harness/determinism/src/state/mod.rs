@@ -256,6 +256,8 @@ pub(crate) struct Call {
     pub(crate) awaits_agent: bool,
     /// The value with which the agent has answered it.
     pub(crate) returns: Option<i64>,
+    /// The signals that are known not to end its wait.
+    pub(crate) blocks: u64,
 }
 
 impl Call {
@@ -534,11 +536,18 @@ impl World {
 
     /// Looks for new signals in the chosen processes: pauses and resumes them, and wakes their waiting threads.
     pub(crate) fn notice_signals(&mut self, is_chosen: impl Fn(Tid, &Process) -> bool) {
-        let is_scheduled = |(_, thread): &(&Tid, &Thread)| {
+        self.notice_signal(0, is_chosen);
+    }
+
+    /// The same after a process was sent the signal with this bit. Threads that block it in a wait are left alone.
+    pub(crate) fn notice_signal(&mut self, sent: u64, is_chosen: impl Fn(Tid, &Process) -> bool) {
+        let threads = self.threads.iter_mut().filter_map(|(id, thread)| {
             let process = &self.processes[&thread.process];
-            process.role != Role::Device && is_chosen(thread.process, process)
-        };
-        let threads = self.threads.iter().filter(is_scheduled);
+            (process.role != Role::Device && is_chosen(thread.process, process)).then_some(())?;
+            let blocks = matches!(&thread.state, State::InCall(call) if call.blocks & sent != 0);
+            thread.may_be_signalled |= blocks;
+            (!blocks || *id == thread.process).then_some((id, thread))
+        });
         let threads = Vec::from_iter(threads.map(|(&id, thread)| (id, thread.process, thread.signals(id))));
         let stopped = threads.iter().filter(|(.., signals)| signals.pending & bit(libc::SIGSTOP) != 0);
         let paused = BTreeSet::from_iter(stopped.map(|(_, process, _)| *process));

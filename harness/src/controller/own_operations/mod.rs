@@ -139,6 +139,14 @@ impl OwnOperations {
         }
     }
 
+    /// Makes the actions due that have never succeeded.
+    pub(crate) fn await_first_successes(&self) {
+        let mut by_name = self.by_name.locked();
+        let untried =
+            by_name.values_mut().filter(|outcomes| outcomes.oks == 0 && self.subject == Subject::Action);
+        untried.for_each(|outcomes| outcomes.failed_retries = Some(0));
+    }
+
     pub(crate) fn due(&self) -> Vec<Retry> {
         let by_name = self.by_name.locked();
         by_name

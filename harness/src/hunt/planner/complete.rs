@@ -13,6 +13,7 @@ use crate::hunt::space::cards::Card;
 use crate::hunt::space::clients::{Clients, Conditions};
 use crate::hunt::space::outline::{Faults, Measurement, Outline};
 use crate::hunt::strategies::Drawn;
+use crate::spec::values::parse_concurrency;
 use crate::spec::{SWARM, TestSpec};
 
 /// Operations per key under full load. Short-lived keys provoke races between inserts; long-lived keys, between
@@ -96,8 +97,7 @@ impl Planner<'_> {
         if !space.is_given("time_limit") || outline.measures == Some(Measurement::Failover) {
             // A run on a cluster that is slow to start should not consist mostly of start-up.
             let shortest = if is_plain { Duration::ZERO } else { space.calibration.shortest_run() };
-            let for_actions = if space.has_actions() { space.pace.survey().1 } else { Duration::ZERO };
-            let time_limit = outline.time_limit.max(shortest).max(for_actions);
+            let time_limit = outline.time_limit.max(shortest).max(2 * space.pace.round);
             spec.time_limit = Duration::from_secs(time_limit.as_secs_f64().round() as u64);
         }
         if !space.is_given("time_limit") && space.has_commands() {
@@ -152,7 +152,10 @@ impl Planner<'_> {
             spec.ops_per_key = ops;
         }
         if !space.is_given("concurrency") {
-            spec.concurrency = clients.concurrency;
+            let is_survey = space.has_actions() && outline.measures == Some(Measurement::Survey);
+            let most = space.pace.clients_max(is_survey, spec.op_timeout);
+            let are_many = parse_concurrency(&clients.concurrency, nodes).is_ok_and(|drawn| drawn > most);
+            spec.concurrency = if are_many { most.to_string() } else { clients.concurrency };
         }
         if !space.is_given("rate") {
             let (rate, most) = (clients.rate.min(outline.rate_max), space.pace.rate_max(spec.time_limit));

@@ -84,8 +84,8 @@ impl Planner<'_> {
         true
     }
 
-    /// Learns from the actions of a run. Returns whether it may have failed only because the hunt chose too high a load,
-    /// too short a time or too few actions, which it will not do again.
+    /// Learns from the actions of a run. Returns whether it may have failed only because the hunt chose too high a
+    /// load or too few actions, which it will not do again.
     fn is_unfair(&mut self, child: &ChildRun, drawn: &Drawn) -> bool {
         let space = &mut self.space;
         let judged = child.run.as_ref().filter(|_| space.has_actions() && child.test_error().is_none());
@@ -95,11 +95,12 @@ impl Planner<'_> {
             && Obligation::is_lacking(&outcome.verdict, Subject::Action);
         if drawn.outline.measures == Some(Measurement::Survey) {
             let has_only_rules = anomalies.iter().all(|anomaly| anomaly.kind == RuleTotals::ANOMALY);
-            if has_only_rules && space.pace.repeats_survey(&data.history, !space.is_given("rate")) {
+            if has_only_rules && !space.is_given("rate") && space.pace.repeats_survey(&data.history) {
                 return true;
             } else if lacks_action {
                 space.leave_out(&data.history, &outcome.verdict.summary);
             }
+            space.pace.end_survey(&data.history);
         }
         space.pace.learn(&data.history, child.spec.time_limit, !data.faults.is_empty());
         let is_partial = lacks_action && child.spec.actions.as_deref() == Some(SWARM);

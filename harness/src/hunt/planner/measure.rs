@@ -23,17 +23,18 @@ pub(super) fn next(turn: &mut Turn<'_>, is_urgent: bool) -> Option<Outline> {
     let (space, active, nodes) = (turn.space, turn.active, turn.space.usual_size());
     let is_idle = |measurement| active.values().all(|run| run.outline.measures != Some(measurement));
     let (measurement, outline) = if space.shape == Shape::Unknown && space.has_actions() {
-        let (rate_max, time_limit) = is_idle(Measurement::Survey).then(|| space.pace.survey())?;
+        let (rate_max, time_limit) =
+            is_idle(Measurement::Survey).then(|| (space.pace.survey_rate(), SPEED_TIME))?;
         (
             Measurement::Survey,
-            Outline { rate_max, time_limit, ..turn.outline(nodes).at_calls(Vec::new(), time_limit) },
+            Outline { rate_max, time_limit, ..turn.outline(nodes).at_calls(Vec::new(), time_limit, false) },
         )
     } else if space.awaits_speed && is_idle(Measurement::Speed) {
         (Measurement::Speed, Outline { load: None, time_limit: SPEED_TIME, ..turn.outline(nodes) })
     } else if space.shape == Shape::Unknown {
         (
             Measurement::Survey,
-            is_idle(Measurement::Survey).then(|| turn.outline(nodes).at_calls(Vec::new(), RUN_MIN))?,
+            is_idle(Measurement::Survey).then(|| turn.outline(nodes).at_calls(Vec::new(), RUN_MIN, false))?,
         )
     } else if let Some(cut) = space.calibration.next_cut()
         && is_idle(Measurement::Failover)

@@ -135,8 +135,11 @@ impl Case {
         for seen in suspects {
             let meant = (0..self.faults.len()).filter(|&at| is_seen_as(&self.faults[at].0, seen));
             let at = meant.max_by_key(|&at| self.faults[at].0.call.as_ref().map(String::len));
-            let Some(at) = at.filter(|at| !self.experiments.suspects.contains(at)) else { continue };
-            self.experiments.suspects.push(at);
+            let Some(at) = at.filter(|at| self.experiments.suspects.iter().all(|(other, _)| other != at))
+            else {
+                continue;
+            };
+            self.experiments.suspects.extend(seen.suspicion.map(|suspicion| (at, suspicion)));
             let alone = self.experiments.with_faults(&[at]);
             if let Some(short) =
                 self.candidate(&alone).hastened(Duration::from_nanos(seen.time_ns), TAIL).filter(|_| hastens)
@@ -266,9 +269,15 @@ impl Case {
                 test = reached(&self.faults, &test, &run.causes[at], |need| experiments.need_in(&test, need));
             }
             let calls = &run.causes[at].calls;
-            if test.range(..self.faults.len()).count() == 1
-                && run.ops >= ACTIONS_PER_FAULT * calls.len() as u64
-                && let Some(suspicion) = calls.iter().filter_map(|seen| seen.suspicion).max()
+            let suspicion = |&at: &usize| {
+                calls
+                    .iter()
+                    .filter(|seen| is_seen_as(&self.faults[at].0, seen))
+                    .filter_map(|seen| seen.suspicion)
+                    .max()
+            };
+            if run.ops >= ACTIONS_PER_FAULT * calls.len() as u64
+                && let Some(Some(suspicion)) = test.range(..self.faults.len()).map(suspicion).min()
             {
                 experiments.traced =
                     Some((test.clone(), if suspicion == Suspicion::InTrace { 1 } else { 2 }));

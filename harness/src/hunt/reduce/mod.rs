@@ -219,8 +219,10 @@ impl<'a> Cases<'a> {
         });
         let is_known_workload =
             |run: &HuntRun| origins.iter().any(|(other, _)| other.workload == run.workload);
-        left.min_by_key(|(_, (run, cause))| (is_known_workload(run), cause.earlier.len()))
-            .map(|(seen, _)| seen)
+        left.min_by_key(|(_, (run, cause))| {
+            (is_known_workload(run), cause.chief_suspects().count(), cause.earlier.len())
+        })
+        .map(|(seen, _)| seen)
     }
 
     /// Whether a case wants another trial. It wants none once it has come down to faults that are established for its

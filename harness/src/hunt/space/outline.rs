@@ -129,11 +129,11 @@ impl Outline {
     }
 
     /// Makes this a run that records its calls, and has these steps.
-    pub(crate) fn at_calls(self, steps: Vec<Step>, length: Duration) -> Outline {
+    pub(crate) fn at_calls(self, steps: Vec<Step>, length: Duration, once_per_action: bool) -> Outline {
         let script =
             Script { name: "calls".to_owned(), steps, points: Some(Recording::Calls), ..Script::default() };
         Outline {
-            faults: Faults::Written(script.schedule()),
+            faults: Faults::Written(ScheduleSpec { once_per_action, ..script.schedule() }),
             time_limit: length.max(RUN_MIN),
             is_plain: true,
             // Every call has to be made, but not often.

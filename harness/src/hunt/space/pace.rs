@@ -5,12 +5,13 @@ use std::time::Duration;
 
 use squall_checkers::history::{Evaluation, RuleKind, Truth};
 use squall_checkers::{History, Type};
+use squall_results::Figures;
 
 /// The rate of the first survey, and that of another if the first may have left a backlog.
 const SURVEY_RATES: [f64; 2] = [20.0, 1.0];
 
-/// The length of the first survey, and that of another if some action has not succeeded in the first.
-const SURVEY_TIMES: [Duration; 2] = [Duration::from_secs(3), Duration::from_secs(15)];
+/// The number of clients in a survey. An action may wait for another.
+const SURVEY_CLIENTS: usize = 2;
 
 /// The share of its time that a rule of the kind `eventually` may need for the backlog. The rest is for the faults.
 const FOR_BACKLOG: f64 = 0.3;
@@ -32,7 +33,10 @@ pub(crate) struct Pace {
     finished: f64,
     is_saturated: bool,
     is_slowed: bool,
-    is_prolonged: bool,
+    /// The time that the slowest actions of the survey took.
+    latency: Duration,
+    /// The time by which each action had succeeded in the survey. No later run should be shorter.
+    pub(crate) round: Duration,
     /// Whether an action has failed because others were left out.
     pub(crate) needs_all_actions: bool,
 }
@@ -42,22 +46,29 @@ impl Pace {
         Pace { actions, within, ..Pace::default() }
     }
 
-    /// The rate and the length of the next survey. No later run should be shorter.
-    pub(crate) fn survey(&self) -> (f64, Duration) {
-        (SURVEY_RATES[usize::from(self.is_slowed)], SURVEY_TIMES[usize::from(self.is_prolonged)])
+    pub(crate) fn survey_rate(&self) -> f64 {
+        SURVEY_RATES[usize::from(self.is_slowed)]
     }
 
-    /// Whether a survey has to be repeated more gently, if the hunt `may_slow` it, or for longer.
-    pub(crate) fn repeats_survey(&mut self, history: &History, may_slow: bool) -> bool {
-        let broken = Vec::from_iter(Evaluation::all(history).into_iter().filter(|(_, it)| it.breaks_rule()));
-        let is_due = match &broken[..] {
-            [] if !self.failing(history).is_empty() => &mut self.is_prolonged,
-            [_, ..] if may_slow && broken.iter().all(|(_, it)| it.rule.kind == RuleKind::Eventually) => {
-                &mut self.is_slowed
-            }
-            _ => return false,
-        };
-        !std::mem::replace(is_due, true)
+    /// Whether a survey may have failed because of its backlog, and is to be repeated more gently.
+    pub(crate) fn repeats_survey(&mut self, history: &History) -> bool {
+        let broken = Evaluation::all(history).into_iter().filter(|(_, it)| it.breaks_rule());
+        BTreeSet::from_iter(broken.map(|(_, it)| it.rule.kind)) == [RuleKind::Eventually].into()
+            && !std::mem::replace(&mut self.is_slowed, true)
+    }
+
+    /// Learns how long the actions take.
+    pub(crate) fn end_survey(&mut self, history: &History) {
+        let first_ok = |name: &String| history.iter().find(|op| op.kind() == Type::Ok && op.f() == name);
+        let round_ns = self.actions.iter().filter_map(first_ok).map(|op| op.time_ns()).max();
+        [self.round, self.latency] =
+            [round_ns, Figures::of(history, &[]).p99_ns].map(|ns| Duration::from_nanos(ns.unwrap_or(0)));
+    }
+
+    /// The most clients with which an action takes only a third of its time-out, even if they all queue up.
+    pub(crate) fn clients_max(&self, is_survey: bool, timeout: Duration) -> usize {
+        let growth = if is_survey { 1.0 } else { timeout.div_duration_f64(3 * self.latency) };
+        (SURVEY_CLIENTS as f64 * growth.max(1.0)) as usize
     }
 
     /// The actions that have not succeeded in a run.
@@ -77,8 +88,9 @@ impl Pace {
         let Some(held_ns) = held_ns.filter(|_| awaited.iter().all(|(_, it)| !it.breaks_rule())) else {
             return;
         };
-        let done = history.iter().filter(|op| op.is_client() && op.kind() == Type::Ok).count();
-        let (held_s, time_s) = (held_ns as f64 / 1e9, time.as_secs_f64());
+        let done = || history.iter().filter(|op| op.is_client() && op.kind() == Type::Ok);
+        let last_s = done().last().map_or(0.0, |op| op.time_ns() as f64 / 1e9);
+        let (held_s, time_s, done) = (held_ns as f64 / 1e9, time.as_secs_f64().max(last_s), done().count());
         self.finished = self.finished.max(done as f64 / held_s.max(time_s));
         if !has_faults {
             self.is_saturated = held_s > time_s + PROMPT_S;
@@ -89,7 +101,7 @@ impl Pace {
     pub(crate) fn rate_max(&self, time: Duration) -> Option<f64> {
         let growth = 1.0 + FOR_BACKLOG * self.has_awaited.then_some(self.within)?.div_duration_f64(time);
         let rate = self.finished * if self.is_saturated { OF_CAPACITY } else { growth.min(2.0) };
-        Some(if rate > 0.0 { (10.0 * rate).ceil() / 10.0 } else { self.survey().0 })
+        Some(if rate > 0.0 { (10.0 * rate).ceil() / 10.0 } else { self.survey_rate() })
     }
 }
 
@@ -120,8 +132,9 @@ mod tests {
     fn the_load_approaches_the_capacity_and_never_breaks_a_rule() {
         for capacity in [0.5, 3.0, 9.0, 50.0, 400.0] {
             let mut pace = Pace::new(["mail".to_owned()].into(), WITHIN);
-            while pace.repeats_survey(&run(capacity, pace.survey().0, pace.survey().1), true) {}
-            let (mut rate, mut time) = pace.survey();
+            let mut time = Duration::from_secs(3);
+            while pace.repeats_survey(&run(capacity, pace.survey_rate(), time)) {}
+            let mut rate = pace.survey_rate();
             for _ in 0..40 {
                 let history = run(capacity, rate, time);
                 assert!(!Evaluation::all(&history)[0].1.breaks_rule(), "{rate} of {capacity}");

@@ -1,5 +1,6 @@
 //! Faults at single calls between real processes, and the hunt that finds them.
 
+use serde_json::Value;
 use squall_nemeses::CallAct;
 use squall_results::Run;
 use squall_testkit::has;
@@ -144,6 +145,16 @@ fn a_lost_reply_in_a_list_finds_a_retry_and_a_replay_finds_it_again() {
     let found = folder.squall_finds(&format!("{test} -n call:lose-reply@front>ledger"));
     let words = Vec::from_iter(found.stdout.split_whitespace()).join(" ");
     assert!(words.contains("after the reply to `POST /charges` from ledger to front was lost"), "{found:#?}");
+    let stored: Value = folder.latest().text("points.json").parse().unwrap();
+    let charges = |trace: &Value| {
+        let is_charge = |step: &&Value| {
+            step["name"] == "POST /charges"
+                && step["request"].to_string().contains(&trace["number"].to_string())
+        };
+        trace["steps"].as_array().unwrap().iter().filter(is_charge).count()
+    };
+    assert_eq!(["failed", "good"].map(|trace| charges(&stored["traces"][0][trace])), [2, 1], "{stored:#}");
+    fits("points.json", &[stored]);
     folder.squall_finds("test --replay latest --time-limit 2s");
     assert_eq!(hits(&folder.latest())[0].1.key, "reply:front>ledger POST /charges");
     let said = folder.squall(&format!("{test} -n call@front>leger")).code(254);
@@ -195,5 +206,44 @@ fn a_hunt_sweeps_the_calls_and_names_the_one_fault() {
     assert!(title.contains("the reply to `POST /charges` from ledger to front was lost"), "{hunt:#}");
     let kinds = &hunt["coverage"]["kinds of run"];
     assert!(kinds["single calls"]["tried"].as_u64() > Some(0), "{hunt:#}");
-    assert_eq!(kinds["calibration"]["tried"], 2, "the speed and the calls, but no failover: {hunt:#}");
+    assert_eq!(kinds["calibration"]["tried"], 1, "the survey, but no failover: {hunt:#}");
+    assert_eq!(hunt["findings"][0]["calls"]["cause"]["suspicion"], "in-trace", "{hunt:#}");
+}
+
+#[test]
+fn a_schedule_can_spare_the_retry_of_a_call_that_has_had_a_fault() {
+    if !has(&["python3"]) {
+        return;
+    }
+    let folder = services(&["front"], "front");
+    let steps = "[[step]]\nfault = 'call:lose-request@front>ledger'\nfor = '1ms'\n".repeat(2);
+    for (is_once, expected) in [(false, 1), (true, 2)] {
+        folder.write("two.toml", format!("once-per-action = {is_once}\n{steps}"));
+        let has_both = |_: &_| hits(&folder.latest()).len() == 2;
+        let args = "test -t app.toml -c 1 --rate 10 --time-limit 2s --schedule two.toml";
+        folder.repeated(args, has_both, |args| folder.squall_once(args)).code(0);
+        let calls = Run::at(folder.latest().path("")).calls().unwrap();
+        let last = calls.iter().rposition(|call| call.arm.is_some()).unwrap();
+        assert_eq!(
+            calls[..last].iter().filter(|call| call.name == "POST /pay").count(),
+            expected,
+            "{calls:#?}"
+        );
+    }
+}
+
+#[test]
+fn a_hunt_waits_for_a_slow_action_and_names_one_that_never_succeeds() {
+    if !has(&["python3"]) {
+        return;
+    }
+    let folder = services(&["front"], "front");
+    let more = "import time\n@action\ndef export(t):\n    time.sleep(2.2)\n\
+                @action\ndef refund(t):\n    t.http('GET', 'front:1/')\nrun()";
+    folder.write("test.py", TEST.replace("CALLED", "front").replace("run()", more));
+    let hunt = folder
+        .squall_once("hunt -t app.toml --for 8m --trials 0 --strategies single-calls --json")
+        .code(1)
+        .json();
+    assert!(hunt["warnings"].to_string().contains("the hunt left out refund, since"), "{hunt:#}");
 }

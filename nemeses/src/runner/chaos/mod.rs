@@ -56,6 +56,8 @@ struct State {
     target: Arc<dyn Target>,
     /// The crash point at which the current operation injects its faults.
     hit: Option<Hit>,
+    /// The numbers of the actions whose calls get no further fault.
+    hit_actions: Vec<u64>,
     /// The effects of the faults that the current operation has begun to inject.
     injected: Effects,
     /// The node and the crash point's arm id for each system call that a [`Hold`] delays.
@@ -177,6 +179,7 @@ impl Chaos {
             cluster: cluster.without_last(target.spared_nodes()),
             target,
             hit: None,
+            hit_actions: Vec::new(),
             injected: Effects::empty(),
             delayed: Vec::new(),
             hide: std::convert::identity,
@@ -304,13 +307,17 @@ impl State {
 
     /// Injects faults if the call of a crash point is still held, and then releases the call.
     async fn at_point(&mut self, value: &Value) -> Result<Value> {
-        let AtPoint { call, f, value } = AtPoint::deserialize(value).context("faults at a crash point")?;
+        let AtPoint { call, f, value, once_per_action } =
+            AtPoint::deserialize(value).context("faults at a crash point")?;
         let node =
             self.cluster.node(&call.node).with_context(|| format!("there is no node {}", call.node))?;
         let (node, arm, after_ms) = (node.clone(), call.arm, call.hold_ms);
-        let Some(mut point) = node.points::<Option<Point>>(PointsRequest::Claim { arm }).await? else {
+        let spared = self.hit_actions.clone();
+        let Some(mut point) = node.points::<Option<Point>>(PointsRequest::Claim { arm, spared }).await?
+        else {
             return Ok(json!({ MISSED: "the call had continued, so the step waits for its point again" }));
         };
+        self.hit_actions.extend(point.actions.drain(..).filter(|_| once_per_action));
         (point.key, point.file) = ((self.hide)(point.key), (self.hide)(point.file));
         point.remote.iter_mut().for_each(|call| call.name = (self.hide)(std::mem::take(&mut call.name)));
         self.hit = Some(Hit { point, call });

@@ -26,6 +26,8 @@ pub struct ScheduleSpec {
     pub skips_unavailable: bool,
     /// The crash points that a run records even if no step waits for one.
     pub points: Option<Recording>,
+    /// Whether faults at calls pass over the calls of an action that has had one.
+    pub once_per_action: bool,
     /// How often the phases are run.
     pub repeat: Repeat,
     /// The faults outside of any phase. Beside phases it has only the default interval and the swarm that they share.

@@ -28,13 +28,14 @@ impl ScheduleSpec {
         let file = source.table(&parsed);
         let phases = file.tables("phase")?;
         if phases.is_empty() {
-            file.only(&[&INJECTIONS[..], &["phase", "unavailable", "points"]].concat())?;
+            file.only(&[&INJECTIONS[..], &["phase", "unavailable", "points", "once-per-action"]].concat())?;
         } else {
-            file.only(&["interval", "swarm", "repeat", "phase", "unavailable", "points"])?;
+            file.only(&["interval", "swarm", "repeat", "phase", "unavailable", "points", "once-per-action"])?;
         }
         Ok(ScheduleSpec {
             skips_unavailable: skips(&file)?,
             points: points(&file)?,
+            once_per_action: file.switch("once-per-action")?,
             repeat: repeat(&file)?,
             top: injections(&file, false)?,
             phases: phases.iter().map(phase).collect::<Result<_>>()?,

@@ -24,6 +24,7 @@ impl Serialize for ScheduleSpec {
             Some(Recording::All) => table.serialize_entry("points", &true)?,
             Some(Recording::Calls | Recording::Sends) => table.serialize_entry("points", "calls")?,
         }
+        table.serialize_entry("once-per-action", &self.once_per_action.then_some(true))?;
         match self.repeat {
             Repeat::Times(1) => {}
             Repeat::Times(times) => table.serialize_entry("repeat", &times)?,

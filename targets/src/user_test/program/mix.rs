@@ -5,6 +5,7 @@ use std::fmt;
 use anyhow::{Context as _, Result, ensure};
 use rand::seq::IndexedRandom as _;
 use rand::{Rng, RngCore};
+use squall_history::exchanges::FIRST_NUMBER;
 use squall_history::{Op, Unknown};
 use squall_workloads::Workload;
 use squall_workloads::generator::from_fn;
@@ -14,9 +15,6 @@ use super::catalog::WEIGHT_MAX;
 
 /// The name of the workload of a test program's actions, and of its op set.
 pub const ACTIONS: &str = squall_history::Origin::ACTIONS;
-
-/// The value of the first action. Numbers of this size are seldom mistaken for counts, ports or status codes.
-const FIRST_NUMBER: u64 = 100_001;
 
 /// After this many operations, the actions that chance has left out so far come next.
 const DRAWS_FIRST: u64 = 10;

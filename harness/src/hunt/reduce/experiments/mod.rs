@@ -10,6 +10,7 @@ mod tests;
 use std::collections::BTreeSet;
 use std::ops::Range;
 
+use squall_results::Suspicion;
 use squall_results::hunt::Need;
 
 use crate::chance;
@@ -117,10 +118,10 @@ pub(super) struct Experiments {
     pub(super) best: Parts,
     /// The classes of the faults that are most likely to suffice, if any are.
     guess: Option<Vec<Need>>,
-    /// The faults that the traces point to, the likeliest first.
-    pub(super) suspects: Vec<usize>,
-    /// A test with one fault whose trial has had it in or near the trace of the action that failed, and the number of
-    /// hits and of clean trials without it that suffice because of this.
+    /// The faults that the traces point to, the likeliest first, each with its suspicion.
+    pub(super) suspects: Vec<(usize, Suspicion)>,
+    /// A test whose trial has had its faults in or near the trace of the action that failed, and the number of hits
+    /// and of clean trials without them that suffice because of this.
     pub(super) traced: Option<(Parts, usize)>,
     budget: Budget,
     trials: Vec<(Parts, Answer)>,
@@ -334,13 +335,17 @@ impl Experiments {
         self.only(&self.best, |at, part| !matches!(part, Part::Fault { .. }) || faults.contains(&at))
     }
 
-    /// The tests that come before any halving, each with its number of trials: every suspect alone, the first once more,
-    /// and all of them together.
+    /// The tests that come before any halving, each with its number of trials: the chief suspects alone and together,
+    /// then the others alone, the first once more, and all together.
     fn of_suspects(&self) -> Vec<(Parts, usize)> {
-        let left = Vec::from_iter(self.suspects.iter().copied().filter(|at| self.best.contains(at)));
-        let alone = left.chunks(1).take(SUSPECTS_MAX).map(|one| (one, 1));
-        let further = left.get(..1).into_iter().flat_map(|first| [(first, 2), (&left[..], 1)]);
-        let tests = alone.chain(further).map(|(faults, trials)| (self.with_faults(faults), trials));
+        let (left, suspicions): (Vec<_>, Vec<_>) =
+            self.suspects.iter().copied().filter(|(at, _)| self.best.contains(at)).unzip();
+        let Some(first) = left.get(..1) else { return Vec::new() };
+        let chief = suspicions.partition_point(|it| *it == suspicions[0]);
+        let mut tests = Vec::from_iter(left.chunks(1).take(SUSPECTS_MAX).map(|one| (one, 1)));
+        tests.insert(chief.min(SUSPECTS_MAX), (&left[..chief], 1));
+        tests.extend([(first, 2), (&left[..], 1)]);
+        let tests = tests.into_iter().map(|(faults, trials)| (self.with_faults(faults), trials));
         tests.filter(|(test, _)| *test != self.best && !self.impossible.contains(test)).collect()
     }
 

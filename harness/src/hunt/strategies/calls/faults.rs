@@ -111,8 +111,8 @@ impl<'a> Sweep<'a> {
         all
     }
 
-    /// `None` if another fault has the same effect: a transaction that is cut off is rolled back at whichever statement,
-    /// and a read leaves nothing behind.
+    /// `None` if another fault has the same effect: a transaction that is cut off is rolled back at whichever
+    /// statement, and a read leaves nothing behind.
     fn rank(&self, act: CallAct, call: &RemoteCall) -> Option<Rank> {
         let is_conflict = matches!(act.error(), Some(CallError::Deadlock | CallError::Serialization));
         Some(match act.deed() {

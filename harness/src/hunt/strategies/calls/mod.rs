@@ -171,7 +171,7 @@ impl Strategy for SingleCalls {
         let tried = |item: &str| space.coverage.get(Coverage::CALLS, item).tried;
         let items = fill(&mut table, &queue, (room.as_secs_f64(), in_pairs), &tried);
         let length = Duration::from_secs_f64(table.length());
-        let outline = turn.outline(space.usual_size()).at_calls(table.steps, length);
+        let outline = turn.outline(space.usual_size()).at_calls(table.steps, length, !table.has_sequels);
         self.planned.insert(outline.seed, items);
         Some(outline)
     }

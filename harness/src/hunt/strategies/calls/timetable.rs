@@ -1,4 +1,4 @@
-//! Packs faults into one run, as closely as they can come without meeting the same action.
+//! Packs faults into one run, as closely as its actions allow.
 
 use std::collections::HashMap;
 
@@ -14,6 +14,9 @@ const TAIL_S: f64 = 2.0;
 /// The least time between two faults, and between two of one caller.
 const APART_S: f64 = 0.05;
 const OF_CALLER_S: f64 = 0.2;
+
+/// The number of actions for each fault of a caller. Some must succeed, since others may depend on them.
+const ACTIONS_APART: f64 = 2.0;
 
 /// The longest time that is left for a call to come.
 const PERIOD_MAX_S: f64 = 1.0;
@@ -32,6 +35,8 @@ pub(super) struct Timetable<'a> {
     /// The operations per second.
     rate: f64,
     pub(super) steps: Vec<Step>,
+    /// Whether a fault is meant for an action that has had another.
+    pub(super) has_sequels: bool,
     /// The times from which any fault may come, one of each caller, and one of each kind that lasts. A kind is healed
     /// only when its last fault ends.
     free: f64,
@@ -42,7 +47,7 @@ pub(super) struct Timetable<'a> {
 impl<'a> Timetable<'a> {
     pub(super) fn new(sweep: &'a Sweep<'a>, rate: f64) -> Timetable<'a> {
         let (steps, callers, kinds) = Default::default();
-        Timetable { sweep, rate, steps, free: FIRST_S, callers, kinds }
+        Timetable { sweep, rate, steps, has_sequels: false, free: FIRST_S, callers, kinds }
     }
 
     /// The length of the run in seconds.
@@ -76,11 +81,19 @@ impl<'a> Timetable<'a> {
                 Step { when, ..Step::new(at, lasts, format!("kill@{}", call.to)) }
             }
         };
-        let slot = lasts + if deed == Deed::Kill { RESTART_S } else { (2.0 * period).max(OF_CALLER_S) };
+        let slot = lasts
+            + if deed == Deed::Kill {
+                RESTART_S
+            } else {
+                (ACTIONS_APART / self.rate).clamp(OF_CALLER_S, PERIOD_MAX_S)
+            };
         let times = if fault.is_race() {
             TIMES_MAX
         } else if is_brief && tried > 0 {
             uses.actions.len().clamp(2, TIMES_MAX)
+        } else if is_brief && !uses.actions.is_empty() {
+            // The same call may be several steps of one action.
+            (uses.per_operation.round() as usize).clamp(1, TIMES_MAX)
         } else {
             1
         };
@@ -92,6 +105,7 @@ impl<'a> Timetable<'a> {
         } else if let Some(last) = self.steps.last().filter(|_| follows) {
             (step.at, end) = (last.at + APART_S, end - OF_CALLER_S);
         }
+        self.has_sequels |= follows || uses.per_operation == 0.0;
         self.callers.insert(caller, end);
         self.kinds.extend((!is_brief).then_some((kind, end)));
         self.free = if act == Act::KillCallee { end } else { self.free + APART_S };

@@ -149,6 +149,10 @@ impl Holds {
         Some(Box::new(move || waiter.wait()))
     }
 
+    pub(super) fn subject(&self, arm: u64) -> Option<Subject> {
+        self.state.locked().held.get(&arm).map(|held| held.subject)
+    }
+
     /// Keeps the call that is held for this arm id waiting. `None` if it no longer waits.
     pub(super) fn claim(&self, arm: u64) -> Option<(Point, Subject)> {
         let state = &mut *self.state.locked();

@@ -170,7 +170,7 @@ impl Points {
                 return Ok(json!(Status { held: holds.arm(&arms)?, is_restarting }));
             }
             PointsRequest::Introduce(peers) => log.locked().peers = peers,
-            PointsRequest::Claim { arm } => return Ok(json!(self.claim(arm))),
+            PointsRequest::Claim { arm, spared } => return Ok(json!(self.claim(arm, &spared))),
             PointsRequest::Break { how } => {
                 return Ok(json!(
                     self.break_call(how).unwrap_or_else(|| Receipt::unconfirmed("the call had ended"))
@@ -195,13 +195,18 @@ impl Points {
         Ok(Value::Null)
     }
 
-    fn claim(&self, arm: u64) -> Option<Point> {
+    fn claim(&self, arm: u64, spared: &[u64]) -> Option<Point> {
+        let actions = match self.watching.holds.subject(arm)? {
+            Subject::Call(number) => self.watching.log.locked().actions_of(number),
+            Subject::Thread(_) => Vec::new(),
+        };
+        actions.iter().all(|action| !spared.contains(action)).then_some(())?;
         let (point, subject) = self.watching.holds.claim(arm)?;
         if let Subject::Call(number @ (link, _)) = subject {
             self.diversion.links.claim(link)?;
             self.watching.log.locked().mark(number, arm);
         }
-        Some(point)
+        Some(Point { actions, ..point })
     }
 
     /// Breaks the call to a service that was claimed last.

@@ -26,6 +26,9 @@ pub enum PointsRequest {
     Claim {
         /// See [`Arm::id`].
         arm: u64,
+        /// A call of one of the actions with these numbers is not claimed.
+        #[serde(default)]
+        spared: Vec<u64>,
     },
     /// Breaks the connection of the call to a service that was claimed last. Reply: a `Receipt`.
     Break {
@@ -125,6 +128,9 @@ pub struct Point {
     /// For a call to a service, the node at the other end of the connection.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub peer: Option<String>,
+    /// For a claimed call to a service, the numbers of the actions that it or its transaction seems to name.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub actions: Vec<u64>,
 }
 
 /// How often a node reached a point.

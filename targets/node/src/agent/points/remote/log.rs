@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use squall_history::RemoteCall;
-use squall_history::exchanges::{Exchange, Exchanges};
+use squall_history::exchanges::{Exchange, Exchanges, FIRST_NUMBER, numbers_in};
 use squall_wire::{CONTENT_MAX, Call, Quote, Side, Vocabulary};
 
 use crate::agent::logs::stamps::unix_ns;
@@ -17,6 +17,9 @@ const BYTES_MAX: usize = 32 << 20;
 
 /// The reply and the content of a call are recorded until this many later calls have begun.
 const RECENT: usize = 4096;
+
+/// An agent recognizes this many actions. A greater number is more likely a time-out or a size.
+const ACTIONS_MAX: u64 = 9999;
 
 /// The number of calls that are reported before and after a time, and how many seconds away they may be.
 const AROUND: usize = 30;
@@ -134,6 +137,16 @@ impl Log {
             self.kinds.push(Kind { route, call, count: PointCount::default() });
         }
         self.by_name.get(&key).copied()
+    }
+
+    /// The numbers of the actions that a call or its transaction names.
+    pub(in crate::agent::points) fn actions_of(&self, (link, id): CallNumber) -> Vec<u64> {
+        let earlier =
+            self.calls.iter().rev().take(RECENT).filter(|(other, call)| call.link == link && *other <= id);
+        let own = earlier.take_while(|(other, call)| *other == id || call.is_in_transaction);
+        let numbers =
+            own.flat_map(|(_, call)| call.telling(&self.kinds[call.kind].call)).flat_map(numbers_in);
+        numbers.filter(|&number| number < FIRST_NUMBER + ACTIONS_MAX).collect()
     }
 
     /// Notes that a call was claimed under this arm id.

@@ -74,7 +74,7 @@ impl Peers {
     pub(in crate::agent::points) fn point(&self, route: Route, call: RemoteCall) -> Point {
         let call = self.placed(route, call);
         let (key, remote, peer) = (call.key(), Some(call), Some(self.at(route.peer).1));
-        Point { file: key.clone(), key, call: "request".to_owned(), stack: Vec::new(), remote, peer }
+        Point { file: key.clone(), key, call: "request".to_owned(), remote, peer, ..Point::default() }
     }
 }
 

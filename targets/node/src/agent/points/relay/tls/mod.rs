@@ -163,8 +163,8 @@ impl Decryption {
         None
     }
 
-    /// A side fails its trial if it hangs up first, and a callee also if the caller gives up waiting for it. Returns the
-    /// reason if the link is then no longer decrypted.
+    /// A side fails its trial if it hangs up first, and a callee also if the caller gives up waiting for it. Returns
+    /// the reason if the link is then no longer decrypted.
     pub(super) fn judge(&self, link: &mut Link) -> Option<&'static str> {
         let has_hung_up = |&side: &Side| link.ends[side].received.fin || link.ends[side].received.alert;
         let first = Side::both().into_iter().find(has_hung_up)?;
