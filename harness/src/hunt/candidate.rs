@@ -19,6 +19,9 @@ pub(super) const ONE_KEY: u32 = 1_000_000;
 const HASTENED: Duration = Duration::from_secs(1);
 const REPEATS: (u32, Duration) = (3, Duration::from_millis(600));
 
+/// A hastened test keeps the time for this many operations, so that each action gets its turn.
+const OPERATIONS_MIN: f64 = 25.0;
+
 /// The need that a fault meets. The effects of a user's nemesis are known only from a run.
 pub(super) fn need_of(fault: &FaultSpec) -> Need {
     let kind = fault.act().map_or(fault.kind(), |act| act.kind());
@@ -99,7 +102,10 @@ impl Candidate {
         if lasts < REPEATS.1 / 2 && step.every.is_none() {
             (step.times, step.every) = (Some(REPEATS.0), Some(REPEATS.1));
         }
-        let length = Duration::from_secs((step.at + waited + lasts + tail).as_secs() + 1);
+        let for_operations =
+            self.spec.rate.filter(|&rate| rate > 0.0).map_or(0.0, |rate| OPERATIONS_MIN / rate);
+        let length =
+            Duration::from_secs((step.at + waited + lasts + tail).as_secs().max(for_operations as u64) + 1);
         copy.spec.time_limit = length.min(copy.spec.time_limit);
         Some(copy)
     }

@@ -94,6 +94,9 @@ pub struct CallFault {
     /// See [`Suspect::stage`](crate::store::traces::Suspect::stage).
     #[serde(skip_serializing_if = "String::is_empty")]
     pub(crate) stage: String,
+    /// The count after `#` in the pattern that selected the call.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub nth: Option<u64>,
     /// The fault's number in the journal.
     #[serde(skip)]
     pub(crate) id: u64,
@@ -131,6 +134,7 @@ impl CallFault {
             time_ns,
             id: event.id,
             arm: hit.arm,
+            nth: hit.pattern.rsplit_once('#').and_then(|(_, nth)| nth.parse().ok()),
             ..CallFault::default()
         })
     }
@@ -289,9 +293,14 @@ impl CallStory {
         if self.cause.is_some() { &[] } else { &self.faults }
     }
 
-    /// Whether the fault with this number is one of the [`candidates`](Self::candidates).
+    /// Whether the fault with this number needs no further mention: it is one of the [`candidates`](Self::candidates),
+    /// or a trace shows the cause.
     pub(crate) fn lists(&self, id: u64) -> bool {
-        self.candidates().iter().any(|fault| fault.id == id)
+        (self.cause.is_none() || self.is_traced()) && self.faults.iter().any(|fault| fault.id == id)
+    }
+
+    fn is_traced(&self) -> bool {
+        self.cause.as_ref().is_some_and(|cause| cause.suspicion == Some(Suspicion::InTrace))
     }
 
     /// `after` and the cause in these `words`, or the two faults in a trace, or else `after 7 faults at calls`.
@@ -309,9 +318,8 @@ impl CallStory {
     /// For example ``after api-1 was killed just before its call `COMMIT` to db``. `None` without faults.
     pub fn clause(&self) -> Option<String> {
         let clause = self.clause_with(CallFault::to_string)?;
-        let is_traced = self.cause.as_ref().is_some_and(|it| it.suspicion == Some(Suspicion::InTrace));
         Some(match self.faults.len() {
-            _ if is_traced && self.others.is_empty() => clause,
+            _ if self.is_traced() && self.others.is_empty() => clause,
             _ if !self.others.is_empty() => {
                 format!("{clause}, and after other faults ({})", list(&self.others))
             }

@@ -143,7 +143,7 @@ impl<'a> Meta<'a> {
             carried: context.traffic.as_ref().map(|traffic| carried(traffic, &data.config.nodes)),
             concurrency: data.config.concurrency,
             clients_move: data.config.clients_move(),
-            client_nodes: data.config.client_nodes().into_iter().map(str::to_owned).collect(),
+            client_nodes: data.config.client_places().into_iter().map(str::to_owned).collect(),
             clocks: ClockLine::all(&data.clocks),
             futures: data
                 .config

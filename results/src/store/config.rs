@@ -274,6 +274,15 @@ impl RunConfig {
             && self.client_nodes().windows(2).any(|two| stem(two[0]) != stem(two[1]))
     }
 
+    /// The names among which [`node_of`](Self::node_of) chooses.
+    pub(crate) fn client_places(&self) -> Vec<&str> {
+        if self.has_roaming_clients() {
+            Vec::from_iter(self.node_of(Process::Client(0)))
+        } else {
+            self.client_nodes()
+        }
+    }
+
     /// The node that a process talks to. For actions among several services, the one that they call, if it is known.
     pub fn node_of(&self, process: Process) -> Option<&str> {
         if process != Process::Nemesis && self.has_roaming_clients() {

@@ -43,9 +43,12 @@ impl Relation<'_> {
             involved.extend(involved.contains(&*kind.to).then_some(&*kind.from));
         }
         involved.insert(service(&fault.callee));
-        let changes = calls.filter(|(call, _)| call.commits && call.end_ns.is_some());
+        let is_store = |name: &String| calls.clone().all(|(_, kind)| kind.is_pushed || kind.from != *name);
+        let changes = calls.clone().filter(|(call, _)| call.commits && call.end_ns.is_some());
         let (before, after): (Vec<_>, Vec<_>) = changes.partition(|(call, _)| call.end_ns <= Some(time_ns));
-        let last = before.iter().max_by_key(|(_, kind)| involved.contains(&*kind.from));
+        let last = before
+            .iter()
+            .max_by_key(|(call, kind)| (involved.contains(&*kind.from), is_store(&kind.to), call.end_ns));
         let goes_on = after.iter().any(|(call, kind)| {
             let is_new = before.iter().all(|(_, earlier)| earlier.name != kind.name);
             call.start_ns > time_ns && involved.contains(&*kind.from) && is_new

@@ -351,8 +351,12 @@ fn is_seen_as(Mention { fault, call, .. }: &Mention, seen: &CallFault) -> bool {
         Some(act) => seen.act.parse().ok() == Some(act) && !seen.is_on_others(),
         None => fault.kind() == seen.kind && seen.is_on_others(),
     };
-    let has_call =
-        |call: &String| seen.call.starts_with(call) || covers(&call.replacen(" =", " ", 1), &seen.call);
+    let has_call = |call: &String| {
+        let (call, nth) =
+            call.split_once('#').map_or((&**call, None), |(call, nth)| (call, nth.parse().ok()));
+        nth.unwrap_or(1) == seen.nth.unwrap_or(1)
+            && (seen.call.starts_with(call) || covers(&call.replacen(" =", " ", 1), &seen.call))
+    };
     has_act && call.as_ref().is_some_and(has_call)
 }
 

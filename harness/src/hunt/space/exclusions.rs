@@ -16,7 +16,7 @@ use crate::exit::BadArgument;
 pub(crate) struct Exclusions<'a> {
     nemeses: &'a [Entry],
     /// The names by which entries may choose nodes.
-    nodes: NodeNames,
+    pub(super) nodes: NodeNames,
     /// Faults and workloads, each with the reason.
     without: Vec<(String, &'static str)>,
     /// The only faults that are allowed, if the target lists them.

@@ -314,6 +314,11 @@ impl<'a> Space<'a> {
         }
     }
 
+    /// Whether all nodes of a service may be killed.
+    pub(super) fn may_kill(&self, service: &str) -> bool {
+        self.exclusions.nodes.scope(|| self.allows(self.usual_size(), &format!("kill@{service}")))
+    }
+
     fn allows_act(&self, act: CallAct) -> bool {
         let nodes = self.usual_size();
         let of_caller = !act.is_on_caller() || self.allows(nodes, &format!("{}@one", act.kind()));

@@ -31,7 +31,7 @@ function livesOfProcesses(run) {
  */
 function rowsOfProcesses(run, folded) {
   run.lives ??= livesOfProcesses(run);
-  const { concurrency, nodes } = run.meta;
+  const { concurrency, client_nodes: nodes } = run.meta;
   /** @type {Map<number, number[]>} For each group, the time at which each of its rows is free. */
   const groups = new Map();
   /** @type {number[][]} Each process with its group and its row there. */

@@ -155,3 +155,24 @@ fn the_needs_that_a_hunt_has_established_are_not_tried_again() {
     assert!((earlier..reduced.begun()).all(|trial| reduced.test(trial).is_superset(&[0, 1].into())));
     assert_eq!(reduced.best, [0, 1].into());
 }
+
+#[test]
+fn a_suspect_that_is_in_the_trace_again_needs_only_one_control() {
+    let parts = vec![Part::Fault { need: Need::named("call"), phase: 0, waits: true }; 50];
+    // The traces point to the culprit, only to others, and to a bystander of a bug that needs no fault.
+    for (needed, trials) in [(Parts::from([7]), 2..=3), (Parts::from([41]), 8..=30), (Parts::new(), 2..=5)] {
+        let mut experiments = Experiments::new(parts.clone(), &(0..50).collect(), None, Budget::Hunt);
+        experiments.suspects = vec![(3, Suspicion::InTrace), (7, Suspicion::Near)];
+        while let Some(test) = experiments.next() {
+            let trial = experiments.begin(test.clone());
+            if needed.is_subset(&test) {
+                experiments.traced = (test.len() == 1).then(|| (test.clone(), 1));
+                experiments.hit(trial, &test);
+            } else {
+                experiments.miss(trial, Answer::Clean);
+            }
+        }
+        assert!(experiments.is_established() && experiments.best == needed, "{:?}", experiments.best);
+        assert!(trials.contains(&experiments.begun()), "{needed:?}: {}", experiments.begun());
+    }
+}

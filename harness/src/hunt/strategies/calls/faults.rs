@@ -116,8 +116,22 @@ impl<'a> Sweep<'a> {
     fn rank(&self, act: CallAct, call: &RemoteCall) -> Option<Rank> {
         let is_conflict = matches!(act.error(), Some(CallError::Deadlock | CallError::Serialization));
         Some(match act.deed() {
+            // To most callers these are one more way to lose a request.
+            Deed::Error
+                if call.commits()
+                    && matches!(act.error(), Some(CallError::Shutdown | CallError::Loading)) =>
+            {
+                Rank::Abrupt
+            }
             Deed::Reset | Deed::Error | Deed::Repeat if call.commits() => Rank::Brief,
-            Deed::Kill if call.commits() => Rank::Abrupt,
+            // A kill before a change mostly leaves the same state as one after the previous change.
+            Deed::Kill if call.commits() => {
+                if act.is_at_reply() {
+                    Rank::Abrupt
+                } else {
+                    Rank::Indirect
+                }
+            }
             Deed::Pause if call.commits() && act.is_at_reply() && self.lease(&call.from).is_some() => {
                 Rank::Abrupt
             }

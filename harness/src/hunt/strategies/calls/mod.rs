@@ -21,8 +21,14 @@ use super::{Observed, Strategy, Turn};
 use crate::hunt::space::Space;
 use crate::hunt::space::outline::{CALLS_RATE_MAX, Outline};
 
-/// The least time that a run has for its faults.
-const ROOM_MIN: Duration = Duration::from_secs(10);
+/// A run has time for this many actions, within these bounds in seconds.
+const ACTIONS: f64 = 60.0;
+const ROOM_S: [f64; 2] = [14.0, 25.0];
+
+/// A run without time for this many actions may leave one of them out.
+const ACTIONS_MIN: f64 = 15.0;
+
+const SLOWDOWNS_MAX: i32 = 3;
 
 /// The number of [ranks](Rank) by which a run puts a fault back: if it was harmless in each action that makes its call,
 /// if that is still open, and if it was in the trace of an action that failed.
@@ -39,6 +45,8 @@ pub(super) struct SingleCalls {
     mortal: Vec<String>,
     /// The operations per second that runs have reached, as far as the sweep uses them.
     rate: f64,
+    /// How often the time between faults was doubled, because many had not met their calls.
+    slowdowns: i32,
 }
 
 /// The results of one fault.
@@ -53,6 +61,16 @@ struct Outcomes {
 impl SingleCalls {
     fn sweep<'a>(&'a self, space: &'a Space<'_>) -> Sweep<'a> {
         Sweep { services: &space.services, acts: &space.acts, mortal: &self.mortal }
+    }
+
+    /// The operations per second that a run can expect.
+    fn rate(&self, space: &Space<'_>) -> f64 {
+        self.rate.min(space.pace.rate_max(Duration::from_secs_f64(ROOM_S[0])).unwrap_or(CALLS_RATE_MAX))
+    }
+
+    /// The time that a run has for its faults. The slower the system starts or works, the more it is.
+    fn room(&self, space: &Space<'_>) -> Duration {
+        space.room(Duration::from_secs_f64((ACTIONS / self.rate(space)).clamp(ROOM_S[0], ROOM_S[1])))
     }
 
     /// The place of a fault in the order of the sweep. Those that the previous hunt has injected yield to the others.
@@ -73,10 +91,21 @@ impl SingleCalls {
         let data = run.is_invalid.then(|| run.folder.load().ok()).flatten();
         let mut guilty = Vec::from_iter(data.iter().flat_map(Cause::of_run).flat_map(|cause| cause.calls));
         guilty.retain(|fault| fault.suspicion == Some(Suspicion::InTrace));
+        let is_whole = run
+            .folder
+            .totals()
+            .is_some_and(|it| it.duration_ns as u128 >= run.drawn.outline.time_limit.as_nanos());
+        let mut usual = self.sweep(space).all();
+        usual.retain(|fault| fault.rank == Rank::Brief && planned.contains(&fault.item()));
+        let missed =
+            usual.iter().filter(|fault| injected.iter().all(|it| item_of(it) != fault.item())).count();
+        // The callers need longer to get over a fault, and the missed ones keep their places.
+        let was_hasty = is_whole && missed > 2 && 3 * missed > usual.len() && self.slowdowns < SLOWDOWNS_MAX;
+        self.slowdowns += i32::from(was_hasty);
         for item in planned {
             let own = Vec::from_iter(injected.iter().filter(|fault| item_of(fault) == item));
             // A run that ends at a broken rule has not tried its later faults.
-            if own.is_empty() && run.is_invalid {
+            if own.is_empty() && (was_hasty || run.is_invalid && !is_whole) {
                 continue;
             }
             space.coverage.add(Coverage::CALLS, &item, !own.is_empty());
@@ -88,7 +117,7 @@ impl SingleCalls {
             outcomes.delay += match uses {
                 _ if is_guilty => GUILTY,
                 // A rule names only its first failure, which may have hidden this one.
-                _ if run.is_invalid => OPEN / 2,
+                Some(_) if run.is_invalid => OPEN / 2,
                 Some(uses) if uses.actions.is_subset(&outcomes.actions) => PASSED,
                 _ => OPEN,
             };
@@ -111,7 +140,7 @@ fn fill<'a>(
     };
     let mut restarted = BTreeSet::new();
     // The first faults get a run of their own, which is short and which no outage disturbs.
-    let last = queue.first().map_or(0, |&(first, _)| if first == 0 { 0 } else { first + OPEN });
+    let last = queue.first().map_or(0, |&(first, _)| if first == 0 { 0 } else { first + 1 });
     for (_, fault) in queue.iter().take_while(|(turn, _)| *turn <= last) {
         let caller = fault.call.link()[0];
         let mut others = queue
@@ -162,31 +191,28 @@ impl Strategy for SingleCalls {
     fn draw(&mut self, turn: &mut Turn<'_>) -> Option<Outline> {
         self.planned.retain(|seed, _| turn.active.contains_key(seed));
         let (space, rng) = (turn.space, &mut turn.rng.clone());
-        // The slower the system starts, the more faults share a run.
-        let (room, sweep) = (space.room(ROOM_MIN), self.sweep(space));
+        let (room, sweep) = (self.room(space), self.sweep(space));
         let queue = queue(&sweep, |fault| self.turn_of(fault, turn), rng);
         let in_pairs = queue.first()?.0 >= PASSED && rng.random_bool(0.5);
-        let mut table =
-            Timetable::new(&sweep, self.rate.min(space.pace.rate_max(room).unwrap_or(CALLS_RATE_MAX)));
+        let mut table = Timetable::new(&sweep, self.rate(space), 2_f64.powi(self.slowdowns));
         let tried = |item: &str| space.coverage.get(Coverage::CALLS, item).tried;
         let items = fill(&mut table, &queue, (room.as_secs_f64(), in_pairs), &tried);
-        let length = Duration::from_secs_f64(table.length());
+        let length =
+            Duration::from_secs_f64(table.length().max((ACTIONS_MIN / self.rate(space)).min(ROOM_S[1])));
         let outline = turn.outline(space.usual_size()).at_calls(table.steps, length, !table.has_sequels);
         self.planned.insert(outline.seed, items);
-        Some(outline)
+        Some(Outline { rate_max: (2.0 * self.rate).ceil().clamp(1.0, CALLS_RATE_MAX), ..outline })
     }
 
     fn learn(&mut self, run: &Observed<'_>, space: &mut Space<'_>) {
         if let Some(planned) = self.planned.remove(&run.drawn.outline.seed) {
             self.judge(planned, run, space);
         }
-        let operations = run.folder.totals().unwrap_or_default().ops as f64;
-        self.rate =
-            self.rate.max(operations / run.drawn.outline.time_limit.as_secs_f64()).min(CALLS_RATE_MAX);
+        let totals = run.folder.totals().unwrap_or_default();
+        let time = run.drawn.outline.time_limit.max(space.pace.round);
+        self.rate = self.rate.max(totals.ops as f64 / time.as_secs_f64()).min(CALLS_RATE_MAX);
         let callees = BTreeSet::from_iter(space.services.own().map(|(_, call)| call.to.clone()));
-        let is_mortal = |to: &String| {
-            space.services.is_third_party(to) && space.allows(space.usual_size(), &format!("kill@{to}"))
-        };
+        let is_mortal = |to: &String| space.services.is_third_party(to) && space.may_kill(to);
         self.mortal = callees.into_iter().filter(|to| !space.acts.is_empty() && is_mortal(to)).collect();
         for item in Vec::from_iter(self.sweep(space).all().iter().map(Fault::item)) {
             space.coverage.expect(Coverage::CALLS, &item);
@@ -195,12 +221,12 @@ impl Strategy for SingleCalls {
 
     fn progress(&self, space: &Space<'_>) -> Option<String> {
         let sweep = self.sweep(space);
-        let (all, mut table) = (sweep.all(), Timetable::new(&sweep, self.rate));
-        for fault in all.iter().filter(|fault| space.coverage.get(Coverage::CALLS, &fault.item()).tried == 0)
-        {
-            table.add(fault, 0, false, f64::MAX);
-        }
-        let room = space.room(ROOM_MIN);
+        let (all, mut table) =
+            (sweep.all(), Timetable::new(&sweep, self.rate(space), 2_f64.powi(self.slowdowns)));
+        let untried =
+            all.iter().filter(|fault| space.coverage.get(Coverage::CALLS, &fault.item()).tried == 0);
+        let untried = untried.filter(|fault| table.add(fault, 0, false, f64::MAX)).count();
+        let room = self.room(space);
         let runs =
             (table.length() / room.as_secs_f64() / (self.planned.len() + 1).max(2) as f64).ceil() as u32;
         let left = (room + space.calibration.start_up.unwrap_or_default()) * runs;
@@ -209,6 +235,6 @@ impl Strategy for SingleCalls {
         } else {
             format!(", about {} s for the rest", left.as_secs())
         };
-        (!all.is_empty()).then(|| format!("{} of {} faults{left}", all.len() - table.steps.len(), all.len()))
+        (!all.is_empty()).then(|| format!("{} of {} faults{left}", all.len() - untried, all.len()))
     }
 }

@@ -59,13 +59,13 @@ fn brief_faults_at_changes_come_first_and_a_transaction_fails_only_at_its_commit
         (queue(&sweep, |fault| fault.rank as u64, rng), Vec::new(), Vec::new());
     assert!(left.last().unwrap().1.key.ends_with("alive"));
     while !left.is_empty() {
-        let mut table = Timetable::new(&sweep, 20.0);
+        let mut table = Timetable::new(&sweep, 20.0, 1.0);
         let items = fill(&mut table, &left, (10.0, false), &|_| 0);
         left.retain(|(_, fault)| !items.contains(&fault.item()));
         runs.push((items, table.length()));
         steps.extend(table.steps);
     }
-    assert!(runs[0].0.len() == 2 + 4 + 2 && runs[0].1 < 4.0 && runs.len() <= 10, "{runs:#?}");
+    assert!(runs[0].0.len() == 2 + 4 + 2 && runs[0].1 < 4.0 && runs.len() <= 14, "{runs:#?}");
     let lasts =
         |fault: &str| steps.iter().find(|step| step.faults[0].contains(fault)).and_then(|step| step.lasts);
     assert!(lasts("pause-after@job") > Some(7.0) && lasts("kill@db").is_some());
@@ -74,7 +74,7 @@ fn brief_faults_at_changes_come_first_and_a_transaction_fails_only_at_its_commit
         [None, None, Some(0.2)]
     );
 
-    let mut table = Timetable::new(&sweep, 20.0);
+    let mut table = Timetable::new(&sweep, 20.0, 1.0);
     fill(&mut table, &queue(&sweep, |_| PASSED, rng), (10.0, true), &|_| 1);
     assert!(
         table.steps.len() >= 2 && table.steps.chunks_exact(2).all(|two| (two[1].at - two[0].at).abs() < 0.1)

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use squall_checkers::history::call_acts::Deed;
 
-use super::faults::{Act, Fault, Sweep};
+use super::faults::{Act, Fault, Rank, Sweep};
 use crate::hunt::space::script::Step;
 
 /// In seconds: the time of the first fault, and the time after the last, in which the application retries.
@@ -30,10 +30,15 @@ const OVERTAKERS: f64 = 4.0;
 /// A fault is repeated for each action that makes its call, up to this number.
 const TIMES_MAX: usize = 3;
 
+/// The most places of one call in an action that are told apart.
+const PLACES_MAX: u64 = 8;
+
 pub(super) struct Timetable<'a> {
     sweep: &'a Sweep<'a>,
     /// The operations per second.
     rate: f64,
+    /// The factor for the least time between two faults of one caller.
+    slack: f64,
     pub(super) steps: Vec<Step>,
     /// Whether a fault is meant for an action that has had another.
     pub(super) has_sequels: bool,
@@ -45,9 +50,9 @@ pub(super) struct Timetable<'a> {
 }
 
 impl<'a> Timetable<'a> {
-    pub(super) fn new(sweep: &'a Sweep<'a>, rate: f64) -> Timetable<'a> {
+    pub(super) fn new(sweep: &'a Sweep<'a>, rate: f64, slack: f64) -> Timetable<'a> {
         let (steps, callers, kinds) = Default::default();
-        Timetable { sweep, rate, steps, has_sequels: false, free: FIRST_S, callers, kinds }
+        Timetable { sweep, rate, slack, steps, has_sequels: false, free: FIRST_S, callers, kinds }
     }
 
     /// The length of the run in seconds.
@@ -70,46 +75,57 @@ impl<'a> Timetable<'a> {
             if let Act::AtCall(act) = act { (act.kind(), act.deed()) } else { ("kill", Deed::Kill) };
         let is_brief = matches!(deed, Deed::Reset | Deed::Error | Deed::Repeat);
         let busy = self.callers.get(caller).into_iter().chain(self.kinds.get(kind).filter(|_| !is_brief));
-        let at = busy.copied().fold(self.free, f64::max);
+        // The death of a database affects everybody, and others must be well to take over from a paused caller.
+        let is_alone = act == Act::KillCallee || deed == Deed::Pause && fault.rank == Rank::Abrupt;
+        let at = busy.chain(self.callers.values().filter(|_| is_alone)).copied().fold(self.free, f64::max);
         if at + TAIL_S > room && !self.steps.is_empty() {
             return false;
         }
-        let mut step = match act {
-            Act::AtCall(act) => Step::new(at, lasts, act.at(&pattern)),
-            Act::KillCallee => {
-                let when = format!("point:reply:{pattern}").parse().ok();
-                Step { when, ..Step::new(at, lasts, format!("kill@{}", call.to)) }
-            }
-        };
         let slot = lasts
             + if deed == Deed::Kill {
                 RESTART_S
             } else {
-                (ACTIONS_APART / self.rate).clamp(OF_CALLER_S, PERIOD_MAX_S)
+                (ACTIONS_APART / self.rate).clamp(OF_CALLER_S, PERIOD_MAX_S).max(OF_CALLER_S * self.slack)
             };
         let times = if fault.is_race() {
             TIMES_MAX
         } else if is_brief && tried > 0 {
-            uses.actions.len().clamp(2, TIMES_MAX)
-        } else if is_brief && !uses.actions.is_empty() {
-            // The same call may be several steps of one action.
-            (uses.per_operation.round() as usize).clamp(1, TIMES_MAX)
+            uses.actions.len().clamp(1, TIMES_MAX)
         } else {
             1
         };
-        step.repeats = (times > 1).then_some((slot, times as u32));
-        let mut end = at + slot * times as f64;
-        if uses.per_operation == 0.0 && is_brief {
-            // Any other fault of the run may bring its call about.
-            (step.at, end) = (FIRST_S, at + APART_S);
-        } else if let Some(last) = self.steps.last().filter(|_| follows) {
-            (step.at, end) = (last.at + APART_S, end - OF_CALLER_S);
+        // An action may make the same call several times in a row, and a step would mostly meet the first.
+        let is_first_choice =
+            fault.rank == Rank::Brief && matches!(act, Act::AtCall(act) if act.is_at_reply());
+        let places = if uses.actions.is_empty() {
+            1
+        } else {
+            (uses.per_operation.round() as u64).clamp(1, PLACES_MAX)
+        };
+        let mut end = at;
+        for place in if is_first_choice { 0..places } else { tried % places..tried % places + 1 } {
+            let counted = if place == 0 { pattern.clone() } else { format!("{pattern}#{}", place + 1) };
+            let mut step = match act {
+                Act::AtCall(act) => Step::new(end, lasts, act.at(&counted)),
+                Act::KillCallee => {
+                    let when = format!("point:reply:{pattern}").parse().ok();
+                    Step { when, ..Step::new(end, lasts, format!("kill@{}", call.to)) }
+                }
+            };
+            step.repeats = (times > 1).then_some((slot, times as u32));
+            end += slot * times as f64;
+            if uses.per_operation == 0.0 && is_brief {
+                // Any other fault of the run may bring its call about.
+                (step.at, end) = (FIRST_S, at + APART_S);
+            } else if let Some(last) = self.steps.last().filter(|_| follows) {
+                step.at = last.at + APART_S;
+            }
+            self.steps.push(step);
         }
         self.has_sequels |= follows || uses.per_operation == 0.0;
         self.callers.insert(caller, end);
         self.kinds.extend((!is_brief).then_some((kind, end)));
-        self.free = if act == Act::KillCallee { end } else { self.free + APART_S };
-        self.steps.push(step);
+        self.free = if is_alone { end } else { self.free + APART_S };
         true
     }
 }
