@@ -12,6 +12,7 @@ use crate::hunt::space::MEMBERS;
 use crate::hunt::space::cards::Card;
 use crate::hunt::space::clients::{Clients, Conditions};
 use crate::hunt::space::outline::{Faults, Measurement, Outline};
+use crate::hunt::space::pace::BURST;
 use crate::hunt::strategies::Drawn;
 use crate::spec::values::parse_concurrency;
 use crate::spec::{SWARM, TestSpec};
@@ -97,7 +98,9 @@ impl Planner<'_> {
         if !space.is_given("time_limit") || outline.measures == Some(Measurement::Failover) {
             // A run on a cluster that is slow to start should not consist mostly of start-up.
             let shortest = if is_plain { Duration::ZERO } else { space.calibration.shortest_run() };
-            let time_limit = outline.time_limit.max(shortest).max(2 * space.pace.round);
+            let is_burst = outline.measures == Some(Measurement::Speed) && space.has_backlog();
+            let time_limit =
+                if is_burst { BURST } else { outline.time_limit.max(shortest) }.max(2 * space.pace.round);
             spec.time_limit = Duration::from_secs(time_limit.as_secs_f64().round() as u64);
         }
         if !space.is_given("time_limit") && space.has_commands() {
@@ -158,7 +161,10 @@ impl Planner<'_> {
             spec.concurrency = if are_many { most.to_string() } else { clients.concurrency };
         }
         if !space.is_given("rate") {
-            let (rate, most) = (clients.rate.min(outline.rate_max), space.pace.rate_max(spec.time_limit));
+            let (rate, most) = (
+                clients.rate.min(outline.rate_max),
+                space.pace.rate_max(spec.time_limit, outline.measures == Some(Measurement::Speed)),
+            );
             spec.rate = Some(most.filter(|&most| rate == 0.0 || most < rate).unwrap_or(rate));
         }
         // `overload` treats a time-out at the end of the run as a violation. Only the user knows how long an action

@@ -12,7 +12,7 @@ mod exclusions;
 pub(super) mod failovers;
 mod options;
 pub(super) mod outline;
-mod pace;
+pub(super) mod pace;
 mod rounds;
 pub(super) mod script;
 pub(super) mod services;
@@ -367,7 +367,7 @@ impl<'a> Space<'a> {
 
     /// Whether a rule waits for work that the actions leave behind, so that the load must be limited.
     pub(super) fn has_backlog(&self) -> bool {
-        self.pace.rate_max(self.base.time_limit).is_some()
+        self.pace.rate_max(self.base.time_limit, false).is_some()
     }
 
     /// Whether the user has named the faults of all runs.

@@ -10,6 +10,7 @@ use squall_targets::agent::points::Recording;
 
 use super::Space;
 use super::cards::Card;
+use super::pace::MODEST_RATE;
 use super::script::{Script, Step, time};
 
 /// The loads for runs whose faults need no particular load.
@@ -17,9 +18,6 @@ const LOADS: [Load; 5] = [Load::Light, Load::Busy, Load::Busy, Load::Crowd, Load
 
 /// The minimum length of most runs.
 pub(crate) const RUN_MIN: Duration = Duration::from_secs(4);
-
-/// The most operations per second in a run at calls.
-pub(crate) const CALLS_RATE_MAX: f64 = 30.0;
 
 /// The faults of a run.
 pub(crate) enum Faults {
@@ -136,9 +134,8 @@ impl Outline {
             faults: Faults::Written(ScheduleSpec { once_per_action, ..script.schedule() }),
             time_limit: length.max(RUN_MIN),
             is_plain: true,
-            // Every call has to be made, but not often.
             load: Some(Load::Light),
-            rate_max: CALLS_RATE_MAX,
+            rate_max: MODEST_RATE,
             has_all_actions: true,
             ..self
         }

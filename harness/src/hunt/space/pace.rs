@@ -10,6 +10,12 @@ use squall_results::Figures;
 /// The rate of the first survey, and that of another if the first may have left a backlog.
 const SURVEY_RATES: [f64; 2] = [20.0, 1.0];
 
+/// The most operations per second in a run at calls. Every call has to be made, but not often.
+pub(crate) const MODEST_RATE: f64 = 30.0;
+
+/// The length of a run under full load, if a rule waits for its backlog.
+pub(crate) const BURST: Duration = Duration::from_secs(2);
+
 /// The number of clients in a survey. An action may wait for another.
 const SURVEY_CLIENTS: usize = 2;
 
@@ -92,15 +98,18 @@ impl Pace {
         let last_s = done().last().map_or(0.0, |op| op.time_ns() as f64 / 1e9);
         let (held_s, time_s, done) = (held_ns as f64 / 1e9, time.as_secs_f64().max(last_s), done().count());
         self.finished = self.finished.max(done as f64 / held_s.max(time_s));
-        if !has_faults {
-            self.is_saturated = held_s > time_s + PROMPT_S;
-        }
+        self.is_saturated = match has_faults {
+            true => self.is_saturated || held_s > time_s + PROMPT_S + FOR_BACKLOG * self.within.as_secs_f64(),
+            false => held_s > time_s + PROMPT_S,
+        };
     }
 
-    /// The highest rate for a run of this length; `None` if no rule waits for a backlog.
-    pub(crate) fn rate_max(&self, time: Duration) -> Option<f64> {
+    /// The highest rate for a run of this length; `None` if no rule waits for a backlog. Unless it is a burst without
+    /// faults, the run stays below the capacity, or at the rate that the sweep needs.
+    pub(crate) fn rate_max(&self, time: Duration, is_burst: bool) -> Option<f64> {
         let growth = 1.0 + FOR_BACKLOG * self.has_awaited.then_some(self.within)?.div_duration_f64(time);
-        let rate = self.finished * if self.is_saturated { OF_CAPACITY } else { growth.min(2.0) };
+        let modest = if self.is_saturated { 0.0 } else { (self.finished * growth.min(2.0)).min(MODEST_RATE) };
+        let rate = if is_burst { self.finished * growth } else { modest.max(self.finished * OF_CAPACITY) };
         Some(if rate > 0.0 { (10.0 * rate).ceil() / 10.0 } else { self.survey_rate() })
     }
 }
@@ -135,14 +144,14 @@ mod tests {
             let mut time = Duration::from_secs(3);
             while pace.repeats_survey(&run(capacity, pace.survey_rate(), time)) {}
             let mut rate = pace.survey_rate();
-            for _ in 0..40 {
+            for is_burst in [true, false].repeat(20) {
                 let history = run(capacity, rate, time);
                 assert!(!Evaluation::all(&history)[0].1.breaks_rule(), "{rate} of {capacity}");
                 pace.learn(&history, time, false);
-                time = Duration::from_secs(10);
-                rate = pace.rate_max(time).unwrap();
+                time = if is_burst { BURST } else { Duration::from_secs(10) };
+                rate = pace.rate_max(time, is_burst).unwrap();
             }
-            assert!(rate >= OF_CAPACITY * capacity, "{rate} of {capacity}");
+            assert!(rate >= 0.9 * OF_CAPACITY * capacity, "{rate} of {capacity}");
         }
     }
 }

@@ -19,7 +19,8 @@ use self::faults::{Act, Fault, Rank, Sweep, item_of};
 use self::timetable::Timetable;
 use super::{Observed, Strategy, Turn};
 use crate::hunt::space::Space;
-use crate::hunt::space::outline::{CALLS_RATE_MAX, Outline};
+use crate::hunt::space::outline::Outline;
+use crate::hunt::space::pace::MODEST_RATE;
 
 /// A run has time for this many actions, within these bounds in seconds.
 const ACTIONS: f64 = 60.0;
@@ -27,6 +28,9 @@ const ROOM_S: [f64; 2] = [14.0, 25.0];
 
 /// A run without time for this many actions may leave one of them out.
 const ACTIONS_MIN: f64 = 15.0;
+
+/// The number of runs of the sweep that come before those of other strategies.
+const URGENT_RUNS: usize = 3;
 
 const SLOWDOWNS_MAX: i32 = 3;
 
@@ -47,6 +51,7 @@ pub(super) struct SingleCalls {
     rate: f64,
     /// How often the time between faults was doubled, because many had not met their calls.
     slowdowns: i32,
+    drawn: usize,
 }
 
 /// The results of one fault.
@@ -65,7 +70,7 @@ impl SingleCalls {
 
     /// The operations per second that a run can expect.
     fn rate(&self, space: &Space<'_>) -> f64 {
-        self.rate.min(space.pace.rate_max(Duration::from_secs_f64(ROOM_S[0])).unwrap_or(CALLS_RATE_MAX))
+        self.rate.min(space.pace.rate_max(Duration::from_secs_f64(ROOM_S[0]), false).unwrap_or(MODEST_RATE))
     }
 
     /// The time that a run has for its faults. The slower the system starts or works, the more it is.
@@ -184,11 +189,12 @@ impl Strategy for SingleCalls {
         (!space.acts.is_empty()).then_some(14.0)
     }
 
-    fn is_urgent(&self, turn: &Turn<'_>) -> bool {
-        self.sweep(turn.space).all().iter().any(|fault| self.turn_of(fault, turn) == Rank::Brief as u64)
+    fn is_urgent(&self, _: &Turn<'_>) -> bool {
+        self.drawn < URGENT_RUNS
     }
 
     fn draw(&mut self, turn: &mut Turn<'_>) -> Option<Outline> {
+        self.drawn += 1;
         self.planned.retain(|seed, _| turn.active.contains_key(seed));
         let (space, rng) = (turn.space, &mut turn.rng.clone());
         let (room, sweep) = (self.room(space), self.sweep(space));
@@ -201,7 +207,7 @@ impl Strategy for SingleCalls {
             Duration::from_secs_f64(table.length().max((ACTIONS_MIN / self.rate(space)).min(ROOM_S[1])));
         let outline = turn.outline(space.usual_size()).at_calls(table.steps, length, !table.has_sequels);
         self.planned.insert(outline.seed, items);
-        Some(Outline { rate_max: (2.0 * self.rate).ceil().clamp(1.0, CALLS_RATE_MAX), ..outline })
+        Some(Outline { rate_max: (2.0 * self.rate).ceil().clamp(1.0, MODEST_RATE), ..outline })
     }
 
     fn learn(&mut self, run: &Observed<'_>, space: &mut Space<'_>) {
@@ -210,7 +216,7 @@ impl Strategy for SingleCalls {
         }
         let totals = run.folder.totals().unwrap_or_default();
         let time = run.drawn.outline.time_limit.max(space.pace.round);
-        self.rate = self.rate.max(totals.ops as f64 / time.as_secs_f64()).min(CALLS_RATE_MAX);
+        self.rate = self.rate.max(totals.ops as f64 / time.as_secs_f64()).min(MODEST_RATE);
         let callees = BTreeSet::from_iter(space.services.own().map(|(_, call)| call.to.clone()));
         let is_mortal = |to: &String| space.services.is_third_party(to) && space.may_kill(to);
         self.mortal = callees.into_iter().filter(|to| !space.acts.is_empty() && is_mortal(to)).collect();
