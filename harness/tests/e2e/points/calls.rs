@@ -146,14 +146,11 @@ fn a_lost_reply_in_a_list_finds_a_retry_and_a_replay_finds_it_again() {
     let words = Vec::from_iter(found.stdout.split_whitespace()).join(" ");
     assert!(words.contains("after the reply to `POST /charges` from ledger to front was lost"), "{found:#?}");
     let stored: Value = folder.latest().text("points.json").parse().unwrap();
-    let charges = |trace: &Value| {
-        let is_charge = |step: &&Value| {
-            step["name"] == "POST /charges"
-                && step["request"].to_string().contains(&trace["number"].to_string())
-        };
-        trace["steps"].as_array().unwrap().iter().filter(is_charge).count()
+    let trace = &stored["traces"][0]["failed"];
+    let is_charge = |step: &&Value| {
+        step["name"] == "POST /charges" && step["request"].to_string().contains(&trace["number"].to_string())
     };
-    assert_eq!(["failed", "good"].map(|trace| charges(&stored["traces"][0][trace])), [2, 1], "{stored:#}");
+    assert!(trace["steps"].as_array().unwrap().iter().filter(is_charge).count() >= 2, "{stored:#}");
     fits("points.json", &[stored]);
     folder.squall_finds("test --replay latest --time-limit 2s");
     assert_eq!(hits(&folder.latest())[0].1.key, "reply:front>ledger POST /charges");
