@@ -213,12 +213,12 @@ fn a_schedule_can_spare_the_retry_of_a_call_that_has_had_a_fault() {
         return;
     }
     let folder = services(&["front"], "front");
-    let steps = "[[step]]\nfault = 'call:lose-request@front>ledger'\nfor = '1ms'\n".repeat(2);
+    let steps = "[[step]]\nfault = 'call:lose-reply@front>ledger'\nfor = '1ms'\n".repeat(2);
     for (is_once, expected) in [(false, 1), (true, 2)] {
         folder.write("two.toml", format!("once-per-action = {is_once}\n{steps}"));
         let has_both = |_: &_| hits(&folder.latest()).len() == 2;
-        let args = "test -t app.toml -c 1 --rate 10 --time-limit 2s --schedule two.toml";
-        folder.repeated(args, has_both, |args| folder.squall_once(args)).code(0);
+        let args = "test -t app.toml -c 1 --rate 10 --time-limit 2s --schedule two.toml --keep-going";
+        folder.repeated(args, has_both, |args| folder.squall_once(args)).code(1);
         let calls = Run::at(folder.latest().path("")).calls().unwrap();
         let last = calls.iter().rposition(|call| call.arm.is_some()).unwrap();
         assert_eq!(
