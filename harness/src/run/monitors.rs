@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use anyhow::Result;
 use squall_checkers::Op;
-use squall_nemeses::{Chaos, Effects, Schedule, Triggers};
+use squall_nemeses::{Chaos, Effects, Triggers};
 use squall_targets::Cluster;
 use squall_targets::cluster::test_calls;
 use squall_targets::user_test::program::ACTIONS;
@@ -40,12 +40,17 @@ pub(super) struct Monitors {
 
 impl Monitors {
     /// Arms the crash points that the first operation of a client may reach.
-    pub(super) async fn arm(run: &Context, cluster: &Cluster, schedule: &Schedule) -> Result<Monitors> {
-        let (triggers, target) = (schedule.triggers(), &run.system.target);
+    pub(super) async fn arm(
+        run: &Context,
+        cluster: &Cluster,
+        triggers: Triggers,
+        has_points: bool,
+    ) -> Result<Monitors> {
+        let target = &run.system.target;
         let (exposed, spared) =
             cluster.nodes.split_at(cluster.without_last(target.spared_nodes()).nodes.len());
         let test = test_calls::node().inspect(|_| test_calls::include(spared));
-        let points = schedule.recording().map(|_| Points {
+        let points = has_points.then(|| Points {
             triggers: triggers.clone(),
             target: target.clone(),
             callers: exposed.iter().chain(test).cloned().collect(),
