@@ -115,23 +115,21 @@ impl<'a> Driver<'a> {
             true => clients_and_nemesis(main, seq([faults, heal])).boxed(),
             false => clients(main).boxed(),
         };
-        Ok((
-            Driver {
-                run,
-                ending,
-                sink,
-                record,
-                interpreter,
-                clients: connected,
-                nemesis,
-                has_faults,
-                monitors,
-                rules,
-                owed,
-                storing_config,
-            },
-            Generators { main, final_reads: workload.final_generator },
-        ))
+        let driver = Driver {
+            run,
+            ending,
+            sink,
+            record,
+            interpreter,
+            clients: connected,
+            nemesis,
+            has_faults,
+            monitors,
+            rules,
+            owed,
+            storing_config,
+        };
+        Ok((driver, Generators { main, final_reads: workload.final_generator }))
     }
 
     /// Runs the main phase, until it is over or the run is ended.
