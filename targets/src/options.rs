@@ -2,6 +2,7 @@
 
 use anyhow::{Result, anyhow, bail};
 use squall_history::Unknown;
+use squall_history::secrets::is_secret;
 
 /// A secret with the value `env:NAME` is read from the environment variable `NAME`.
 const FROM_VARIABLE: &str = "env:";
@@ -13,26 +14,6 @@ pub(crate) const VARIABLE: &str = "var.";
 fn holds_secret(key: &str, value: &str) -> bool {
     key.strip_prefix(VARIABLE)
         .map_or_else(|| is_secret(key), |name| TargetOptions::is_secret_variable(name, value))
-}
-
-/// Whether the name of an option says that its value is a secret.
-fn is_secret(key: &str) -> bool {
-    const ENDINGS: [&str; 9] = [
-        "password",
-        "passwd",
-        "passphrase",
-        "secret",
-        "token",
-        "credentials",
-        "apikey",
-        "secretkey",
-        "accesskey",
-    ];
-    let key = key.to_lowercase();
-    let last_word = key.rsplit(['-', '_', '.']).next().unwrap_or_default();
-    let letters = key.replace(['-', '_', '.'], "");
-    ["pass", "pwd", "requirepass"].contains(&last_word)
-        || ENDINGS.iter().any(|ending| letters.ends_with(ending))
 }
 
 /// The `key=value` options of a target. A key may occur several times.

@@ -44,6 +44,8 @@ pub mod pauses;
 mod quantile;
 mod read;
 #[doc(hidden)]
+pub mod secrets;
+#[doc(hidden)]
 pub mod sentence;
 mod shell;
 mod store;

@@ -10,9 +10,11 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use anyhow::Result;
-use squall_history::exchanges::{Exchange, Exchanges, secret_in};
+use squall_history::call_acts::CallError;
+use squall_history::exchanges::{Exchange, Exchanges, numbers_in};
+use squall_history::secrets::secret_in;
 use squall_history::text::shortened;
-use squall_history::{Anomaly, Evaluation, FaultEvent, History, Verdict};
+use squall_history::{Anomaly, Evaluation, FaultEvent, History, RemoteCall, Verdict};
 
 use self::relate::Relation;
 use crate::store::points::PointsFile;
@@ -103,7 +105,8 @@ impl<'a> Relation<'a> {
         calls.sort_by_key(|(call, _)| call.start_ns);
         let relate::Action { name, number, start_ns, .. } = self.actions[action];
         let step = |(call, basis): (&Exchange, Basis)| {
-            let [request, reply] = without_secrets(call).map(|text| shortened(&hide(text), CONTENT_CHARS));
+            let [request, reply] = without_secrets(call, self.kind(call), number, hide)
+                .map(|text| shortened(&text, CONTENT_CHARS));
             let ([from, to], name) = (self.nodes(call).clone(), self.kind(call).name.clone());
             let (after_ns, status) = ((call.start_ns - start_ns).max(0) as u64, hide(call.status.clone()));
             Step { after_ns, from, to, name, request, status, reply, basis, arm: call.arm }
@@ -137,14 +140,32 @@ impl<'a> Relation<'a> {
 }
 
 /// The request and the reply, up to the first word in either that suggests a secret.
-fn without_secrets(call: &Exchange) -> [String; 2] {
+fn without_secrets(call: &Exchange, kind: &RemoteCall, number: u64, hide: Hide) -> [String; 2] {
+    let is_grpc = kind.errors.contains(&CallError::Unavailable);
     let mut is_cut = false;
-    [&call.request, &call.reply].map(|text| match secret_in(text) {
-        _ if is_cut && !text.is_empty() => "***".to_owned(),
-        Some(word) => {
-            is_cut = true;
-            format!("{} ***", &text[..word.end])
-        }
-        None => text.clone(),
+    [&call.request, &call.reply].map(|whole| {
+        // A known secret may itself contain such a word, or be one.
+        let text = hide(whole.clone());
+        let text = match (secret_in(whole), is_cut && !text.is_empty()) {
+            (_, true) => "***".to_owned(),
+            (Some(word), _) => {
+                is_cut = true;
+                let start = hide(whole[..word.end].to_owned());
+                let kept = start.chars().zip(text.chars()).map_while(|(a, b)| (a == b).then_some(a));
+                format!("{} ***", String::from_iter(kept))
+            }
+            (None, _) => text,
+        };
+        if is_grpc { without_strings(&text, number) } else { text }
     })
+}
+
+/// The fields of gRPC have no names on the wire, so any string may be a secret. Integers and the action's number stay.
+fn without_strings(values: &str, action: u64) -> String {
+    let shown = |value: &str| match numbers_in(value).find(|&number| number == action) {
+        _ if value.bytes().all(|byte| byte.is_ascii_digit()) => value.to_owned(),
+        Some(number) => format!("*{number}*"),
+        None => "***".to_owned(),
+    };
+    Vec::from_iter(values.split(", ").map(shown)).join(", ")
 }

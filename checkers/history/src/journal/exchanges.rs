@@ -18,15 +18,6 @@ pub fn numbers_in(text: &str) -> impl Iterator<Item = u64> {
     integers.map(|number| number % STRIDE).filter(|&number| number >= FIRST_NUMBER)
 }
 
-/// The place of the first word in a call's content that suggests a secret. A JSON Web Token begins with `eyJ`.
-pub fn secret_in(text: &str) -> Option<std::ops::Range<usize>> {
-    const WORDS: &str = "passw passphrase pwd secret token credential cookie session authoriz bearer signature apikey \
-                         api_key api-key accesskey access_key private eyj";
-    let text = text.to_ascii_lowercase();
-    let found = WORDS.split(' ').filter(|word| text.contains(word));
-    found.filter_map(|word| text.find(word).map(|at| at..at + word.len())).min_by_key(|place| place.start)
-}
-
 /// One call, with the content of its request and its reply. It may hold secrets.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Exchange {
