@@ -8,6 +8,7 @@ use squall_testkit::has;
 use super::{hits, json_lines, points};
 use crate::commands::files::fits;
 use crate::squall::{Folder, RunDir, ended};
+use crate::sshd::{Machines, in_namespaces};
 
 const TEST: &str = r#"
 from squall import action, always, run
@@ -116,6 +117,50 @@ fn each_fault_at_a_call_has_its_effect_also_for_an_ordinary_user() {
         let call = calls.iter().find(|call| call.arm == Some(hit.arm)).unwrap();
         assert_eq!(format!("{}>{} {}", call.from, call.to, call.name), hit.file);
     }
+}
+
+#[test]
+fn each_fault_at_a_call_has_its_effect_on_machines_reached_by_ssh() {
+    if !has(&["python3"]) || !squall_testkit::runs_long_tests() {
+        return;
+    }
+    in_namespaces("points::calls::each_fault_at_a_call_has_its_effect_on_machines_reached_by_ssh", || {
+        let mut machines = Machines::start(2);
+        machines.folder = every_act();
+        let folder = &machines.folder;
+        for (file, name, address) in [
+            ("services.py", "(\"ledger\"", "(\"10.93.0.1\""),
+            ("test.py", "ledger:", "10.93.0.1:"),
+            ("acts.toml", "probe>ledger", "10.93.0.2>10.93.0.1"),
+        ] {
+            folder.write(
+                file,
+                std::fs::read_to_string(folder.path().join(file)).unwrap().replace(name, address),
+            );
+        }
+        let has_all = |_: &_| hits(&folder.latest()).len() == EXPECTED.len();
+        folder.repeated(EVERY_ACT, has_all, |args| ended(&mut machines.command(args))).code(0);
+        assert_every_act_had_its_effect(&folder.latest());
+        machines.until_clean();
+    });
+}
+
+#[test]
+fn a_body_of_a_gigabyte_streams_through_and_its_reply_can_be_lost() {
+    if !has(&["python3"]) {
+        return;
+    }
+    let folder = services(&["upload"], "upload");
+    folder.write("lose.toml", "[[step]]\nfault = 'call:lose-reply@upload>ledger PUT'\nfor = '1ms'");
+    folder
+        .squall_with_faults(
+            "test -t app.toml -c 1 --rate 1 --op-timeout 1m --time-limit 6s --schedule lose.toml",
+            &["call"],
+        )
+        .code(0);
+    let [sent, received] = ["upload", "ledger"].map(|name| json_lines(&folder.latest(), name).remove(0));
+    assert_eq!([&sent["crc"], &sent["outcome"]], [&received["crc"], &"reset".into()]);
+    assert!(sent["agent_kib"].as_u64().unwrap() < 100_000, "{sent}");
 }
 
 #[test]

@@ -32,8 +32,11 @@ fn store(flags: &[&str]) -> Folder {
 }
 
 /// The lines of JSON that the process with the name of its node has printed so far.
-fn json_lines(run: &RunDir, node: &str) -> Vec<Value> {
-    let log = std::fs::read_to_string(run.path(&format!("nodes/{node}/{node}.log"))).unwrap_or_default();
+fn json_lines(run: &RunDir, process: &str) -> Vec<Value> {
+    let mut nodes = std::fs::read_dir(run.path("nodes")).into_iter().flatten().flatten();
+    let log = nodes
+        .find_map(|node| std::fs::read_to_string(node.path().join(format!("{process}.log"))).ok())
+        .unwrap_or_default();
     log.lines().filter_map(|line| serde_json::from_str(line).ok()).collect()
 }
 

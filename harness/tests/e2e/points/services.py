@@ -1,17 +1,22 @@
-"""Three small programs, chosen by the first argument.
+"""Four small programs, chosen by the first argument.
 
 ledger: applies every request, and answers with the time at which it did.
 probe:  calls the ledger at each path of the other arguments in turn, and prints the outcome.
 front:  charges through the ledger. Its planted bug: it repeats the request after any error.
+upload: sends a gigabyte to the ledger at its first request.
 """
 
 import collections
+import functools
 import http.client
 import http.server
 import json
+import os
+import pathlib
 import socketserver
 import sys
 import time
+import zlib
 
 charges = collections.Counter()
 
@@ -31,9 +36,32 @@ def post(path, body, timeout):
         connection.close()
 
 
+@functools.cache
+def upload():
+    block, outcome = os.urandom(1 << 20), "answered"
+    connection = http.client.HTTPConnection("ledger", 7000)
+    connection.request("PUT", "/file", [block] * 1024, {"Content-Length": 1 << 30})
+    try:
+        connection.getresponse()
+    except ConnectionResetError:
+        outcome = "reset"
+    agent = pathlib.Path(f"/proc/{os.getppid()}")
+    assert "relay\n" in [name.read_text() for name in agent.glob("task/*/comm")]
+    peak = (agent / "status").read_text().split("VmHWM:")[1].split()[0]
+    say(crc=checksum([block] * 1024), outcome=outcome, agent_kib=int(peak))
+
+
+def checksum(blocks):
+    return functools.reduce(lambda crc, block: zlib.crc32(block, crc), blocks, 0)
+
+
 class Handler(http.server.BaseHTTPRequestHandler):
     def do_GET(self):
         self.reply(charges)
+
+    def do_PUT(self):
+        say(crc=checksum(self.rfile.read(1 << 20) for _ in range(1024)))
+        self.reply(None)
 
     def do_POST(self):
         body = self.rfile.read(int(self.headers["Content-Length"])).decode()
@@ -42,6 +70,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
                 post("/charges", body, 30)
             except OSError:
                 post("/charges", body, 30)
+        elif sys.argv[1] == "upload":
+            upload()
         elif body:
             charges[body] += 1
             say(applied=body)

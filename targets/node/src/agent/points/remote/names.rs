@@ -35,6 +35,12 @@ impl Peers {
         are_named(&names).then(|| service(node).to_owned())
     }
 
+    fn has_address(&self, node: &str, address: &str) -> bool {
+        address
+            .parse()
+            .is_ok_and(|ip| self.nodes.iter().any(|peer| peer.name == node && peer.ips.contains(&ip)))
+    }
+
     /// All calls of a node that faults spare count as those of the test.
     fn is_test(&self, route: Route) -> bool {
         route.is_test || self.own == TEST_NODE
@@ -99,7 +105,8 @@ pub struct CallPattern {
     pub is_http: bool,
     /// It selects only the calls that can get this edit.
     pub edit: Option<Edit>,
-    /// The caller and the callee: each a service or a node, and may contain `*`. The callee may have a port.
+    /// The caller and the callee: each a service, a node or its address. A name may contain `*`, and the callee may
+    /// have a port.
     ends: [String; 2],
     /// Empty for any request but those that set up a connection. A single word also selects the longer names
     /// that begin with it.
@@ -149,9 +156,10 @@ impl CallPattern {
         let is_client = if peers.is_test(route) {
             client == TEST
         } else {
-            glob(client, &own_service) || glob(client, &own)
+            glob(client, &own_service) || glob(client, &own) || peers.has_address(&own, client)
         };
-        is_client && (is_server(host(&service)) || is_server(&peer))
+        let is_address = || peers.has_address(&peer, host(server)) && is_server(host(server));
+        is_client && (is_server(host(&service)) || is_server(&peer) || is_address())
     }
 
     /// Whether it selects a request or a reply on a route of the node `peers.own`.
