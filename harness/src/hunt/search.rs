@@ -134,7 +134,7 @@ pub(crate) async fn hunt(
             search.plan.capacity.expect_heavy_runs();
         }
         while !stop.is_requested() && result.is_ok() && search.plan.capacity.admits(children.len()) {
-            match search.next() {
+            match search.next(began) {
                 Ok(Some((purpose, spec))) => {
                     under_way::begin(&search.tally.stored.hunt, &purpose.name(&spec), purpose.strategy());
                     search.spent[purpose.index()].0 += 1;
@@ -202,6 +202,7 @@ impl<'a> Search<'a> {
         // A resumed hunt must not draw the runs of its earlier sessions again.
         rng.set_stream(header.resumed.into());
         let mut cases = Cases::new(squall, store, plan.trials, plan.keep_going, plan.planner.space.options());
+        cases.chooses_load = ["rate", "concurrency"].iter().all(|flag| !plan.planner.space.is_given(flag));
         cases.resume(hunt);
         cases.open(&mut tally.stored);
         let (avoidance, spent, searched, troubled, examines_until) = Default::default();
@@ -231,17 +232,19 @@ impl<'a> Search<'a> {
     }
 
     /// The next run; `None` if an active run must end first. Trials get at most as much time as the search.
-    fn next(&mut self) -> Result<Option<(Purpose, TestSpec)>> {
+    fn next(&mut self, now: Duration) -> Result<Option<(Purpose, TestSpec)>> {
         let [(searching, searched), (trying, tried)] = self.spent;
         let has_found = self.has_found();
         // Charge the active runs in advance, so that trials do not take every place at once.
         let usual = searched / self.searched.max(1) / 2;
-        if (has_found || tried + usual * trying <= searched + usual * searching)
+        // A run of an application that the time limit will cut off only takes the processors from those that can end.
+        let is_late = self.plan.planner.space.is_application() && now + 3 * usual / 2 > self.plan.max;
+        if (has_found || is_late || tried + usual * trying <= searched + usual * searching)
             && let Some((trial, spec)) = self.cases.next(&self.tally.stored, &mut self.rng)?
         {
             return Ok(Some((Purpose::Trial(trial), spec)));
         }
-        if has_found { Ok(None) } else { self.draw() }
+        if has_found || is_late && searching + trying > 0 { Ok(None) } else { self.draw() }
     }
 
     /// The next run of the search, with frequent findings mostly avoided.
@@ -283,7 +286,7 @@ impl<'a> Search<'a> {
         let is_invalid = run.outcome == Outcome::Invalid;
         let counts = match purpose {
             Purpose::Search(_, traits) => {
-                let counts = self.plan.planner.learn(child, ended - began);
+                let counts = self.plan.planner.learn(child, &run.causes, ended - began);
                 if counts {
                     self.troubled = if run.outcome == Outcome::Error { self.troubled + 1 } else { 0 };
                 }
@@ -296,15 +299,14 @@ impl<'a> Search<'a> {
                 counts
             }
             Purpose::Trial(trial) => {
-                if !matches!(child.outcome, Err(RunError::Stopped)) {
-                    self.cases.learn(&trial, &run, &mut self.tally.stored.hunt.header);
-                }
-                if !is_invalid && !self.plan.keep_runs {
+                let is_fair = !matches!(child.outcome, Err(RunError::Stopped))
+                    && self.cases.learn(&trial, &run, &mut self.tally.stored.hunt.header);
+                if !(is_invalid && is_fair) && !self.plan.keep_runs {
                     // A leftover file is harmless.
                     let _ = std::fs::remove_file(trial.schedule);
                 }
                 // A smaller test may not work at all, which says nothing about the system.
-                child.is_decided()
+                is_fair && child.is_decided()
             }
         };
         if counts {

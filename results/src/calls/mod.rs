@@ -9,9 +9,9 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use squall_history::call_acts::{CallError, Deed, STATUS, acts};
 use squall_history::text::{count, list, one_line, printable};
-use squall_history::{Anomaly, Evaluation, FaultEvent, Phase};
+use squall_history::{Anomaly, FaultEvent, Phase};
 
-use crate::{PointHit, RunData, Suspicion};
+use crate::{PointHit, RunData, Suspicion, broken_evaluation};
 
 /// The maximum length of a call's name in a sentence.
 const NAME_CHARS: usize = 80;
@@ -91,6 +91,9 @@ pub struct CallFault {
     /// Its relation to the actions that the broken rule names.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub suspicion: Option<Suspicion>,
+    /// The number of the action to which it has that relation.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) action: Option<u64>,
     /// See [`Suspect::stage`](crate::store::traces::Suspect::stage).
     #[serde(skip_serializing_if = "String::is_empty")]
     pub(crate) stage: String,
@@ -147,6 +150,11 @@ impl CallFault {
     /// Whether it acts on other nodes than the one that has opened the connection.
     pub fn is_on_others(&self) -> bool {
         self.nodes.iter().any(|node| node != if self.is_pushed { &self.callee } else { &self.caller })
+    }
+
+    /// Whether it has hit a call of an action that the broken rule names.
+    pub fn is_in_trace(&self) -> bool {
+        self.suspicion == Some(Suspicion::InTrace)
     }
 
     /// Whether both have met the same mistake, if their traces tell.
@@ -256,13 +264,13 @@ impl CallStory {
             }
         }
         faults.sort_by_key(|fault| (fault.time_ns, fault.id));
-        let event = anomaly.witness.first().filter(|&&event| event < data.history.len());
-        let broken_ns = event.and_then(|&event| Evaluation::of(data.history.get(event))).map(|it| it.time_ns);
+        let broken_ns = broken_evaluation(&data.history, anomaly).map(|it| it.time_ns);
         for suspect in data.config.suspects().into_iter().filter(|it| Some(it.broken_ns) == broken_ns) {
             for fault in
                 faults.iter_mut().filter(|it| it.arm == suspect.arm && it.suspicion < Some(suspect.suspicion))
             {
                 (fault.suspicion, fault.stage) = (Some(suspect.suspicion), suspect.stage.clone());
+                fault.action = suspect.action;
             }
         }
         CallStory { others, ..CallStory::of(faults, &[]) }
@@ -279,7 +287,7 @@ impl CallStory {
         let cause = only(&faults)
             .or_else(|| only(faults.iter().filter(is_common)))
             .or_else(|| only(faults.iter().filter(suffices)))
-            .or_else(|| only(faults.iter().filter(|it| it.suspicion == Some(Suspicion::InTrace))));
+            .or_else(|| only(faults.iter().filter(|it| it.is_in_trace())));
         CallStory { cause: cause.cloned(), faults, others: BTreeSet::new() }
     }
 
@@ -300,18 +308,17 @@ impl CallStory {
     }
 
     fn is_traced(&self) -> bool {
-        self.cause.as_ref().is_some_and(|cause| cause.suspicion == Some(Suspicion::InTrace))
+        self.cause.as_ref().is_some_and(CallFault::is_in_trace)
     }
 
     /// `after` and the cause in these `words`, or the two faults in a trace, or else `after 7 faults at calls`.
     pub(crate) fn clause_with(&self, words: fn(&CallFault) -> String) -> Option<String> {
-        let all =
-            || match Vec::from_iter(self.faults.iter().filter(|it| it.suspicion == Some(Suspicion::InTrace)))
-                [..]
-            {
-                [first, second] => format!("{} and then {}", words(first), words(second)),
-                _ => format!("{} at calls", count(self.faults.len(), "fault")),
-            };
+        let all = || match Vec::from_iter(self.faults.iter().filter(|it| it.is_in_trace()))[..] {
+            [first, second] if first.action == second.action => {
+                format!("{} and then {}", words(first), words(second))
+            }
+            _ => format!("{} at calls", count(self.faults.len(), "fault")),
+        };
         (!self.is_empty()).then(|| format!("after {}", self.cause.as_ref().map_or_else(all, words)))
     }
 

@@ -261,6 +261,18 @@ impl Cause {
         most_suspect(&self.calls)
     }
 
+    /// Whether a fault has hit a call of an action that its rule names.
+    #[doc(hidden)]
+    pub fn is_traced(&self) -> bool {
+        self.calls.iter().any(CallFault::is_in_trace)
+    }
+
+    /// Whether its trace points to a mistake to which that of the other violation does not.
+    #[doc(hidden)]
+    pub fn is_traced_apart_from(&self, other: &Cause) -> bool {
+        self.is_traced() && other.chief_suspects().all(|fault| self.meets_mistake_of(fault) != Some(true))
+    }
+
     /// Whether one of its most suspect faults has met the same mistake as this fault, if their traces tell.
     pub(super) fn meets_mistake_of(&self, fault: &CallFault) -> Option<bool> {
         self.chief_suspects().filter_map(|own| own.meets_same_mistake(fault)).max()

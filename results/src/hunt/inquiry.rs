@@ -79,7 +79,7 @@ impl Inquiry {
             () if !self.is_established => format!("{shown}; {trials} left open which faults it needs"),
             () if needed.is_empty() => shown,
             () if needed.len() == 1 && matches!(&faults[..], [only] if only.contains('>')) => {
-                format!("{shown}; {trials} show that it needs this fault")
+                format!("{shown}, and it did not appear without this fault")
             }
             () => format!("{shown}; {trials} show that it needs {}", list(&needed)),
         }

@@ -70,6 +70,8 @@ pub(crate) struct Suspect {
     pub(crate) broken_ns: u64,
     pub(crate) arm: u64,
     pub(crate) suspicion: Suspicion,
+    /// The number of the action.
+    pub(crate) action: Option<u64>,
     /// The action's last change before the fault, and whether another followed. One mistake usually shows at all calls
     /// between two changes, and with several acts.
     pub(crate) stage: String,

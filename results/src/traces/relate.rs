@@ -43,10 +43,12 @@ pub(super) struct Relation<'a> {
     by_id: HashMap<&'a str, Option<usize>>,
 }
 
+/// The words that look random: they mix letters with digits, or have capitals as often as no name in camel case does.
 fn ids(text: &str) -> impl Iterator<Item = &str> {
-    let has = |word: &str, is_meant: fn(&u8) -> bool| word.as_bytes().iter().any(is_meant);
-    text.split(|c: char| !c.is_ascii_alphanumeric()).filter(move |word| {
-        word.len() >= ID_MIN && has(word, u8::is_ascii_digit) && has(word, u8::is_ascii_alphabetic)
+    text.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| word.len() >= ID_MIN).filter(|word| {
+        let [digits, upper, lower] = [u8::is_ascii_digit, u8::is_ascii_uppercase, u8::is_ascii_lowercase]
+            .map(|is_meant| word.bytes().filter(is_meant).count());
+        (1..word.len()).contains(&digits) || 4 * upper.min(lower) > word.len()
     })
 }
 
@@ -189,5 +191,15 @@ impl<'a> Relation<'a> {
                 owner.take_if(|owner| *owner != action);
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn ids_look_random() {
+        let text =
+            "!kXbTqzWLpoAnhYdRse:chat 1a2b3c4d 1700000000 displayname ROLLBACK UserName lastModifiedAt";
+        assert_eq!(Vec::from_iter(super::ids(text)), ["kXbTqzWLpoAnhYdRse", "1a2b3c4d"]);
     }
 }

@@ -27,7 +27,8 @@ impl Relation<'_> {
                 Some(_) => Suspicion::Near,
                 None => trace.iter().any(is_near).then_some(Suspicion::Near)?,
             };
-            Some(Suspect { broken_ns, arm: fault.arm, suspicion, stage: self.stage(action, &trace, fault) })
+            let (stage, action) = (self.stage(action, &trace, fault), Some(self.actions[action].number));
+            Some(Suspect { broken_ns, arm: fault.arm, suspicion, action, stage })
         };
         faults.iter().filter(|fault| fault.time_ns <= broken_ns).filter_map(suspect).collect()
     }

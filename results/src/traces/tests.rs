@@ -97,6 +97,14 @@ fn the_fault_in_the_trace_is_blamed_among_many() {
 }
 
 #[test]
+fn two_faults_are_told_as_a_sequence_only_if_they_hit_one_action() {
+    let mut story = story(&[(2, 3), (2, 6)]);
+    assert!(story.clause().unwrap().contains(" and then ") && story.faults[1].action == Some(FIRST + 2));
+    story.faults[1].action = Some(FIRST);
+    assert_eq!(story.clause().unwrap(), "after 2 faults at calls");
+}
+
+#[test]
 fn faults_between_the_same_two_changes_meet_one_mistake() {
     let [read, insert, commit] = [1, 2, 3].map(|call| story(&[(2, call)]).cause.unwrap());
     assert_eq!([&insert, &commit].map(|other| read.meets_same_mistake(other)), [Some(true), Some(false)]);
@@ -107,4 +115,21 @@ fn the_stored_traces_do_not_grow_with_the_number_of_calls() {
     let [few, many] =
         [200, 900].map(|orders| serde_json::to_string(&traced(orders, &[(2, 6)]).1).unwrap().len());
     assert_eq!(few, many);
+}
+
+#[test]
+fn no_part_of_a_secret_is_stored() {
+    let shown = |request: &str, errors| {
+        let (call, mut kind) =
+            (Exchange { request: request.into(), ..Exchange::default() }, RemoteCall::default());
+        kind.errors = errors;
+        without_secrets(&call, &kind, FIRST, |text| {
+            text.replace("my-secret-9", "***").replace("password", "***")
+        })[0]
+            .clone()
+    };
+    assert_eq!(shown("user=a&pass=hunter", vec![]), "user=a&pass ***");
+    assert_eq!(shown("x=my-secret-9", vec![]), "x= ***");
+    assert_eq!(shown("password=hunter", vec![]), "*** ***");
+    assert_eq!(shown("3, ann-100001, hunter654321", vec![CallError::Unavailable]), "3, *100001*, ***");
 }

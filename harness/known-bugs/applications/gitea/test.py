@@ -11,7 +11,8 @@ proposed: list[int] = []
 
 def api(t: Test, method: str, path: str, body: object = None) -> Any:
     reply = t.http(method, f"gitea:3000/api/v1/{path}", body, {"X-WEBAUTH-USER": "ada"})
-    if reply.status >= 400:
+    # If a query fails while Gitea describes a pull request, it answers with success and null.
+    if reply.status >= 400 or (reply.body is None and "/pulls" in path and not path.endswith("/merge")):
         raise OSError(f"{reply.status} {reply.body}")
     return reply.body
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 use squall_checkers::Valid;
 use squall_checkers::history::{FaultSummary, Obligation, RuleTotals, Subject, faults};
 use squall_nemeses::Aim;
+use squall_results::hunt::Cause;
 use squall_results::{Coverage, Run, RunData};
 
 use super::Planner;
@@ -24,14 +25,14 @@ const FIRST_ROUND: usize = 2;
 impl Planner<'_> {
     /// Records a run that has ended after this time. Returns `false` if it does not count because it only showed that
     /// something is impossible here, such as a single node or a power failure without FUSE.
-    pub(crate) fn learn(&mut self, child: &ChildRun, took: Duration) -> bool {
+    pub(crate) fn learn(&mut self, child: &ChildRun, causes: &[Cause], took: Duration) -> bool {
         let Some(drawn) = child.spec.seed.and_then(|seed| self.active.remove(&seed)) else { return true };
         let is_invalid = child.verdict(Valid::False).is_some();
         let counts = match &child.outcome {
             Err(RunError::Stopped) => true,
             _ if self.is_impossible(child, &drawn) || self.is_unfair(child, &drawn) => false,
             _ => {
-                self.measure(child, &drawn, took);
+                self.measure(child, causes, &drawn, took);
                 true
             }
         };
@@ -108,7 +109,7 @@ impl Planner<'_> {
         is_partial
     }
 
-    fn measure(&mut self, child: &ChildRun, drawn: &Drawn, took: Duration) {
+    fn measure(&mut self, child: &ChildRun, causes: &[Cause], drawn: &Drawn, took: Duration) {
         let is_decided = child.has_worked();
         self.space.coverage.add(Coverage::RUNS, drawn.strategy, is_decided);
         self.space.coverage.add(Coverage::NODES, &drawn.outline.nodes.to_string(), is_decided);
@@ -148,7 +149,14 @@ impl Planner<'_> {
             let is_invalid = child.verdict(Valid::False).is_some();
             for strategy in &mut self.strategies {
                 strategy.learn(
-                    &Observed { folder: run, drawn, is_invalid, journal: &data.faults, points: &points },
+                    &Observed {
+                        folder: run,
+                        drawn,
+                        is_invalid,
+                        causes,
+                        journal: &data.faults,
+                        points: &points,
+                    },
                     &mut self.space,
                 );
             }

@@ -12,10 +12,11 @@ use squall_results::hunt::{Cause, HuntRun, Inquiry, Need, Outcome, Symptom};
 use squall_results::{CallFault, Store, Suspicion};
 
 use super::experiments::{Answer, Budget, Experiments, Part, Parts, Size};
-use crate::Squall;
 use crate::environment::Environment;
 use crate::hunt::candidate::{Candidate, ONE_KEY, need_of};
+use crate::hunt::space::pace::BURST;
 use crate::run::{action_name, plan};
+use crate::{Squall, TestSpec};
 
 /// Up to this many nodes, every size is tried, since a bug may need an odd or an even number.
 const SMALL_CLUSTER: usize = 5;
@@ -28,6 +29,12 @@ const TAIL: Duration = Duration::from_secs(2);
 
 /// A fault in the trace of the action that failed is evidence only if there were this many actions for each fault.
 const ACTIONS_PER_FAULT: u64 = 5;
+
+/// Valid runs are then its control, if they had this share of the trial's operations.
+const CONTROL_SHARE: f64 = 0.5;
+
+/// The least number of clients with which a race is sought.
+const RACING_CLIENTS: usize = 4;
 
 /// A violation that is being examined.
 pub(super) struct Case {
@@ -46,6 +53,10 @@ pub(super) struct Case {
     keeps_going_from: Option<usize>,
     /// The short forms of the tests with one suspect, and of their control, until a trial of theirs is clean.
     hastened: BTreeMap<Parts, Candidate>,
+    /// The trials without faults under full load.
+    bursts: Vec<usize>,
+    /// The number of operations in the hunt's valid runs with the same workload, options and actions.
+    pub(super) valid_ops: u64,
 }
 
 /// A test that has shown a violation, and the facts that are needed to vary it.
@@ -123,6 +134,8 @@ impl Case {
             active,
             keeps_going_from,
             hastened,
+            bursts: Vec::new(),
+            valid_ops: 0,
         };
         case.suspect(cause, budget == Budget::Hunt);
         Ok(case)
@@ -179,6 +192,7 @@ impl Case {
             let seed = seed(is_repeated).or(test.spec.seed).unwrap_or_default();
             test.spec = test.written_to(&schedule(seed))?.seed(seed);
             if plan(squall, &test.spec, store, seed).is_ok() {
+                self.bursts.extend(self.is_burst(&kept).then(|| self.experiments.begun()));
                 return Ok(Some(Begun { nth: self.experiments.begin(kept), test, is_repeated }));
             }
             // The file exists only if the test has a schedule.
@@ -188,8 +202,24 @@ impl Case {
         Ok(None)
     }
 
-    pub(super) fn is_deterministic(&self) -> bool {
-        self.test.spec.deterministic
+    pub(super) fn spec(&self) -> &TestSpec {
+        &self.test.spec
+    }
+
+    fn has_faults(&self, test: &Parts) -> bool {
+        test.range(..self.faults.len()).next().is_some()
+    }
+
+    /// A race between actions needs no fault, and is rare at the rate of a sweep. So it is sought under full load.
+    fn is_burst(&self, test: &Parts) -> bool {
+        self.experiments.suspects_race && !self.has_faults(test)
+    }
+
+    /// Whether a trial under full load has ended at another violation, which may be due to its backlog.
+    pub(super) fn is_unfair(&self, trial: usize, run: &HuntRun) -> bool {
+        self.bursts.contains(&trial)
+            && !run.causes.is_empty()
+            && self.symptom.position_in(&run.causes).is_none()
     }
 
     /// The smallest test that has shown the violation.
@@ -202,7 +232,8 @@ impl Case {
         // A control must last as long as the test that has shown the violation.
         let best = &self.experiments.best;
         let is_fair = self.experiments.rate().0 == 0 || self.hastened.contains_key(best);
-        if let Some(mut short) = self.hastened.get(kept).filter(|_| is_fair).cloned() {
+        if let Some(mut short) = self.hastened.get(kept).filter(|_| is_fair && !self.is_burst(kept)).cloned()
+        {
             short.spec.keep_going = self.keeps_going_from.is_some();
             return short;
         }
@@ -235,6 +266,10 @@ impl Case {
             spec.time_limit = Duration::from_secs((self.active + JITTER).as_secs() + 1);
         }
         spec.keep_going = self.keeps_going_from.is_some();
+        if self.is_burst(kept) {
+            (spec.rate, spec.time_limit, spec.keep_going) = (Some(0.0), BURST, false);
+            spec.concurrency = self.test.clients().max(RACING_CLIENTS).to_string();
+        }
         for part in lacks {
             match part {
                 Part::Option(lacking) => spec.options.retain(|option| option != lacking),
@@ -262,6 +297,8 @@ impl Case {
 
     /// Learns from a trial that has ended. If its test is now the smallest, returns the index of its violation.
     pub(super) fn learn(&mut self, trial: usize, run: &HuntRun) -> Option<usize> {
+        let (has_faults, is_burst) =
+            (self.has_faults(self.experiments.test(trial)), self.bursts.contains(&trial));
         let experiments = &mut self.experiments;
         if let Some(at) = self.symptom.position_in(&run.causes) {
             let mut test = experiments.test(trial).clone();
@@ -281,10 +318,23 @@ impl Case {
             {
                 experiments.traced =
                     Some((test.clone(), if suspicion == Suspicion::InTrace { 1 } else { 2 }));
+                if suspicion == Suspicion::InTrace {
+                    experiments.suspects_race &= experiments.is_established();
+                    if CONTROL_SHARE * run.ops as f64 <= self.valid_ops as f64 {
+                        experiments.assume_control();
+                    }
+                }
             }
+            experiments.suspects_race |= is_burst;
             return experiments.hit(trial, &test).then_some(at);
         }
+        if is_burst && !experiments.is_established() {
+            experiments.suspects_race = false;
+        }
         let is_whole = match run.outcome {
+            // It was too short for a control.
+            _ if is_burst && !experiments.suspects_race => false,
+            Outcome::Invalid if is_burst => false,
             Outcome::Valid => true,
             // Another violation may have ended the trial early. The next ones go on after it.
             Outcome::Invalid => trial >= *self.keeps_going_from.get_or_insert(experiments.begun()),
@@ -292,8 +342,7 @@ impl Case {
             Outcome::Unknown => run.lacks_faults,
             Outcome::Error => false,
         };
-        if experiments.traced.is_none() && experiments.test(trial).range(..self.faults.len()).next().is_some()
-        {
+        if experiments.traced.is_none() && has_faults {
             self.hastened.remove(experiments.test(trial));
         }
         experiments.miss(trial, if is_whole { Answer::Clean } else { Answer::Void });
@@ -377,7 +426,6 @@ mod tests {
     use squall_results::CallFault;
 
     use super::*;
-    use crate::TestSpec;
 
     /// The smallest test of a bug that shows in the tests for which `shows` holds, and the number of trials.
     fn reduced(schedule: &str, budget: Budget, shows: impl Fn(&Candidate) -> bool) -> (Candidate, usize) {

@@ -14,8 +14,9 @@ use std::path::PathBuf;
 use anyhow::Result;
 use rand::Rng as _;
 use rand_chacha::ChaCha8Rng;
+use squall_checkers::history::RuleKind;
 use squall_results::hunt::{
-    Cause, Finding, Header, Hunt, HuntRun, HuntWriter, Inquiry, Need, Sighting, Status, Symptom,
+    Cause, Finding, Header, Hunt, HuntRun, HuntWriter, Inquiry, Need, Outcome, Sighting, Status, Symptom,
 };
 use squall_results::{Run, Store, seed_hex};
 
@@ -34,6 +35,16 @@ const EXAMINED_MAX: usize = 8;
 
 /// A violation gets this many trials in a row before another has its turn. They suffice for a simple bug.
 const TURN: usize = 6;
+
+/// This many trials on a violation with a fault in its trace come before all others.
+const QUICK: usize = 3;
+
+/// The workload, the options and the actions of a test.
+type Work = (Option<String>, Vec<String>, Option<String>);
+
+fn work(spec: &TestSpec) -> Work {
+    (spec.workload.clone(), spec.options.clone(), spec.actions.clone())
+}
 
 /// A trial under way.
 pub(super) struct Trial {
@@ -54,6 +65,7 @@ struct Examined {
     cause: Cause,
     /// The record as an earlier session of the hunt has left it.
     earlier: Inquiry,
+    is_known: bool,
     is_done: bool,
 }
 
@@ -81,7 +93,11 @@ pub(super) struct Cases<'a> {
     splits: bool,
     /// The options that the hunt varies.
     options: Vec<String>,
+    /// Whether the hunt chooses the load.
+    pub(super) chooses_load: bool,
     cases: Vec<Examined>,
+    /// The number of operations in valid runs.
+    valid_ops: HashMap<Work, u64>,
     /// The tests of the invalid runs that are stored, by id.
     specs: HashMap<String, TestSpec>,
     /// The violations whose runs cannot be repeated.
@@ -96,8 +112,8 @@ impl<'a> Cases<'a> {
         splits: bool,
         options: Vec<String>,
     ) -> Cases<'a> {
-        let (cases, specs, failed) = Default::default();
-        Cases { squall, store, trials_max, splits, options, cases, specs, failed }
+        let (chooses_load, cases, valid_ops, specs, failed) = Default::default();
+        Cases { squall, store, trials_max, splits, options, chooses_load, cases, valid_ops, specs, failed }
     }
 
     /// Continues the trials that an earlier session left unfinished, each from its smallest test.
@@ -109,10 +125,12 @@ impl<'a> Cases<'a> {
         }
     }
 
-    /// Notes the test of an invalid run.
+    /// Notes the test of an invalid run, or the operations of a valid one.
     pub(super) fn remember(&mut self, run: &HuntRun, spec: &TestSpec) {
         if !run.causes.is_empty() {
             self.specs.insert(run.id.clone(), spec.clone());
+        } else if run.outcome == Outcome::Valid {
+            *self.valid_ops.entry(work(spec)).or_default() += run.ops;
         }
     }
 
@@ -136,7 +154,7 @@ impl<'a> Cases<'a> {
                 Some(case) => {
                     case.describe(&mut record);
                     hunt.header.inquiries.push(record);
-                    self.cases.push(case);
+                    self.cases.push(Examined { is_known: finding.status != Status::New, ..case });
                 }
                 None => self.failed.push(origin),
             }
@@ -167,12 +185,16 @@ impl<'a> Cases<'a> {
         };
         let test = Candidate::with_schedule(spec, &config.schedule).ok()?;
         let origin = Origin { test, cause, guess, options: &self.options };
-        let case = Case::open(origin, Symptom::of(cause), Budget::Hunt, self.squall, self.store).ok()?;
+        let mut case = Case::open(origin, Symptom::of(cause), Budget::Hunt, self.squall, self.store).ok()?;
+        let rule = hunt.header.rules.iter().find(|it| Some(&*it.totals.rule.name) == cause.signature.rule());
+        let ignores_backlog = rule.is_some_and(|it| it.totals.rule.kind != RuleKind::Eventually);
+        case.experiments.suspects_race = self.chooses_load && ignores_backlog && !cause.calls.is_empty();
         case.names_all_faults.then(|| Examined {
             case,
             at,
             cause: cause.clone(),
             earlier: record.clone(),
+            is_known: false,
             is_done: false,
         })
     }
@@ -191,13 +213,15 @@ impl<'a> Cases<'a> {
             let record = &hunt.header.inquiries[case.at];
             earlier.contains(&record) && !record.is_established && self.is_active(case)
         };
-        if earlier.len() >= most || self.cases.iter().any(is_open) {
+        if earlier.len() >= most {
             return None;
         }
+        let must_wait = self.cases.iter().any(is_open);
         let origins: Vec<_> = earlier.iter().filter_map(|record| hunt.sighted(&record.origin)).collect();
         let smallest: Vec<_> = earlier.iter().filter_map(|record| hunt.sighted(&record.smallest)).collect();
         let (needs, runs) = (finding.needs(hunt), finding.runs(hunt));
         let is_worth = |run: &HuntRun, cause: &Cause| match finding.status {
+            _ if must_wait && !origins.iter().all(|(_, other)| cause.is_traced_apart_from(other)) => false,
             // A known finding is examined only to learn how to avoid it.
             Status::Known | Status::Gone => cause.earlier.is_empty() && runs.len() > 1,
             Status::New if earlier.is_empty() => true,
@@ -220,7 +244,7 @@ impl<'a> Cases<'a> {
         let is_known_workload =
             |run: &HuntRun| origins.iter().any(|(other, _)| other.workload == run.workload);
         left.min_by_key(|(_, (run, cause))| {
-            (is_known_workload(run), cause.chief_suspects().count(), cause.earlier.len())
+            (is_known_workload(run), !cause.is_traced(), cause.chief_suspects().count(), cause.earlier.len())
         })
         .map(|(seen, _)| seen)
     }
@@ -238,7 +262,14 @@ impl<'a> Cases<'a> {
                 && !(other.waits() && own.waits())
         };
         let is_confirmed = || own.rate().0 > 0 && self.cases.iter().any(confirms);
-        !examined.is_done && examined.trials() < self.trials_max && !is_confirmed() && own.next().is_some()
+        // Further trials would tell how to avoid a rule that breaks without faults, but this hunt stops at it.
+        let is_plain =
+            || examined.cause.signature.rule().is_some() && own.is_established() && own.needs().is_empty();
+        (self.splits || examined.is_known || !is_plain())
+            && !examined.is_done
+            && examined.trials() < self.trials_max
+            && !is_confirmed()
+            && own.next().is_some()
     }
 
     /// Whether a trial is due or under way.
@@ -262,13 +293,19 @@ impl<'a> Cases<'a> {
         let hunt = &stored.hunt;
         loop {
             let due = self.cases.iter().enumerate().filter(|(_, case)| self.is_due(case));
-            let first = due.min_by_key(|(_, case)| delay(case, stored) + case.trials() / TURN);
+            let first = due.min_by_key(|(_, case)| {
+                // A trace mostly settles its case in a trial or two.
+                let is_quick = case.cause.is_traced()
+                    && case.trials() < QUICK
+                    && !case.case.experiments.is_established();
+                (!is_quick, delay(case, stored) + case.trials() / TURN)
+            });
             let Some((at, _)) = first else { return Ok(None) };
             let examined = &mut self.cases[at];
             let suffix = format!("{}.{}.{}", hunt.header.resumed, examined.at, examined.trials());
             let name = |seed: u64| format!("{}-{suffix}", seed_hex(seed));
             let schedule = |seed: u64| hunt.schedules_dir().join(format!("{}.toml", name(seed)));
-            let is_deterministic = examined.case.is_deterministic();
+            let is_deterministic = examined.case.spec().deterministic;
             let seed =
                 |is_repeated: bool| (is_repeated && is_deterministic).then(|| rng.random::<u32>().into());
             let _ = std::fs::create_dir_all(hunt.schedules_dir());
@@ -280,9 +317,10 @@ impl<'a> Cases<'a> {
         }
     }
 
-    /// Learns from a trial that has ended, and updates the record of its violation.
-    pub(super) fn learn(&mut self, trial: &Trial, run: &HuntRun, header: &mut Header) {
+    /// Learns from a trial that has ended, and updates the record of its violation. Returns whether it counts as a run.
+    pub(super) fn learn(&mut self, trial: &Trial, run: &HuntRun, header: &mut Header) -> bool {
         let examined = &mut self.cases[trial.case];
+        examined.case.valid_ops = self.valid_ops.get(&work(examined.case.spec())).copied().unwrap_or(0);
         let record = &mut header.inquiries[examined.at];
         if let Some(cause) = examined.case.learn(trial.nth, run) {
             record.smallest = Sighting { run: run.id.clone(), cause };
@@ -297,6 +335,7 @@ impl<'a> Cases<'a> {
         examined.describe(record);
         record.is_done = !self.is_active(&self.cases[trial.case]);
         self.cases[trial.case].is_done = record.is_done;
+        !self.cases[trial.case].case.is_unfair(trial.nth, run)
     }
 }
 

@@ -21,6 +21,7 @@ use std::path::PathBuf;
 use rand::seq::IndexedRandom as _;
 use rand_chacha::ChaCha8Rng;
 use squall_checkers::FaultEvent;
+use squall_results::hunt::Cause;
 use squall_results::{Coverage, CrashPoint, Run};
 
 use crate::hunt::space::dealer::Dealer;
@@ -110,6 +111,7 @@ pub(super) struct Observed<'a> {
     pub(super) folder: &'a Run,
     pub(super) drawn: &'a Drawn,
     pub(super) is_invalid: bool,
+    pub(super) causes: &'a [Cause],
     pub(super) journal: &'a [FaultEvent],
     pub(super) points: &'a [CrashPoint],
 }

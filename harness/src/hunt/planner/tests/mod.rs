@@ -320,7 +320,7 @@ fn a_hunt_stops_drawing_only_the_faults_that_were_refused_in_a_run() {
             not_begun: None,
             refused_fault: refused.map(str::to_owned),
         };
-        let counts = planner.learn(&child, Duration::ZERO);
+        let counts = planner.learn(&child, &[], Duration::ZERO);
         let has_points =
             planner.shares().iter().any(|&(at, _)| planner.strategies[at].name() == "crash points");
         (counts, planner.space.allows(3, "power"), has_points)

@@ -123,6 +123,8 @@ pub(super) struct Experiments {
     /// A test whose trial has had its faults in or near the trace of the action that failed, and the number of hits
     /// and of clean trials without them that suffice because of this.
     pub(super) traced: Option<(Parts, usize)>,
+    /// Whether a trial without faults comes before all but those of the faults in the traces.
+    pub(super) suspects_race: bool,
     budget: Budget,
     trials: Vec<(Parts, Answer)>,
     /// The tests that cannot be run.
@@ -145,6 +147,7 @@ impl Experiments {
             guess,
             suspects,
             traced,
+            suspects_race: false,
             budget,
             trials,
             impossible,
@@ -159,6 +162,14 @@ impl Experiments {
     pub(super) fn assume_rate(&mut self, hits: usize, runs: usize) {
         for nth in 0..runs {
             self.trials.push((self.best.clone(), if nth < hits { Answer::Hit } else { Answer::Clean }));
+        }
+    }
+
+    /// Counts earlier valid runs as a clean trial without faults.
+    pub(super) fn assume_control(&mut self) {
+        let control = self.with_faults(&[]);
+        if self.count(&control, &[Answer::Clean]) == 0 {
+            self.trials.push((control, Answer::Clean));
         }
     }
 
@@ -269,7 +280,8 @@ impl Experiments {
     }
 
     fn traced_trials(&self) -> Option<usize> {
-        self.traced.as_ref().filter(|(test, _)| *test == self.best).map(|(_, trials)| *trials)
+        let (test, trials) = self.traced.as_ref().filter(|_| self.budget == Budget::Hunt)?;
+        (*test == self.best).then_some(*trials)
     }
 
     fn hits_needed(&self) -> usize {
@@ -424,12 +436,24 @@ impl Experiments {
         if self.trials.len() >= GIVE_UP && self.trials.iter().all(|(_, answer)| *answer != Answer::Hit) {
             return None;
         }
-        for (test, trials) in self.of_suspects() {
+        let control =
+            Some(self.with_faults(&[])).filter(|it| !self.has_tried(it) && !self.impossible.contains(it));
+        let is_in_trace =
+            |test: &Parts| self.faults(test).all(|(at, _)| self.suspects.contains(&(at, Suspicion::InTrace)));
+        let (tests, has_hit) = (self.of_suspects(), self.rate().0 > 0);
+        let is_open = |test: &Parts| self.count(test, &[Answer::Clean, Answer::Void]) == 0;
+        if self.suspects_race && !has_hit && !tests.iter().any(|(test, _)| is_in_trace(test) && is_open(test))
+        {
+            match self.count(&self.with_faults(&[]), &[Answer::Pending]) {
+                0 if control.is_none() => {}
+                _ => return control,
+            }
+        }
+        for (test, trials) in tests {
             let answers = Vec::from_iter(self.answers(&test));
             if answers.contains(&Answer::Pending) {
-                // Its control is needed whatever its answer.
-                return Some(self.with_faults(&[]))
-                    .filter(|it| !self.has_tried(it) && !self.impossible.contains(it));
+                // Earlier runs may do as the control of a fault in a trace. Any other needs one whatever its answer.
+                return control.filter(|_| !is_in_trace(&test));
             } else if answers.len() < trials {
                 return Some(test);
             }

@@ -68,6 +68,10 @@ impl Fault<'_> {
         }
     }
 
+    pub(super) fn loses_reply(&self) -> bool {
+        matches!(self.act, Act::AtCall(act) if act.deed() == Deed::Reset && act.is_at_reply())
+    }
+
     /// Whether it holds an action after a read, so that another can pass.
     pub(super) fn is_race(&self) -> bool {
         self.call.is_read_only && matches!(self.act, Act::AtCall(act) if act.deed() == Deed::Delay)

@@ -12,8 +12,7 @@ use rand::Rng as _;
 use rand::seq::SliceRandom as _;
 use rand_chacha::ChaCha8Rng;
 use squall_checkers::history::call_acts::Deed;
-use squall_results::hunt::Cause;
-use squall_results::{CallFault, Coverage, Suspicion};
+use squall_results::{CallFault, Coverage};
 
 use self::faults::{Act, Fault, Rank, Sweep, item_of};
 use self::timetable::Timetable;
@@ -29,8 +28,11 @@ const ROOM_S: [f64; 2] = [14.0, 25.0];
 /// A run without time for this many actions may leave one of them out.
 const ACTIONS_MIN: f64 = 15.0;
 
-/// The number of runs of the sweep that come before those of other strategies.
+/// The number of runs of the sweep that come before those of other strategies. More do until the first faults are done.
 const URGENT_RUNS: usize = 3;
+
+/// How often a fault keeps its place because an earlier failure in its run may have hidden its own.
+const HIDDEN_MAX: u64 = 2;
 
 const SLOWDOWNS_MAX: i32 = 3;
 
@@ -93,9 +95,8 @@ impl SingleCalls {
     /// Notes the results of the faults that a run has planned.
     fn judge(&mut self, planned: BTreeSet<String>, run: &Observed<'_>, space: &mut Space<'_>) {
         let (injected, calls) = (CallFault::all(run.journal), run.folder.calls().unwrap_or_default());
-        let data = run.is_invalid.then(|| run.folder.load().ok()).flatten();
-        let mut guilty = Vec::from_iter(data.iter().flat_map(Cause::of_run).flat_map(|cause| cause.calls));
-        guilty.retain(|fault| fault.suspicion == Some(Suspicion::InTrace));
+        let guilty =
+            Vec::from_iter(run.causes.iter().flat_map(|cause| &cause.calls).filter(|it| it.is_in_trace()));
         let is_whole = run
             .folder
             .totals()
@@ -115,6 +116,9 @@ impl SingleCalls {
             }
             space.coverage.add(Coverage::CALLS, &item, !own.is_empty());
             let is_guilty = guilty.iter().any(|fault| item_of(fault) == item);
+            let follows_failure = own.iter().any(|fault| guilty.iter().any(|it| it.time_ns < fault.time_ns));
+            let keeps_place =
+                follows_failure && space.coverage.get(Coverage::CALLS, &item).tried <= HIDDEN_MAX;
             let outcomes = self.outcomes.entry(item).or_default();
             let hit = calls.iter().filter(|call| own.iter().any(|fault| call.arm == Some(fault.arm)));
             outcomes.actions.extend(hit.flat_map(|call| call.actions.clone()).filter(|_| !run.is_invalid));
@@ -122,6 +126,7 @@ impl SingleCalls {
             outcomes.delay += match uses {
                 _ if is_guilty => GUILTY,
                 // A rule names only its first failure, which may have hidden this one.
+                _ if keeps_place => 0,
                 Some(_) if run.is_invalid => OPEN / 2,
                 Some(uses) if uses.actions.is_subset(&outcomes.actions) => PASSED,
                 _ => OPEN,
@@ -164,16 +169,24 @@ fn fill<'a>(
     items
 }
 
-/// The faults in the order of their turns, and otherwise in random order, since close faults can hide each other.
+/// The faults in the order of their turns. Within a turn, each call gets one fault before any gets another, and a lost
+/// reply first. Otherwise the order is random, since close faults can hide each other.
 fn queue<'a>(
     sweep: &Sweep<'a>,
     turn_of: impl Fn(&Fault<'a>) -> u64,
+    tried: &dyn Fn(&str) -> u64,
     rng: &mut ChaCha8Rng,
 ) -> Vec<(u64, Fault<'a>)> {
     let mut queue = Vec::from_iter(sweep.all().into_iter().map(|fault| (turn_of(&fault), fault)));
     queue.shuffle(rng);
-    queue.sort_by_key(|(turn, _)| *turn);
-    queue
+    queue.sort_by_cached_key(|(turn, fault)| (*turn, tried(&fault.item()), !fault.loses_reply()));
+    let mut earlier = HashMap::<(u64, &str), u64>::new();
+    let mut rounds = Vec::from_iter(queue.into_iter().map(|(turn, fault)| {
+        let round = earlier.entry((turn, fault.key)).and_modify(|round| *round += 1).or_default();
+        ((turn, tried(&fault.item()), *round), fault)
+    }));
+    rounds.sort_by_key(|(order, _)| *order);
+    rounds.into_iter().map(|((turn, ..), fault)| (turn, fault)).collect()
 }
 
 impl Strategy for SingleCalls {
@@ -189,8 +202,10 @@ impl Strategy for SingleCalls {
         (!space.acts.is_empty()).then_some(14.0)
     }
 
-    fn is_urgent(&self, _: &Turn<'_>) -> bool {
+    fn is_urgent(&self, turn: &Turn<'_>) -> bool {
+        let is_first = |fault: &Fault<'_>| self.turn_of(fault, turn) == 0;
         self.drawn < URGENT_RUNS
+            || turn.space.is_application() && self.sweep(turn.space).all().iter().any(is_first)
     }
 
     fn draw(&mut self, turn: &mut Turn<'_>) -> Option<Outline> {
@@ -198,10 +213,10 @@ impl Strategy for SingleCalls {
         self.planned.retain(|seed, _| turn.active.contains_key(seed));
         let (space, rng) = (turn.space, &mut turn.rng.clone());
         let (room, sweep) = (self.room(space), self.sweep(space));
-        let queue = queue(&sweep, |fault| self.turn_of(fault, turn), rng);
+        let tried = |item: &str| space.coverage.get(Coverage::CALLS, item).tried;
+        let queue = queue(&sweep, |fault| self.turn_of(fault, turn), &tried, rng);
         let in_pairs = queue.first()?.0 >= PASSED && rng.random_bool(0.5);
         let mut table = Timetable::new(&sweep, self.rate(space), 2_f64.powi(self.slowdowns));
-        let tried = |item: &str| space.coverage.get(Coverage::CALLS, item).tried;
         let items = fill(&mut table, &queue, (room.as_secs_f64(), in_pairs), &tried);
         let length =
             Duration::from_secs_f64(table.length().max((ACTIONS_MIN / self.rate(space)).min(ROOM_S[1])));

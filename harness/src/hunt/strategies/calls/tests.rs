@@ -56,8 +56,10 @@ fn brief_faults_at_changes_come_first_and_a_transaction_fails_only_at_its_commit
     let (acts, rng) = (Vec::from_iter(CallAct::all()), &mut ChaCha8Rng::seed_from_u64(1));
     let sweep = Sweep { services: &services, acts: &acts, mortal: &["db".to_owned()] };
     let (mut left, mut runs, mut steps) =
-        (queue(&sweep, |fault| fault.rank as u64, rng), Vec::new(), Vec::new());
+        (queue(&sweep, |fault| fault.rank as u64, &|_| 0, rng), Vec::new(), Vec::new());
     assert!(left.last().unwrap().1.key.ends_with("alive"));
+    let mut rounds = left[..6].chunks(3).map(|round| BTreeSet::from_iter(round.iter().map(|(_, it)| it.key)));
+    assert!(left[..3].iter().all(|(_, it)| it.loses_reply()) && rounds.all(|calls| calls.len() == 3));
     while !left.is_empty() {
         let mut table = Timetable::new(&sweep, 20.0, 1.0);
         let items = fill(&mut table, &left, (10.0, false), &|_| 0);
@@ -75,7 +77,7 @@ fn brief_faults_at_changes_come_first_and_a_transaction_fails_only_at_its_commit
     );
 
     let mut table = Timetable::new(&sweep, 20.0, 1.0);
-    fill(&mut table, &queue(&sweep, |_| PASSED, rng), (10.0, true), &|_| 1);
+    fill(&mut table, &queue(&sweep, |_| PASSED, &|_| 1, rng), (10.0, true), &|_| 1);
     assert!(
         table.steps.len() >= 2 && table.steps.chunks_exact(2).all(|two| (two[1].at - two[0].at).abs() < 0.1)
     );

@@ -64,7 +64,7 @@ impl<'a> Timetable<'a> {
     /// the same time as the caller's last fault, and so comes during the recovery from that.
     pub(super) fn add(&mut self, fault: &Fault<'a>, tried: u64, follows: bool, room: f64) -> bool {
         let Fault { act, key, call, uses, .. } = *fault;
-        let (caller, pattern) = (call.link()[0].as_str(), self.sweep.services.pattern(key));
+        let caller = call.link()[0].as_str();
         let period = (1.0 / (self.rate * uses.per_operation)).clamp(APART_S, PERIOD_MAX_S);
         let lasts = if fault.is_race() {
             (OVERTAKERS * period).min(PERIOD_MAX_S)
@@ -102,7 +102,7 @@ impl<'a> Timetable<'a> {
         } else {
             (uses.per_operation.round() as u64).clamp(1, PLACES_MAX)
         };
-        let mut end = at;
+        let (pattern, mut end) = (self.sweep.services.pattern(key), at);
         for place in if is_first_choice { 0..places } else { tried % places..tried % places + 1 } {
             let counted = if place == 0 { pattern.clone() } else { format!("{pattern}#{}", place + 1) };
             let mut step = match act {
