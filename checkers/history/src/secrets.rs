@@ -22,6 +22,7 @@ const WORDS: [&str; 2] = ["pass", "pwd"];
 /// In the content of a call, these suggest a secret too. A JSON Web Token begins with `eyJ`.
 const HINTS: [&str; 8] =
     ["credential", "cookie", "session", "authoriz", "bearer", "signature", "private", "eyj"];
+const HINT_WORDS: [&str; 2] = ["pw", "otp"];
 
 const SEPARATORS: [char; 3] = ['-', '_', '.'];
 
@@ -33,7 +34,7 @@ pub fn is_secret(name: &str) -> bool {
         || ENDINGS.iter().any(|ending| letters.ends_with(ending))
 }
 
-/// The place of the first word in a call's content that suggests a secret.
+/// The place of the first word in a call's content that suggests a secret, or of the `://` before a login.
 pub fn secret_in(text: &str) -> Option<Range<usize>> {
     let text = text.as_bytes();
     let is_boundary = |at: usize| match (text[..at].last(), text.get(at)) {
@@ -45,9 +46,28 @@ pub fn secret_in(text: &str) -> Option<Range<usize>> {
     (0..text.len()).find_map(|at| {
         let first = text[at].to_ascii_lowercase();
         let end_of = |word: &&str| (word.as_bytes()[0] == first).then(|| end_of(word, text, at))?;
-        let whole = || WORDS.iter().find_map(end_of).filter(|&end| is_boundary(at) && is_boundary(end));
-        Some(at..ENDINGS.iter().chain(&HINTS).find_map(end_of).or_else(whole)?)
+        let whole = || {
+            WORDS
+                .iter()
+                .chain(&HINT_WORDS)
+                .find_map(end_of)
+                .filter(|&end| is_boundary(at) && is_boundary(end))
+        };
+        Some(
+            at..ENDINGS
+                .iter()
+                .chain(&HINTS)
+                .find_map(end_of)
+                .or_else(whole)
+                .or_else(|| before_login(text, at))?,
+        )
     })
+}
+
+/// The end of `://` at this place, if a user and a password follow.
+fn before_login(text: &[u8], at: usize) -> Option<usize> {
+    let authority = text[at..].strip_prefix(b"://")?.split(|byte| b"/ \"".contains(byte)).next()?;
+    authority.iter().skip_while(|&&byte| byte != b':').any(|&byte| byte == b'@').then_some(at + 3)
 }
 
 /// The end of a word that begins at this place, in any case. A separator may stand before `key`.
@@ -69,6 +89,10 @@ mod tests {
             assert!(is_secret(name) && secret_in(&format!("\u{e9} {name}=1")).is_some(), "{name}");
         }
         assert_eq!(secret_in("{userPass: 1, token: 2}"), Some(5..9));
+        assert_eq!(
+            ["smtp://bob:x@mail", "http://api:80/a@b", "pw=x"].map(secret_in),
+            [Some(4..7), None, Some(0..2)]
+        );
         assert_eq!(secret_in("the passenger has passed the bypass, key_job, api"), None);
     }
 }
