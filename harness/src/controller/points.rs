@@ -33,6 +33,7 @@ const READY_MAX: Duration = Duration::from_secs(1);
 #[derive(Clone)]
 pub(crate) struct Points {
     pub(crate) triggers: Triggers,
+    pub(crate) counts_per_action: bool,
     pub(crate) target: Arc<dyn Target>,
     /// The nodes on which faults act, and the handle for the calls of the test.
     pub(crate) callers: Vec<NodeHandle>,
@@ -51,6 +52,9 @@ impl Points {
         let arm = async |node: &NodeHandle| {
             let peers = Peers { own: node.name().to_owned(), nodes: all.nodes.iter().map(peer).collect() };
             node.points::<()>(PointsRequest::Introduce(peers)).await?;
+            if self.counts_per_action {
+                node.points::<()>(PointsRequest::CountPerAction).await?;
+            }
             node.points::<Status>(PointsRequest::Arm { arms: self.triggers.arms(node.name()) }).await
         };
         try_join_all(self.callers.iter().map(arm)).await.map(drop).context("arming crash points")

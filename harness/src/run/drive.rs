@@ -61,10 +61,10 @@ impl<'a> Driver<'a> {
     ) -> Result<(Driver<'a>, Generators)> {
         let Ready { mut config, workload, schedule, overtime, clients: connected, rules, owed } = ready;
         let (spec, target, seed) = (&run.system.spec, &run.system.target, config.seed);
-        let (triggers, has_points) = (schedule.triggers(), schedule.recording().is_some());
+        let mut monitors = Monitors::new(run, cluster, &schedule);
         // This arms the steps at time zero, which the agents must know before the first client starts.
         let Composition { nemeses, generator: faults, final_generator: heal } = schedule.compose(seed);
-        let mut monitors = Monitors::arm(run, cluster, triggers, has_points).await?;
+        monitors.arm(cluster).await?;
         let start = Instant::now();
         config.set_zero(SystemTime::now());
         supervised::begin_history()?;

@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use anyhow::Result;
 use squall_checkers::Op;
-use squall_nemeses::{Chaos, Effects, Triggers};
+use squall_nemeses::{Chaos, Effects, Schedule, Triggers};
 use squall_targets::Cluster;
 use squall_targets::cluster::test_calls;
 use squall_targets::user_test::program::ACTIONS;
@@ -39,29 +39,27 @@ pub(super) struct Monitors {
 }
 
 impl Monitors {
-    /// Arms the crash points that the first operation of a client may reach.
-    pub(super) async fn arm(
-        run: &Context,
-        cluster: &Cluster,
-        triggers: Triggers,
-        has_points: bool,
-    ) -> Result<Monitors> {
-        let target = &run.system.target;
+    pub(super) fn new(run: &Context, cluster: &Cluster, schedule: &Schedule) -> Monitors {
+        let (target, triggers) = (&run.system.target, schedule.triggers());
         let (exposed, spared) =
             cluster.nodes.split_at(cluster.without_last(target.spared_nodes()).nodes.len());
         let test = test_calls::node().inspect(|_| test_calls::include(spared));
-        let points = has_points.then(|| Points {
+        let points = schedule.recording().map(|_| Points {
+            counts_per_action: schedule.is_once_per_action(),
             triggers: triggers.clone(),
             target: target.clone(),
             callers: exposed.iter().chain(test).cloned().collect(),
             start: Instant::now(),
         });
-        if let Some(points) = &points {
-            points.begin(cluster).await?;
-        }
         let (events, healed) = (mpsc::unbounded_channel().0, watch::Sender::new(false));
         let (of_main_phase, of_whole_run) = (JoinSet::new(), JoinSet::new());
-        Ok(Monitors { triggers, points, events, healed, of_main_phase, of_whole_run, crashes: None })
+        Monitors { triggers, points, events, healed, of_main_phase, of_whole_run, crashes: None }
+    }
+
+    /// Arms the crash points that the first operation of a client may reach.
+    pub(super) async fn arm(&self, cluster: &Cluster) -> Result<()> {
+        let Some(points) = &self.points else { return Ok(()) };
+        points.begin(cluster).await
     }
 
     /// Makes the interpreter receive the monitors' events.

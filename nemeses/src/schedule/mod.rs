@@ -290,6 +290,12 @@ impl Schedule {
         self.points.max(self.plot.triggers.recording())
     }
 
+    /// The key `once-per-action` of its file.
+    #[doc(hidden)]
+    pub fn is_once_per_action(&self) -> bool {
+        self.plot.once_per_action
+    }
+
     /// Checks that each fault of a run with this seed is available here. An unavailable fault is left out if only
     /// swarms name it or the schedule allows skipping, unless it is the last fault. Returns one sentence per fault that
     /// was left out.

@@ -1,6 +1,7 @@
 //! The crash points that the controller has armed, and the calls that are held at them: a system call is kept
 //! blocked, and the relay keeps a request or a reply.
 
+use std::cell::LazyCell;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -123,18 +124,24 @@ impl Holds {
     }
 
     /// Counts a call for each armed point that it matches. If a point reaches its count, returns the wait that holds
-    /// the call. For a pattern that selects the call, `matches` says whether it can be held now.
+    /// the call. For a pattern that selects the call, `matches` says whether it can be held now. A `place` replaces
+    /// the count.
     pub(super) fn hold(
         self: &Arc<Self>,
         subject: Subject,
         matches: impl Fn(&Pattern) -> Option<bool>,
+        place: impl FnOnce() -> Option<u64>,
         point: impl FnOnce(&Pattern) -> Point,
     ) -> Option<Wait> {
-        let (state, mut due) = (&mut *self.state.locked(), None);
+        let (state, place, mut due) = (&mut *self.state.locked(), LazyCell::new(place), None);
         for (id, armed) in state.armed.iter_mut().filter(|(_, armed)| armed.reached.is_none()) {
             let Some(can_hold) = matches(&armed.pattern) else { continue };
             armed.calls += 1;
-            if can_hold && due.is_none() && armed.calls >= armed.pattern.nth() {
+            let nth = armed.pattern.nth();
+            if can_hold
+                && due.is_none()
+                && (nth == 1 || place.map_or(armed.calls >= nth, |place| place == nth))
+            {
                 due = Some((*id, armed));
             }
         }

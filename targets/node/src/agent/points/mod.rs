@@ -188,6 +188,7 @@ impl Points {
                 return Ok(json!([calls]));
             }
             PointsRequest::Await => {}
+            PointsRequest::CountPerAction => log.locked().counts_per_action = true,
             PointsRequest::Release { arm, after_ms } => holds.release(arm, Duration::from_millis(after_ms)),
             PointsRequest::Ready => _ = self.advance(Stage::Restart, Stage::Running),
             PointsRequest::Disarm => holds.disarm(),
@@ -248,7 +249,7 @@ impl Observer for Points {
         };
         self.watching
             .holds
-            .hold(Subject::Thread(call.thread), matches, |_| point(&key, &site, &stack))
+            .hold(Subject::Thread(call.thread), matches, || None, |_| point(&key, &site, &stack))
             .map(Observed::Later)
     }
 }

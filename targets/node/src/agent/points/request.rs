@@ -22,6 +22,8 @@ pub enum PointsRequest {
     /// Waits until the [`Status`] has changed since the last `Arm`, or until the next such request. The agent serves
     /// other requests meanwhile.
     Await,
+    /// From now on, the `#N` of a pattern counts within the action that a call names.
+    CountPerAction,
     /// Keeps a held call waiting until it is released. Reply: its [`Point`], or `null` if the call no longer waits.
     Claim {
         /// See [`Arm::id`].

@@ -48,7 +48,7 @@ impl Watcher for Watching {
             let point = log.peers.point(route, call);
             if event.stage == Stage::Request { point } else { point.at_reply() }
         };
-        self.holds.hold(Subject::Call(number), matches, point)
+        self.holds.hold(Subject::Call(number), matches, || log.place_in_action(number), point)
     }
 
     fn read(&self, origin: &Origin, quotes: &[Quote]) {

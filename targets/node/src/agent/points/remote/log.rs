@@ -18,6 +18,9 @@ const BYTES_MAX: usize = 32 << 20;
 /// The reply and the content of a call are recorded until this many later calls have begun.
 const RECENT: usize = 4096;
 
+/// The calls of one action are sought among this many of their kind.
+const ALIKE_MAX: usize = 128;
+
 /// An agent recognizes this many actions. A greater number is more likely a time-out or a size.
 const ACTIONS_MAX: u64 = 9999;
 
@@ -43,6 +46,7 @@ fn size(call: &Exchange) -> usize {
 pub(in crate::agent::points) struct Log {
     pub(in crate::agent::points) peers: Peers,
     pub(in crate::agent::points) stage: Stage,
+    pub(in crate::agent::points) counts_per_action: bool,
     kinds: Vec<Kind>,
     /// The indices of the kinds.
     by_name: BTreeMap<(Route, String), usize>,
@@ -140,13 +144,34 @@ impl Log {
     }
 
     /// The numbers of the actions that a call or its transaction names.
-    pub(in crate::agent::points) fn actions_of(&self, (link, id): CallNumber) -> Vec<u64> {
-        let earlier =
-            self.calls.iter().rev().take(RECENT).filter(|(other, call)| call.link == link && *other <= id);
+    pub(in crate::agent::points) fn actions_of(&self, number: CallNumber) -> Vec<u64> {
+        self.actions_among(self.calls.len(), number)
+    }
+
+    /// The same, for a call among this many first ones.
+    fn actions_among(&self, first: usize, (link, id): CallNumber) -> Vec<u64> {
+        let earlier = self
+            .calls
+            .range(..first)
+            .rev()
+            .take(RECENT)
+            .filter(|(other, call)| call.link == link && *other <= id);
         let own = earlier.take_while(|(other, call)| *other == id || call.is_in_transaction);
         let numbers =
             own.flat_map(|(_, call)| call.telling(&self.kinds[call.kind].call)).flat_map(numbers_in);
         numbers.filter(|&number| number < FIRST_NUMBER + ACTIONS_MAX).collect()
+    }
+
+    /// How many calls of its kind the action of a call has made so far, if they are counted and it names only one.
+    pub(in crate::agent::points) fn place_in_action(&self, number: CallNumber) -> Option<u64> {
+        let actions = self.counts_per_action.then(|| self.actions_of(number))?;
+        let action = actions.first().filter(|&first| actions.iter().all(|it| it == first))?;
+        let mut earlier = self.calls.iter().enumerate().rev().take(RECENT);
+        let (_, (_, own)) = earlier.find(|(_, (id, call))| (call.link, *id) == number)?;
+        let alike = earlier.filter(|(_, (_, call))| call.kind == own.kind).take(ALIKE_MAX);
+        let of_action =
+            alike.filter(|(at, (id, call))| self.actions_among(at + 1, (call.link, *id)).contains(action));
+        Some(1 + of_action.count() as u64)
     }
 
     /// Notes that a call was claimed under this arm id.
@@ -202,6 +227,19 @@ impl Log {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn calls_of_interleaved_actions_are_counted_apart() {
+        let (mut log, mut call) = (Log { counts_per_action: true, ..Log::default() }, Call::default());
+        let route = Route { peer: ([10, 0, 0, 1], 80).into(), is_test: false };
+        let contents = ["100001", "100002", "100001", "none", "100001 100002", "100002"];
+        let places = contents.into_iter().zip(0..).map(|(content, link)| {
+            (call.effect, call.opening) = (squall_wire::Effect::Write, content.to_owned());
+            log.add(route, ((link, 0), 0), &call);
+            log.place_in_action((link, 0))
+        });
+        assert_eq!(Vec::from_iter(places), [Some(1), Some(1), Some(2), None, None, Some(3)]);
+    }
 
     #[test]
     fn the_oldest_calls_make_room_and_still_count() {
