@@ -93,7 +93,7 @@ impl Outputs<'_> {
             }
             let _ = writeln!(
                 text,
-                "  found after {:.0} s, in {} of {}; the shortest took {:.1} s",
+                "  found after {:.0} s; seen in {} of {}; the shortest took {:.1} s",
                 finding.after_s(hunt),
                 finding.counted(hunt),
                 Vec::from_iter(finding.workloads(hunt)).join(", "),

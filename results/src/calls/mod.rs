@@ -94,6 +94,9 @@ pub struct CallFault {
     /// The number of the action to which it has that relation.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) action: Option<u64>,
+    /// Of equal suspicions, the one with the lower rank is the likelier.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rank: Option<u32>,
     /// See [`Suspect::stage`](crate::store::traces::Suspect::stage).
     #[serde(skip_serializing_if = "String::is_empty")]
     pub(crate) stage: String,
@@ -159,9 +162,19 @@ impl CallFault {
 
     /// Whether both have met the same mistake, if their traces tell.
     pub(crate) fn meets_same_mistake(&self, other: &CallFault) -> Option<bool> {
-        let is_same = self.stage == other.stage || self.is_on_others() && self.nodes == other.nodes;
+        // A caller that does not retry after a conflict fails at every statement.
+        let conflict = |it: &CallFault| {
+            it.error().filter(|it| it.is_conflict()).and(parts(&it.call)).map(|[from, ..]| from.to_owned())
+        };
+        let is_same = self.stage == other.stage
+            || conflict(self).is_some_and(|it| Some(it) == conflict(other))
+            || self.is_on_others() && self.nodes == other.nodes;
         (!self.stage.is_empty() && !other.stage.is_empty())
             .then(|| self.is_like(other) || is_same && self.is_on_others() == other.is_on_others())
+    }
+
+    fn error(&self) -> Option<CallError> {
+        self.act.split_once('=')?.1.parse().ok()
     }
 
     pub(crate) fn effect(&self) -> Act {
@@ -186,8 +199,7 @@ impl CallFault {
 
     /// The effect as a participle, which follows "was": `lost`, `killed`.
     pub(crate) fn participle(&self) -> String {
-        let error = self.act.split_once('=').and_then(|(_, error)| error.parse().ok());
-        let status = error.unwrap_or(CallError::Status(STATUS)).words();
+        let status = self.error().unwrap_or(CallError::Status(STATUS)).words();
         match self.effect() {
             Act::LoseRequest | Act::LoseReply if self.act.ends_with("+silent") => "lost silently".to_owned(),
             Act::LoseRequest | Act::LoseReply => "lost".to_owned(),
@@ -270,7 +282,7 @@ impl CallStory {
                 faults.iter_mut().filter(|it| it.arm == suspect.arm && it.suspicion < Some(suspect.suspicion))
             {
                 (fault.suspicion, fault.stage) = (Some(suspect.suspicion), suspect.stage.clone());
-                fault.action = suspect.action;
+                (fault.action, fault.rank) = (suspect.action, Some(suspect.rank));
             }
         }
         CallStory { others, ..CallStory::of(faults, &[]) }

@@ -72,7 +72,10 @@ pub(crate) struct Suspect {
     pub(crate) suspicion: Suspicion,
     /// The number of the action.
     pub(crate) action: Option<u64>,
+    /// Of equal suspicions, the one with the lower rank is the likelier.
+    #[serde(default)]
+    pub(crate) rank: u32,
     /// The action's last change before the fault, and whether another followed. One mistake usually shows at all calls
-    /// between two changes, and with several acts.
+    /// between two changes, and with several acts. An action that has failed has only one stage.
     pub(crate) stage: String,
 }

@@ -18,7 +18,7 @@ use squall_history::{Anomaly, Evaluation, FaultEvent, History, RemoteCall, Verdi
 
 use self::relate::Relation;
 use crate::store::points::PointsFile;
-use crate::store::traces::{Basis, Comparison, Step, Trace};
+use crate::store::traces::{Basis, Comparison, Step, Suspicion, Trace};
 use crate::{CallFault, Run, broken_evaluation};
 
 /// The most broken rules that are traced, and the most actions of each in which suspects are sought.
@@ -27,6 +27,9 @@ const ACTIONS_MAX: usize = 3;
 /// The most calls of a stored trace, and the length of each request and reply.
 const STEPS_MAX: usize = 60;
 const CONTENT_CHARS: usize = 300;
+
+/// The least length of a value that identifies an action.
+const TELLING_MIN: usize = 6;
 
 /// Hides the secrets that a run knows of.
 type Hide = fn(String) -> String;
@@ -50,9 +53,13 @@ impl Run {
         let broken =
             verdict.all_anomalies().into_iter().filter_map(|it| Some((it, broken_evaluation(history, it)?)));
         for (anomaly, evaluation) in broken.take(RULES_MAX) {
-            let (named, broken_ns) = (relation.named_by(anomaly, &evaluation), evaluation.time_ns);
+            let ((named, most), broken_ns) =
+                (relation.named_by(history, anomaly, &evaluation), evaluation.time_ns);
             suspects.extend(
-                named.iter().take(ACTIONS_MAX).flat_map(|&it| relation.suspects(it, &faults, broken_ns)),
+                named
+                    .iter()
+                    .take(ACTIONS_MAX)
+                    .flat_map(|&it| relation.suspects(it, &faults, broken_ns, most)),
             );
             file.traces.extend(named.first().map(|&failed| Comparison {
                 broken_ns,
@@ -66,14 +73,32 @@ impl Run {
 }
 
 impl<'a> Relation<'a> {
-    /// The actions that a broken rule names, in its order.
-    fn named_by(&self, anomaly: &Anomaly, evaluation: &Evaluation) -> Vec<usize> {
-        let mut named = Vec::from_iter(self.named_in(&evaluation.details_text()));
-        let action = |event: &usize| self.actions.binary_search_by_key(event, |action| action.event).ok();
-        named.extend(anomaly.witness.iter().filter_map(action));
+    /// The actions that a broken rule names, in its order, and the strongest suspicion that this supports. A short
+    /// number in its details may be a count, which equals the result of an action by chance. In an error it is a line
+    /// or a status, and would point to whichever action has had a fault.
+    fn named_by(
+        &self,
+        history: &History,
+        anomaly: &Anomaly,
+        evaluation: &Evaluation,
+    ) -> (Vec<usize>, Suspicion) {
+        let (mut named, mut doubtful) =
+            (Vec::from_iter(self.named_in(&evaluation.details_text())), Vec::new());
+        let (pairs, values) = (history.pairs(), evaluation.values());
+        for &event in &anomaly.witness {
+            let Ok(action) = self.actions.binary_search_by_key(&event, |action| action.event) else {
+                continue;
+            };
+            let text = history.get(pairs.of(event).unwrap_or(event)).values_text(&pairs);
+            if values.iter().any(|value| value.len() >= TELLING_MIN && text.contains(value)) {
+                named.push(action);
+            } else if self.actions[action].is_ok {
+                doubtful.push(action);
+            }
+        }
         let mut seen = BTreeSet::new();
         named.retain(|&action| seen.insert(action));
-        named
+        if named.is_empty() { (doubtful, Suspicion::Near) } else { (named, Suspicion::InTrace) }
     }
 
     /// An action of the same name as the first `named` that succeeded without a fault. It has as many of the same calls

@@ -5,18 +5,26 @@ use std::collections::BTreeSet;
 use squall_history::exchanges::Exchange;
 use squall_history::node_names::service;
 
-use super::relate::Relation;
+use super::relate::{Action, Relation};
 use crate::CallFault;
+use crate::calls::Act;
 use crate::store::traces::{Basis, Suspect, Suspicion};
 
 /// A fault is near an action if it comes within this time of a call that its node has made or answered for it.
 const NEAR_NS: i64 = 500_000_000;
 
 impl Relation<'_> {
-    /// The suspects among the faults, for the rule that was broken at `broken_ns` and names this action.
-    pub(super) fn suspects(&self, action: usize, faults: &[CallFault], broken_ns: u64) -> Vec<Suspect> {
+    /// The suspects among the faults, for the rule that was broken at `broken_ns` and names this action. None
+    /// gets more than the `most` suspicion.
+    pub(super) fn suspects(
+        &self,
+        action: usize,
+        faults: &[CallFault],
+        broken_ns: u64,
+        most: Suspicion,
+    ) -> Vec<Suspect> {
         let trace = self.trace(action);
-        let suspect = |fault: &CallFault| {
+        let suspect = |(fault, rank): (&CallFault, u32)| {
             let time_ns = fault.time_ns as i64;
             let is_near = |(call, _): &(&Exchange, _)| {
                 (call.start_ns..call.end_ns.unwrap_or(call.start_ns) + NEAR_NS).contains(&time_ns)
@@ -28,14 +36,52 @@ impl Relation<'_> {
                 None => trace.iter().any(is_near).then_some(Suspicion::Near)?,
             };
             let (stage, action) = (self.stage(action, &trace, fault), Some(self.actions[action].number));
-            Some(Suspect { broken_ns, arm: fault.arm, suspicion, action, stage })
+            Some(Suspect { broken_ns, arm: fault.arm, suspicion: suspicion.min(most), action, rank, stage })
         };
-        faults.iter().filter(|fault| fault.time_ns <= broken_ns).filter_map(suspect).collect()
+        let mut earlier = Vec::from_iter(faults.iter().filter(|fault| fault.time_ns <= broken_ns));
+        earlier.sort_by_cached_key(|fault| self.unlikeliness(action, &trace, fault));
+        earlier.into_iter().zip(0..).filter_map(suspect).collect()
+    }
+
+    /// Orders the faults. A broken call of another action is the least likely, and then a request that was simply made
+    /// again. If the action has failed, the last fault before that is the likeliest; else one that leaves a doubt.
+    fn unlikeliness(
+        &self,
+        action: usize,
+        trace: &[(&Exchange, Basis)],
+        fault: &CallFault,
+    ) -> impl Ord + use<> {
+        let breaks_call = !matches!(fault.effect(), Act::Kill | Act::Pause | Act::Other);
+        let hit = self
+            .log
+            .calls
+            .iter()
+            .zip(&self.owners)
+            .find(|(call, _)| breaks_call && call.arm == Some(fault.arm));
+        let is_of_others = hit.is_some_and(|(_, it)| !it.actions.is_empty() && !it.actions.contains(&action));
+        let is_repeated = hit.is_some_and(|(hit, _)| {
+            let mut own = trace.iter().filter(|(_, basis)| *basis > Basis::Overlap);
+            !fault.is_at_reply() && own.any(|(call, _)| call.kind == hit.kind && call.start_ns > hit.start_ns)
+        });
+        let action = &self.actions[action];
+        let before_failure = (action.end_ns as u64).checked_sub(fault.time_ns).filter(|_| !action.is_ok);
+        (
+            is_of_others,
+            is_repeated,
+            !fault.is_on_others(),
+            before_failure.unwrap_or(u64::MAX),
+            !fault.is_at_reply(),
+        )
     }
 
     /// See [`Suspect::stage`]. Other services work on the action at the same time, so the changes of those that had to
     /// handle the fault count first.
     fn stage(&self, action: usize, trace: &[(&Exchange, Basis)], fault: &CallFault) -> String {
+        let Action { name, is_ok, end_ns, .. } = self.actions[action];
+        // An action that is not atomic leaves a part of its work behind wherever it is cut off.
+        if !is_ok && fault.time_ns as i64 <= end_ns {
+            return format!("{name} fails");
+        }
         let calls =
             trace.iter().filter(|(call, basis)| *basis > Basis::Overlap && !self.kind(call).is_of_test);
         let (calls, time_ns) = (calls.map(|(call, _)| (call, self.kind(call))), fault.time_ns as i64);
@@ -54,7 +100,7 @@ impl Relation<'_> {
             let is_new = before.iter().all(|(_, earlier)| earlier.name != kind.name);
             call.start_ns > time_ns && involved.contains(&*kind.from) && is_new
         });
-        let last = last.map_or(self.actions[action].name.to_owned(), |(_, kind)| kind.key());
+        let last = last.map_or(name.to_owned(), |(_, kind)| kind.key());
         format!("{} after {last}", if goes_on { "goes on" } else { "stops" })
     }
 }

@@ -97,6 +97,54 @@ fn the_fault_in_the_trace_is_blamed_among_many() {
 }
 
 #[test]
+fn a_count_in_a_rule_does_not_name_an_action() {
+    let named = |details: &str| {
+        let [failed, done] = [FIRST, FIRST + 1].map(|number| Op::new("like").value(number));
+        let ends = [failed.clone().kind(Type::Fail).error("test.py:5"), done.clone().kind(Type::Ok).value(7)];
+        let mut broken = Evaluation::new(Rule::new("counted", RuleKind::Always), Truth::False);
+        broken.details = details.into();
+        let history = History::from_iter([failed, done].into_iter().zip(ends).flat_map(<[Op; 2]>::from));
+        let mentioned = if details.contains('5') { [0, 1] } else { [2, 3] };
+        Relation::of(&history, &Exchanges::default()).named_by(
+            &history,
+            &Anomaly::new("", "", mentioned),
+            &broken,
+        )
+    };
+    assert!(named("5 are stored").0.is_empty());
+    assert_eq!(named("7 are stored"), (vec![1], Suspicion::Near));
+    assert_eq!(named("100002 is lost"), (vec![1], Suspicion::InTrace));
+}
+
+#[test]
+fn the_last_fault_before_an_action_fails_is_its_first_suspect() {
+    let action = Op::new("create").value(FIRST);
+    let history = History::from_iter([action.clone(), action.kind(Type::Fail).at(25 * MS)]);
+    let call = |arm: u64| Exchange {
+        start_ns: (10 * arm * MS) as i64,
+        request: FIRST.to_string(),
+        arm: Some(arm),
+        ..Exchange::default()
+    };
+    let log = Exchanges { kinds: vec![Default::default()], calls: [1, 2, 3].map(call).into() };
+    let faults = [1, 2, 3].map(|arm| CallFault {
+        act: "lose-reply".into(),
+        arm,
+        time_ns: 10 * arm * MS,
+        ..CallFault::default()
+    });
+    let suspects = Relation::of(&history, &log).suspects(0, &faults, u64::MAX, Suspicion::InTrace);
+    let seen = Vec::from_iter(suspects.iter().map(|it| (it.arm, it.stage.as_str())));
+    assert_eq!(seen, [(2, "create fails"), (1, "create fails"), (3, "stops after create")]);
+}
+
+#[test]
+fn a_caller_that_never_retries_a_conflict_has_one_mistake() {
+    let conflict = |call| CallFault { act: "error=deadlock".into(), ..story(&[(2, call)]).cause.unwrap() };
+    assert_eq!([4, 6].map(|call| conflict(2).meets_same_mistake(&conflict(call))), [Some(true), Some(false)]);
+}
+
+#[test]
 fn two_faults_are_told_as_a_sequence_only_if_they_hit_one_action() {
     let mut story = story(&[(2, 3), (2, 6)]);
     assert!(story.clause().unwrap().contains(" and then ") && story.faults[1].action == Some(FIRST + 2));

@@ -40,6 +40,11 @@ const ERRORS: [(CallError, &str, &str); 6] = [
 ];
 
 impl CallError {
+    /// Whether it asks the caller to repeat its transaction.
+    pub fn is_conflict(self) -> bool {
+        matches!(self, CallError::Deadlock | CallError::Serialization)
+    }
+
     /// Whether a caller can get it although its call has taken effect. A gateway's errors can; a database's cannot.
     pub fn may_follow_effect(self) -> bool {
         matches!(self, CallError::Status(_) | CallError::Unavailable)

@@ -51,7 +51,7 @@ pub(super) struct Case {
     active: Duration,
     /// The number of the first trial that goes on after a violation.
     keeps_going_from: Option<usize>,
-    /// The short forms of the tests with one suspect, and of their control, until a trial of theirs is clean.
+    /// The short forms of the tests with one suspect, until a trial of theirs is clean.
     hastened: BTreeMap<Parts, Candidate>,
     /// The trials without faults under full load.
     bursts: Vec<usize>,
@@ -141,10 +141,10 @@ impl Case {
         Ok(case)
     }
 
-    /// Puts the faults first that the traces point to. Among equals, one that leaves a change in doubt is the likelier.
+    /// Puts the faults first that the traces point to.
     fn suspect(&mut self, cause: &Cause, hastens: bool) {
         let mut suspects = Vec::from_iter(cause.calls.iter().filter(|seen| seen.suspicion.is_some()));
-        suspects.sort_by_key(|seen| Reverse((seen.suspicion, seen.is_on_others(), seen.is_at_reply())));
+        suspects.sort_by_key(|seen| (Reverse(seen.suspicion), seen.rank));
         for seen in suspects {
             let meant = (0..self.faults.len()).filter(|&at| is_seen_as(&self.faults[at].0, seen));
             let at = meant.max_by_key(|&at| self.faults[at].0.call.as_ref().map(String::len));
@@ -154,12 +154,19 @@ impl Case {
             };
             self.experiments.suspects.extend(seen.suspicion.map(|suspicion| (at, suspicion)));
             let alone = self.experiments.with_faults(&[at]);
-            if let Some(short) =
+            if let Some(mut short) =
                 self.candidate(&alone).hastened(Duration::from_nanos(seen.time_ns), TAIL).filter(|_| hastens)
             {
-                self.hastened
-                    .entry(self.experiments.with_faults(&[]))
-                    .or_insert_with(|| short.with_entries(|_, _| None));
+                // With one client, time alone tells the action of a call.
+                if !seen.is_in_trace()
+                    && self.faults[at]
+                        .0
+                        .fault
+                        .act()
+                        .is_some_and(|act| !act.takes_time() && !act.is_on_caller())
+                {
+                    "1".clone_into(&mut short.spec.concurrency);
+                }
                 self.hastened.insert(alone, short);
             }
         }
@@ -206,13 +213,9 @@ impl Case {
         &self.test.spec
     }
 
-    fn has_faults(&self, test: &Parts) -> bool {
-        test.range(..self.faults.len()).next().is_some()
-    }
-
     /// A race between actions needs no fault, and is rare at the rate of a sweep. So it is sought under full load.
     fn is_burst(&self, test: &Parts) -> bool {
-        self.experiments.suspects_race && !self.has_faults(test)
+        self.experiments.suspects_race && test.range(..self.faults.len()).next().is_none()
     }
 
     /// Whether a trial under full load has ended at another violation, which may be due to its backlog.
@@ -229,11 +232,13 @@ impl Case {
 
     /// The test with only these parts.
     fn candidate(&self, kept: &Parts) -> Candidate {
-        // A control must last as long as the test that has shown the violation.
-        let best = &self.experiments.best;
-        let is_fair = self.experiments.rate().0 == 0 || self.hastened.contains_key(best);
-        if let Some(mut short) = self.hastened.get(kept).filter(|_| is_fair && !self.is_burst(kept)).cloned()
-        {
+        // A control is as long as the test that has shown the violation, and has the same clients.
+        let best = self.hastened.get(&self.experiments.best);
+        let short = match *kept == self.experiments.with_faults(&[]) {
+            true => best.map(|short| short.with_entries(|_, _| None)),
+            false => self.hastened.get(kept).cloned(),
+        };
+        if let Some(mut short) = short.filter(|_| !self.is_burst(kept)) {
             short.spec.keep_going = self.keeps_going_from.is_some();
             return short;
         }
@@ -297,8 +302,7 @@ impl Case {
 
     /// Learns from a trial that has ended. If its test is now the smallest, returns the index of its violation.
     pub(super) fn learn(&mut self, trial: usize, run: &HuntRun) -> Option<usize> {
-        let (has_faults, is_burst) =
-            (self.has_faults(self.experiments.test(trial)), self.bursts.contains(&trial));
+        let is_burst = self.bursts.contains(&trial);
         let experiments = &mut self.experiments;
         if let Some(at) = self.symptom.position_in(&run.causes) {
             let mut test = experiments.test(trial).clone();
@@ -342,7 +346,7 @@ impl Case {
             Outcome::Unknown => run.lacks_faults,
             Outcome::Error => false,
         };
-        if experiments.traced.is_none() && has_faults {
+        if experiments.rate().0 == 0 || *experiments.test(trial) != experiments.best {
             self.hastened.remove(experiments.test(trial));
         }
         experiments.miss(trial, if is_whole { Answer::Clean } else { Answer::Void });
@@ -425,6 +429,7 @@ fn reached(faults: &[(Mention, Need)], test: &Parts, cause: &Cause, met: impl Fn
 mod tests {
     use squall_results::CallFault;
 
+    use super::super::experiments::clean_runs_needed;
     use super::*;
 
     /// The smallest test of a bug that shows in the tests for which `shows` holds, and the number of trials.
@@ -469,6 +474,32 @@ mod tests {
             shrunk.schedule_text(),
             Candidate::with_schedule(shrunk.spec.clone(), once).unwrap().schedule_text()
         );
+    }
+
+    #[test]
+    fn a_suspected_race_is_tried_under_full_load_once_and_that_is_no_control() {
+        for is_race in [true, false] {
+            let (squall, dir) = (Squall::new(), tempfile::tempdir().unwrap());
+            let (store, path) = (Store::open(dir.path()), dir.path().join("trial.toml"));
+            let spec = TestSpec::from_flags(["--rate", "5"]).unwrap();
+            let test = Candidate::with_schedule(spec, "step = [{ fault = 'kill', for = '1s' }]").unwrap();
+            let cause = &Cause { earlier: vec![Need::named("kill")], ..Cause::default() };
+            let origin = Origin { test, cause, guess: None, options: &[] };
+            let mut case = Case::open(origin, Symptom::of(cause), Budget::Hunt, &squall, &store).unwrap();
+            case.experiments.suspects_race = true;
+            let mut calm = Vec::new();
+            while !case.experiments.is_established() {
+                let Begun { nth, test, .. } =
+                    case.begin(|_| None, |_| path.clone(), &squall, &store).unwrap().unwrap();
+                let has_faults = !test.entries().is_empty();
+                calm.extend(test.spec.rate.filter(|_| !has_faults));
+                let causes = Vec::from_iter((is_race || has_faults).then(|| cause.clone()));
+                case.learn(nth, &HuntRun { outcome: Outcome::Valid, causes, ..HuntRun::default() });
+            }
+            let controls = if is_race { 0 } else { clean_runs_needed(3, 3) };
+            assert_eq!(calm, [vec![0.0], vec![5.0; controls]].concat());
+            assert_eq!(case.smallest().spec.rate == Some(0.0), is_race);
+        }
     }
 
     #[test]

@@ -452,8 +452,7 @@ impl Experiments {
         for (test, trials) in tests {
             let answers = Vec::from_iter(self.answers(&test));
             if answers.contains(&Answer::Pending) {
-                // Earlier runs may do as the control of a fault in a trace. Any other needs one whatever its answer.
-                return control.filter(|_| !is_in_trace(&test));
+                return None;
             } else if answers.len() < trials {
                 return Some(test);
             }

@@ -118,7 +118,7 @@ impl<'a> Sweep<'a> {
     /// `None` if another fault has the same effect: a transaction that is cut off is rolled back at whichever
     /// statement, and a read leaves nothing behind.
     fn rank(&self, act: CallAct, call: &RemoteCall) -> Option<Rank> {
-        let is_conflict = matches!(act.error(), Some(CallError::Deadlock | CallError::Serialization));
+        let is_conflict = act.error().is_some_and(CallError::is_conflict);
         Some(match act.deed() {
             // To most callers these are one more way to lose a request.
             Deed::Error

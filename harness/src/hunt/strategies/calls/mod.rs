@@ -31,7 +31,7 @@ const ACTIONS_MIN: f64 = 15.0;
 /// The number of runs of the sweep that come before those of other strategies. More do until the first faults are done.
 const URGENT_RUNS: usize = 3;
 
-/// How often a fault keeps its place because an earlier failure in its run may have hidden its own.
+/// How often a brief fault keeps its place because another failure in its run may have hidden its own.
 const HIDDEN_MAX: u64 = 2;
 
 const SLOWDOWNS_MAX: i32 = 3;
@@ -101,10 +101,9 @@ impl SingleCalls {
             .folder
             .totals()
             .is_some_and(|it| it.duration_ns as u128 >= run.drawn.outline.time_limit.as_nanos());
-        let mut usual = self.sweep(space).all();
-        usual.retain(|fault| fault.rank == Rank::Brief && planned.contains(&fault.item()));
-        let missed =
-            usual.iter().filter(|fault| injected.iter().all(|it| item_of(it) != fault.item())).count();
+        let brief = self.sweep(space).all().into_iter().filter(|fault| fault.rank == Rank::Brief);
+        let usual = &BTreeSet::from_iter(brief.map(|fault| fault.item())) & &planned;
+        let missed = usual.difference(&injected.iter().map(item_of).collect()).count();
         // The callers need longer to get over a fault, and the missed ones keep their places.
         let was_hasty = is_whole && missed > 2 && 3 * missed > usual.len() && self.slowdowns < SLOWDOWNS_MAX;
         self.slowdowns += i32::from(was_hasty);
@@ -116,9 +115,9 @@ impl SingleCalls {
             }
             space.coverage.add(Coverage::CALLS, &item, !own.is_empty());
             let is_guilty = guilty.iter().any(|fault| item_of(fault) == item);
-            let follows_failure = own.iter().any(|fault| guilty.iter().any(|it| it.time_ns < fault.time_ns));
-            let keeps_place =
-                follows_failure && space.coverage.get(Coverage::CALLS, &item).tried <= HIDDEN_MAX;
+            let keeps_place = !guilty.is_empty()
+                && usual.contains(&item)
+                && space.coverage.get(Coverage::CALLS, &item).tried <= HIDDEN_MAX;
             let outcomes = self.outcomes.entry(item).or_default();
             let hit = calls.iter().filter(|call| own.iter().any(|fault| call.arm == Some(fault.arm)));
             outcomes.actions.extend(hit.flat_map(|call| call.actions.clone()).filter(|_| !run.is_invalid));
