@@ -3,6 +3,8 @@
 //! A *family* holds the names that different checkers give to one defect. An anomaly that is not in the table is a
 //! family of its own. The ids of findings depend on the families, so a name must not move to another.
 
+use squall_history::{Anomaly, Evaluation, History, RuleTotals};
+
 pub(crate) const LOST_WRITE: &str = "lost-write";
 pub(crate) const STALE_READ: &str = "stale-read";
 pub(crate) const NONLINEARIZABLE: &str = "nonlinearizable";
@@ -121,4 +123,11 @@ pub(crate) fn reports_loss(kind: &str) -> bool {
 /// Whether the checker of a set reports an element that a read lacks under this name.
 pub(crate) fn reports_missing_element(kind: &str) -> bool {
     [LOST_WRITE, STALE_READ].contains(&kind)
+}
+
+/// The evaluation that an anomaly reports, if it is a broken rule.
+pub fn broken_evaluation(history: &History, anomaly: &Anomaly) -> Option<Evaluation> {
+    let event =
+        anomaly.witness.first().filter(|&&at| anomaly.kind == RuleTotals::ANOMALY && at < history.len());
+    Evaluation::of(history.get(*event?))
 }

@@ -21,6 +21,8 @@ mod store;
 mod traces;
 mod trend;
 
+#[doc(hidden)]
+pub use anomalies::broken_evaluation;
 pub use calls::{CallFault, CallStory};
 pub use comparison::{Comparison, Row};
 #[doc(hidden)]
@@ -32,7 +34,7 @@ pub use report::context::listing::{Around, Entry, Listing, Selection};
 #[doc(hidden)]
 pub use report::context::reread::Reread;
 #[doc(hidden)]
-pub use report::rules::{broken_evaluation, one_line, table::standings};
+pub use report::rules::{one_line, table::standings};
 pub use report::{Availability, Losses, Outline, Report, halves};
 pub use serve::{router, serve};
 pub use stats::activity::Activity;

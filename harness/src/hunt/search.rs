@@ -301,7 +301,7 @@ impl<'a> Search<'a> {
             Purpose::Trial(trial) => {
                 let is_fair = !matches!(child.outcome, Err(RunError::Stopped))
                     && self.cases.learn(&trial, &run, &mut self.tally.stored.hunt.header);
-                if !(is_invalid && is_fair) && !self.plan.keep_runs {
+                if !(self.plan.keep_runs || is_invalid && is_fair) {
                     // A leftover file is harmless.
                     let _ = std::fs::remove_file(trial.schedule);
                 }

@@ -7,7 +7,7 @@ use squall_history::{Anomaly, Crash, Evaluation, Fault, JournalEffects, Verdict,
 use super::blame::{self, Near};
 use super::html::capitalized;
 use super::ops::{OpRow, Ops};
-use super::rules::broken_evaluation;
+use crate::anomalies::broken_evaluation;
 use crate::{CallStory, RunData, line_kind};
 
 /// The maximum number of anomalies in cards; more would slow the page down. The rest are still marked on the

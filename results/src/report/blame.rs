@@ -3,9 +3,9 @@
 use squall_history::{Anomaly, Effects, Fault, History, JournalEffects, OpRef, Process, Type, Value};
 
 use super::ops::{OpRow, Ops, Outcome, split};
-use super::rules::broken_evaluation;
 use super::units;
 use crate::RunData;
+use crate::anomalies::broken_evaluation;
 
 /// A fault that ended more than this long before an operation is considered unrelated to it.
 const RECENT_FAULT_NS: u64 = 2_000_000_000;

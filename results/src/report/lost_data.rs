@@ -4,9 +4,9 @@ use squall_history::{Anomaly, Crash, Fault, FaultEvent, faults};
 
 use super::blame::{self, When};
 use super::ops::Ops;
-use super::rules::broken_evaluation;
 use super::units::span;
 use crate::RunData;
+use crate::anomalies::broken_evaluation;
 
 /// For each node in the receipt of a power failure, the age in milliseconds of the oldest change that it lost.
 fn ages(event: &FaultEvent) -> impl Iterator<Item = (u64, &String)> {

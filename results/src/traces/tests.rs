@@ -100,7 +100,10 @@ fn the_fault_in_the_trace_is_blamed_among_many() {
 fn a_count_in_a_rule_does_not_name_an_action() {
     let named = |details: &str| {
         let [failed, done] = [FIRST, FIRST + 1].map(|number| Op::new("like").value(number));
-        let ends = [failed.clone().kind(Type::Fail).error("test.py:5"), done.clone().kind(Type::Ok).value(7)];
+        let ends = [
+            Op { error: Some("test.py:5".into()), ..failed.clone().kind(Type::Fail) },
+            done.clone().kind(Type::Ok).value(7),
+        ];
         let mut broken = Evaluation::new(Rule::new("counted", RuleKind::Always), Truth::False);
         broken.details = details.into();
         let history = History::from_iter([failed, done].into_iter().zip(ends).flat_map(<[Op; 2]>::from));
@@ -145,7 +148,7 @@ fn a_caller_that_never_retries_a_conflict_has_one_mistake() {
 }
 
 #[test]
-fn two_faults_are_told_as_a_sequence_only_if_they_hit_one_action() {
+fn two_faults_are_reported_as_a_sequence_only_if_they_hit_one_action() {
     let mut story = story(&[(2, 3), (2, 6)]);
     assert!(story.clause().unwrap().contains(" and then ") && story.faults[1].action == Some(FIRST + 2));
     story.faults[1].action = Some(FIRST);

@@ -5,7 +5,7 @@ use squall_history::Evaluation;
 use squall_history::text::shortened;
 
 use super::{AFTER_NS, moment};
-use crate::report::rules::broken_evaluation;
+use crate::anomalies::broken_evaluation;
 use crate::store::evidence::logs::{Level, LogLine, Logs};
 use crate::{Run, RunData};
 

@@ -1,19 +1,12 @@
-//! The user's own rules in a report: the evaluation behind a broken rule, and its facts.
+//! The user's own rules in a report: the facts of a broken rule.
 
 pub(crate) mod table;
 
 use maud::{Markup, html};
+use squall_history::Evaluation;
 use squall_history::text::printable;
-use squall_history::{Anomaly, Evaluation, History, RuleTotals};
 
 use super::units;
-
-/// The evaluation that an anomaly reports, if it is a broken rule.
-pub fn broken_evaluation(history: &History, anomaly: &Anomaly) -> Option<Evaluation> {
-    let event =
-        anomaly.witness.first().filter(|&&at| anomaly.kind == RuleTotals::ANOMALY && at < history.len());
-    Evaluation::of(history.get(*event?))
-}
 
 /// A user's text on one line, at its full length.
 pub fn one_line(text: &str) -> String {
