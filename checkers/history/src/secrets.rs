@@ -20,8 +20,8 @@ const ENDINGS: [&str; 10] = [
 const WORDS: [&str; 2] = ["pass", "pwd"];
 
 /// In the content of a call, these suggest a secret too. A JSON Web Token begins with `eyJ`.
-const HINTS: [&str; 8] =
-    ["credential", "cookie", "session", "authoriz", "bearer", "signature", "private", "eyj"];
+const HINTS: [&str; 10] =
+    ["passw", "pwd", "credential", "cookie", "session", "authoriz", "bearer", "signature", "private", "eyj"];
 const HINT_WORDS: [&str; 2] = ["pw", "otp"];
 
 const SEPARATORS: [char; 3] = ['-', '_', '.'];
@@ -93,6 +93,7 @@ mod tests {
             ["smtp://bob:x@mail", "http://api:80/a@b", "pw=x"].map(secret_in),
             [Some(4..7), None, Some(0..2)]
         );
+        assert_eq!(["dbpwd=x", "passwort=x"].map(secret_in), [Some(2..5), Some(0..5)]);
         assert_eq!(secret_in("the passenger has passed the bypass, key_job, api"), None);
     }
 }
