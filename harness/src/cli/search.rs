@@ -102,7 +102,9 @@ pub(super) fn hunt(squall: &Squall, args: HuntArgs, store: &Store, json: bool, q
     let signalled = super::runtime()?.block_on(async {
         let runner = Runner::new(squall, store, Caller::Search(plan.shortcuts(&tally)))?;
         let clock = Clock::start(Duration::try_from_secs_f64(tally.stored.hunt.header.elapsed_s)?, TICK);
-        hunt::hunt(plan, &mut tally, &runner, clock, &mut table).await
+        let signalled = hunt::hunt(plan, &mut tally, &runner, clock, &mut table).await;
+        runner.close_stacks().await;
+        signalled
     });
     // Look again: the runs of a killed hunt may still have been healing when this hunt began.
     hunt::settle_abandoned(&mut tally, store, is_local)?;

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
-use squall_checkers::Op;
 use squall_checkers::history::{Crash, node_names, text};
+use squall_checkers::{FaultEvent, Op};
 use squall_nemeses::{Effects, excuse, journal};
 use squall_targets::Cluster;
 use squall_targets::cluster::CrashRules;
@@ -32,6 +32,8 @@ pub(crate) struct CrashWatch {
     /// The processes that could have a restart policy, and have none.
     pub(crate) without_policy: Vec<String>,
     pub(crate) journal: PathBuf,
+    /// The last healing of an earlier run on the same stack.
+    pub(crate) earlier: Option<FaultEvent>,
     /// The folder to which the nodes write their logs, if they are local.
     pub(crate) logs: Option<PathBuf>,
     /// The kinds of fault in the run, with their effects.
@@ -142,6 +144,7 @@ impl CrashWatch {
             crash.excused.take().map(secrets::hidden).or_else(|| excuse(&faults, &self.effects, &crash));
         let is_full = || self.logs.as_deref().is_some_and(results_disk::is_full);
         crash.excused = excused
+            .or_else(|| excuse(self.earlier.as_slice(), &[], &crash))
             .or_else(|| is_allowed.then(|| "with --allow-unrecovered".to_owned()))
             .or_else(|| is_full().then(|| "when the disk of the results was full".to_owned()));
         crash

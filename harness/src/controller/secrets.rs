@@ -1,5 +1,5 @@
-//! Redacts passwords and the values of secret options from everything that a run stores and prints. A process performs
-//! only one run, so the secrets are global.
+//! Redacts passwords and the values of secret options from everything that a run stores and prints. A process tests
+//! only one system, so the secrets are global.
 
 use std::collections::HashMap;
 use std::fs::{self, File};

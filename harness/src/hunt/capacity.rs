@@ -61,6 +61,14 @@ impl Capacity {
         running < *self.jobs.start() || (has_room && running < *self.jobs.end())
     }
 
+    /// Whether a hunt that stops at its first finding may add a run to those that are `searching`. The first runs have
+    /// the likeliest faults, and a finding wastes the starts of all others. So each heavy run that has `ended` makes room
+    /// for one on every two processors.
+    pub(super) fn admits_search(&self, searching: u32, ended: u32) -> bool {
+        let pairs = std::thread::available_parallelism().map_or(1, |usable| usable.get().div_ceil(2));
+        self.heavy_at.is_none() || searching < ended.max(1) * pairs as u32
+    }
+
     fn note(&mut self, now: (u64, u64), [free, all]: [u64; 2]) {
         let is_idle = self.ticks.replace(now).is_some_and(|before| {
             now.0.saturating_sub(before.0) as f64 > IDLE_MIN * now.1.saturating_sub(before.1) as f64

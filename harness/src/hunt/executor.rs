@@ -6,7 +6,7 @@ use anyhow::Result;
 use tokio::time::{Instant, Interval};
 
 use crate::TestSpec;
-use crate::runner::{ChildRun, Runner};
+use crate::runner::{ChildRun, Runner, Terms};
 use crate::signals::Stop;
 
 /// Runs tests, any number at a time.
@@ -15,15 +15,15 @@ pub(crate) trait Executor {
     ///
     /// # Errors
     /// The test could not be started.
-    async fn run(&self, spec: TestSpec) -> Result<ChildRun>;
+    async fn run(&self, spec: TestSpec, terms: Terms) -> Result<ChildRun>;
 
     /// The request that ends all active runs.
     fn stop(&self) -> &Stop;
 }
 
 impl Executor for Runner<'_> {
-    async fn run(&self, spec: TestSpec) -> Result<ChildRun> {
-        Runner::run(self, spec).await
+    async fn run(&self, spec: TestSpec, terms: Terms) -> Result<ChildRun> {
+        self.run_on(spec, &terms).await
     }
 
     fn stop(&self) -> &Stop {

@@ -1,6 +1,7 @@
-//! `squall hunt`: makes short concurrent runs on fresh clusters, each generated from its own seed, until one produces a
-//! new finding and its cause has been examined.
+//! `squall hunt`: makes short concurrent runs, each generated from its own seed, until one produces a new finding and
+//! its cause has been examined.
 
+use std::rc::Rc;
 use std::time::Duration;
 
 use anyhow::Result;
@@ -23,7 +24,8 @@ use super::under_way;
 use crate::TestSpec;
 use crate::exit::Exit;
 use crate::run::Shortcuts;
-use crate::runner::{ChildRun, RunError};
+use crate::runner::{ChildRun, RunError, Terms};
+use crate::signals::Stop;
 
 /// How often the header and the page of the hunt are written. Each run is written when it ends.
 const SAVE_EVERY: Duration = Duration::from_secs(5);
@@ -111,6 +113,8 @@ struct Search<'a> {
     troubled: usize,
     /// The time at which a hunt that stops at a finding gives up examining it.
     examines_until: Option<Duration>,
+    /// Stops the active runs of the search, but no trial.
+    search_stop: Rc<Stop>,
 }
 
 /// Searches until something new is found or the time is up. Returns the exit code of a signal that ended the search.
@@ -132,13 +136,18 @@ pub(crate) async fn hunt(
         }
         if search.plan.planner.space.is_application() {
             search.plan.capacity.expect_heavy_runs();
+            // The trials need the processors.
+            if search.has_found() {
+                std::mem::take(&mut search.search_stop).request();
+            }
         }
         while !stop.is_requested() && result.is_ok() && search.plan.capacity.admits(children.len()) {
             match search.next(began) {
                 Ok(Some((purpose, spec))) => {
                     under_way::begin(&search.tally.stored.hunt, &purpose.name(&spec), purpose.strategy());
                     search.spent[purpose.index()].0 += 1;
-                    children.push(async move { (purpose, began, executor.run(spec).await) });
+                    let terms = search.terms(&purpose, &spec);
+                    children.push(async move { (purpose, began, executor.run(spec, terms).await) });
                 }
                 Ok(None) => break,
                 Err(error) => result = Err(error),
@@ -205,8 +214,8 @@ impl<'a> Search<'a> {
         cases.chooses_load = ["rate", "concurrency"].iter().all(|flag| !plan.planner.space.is_given(flag));
         cases.resume(hunt);
         cases.open(&mut tally.stored);
-        let (avoidance, spent, searched, troubled, examines_until) = Default::default();
-        Search { plan, tally, cases, avoidance, rng, spent, searched, troubled, examines_until }
+        let (avoidance, spent, searched, troubled, examines_until, search_stop) = Default::default();
+        Search { plan, tally, cases, avoidance, rng, spent, searched, troubled, examines_until, search_stop }
     }
 
     /// Whether the hunt has a finding at which it stops.
@@ -244,7 +253,18 @@ impl<'a> Search<'a> {
         {
             return Ok(Some((Purpose::Trial(trial), spec)));
         }
-        if has_found || is_late && searching + trying > 0 { Ok(None) } else { self.draw() }
+        let is_early = !self.plan.keep_going && !self.plan.capacity.admits_search(searching, self.searched);
+        if has_found || is_early || is_late && searching + trying > 0 { Ok(None) } else { self.draw() }
+    }
+
+    /// A trial starts its own stack, so that its command shows the violation by itself.
+    fn terms(&self, purpose: &Purpose, spec: &TestSpec) -> Terms {
+        match purpose {
+            Purpose::Search(..) => {
+                Terms { shares_stack: self.plan.planner.shares_stack(spec), stop: self.search_stop.clone() }
+            }
+            Purpose::Trial(_) => Terms::default(),
+        }
     }
 
     /// The next run of the search, with frequent findings mostly avoided.

@@ -35,6 +35,7 @@ pub(super) fn end(hunt: &Hunt, name: &str) {
 /// # Errors
 /// An invalid run cannot be recorded.
 pub(crate) fn settle_abandoned(tally: &mut Tally, store: &Store, is_local: bool) -> Result<()> {
+    crate::run::warm::remove_abandoned(store);
     let Ok(notes) = fs::read_dir(folder(&tally.stored.hunt)) else { return Ok(()) };
     let runs = store.runs().unwrap_or_default();
     for note in notes.flatten() {

@@ -33,14 +33,17 @@ use squall_targets::Unavailable;
 use squall_targets::user_test::Ledger;
 
 pub(crate) use self::actions::action_name;
+pub(crate) use self::cluster::warm;
+use self::cluster::warm::{Past, Warm};
 pub(crate) use self::commands::fetch_to_plan;
 pub(crate) use self::judge::BROKEN;
-pub(crate) use self::plan::{Plan, UnsupportedWorkload, plan};
+pub(crate) use self::plan::{Plan, StackKind, UnsupportedWorkload, plan};
 pub(crate) use self::system::{System, find_bug, system};
 use crate::Squall;
 use crate::controller::hold::Released;
 use crate::environment::supervised;
 use crate::exit::Exit;
+use crate::output::progress::Display;
 use crate::signals::{SecondSignal, Stop};
 use crate::spec::values::parse_duration;
 
@@ -51,6 +54,7 @@ pub(crate) use self::plan::usual_workload;
 pub(crate) const JUDGE_MAX: Duration = Duration::from_secs(600);
 
 /// Runs a plan, and judges and stores the result, however the run ends. Call [`Plan::enter`] first.
+/// Further runs follow for as long as the stack stays [warm].
 ///
 /// # Errors
 /// The run could not start, or it was aborted before it found a violation.
@@ -61,25 +65,58 @@ pub(crate) async fn run(
     results: &Store,
     print: Print<'_>,
 ) -> Result<Ended> {
-    plan.config.set_tested(&plan.system.tested());
-    let (run, mut record) = Context::new(&plan, options, results)?;
+    let is_held_at = options.shortcuts.hold_at.is_some();
+    let next = if is_held_at { "ending the cluster" } else { "healing faults and saving the run" };
+    // Handle signals before creating the folder, so that a signal cannot leave an unexplained folder behind.
+    let (mut stop, ledger) = (Stop::on_signal(next, SecondSignal::Exit)?, Ledger::default());
+    let mut warm = None::<Warm>;
+    loop {
+        plan.config.set_tested(&plan.system.tested());
+        let past = warm.as_ref().map(|warm| warm.past.clone()).unwrap_or_default();
+        let (mut run, record) = Context::new(&plan, options, results, stop, ledger.clone(), past)?;
+        let ended = perform(squall, &run, plan, &mut warm, record, print).await?;
+        let Some(stack) = warm else { return Ok(ended) };
+        run.running = None;
+        ledger.renew();
+        match stack.next(squall, &run, results).await {
+            Ok(Some(next)) => (plan, warm, stop) = (next, Some(stack), run.stop),
+            none => {
+                stack.close().await;
+                return none.map(|_| ended);
+            }
+        }
+    }
+}
+
+/// The phases of one run. It takes the `warm` stack, if there is one, and may leave one there.
+async fn perform(
+    squall: &Squall,
+    run: &Context,
+    plan: Plan,
+    warm: &mut Option<Warm>,
+    mut record: Record,
+    print: Print<'_>,
+) -> Result<Ended> {
     let recorded = async {
-        let (mut cluster, ready) = start::start(&run, plan, &mut record).await?;
-        record::record(&run, &mut cluster, ready, &mut record).await.map(|()| cluster)
+        let (mut cluster, ready) = start::start(run, plan, warm.take(), &mut record).await?;
+        record::record(run, &mut cluster, ready, &mut record).await.map(|()| cluster)
     };
     let mut cluster = match recorded.await {
         Ok(cluster) => cluster,
         Err(error) => return run.abandon(error),
     };
-    let verdict = judge::judge(&run, &mut cluster, &mut record).await?;
+    let verdict = judge::judge(run, &mut cluster, &mut record).await?;
     if run.system.spec.has_pauses() {
         supervised::store_pauses(&run.folder, verdict.valid == Valid::False).unwrap_or_else(warn);
     }
-    store::traces(&run, &mut record, &verdict).unwrap_or_else(warn);
-    let hold = examine::hold(squall, &run, &mut cluster, &mut record, &verdict, print).await;
-    let evidence = examine::examine(&run, &mut cluster, &record, &verdict, hold.as_ref()).await;
-    cluster.close(&mut record).await;
-    store::finish(&run, record, &verdict, evidence, hold.map(|hold| hold.printed), print).map(Ended::Judged)
+    store::traces(run, &mut record, &verdict).unwrap_or_else(warn);
+    let hold = examine::hold(squall, run, &mut cluster, &mut record, &verdict, print).await;
+    let evidence = examine::examine(run, &mut cluster, &record, &verdict, hold.as_ref()).await;
+    match Past::after(run, &record, &verdict) {
+        Some(past) => *warm = Some(Warm::keep(cluster, past, &mut record).await?),
+        None => cluster.close(&mut record).await,
+    }
+    store::finish(run, record, &verdict, evidence, hold.map(|hold| hold.printed), print).map(Ended::Judged)
 }
 
 /// The settings that do not affect the test itself, and so are left out of the command that repeats it.
@@ -107,6 +144,9 @@ pub(crate) struct Shortcuts {
     /// Have the supervisor of a deterministic run print its progress.
     #[arg(long)]
     pub(crate) shows_progress: bool,
+    /// After a valid run, keep the stack up, and read another test from the input.
+    #[arg(long)]
+    pub(crate) stays_warm: bool,
 }
 
 /// Prints the summary of a run, given the path of its report and the sentence about its state after healing. A held
@@ -139,8 +179,9 @@ struct Context {
     options: Options,
     folder: Run,
     stop: Stop,
+    past: Past,
     /// While this lock is held, listings show the run as running. A file system may have no locks.
-    _running: Option<std::fs::File>,
+    running: Option<std::fs::File>,
 }
 
 /// The results of a run so far, which are kept even if it does not finish.
@@ -166,14 +207,18 @@ struct Record {
 
 impl Context {
     /// Creates the run's folder, with copies of its input files.
-    fn new(plan: &Plan, options: Options, results: &Store) -> Result<(Context, Record)> {
-        let is_held_at = options.shortcuts.hold_at.is_some();
-        let next = if is_held_at { "ending the cluster" } else { "healing faults and saving the run" };
-        // Handle signals before creating the folder, so that a signal cannot leave an unexplained folder behind.
-        let stop = Stop::on_signal(next, SecondSignal::Exit)?;
+    fn new(
+        plan: &Plan,
+        options: Options,
+        results: &Store,
+        stop: Stop,
+        ledger: Ledger,
+        past: Past,
+    ) -> Result<(Context, Record)> {
         let folder = results.create(&plan.config)?;
         let running = folder.hold().ok();
         let (mut config, mut record) = (plan.config.clone(), Record::default());
+        record.notes.extend(past.note());
         let [target_file, program] = plan.system.input_files();
         if let Err(error) = folder.keep_inputs(&mut config, target_file.as_deref(), program.as_deref()) {
             record.notes.push(format!("The run has no copy of its input files: {error:#}."));
@@ -182,16 +227,21 @@ impl Context {
             system: plan.system.clone(),
             judge: plan.judge.clone(),
             op_set: plan.workload.op_set.clone(),
-            ledger: Ledger::default(),
+            ledger,
             faults: plan.schedule.effects(config.seed),
             prepared: plan.schedule.preparations(config.seed),
             config,
             options,
             folder,
             stop,
-            _running: running,
+            past,
+            running,
         };
         Ok((run, record))
+    }
+
+    fn display(&self) -> Display {
+        Display::new(Duration::from_secs_f64(self.config.time_limit_s), self.options.quiet)
     }
 
     /// The folder of the nodes' logs.

@@ -110,6 +110,7 @@ impl Monitors {
                 rules: target.crash_rules(),
                 without_policy: target.facts().without_policy,
                 journal: run.folder.faults_path(),
+                earlier: run.past.healing.clone(),
                 logs: run.local_logs(),
                 effects: run.faults.clone(),
                 start,

@@ -9,7 +9,9 @@ use squall_checkers::Judge;
 use squall_nemeses::{Forecast, NodeNames, Remainder, Schedule, Setting, journal};
 use squall_refkv::catalog::BUGS;
 use squall_results::{Run, RunConfig, Store};
+use squall_targets::agent::points::Recording;
 use squall_targets::user_test::commands::COMMANDS;
+use squall_targets::user_test::program::ACTIONS;
 use squall_workloads::Workload;
 use squall_workloads::generator::GeneratorExt as _;
 use squall_workloads::workload::Options;
@@ -64,7 +66,47 @@ pub(crate) struct Plan {
     pub(super) overtime: bool,
 }
 
+/// The parts of a test that decide how its stack starts. The runs on one stack must agree in them.
+#[derive(Clone, PartialEq)]
+pub(crate) struct StackKind(TestSpec, Vec<String>);
+
 impl Plan {
+    /// `None` if the run cannot share its stack. The checkers of built-in workloads expect empty keys, the assertions of
+    /// an SDK report only once in a process, and a deterministic run must follow from its seed alone.
+    pub(crate) fn stack_kind(&self) -> Option<StackKind> {
+        let System { spec, environment, test, .. } = &self.system;
+        let can_share = self.workload.op_set == ACTIONS
+            && environment.is_local()
+            && self.schedule.recording().is_some_and(|recording| recording < Recording::All)
+            && test.declared.as_ref().is_none_or(|declared| !declared.uses_sdk())
+            && !(spec.deterministic || spec.allow_unrecovered);
+        let TestSpec {
+            actions,
+            faults,
+            concurrency,
+            sticky,
+            rate,
+            time_limit,
+            interval,
+            seed,
+            keep_going,
+            ..
+        } = TestSpec::default();
+        let of_stack = TestSpec {
+            actions,
+            faults,
+            concurrency,
+            sticky,
+            rate,
+            time_limit,
+            interval,
+            seed,
+            keep_going,
+            ..spec.clone()
+        };
+        can_share.then(|| StackKind(of_stack, self.schedule.preparations(self.config.seed)))
+    }
+
     /// Moves to the process in which the run takes place: into the cell, and under the supervisor of a deterministic
     /// run. In the process that stays outside, returns the run's exit code.
     pub(crate) fn enter(&self, shows_progress: bool) -> Result<Option<u8>> {
@@ -209,7 +251,17 @@ fn lowered_rate(spec: &TestSpec, op_set: &str) -> Option<f64> {
 /// # Errors
 /// The spec is invalid, as far as can be determined without a cluster.
 pub(crate) fn plan(squall: &Squall, spec: &TestSpec, store: &Store, seed: u64) -> Result<Plan> {
-    let mut system = system(squall, spec)?;
+    plan_on(system(squall, spec)?, squall, spec, store, seed)
+}
+
+/// Like [`plan`], for the system that the test names.
+pub(super) fn plan_on(
+    mut system: System,
+    squall: &Squall,
+    spec: &TestSpec,
+    store: &Store,
+    seed: u64,
+) -> Result<Plan> {
     let of_actions = super::actions::workload(&mut system, seed)?;
     let own = match of_actions {
         None => super::commands::workload(&mut system)?,

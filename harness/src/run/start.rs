@@ -14,6 +14,7 @@ use squall_workloads::op_set::{Clients, OpSet};
 use squall_workloads::{Client, Node, Op, Workload};
 
 use super::cluster::OpenCluster;
+use super::cluster::warm::Warm;
 use super::obligations::Owed;
 use super::{Context, Plan, Record, commands, procedures};
 use crate::controller::preopened::PreopenedClients;
@@ -75,6 +76,7 @@ impl Connected {
 pub(super) async fn start<'a>(
     run: &'a Context,
     plan: Plan,
+    warm: Option<Warm>,
     record: &mut Record,
 ) -> Result<(OpenCluster<'a>, Ready)> {
     let Plan { workload, mut schedule, overtime, actions, .. } = plan;
@@ -82,7 +84,8 @@ pub(super) async fn start<'a>(
     allow_open_files(&config)?;
     crate::sys::return_large_blocks();
     supervised::record(&run.folder)?;
-    let mut open = OpenCluster::start(run).await?;
+    let is_warm = warm.is_some();
+    let mut open = if let Some(warm) = warm { warm.open(run).await } else { OpenCluster::start(run).await }?;
     target.seed(config.seed);
     if let Some(sdk) = run.system.test.sdk() {
         sdk.report_to(&run.ledger);
@@ -97,7 +100,9 @@ pub(super) async fn start<'a>(
         let exposed = open.cluster.without_last(target.spared_nodes());
         record.notes.extend(schedule.probe(config.seed, &Scene { cluster: &exposed, target }).await?);
         record.notes.extend(open.start_recording().await?);
-        start_system(run, &open).await?;
+        if !is_warm {
+            start_system(run, &open).await?;
+        }
         procedures::verify(run).await?;
         let commands = commands::begin(run, &open.cluster, &open.serving()).await?;
         let rules = start_rules(run, &mut open).await?;
@@ -173,14 +178,14 @@ async fn start_system(run: &Context, open: &OpenCluster<'_>) -> Result<()> {
     }
 }
 
-/// Starts the test program, if there is one. Returns its rules and those of the file.
+/// Starts the test program, unless there is none or it is running. Returns its rules and those of the file.
 async fn start_rules(run: &Context, open: &mut OpenCluster<'_>) -> Result<Rules> {
     let (system, failed) = (&run.system, |error: Error| NothingRan(secrets::hidden(format!("{error:#}"))));
     let mut rules = match &system.test.declared {
         Some(declared) => declared.rules(&open.cluster, &open.serving(), &run.logs()).map_err(failed)?,
         None => Vec::new(),
     };
-    if let Some(program) = &system.test.program {
+    if let Some(program) = system.test.program.as_ref().filter(|_| open.program.is_none()) {
         let first = open.serving().nodes.first().context("no node serves clients")?.node.clone();
         let running = system.environment.running().cloned();
         let session = program.start(
@@ -188,7 +193,7 @@ async fn start_rules(run: &Context, open: &mut OpenCluster<'_>) -> Result<Rules>
             move |node| running.as_ref().map_or(node.ip, |running| running.client_ip(node)),
             run.config.seed,
             system.spec.op_timeout,
-            &run.logs(),
+            &open.lasting_logs(),
             &run.ledger,
         )?;
         tokio::select! {
@@ -197,9 +202,9 @@ async fn start_rules(run: &Context, open: &mut OpenCluster<'_>) -> Result<Rules>
             }
             () = run.stop.requested() => bail!("interrupted during the set-up of the test program"),
         }
-        rules.extend(session.rules(&open.serving().nodes));
         open.program = Some(session);
     }
+    rules.extend(open.program.iter().flat_map(|session| session.rules(&open.serving().nodes)));
     Ok(Rules::new(rules, run.ledger.clone(), procedures::gate(run).cloned().unwrap_or_default()))
 }
 

@@ -10,7 +10,7 @@ use squall_checkers::history::Obligation;
 use squall_checkers::{Anomaly, Judge, Valid, Verdict};
 use squall_results::{Determinism, Run, Store, Totals};
 
-use super::{ProcessEnd, repetition};
+use super::repetition;
 use crate::outcome::Document;
 use crate::{Exit, TestOutcome, TestSpec};
 
@@ -43,6 +43,24 @@ impl fmt::Display for RunError {
 }
 
 impl std::error::Error for RunError {}
+
+/// How a process ended.
+#[derive(Default)]
+pub(super) struct ProcessEnd {
+    /// `None` if the process had to be killed.
+    pub(super) output: Option<Output>,
+    /// The CPU time of the process and its descendants; `None` if it had to be killed.
+    pub(super) cpu: Option<Duration>,
+    /// Why the process was told to terminate, if it was.
+    pub(super) cut_short: Option<RunError>,
+}
+
+impl ProcessEnd {
+    /// The end of a process that was not started, because its run was no longer wanted.
+    pub(super) fn stopped() -> ProcessEnd {
+        ProcessEnd { cut_short: Some(RunError::Stopped), ..ProcessEnd::default() }
+    }
+}
 
 /// A test that has ended.
 #[derive(Debug)]

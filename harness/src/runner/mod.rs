@@ -6,29 +6,29 @@
 
 mod child_run;
 mod hunt;
+mod process;
 mod repetition;
 #[cfg(test)]
 mod tests;
 
+use std::cell::RefCell;
 use std::io;
 use std::os::unix::process::CommandExt as _;
-use std::process::{Command, Output, Stdio};
+use std::process::{Command, Stdio};
+use std::rc::Rc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
-use squall_node::procfs::Process;
+use futures_util::future::join_all;
 use squall_results::Store;
-use tokio::io::{AsyncRead, AsyncReadExt as _};
-use tokio::process::Child;
-use tokio::time::{sleep, timeout};
 
 pub(crate) use self::child_run::ChildRun;
+use self::child_run::ProcessEnd;
 pub use self::child_run::RunError;
 pub(crate) use self::hunt::{ChildHunt, HuntCommand};
+use self::process::Process;
 use crate::exit::BadArgument;
-use crate::run::{Shortcuts, plan};
+use crate::run::{Plan, Shortcuts, StackKind, plan};
 use crate::signals::{SecondSignal, Stop};
 use crate::spec::values::parse_duration;
 use crate::{Squall, TestSpec};
@@ -38,6 +38,8 @@ const TIMEOUT: &str = "SQUALL_RUN_TIMEOUT";
 
 /// The time limit of a child whose spec fails to plan in this process. The child is expected to report the same error.
 const REFUSAL_MAX: Duration = Duration::from_secs(3600);
+
+const CANNOT_RUN: &str = "cannot run squall test";
 
 /// The caller of a runner, which decides how signals are handled.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -52,6 +54,15 @@ pub(crate) enum Caller {
     Library,
 }
 
+/// The terms on which a hunt has a test run.
+#[derive(Default)]
+pub(crate) struct Terms {
+    /// Whether the run may take over the stack of an earlier one, and leave it to a later one.
+    pub(crate) shares_stack: bool,
+    /// Stops the run when it is no longer wanted.
+    pub(crate) stop: Rc<Stop>,
+}
+
 /// Runs any number of tests in parallel.
 pub(crate) struct Runner<'a> {
     squall: &'a Squall,
@@ -59,6 +70,8 @@ pub(crate) struct Runner<'a> {
     caller: Caller,
     /// When this stop is requested, all children heal their faults and exit.
     pub(crate) stop: Stop,
+    /// The children whose stacks await another test.
+    warm: RefCell<Vec<(StackKind, Process)>>,
 }
 
 impl<'a> Runner<'a> {
@@ -73,7 +86,7 @@ impl<'a> Runner<'a> {
             Caller::Batch => Stop::on_signal("healing faults and saving the runs", SecondSignal::Exit)?,
             Caller::Library => Stop::default(),
         };
-        Ok(Runner { squall, store, caller, stop })
+        Ok(Runner { squall, store, caller, stop, warm: RefCell::default() })
     }
 
     /// Runs a test until it ends, exceeds its time limit, or is stopped. An invalid deterministic run is then repeated,
@@ -81,15 +94,20 @@ impl<'a> Runner<'a> {
     ///
     /// # Errors
     /// The process could not be started. A test without a verdict is a [`ChildRun`] with a [`RunError`].
-    pub(crate) async fn run(&self, mut spec: TestSpec) -> Result<ChildRun> {
+    pub(crate) async fn run(&self, spec: TestSpec) -> Result<ChildRun> {
+        self.run_on(spec, &Terms::default()).await
+    }
+
+    /// Like [`run`](Runner::run), on these terms.
+    pub(crate) async fn run_on(&self, mut spec: TestSpec, terms: &Terms) -> Result<ChildRun> {
         if spec.deterministic {
             spec.seed.get_or_insert_with(crate::seed::fresh);
         }
-        let mut first = self.run_once(spec).await?;
+        let mut first = self.start(spec, self.shares_errors(), terms).await?;
         if let Some(run) =
             first.run.as_ref().filter(|_| first.spec.deterministic && first.anomaly().is_some())
         {
-            let second = self.start(first.spec.clone(), false).await?;
+            let second = self.start(first.spec.clone(), false, terms).await?;
             // A second run without a verdict does not show whether the run is reproducible.
             if !self.stop.is_requested() && second.outcome.is_ok() {
                 let noted = first.note_repetition(second.difference_from(run))?;
@@ -103,16 +121,59 @@ impl<'a> Runner<'a> {
 
     /// Like [`run`](Runner::run), without a second run.
     pub(crate) async fn run_once(&self, spec: TestSpec) -> Result<ChildRun> {
-        self.start(spec, matches!(self.caller, Caller::Command { .. } | Caller::Library)).await
+        self.start(spec, self.shares_errors(), &Terms::default()).await
     }
 
-    async fn start(&self, spec: TestSpec, shares_errors: bool) -> Result<ChildRun> {
+    /// Stops the stacks that await another test.
+    pub(crate) async fn close_stacks(&self) {
+        join_all(self.warm.take().into_iter().map(|(_, process)| process.close(self.grace()))).await;
+    }
+
+    fn shares_errors(&self) -> bool {
+        matches!(self.caller, Caller::Command { .. } | Caller::Library)
+    }
+
+    /// The time that a child gets to end.
+    fn grace(&self) -> Duration {
+        Duration::from_secs(if matches!(self.caller, Caller::Search(_)) { 20 } else { 120 })
+    }
+
+    async fn start(&self, spec: TestSpec, shares_errors: bool, terms: &Terms) -> Result<ChildRun> {
+        let plan = plan(self.squall, &spec, self.store, 0).ok();
+        let limit = self.time_limit(plan.as_ref())?;
+        let kind = plan.filter(|_| terms.shares_stack).and_then(|plan| plan.stack_kind());
+        let finish = async |process: Process| {
+            let stop = async {
+                tokio::select! { () = self.stop.requested() => {}, () = terms.stop.requested() => {} }
+            };
+            let (ended, left) = process.supervise(limit, self.grace(), stop).await.context(CANNOT_RUN)?;
+            self.warm.borrow_mut().extend(kind.clone().zip(left));
+            anyhow::Ok(ChildRun::new(spec.clone(), self.store, ended))
+        };
+        let warm = self.warm.borrow_mut().extract_if(.., |(other, _)| Some(&*other) == kind.as_ref()).next();
+        if let Some((_, mut process)) = warm
+            && process.send(&spec.flags()).await.is_ok()
+        {
+            let child = finish(process).await?;
+            if child.has_worked() {
+                return Ok(child);
+            }
+            // The earlier runs may have used up what the set-up of the test has provided.
+            child.forget();
+        }
+        if self.stop.is_requested() || terms.stop.is_requested() {
+            return Ok(ChildRun::new(spec, self.store, ProcessEnd::stopped()));
+        }
+        finish(self.spawn(&spec, shares_errors, kind.is_some()).context(CANNOT_RUN)?).await
+    }
+
+    fn spawn(&self, spec: &TestSpec, shares_errors: bool, stays_warm: bool) -> io::Result<Process> {
         let mut shortcuts =
             if let Caller::Search(shortcuts) = self.caller { shortcuts } else { Shortcuts::default() };
         // Do not end a deterministic run early: the command that repeats it would run on, and so differ.
         shortcuts.ends_at_crash &= !spec.deterministic;
         shortcuts.shows_progress = shares_errors && self.caller == Caller::Command { quiet: false };
-        let mut command = child_command(&spec, self.store, shortcuts)?;
+        let mut command = child_command(spec, self.store, Shortcuts { stays_warm, ..shortcuts })?;
         if self.caller != Caller::Library {
             // Use a separate process group, so that Ctrl-C reaches only this process, which forwards it once.
             command.process_group(0);
@@ -120,19 +181,15 @@ impl<'a> Runner<'a> {
         if !shares_errors {
             command.stderr(Stdio::piped());
         }
-        let grace = Duration::from_secs(if matches!(self.caller, Caller::Search(_)) { 20 } else { 120 });
-        let ended = supervise(command, self.time_limit(&spec)?, grace, &self.stop).await;
-        Ok(ChildRun::new(spec, self.store, ended.context("cannot run squall test")?))
+        Process::start(command, if stays_warm { Stdio::piped() } else { Stdio::null() })
     }
 
-    fn time_limit(&self, spec: &TestSpec) -> Result<Duration, BadArgument> {
+    fn time_limit(&self, plan: Option<&Plan>) -> Result<Duration, BadArgument> {
         match std::env::var(TIMEOUT) {
             Ok(text) => parse_duration(&text).map_err(|why| BadArgument(format!("{TIMEOUT}={text}: {why}"))),
             // No time limit: the user can see and stop this run, and virtual time can be much slower than real time.
             Err(_) if matches!(self.caller, Caller::Command { .. }) => Ok(Duration::MAX),
-            Err(_) => {
-                Ok(plan(self.squall, spec, self.store, 0).map_or(REFUSAL_MAX, |plan| plan.duration_max()))
-            }
+            Err(_) => Ok(plan.map_or(REFUSAL_MAX, Plan::duration_max)),
         }
     }
 }
@@ -147,11 +204,11 @@ pub(crate) fn become_held_child(spec: &TestSpec, at: Duration, store: &Store) ->
 
 /// The command `squall child` for this test.
 fn child_command(spec: &TestSpec, store: &Store, shortcuts: Shortcuts) -> io::Result<Command> {
-    let Shortcuts { discarded, ends_at_crash, hold_at, shows_progress } = shortcuts;
+    let Shortcuts { discarded, ends_at_crash, hold_at, shows_progress, stays_warm } = shortcuts;
     let mut command = own_program()?;
     command.args(["child", "--results"]).arg(store.dir());
     command.args(discarded.then_some("--discarded")).args(ends_at_crash.then_some("--ends-at-crash"));
-    command.args(shows_progress.then_some("--shows-progress"));
+    command.args(shows_progress.then_some("--shows-progress")).args(stays_warm.then_some("--stays-warm"));
     command.args(hold_at.map(|at| format!("--hold-at={}ns", at.as_nanos())));
     command.arg("--").args(spec.flags());
     Ok(command)
@@ -164,62 +221,15 @@ fn own_program() -> io::Result<Command> {
     Ok(command)
 }
 
-/// How a process ended.
-#[derive(Default)]
-struct ProcessEnd {
-    /// `None` if the process had to be killed.
-    output: Option<Output>,
-    /// The CPU time of the process and its descendants; `None` if it had to be killed.
-    cpu: Option<Duration>,
-    /// Why the process was told to terminate, if it was.
-    cut_short: Option<RunError>,
-}
-
-/// Runs a command. After `limit`, or on `stop`, the process gets SIGTERM, and SIGKILL if it outlasts `grace` as well.
+/// Runs a command without input: see [`Process::supervise`].
 async fn supervise(
-    mut command: Command,
+    command: Command,
     limit: Duration,
     grace: Duration,
     stop: &Stop,
 ) -> io::Result<ProcessEnd> {
     if stop.is_requested() {
-        return Ok(ProcessEnd { output: None, cpu: None, cut_short: Some(RunError::Stopped) });
+        return Ok(ProcessEnd::stopped());
     }
-    crate::sys::kill_with_parent(&mut command);
-    let mut command = tokio::process::Command::from(command);
-    let child = command.stdin(Stdio::null()).stdout(Stdio::piped()).kill_on_drop(true).spawn()?;
-    let pid = child.id().map(|pid| Pid::from_raw(pid.cast_signed()));
-    let mut output = std::pin::pin!(output_and_cpu(child));
-    let mut stopped = stop.subscribe();
-    let why = tokio::select! {
-        // A result that is ready wins over a limit that passed while this process was suspended.
-        biased;
-        ended = &mut output => return ended,
-        () = sleep(limit) => RunError::TimedOut(limit),
-        _ = stopped.wait_for(|&stop| stop) => RunError::Stopped,
-    };
-    // This fails only if the process has just ended.
-    let _ = pid.map(|pid| kill(pid, Signal::SIGTERM));
-    let ended = timeout(grace, output).await.ok().transpose()?.unwrap_or_default();
-    Ok(ProcessEnd { cut_short: Some(why), ..ended })
-}
-
-/// Waits for a process. Its CPU time is read once it has closed its output, because reaping removes it from `/proc`.
-async fn output_and_cpu(mut child: Child) -> io::Result<ProcessEnd> {
-    let (stdout, stderr) = tokio::try_join!(read_all(child.stdout.take()), read_all(child.stderr.take()))?;
-    let stat = child.id().and_then(|pid| Process::of(pid).stat());
-    let cpu = stat.map(|stat| Duration::from_millis(10 * (stat.cpu_ticks + stat.reaped_ticks)));
-    Ok(ProcessEnd {
-        output: Some(Output { status: child.wait().await?, stdout, stderr }),
-        cpu,
-        cut_short: None,
-    })
-}
-
-async fn read_all(pipe: Option<impl AsyncRead + Unpin>) -> io::Result<Vec<u8>> {
-    let mut bytes = Vec::new();
-    if let Some(mut pipe) = pipe {
-        pipe.read_to_end(&mut bytes).await?;
-    }
-    Ok(bytes)
+    Ok(Process::start(command, Stdio::null())?.supervise(limit, grace, stop.requested()).await?.0)
 }

@@ -1,7 +1,10 @@
 //! The supervision of real processes, with shell scripts in place of runs.
 
+use std::process::Output;
+
 use serde_json::json;
 use squall_checkers::{Anomaly, Valid, Verdict};
+use tokio::time::{sleep, timeout};
 
 use super::*;
 use crate::Exit;

@@ -79,6 +79,9 @@ const CLIENT_NODES: &str = "client_nodes";
 /// The key of the run whose violation a trial examines.
 const TRIAL_OF: &str = "trial_of";
 
+/// A key in [`RunConfig::extra`]: see [`RunConfig::earlier_faults`].
+const EARLIER_FAULTS: &str = "earlier_faults";
+
 /// The keys of the conclusions from traces.
 const SUSPECTS: &str = "suspects";
 const CALLED: &str = "called_service";
@@ -254,6 +257,18 @@ impl RunConfig {
 
     pub(crate) fn trial_of(&self) -> Option<&str> {
         self.extra.get(TRIAL_OF)?.as_str()
+    }
+
+    /// The number of faults that earlier runs have injected into the stack. `None` if the run has started its own.
+    #[doc(hidden)]
+    pub fn earlier_faults(&self) -> Option<u32> {
+        self.extra.get(EARLIER_FAULTS)?.as_integer()?.try_into().ok()
+    }
+
+    /// See [`earlier_faults`](RunConfig::earlier_faults).
+    #[doc(hidden)]
+    pub fn set_earlier_faults(&mut self, faults: u32) {
+        self.extra.insert(EARLIER_FAULTS.to_owned(), faults.into());
     }
 
     /// Records the conclusions from the traces: the suspect faults, and the only service that the actions call.

@@ -77,6 +77,11 @@ impl Ledger {
         state.history = Some((start, Box::new(receive)));
     }
 
+    /// Empties the ledger for another run of the same test program.
+    pub fn renew(&self) {
+        *self.0.locked() = State::default();
+    }
+
     /// Records an evaluation that has just been made, and sets its time.
     pub fn record(&self, mut evaluation: Evaluation) {
         let state = &mut *self.0.locked();

@@ -161,6 +161,11 @@ impl<'a> Planner<'a> {
         }
     }
 
+    /// Whether an active run may be one of several on a stack.
+    pub(super) fn shares_stack(&self, spec: &TestSpec) -> bool {
+        spec.seed.and_then(|seed| self.active.get(&seed)).is_some_and(|run| run.outline.shares_stack)
+    }
+
     /// A line on the progress of the sweep.
     pub(super) fn progress(&self) -> Option<String> {
         self.strategies.iter().find_map(|strategy| strategy.progress(&self.space))

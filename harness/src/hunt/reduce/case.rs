@@ -55,8 +55,6 @@ pub(super) struct Case {
     hastened: BTreeMap<Parts, Candidate>,
     /// The trials without faults under full load.
     bursts: Vec<usize>,
-    /// The number of operations in the hunt's valid runs with the same workload, options and actions.
-    pub(super) valid_ops: u64,
 }
 
 /// A test that has shown a violation, and the facts that are needed to vary it.
@@ -135,7 +133,6 @@ impl Case {
             keeps_going_from,
             hastened,
             bursts: Vec::new(),
-            valid_ops: 0,
         };
         case.suspect(cause, budget == Budget::Hunt);
         Ok(case)
@@ -301,8 +298,17 @@ impl Case {
     }
 
     /// Learns from a trial that has ended. If its test is now the smallest, returns the index of its violation.
-    pub(super) fn learn(&mut self, trial: usize, run: &HuntRun) -> Option<usize> {
+    /// `valid_ops` is the number of operations in valid runs with the same workload, options and actions.
+    pub(super) fn learn(&mut self, trial: usize, run: &HuntRun, valid_ops: u64) -> Option<usize> {
         let is_burst = self.bursts.contains(&trial);
+        let control = self.experiments.with_faults(&[]);
+        if !is_burst
+            && *self.experiments.test(trial) == control
+            && self.hastened.contains_key(&self.experiments.best)
+        {
+            // It keeps its short form if it becomes the smallest test.
+            self.hastened.insert(control.clone(), self.candidate(&control));
+        }
         let experiments = &mut self.experiments;
         if let Some(at) = self.symptom.position_in(&run.causes) {
             let mut test = experiments.test(trial).clone();
@@ -324,7 +330,7 @@ impl Case {
                     Some((test.clone(), if suspicion == Suspicion::InTrace { 1 } else { 2 }));
                 if suspicion == Suspicion::InTrace {
                     experiments.suspects_race &= experiments.is_established();
-                    if CONTROL_SHARE * run.ops as f64 <= self.valid_ops as f64 {
+                    if CONTROL_SHARE * run.ops as f64 <= valid_ops as f64 {
                         experiments.assume_control();
                     }
                 }
@@ -448,7 +454,7 @@ mod tests {
             } else {
                 (Outcome::Valid, vec![])
             };
-            case.learn(trial.nth, &HuntRun { outcome, causes, ..HuntRun::default() });
+            case.learn(trial.nth, &HuntRun { outcome, causes, ..HuntRun::default() }, 0);
         }
         (case.smallest(), case.experiments.begun())
     }
@@ -494,7 +500,7 @@ mod tests {
                 let has_faults = !test.entries().is_empty();
                 calm.extend(test.spec.rate.filter(|_| !has_faults));
                 let causes = Vec::from_iter((is_race || has_faults).then(|| cause.clone()));
-                case.learn(nth, &HuntRun { outcome: Outcome::Valid, causes, ..HuntRun::default() });
+                case.learn(nth, &HuntRun { outcome: Outcome::Valid, causes, ..HuntRun::default() }, 0);
             }
             let controls = if is_race { 0 } else { clean_runs_needed(3, 3) };
             assert_eq!(calm, [vec![0.0], vec![5.0; controls]].concat());

@@ -189,6 +189,9 @@ impl<'a> Cases<'a> {
         let rule = hunt.header.rules.iter().find(|it| Some(&*it.totals.rule.name) == cause.signature.rule());
         let ignores_backlog = rule.is_some_and(|it| it.totals.rule.kind != RuleKind::Eventually);
         case.experiments.suspects_race = self.chooses_load && ignores_backlog && !cause.calls.is_empty();
+        if config.earlier_faults() > Some(0) {
+            case.experiments.inherit_faults();
+        }
         case.names_all_faults.then(|| Examined {
             case,
             at,
@@ -320,9 +323,9 @@ impl<'a> Cases<'a> {
     /// Learns from a trial that has ended, and updates the record of its violation. Returns whether it counts as a run.
     pub(super) fn learn(&mut self, trial: &Trial, run: &HuntRun, header: &mut Header) -> bool {
         let examined = &mut self.cases[trial.case];
-        examined.case.valid_ops = self.valid_ops.get(&work(examined.case.spec())).copied().unwrap_or(0);
+        let valid_ops = self.valid_ops.get(&work(examined.case.spec())).copied().unwrap_or(0);
         let record = &mut header.inquiries[examined.at];
-        if let Some(cause) = examined.case.learn(trial.nth, run) {
+        if let Some(cause) = examined.case.learn(trial.nth, run, valid_ops) {
             record.smallest = Sighting { run: run.id.clone(), cause };
         }
         record.trials += 1;

@@ -55,6 +55,8 @@ pub(crate) struct Outline {
     pub(crate) rate_max: f64,
     /// Whether the run also has the actions of a test program that its seed would leave out.
     pub(crate) has_all_actions: bool,
+    /// Whether the run may be one of several on a stack.
+    pub(crate) shares_stack: bool,
     /// The operations per key if the workload is `register`; `None` means the default.
     pub(crate) ops_per_register: Option<u32>,
 }
@@ -122,6 +124,7 @@ impl Outline {
             additions: Additions::USUAL,
             rate_max: f64::INFINITY,
             has_all_actions: false,
+            shares_stack: false,
             ops_per_register: None,
         }
     }
@@ -137,6 +140,7 @@ impl Outline {
             load: Some(Load::Light),
             rate_max: MODEST_RATE,
             has_all_actions: true,
+            shares_stack: true,
             ..self
         }
     }

@@ -11,7 +11,7 @@ use squall_results::{Run, Store};
 
 use crate::hunt::executor::Executor;
 use crate::run::plan;
-use crate::runner::{ChildRun, RunError};
+use crate::runner::{ChildRun, RunError, Terms};
 use crate::signals::Stop;
 use crate::{Squall, TestOutcome, TestSpec};
 
@@ -35,7 +35,7 @@ pub(super) struct Fake<'a> {
 }
 
 impl Executor for Fake<'_> {
-    async fn run(&self, spec: TestSpec) -> Result<ChildRun> {
+    async fn run(&self, spec: TestSpec, _: Terms) -> Result<ChildRun> {
         self.seeds.borrow_mut().extend(spec.seed);
         // The store's ids come from the real time. Trials share a seed, so one would reuse a deleted one's id.
         let id = format!("run-{:04}", self.seeds.borrow().len());

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 use squall_nemeses::CallAct;
-use squall_results::Run;
+use squall_results::{Run, Store};
 use squall_testkit::has;
 
 use super::{hits, json_lines, points};
@@ -288,4 +288,29 @@ fn a_hunt_waits_for_a_slow_action_and_names_one_that_never_succeeds() {
         .code(1)
         .json();
     assert!(hunt["warnings"].to_string().contains("the hunt left out refund, since"), "{hunt:#}");
+}
+
+#[test]
+fn the_sweep_takes_over_the_stack_of_the_survey_and_a_trial_starts_its_own() {
+    if !has(&["python3"]) {
+        return;
+    }
+    let folder = services(&["front"], "front");
+    let test = TEST.replace("CALLED", "front").replace("always, run", "always, run, setup");
+    folder.write("test.py", test.replace("run()", "@setup\ndef greet(t):\n    print('greeting')\nrun()"));
+    folder.squall_once("hunt -t app.toml --for 8m -j 1 --keep-runs --strategies single-calls").code(1);
+    let store = Store::open(folder.latest().path(".."));
+    let hunt = store.hunts(|_| true).next().unwrap();
+    let [survey, sweep, .., trial] = &hunt.runs[..] else { panic!("{:#?}", hunt.runs) };
+    assert!(trial.trial && sweep.cpu_s > Some(0.0));
+    let runs = [survey, sweep, trial].map(|run| Run::at(store.dir().join(&run.id)));
+    assert_eq!(runs.each_ref().map(|run| run.config().unwrap().earlier_faults()), [None, Some(0), None]);
+    let log = |at: usize, name| std::fs::read_to_string(runs[at].dir().join("nodes/n1").join(name)).unwrap();
+    let later = log(1, "ledger.log").strip_prefix(&log(0, "ledger.log")).unwrap().to_owned();
+    assert!(later.contains("applied") && !later.contains("100001"), "no number is used again: {later}");
+    assert_eq!(log(1, "client-test.log"), "greeting\n");
+    let paid = runs[1].points().unwrap().into_iter().find(|point| point.key.ends_with("POST /pay")).unwrap();
+    assert!(paid.while_running <= sweep.ops, "the calls of the survey do not count");
+    let mut names = std::fs::read_dir(store.dir()).unwrap().map(|entry| entry.unwrap().file_name());
+    assert!(names.all(|name| !name.to_string_lossy().starts_with(".warm")));
 }

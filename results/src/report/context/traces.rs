@@ -62,12 +62,17 @@ fn column(trace: &Trace, other: Option<&Trace>, faults: &[CallFault], folded: us
     }
 }
 
+/// The request, unless the name of the call already ends with it.
+fn news(step: &Step) -> &str {
+    if step.name.ends_with(&step.request) { "" } else { &step.request }
+}
+
 fn row(step: &Step, is_extra: bool, fault: Option<&CallFault>) -> Markup {
     html! {
         li.extra[is_extra].hit[fault.is_some()] {
             time { "+" (units::span(step.after_ns)) } " " span { (printable(&step.from)) " → " (printable(&step.to)) }
             @if step.basis < Basis::Transaction { " " small { "inferred" } }
-            p { b { (shown(&step.name)) } " " code { (printable(&step.request)) } }
+            p { b { (shown(&step.name)) } " " code { (printable(news(step))) } }
             @if !step.status.is_empty() {
                 p { span { "↩ " (printable(&step.status)) } " " code { (printable(&step.reply)) } }
             }

@@ -125,6 +125,8 @@ pub(super) struct Experiments {
     pub(super) traced: Option<(Parts, usize)>,
     /// Whether a trial without faults comes before all but those of the faults in the traces.
     pub(super) suspects_race: bool,
+    /// Whether the first run came after the faults of other runs, and so does not show that its own test suffices.
+    is_inherited: bool,
     budget: Budget,
     trials: Vec<(Parts, Answer)>,
     /// The tests that cannot be run.
@@ -148,6 +150,7 @@ impl Experiments {
             suspects,
             traced,
             suspects_race: false,
+            is_inherited: false,
             budget,
             trials,
             impossible,
@@ -156,6 +159,11 @@ impl Experiments {
         experiments.best = experiments.only(reached, |_, _| true);
         experiments.conclude();
         experiments
+    }
+
+    /// Notes that the first run was on a stack that had had faults before.
+    pub(super) fn inherit_faults(&mut self) {
+        (self.is_inherited, self.established) = (true, None);
     }
 
     /// Counts earlier runs of the whole test as trials.
@@ -322,7 +330,8 @@ impl Experiments {
 
     fn conclude(&mut self) {
         let essential = self.essential();
-        if essential.iter().all(|need| self.is_refuted(&self.without(need))) {
+        let suffices = !self.is_inherited || self.rate().0 > 0;
+        if suffices && essential.iter().all(|need| self.is_refuted(&self.without(need))) {
             self.established = Some(essential);
         } else if self.established.as_ref() != Some(&essential) {
             self.established = None;

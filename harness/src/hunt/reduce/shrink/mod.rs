@@ -236,7 +236,7 @@ impl Shrink<'_> {
                 continue;
             }
             let mut run = record(&child, Duration::ZERO);
-            if let Some(at) = case.learn(trial.nth, &run) {
+            if let Some(at) = case.learn(trial.nth, &run, 0) {
                 let hits = vec![Hit { child, cause: run.causes.swap_remove(at) }];
                 shown.replace(Shown {
                     test: trial.test,

@@ -186,6 +186,10 @@ impl Holds {
         self.changed.notify_all();
     }
 
+    pub(super) fn renew(&self) {
+        self.state.locked().is_disarmed = false;
+    }
+
     pub(super) fn disarm(&self) {
         let state = &mut *self.state.locked();
         *state = State { is_disarmed: true, listener: state.listener.take(), ..State::default() };

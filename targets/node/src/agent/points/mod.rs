@@ -192,6 +192,10 @@ impl Points {
             PointsRequest::Release { arm, after_ms } => holds.release(arm, Duration::from_millis(after_ms)),
             PointsRequest::Ready => _ = self.advance(Stage::Restart, Stage::Running),
             PointsRequest::Disarm => holds.disarm(),
+            PointsRequest::Renew => {
+                log.locked().renew();
+                holds.renew();
+            }
         }
         Ok(Value::Null)
     }

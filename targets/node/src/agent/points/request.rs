@@ -50,6 +50,8 @@ pub enum PointsRequest {
     Ready,
     /// Releases all calls, and ignores armed points from now on.
     Disarm,
+    /// Begins another run on the same node: forgets the calls since the start-up, and accepts armed points again.
+    Renew,
     /// Reply: a [`PointCount`] for each point that was reached.
     List,
     /// Reply: a sentence for each link on which some calls were not read.

@@ -89,6 +89,12 @@ impl Log {
         self.calls.push_back((id, call));
     }
 
+    /// Forgets the calls, and their numbers since the start-up. Their kinds keep their names.
+    pub(in crate::agent::points) fn renew(&mut self) {
+        (self.calls, self.bytes, self.counts_per_action) = Default::default();
+        self.kinds.iter_mut().for_each(|it| (it.count.while_running, it.count.at_restart) = (0, 0));
+    }
+
     /// Changes a call and its kind, if it is among this many latest.
     fn change(
         &mut self,
@@ -193,6 +199,7 @@ impl Log {
     pub(in crate::agent::points) fn counts(&self) -> impl Iterator<Item = PointCount> {
         self.kinds
             .iter()
+            .filter(|Kind { count, .. }| count.at_startup + count.while_running + count.at_restart > 0)
             .map(|kind| PointCount { point: self.peers.point(kind.route, kind.call.clone()), ..kind.count })
     }
 

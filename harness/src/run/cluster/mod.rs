@@ -1,9 +1,14 @@
 //! The nodes of a run. They stay up until the verdict is known, so that they can be held and examined.
 
-use std::time::Duration;
+pub(crate) mod warm;
+
+use std::fs::File;
+use std::os::fd::AsRawFd as _;
+use std::path::PathBuf;
 
 use anyhow::Result;
 use squall_nemeses::{Chaos, network};
+use squall_node::procfs::Process;
 use squall_targets::Cluster;
 use squall_targets::agent::LogStamps;
 use squall_targets::user_test::program::{ACTIONS, Session};
@@ -29,6 +34,8 @@ pub(super) struct OpenCluster<'a> {
     /// The running test program.
     pub(super) program: Option<Session>,
     stamps: Option<LogStamps>,
+    /// The folder of the logs, if the stack may stay [warm].
+    logs: Option<File>,
     /// `None` once the cluster is closed.
     log_watch: Option<LogWatch>,
     /// The lock on this log shows `squall heal` that the run is still in progress.
@@ -39,15 +46,27 @@ impl<'a> OpenCluster<'a> {
     /// Starts the nodes, without the target.
     pub(super) async fn start(run: &'a Context) -> Result<OpenCluster<'a>> {
         let (environment, logs) = (&run.system.environment, run.logs());
-        let mut display = Display::new(Duration::from_secs_f64(run.config.time_limit_s), run.options.quiet);
+        let mut display = run.display();
         let [opening, starting, _] = environment.phases();
         display.event(Event::Phase(opening));
         secrets::register(run.system.secrets());
-        let log_watch = Some(LogWatch::start(&logs));
+        let log_watch = LogWatch::start(&logs);
         let cluster = environment.start(run.folder.id(), &logs, &run.prepared).await?;
         display.event(Event::Phase(starting));
-        let (unhealed, keys_file, program, stamps, log) = Default::default();
-        Ok(OpenCluster { run, cluster, unhealed, display, keys_file, program, stamps, log_watch, log })
+        let logs = run.options.shortcuts.stays_warm.then(|| warm::hold(&logs)).transpose()?;
+        Ok(OpenCluster { logs, ..OpenCluster::of(run, cluster, display, log_watch) })
+    }
+
+    fn of(run: &'a Context, cluster: Cluster, display: Display, log_watch: LogWatch) -> OpenCluster<'a> {
+        let ((unhealed, keys_file, program, stamps, logs, log), log_watch) =
+            (Default::default(), Some(log_watch));
+        OpenCluster { run, cluster, unhealed, display, keys_file, program, stamps, logs, log_watch, log }
+    }
+
+    /// A path that leads this process to the logs for as long as the nodes live.
+    pub(super) fn lasting_logs(&self) -> PathBuf {
+        let of_open = |logs: &File| Process::own().path(format!("fd/{}", logs.as_raw_fd()));
+        self.logs.as_ref().map_or_else(|| self.run.logs(), of_open)
     }
 
     /// Starts timestamping the logs and counting packets. Failures are returned as warnings: a run works without
