@@ -69,6 +69,13 @@ impl Capacity {
         self.heavy_at.is_none() || searching < ended.max(1) * pairs as u32
     }
 
+    /// Whether a trial may be added to heavy runs although the processors are busy.
+    pub(super) fn admits_trial(&self, searching: u32, trying: u32) -> bool {
+        self.heavy_at.is_some()
+            && (trying as usize) < HEAVY_MIN
+            && ((searching + trying) as usize) < *self.jobs.end()
+    }
+
     fn note(&mut self, now: (u64, u64), [free, all]: [u64; 2]) {
         let is_idle = self.ticks.replace(now).is_some_and(|before| {
             now.0.saturating_sub(before.0) as f64 > IDLE_MIN * now.1.saturating_sub(before.1) as f64

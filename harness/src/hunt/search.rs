@@ -141,7 +141,10 @@ pub(crate) async fn hunt(
                 std::mem::take(&mut search.search_stop).request();
             }
         }
-        while !stop.is_requested() && result.is_ok() && search.plan.capacity.admits(children.len()) {
+        while !stop.is_requested()
+            && result.is_ok()
+            && (search.has_urgent_trial() || search.plan.capacity.admits(children.len()))
+        {
             match search.next(began) {
                 Ok(Some((purpose, spec))) => {
                     under_way::begin(&search.tally.stored.hunt, &purpose.name(&spec), purpose.strategy());
@@ -240,6 +243,12 @@ impl<'a> Search<'a> {
         self.troubled >= ERRORS_IN_A_ROW_MAX
     }
 
+    /// Whether a trial is to begin whatever the load. It may have to wait for its rule, and a finding waits for it.
+    fn has_urgent_trial(&self) -> bool {
+        let [(searching, _), (trying, _)] = self.spent;
+        self.plan.capacity.admits_trial(searching, trying) && self.cases.has_quick_trial()
+    }
+
     /// The next run; `None` if an active run must end first. Trials get at most as much time as the search.
     fn next(&mut self, now: Duration) -> Result<Option<(Purpose, TestSpec)>> {
         let [(searching, searched), (trying, tried)] = self.spent;
@@ -248,7 +257,10 @@ impl<'a> Search<'a> {
         let usual = searched / self.searched.max(1) / 2;
         // A run of an application that the time limit will cut off only takes the processors from those that can end.
         let is_late = self.plan.planner.space.is_application() && now + 3 * usual / 2 > self.plan.max;
-        if (has_found || is_late || tried + usual * trying <= searched + usual * searching)
+        if (has_found
+            || is_late
+            || self.has_urgent_trial()
+            || tried + usual * trying <= searched + usual * searching)
             && let Some((trial, spec)) = self.cases.next(&self.tally.stored, &mut self.rng)?
         {
             return Ok(Some((Purpose::Trial(trial), spec)));
@@ -330,7 +342,7 @@ impl<'a> Search<'a> {
             }
         };
         if counts {
-            self.cases.remember(&run, &child.spec);
+            self.cases.remember(&run, child);
             // A run that cannot be recorded stays under way, so that a resumed hunt finds it.
             self.tally.add(child, run, self.plan.keep_runs)?;
         } else {

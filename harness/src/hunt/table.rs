@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use squall_checkers::history::text::{count, printable, thousands};
-use squall_results::hunt::Finding;
+use squall_results::hunt::{Finding, HuntRun};
 
 use super::tally::Tally;
 
@@ -41,9 +41,11 @@ impl Table {
             return;
         }
         let hunt = &tally.stored.hunt;
+        let trials = hunt.runs.iter().filter(|run| run.trial).count();
+        let of_trials = if trials > 0 { format!("  and {}", count(trials, "trial")) } else { String::new() };
         let mut lines = vec![
             format!("{}  {} of {}", self.title, seconds(elapsed), seconds(self.max)),
-            format!("  runs        {:>10}", thousands(hunt.runs.len())),
+            format!("  runs        {:>10}{of_trials}", thousands(hunt.runs.len() - trials)),
             format!("  operations  {:>10}", thousands(hunt.ops())),
             format!("  faults      {:>10}  took effect", thousands(hunt.faults())),
             {
@@ -73,7 +75,8 @@ impl Table {
         if elapsed - self.told_at >= PRINT_EVERY {
             self.told_at = elapsed;
             if !self.quiet {
-                let (runs, findings) = (count(runs, "run"), count(tally.seen().count(), "finding"));
+                let (runs, findings) =
+                    (HuntRun::counted(&tally.stored.hunt.runs), count(tally.seen().count(), "finding"));
                 let sweep = String::from_iter(tally.sweep.iter().map(|sweep| format!("; swept {sweep}")));
                 eprintln!("{:>5}  {runs}, {findings}{sweep}", seconds(elapsed));
             }

@@ -142,7 +142,9 @@ impl Assessment {
         let faults = match self.decided_with_faults {
             _ if self.runs == 0 => None,
             _ if !self.plan.is_empty() => {
-                Some(format!("{} took effect", Vec::from_iter(self.plan.iter().map(share)).join(" and ")))
+                // The hunt of an application may end before it gets to the settings, which its gaps then say.
+                let begun = self.plan[..1].iter().chain(self.plan[1..].iter().filter(|it| it.reached > 0));
+                Some(format!("{} took effect", Vec::from_iter(begun.map(share)).join(" and ")))
             }
             _ if self.decided == 0 => None,
             0 => Some("no fault took effect".to_owned()),

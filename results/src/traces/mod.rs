@@ -50,6 +50,8 @@ impl Run {
     ) -> Result<()> {
         let (relation, faults) = (Relation::of(history, calls), CallFault::all(journal));
         let (mut file, mut config, mut suspects) = (self.points_file()?, self.config()?, Vec::new());
+        let spans = squall_history::faults(journal, history.end_ns());
+        let healed_ns = spans.iter().map(|fault| (fault.id, fault.end_ns)).collect();
         let broken =
             verdict.all_anomalies().into_iter().filter_map(|it| Some((it, broken_evaluation(history, it)?)));
         for (anomaly, evaluation) in broken.take(RULES_MAX) {
@@ -59,7 +61,7 @@ impl Run {
                 named
                     .iter()
                     .take(ACTIONS_MAX)
-                    .flat_map(|&it| relation.suspects(it, &faults, broken_ns, most)),
+                    .flat_map(|&it| relation.suspects(it, &faults, &healed_ns, broken_ns, most)),
             );
             file.traces.extend(named.first().map(|&failed| Comparison {
                 broken_ns,

@@ -38,6 +38,8 @@ pub(super) struct Relation<'a> {
     pub(super) actions: Vec<Action<'a>>,
     /// For each call of the log.
     pub(super) owners: Vec<Owners>,
+    /// The indices of the calls with faults.
+    pub(super) by_arm: HashMap<u64, usize>,
     by_number: HashMap<u64, usize>,
     /// `None` for a word that several actions have.
     by_id: HashMap<&'a str, Option<usize>>,
@@ -65,7 +67,9 @@ impl<'a> Relation<'a> {
             })
         }));
         let by_number = actions.iter().enumerate().map(|(at, action)| (action.number, at)).collect();
-        let mut relation = Relation { log, actions, owners: Vec::new(), by_number, by_id: HashMap::new() };
+        let by_arm = log.calls.iter().enumerate().filter_map(|(at, call)| Some((call.arm?, at))).collect();
+        let mut relation =
+            Relation { log, actions, owners: Vec::new(), by_arm, by_number, by_id: HashMap::new() };
         let under_way = relation.under_way();
         relation.relate(&under_way);
         relation.learn_ids();

@@ -1,6 +1,6 @@
 //! Finds the faults in and near the trace of an action.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
 
 use squall_history::exchanges::Exchange;
 use squall_history::node_names::service;
@@ -13,21 +13,31 @@ use crate::store::traces::{Basis, Suspect, Suspicion};
 /// A fault is near an action if it comes within this time of a call that its node has made or answered for it.
 const NEAR_NS: i64 = 500_000_000;
 
+/// Whether a fault acts on its call alone, and not on a node.
+fn breaks_call(fault: &CallFault) -> bool {
+    !matches!(fault.effect(), Act::Kill | Act::Pause | Act::Other)
+}
+
 impl Relation<'_> {
     /// The suspects among the faults, for the rule that was broken at `broken_ns` and names this action. None
-    /// gets more than the `most` suspicion.
+    /// gets more than the `most` suspicion. `healed_ns` has the ends of the faults by their ids.
     pub(super) fn suspects(
         &self,
         action: usize,
         faults: &[CallFault],
+        healed_ns: &HashMap<u64, u64>,
         broken_ns: u64,
         most: Suspicion,
     ) -> Vec<Suspect> {
         let trace = self.trace(action);
         let suspect = |(fault, rank): (&CallFault, u32)| {
             let time_ns = fault.time_ns as i64;
+            // A node that is down or paused affects the actions that need it meanwhile, and those that it meets next.
+            let back_ns = healed_ns.get(&fault.id).filter(|_| !breaks_call(fault));
+            let end_ns = back_ns.map_or(time_ns, |&ns| ns as i64 + NEAR_NS);
             let is_near = |(call, _): &(&Exchange, _)| {
-                (call.start_ns..call.end_ns.unwrap_or(call.start_ns) + NEAR_NS).contains(&time_ns)
+                call.start_ns <= end_ns
+                    && time_ns < call.end_ns.unwrap_or(call.start_ns) + NEAR_NS
                     && self.nodes(call).iter().any(|node| fault.nodes.contains(node))
             };
             let suspicion = match trace.iter().find(|(call, _)| call.arm == Some(fault.arm)) {
@@ -44,20 +54,16 @@ impl Relation<'_> {
     }
 
     /// Orders the faults. A broken call of another action is the least likely, and then a request that was simply made
-    /// again. If the action has failed, the last fault before that is the likeliest; else one that leaves a doubt.
+    /// again, and then a kill before the action began. If the action has failed, the last fault before that is the
+    /// likeliest; else one that leaves a doubt.
     fn unlikeliness(
         &self,
         action: usize,
         trace: &[(&Exchange, Basis)],
         fault: &CallFault,
     ) -> impl Ord + use<> {
-        let breaks_call = !matches!(fault.effect(), Act::Kill | Act::Pause | Act::Other);
-        let hit = self
-            .log
-            .calls
-            .iter()
-            .zip(&self.owners)
-            .find(|(call, _)| breaks_call && call.arm == Some(fault.arm));
+        let hit = self.by_arm.get(&fault.arm).filter(|_| breaks_call(fault));
+        let hit = hit.map(|&at| (&self.log.calls[at], &self.owners[at]));
         let is_of_others = hit.is_some_and(|(_, it)| !it.actions.is_empty() && !it.actions.contains(&action));
         let is_repeated = hit.is_some_and(|(hit, _)| {
             let mut own = trace.iter().filter(|(_, basis)| *basis > Basis::Overlap);
@@ -68,6 +74,7 @@ impl Relation<'_> {
         (
             is_of_others,
             is_repeated,
+            (fault.time_ns as i64) < action.start_ns && fault.effect() != Act::Pause,
             !fault.is_on_others(),
             before_failure.unwrap_or(u64::MAX),
             !fault.is_at_reply(),

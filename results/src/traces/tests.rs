@@ -136,9 +136,30 @@ fn the_last_fault_before_an_action_fails_is_its_first_suspect() {
         time_ns: 10 * arm * MS,
         ..CallFault::default()
     });
-    let suspects = Relation::of(&history, &log).suspects(0, &faults, u64::MAX, Suspicion::InTrace);
+    let suspects =
+        Relation::of(&history, &log).suspects(0, &faults, &HashMap::new(), u64::MAX, Suspicion::InTrace);
     let seen = Vec::from_iter(suspects.iter().map(|it| (it.arm, it.stage.as_str())));
     assert_eq!(seen, [(2, "create fails"), (1, "create fails"), (3, "stops after create")]);
+}
+
+#[test]
+fn a_pause_that_began_before_an_action_is_a_suspect_if_the_action_met_it() {
+    let action = Op::new("ship").value(FIRST).at(5000 * MS);
+    let history = History::from_iter([action.clone(), action.kind(Type::Ok)]);
+    let call = Exchange { start_ns: 5000 * MS as i64, request: FIRST.to_string(), ..Exchange::default() };
+    let log = Exchanges { kinds: vec![Default::default()], calls: vec![call] };
+    let is_suspect = |act: &str, healed_ms: u64| {
+        let fault = CallFault { act: act.into(), nodes: vec![String::new()], ..CallFault::default() };
+        let healed_ns = [(fault.id, healed_ms * MS)].into();
+        !Relation::of(&history, &log)
+            .suspects(0, &[fault], &healed_ns, u64::MAX, Suspicion::InTrace)
+            .is_empty()
+    };
+    assert!(
+        is_suspect("pause-after", 4900)
+            && !is_suspect("pause-after", 1000)
+            && !is_suspect("lose-reply", 4900)
+    );
 }
 
 #[test]

@@ -30,7 +30,8 @@ const TAIL: Duration = Duration::from_secs(2);
 /// A fault in the trace of the action that failed is evidence only if there were this many actions for each fault.
 const ACTIONS_PER_FAULT: u64 = 5;
 
-/// Valid runs are then its control, if they had this share of the trial's operations.
+/// Valid runs are then its control, if they had this share of the trial's operations. A fault that was only near the
+/// trace needs two controls, with twice the share for each.
 const CONTROL_SHARE: f64 = 0.5;
 
 /// The least number of clients with which a race is sought.
@@ -134,25 +135,27 @@ impl Case {
             hastened,
             bursts: Vec::new(),
         };
-        case.suspect(cause, budget == Budget::Hunt);
+        let suspects = case.suspect(cause, &kept);
+        case.hasten(suspects);
         Ok(case)
     }
 
-    /// Puts the faults first that the traces point to.
-    fn suspect(&mut self, cause: &Cause, hastens: bool) {
-        let mut suspects = Vec::from_iter(cause.calls.iter().filter(|seen| seen.suspicion.is_some()));
-        suspects.sort_by_key(|seen| (Reverse(seen.suspicion), seen.rank));
-        for seen in suspects {
-            let meant = (0..self.faults.len()).filter(|&at| is_seen_as(&self.faults[at].0, seen));
-            let at = meant.max_by_key(|&at| self.faults[at].0.call.as_ref().map(String::len));
-            let Some(at) = at.filter(|at| self.experiments.suspects.iter().all(|(other, _)| other != at))
-            else {
-                continue;
-            };
-            self.experiments.suspects.extend(seen.suspicion.map(|suspicion| (at, suspicion)));
+    /// Puts those faults of a test first that the traces of its violation point to. Returns the new suspects.
+    fn suspect<'c>(&mut self, cause: &'c Cause, test: &Parts) -> Vec<(usize, &'c CallFault)> {
+        let mut calls = Vec::from_iter(&cause.calls);
+        calls.sort_by_key(|seen| (Reverse(seen.suspicion), seen.rank));
+        Vec::from_iter(calls.into_iter().filter_map(|seen| {
+            let meant = test.range(..self.faults.len()).filter(|&&at| is_seen_as(&self.faults[at].0, seen));
+            let at = *meant.max_by_key(|&&at| self.faults[at].0.call.as_ref().map(String::len))?;
+            self.experiments.suspect(at, seen.suspicion?).then_some((at, seen))
+        }))
+    }
+
+    /// In a hunt, gives the test of each suspect alone a short form.
+    fn hasten(&mut self, suspects: Vec<(usize, &CallFault)>) {
+        for (at, seen) in suspects.into_iter().filter(|_| self.experiments.budget == Budget::Hunt) {
             let alone = self.experiments.with_faults(&[at]);
-            if let Some(mut short) =
-                self.candidate(&alone).hastened(Duration::from_nanos(seen.time_ns), TAIL).filter(|_| hastens)
+            if let Some(mut short) = self.candidate(&alone).hastened(Duration::from_nanos(seen.time_ns), TAIL)
             {
                 // With one client, time alone tells the action of a call.
                 if !seen.is_in_trace()
@@ -298,7 +301,7 @@ impl Case {
     }
 
     /// Learns from a trial that has ended. If its test is now the smallest, returns the index of its violation.
-    /// `valid_ops` is the number of operations in valid runs with the same workload, options and actions.
+    /// `valid_ops` is the number of operations in runs without its symptom that had the same workload and options.
     pub(super) fn learn(&mut self, trial: usize, run: &HuntRun, valid_ops: u64) -> Option<usize> {
         let is_burst = self.bursts.contains(&trial);
         let control = self.experiments.with_faults(&[]);
@@ -326,17 +329,21 @@ impl Case {
             if run.ops >= ACTIONS_PER_FAULT * calls.len() as u64
                 && let Some(Some(suspicion)) = test.range(..self.faults.len()).map(suspicion).min()
             {
-                experiments.traced =
-                    Some((test.clone(), if suspicion == Suspicion::InTrace { 1 } else { 2 }));
+                let trials = if suspicion == Suspicion::InTrace { 1 } else { 2 };
+                experiments.traced = Some((test.clone(), trials));
                 if suspicion == Suspicion::InTrace {
                     experiments.suspects_race &= experiments.is_established();
-                    if CONTROL_SHARE * run.ops as f64 <= valid_ops as f64 {
-                        experiments.assume_control();
-                    }
                 }
+                let controls = valid_ops as f64 / (CONTROL_SHARE * (trials as u64 * run.ops) as f64);
+                experiments.assume_controls(trials.min(controls as usize));
             }
             experiments.suspects_race |= is_burst;
-            return experiments.hit(trial, &test).then_some(at);
+            // A rule names one failure, which may be clearer in this run than in the first.
+            let has_several = test.range(..self.faults.len()).count() > 1;
+            let suspects = if has_several { self.suspect(&run.causes[at], &test) } else { Vec::new() };
+            let is_smallest = self.experiments.hit(trial, &test);
+            self.hasten(suspects);
+            return is_smallest.then_some(at);
         }
         if is_burst && !experiments.is_established() {
             experiments.suspects_race = false;

@@ -14,7 +14,8 @@ use std::path::PathBuf;
 use anyhow::Result;
 use rand::Rng as _;
 use rand_chacha::ChaCha8Rng;
-use squall_checkers::history::RuleKind;
+use squall_checkers::Valid;
+use squall_checkers::history::{RuleKind, RuleTotals, Standing};
 use squall_results::hunt::{
     Cause, Finding, Header, Hunt, HuntRun, HuntWriter, Inquiry, Need, Outcome, Sighting, Status, Symptom,
 };
@@ -25,6 +26,7 @@ use self::experiments::{Budget, Part};
 pub(crate) use self::series::{Series, Until, series};
 pub(crate) use self::shrink::Shrink;
 use super::candidate::Candidate;
+use crate::runner::ChildRun;
 use crate::{Squall, TestSpec};
 
 /// The most violations that are examined of a finding whose cause stays open.
@@ -75,6 +77,11 @@ impl Examined {
         self.earlier.trials + self.case.experiments.begun()
     }
 
+    /// A trace mostly settles its case in a trial or two.
+    fn is_quick(&self) -> bool {
+        self.cause.is_traced() && self.trials() < QUICK && !self.case.experiments.is_established()
+    }
+
     fn describe(&self, record: &mut Inquiry) {
         self.case.describe(record);
         if record.hits == 0 {
@@ -96,8 +103,8 @@ pub(super) struct Cases<'a> {
     /// Whether the hunt chooses the load.
     pub(super) chooses_load: bool,
     cases: Vec<Examined>,
-    /// The number of operations in valid runs.
-    valid_ops: HashMap<Work, u64>,
+    /// The number of operations in valid runs, and for each rule in the whole runs that broke only others.
+    valid_ops: HashMap<(Work, Option<String>), u64>,
     /// The tests of the invalid runs that are stored, by id.
     specs: HashMap<String, TestSpec>,
     /// The violations whose runs cannot be repeated.
@@ -125,13 +132,18 @@ impl<'a> Cases<'a> {
         }
     }
 
-    /// Notes the test of an invalid run, or the operations of a valid one.
-    pub(super) fn remember(&mut self, run: &HuntRun, spec: &TestSpec) {
+    /// Notes the test of an invalid run, and the operations that can serve as a control.
+    pub(super) fn remember(&mut self, run: &HuntRun, child: &ChildRun) {
+        let mut count = |rule| *self.valid_ops.entry((work(&child.spec), rule)).or_default() += run.ops;
         if !run.causes.is_empty() {
-            self.specs.insert(run.id.clone(), spec.clone());
+            self.specs.insert(run.id.clone(), child.spec.clone());
         } else if run.outcome == Outcome::Valid {
-            *self.valid_ops.entry(work(spec)).or_default() += run.ops;
+            count(None);
         }
+        let is_whole = child.spec.keep_going && run.causes.iter().all(|it| it.signature.rule().is_some());
+        let rules =
+            child.verdict(Valid::False).filter(|_| is_whole).into_iter().flat_map(RuleTotals::in_verdict);
+        rules.filter(|it| it.standing() == Standing::Held).for_each(|it| count(Some(it.rule.name)));
     }
 
     /// Begins to examine a violation of each finding that needs it.
@@ -179,16 +191,20 @@ impl<'a> Cases<'a> {
         let config = hunt.kept(run)?.config().ok()?;
         let stored = TestSpec::of_run(&config)?;
         // Unlike the stored flags, those with which the run was started include secrets.
-        let spec = TestSpec {
+        let mut spec = TestSpec {
             actions: stored.actions.clone(),
             ..self.specs.get(&run.id).cloned().unwrap_or(stored)
         };
+        let ends_run = |cause: &Cause| {
+            let mut rules = hunt.header.rules.iter().map(|it| &it.totals.rule);
+            rules.any(|it| Some(&*it.name) == cause.signature.rule() && it.kind != RuleKind::Eventually)
+        };
+        // If nothing else can end a trial first, it need not go on after this rule is broken.
+        spec.keep_going &= !run.causes.iter().filter(|it| ends_run(it)).eq([cause]);
         let test = Candidate::with_schedule(spec, &config.schedule).ok()?;
         let origin = Origin { test, cause, guess, options: &self.options };
         let mut case = Case::open(origin, Symptom::of(cause), Budget::Hunt, self.squall, self.store).ok()?;
-        let rule = hunt.header.rules.iter().find(|it| Some(&*it.totals.rule.name) == cause.signature.rule());
-        let ignores_backlog = rule.is_some_and(|it| it.totals.rule.kind != RuleKind::Eventually);
-        case.experiments.suspects_race = self.chooses_load && ignores_backlog && !cause.calls.is_empty();
+        case.experiments.suspects_race = self.chooses_load && ends_run(cause) && !cause.calls.is_empty();
         if config.earlier_faults() > Some(0) {
             case.experiments.inherit_faults();
         }
@@ -275,6 +291,11 @@ impl<'a> Cases<'a> {
             && own.next().is_some()
     }
 
+    /// Whether a trial is due that is likely to settle its case.
+    pub(super) fn has_quick_trial(&self) -> bool {
+        self.cases.iter().any(|case| case.is_quick() && self.is_due(case))
+    }
+
     /// Whether a trial is due or under way.
     pub(super) fn is_busy(&self) -> bool {
         self.cases.iter().any(|case| self.is_active(case))
@@ -296,13 +317,8 @@ impl<'a> Cases<'a> {
         let hunt = &stored.hunt;
         loop {
             let due = self.cases.iter().enumerate().filter(|(_, case)| self.is_due(case));
-            let first = due.min_by_key(|(_, case)| {
-                // A trace mostly settles its case in a trial or two.
-                let is_quick = case.cause.is_traced()
-                    && case.trials() < QUICK
-                    && !case.case.experiments.is_established();
-                (!is_quick, delay(case, stored) + case.trials() / TURN)
-            });
+            let first =
+                due.min_by_key(|(_, case)| (!case.is_quick(), delay(case, stored) + case.trials() / TURN));
             let Some((at, _)) = first else { return Ok(None) };
             let examined = &mut self.cases[at];
             let suffix = format!("{}.{}.{}", hunt.header.resumed, examined.at, examined.trials());
@@ -323,7 +339,10 @@ impl<'a> Cases<'a> {
     /// Learns from a trial that has ended, and updates the record of its violation. Returns whether it counts as a run.
     pub(super) fn learn(&mut self, trial: &Trial, run: &HuntRun, header: &mut Header) -> bool {
         let examined = &mut self.cases[trial.case];
-        let valid_ops = self.valid_ops.get(&work(examined.case.spec())).copied().unwrap_or(0);
+        let rules =
+            examined.cause.signature.rule().map(|name| Some(name.to_owned())).into_iter().chain([None]);
+        let valid_ops =
+            rules.filter_map(|rule| self.valid_ops.get(&(work(examined.case.spec()), rule))).sum();
         let record = &mut header.inquiries[examined.at];
         if let Some(cause) = examined.case.learn(trial.nth, run, valid_ops) {
             record.smallest = Sighting { run: run.id.clone(), cause };

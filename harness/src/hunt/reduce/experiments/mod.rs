@@ -4,11 +4,12 @@
 //! proves that the other parts are not needed. That a part is needed can only be made likely: by so many clean trials
 //! without it that the violation, at its measured rate, would have appeared in one.
 
+mod suspects;
 #[cfg(test)]
 mod tests;
 
 use std::collections::BTreeSet;
-use std::ops::Range;
+use std::ops::{ControlFlow, Range};
 
 use squall_results::Suspicion;
 use squall_results::hunt::Need;
@@ -36,9 +37,6 @@ const CLEAN_MAX: usize = 30;
 
 /// A test is not tried again after this many trials that ended without an answer.
 const VOID_MAX: usize = 3;
-
-/// The most suspects that are tried alone.
-const SUSPECTS_MAX: usize = 4;
 
 /// How much effort the trials may take.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -127,7 +125,7 @@ pub(super) struct Experiments {
     pub(super) suspects_race: bool,
     /// Whether the first run came after the faults of other runs, and so does not show that its own test suffices.
     is_inherited: bool,
-    budget: Budget,
+    pub(super) budget: Budget,
     trials: Vec<(Parts, Answer)>,
     /// The tests that cannot be run.
     impossible: Vec<Parts>,
@@ -173,11 +171,11 @@ impl Experiments {
         }
     }
 
-    /// Counts earlier valid runs as a clean trial without faults.
-    pub(super) fn assume_control(&mut self) {
+    /// Counts earlier valid runs as this many clean trials without faults.
+    pub(super) fn assume_controls(&mut self, trials: usize) {
         let control = self.with_faults(&[]);
-        if self.count(&control, &[Answer::Clean]) == 0 {
-            self.trials.push((control, Answer::Clean));
+        for _ in self.count(&control, &[Answer::Clean])..trials {
+            self.trials.push((control.clone(), Answer::Clean));
         }
     }
 
@@ -356,20 +354,6 @@ impl Experiments {
         self.only(&self.best, |at, part| !matches!(part, Part::Fault { .. }) || faults.contains(&at))
     }
 
-    /// The tests that come before any halving, each with its number of trials: the chief suspects alone and together,
-    /// then the others alone, the first once more, and all together.
-    fn of_suspects(&self) -> Vec<(Parts, usize)> {
-        let (left, suspicions): (Vec<_>, Vec<_>) =
-            self.suspects.iter().copied().filter(|(at, _)| self.best.contains(at)).unzip();
-        let Some(first) = left.get(..1) else { return Vec::new() };
-        let chief = suspicions.partition_point(|it| *it == suspicions[0]);
-        let mut tests = Vec::from_iter(left.chunks(1).take(SUSPECTS_MAX).map(|one| (one, 1)));
-        tests.insert(chief.min(SUSPECTS_MAX), (&left[..chief], 1));
-        tests.extend([(first, 2), (&left[..], 1)]);
-        let tests = tests.into_iter().map(|(faults, trials)| (self.with_faults(faults), trials));
-        tests.filter(|(test, _)| *test != self.best && !self.impossible.contains(test)).collect()
-    }
-
     /// Tests that are much smaller, the likeliest first. A run ends at a violation, so later faults are the likelier.
     fn shortcuts(&self) -> Vec<Parts> {
         let of_faults = |keep: &dyn Fn(usize, &Need, usize) -> bool| {
@@ -445,26 +429,8 @@ impl Experiments {
         if self.trials.len() >= GIVE_UP && self.trials.iter().all(|(_, answer)| *answer != Answer::Hit) {
             return None;
         }
-        let control =
-            Some(self.with_faults(&[])).filter(|it| !self.has_tried(it) && !self.impossible.contains(it));
-        let is_in_trace =
-            |test: &Parts| self.faults(test).all(|(at, _)| self.suspects.contains(&(at, Suspicion::InTrace)));
-        let (tests, has_hit) = (self.of_suspects(), self.rate().0 > 0);
-        let is_open = |test: &Parts| self.count(test, &[Answer::Clean, Answer::Void]) == 0;
-        if self.suspects_race && !has_hit && !tests.iter().any(|(test, _)| is_in_trace(test) && is_open(test))
-        {
-            match self.count(&self.with_faults(&[]), &[Answer::Pending]) {
-                0 if control.is_none() => {}
-                _ => return control,
-            }
-        }
-        for (test, trials) in tests {
-            let answers = Vec::from_iter(self.answers(&test));
-            if answers.contains(&Answer::Pending) {
-                return None;
-            } else if answers.len() < trials {
-                return Some(test);
-            }
+        if let ControlFlow::Break(next) = self.next_of_suspects() {
+            return next;
         }
         let due = self.most_due(self.wanted());
         // A smaller test is useful even if the cause stays open.
@@ -522,7 +488,9 @@ impl Experiments {
         let may_be_luck = is_scaled_down
             && self.budget == Budget::Shrink
             && self.count(&test, &[Answer::Hit]) + 1 < HITS_TO_KEEP;
-        let is_best = test.is_subset(&self.best) && !may_be_luck || is_fewer && !self.is_established();
+        let is_open = !self.is_established() || self.seeks_suspect();
+        let leads = self.seeks_suspect() && self.has_lead(&test) && !self.has_lead(&self.best);
+        let is_best = test.is_subset(&self.best) && !may_be_luck || is_fewer && is_open || leads;
         if is_best {
             self.best.clone_from(&test);
         }
@@ -535,8 +503,14 @@ impl Experiments {
         self.trials.len()
     }
 
+    fn pending(&self) -> impl Iterator<Item = &Parts> {
+        self.trials.iter().filter(|(_, answer)| *answer == Answer::Pending).map(|(test, _)| test)
+    }
+
+    /// Whether a trial is under way whose answer still matters.
     pub(super) fn is_pending(&self) -> bool {
-        self.trials.iter().any(|(_, answer)| *answer == Answer::Pending)
+        let is_named = self.is_established() && !self.suspects.is_empty() && !self.seeks_suspect();
+        self.pending().any(|test| !is_named || test.is_subset(&self.best))
     }
 }
 

@@ -176,3 +176,34 @@ fn a_suspect_that_is_in_the_trace_again_needs_only_one_control() {
         assert!(trials.contains(&experiments.begun()), "{needed:?}: {}", experiments.begun());
     }
 }
+
+#[test]
+fn the_halving_begins_after_the_first_suspect_and_follows_a_better_one() {
+    let parts = vec![Part::Fault { need: Need::named("call"), phase: 0, waits: true }; 20];
+    let mut experiments = Experiments::new(parts, &(0..20).collect(), None, Budget::Hunt);
+    experiments.suspects = [3, 4, 5].map(|at| (at, Suspicion::Near)).into();
+    let begin_due = |it: &mut Experiments| {
+        Vec::from_iter(std::iter::from_fn(|| it.next().inspect(|test| _ = it.begin(test.clone()))))
+    };
+    assert_eq!(begin_due(&mut experiments), [[3].into()]);
+    experiments.miss(0, Answer::Clean);
+    let (earlier, later) = (Parts::from_iter(0..10), Parts::from_iter(10..20));
+    assert_eq!(begin_due(&mut experiments), [[4].into(), later.clone(), earlier.clone()]);
+    experiments.hit(3, &earlier);
+    experiments.suspect(17, Suspicion::InTrace);
+    experiments.hit(2, &later);
+    assert_eq!(begin_due(&mut experiments), [[17].into()]);
+    experiments.traced = Some(([17].into(), 1));
+    experiments.assume_controls(1);
+    experiments.hit(4, &[17].into());
+    assert!(experiments.is_established() && !experiments.is_pending(), "the trial of 4 no longer matters");
+}
+
+#[test]
+fn a_violation_after_the_faults_of_earlier_runs_needs_a_trial_to_need_no_fault() {
+    for (rate, is_established) in [(0.0, false), (1.0, true)] {
+        let mut experiments = Experiments::new(Vec::new(), &Parts::new(), None, Budget::Hunt);
+        experiments.inherit_faults();
+        assert_eq!(finish(experiments, 60, 0, |_| rate).is_established(), is_established);
+    }
+}

@@ -1,0 +1,86 @@
+//! The trials of the faults that the traces point to.
+
+use std::ops::ControlFlow;
+
+use squall_results::Suspicion;
+
+use super::{Answer, Experiments, Parts};
+
+/// The most suspects that are tried alone.
+const SUSPECTS_MAX: usize = 4;
+
+/// If there are suspects, the most trials at a time. Each hit may bring a better suspect.
+const PENDING_MAX: usize = 3;
+
+impl Experiments {
+    /// Adds a suspect behind those that are as likely, unless it already is one of them. Returns whether it did.
+    pub(in crate::hunt::reduce) fn suspect(&mut self, fault: usize, suspicion: Suspicion) -> bool {
+        self.suspects.retain(|&(other, earlier)| other != fault || earlier >= suspicion);
+        let is_new = self.suspects.iter().all(|(other, _)| *other != fault);
+        if is_new {
+            self.suspects.insert(self.suspects.partition_point(|it| it.1 >= suspicion), (fault, suspicion));
+        }
+        is_new
+    }
+
+    /// Whether a test has a fault from the trace of a failed action, and no trial of that fault alone has ended.
+    pub(super) fn has_lead(&self, test: &Parts) -> bool {
+        let is_tried = |at: usize| {
+            let mut ended = self.trials.iter().filter(|(_, answer)| *answer != Answer::Pending);
+            ended.any(|(test, _)| self.faults(test).map(|it| it.0).eq([at]))
+        };
+        self.faults(test).any(|(at, _)| self.suspects.contains(&(at, Suspicion::InTrace)) && !is_tried(at))
+    }
+
+    /// Whether the traces have named suspects, and the smallest test still has several faults.
+    pub(super) fn seeks_suspect(&self) -> bool {
+        !self.suspects.is_empty() && self.faults(&self.best).count() > 1
+    }
+
+    /// The tests that come before the halving, each with its number of trials: the chief suspects alone and together,
+    /// then the others alone, the first once more, and all together.
+    fn of_suspects(&self) -> Vec<(Parts, usize)> {
+        let (left, suspicions): (Vec<_>, Vec<_>) =
+            self.suspects.iter().copied().filter(|(at, _)| self.best.contains(at)).unzip();
+        let Some(first) = left.get(..1) else { return Vec::new() };
+        let chief = suspicions.partition_point(|it| *it == suspicions[0]);
+        let mut tests = Vec::from_iter(left.chunks(1).take(SUSPECTS_MAX).map(|one| (one, 1)));
+        tests.insert(chief.min(SUSPECTS_MAX), (&left[..chief], 1));
+        tests.extend([(first, 2), (&left[..], 1)]);
+        let tests = tests.into_iter().map(|(faults, trials)| (self.with_faults(faults), trials));
+        tests.filter(|(test, _)| *test != self.best && !self.impossible.contains(test)).collect()
+    }
+
+    /// Breaks with the next trial, or with `None` if one must end first. Otherwise any other trial may begin.
+    pub(super) fn next_of_suspects(&self) -> ControlFlow<Option<Parts>> {
+        let control =
+            Some(self.with_faults(&[])).filter(|it| !self.has_tried(it) && !self.impossible.contains(it));
+        let is_in_trace =
+            |test: &Parts| self.faults(test).all(|(at, _)| self.suspects.contains(&(at, Suspicion::InTrace)));
+        let (tests, has_hit) = (self.of_suspects(), self.rate().0 > 0);
+        let is_open = |test: &Parts| self.count(test, &[Answer::Clean, Answer::Void]) == 0;
+        if self.suspects_race && !has_hit && !tests.iter().any(|(test, _)| is_in_trace(test) && is_open(test))
+        {
+            match self.count(&self.with_faults(&[]), &[Answer::Pending]) {
+                0 if control.is_none() => {}
+                _ => return ControlFlow::Break(control),
+            }
+        }
+        if !self.suspects.is_empty() && self.pending().count() >= PENDING_MAX && !self.has_lead(&self.best) {
+            return ControlFlow::Break(None);
+        }
+        for (nth, (test, trials)) in tests.into_iter().enumerate() {
+            let answers = Vec::from_iter(self.answers(&test));
+            if answers.contains(&Answer::Pending) {
+                // Once the likeliest suspect has failed, the halving goes on beside the trials of the others.
+                if nth == 0 || self.has_lead(&test) {
+                    return ControlFlow::Break(None);
+                }
+                break;
+            } else if answers.len() < trials {
+                return ControlFlow::Break(Some(test));
+            }
+        }
+        ControlFlow::Continue(())
+    }
+}
