@@ -5,7 +5,7 @@ use std::collections::{BTreeSet, HashMap};
 use squall_history::exchanges::Exchange;
 use squall_history::node_names::service;
 
-use super::relate::{Action, Relation};
+use super::relate::{Action, Owners, Relation};
 use crate::CallFault;
 use crate::calls::Act;
 use crate::store::traces::{Basis, Suspect, Suspicion};
@@ -43,7 +43,8 @@ impl Relation<'_> {
             let suspicion = match trace.iter().find(|(call, _)| call.arm == Some(fault.arm)) {
                 Some((_, basis)) if *basis > Basis::Overlap => Suspicion::InTrace,
                 Some(_) => Suspicion::Near,
-                None => trace.iter().any(is_near).then_some(Suspicion::Near)?,
+                None => (trace.iter().any(is_near) || self.hits_batch(action, fault))
+                    .then_some(Suspicion::Near)?,
             };
             let (stage, action) = (self.stage(action, &trace, fault), Some(self.actions[action].number));
             Some(Suspect { broken_ns, arm: fault.arm, suspicion: suspicion.min(most), action, rank, stage })
@@ -51,6 +52,18 @@ impl Relation<'_> {
         let mut earlier = Vec::from_iter(faults.iter().filter(|fault| fault.time_ns <= broken_ns));
         earlier.sort_by_cached_key(|fault| self.unlikeliness(action, &trace, fault));
         earlier.into_iter().zip(0..).filter_map(suspect).collect()
+    }
+
+    /// Whether a fault hit an action that had just shared a call with this one. An error may drop the rest of a batch.
+    fn hits_batch(&self, action: usize, fault: &CallFault) -> bool {
+        let Some(&hit) = self.by_arm.get(&fault.arm) else { return false };
+        let recent =
+            (0..hit).rev().take_while(|&at| self.log.calls[at].start_ns + NEAR_NS > fault.time_ns as i64);
+        recent.map(|at| &self.owners[at]).any(|Owners { actions, basis }| {
+            *basis == Basis::Value
+                && actions.contains(&action)
+                && !actions.is_disjoint(&self.owners[hit].actions)
+        })
     }
 
     /// Orders the faults. A broken call of another action is the least likely, and then a request that was simply made
@@ -64,7 +77,8 @@ impl Relation<'_> {
     ) -> impl Ord + use<> {
         let hit = self.by_arm.get(&fault.arm).filter(|_| breaks_call(fault));
         let hit = hit.map(|&at| (&self.log.calls[at], &self.owners[at]));
-        let is_of_others = hit.is_some_and(|(_, it)| !it.actions.is_empty() && !it.actions.contains(&action));
+        let is_of_others = hit.is_some_and(|(_, it)| !it.actions.is_empty() && !it.actions.contains(&action))
+            && !self.hits_batch(action, fault);
         let is_repeated = hit.is_some_and(|(hit, _)| {
             let mut own = trace.iter().filter(|(_, basis)| *basis > Basis::Overlap);
             !fault.is_at_reply() && own.any(|(call, _)| call.kind == hit.kind && call.start_ns > hit.start_ns)

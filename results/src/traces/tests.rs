@@ -163,6 +163,19 @@ fn a_pause_that_began_before_an_action_is_a_suspect_if_the_action_met_it() {
 }
 
 #[test]
+fn a_fault_in_another_action_of_the_same_batch_is_a_suspect() {
+    let ops = (FIRST..FIRST + 3).map(|number| Op::new("order").value(number));
+    let history = History::from_iter(ops.flat_map(|op| [op.clone(), op.kind(Type::Ok)]));
+    let calls = [("100001 100002", None), ("100002", Some(1)), ("100003", Some(2))];
+    let calls = calls.map(|(request, arm)| Exchange { request: request.into(), arm, ..Exchange::default() });
+    let log = Exchanges { kinds: vec![Default::default()], calls: calls.into() };
+    let faults = [1, 2].map(|arm| CallFault { act: "error".into(), arm, ..CallFault::default() });
+    let suspects =
+        Relation::of(&history, &log).suspects(0, &faults, &HashMap::new(), u64::MAX, Suspicion::InTrace);
+    assert_eq!(Vec::from_iter(suspects.iter().map(|it| (it.arm, it.suspicion))), [(1, Suspicion::Near)]);
+}
+
+#[test]
 fn a_caller_that_never_retries_a_conflict_has_one_mistake() {
     let conflict = |call| CallFault { act: "error=deadlock".into(), ..story(&[(2, call)]).cause.unwrap() };
     assert_eq!([4, 6].map(|call| conflict(2).meets_same_mistake(&conflict(call))), [Some(true), Some(false)]);
