@@ -266,6 +266,16 @@ fn warnings(hunt: &Hunt) -> Vec<String> {
     warnings.extend(hunt.failed_maintenance());
     warnings.extend(hunt.unread_links());
     warnings.extend(hunt.ids_in_rules());
+    let unconfirmed = hunt.header.inquiries.iter().filter(|it| it.hits == 0 && it.trials > 0);
+    for run in unconfirmed.filter_map(|it| hunt.kept(hunt.sighted(&it.origin)?.0)) {
+        if run.config().is_ok_and(|config| config.earlier_faults().is_some()) {
+            let id = run.id();
+            warnings.push(format!(
+                "the run {id} took over the stack of earlier runs, and may need their data or faults"
+            ));
+        }
+    }
+    warnings.dedup();
     if let Some(more @ 1..) = hunt.runs_with(Outcome::Error).count().checked_sub(ERRORS_MAX) {
         warnings.push(format!("{} had no verdict", count(more, "more run")));
     }

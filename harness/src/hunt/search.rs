@@ -326,6 +326,7 @@ impl<'a> Search<'a> {
                     self.avoidance.add(run.id.clone(), traits);
                 }
                 self.searched += 1;
+                self.tally.stored.hunt.header.warnings.extend(child.warning.clone());
                 self.tally.sweep = self.plan.planner.progress();
                 self.tally.stored.hunt.header.warnings.append(&mut self.plan.planner.space.warnings);
                 counts

@@ -78,6 +78,8 @@ pub(crate) struct ChildRun {
     pub(crate) not_begun: Option<String>,
     /// The kind of fault that could not be injected here, if the run failed for that reason.
     pub(crate) refused_fault: Option<String>,
+    /// A sentence on an earlier attempt, on a warm stack, whose failure this run has not confirmed.
+    pub(crate) warning: Option<String>,
 }
 
 impl ChildRun {
@@ -125,6 +127,7 @@ impl ChildRun {
             outcome,
             not_begun,
             refused_fault,
+            warning: None,
         }
     }
 
@@ -146,6 +149,25 @@ impl ChildRun {
     /// Whether the system and its test have worked well enough to be judged, whether or not the faults did.
     pub(crate) fn has_worked(&self) -> bool {
         self.is_decided() || self.lacks_only_faults()
+    }
+
+    /// Whether the run failed as it would if earlier runs had used up what the set-up of the test provides.
+    pub(super) fn may_be_worn_out(&self) -> bool {
+        match self.verdict(Valid::False) {
+            Some(verdict) => verdict.all_anomalies().iter().all(|anomaly| anomaly.kind == "not-recovered"),
+            None => !self.has_worked() && !matches!(self.outcome, Err(RunError::Stopped)),
+        }
+    }
+
+    /// Takes the place of the same test on a warm stack. That run is kept if only it has failed, as after a slow leak.
+    pub(super) fn replace(&mut self, warm: &ChildRun) {
+        let Some(outcome) = warm.outcome.as_ref().ok().filter(|_| !self.may_be_worn_out()) else {
+            return warm.forget();
+        };
+        self.warning = Some(format!(
+            "the run {} failed on a stack that earlier runs had used, and no fresh stack has confirmed it: {}",
+            outcome.id, outcome.verdict.summary
+        ));
     }
 
     /// The failure of the user's test in this run, if there was one.

@@ -11,7 +11,7 @@ mod repetition;
 #[cfg(test)]
 mod tests;
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::io;
 use std::os::unix::process::CommandExt as _;
 use std::process::{Command, Stdio};
@@ -72,6 +72,8 @@ pub(crate) struct Runner<'a> {
     pub(crate) stop: Stop,
     /// The children whose stacks await another test.
     warm: RefCell<Vec<(StackKind, Process)>>,
+    /// Whether a test has failed on a warm stack and worked on a fresh one.
+    wears_out: Cell<bool>,
 }
 
 impl<'a> Runner<'a> {
@@ -86,7 +88,7 @@ impl<'a> Runner<'a> {
             Caller::Batch => Stop::on_signal("healing faults and saving the runs", SecondSignal::Exit)?,
             Caller::Library => Stop::default(),
         };
-        Ok(Runner { squall, store, caller, stop, warm: RefCell::default() })
+        Ok(Runner { squall, store, caller, stop, warm: RefCell::default(), wears_out: Cell::new(false) })
     }
 
     /// Runs a test until it ends, exceeds its time limit, or is stopped. An invalid deterministic run is then repeated,
@@ -141,7 +143,8 @@ impl<'a> Runner<'a> {
     async fn start(&self, spec: TestSpec, shares_errors: bool, terms: &Terms) -> Result<ChildRun> {
         let plan = plan(self.squall, &spec, self.store, 0).ok();
         let limit = self.time_limit(plan.as_ref())?;
-        let kind = plan.filter(|_| terms.shares_stack).and_then(|plan| plan.stack_kind());
+        let kind =
+            plan.filter(|_| terms.shares_stack && !self.wears_out.get()).and_then(|plan| plan.stack_kind());
         let finish = async |process: Process| {
             let stop = async {
                 tokio::select! { () = self.stop.requested() => {}, () = terms.stop.requested() => {} }
@@ -151,20 +154,25 @@ impl<'a> Runner<'a> {
             anyhow::Ok(ChildRun::new(spec.clone(), self.store, ended))
         };
         let warm = self.warm.borrow_mut().extract_if(.., |(other, _)| Some(&*other) == kind.as_ref()).next();
+        let mut doubtful = None;
         if let Some((_, mut process)) = warm
             && process.send(&spec.flags()).await.is_ok()
         {
             let child = finish(process).await?;
-            if child.has_worked() {
+            if !child.may_be_worn_out() {
                 return Ok(child);
             }
-            // The earlier runs may have used up what the set-up of the test has provided.
-            child.forget();
+            doubtful = Some(child);
         }
-        if self.stop.is_requested() || terms.stop.is_requested() {
-            return Ok(ChildRun::new(spec, self.store, ProcessEnd::stopped()));
+        let mut fresh = match self.stop.is_requested() || terms.stop.is_requested() {
+            true => ChildRun::new(spec.clone(), self.store, ProcessEnd::stopped()),
+            false => finish(self.spawn(&spec, shares_errors, kind.is_some()).context(CANNOT_RUN)?).await?,
+        };
+        if let Some(doubtful) = doubtful {
+            fresh.replace(&doubtful);
+            self.wears_out.set(self.wears_out.get() || fresh.warning.is_some());
         }
-        finish(self.spawn(&spec, shares_errors, kind.is_some()).context(CANNOT_RUN)?).await
+        Ok(fresh)
     }
 
     fn spawn(&self, spec: &TestSpec, shares_errors: bool, stays_warm: bool) -> io::Result<Process> {

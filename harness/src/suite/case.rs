@@ -155,6 +155,7 @@ mod tests {
             cpu: None,
             not_begun: None,
             refused_fault: None,
+            warning: None,
         }
     }
 

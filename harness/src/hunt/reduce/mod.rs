@@ -205,8 +205,8 @@ impl<'a> Cases<'a> {
         let origin = Origin { test, cause, guess, options: &self.options };
         let mut case = Case::open(origin, Symptom::of(cause), Budget::Hunt, self.squall, self.store).ok()?;
         case.experiments.suspects_race = self.chooses_load && ends_run(cause) && !cause.calls.is_empty();
-        if config.earlier_faults() > Some(0) {
-            case.experiments.inherit_faults();
+        if config.earlier_faults().is_some() {
+            case.experiments.inherit_stack();
         }
         case.names_all_faults.then(|| Examined {
             case,

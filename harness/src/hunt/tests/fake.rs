@@ -56,6 +56,7 @@ impl Executor for Fake<'_> {
             outcome,
             not_begun: None,
             refused_fault: None,
+            warning: None,
         })
     }
 

@@ -314,3 +314,38 @@ fn the_sweep_takes_over_the_stack_of_the_survey_and_a_trial_starts_its_own() {
     let mut names = std::fs::read_dir(store.dir()).unwrap().map(|entry| entry.unwrap().file_name());
     assert!(names.all(|name| !name.to_string_lossy().starts_with(".warm")));
 }
+
+/// Regression: the hunt reported that the application had not recovered.
+#[test]
+fn a_supply_that_runs_out_only_on_a_warm_stack_is_no_finding() {
+    if !has(&["python3"]) {
+        return;
+    }
+    let folder = services(&["front"], "front");
+    // The supply ends a second after the stack's first run. The rule ends the hunt on the next stack.
+    let test = r#"
+import os, time
+from squall import Failed, action, eventually, run
+ends, is_first = [float("inf")], not os.path.exists("sold-out")
+
+@action
+def pay(t):
+    if time.time() > min(ends):
+        open("sold-out", "w").close()
+        raise Failed("sold out")
+    t.http("POST", "front:7000/pay", t.unique())
+
+@eventually(within="1s")
+def this_is_the_first_stack(t):
+    ends.append(time.time() + 1)
+    assert is_first
+
+run()
+"#;
+    folder.write("test.py", test);
+    let args =
+        "hunt -t app.toml --for 8m -j 1 --trials 0 --recover-within 3s --strategies single-calls --json";
+    let hunt = folder.squall_once(args).code(1).json();
+    assert!(!hunt["findings"].to_string().contains("not-recovered"), "{hunt:#}");
+    assert!(hunt["warnings"].to_string().contains("no fresh stack has confirmed it"), "{hunt:#}");
+}

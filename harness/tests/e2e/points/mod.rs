@@ -31,7 +31,7 @@ fn store(flags: &[&str]) -> Folder {
     folder
 }
 
-/// The lines of JSON that the process with the name of its node has printed so far.
+/// The lines of JSON that a process has printed so far.
 fn json_lines(run: &RunDir, process: &str) -> Vec<Value> {
     let mut nodes = std::fs::read_dir(run.path("nodes")).into_iter().flatten().flatten();
     let log = nodes

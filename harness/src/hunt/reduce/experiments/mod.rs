@@ -123,7 +123,7 @@ pub(super) struct Experiments {
     pub(super) traced: Option<(Parts, usize)>,
     /// Whether a trial without faults comes before all but those of the faults in the traces.
     pub(super) suspects_race: bool,
-    /// Whether the first run came after the faults of other runs, and so does not show that its own test suffices.
+    /// Whether the first run was on a warm stack, and so does not show that its own test suffices.
     is_inherited: bool,
     pub(super) budget: Budget,
     trials: Vec<(Parts, Answer)>,
@@ -159,8 +159,8 @@ impl Experiments {
         experiments
     }
 
-    /// Notes that the first run was on a stack that had had faults before.
-    pub(super) fn inherit_faults(&mut self) {
+    /// Notes that the first run was on a stack that other runs had used.
+    pub(super) fn inherit_stack(&mut self) {
         (self.is_inherited, self.established) = (true, None);
     }
 

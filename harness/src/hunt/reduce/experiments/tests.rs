@@ -200,10 +200,10 @@ fn the_halving_begins_after_the_first_suspect_and_follows_a_better_one() {
 }
 
 #[test]
-fn a_violation_after_the_faults_of_earlier_runs_needs_a_trial_to_need_no_fault() {
+fn a_violation_on_a_warm_stack_needs_a_trial_to_need_no_fault() {
     for (rate, is_established) in [(0.0, false), (1.0, true)] {
         let mut experiments = Experiments::new(Vec::new(), &Parts::new(), None, Budget::Hunt);
-        experiments.inherit_faults();
+        experiments.inherit_stack();
         assert_eq!(finish(experiments, 60, 0, |_| rate).is_established(), is_established);
     }
 }
