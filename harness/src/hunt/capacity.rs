@@ -62,8 +62,8 @@ impl Capacity {
     }
 
     /// Whether a hunt that stops at its first finding may add a run to those that are `searching`. The first runs have
-    /// the likeliest faults, and a finding wastes the starts of all others. So each heavy run that has `ended` makes room
-    /// for one on every two processors.
+    /// the likeliest faults, and a finding wastes the starts of all others. So each heavy run that has `ended` makes
+    /// room for one on every two processors.
     pub(super) fn admits_search(&self, searching: u32, ended: u32) -> bool {
         let pairs = std::thread::available_parallelism().map_or(1, |usable| usable.get().div_ceil(2));
         self.heavy_at.is_none() || searching < ended.max(1) * pairs as u32

@@ -71,8 +71,8 @@ pub(crate) struct Plan {
 pub(crate) struct StackKind(TestSpec, Vec<String>);
 
 impl Plan {
-    /// `None` if the run cannot share its stack. The checkers of built-in workloads expect empty keys, the assertions of
-    /// an SDK report only once in a process, and a deterministic run must follow from its seed alone.
+    /// `None` if the run cannot share its stack. The checkers of built-in workloads expect empty keys, the assertions
+    /// of an SDK report only once in a process, and a deterministic run must follow from its seed alone.
     pub(crate) fn stack_kind(&self) -> Option<StackKind> {
         let System { spec, environment, test, .. } = &self.system;
         let can_share = self.workload.op_set == ACTIONS

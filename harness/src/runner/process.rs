@@ -40,8 +40,8 @@ impl Process {
         let _ = timeout(grace, self.child.wait()).await;
     }
 
-    /// Waits for the end of a run, and returns the process if it awaits another. After `limit`, or on `stop`, the process
-    /// gets SIGTERM, and SIGKILL if it outlasts `grace` as well.
+    /// Waits for the end of a run, and returns the process if it awaits another. After `limit`, or on `stop`, the
+    /// process gets SIGTERM, and SIGKILL if it outlasts `grace` as well.
     pub(super) async fn supervise(
         mut self,
         limit: Duration,
