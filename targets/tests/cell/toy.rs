@@ -47,9 +47,10 @@ fn connect(name: &str) -> Result<TcpStream> {
 
 /// Creates descendants that are hard to kill and reap: a child, and orphans that run in other sessions.
 pub(crate) fn breed() -> Result<()> {
+    // Both shells have ended before "bred", so that a count of the processes includes neither.
     let mut shell = Command::new("sh");
     shell
-        .args(["-c", "setsid sleep 1000 & setsid sh -c 'sleep 1000 & sleep 1000 &' & exec true"])
+        .args(["-c", "setsid sleep 1000 & setsid sh -c 'sleep 1000 & sleep 1000 &'; exec true"])
         .spawn()?
         .wait()?;
     println!("bred");
