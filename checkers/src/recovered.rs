@@ -87,8 +87,9 @@ impl Checker for Recovered {
             let reason = format!("{summary}; the system may need {node}, which is down because {why}");
             return Verdict::unknown("recovered", reason);
         }
-        let anomaly =
-            |failure| Anomaly::new("not-recovered", format!("not recovered{Detail}{failure}"), [event]);
+        let anomaly = |failure| {
+            Anomaly::new(FinalRecovery::ANOMALY, format!("not recovered{Detail}{failure}"), [event])
+        };
         Verdict::invalid("recovered", summary, failures.into_iter().map(anomaly).collect()).rendered()
     }
 }

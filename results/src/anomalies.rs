@@ -3,13 +3,13 @@
 //! A *family* holds the names that different checkers give to one defect. An anomaly that is not in the table is a
 //! family of its own. The ids of findings depend on the families, so a name must not move to another.
 
-use squall_history::{Anomaly, Evaluation, History, RuleTotals};
+use squall_history::{Anomaly, Evaluation, FinalRecovery, History, RuleTotals};
 
 pub(crate) const LOST_WRITE: &str = "lost-write";
 pub(crate) const STALE_READ: &str = "stale-read";
 pub(crate) const NONLINEARIZABLE: &str = "nonlinearizable";
 pub(crate) const CRASH: &str = "crash";
-pub(crate) const NOT_RECOVERED: &str = "not-recovered";
+pub(crate) const NOT_RECOVERED: &str = FinalRecovery::ANOMALY;
 
 /// The kind of mistake that a family shows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -80,30 +80,9 @@ impl Plan {
             && self.schedule.recording().is_some_and(|recording| recording < Recording::All)
             && test.declared.as_ref().is_none_or(|declared| !declared.uses_sdk())
             && !(spec.deterministic || spec.allow_unrecovered);
-        let TestSpec {
-            actions,
-            faults,
-            concurrency,
-            sticky,
-            rate,
-            time_limit,
-            interval,
-            seed,
-            keep_going,
-            ..
-        } = TestSpec::default();
-        let of_stack = TestSpec {
-            actions,
-            faults,
-            concurrency,
-            sticky,
-            rate,
-            time_limit,
-            interval,
-            seed,
-            keep_going,
-            ..spec.clone()
-        };
+        let mut of_stack = TestSpec { faults: TestSpec::default().faults, ..spec.clone() };
+        (of_stack.actions, of_stack.concurrency, of_stack.sticky, of_stack.rate) = Default::default();
+        (of_stack.interval, of_stack.seed, of_stack.time_limit, of_stack.keep_going) = Default::default();
         can_share.then(|| StackKind(of_stack, self.schedule.preparations(self.config.seed)))
     }
 

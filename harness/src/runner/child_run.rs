@@ -6,7 +6,7 @@ use std::process::Output;
 use std::time::Duration;
 
 use nix::sys::signal::Signal;
-use squall_checkers::history::Obligation;
+use squall_checkers::history::{FinalRecovery, Obligation};
 use squall_checkers::{Anomaly, Judge, Valid, Verdict};
 use squall_results::{Determinism, Run, Store, Totals};
 
@@ -154,14 +154,16 @@ impl ChildRun {
     /// Whether the run failed as it would if earlier runs had used up what the set-up of the test provides.
     pub(super) fn may_be_worn_out(&self) -> bool {
         match self.verdict(Valid::False) {
-            Some(verdict) => verdict.all_anomalies().iter().all(|anomaly| anomaly.kind == "not-recovered"),
+            Some(verdict) => verdict.all_anomalies().iter().all(|it| it.kind == FinalRecovery::ANOMALY),
             None => !self.has_worked() && !matches!(self.outcome, Err(RunError::Stopped)),
         }
     }
 
-    /// Takes the place of the same test on a warm stack. That run is kept if only it has failed, as after a slow leak.
+    /// Takes the place of the same test on a warm stack. That run is kept, since it may show a slow leak, unless this
+    /// one has failed as badly.
     pub(super) fn replace(&mut self, warm: &ChildRun) {
-        let Some(outcome) = warm.outcome.as_ref().ok().filter(|_| !self.may_be_worn_out()) else {
+        let confirms = self.may_be_worn_out() && (self.is_decided() || !warm.is_decided());
+        let Some(outcome) = warm.outcome.as_ref().ok().filter(|_| !confirms) else {
             return warm.forget();
         };
         self.warning = Some(format!(

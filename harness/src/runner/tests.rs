@@ -130,3 +130,23 @@ fn a_violation_in_a_stopped_run_counts_unless_the_run_is_deterministic() {
     };
     assert!(counts(false) && !counts(true));
 }
+
+#[tokio::test]
+async fn a_failure_on_a_warm_stack_is_reported_unless_a_fresh_one_fails_as_badly() {
+    let failed = Verdict::of("recovered", vec![Anomaly::new("not-recovered", "no action succeeds", [])]);
+    let valid = Verdict::of("recovered", Vec::new());
+    let mut unknown = valid.clone();
+    unknown.valid = Valid::Unknown;
+    let ended =
+        async |verdict| run(&format!("echo '{}'", document(verdict)), NEVER, NEVER, &Stop::default()).await;
+    for (warm, fresh, warns) in [
+        (&failed, &valid, true),
+        (&failed, &unknown, true),
+        (&failed, &failed, false),
+        (&unknown, &unknown, false),
+    ] {
+        let mut repetition = ended(fresh).await;
+        repetition.replace(&ended(warm).await);
+        assert_eq!(repetition.warning.is_some(), warns, "{:?} then {:?}", warm.valid, fresh.valid);
+    }
+}

@@ -110,6 +110,10 @@ pub struct ErrorLine {
 }
 
 impl FinalRecovery {
+    /// The kind of anomaly of a system that has not recovered.
+    #[doc(hidden)]
+    pub const ANOMALY: &str = "not-recovered";
+
     /// The key, in the value of the event, of the errors that kept running nodes from serving, by node.
     #[doc(hidden)]
     pub const LOGGED: &str = "logged";
