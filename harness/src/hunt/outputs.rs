@@ -266,7 +266,8 @@ fn warnings(hunt: &Hunt) -> Vec<String> {
     warnings.extend(hunt.failed_maintenance());
     warnings.extend(hunt.unread_links());
     warnings.extend(hunt.ids_in_rules());
-    let unconfirmed = hunt.header.inquiries.iter().filter(|it| it.hits == 0 && it.trials > 0);
+    let best = Vec::from_iter(hunt.findings().iter().filter_map(|finding| finding.inquiries(hunt).next()));
+    let unconfirmed = best.iter().filter(|it| it.hits == 0 && it.trials > 0);
     for run in unconfirmed.filter_map(|it| hunt.kept(hunt.sighted(&it.origin)?.0)) {
         if run.config().is_ok_and(|config| config.earlier_faults().is_some()) {
             let id = run.id();

@@ -100,6 +100,9 @@ pub struct CallFault {
     /// See [`Suspect::stage`](crate::store::traces::Suspect::stage).
     #[serde(skip_serializing_if = "String::is_empty")]
     pub(crate) stage: String,
+    /// Its stage in an action that the rule does not name, if it has left that action unfinished.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) unfinished: Option<String>,
     /// The count after `#` in the pattern that selected the call.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub nth: Option<u64>,
@@ -162,15 +165,20 @@ impl CallFault {
 
     /// Whether both have met the same mistake, if their traces tell.
     pub(crate) fn meets_same_mistake(&self, other: &CallFault) -> Option<bool> {
+        let is_same_stage = self.stage == other.stage && self.is_on_others() == other.is_on_others();
+        (!self.stage.is_empty() && !other.stage.is_empty())
+            .then(|| is_same_stage || self.is_same_trigger(other))
+    }
+
+    /// Whether both are alike, or differ only in a call that does not matter.
+    pub(crate) fn is_same_trigger(&self, other: &CallFault) -> bool {
         // A caller that does not retry after a conflict fails at every statement.
         let conflict = |it: &CallFault| {
             it.error().filter(|it| it.is_conflict()).and(parts(&it.call)).map(|[from, ..]| from.to_owned())
         };
-        let is_same = self.stage == other.stage
+        self.is_like(other)
             || conflict(self).is_some_and(|it| Some(it) == conflict(other))
-            || self.is_on_others() && self.nodes == other.nodes;
-        (!self.stage.is_empty() && !other.stage.is_empty())
-            .then(|| self.is_like(other) || is_same && self.is_on_others() == other.is_on_others())
+            || self.is_on_others() && other.is_on_others() && self.nodes == other.nodes
     }
 
     fn error(&self) -> Option<CallError> {
@@ -278,11 +286,13 @@ impl CallStory {
         faults.sort_by_key(|fault| (fault.time_ns, fault.id));
         let broken_ns = broken_evaluation(&data.history, anomaly).map(|it| it.time_ns);
         for suspect in data.config.suspects().into_iter().filter(|it| Some(it.broken_ns) == broken_ns) {
-            for fault in
-                faults.iter_mut().filter(|it| it.arm == suspect.arm && it.suspicion < Some(suspect.suspicion))
-            {
-                (fault.suspicion, fault.stage) = (Some(suspect.suspicion), suspect.stage.clone());
-                (fault.action, fault.rank) = (suspect.action, Some(suspect.rank));
+            for fault in faults.iter_mut().filter(|it| it.arm == suspect.arm) {
+                if suspect.is_unnamed {
+                    fault.unfinished = Some(suspect.stage.clone());
+                } else if fault.suspicion < Some(suspect.suspicion) {
+                    (fault.suspicion, fault.stage) = (Some(suspect.suspicion), suspect.stage.clone());
+                    (fault.action, fault.rank) = (suspect.action, Some(suspect.rank));
+                }
             }
         }
         CallStory { others, ..CallStory::of(faults, &[]) }

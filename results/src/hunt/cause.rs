@@ -15,7 +15,7 @@ use super::signature::{Signature, codes, without_numbers};
 use crate::anomalies::{CRASH, LOST_WRITE, NOT_RECOVERED, STALE_READ, family, may_follow_loss, without_edge};
 use crate::calls::{most_suspect, only};
 use crate::report::{Witnesses, lost_data, with_parts};
-use crate::{CallFault, CallStory, PointHit, RunData, broken_evaluation, one_line};
+use crate::{CallFault, CallStory, PointHit, RunData, Suspicion, broken_evaluation, one_line};
 
 /// A fault that ended up to this long before an anomaly's first operation may still have contributed to it.
 const FAULT_WINDOW_NS: u64 = 2_000_000_000;
@@ -271,6 +271,23 @@ impl Cause {
     #[doc(hidden)]
     pub fn is_traced_apart_from(&self, other: &Cause) -> bool {
         self.is_traced() && other.chief_suspects().all(|fault| self.meets_mistake_of(fault) != Some(true))
+    }
+
+    /// The violation as if only one fault had come before it: one for the likeliest fault of each action that the rule
+    /// names, and one for each fault that has left another action unfinished.
+    #[doc(hidden)]
+    pub fn leads(&self) -> impl Iterator<Item = Cause> {
+        self.calls.iter().filter_map(|fault| {
+            let is_likelier =
+                |it: &CallFault| it.is_in_trace() && it.action == fault.action && it.rank < fault.rank;
+            let stage = match fault.is_in_trace() {
+                true => (!self.calls.iter().any(is_likelier)).then(|| fault.stage.clone())?,
+                false => fault.unfinished.clone()?,
+            };
+            let calls = vec![CallFault { stage, suspicion: Some(Suspicion::InTrace), ..fault.clone() }];
+            let earlier = self.earlier.iter().filter(|need| need.class() == fault_names::class(&fault.kind));
+            Some(Cause { calls, earlier: earlier.cloned().collect(), ..self.clone() })
+        })
     }
 
     /// Whether one of its most suspect faults has met the same mistake as this fault, if their traces tell.

@@ -267,7 +267,9 @@ impl Hunt {
     fn rules_table(&self, findings: &[Finding]) -> Markup {
         let all = self.rules();
         let link = |name: &str| {
-            let finding = findings.iter().find(|finding| finding.signature.rule() == Some(name))?;
+            let finding = findings
+                .iter()
+                .find(|finding| finding.with_variants().any(|it| it.signature.rule() == Some(name)))?;
             Some(format!("#finding-{}", finding.signature.id()))
         };
         html! {

@@ -5,6 +5,8 @@ use std::collections::BTreeSet;
 
 use super::{Finding, Hunt, Need, Status};
 use crate::anomalies::{LOST_WRITE, STALE_READ, are_related};
+use crate::calls::only;
+use crate::{CallFault, Suspicion};
 
 impl Finding {
     /// This finding, and then its variants.
@@ -19,11 +21,29 @@ impl Finding {
     /// Whether it is new, and has no log line, rule, crash point or call that tells its defect from others.
     fn is_plain(&self, hunt: &Hunt) -> bool {
         let signature = &self.signature;
-        self.status == Status::New
-            && signature.log.is_empty()
+        self.may_be_variant()
             && signature.point.is_empty()
             && signature.rule().is_none()
             && self.hits.first().is_some_and(|&hit| hunt.cause(hit).calls.is_empty())
+    }
+
+    /// The only fault at a call in the simplest run of a new finding that has no log line.
+    fn trigger<'a>(&self, hunt: &'a Hunt) -> Option<&'a CallFault> {
+        only(&hunt.cause(*self.hits.first()?).calls).filter(|_| self.may_be_variant())
+    }
+
+    fn may_be_variant(&self) -> bool {
+        self.status == Status::New && self.signature.log.is_empty()
+    }
+
+    /// Whether each of its runs has had this trigger.
+    fn always_follows(&self, trigger: &CallFault, hunt: &Hunt) -> bool {
+        self.hits.iter().all(|&hit| hunt.cause(hit).calls.iter().any(|fault| fault.is_same_trigger(trigger)))
+    }
+
+    /// Of two findings of one defect, the one with the better evidence leads.
+    fn evidence(&self, hunt: &Hunt) -> impl Ord + use<> {
+        (self.is_established, self.trigger(hunt).map(|fault| fault.suspicion))
     }
 
     fn absorb(&mut self, mut other: Finding) {
@@ -46,18 +66,51 @@ impl Hunt {
             symptom.is_some() && symptom == self.symptom_of_timing(other)
         });
         self.gather(findings, |one, other| self.accompanies(other, one));
+        for joins in [Hunt::has_other_trigger, Hunt::has_other_symptom] {
+            self.gather(findings, |one, other| joins(self, one, other) || joins(self, other, one));
+        }
     }
 
-    /// Joins each finding with the first earlier one that `is_same_defect`. An established one leads a guess.
+    /// Whether a finding has the symptom of `lead`, and its faults at calls do not tell the two apart.
+    fn has_other_trigger(&self, finding: &Finding, lead: &Finding) -> bool {
+        let [own, leads] = [finding, lead].map(|it| (&it.signature.anomaly, &it.signature.assertion));
+        let Some(trigger) = lead.trigger(self).filter(|_| own == leads && finding.may_be_variant()) else {
+            return false;
+        };
+        let Some(own) = finding.trigger(self) else {
+            return !finding.is_established && finding.always_follows(trigger, self);
+        };
+        let mut traced =
+            lead.hits.iter().flat_map(|&hit| &self.cause(hit).calls).filter(|it| it.is_in_trace());
+        let is_beside = own.suspicion == Some(Suspicion::Near)
+            && trigger.is_in_trace()
+            && !own.is_on_others()
+            && !trigger.is_on_others();
+        is_beside
+            || traced.any(|it| {
+                (&it.call, it.nth) == (&own.call, own.nth) && it.meets_same_mistake(trigger) == Some(true)
+            })
+    }
+
+    /// Whether the one fault that `lead` needs also causes the symptom of another finding.
+    fn has_other_symptom(&self, finding: &Finding, lead: &Finding) -> bool {
+        let Some((own, trigger)) = finding.trigger(self).zip(lead.trigger(self)) else { return false };
+        // A race may break a rule during any trial.
+        let is_likely = || {
+            (finding.signature.rule().is_none() || own.suspicion.is_some())
+                && finding.always_follows(trigger, self)
+        };
+        lead.is_established && own.is_same_trigger(trigger) && (finding.is_established || is_likely())
+    }
+
+    /// Joins each finding with the first earlier one that `is_same_defect`.
     fn gather(&self, findings: &mut Vec<Finding>, is_same_defect: impl Fn(&Finding, &Finding) -> bool) {
         for mut next in std::mem::take(findings) {
-            let joins =
-                |it: &&mut Finding| next.is_plain(self) && it.is_plain(self) && is_same_defect(it, &next);
-            let Some(lead) = findings.iter_mut().find(joins) else {
+            let Some(lead) = findings.iter_mut().find(|it| is_same_defect(it, &next)) else {
                 findings.push(next);
                 continue;
             };
-            if next.is_established && !lead.is_established {
+            if next.evidence(self) > lead.evidence(self) {
                 std::mem::swap(lead, &mut next);
             }
             lead.absorb(next);
@@ -81,7 +134,9 @@ impl Hunt {
     fn accompanies(&self, finding: &Finding, earlier: &Finding) -> bool {
         let runs = finding.run_indices();
         let needs_other = |it: &Finding| it.is_established && it.signature.faults != finding.signature.faults;
-        are_related([&finding.signature.anomaly, &earlier.signature.anomaly])
+        finding.is_plain(self)
+            && earlier.is_plain(self)
+            && are_related([&finding.signature.anomaly, &earlier.signature.anomaly])
             && !(finding.is_established && earlier.with_variants().all(needs_other))
             && 2 * runs.intersection(&earlier.run_indices()).count() > runs.len()
     }
@@ -91,7 +146,7 @@ impl Hunt {
 mod tests {
     use super::super::inquiry::tests::{hunt, titles};
     use super::super::tests::{data, run};
-    use super::super::{HuntRun, Known};
+    use super::super::{Cause, HuntRun, Known, Signature};
     use super::*;
 
     /// A hunt in which each of these faults, with its settings, is established as a cause of the anomaly.
@@ -135,6 +190,56 @@ mod tests {
             hunt.findings().iter().filter(|it| it.status == Status::New).count()
         };
         assert_eq!([new_with(&entries[..1]), new_with(&entries)], [2, 1]);
+    }
+
+    #[test]
+    fn rules_that_one_fault_breaks_are_one_finding() {
+        let broken = |(rule, act, call): (&str, &str, &str)| {
+            let calls = vec![CallFault { act: act.into(), call: call.into(), ..CallFault::default() }];
+            let cause = Cause { signature: Signature::of_rule(rule), calls, ..Cause::default() };
+            HuntRun { causes: vec![cause], ..HuntRun::default() }
+        };
+        let runs = [
+            ("a", "lose-reply", "api>pay POST"),
+            ("b", "lose-reply", "api>pay POST"),
+            ("c", "pause-after", "api>pay POST"),
+            ("d", "error=deadlock", "api>db UPDATE"),
+            ("e", "error=deadlock", "api>db INSERT"),
+        ];
+        let rules = |established: usize| {
+            let trials = Vec::from_iter((0..established).map(|at| (at, at, &["network"][..])));
+            let names =
+                |it: &Finding| String::from_iter(it.with_variants().filter_map(|it| it.signature.rule()));
+            Vec::from_iter(hunt(runs.map(broken), &trials).findings().iter().map(names))
+        };
+        assert_eq!(rules(5), ["ab", "c", "de"]);
+        assert_eq!(rules(1), ["a", "b", "c", "d", "e"], "a guess without a trace may have another cause");
+    }
+
+    #[test]
+    fn faults_that_break_one_rule_are_two_findings_only_in_traces_and_at_different_calls() {
+        let broken = |act: &str, call: &str, suspicion| {
+            let (stage, suspicion) = (format!("{act} {call}"), Some(suspicion));
+            let calls = vec![CallFault {
+                act: act.into(),
+                call: call.into(),
+                stage,
+                suspicion,
+                ..CallFault::default()
+            }];
+            let points = vec![call.to_owned()];
+            let cause = Cause { signature: Signature::of_rule("sent"), calls, points, ..Cause::default() };
+            HuntRun { causes: vec![cause], ..HuntRun::default() }
+        };
+        let variants = |call, suspicion| {
+            let runs =
+                [broken("error", call, suspicion), broken("lose-request", "a>b POP", Suspicion::InTrace)];
+            let findings = hunt(runs, &[(0, 0, &["network"]), (1, 1, &["network"])]).findings();
+            Vec::from_iter(findings.iter().map(|it| (it.hits[0].0, it.variants.len())))
+        };
+        assert_eq!(variants("a>b PUSH", Suspicion::InTrace), [(0, 0), (1, 0)]);
+        assert_eq!(variants("a>b POP", Suspicion::InTrace), [(0, 1)]);
+        assert_eq!(variants("a>b PUSH", Suspicion::Near), [(1, 1)], "the fault in a trace leads");
     }
 
     #[test]

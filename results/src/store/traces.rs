@@ -78,4 +78,7 @@ pub(crate) struct Suspect {
     /// The action's last change before the fault, and whether another followed. One mistake usually shows at all calls
     /// between two changes, and with several acts. An action that has failed has only one stage.
     pub(crate) stage: String,
+    /// Whether the rule does not name the action, which only looks unfinished.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_unnamed: bool,
 }

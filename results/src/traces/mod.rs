@@ -6,6 +6,7 @@ mod relate;
 mod suspects;
 #[cfg(test)]
 mod tests;
+mod usual;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -14,16 +15,18 @@ use squall_history::call_acts::CallError;
 use squall_history::exchanges::{Exchange, Exchanges, numbers_in};
 use squall_history::secrets::secret_in;
 use squall_history::text::shortened;
-use squall_history::{Anomaly, Evaluation, FaultEvent, History, RemoteCall, Verdict};
+use squall_history::{Anomaly, Evaluation, FaultEvent, History, RemoteCall, RuleKind, Verdict};
 
 use self::relate::Relation;
 use crate::store::points::PointsFile;
-use crate::store::traces::{Basis, Comparison, Step, Suspicion, Trace};
+use crate::store::traces::{Basis, Comparison, Step, Suspect, Suspicion, Trace};
 use crate::{CallFault, Run, broken_evaluation};
 
 /// The most broken rules that are traced, and the most actions of each in which suspects are sought.
 const RULES_MAX: usize = 8;
 const ACTIONS_MAX: usize = 3;
+/// The most further actions that are suspected because they look unfinished.
+const UNNAMED_MAX: usize = 8;
 /// The most calls of a stored trace, and the length of each request and reply.
 const STEPS_MAX: usize = 60;
 const CONTENT_CHARS: usize = 300;
@@ -63,6 +66,14 @@ impl Run {
                     .take(ACTIONS_MAX)
                     .flat_map(|&it| relation.suspects(it, &faults, &healed_ns, broken_ns, most)),
             );
+            // Only such a rule has given all actions the time to finish.
+            if evaluation.rule.kind == RuleKind::Eventually {
+                let unfinished = relation.unfinished().into_iter().take(UNNAMED_MAX);
+                let more =
+                    unfinished.flat_map(|it| relation.suspects(it, &faults, &healed_ns, broken_ns, most));
+                let more = more.filter(|it| it.suspicion == Suspicion::InTrace);
+                suspects.extend(more.map(|it| Suspect { is_unnamed: true, ..it }));
+            }
             file.traces.extend(named.first().map(|&failed| Comparison {
                 broken_ns,
                 failed: relation.stored(failed, hide),

@@ -13,6 +13,9 @@ use crate::store::traces::{Basis, Suspect, Suspicion};
 /// A fault is near an action if it comes within this time of a call that its node has made or answered for it.
 const NEAR_NS: i64 = 500_000_000;
 
+/// A service may miss the work that arrives within this time of its fault, as while it reconnects to a queue.
+const MISSED_NS: u64 = 1_000_000_000;
+
 /// Whether a fault acts on its call alone, and not on a node.
 fn breaks_call(fault: &CallFault) -> bool {
     !matches!(fault.effect(), Act::Kill | Act::Pause | Act::Other)
@@ -30,6 +33,14 @@ impl Relation<'_> {
         most: Suspicion,
     ) -> Vec<Suspect> {
         let trace = self.trace(action);
+        let unreached = self.unreached(action, &trace);
+        // The time between the action's end and a fault of a service that should have gone on with it.
+        let missed_by = |fault: &CallFault| {
+            let is_meant =
+                [&fault.caller, &fault.callee].iter().any(|node| unreached.contains(service(node)));
+            Some(self.actions[action].end_ns.abs_diff(fault.time_ns as i64))
+                .filter(|&ns| is_meant && ns < MISSED_NS)
+        };
         let suspect = |(fault, rank): (&CallFault, u32)| {
             let time_ns = fault.time_ns as i64;
             // A node that is down or paused affects the actions that need it meanwhile, and those that it meets next.
@@ -43,14 +54,32 @@ impl Relation<'_> {
             let suspicion = match trace.iter().find(|(call, _)| call.arm == Some(fault.arm)) {
                 Some((_, basis)) if *basis > Basis::Overlap => Suspicion::InTrace,
                 Some(_) => Suspicion::Near,
-                None => (trace.iter().any(is_near) || self.hits_batch(action, fault))
-                    .then_some(Suspicion::Near)?,
+                None => (trace.iter().any(is_near)
+                    || self.hits_batch(action, fault)
+                    || missed_by(fault).is_some())
+                .then_some(Suspicion::Near)?,
             };
             let (stage, action) = (self.stage(action, &trace, fault), Some(self.actions[action].number));
-            Some(Suspect { broken_ns, arm: fault.arm, suspicion: suspicion.min(most), action, rank, stage })
+            Some(Suspect {
+                broken_ns,
+                arm: fault.arm,
+                suspicion: suspicion.min(most),
+                action,
+                rank,
+                stage,
+                is_unnamed: false,
+            })
         };
         let mut earlier = Vec::from_iter(faults.iter().filter(|fault| fault.time_ns <= broken_ns));
-        earlier.sort_by_cached_key(|fault| self.unlikeliness(action, &trace, fault));
+        earlier.sort_by_cached_key(|fault| {
+            let is_own = trace.iter().any(|(call, _)| call.arm == Some(fault.arm));
+            let missed_ns = missed_by(fault).filter(|_| !is_own).unwrap_or(u64::MAX);
+            // A store that is killed may lose the work before anybody can go on with it.
+            (
+                if fault.is_on_others() && !unreached.is_empty() { 0 } else { missed_ns },
+                self.unlikeliness(action, &trace, fault),
+            )
+        });
         earlier.into_iter().zip(0..).filter_map(suspect).collect()
     }
 

@@ -218,3 +218,42 @@ fn no_part_of_a_secret_is_stored() {
     assert_eq!(shown("password=hunter", vec![]), "*** ***");
     assert_eq!(shown("3, ann-100001, hunter654321", vec![CallError::Unavailable]), "3, *100001*, ***");
 }
+
+/// Ten orders, 100 ms apart, each with a change by `api` and, unless it is `lost`, one by `worker`. The arm of a call
+/// is its time in milliseconds.
+fn handed_over(lost: u64, arms: &[u64]) -> (History, Exchanges) {
+    let (mut log, mut events) = (Exchanges::default(), Vec::new());
+    for from in ["api", "worker"] {
+        let mut call = RemoteCall::default();
+        call.from = from.into();
+        log.kinds.push((call, [from, "db"].map(String::from)));
+    }
+    for nth in 0..10 {
+        let order = Op::new("order").value(FIRST + nth).at(100 * nth * MS);
+        events.extend([order.clone(), order.kind(Type::Ok)]);
+        log.calls.extend((0..if nth == lost { 1 } else { 2 }).map(|kind| {
+            let (ms, request) = (100 * nth + kind as u64, (FIRST + nth).to_string());
+            let (start_ns, arm) = ((ms * MS) as i64, arms.contains(&ms).then_some(ms));
+            Exchange { kind, start_ns, request, arm, commits: true, ..Exchange::default() }
+        }));
+    }
+    (History::from_iter(events), log)
+}
+
+#[test]
+fn an_action_is_unfinished_if_it_lacks_a_usual_change_after_its_fault() {
+    let (history, log) = handed_over(4, &[200, 400]);
+    assert_eq!(Relation::of(&history, &log).unfinished(), [4]);
+}
+
+#[test]
+fn a_fault_of_the_service_that_an_action_never_reached_is_its_first_suspect() {
+    let (history, log) = handed_over(4, &[301, 500]);
+    let faults = [("api", 500), ("worker", 301)].map(|(node, arm)| {
+        let (caller, nodes) = (node.into(), vec![node.into()]);
+        CallFault { act: "lose-reply".into(), caller, nodes, arm, time_ns: arm * MS, ..CallFault::default() }
+    });
+    let suspects =
+        Relation::of(&history, &log).suspects(4, &faults, &HashMap::new(), u64::MAX, Suspicion::InTrace);
+    assert_eq!(Vec::from_iter(suspects.iter().map(|it| it.arm)), [301, 500]);
+}

@@ -30,6 +30,9 @@ const TAIL: Duration = Duration::from_secs(2);
 /// A fault in the trace of the action that failed is evidence only if there were this many actions for each fault.
 const ACTIONS_PER_FAULT: u64 = 5;
 
+/// A trial may end at its first actions. Then this many times as many actions of runs in which the rule held will do.
+const ELSEWHERE: u64 = 20;
+
 /// Valid runs are then its control, if they had this share of the trial's operations. A fault that was only near the
 /// trace needs two controls, with twice the share for each.
 const CONTROL_SHARE: f64 = 0.5;
@@ -118,7 +121,10 @@ impl Case {
         // The faults at calls are halved instead: a rule often breaks long after the one that matters.
         let suggested =
             cause.calls.is_empty().then(|| cause.guess().iter().map(|class| cause.need(class)).collect());
-        let experiments = Experiments::new(parts, &kept, guess.or(suggested), budget);
+        // If no fault was even near the action that failed, none may be needed.
+        let none = (cause.signature.rule().is_some() && cause.calls.iter().all(|it| it.suspicion.is_none()))
+            .then(Vec::new);
+        let experiments = Experiments::new(parts, &kept, guess.or(suggested).or(none), budget);
         // Only the final reads tell a lost write from a stale read.
         let keeps_going_from = (test.spec.keep_going || cause.may_be_stale).then_some(0);
         let active = Duration::try_from_secs_f64(cause.active_s).unwrap_or_default();
@@ -326,7 +332,7 @@ impl Case {
                     .filter_map(|seen| seen.suspicion)
                     .max()
             };
-            if run.ops >= ACTIONS_PER_FAULT * calls.len() as u64
+            if run.ops.max(valid_ops / ELSEWHERE) >= ACTIONS_PER_FAULT * calls.len() as u64
                 && let Some(Some(suspicion)) = test.range(..self.faults.len()).map(suspicion).min()
             {
                 let trials = if suspicion == Suspicion::InTrace { 1 } else { 2 };

@@ -35,6 +35,9 @@ const OPEN_MAX: usize = 3;
 /// The same for any finding. Those after the first mostly confirm it within a few trials.
 const EXAMINED_MAX: usize = 8;
 
+/// The most [leads](Cause::leads) that are tried for one symptom.
+const LEADS_MAX: usize = 6;
+
 /// A violation gets this many trials in a row before another has its turn. They suffice for a simple bug.
 const TURN: usize = 6;
 
@@ -68,6 +71,8 @@ struct Examined {
     /// The record as an earlier session of the hunt has left it.
     earlier: Inquiry,
     is_known: bool,
+    /// Whether it tries one of the [leads](Cause::leads) of a violation.
+    is_lead: bool,
     is_done: bool,
 }
 
@@ -127,7 +132,7 @@ impl<'a> Cases<'a> {
     pub(super) fn resume(&mut self, hunt: &Hunt) {
         let open = hunt.header.inquiries.iter().enumerate();
         for (at, record) in open.filter(|(_, record)| !record.is_done && !record.is_established) {
-            let case = self.case(hunt, &record.smallest, None, (at, record));
+            let case = self.case(hunt, &record.smallest, None, None, (at, record));
             self.cases.extend(case);
         }
     }
@@ -149,10 +154,16 @@ impl<'a> Cases<'a> {
     /// Begins to examine a violation of each finding that needs it.
     pub(super) fn open(&mut self, stored: &mut HuntWriter) {
         self.specs.retain(|id, _| self.store.dir().join(id).exists());
-        let before = self.cases.len();
-        for finding in stored.findings.iter().filter(|_| self.trials_max > 0) {
-            let hunt = &mut stored.hunt;
-            let Some(origin) = self.unexamined(finding, hunt) else { continue };
+        let (before, has_trials) = (self.cases.len(), self.trials_max > 0);
+        for finding in stored.findings.iter().filter(|_| has_trials) {
+            let (hunt, without_leads) = (&mut stored.hunt, self.cases.len());
+            while let Some((origin, lead)) = self.untried_lead(finding, hunt) {
+                self.examine(finding, hunt, origin, Some(&lead), None);
+            }
+            let Some(origin) = self.unexamined(finding, hunt).filter(|_| self.cases.len() == without_leads)
+            else {
+                continue;
+            };
             let classes = |needs: Vec<Need>| {
                 needs
                     .iter()
@@ -160,26 +171,62 @@ impl<'a> Cases<'a> {
                     .collect()
             };
             let guess = finding.is_established.then(|| classes(Need::essential(&finding.needs(hunt))));
-            let mut record =
-                Inquiry { origin: origin.clone(), smallest: origin.clone(), ..Inquiry::default() };
-            match self.case(hunt, &origin, guess, (hunt.header.inquiries.len(), &record)) {
-                Some(case) => {
-                    case.describe(&mut record);
-                    hunt.header.inquiries.push(record);
-                    self.cases.push(Examined { is_known: finding.status != Status::New, ..case });
-                }
-                None => self.failed.push(origin),
-            }
+            self.examine(finding, hunt, origin, None, guess);
         }
         if self.cases.len() > before {
             stored.findings = stored.hunt.findings();
         }
     }
 
+    fn examine(
+        &mut self,
+        finding: &Finding,
+        hunt: &mut Hunt,
+        origin: Sighting,
+        lead: Option<&Cause>,
+        guess: Option<Vec<Need>>,
+    ) {
+        let mut record = Inquiry { origin: origin.clone(), smallest: origin.clone(), ..Inquiry::default() };
+        match self.case(hunt, &origin, lead, guess, (hunt.header.inquiries.len(), &record)) {
+            Some(case) => {
+                case.describe(&mut record);
+                hunt.header.inquiries.push(record);
+                self.cases.push(Examined { is_known: finding.status != Status::New, ..case });
+            }
+            None => self.failed.push(origin),
+        }
+    }
+
+    /// A fault in a run of an established finding that points to a mistake which no trial has covered. Several bugs can
+    /// break a rule in one run, and the trials of that run come down to only one of them.
+    fn untried_lead(&self, finding: &Finding, hunt: &Hunt) -> Option<(Sighting, Cause)> {
+        if !self.splits
+            || finding.status != Status::New
+            || !finding.is_established
+            || finding.needs(hunt).is_empty()
+        {
+            return None;
+        }
+        let established = hunt.header.inquiries.iter().filter(|record| record.is_established);
+        let established = established.filter_map(|record| Some(hunt.sighted(&record.smallest)?.1));
+        let leads = self.cases.iter().filter(|it| it.is_lead).map(|it| &it.cause);
+        let open = self.cases.iter().filter(|it| !it.is_done && !it.case.experiments.is_established());
+        let covered = Vec::from_iter(established.chain(leads.clone()).chain(open.map(|it| &it.cause)));
+        let is_new = |lead: &Cause| {
+            let is_alike = |other: &&Cause| other.signature == lead.signature;
+            leads.clone().filter(is_alike).count() < LEADS_MAX
+                && covered.iter().copied().filter(is_alike).all(|other| lead.is_traced_apart_from(other))
+        };
+        let runs = finding.sightings(hunt).zip(finding.runs(hunt));
+        runs.filter(|(seen, (run, _))| !run.trial && !self.failed.contains(seen) && hunt.kept(run).is_some())
+            .find_map(|(seen, (_, cause))| Some((seen, cause.leads().find(is_new)?)))
+    }
+
     fn case(
         &self,
         hunt: &Hunt,
         seen: &Sighting,
+        lead: Option<&Cause>,
         guess: Option<Vec<Need>>,
         (at, record): (usize, &Inquiry),
     ) -> Option<Examined> {
@@ -202,11 +249,12 @@ impl<'a> Cases<'a> {
         // If nothing else can end a trial first, it need not go on after this rule is broken.
         spec.keep_going &= !run.causes.iter().filter(|it| ends_run(it)).eq([cause]);
         let test = Candidate::with_schedule(spec, &config.schedule).ok()?;
+        let cause = lead.unwrap_or(cause);
         let origin = Origin { test, cause, guess, options: &self.options };
         let mut case = Case::open(origin, Symptom::of(cause), Budget::Hunt, self.squall, self.store).ok()?;
         case.experiments.suspects_race = self.chooses_load && ends_run(cause) && !cause.calls.is_empty();
-        if config.earlier_faults().is_some() {
-            case.experiments.inherit_stack();
+        if config.earlier_faults().is_some() || lead.is_some() {
+            case.experiments.demand_hit();
         }
         case.names_all_faults.then(|| Examined {
             case,
@@ -214,6 +262,7 @@ impl<'a> Cases<'a> {
             cause: cause.clone(),
             earlier: record.clone(),
             is_known: false,
+            is_lead: lead.is_some(),
             is_done: false,
         })
     }
@@ -286,6 +335,8 @@ impl<'a> Cases<'a> {
             || examined.cause.signature.rule().is_some() && own.is_established() && own.needs().is_empty();
         (self.splits || examined.is_known || !is_plain())
             && !examined.is_done
+            // A lead is dropped unless its first trial shows the violation.
+            && (!examined.is_lead || own.begun() == 0 || own.rate().0 > 0)
             && examined.trials() < self.trials_max
             && !is_confirmed()
             && own.next().is_some()

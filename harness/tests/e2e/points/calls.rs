@@ -1,5 +1,7 @@
 //! Faults at single calls between real processes, and the hunt that finds them.
 
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
 use serde_json::Value;
 use squall_nemeses::CallAct;
 use squall_results::{Run, Store};
@@ -7,7 +9,7 @@ use squall_testkit::has;
 
 use super::{hits, json_lines, points};
 use crate::commands::files::fits;
-use crate::squall::{Folder, RunDir, ended};
+use crate::squall::{Folder, RunDir, SQUALL, ended};
 use crate::sshd::{Machines, in_namespaces};
 
 const TEST: &str = r#"
@@ -348,4 +350,47 @@ run()
     let hunt = folder.squall_once(args).code(1).json();
     assert!(!hunt["findings"].to_string().contains("not-recovered"), "{hunt:#}");
     assert!(hunt["warnings"].to_string().contains("no fresh stack has confirmed it"), "{hunt:#}");
+}
+
+#[test]
+fn a_run_yields_two_causes_although_its_rule_names_only_one_action() {
+    if !has(&["python3"]) {
+        return;
+    }
+    let folder = services(&["chain"], "chain");
+    let test = r#"
+from squall import action, eventually, run
+paid = []
+
+@action
+def pay(t):
+    order = t.unique()
+    t.http("POST", "chain:7000/pay", order)
+    paid.append(order)
+
+@eventually(within="1s")
+def everybody_is_charged(t):
+    orders, charges = list(paid), t.http("GET", "ledger:7000/charges").body
+    for order in orders:
+        assert str(order) in charges, f"order {order} was not charged"
+
+run()
+"#;
+    folder.write("test.py", test);
+    let args = "hunt -t app.toml --for 5m -j 1 --keep-going --strategies single-calls --without kill";
+    let mut child = folder.command(SQUALL).args(args.split(' ')).spawn().unwrap();
+    let has_both = || {
+        Store::open(folder.results()).hunts(|_| true).any(|hunt| {
+            let established = Vec::from_iter(hunt.header.inquiries.iter().filter(|it| it.is_established));
+            established
+                .iter()
+                .any(|a| established.iter().any(|b| a.origin == b.origin && a.faults != b.faults))
+        })
+    };
+    while !has_both() {
+        assert!(child.try_wait().unwrap().is_none(), "no run has led to two causes");
+        std::thread::sleep(std::time::Duration::from_millis(500));
+    }
+    kill(Pid::from_raw(child.id().cast_signed()), Signal::SIGINT).unwrap();
+    child.wait().unwrap();
 }

@@ -1,12 +1,14 @@
-"""Four small programs, chosen by the first argument.
+"""Five small programs, chosen by the first argument.
 
 ledger: applies every request, and answers with the time at which it did.
 probe:  calls the ledger at each path of the other arguments in turn, and prints the outcome.
 front:  charges through the ledger. Its planted bug: it repeats the request after any error.
+chain:  reserves and then charges. Its planted bugs: after an error at either step, it reports success.
 upload: sends a gigabyte to the ledger at its first request.
 """
 
 import collections
+import contextlib
 import functools
 import http.client
 import http.server
@@ -70,6 +72,10 @@ class Handler(http.server.BaseHTTPRequestHandler):
                 post("/charges", body, 30)
             except OSError:
                 post("/charges", body, 30)
+        elif sys.argv[1] == "chain":
+            with contextlib.suppress(OSError):
+                if post("/reservations", f"reserve {body}", 30)[0] == 200:
+                    post("/charges", body, 30)
         elif sys.argv[1] == "upload":
             upload()
         elif body:

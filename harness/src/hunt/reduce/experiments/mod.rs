@@ -123,8 +123,8 @@ pub(super) struct Experiments {
     pub(super) traced: Option<(Parts, usize)>,
     /// Whether a trial without faults comes before all but those of the faults in the traces.
     pub(super) suspects_race: bool,
-    /// Whether the first run was on a warm stack, and so does not show that its own test suffices.
-    is_inherited: bool,
+    /// Whether only a trial can show that the test suffices.
+    needs_hit: bool,
     pub(super) budget: Budget,
     trials: Vec<(Parts, Answer)>,
     /// The tests that cannot be run.
@@ -148,7 +148,7 @@ impl Experiments {
             suspects,
             traced,
             suspects_race: false,
-            is_inherited: false,
+            needs_hit: false,
             budget,
             trials,
             impossible,
@@ -159,9 +159,9 @@ impl Experiments {
         experiments
     }
 
-    /// Notes that the first run was on a stack that other runs had used.
-    pub(super) fn inherit_stack(&mut self) {
-        (self.is_inherited, self.established) = (true, None);
+    /// Notes that the first run had more than this test: further faults, or a stack that other runs had used.
+    pub(super) fn demand_hit(&mut self) {
+        (self.needs_hit, self.established) = (true, None);
     }
 
     /// Counts earlier runs of the whole test as trials.
@@ -328,7 +328,7 @@ impl Experiments {
 
     fn conclude(&mut self) {
         let essential = self.essential();
-        let suffices = !self.is_inherited || self.rate().0 > 0;
+        let suffices = !self.needs_hit || self.rate().0 > 0;
         if suffices && essential.iter().all(|need| self.is_refuted(&self.without(need))) {
             self.established = Some(essential);
         } else if self.established.as_ref() != Some(&essential) {

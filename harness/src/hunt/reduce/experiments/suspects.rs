@@ -4,7 +4,7 @@ use std::ops::ControlFlow;
 
 use squall_results::Suspicion;
 
-use super::{Answer, Experiments, Parts};
+use super::{Answer, Budget, Experiments, Parts};
 
 /// The most suspects that are tried alone.
 const SUSPECTS_MAX: usize = 4;
@@ -53,6 +53,11 @@ impl Experiments {
 
     /// Breaks with the next trial, or with `None` if one must end first. Otherwise any other trial may begin.
     pub(super) fn next_of_suspects(&self) -> ControlFlow<Option<Parts>> {
+        let is_alone = self.faults(&self.best).count() == 1 && !self.impossible.contains(&self.best);
+        if self.budget == Budget::Hunt && is_alone && self.has_lead(&self.best) {
+            // This one trial mostly settles the case.
+            return ControlFlow::Break(Some(self.best.clone()).filter(|best| !self.has_tried(best)));
+        }
         let control =
             Some(self.with_faults(&[])).filter(|it| !self.has_tried(it) && !self.impossible.contains(it));
         let is_in_trace =

@@ -203,7 +203,7 @@ fn the_halving_begins_after_the_first_suspect_and_follows_a_better_one() {
 fn a_violation_on_a_warm_stack_needs_a_trial_to_need_no_fault() {
     for (rate, is_established) in [(0.0, false), (1.0, true)] {
         let mut experiments = Experiments::new(Vec::new(), &Parts::new(), None, Budget::Hunt);
-        experiments.inherit_stack();
+        experiments.demand_hit();
         assert_eq!(finish(experiments, 60, 0, |_| rate).is_established(), is_established);
     }
 }
