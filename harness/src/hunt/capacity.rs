@@ -5,6 +5,7 @@
 
 use std::fs::read_to_string;
 use std::ops::RangeInclusive;
+use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
 use squall_node::procfs;
@@ -34,10 +35,15 @@ impl Capacity {
     }
 
     /// Notes that each run starts many services. Such runs are added one by one as the load allows, unless their number
-    /// is fixed: a start is idle for a while before it takes the processors.
-    pub(super) fn expect_heavy_runs(&mut self) {
+    /// is fixed: a start is idle for a while before it takes the processors. A run that waits may wake at any time, so
+    /// there are never so many that one would get fewer `processors` than this.
+    pub(super) fn expect_heavy_runs(&mut self, processors: f64) {
         if self.heavy_at.is_none() && self.jobs.start() < self.jobs.end() {
             (self.jobs, self.heavy_at) = (HEAVY_MIN..=*self.jobs.end(), Some(Instant::now()));
+        }
+        if self.heavy_at.is_some() && processors > 0.0 {
+            let most = (usable() as f64 / processors) as usize;
+            self.jobs = HEAVY_MIN..=most.min(*self.jobs.end()).max(HEAVY_MIN);
         }
     }
 
@@ -65,7 +71,7 @@ impl Capacity {
     /// the likeliest faults, and a finding wastes the starts of all others. So each heavy run that has `ended` makes
     /// room for one on every two processors.
     pub(super) fn admits_search(&self, searching: u32, ended: u32) -> bool {
-        let pairs = std::thread::available_parallelism().map_or(1, |usable| usable.get().div_ceil(2));
+        let pairs = usable().div_ceil(2);
         self.heavy_at.is_none() || searching < ended.max(1) * pairs as u32
     }
 
@@ -84,15 +90,32 @@ impl Capacity {
     }
 }
 
+/// The number of processors that this process may use.
+fn usable() -> usize {
+    static USABLE: LazyLock<usize> =
+        LazyLock::new(|| std::thread::available_parallelism().map_or(1, usize::from));
+    *USABLE
+}
+
 /// Whether this process may use only a part of the machine that `/proc` describes, as in a container with limits.
 fn is_confined(processors: usize) -> bool {
-    std::thread::available_parallelism().is_ok_and(|usable| usable.get() < processors)
+    usable() < processors
         || read_to_string("/sys/fs/cgroup/memory.max").is_ok_and(|limit| limit.trim() != "max")
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn not_even_a_trial_takes_the_processors_that_slow_actions_need() {
+        let admits_fourth = |share: f64| {
+            let mut capacity = Capacity::new(2..=8);
+            capacity.expect_heavy_runs(share * usable() as f64);
+            capacity.admits_trial(3, 0)
+        };
+        assert_eq!([0.0, 0.2, 0.3, 2.0].map(admits_fourth), [true, true, false, false]);
+    }
 
     #[test]
     fn runs_are_added_one_by_one_while_processors_and_memory_are_free() {

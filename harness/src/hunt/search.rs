@@ -135,7 +135,7 @@ pub(crate) async fn hunt(
             stop.request();
         }
         if search.plan.planner.space.is_application() {
-            search.plan.capacity.expect_heavy_runs();
+            search.plan.capacity.expect_heavy_runs(search.plan.planner.space.pace.processors);
             // The trials need the processors.
             if search.has_found() {
                 std::mem::take(&mut search.search_stop).request();

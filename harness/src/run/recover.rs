@@ -199,7 +199,9 @@ async fn retry(driver: &mut Driver<'_>, last: &mut FinalRecovery, healed_ns: u64
     let Some(expected) = last.expected.as_mut().filter(|_| !*driver.ending.now.borrow()) else {
         return Ok(Vec::new());
     };
-    let broken = own.conclude(faults_ns.as_ref(), expected.allowed, &driver.run.ledger.obligations());
+    let timeout = driver.run.system.spec.op_timeout;
+    let broken =
+        own.conclude(faults_ns.as_ref(), expected.allowed, timeout, &driver.run.ledger.obligations());
     expected.write_error = broken.first().map(|(_, error)| error.clone());
     if let Some(faults_ns) = faults_ns.filter(|_| own.due().is_empty()) {
         retry_on_replicas(driver, faults_ns.start).await?;

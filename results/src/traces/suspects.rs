@@ -96,8 +96,8 @@ impl Relation<'_> {
     }
 
     /// Orders the faults. A broken call of another action is the least likely, and then a request that was simply made
-    /// again, and then a kill before the action began. If the action has failed, the last fault before that is the
-    /// likeliest; else one that leaves a doubt.
+    /// again, and then a kill before the action began. The last fault before the action's end is the likeliest if it
+    /// has failed, or may have ignored that error; else one that leaves a doubt.
     fn unlikeliness(
         &self,
         action: usize,
@@ -112,14 +112,16 @@ impl Relation<'_> {
             let mut own = trace.iter().filter(|(_, basis)| *basis > Basis::Overlap);
             !fault.is_at_reply() && own.any(|(call, _)| call.kind == hit.kind && call.start_ns > hit.start_ns)
         });
+        let is_own = hit.is_some_and(|(_, it)| it.actions.contains(&action));
         let action = &self.actions[action];
-        let before_failure = (action.end_ns as u64).checked_sub(fault.time_ns).filter(|_| !action.is_ok);
+        let before_end =
+            (action.end_ns as u64).checked_sub(fault.time_ns).filter(|_| !action.is_ok || is_own);
         (
             is_of_others,
             is_repeated,
             (fault.time_ns as i64) < action.start_ns && fault.effect() != Act::Pause,
             !fault.is_on_others(),
-            before_failure.unwrap_or(u64::MAX),
+            before_end.unwrap_or(u64::MAX),
             !fault.is_at_reply(),
         )
     }

@@ -2,15 +2,16 @@
 
 mod replicas;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
 use std::sync::{Arc, Mutex, OnceLock};
+use std::time::Duration;
 
 use rand::Rng as _;
 use squall_checkers::history::Subject;
 use squall_checkers::history::text::{count, one_line, thousands};
 use squall_checkers::parallel::Locked as _;
-use squall_checkers::{Op, Type};
+use squall_checkers::{Op, Process, Type};
 use squall_targets::user_test::Obligations;
 use squall_targets::user_test::commands::{KILLED_AT_END, Retry};
 use squall_workloads::{Context, Generator, Next, Node};
@@ -29,6 +30,9 @@ const SUSPICIOUS: (usize, f64) = (3, 0.1);
 
 /// An operation with fewer successes may be one that cannot be repeated, such as the creation of a table.
 const REPEATABLE_MIN: usize = 10;
+
+/// A busy machine may make an action this many times as slow.
+const SLOWDOWN: u32 = 4;
 
 /// The most failures in a row whose times are kept.
 const TIMES_MAX: usize = 1000;
@@ -63,11 +67,16 @@ struct Outcomes {
     is_refused: bool,
     /// The failures with an unknown outcome, and the error of the first.
     errors: (usize, String),
+    /// The durations of the fastest success and of the last attempt.
+    fastest: Option<Duration>,
+    last_took: Duration,
 }
 
 impl Outcomes {
-    fn add(&mut self, event: &Op) {
+    fn add(&mut self, event: &Op, took: Duration) {
+        self.last_took = took;
         if event.kind == Type::Ok {
+            self.fastest = Some(self.fastest.map_or(took, |fastest| fastest.min(took)));
             (self.oks, self.last_ok_ns) = (self.oks + 1, event.time_ns);
             (self.earlier_failures, self.failed_retries) = (self.failures, None);
             return self.failed_ns.clear();
@@ -90,6 +99,11 @@ impl Outcomes {
     /// The probability of this many failures in a row, at the rate of successes up to the last one.
     fn chance_of(&self, failures: usize) -> f64 {
         chance::of_further_misses(self.oks, self.earlier_failures).take(failures).last().unwrap_or(1.0)
+    }
+
+    /// Whether it has run out of time, of which it never had much to spare. Clients give up just before the `timeout`.
+    fn is_merely_slow(&self, timeout: Duration) -> bool {
+        self.last_took > timeout.mul_f64(0.8) && self.fastest > Some(timeout / SLOWDOWN)
     }
 
     /// Whether it seems to have stopped working before any fault.
@@ -122,7 +136,11 @@ impl OwnOperations {
 
     /// The same operations, whose outcomes are noted.
     pub(crate) fn watching(&self, generator: Box<dyn Generator>) -> Box<dyn Generator> {
-        if self.by_name.locked().is_empty() { generator } else { Box::new(Watched(generator, self.clone())) }
+        if self.by_name.locked().is_empty() {
+            generator
+        } else {
+            Box::new(Watched(generator, self.clone(), HashMap::new()))
+        }
     }
 
     /// Chooses the operations that must be tried again. The faults lasted for `faults_ns`, and a success from
@@ -169,6 +187,7 @@ impl OwnOperations {
         &self,
         faults_ns: Option<&Range<u64>>,
         is_excused: bool,
+        timeout: Duration,
         obligations: &Obligations,
     ) -> Vec<(String, String)> {
         let mut broken = Vec::new();
@@ -193,6 +212,9 @@ impl OwnOperations {
                 }
                 Some(failed) if error == TIMEOUT || failed == 0 => {
                     ("because either it or the system hangs".to_owned(), is_excused)
+                }
+                Some(_) if self.subject == Subject::Action && outcomes.is_merely_slow(timeout) => {
+                    ("but it was close to its time-out before: raise --op-timeout".to_owned(), is_excused)
                 }
                 Some(failed) if outcomes.chance_of(failed) > VIOLATION_CHANCE => {
                     let attempts = count(failed, "attempt");
@@ -247,7 +269,8 @@ impl OwnOperations {
     }
 }
 
-struct Watched(Box<dyn Generator>, OwnOperations);
+/// The map has the starts of the operations under way.
+struct Watched(Box<dyn Generator>, OwnOperations, HashMap<Process, u64>);
 
 impl Generator for Watched {
     fn next(&mut self, ctx: &mut Context<'_>) -> Next {
@@ -256,11 +279,13 @@ impl Generator for Watched {
 
     fn update(&mut self, ctx: &mut Context<'_>, event: &Op) {
         self.0.update(ctx, event);
-        if event.kind != Type::Invoke
-            && event.error.as_deref() != Some(KILLED_AT_END)
+        let began_ns = self.2.remove(&event.process).unwrap_or(event.time_ns);
+        if event.kind == Type::Invoke {
+            self.2.insert(event.process, event.time_ns);
+        } else if event.error.as_deref() != Some(KILLED_AT_END)
             && let Some(outcomes) = self.1.by_name.locked().get_mut(&*event.f)
         {
-            outcomes.add(event);
+            outcomes.add(event, Duration::from_nanos(event.time_ns.saturating_sub(began_ns)));
             self.1.replicas.get().inspect(|replicas| replicas.note(event, ctx));
         }
     }
@@ -300,7 +325,7 @@ mod tests {
     use super::*;
 
     /// The conclusion from the outcomes of an action before, during and after a fault, and then in as many retries as
-    /// are due. `o` is ok, `f` is fail, and `i` is info.
+    /// are due. `o` is ok, `f` is fail, and `i` is info. A capital has taken nearly all of its time.
     fn conclusion(phases: [&str; 4]) -> &'static str {
         let (own, faults_ns) = (OwnOperations::new(Subject::Action, ["a".to_owned()]), Some(&(1..1)));
         for (time_ns, outcomes) in (0..).zip(phases) {
@@ -308,12 +333,14 @@ mod tests {
                 own.begin_retries(faults_ns, time_ns);
             }
             for outcome in outcomes.chars().take_while(|_| time_ns < 3 || !own.due().is_empty()) {
-                let kind = [Type::Ok, Type::Fail, Type::Info]["ofi".find(outcome).unwrap()];
-                own.by_name.locked().get_mut("a").unwrap().add(&Op::new("a").kind(kind).at(time_ns));
+                let kind =
+                    [Type::Ok, Type::Fail, Type::Info]["ofi".find(outcome.to_ascii_lowercase()).unwrap()];
+                let took = Duration::from_millis(if outcome.is_uppercase() { 900 } else { 10 });
+                own.by_name.locked().get_mut("a").unwrap().add(&Op::new("a").kind(kind).at(time_ns), took);
             }
         }
         let obligations = Obligations::default();
-        let is_broken = !own.conclude(faults_ns, false, &obligations).is_empty();
+        let is_broken = !own.conclude(faults_ns, false, Duration::from_secs(1), &obligations).is_empty();
         match obligations.all().iter().find(|owed| owed.missing.is_some()) {
             _ if is_broken => "invalid",
             Some(owed) if owed.waived => "warning",
@@ -335,6 +362,9 @@ mod tests {
             ([&expires, "ii", "ii", &errors], "unknown"),
             ([&works, "ii", "ff", &refusals], "unknown"),
             ([&works, "ii", "ooffff", &refusals], "unknown"),
+            ([&works.to_uppercase(), "II", "II", &errors.to_uppercase()], "unknown"),
+            ([&works.to_uppercase(), "ii", "ii", &errors], "invalid"),
+            ([&works, "II", "II", &errors.to_uppercase()], "invalid"),
             (["oiiiiiii", "ii", "ii", &errors], "warning"),
         ] {
             assert_eq!(conclusion(phases), expected, "{phases:?}");

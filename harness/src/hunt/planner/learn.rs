@@ -136,6 +136,8 @@ impl Planner<'_> {
             if self.space.has_actions() && !self.space.calibration.is_virtual {
                 let ran = Duration::from_nanos(child.totals.duration_ns);
                 self.space.calibration.start_up.get_or_insert(took.saturating_sub(ran));
+                let busy = child.cpu.unwrap_or_default().div_duration_f64(took);
+                self.space.pace.note_demand(busy, child.spec.op_timeout);
             }
         }
         if let Some((run, data)) = judged {

@@ -41,6 +41,8 @@ pub(crate) struct Pace {
     is_slowed: bool,
     /// The time that the slowest actions of the survey took.
     latency: Duration,
+    /// The processors that a run needs, so that its slowest action takes at most half of its time-out.
+    pub(crate) processors: f64,
     /// The time by which each action had succeeded in the survey. No later run should be shorter.
     pub(crate) round: Duration,
     /// Whether an action has failed because others were left out.
@@ -69,6 +71,11 @@ impl Pace {
         let round_ns = self.actions.iter().filter_map(first_ok).map(|op| op.time_ns()).max();
         [self.round, self.latency] =
             [round_ns, Figures::of(history, &[]).p99_ns].map(|ns| Duration::from_nanos(ns.unwrap_or(0)));
+    }
+
+    /// Learns how many processors the survey has kept `busy`.
+    pub(crate) fn note_demand(&mut self, busy: f64, timeout: Duration) {
+        self.processors = busy * (2 * self.latency).div_duration_f64(timeout);
     }
 
     /// The most clients with which an action takes only a third of its time-out, even if they all queue up.
