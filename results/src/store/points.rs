@@ -72,12 +72,12 @@ pub struct CallRecord {
 }
 
 impl CallRecord {
-    /// The calls after the start-up, without their contents.
+    /// The calls after the start-up, without their contents. An earlier one with a fault gets the time 0.
     pub fn all(log: &Exchanges) -> Vec<CallRecord> {
         let record = |&Exchange { kind, start_ns, thread, arm, .. }: &Exchange| {
             let (RemoteCall { name, .. }, [from, to]) = log.kinds[kind].clone();
             Some(CallRecord {
-                time_ns: start_ns.try_into().ok()?,
+                time_ns: start_ns.try_into().ok().or(arm.and(Some(0)))?,
                 from,
                 to,
                 name,
@@ -240,5 +240,21 @@ impl Run {
 
     pub(crate) fn write_points_file(&self, file: &PointsFile) -> Result<()> {
         files::replace_json(&self.points_path(), file)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_call_from_the_start_up_is_stored_only_if_it_has_had_a_fault() {
+        let calls = [(-9, None), (-5, Some(1)), (3, None)].map(|(start_ns, arm)| Exchange {
+            start_ns,
+            arm,
+            ..Exchange::default()
+        });
+        let stored = CallRecord::all(&Exchanges { kinds: vec![Default::default()], calls: calls.into() });
+        assert_eq!(Vec::from_iter(stored.iter().map(|it| (it.time_ns, it.arm))), [(0, Some(1)), (3, None)]);
     }
 }
