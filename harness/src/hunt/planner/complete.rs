@@ -99,8 +99,8 @@ impl Planner<'_> {
             // A run on a cluster that is slow to start should not consist mostly of start-up.
             let shortest = if is_plain { Duration::ZERO } else { space.calibration.shortest_run() };
             let is_burst = outline.measures == Some(Measurement::Speed) && space.has_backlog();
-            let time_limit =
-                if is_burst { BURST } else { outline.time_limit.max(shortest) }.max(2 * space.pace.round);
+            let time_limit = if is_burst { BURST } else { outline.time_limit.max(shortest) }
+                .max(space.pace.shortest_run());
             spec.time_limit = Duration::from_secs(time_limit.as_secs_f64().round() as u64);
         }
         if !space.is_given("time_limit") && space.has_commands() {

@@ -100,6 +100,8 @@ impl Planner<'_> {
                 return true;
             } else if lacks_action {
                 space.leave_out(&data.history, &outcome.verdict.summary);
+            } else if !child.is_decided() {
+                space.pace.lengthen_runs(&data.history);
             }
             space.pace.end_survey(&data.history);
         }

@@ -27,6 +27,9 @@ const FOR_BACKLOG: f64 = 0.3;
 const PROMPT_S: f64 = 2.0;
 const OF_CAPACITY: f64 = 0.5;
 
+/// A run should have time for this many actions. With fewer it may leave one of them out, or get no verdict.
+pub(crate) const ACTIONS_MIN: f64 = 15.0;
+
 /// The lessons of the runs of a test program's actions.
 #[derive(Default)]
 pub(crate) struct Pace {
@@ -41,6 +44,8 @@ pub(crate) struct Pace {
     is_slowed: bool,
     /// The time that the slowest actions of the survey took.
     latency: Duration,
+    /// The time for [`ACTIONS_MIN`] actions, if the survey had too few for a verdict.
+    for_verdict: Duration,
     /// The processors that a run needs, so that its slowest action takes at most half of its time-out.
     pub(crate) processors: f64,
     /// The time by which each action had succeeded in the survey. No later run should be shorter.
@@ -71,6 +76,19 @@ impl Pace {
         let round_ns = self.actions.iter().filter_map(first_ok).map(|op| op.time_ns()).max();
         [self.round, self.latency] =
             [round_ns, Figures::of(history, &[]).p99_ns].map(|ns| Duration::from_nanos(ns.unwrap_or(0)));
+    }
+
+    /// Learns from a survey without a verdict. Unless the test has rules, a verdict takes more than a few actions.
+    pub(crate) fn lengthen_runs(&mut self, history: &History) {
+        let ends_ns =
+            history.iter().filter(|op| op.is_client() && op.kind() == Type::Ok).map(|op| op.time_ns());
+        if let Some((last_ns, done)) = ends_ns.zip(1..).last() {
+            self.for_verdict = (Duration::from_nanos(last_ns) / done).mul_f64(ACTIONS_MIN);
+        }
+    }
+
+    pub(crate) fn shortest_run(&self) -> Duration {
+        self.for_verdict.max(2 * self.round)
     }
 
     /// Learns how many processors the survey has kept `busy`.

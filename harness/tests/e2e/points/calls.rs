@@ -4,6 +4,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
 use squall_nemeses::CallAct;
+use squall_results::hunt::{Hunt, Outcome};
 use squall_results::{Run, Store};
 use squall_testkit::has;
 
@@ -377,20 +378,37 @@ def everybody_is_charged(t):
 run()
 "#;
     folder.write("test.py", test);
-    let args = "hunt -t app.toml --for 5m -j 1 --keep-going --strategies single-calls --without kill";
-    let mut child = folder.command(SQUALL).args(args.split(' ')).spawn().unwrap();
-    let has_both = || {
-        Store::open(folder.results()).hunts(|_| true).any(|hunt| {
-            let established = Vec::from_iter(hunt.header.inquiries.iter().filter(|it| it.is_established));
-            established
-                .iter()
-                .any(|a| established.iter().any(|b| a.origin == b.origin && a.faults != b.faults))
-        })
-    };
-    while !has_both() {
-        assert!(child.try_wait().unwrap().is_none(), "no run has led to two causes");
-        std::thread::sleep(std::time::Duration::from_millis(500));
+    hunt_until(&folder, "--keep-going --strategies single-calls --without kill", |hunt| {
+        let established = Vec::from_iter(hunt.header.inquiries.iter().filter(|it| it.is_established));
+        established.iter().any(|a| established.iter().any(|b| a.origin == b.origin && a.faults != b.faults))
+    });
+}
+
+#[test]
+fn the_runs_after_the_survey_are_long_enough_to_judge_a_slow_action() {
+    if !has(&["python3"]) {
+        return;
     }
-    kill(Pid::from_raw(child.id().cast_signed()), Signal::SIGINT).unwrap();
+    let folder = services(&["front"], "front");
+    let test =
+        "import time\nfrom squall import action, run\n@action\ndef export(t):\n    time.sleep(1.5)\nrun()";
+    folder.write("test.py", test);
+    let runs = hunt_until(&folder, "--strategies full-load", |hunt| hunt.runs.len() > 1).runs;
+    assert_eq!([runs[0].outcome, runs[1].outcome], [Outcome::Unknown, Outcome::Valid], "{runs:#?}");
+}
+
+/// Hunts with one run at a time, until the stored hunt `is_done`.
+fn hunt_until(folder: &Folder, flags: &str, is_done: impl Fn(&Hunt) -> bool) -> Hunt {
+    let args = format!("hunt -t app.toml --for 8m -j 1 {flags}");
+    let mut child = folder.command(SQUALL).args(args.split(' ')).spawn().unwrap();
+    let mut done = None;
+    while done.is_none() && child.try_wait().unwrap().is_none() {
+        std::thread::sleep(std::time::Duration::from_millis(500));
+        done = Store::open(folder.results()).hunts(|_| true).find(&is_done);
+    }
+    if done.is_some() {
+        kill(Pid::from_raw(child.id().cast_signed()), Signal::SIGINT).unwrap();
+    }
     child.wait().unwrap();
+    done.expect("the hunt ended first")
 }

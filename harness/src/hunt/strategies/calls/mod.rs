@@ -19,14 +19,11 @@ use self::timetable::Timetable;
 use super::{Observed, Strategy, Turn};
 use crate::hunt::space::Space;
 use crate::hunt::space::outline::Outline;
-use crate::hunt::space::pace::MODEST_RATE;
+use crate::hunt::space::pace::{ACTIONS_MIN, MODEST_RATE};
 
 /// A run has time for this many actions, within these bounds in seconds.
 const ACTIONS: f64 = 60.0;
 const ROOM_S: [f64; 2] = [14.0, 25.0];
-
-/// A run without time for this many actions may leave one of them out.
-const ACTIONS_MIN: f64 = 15.0;
 
 /// The number of runs of the sweep that come before those of other strategies. More do until the first faults are done.
 const URGENT_RUNS: usize = 3;
