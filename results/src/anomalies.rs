@@ -131,3 +131,13 @@ pub fn broken_evaluation(history: &History, anomaly: &Anomaly) -> Option<Evaluat
         anomaly.witness.first().filter(|&&at| anomaly.kind == RuleTotals::ANOMALY && at < history.len());
     Evaluation::of(history.get(*event?))
 }
+
+/// The time by which stored traces and suspects refer to a broken rule or a failed recovery.
+pub(crate) fn broken_ns(history: &History, anomaly: &Anomaly) -> Option<u64> {
+    match anomaly.witness.first() {
+        Some(&event) if anomaly.kind == NOT_RECOVERED && event < history.len() => {
+            Some(history.get(event).time_ns())
+        }
+        _ => broken_evaluation(history, anomaly).map(|evaluation| evaluation.time_ns),
+    }
+}

@@ -11,7 +11,8 @@ use squall_history::call_acts::{CallError, Deed, STATUS, acts};
 use squall_history::text::{count, list, one_line, printable};
 use squall_history::{Anomaly, FaultEvent, Phase};
 
-use crate::{PointHit, RunData, Suspicion, broken_evaluation};
+use crate::anomalies::broken_ns;
+use crate::{PointHit, RunData, Suspicion};
 
 /// The maximum length of a call's name in a sentence.
 const NAME_CHARS: usize = 80;
@@ -284,7 +285,7 @@ impl CallStory {
             }
         }
         faults.sort_by_key(|fault| (fault.time_ns, fault.id));
-        let broken_ns = broken_evaluation(&data.history, anomaly).map(|it| it.time_ns);
+        let broken_ns = broken_ns(&data.history, anomaly);
         for suspect in data.config.suspects().into_iter().filter(|it| Some(it.broken_ns) == broken_ns) {
             for fault in faults.iter_mut().filter(|it| it.arm == suspect.arm) {
                 if suspect.is_unnamed {

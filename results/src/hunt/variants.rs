@@ -43,7 +43,15 @@ impl Finding {
 
     /// Of two findings of one defect, the one with the better evidence leads.
     fn evidence(&self, hunt: &Hunt) -> impl Ord + use<> {
-        (self.is_established, self.trigger(hunt).map(|fault| fault.suspicion))
+        (self.is_established, self.is_race(hunt), self.trigger(hunt).map(|fault| fault.suspicion))
+    }
+
+    /// Whether it is new, and its rule is known to break without faults.
+    fn is_race(&self, hunt: &Hunt) -> bool {
+        self.may_be_variant()
+            && self.is_established
+            && self.signature.rule().is_some()
+            && self.needs(hunt).is_empty()
     }
 
     fn absorb(&mut self, mut other: Finding) {
@@ -74,8 +82,12 @@ impl Hunt {
     /// Whether a finding has the symptom of `lead`, and its faults at calls do not tell the two apart.
     fn has_other_trigger(&self, finding: &Finding, lead: &Finding) -> bool {
         let [own, leads] = [finding, lead].map(|it| (&it.signature.anomaly, &it.signature.assertion));
-        let Some(trigger) = lead.trigger(self).filter(|_| own == leads && finding.may_be_variant()) else {
+        if own != leads || !finding.may_be_variant() {
             return false;
+        }
+        let Some(trigger) = lead.trigger(self) else {
+            // A fault that is in no trace may only have made the race likelier.
+            return lead.is_race(self) && finding.trigger(self).is_some_and(|own| !own.is_in_trace());
         };
         let Some(own) = finding.trigger(self) else {
             return !finding.is_established && finding.always_follows(trigger, self);
@@ -240,6 +252,14 @@ mod tests {
         assert_eq!(variants("a>b PUSH", Suspicion::InTrace), [(0, 0), (1, 0)]);
         assert_eq!(variants("a>b POP", Suspicion::InTrace), [(0, 1)]);
         assert_eq!(variants("a>b PUSH", Suspicion::Near), [(1, 1)], "the fault in a trace leads");
+        let beside_race = |suspicion| {
+            let causes = vec![Cause { signature: Signature::of_rule("sent"), ..Cause::default() }];
+            let runs = [broken("error", "a>b PUSH", suspicion), HuntRun { causes, ..HuntRun::default() }];
+            let findings = hunt(runs, &[(0, 0, &["network"]), (1, 1, &[])]).findings();
+            Vec::from_iter(findings.iter().map(|it| it.hits[0].0))
+        };
+        assert_eq!(beside_race(Suspicion::Near), [1]);
+        assert_eq!(beside_race(Suspicion::InTrace), [0, 1]);
     }
 
     #[test]

@@ -127,7 +127,7 @@ fn card(
             }
             @if !found.rows.is_empty() && graph.is_none() && is_proof { (in_order(data, found, &words)) }
             (proof(found))
-            (context.calls(found, rank))
+            (context.calls(data, found, rank))
             (crash_points(PointHit::before(anomaly, data)))
             (context.card(data, found, rank))
             @if crash.is_none() { (operations(data, found, &words, graph.is_some())) }

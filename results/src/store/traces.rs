@@ -17,10 +17,10 @@ pub(crate) enum Basis {
     Value,
 }
 
-/// The trace of the action that a broken rule names, and that of a similar action without a fault.
+/// The trace of an action that went wrong, and that of a similar action without a fault.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Comparison {
-    /// The time of the rule's evaluation.
+    /// The time of the rule's evaluation, or of the failed recovery.
     pub(crate) broken_ns: u64,
     pub(crate) failed: Trace,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -64,7 +64,7 @@ pub enum Suspicion {
     InTrace,
 }
 
-/// A fault that may have broken the rule that was evaluated at `broken_ns`.
+/// A fault that may have caused the broken rule or the failed recovery at `broken_ns`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Suspect {
     pub(crate) broken_ns: u64,

@@ -1,7 +1,8 @@
 //! The *trace* of an action: the calls that it caused, through services, queues and workers, with their replies.
 //!
-//! A run stores only the traces that explain its broken rules, and for each kind of call the actions that make it.
+//! A run stores only the traces that explain its violations, and for each kind of call the actions that make it.
 
+mod outage;
 mod relate;
 mod suspects;
 #[cfg(test)]
@@ -18,6 +19,7 @@ use squall_history::text::shortened;
 use squall_history::{Anomaly, Evaluation, FaultEvent, History, RemoteCall, RuleKind, Verdict};
 
 use self::relate::Relation;
+use crate::anomalies::{NOT_RECOVERED, broken_ns};
 use crate::store::points::PointsFile;
 use crate::store::traces::{Basis, Comparison, Step, Suspect, Suspicion, Trace};
 use crate::{CallFault, Run, broken_evaluation};
@@ -38,7 +40,7 @@ const TELLING_MIN: usize = 6;
 type Hide = fn(String) -> String;
 
 impl Run {
-    /// Adds the traces to `points.json`, and the suspect faults of each broken rule to `run.toml`.
+    /// Adds the traces to `points.json`, and the suspect faults of each violation to `run.toml`.
     ///
     /// # Errors
     /// One of these files cannot be read or written.
@@ -74,11 +76,13 @@ impl Run {
                 let more = more.filter(|it| it.suspicion == Suspicion::InTrace);
                 suspects.extend(more.map(|it| Suspect { is_unnamed: true, ..it }));
             }
-            file.traces.extend(named.first().map(|&failed| Comparison {
-                broken_ns,
-                failed: relation.stored(failed, hide),
-                good: relation.good_like(&named).map(|good| relation.stored(good, hide)),
-            }));
+            file.traces.extend(relation.comparison(&named, broken_ns, hide));
+        }
+        if let Some(anomaly) = verdict.all_anomalies().into_iter().find(|it| it.kind == NOT_RECOVERED)
+            && let Some((outage, broken_ns)) = relation.outage().zip(broken_ns(history, anomaly))
+        {
+            suspects.extend(relation.suspects_of_outage(&outage, &faults, broken_ns));
+            file.traces.extend(relation.comparison(&[outage.first_failure()], broken_ns, hide));
         }
         config.set_traced(&suspects, relation.note_actions(&mut file));
         self.write_config(&config).and_then(|()| self.write_points_file(&file))
@@ -97,6 +101,7 @@ impl<'a> Relation<'a> {
     ) -> (Vec<usize>, Suspicion) {
         let (mut named, mut doubtful) =
             (Vec::from_iter(self.named_in(&evaluation.details_text())), Vec::new());
+        let most = if self.is_widespread(&named) { Suspicion::Near } else { Suspicion::InTrace };
         let (pairs, values) = (history.pairs(), evaluation.values());
         for &event in &anomaly.witness {
             let Ok(action) = self.actions.binary_search_by_key(&event, |action| action.event) else {
@@ -111,7 +116,24 @@ impl<'a> Relation<'a> {
         }
         let mut seen = BTreeSet::new();
         named.retain(|&action| seen.insert(action));
-        if named.is_empty() { (doubtful, Suspicion::Near) } else { (named, Suspicion::InTrace) }
+        if named.is_empty() { (doubtful, Suspicion::Near) } else { (named, most) }
+    }
+
+    /// Whether more of these actions had no fault than there were faults. Such damage includes an action with a fault
+    /// by chance.
+    fn is_widespread(&self, named: &[usize]) -> bool {
+        let is_spared =
+            |action: &&usize| self.by_arm.values().all(|&at| !self.owners[at].actions.contains(action));
+        BTreeSet::from_iter(named.iter().filter(is_spared)).len() > self.by_arm.len().max(1)
+    }
+
+    fn comparison(&self, wrong: &[usize], broken_ns: u64, hide: Hide) -> Option<Comparison> {
+        let failed = self.stored(*wrong.first()?, hide);
+        Some(Comparison {
+            broken_ns,
+            failed,
+            good: self.good_like(wrong).map(|good| self.stored(good, hide)),
+        })
     }
 
     /// An action of the same name as the first `named` that succeeded without a fault. It has as many of the same calls

@@ -11,7 +11,7 @@ use crate::calls::Act;
 use crate::store::traces::{Basis, Suspect, Suspicion};
 
 /// A fault is near an action if it comes within this time of a call that its node has made or answered for it.
-const NEAR_NS: i64 = 500_000_000;
+pub(super) const NEAR_NS: i64 = 500_000_000;
 
 /// A service may miss the work that arrives within this time of its fault, as while it reconnects to a queue.
 const MISSED_NS: u64 = 1_000_000_000;
@@ -19,6 +19,17 @@ const MISSED_NS: u64 = 1_000_000_000;
 /// Whether a fault acts on its call alone, and not on a node.
 fn breaks_call(fault: &CallFault) -> bool {
     !matches!(fault.effect(), Act::Kill | Act::Pause | Act::Other)
+}
+
+/// Whether a fault came at a call from or to one of these services.
+pub(super) fn involves(fault: &CallFault, services: &BTreeSet<&str>) -> bool {
+    [&fault.caller, &fault.callee].iter().any(|node| services.contains(service(node)))
+}
+
+/// The time between an action's end and a fault of a service that should have gone on with it.
+fn missed_by(action: &Action<'_>, fault: &CallFault, unreached: &BTreeSet<&str>) -> Option<u64> {
+    Some(action.end_ns.abs_diff(fault.time_ns as i64))
+        .filter(|&ns| ns < MISSED_NS && involves(fault, unreached))
 }
 
 impl Relation<'_> {
@@ -33,14 +44,8 @@ impl Relation<'_> {
         most: Suspicion,
     ) -> Vec<Suspect> {
         let trace = self.trace(action);
-        let unreached = self.unreached(action, &trace);
-        // The time between the action's end and a fault of a service that should have gone on with it.
-        let missed_by = |fault: &CallFault| {
-            let is_meant =
-                [&fault.caller, &fault.callee].iter().any(|node| unreached.contains(service(node)));
-            Some(self.actions[action].end_ns.abs_diff(fault.time_ns as i64))
-                .filter(|&ns| is_meant && ns < MISSED_NS)
-        };
+        let unreached =
+            if self.actions[action].is_ok { self.unreached(action, &trace) } else { BTreeSet::new() };
         let suspect = |(fault, rank): (&CallFault, u32)| {
             let time_ns = fault.time_ns as i64;
             // A node that is down or paused affects the actions that need it meanwhile, and those that it meets next.
@@ -56,7 +61,7 @@ impl Relation<'_> {
                 Some(_) => Suspicion::Near,
                 None => (trace.iter().any(is_near)
                     || self.hits_batch(action, fault)
-                    || missed_by(fault).is_some())
+                    || missed_by(&self.actions[action], fault, &unreached).is_some())
                 .then_some(Suspicion::Near)?,
             };
             let (stage, action) = (self.stage(action, &trace, fault), Some(self.actions[action].number));
@@ -71,15 +76,7 @@ impl Relation<'_> {
             })
         };
         let mut earlier = Vec::from_iter(faults.iter().filter(|fault| fault.time_ns <= broken_ns));
-        earlier.sort_by_cached_key(|fault| {
-            let is_own = trace.iter().any(|(call, _)| call.arm == Some(fault.arm));
-            let missed_ns = missed_by(fault).filter(|_| !is_own).unwrap_or(u64::MAX);
-            // A store that is killed may lose the work before anybody can go on with it.
-            (
-                if fault.is_on_others() && !unreached.is_empty() { 0 } else { missed_ns },
-                self.unlikeliness(action, &trace, fault),
-            )
-        });
+        earlier.sort_by_cached_key(|fault| self.unlikeliness(action, &trace, &unreached, fault));
         earlier.into_iter().zip(0..).filter_map(suspect).collect()
     }
 
@@ -95,13 +92,16 @@ impl Relation<'_> {
         })
     }
 
-    /// Orders the faults. A broken call of another action is the least likely, and then a request that was simply made
+    /// Orders the faults. Those that may have kept the action from an `unreached` service come first.
+    ///
+    /// Of the others, a broken call of another action is the least likely, and then a request that was simply made
     /// again, and then a kill before the action began. The last fault before the action's end is the likeliest if it
     /// has failed, or may have ignored that error; else one that leaves a doubt.
     fn unlikeliness(
         &self,
         action: usize,
         trace: &[(&Exchange, Basis)],
+        unreached: &BTreeSet<&str>,
         fault: &CallFault,
     ) -> impl Ord + use<> {
         let hit = self.by_arm.get(&fault.arm).filter(|_| breaks_call(fault));
@@ -116,7 +116,11 @@ impl Relation<'_> {
         let action = &self.actions[action];
         let before_end =
             (action.end_ns as u64).checked_sub(fault.time_ns).filter(|_| !action.is_ok || is_own);
+        let is_in_trace = trace.iter().any(|(call, _)| call.arm == Some(fault.arm));
+        let missed_ns = missed_by(action, fault, unreached).filter(|_| !is_in_trace).unwrap_or(u64::MAX);
         (
+            // A store that is killed may lose the work before anybody can go on with it.
+            if fault.is_on_others() && !unreached.is_empty() { 0 } else { missed_ns },
             is_of_others,
             is_repeated,
             (fault.time_ns as i64) < action.start_ns && fault.effect() != Act::Pause,

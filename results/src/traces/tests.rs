@@ -257,3 +257,36 @@ fn a_fault_of_the_service_that_an_action_never_reached_is_its_first_suspect() {
         Relation::of(&history, &log).suspects(4, &faults, &HashMap::new(), u64::MAX, Suspicion::InTrace);
     assert_eq!(Vec::from_iter(suspects.iter().map(|it| it.arm)), [301, 500]);
 }
+
+#[test]
+fn a_fault_in_one_of_many_named_actions_is_weak_evidence() {
+    let (history, log) = handed_over(4, &[100]);
+    let most = |details: &str| {
+        let mut broken = Evaluation::new(Rule::new("once", RuleKind::Always), Truth::False);
+        broken.details = details.into();
+        Relation::of(&history, &log).named_by(&history, &Anomaly::new("", "", []), &broken).1
+    };
+    assert_eq!(most("100002 and 100003 have one seat"), Suspicion::InTrace);
+    assert_eq!(most("100002, 100003 and 100004 are doubled"), Suspicion::Near);
+}
+
+#[test]
+fn the_suspects_of_an_outage_are_the_faults_around_its_start() {
+    let (_, mut log) = handed_over(9, &[]);
+    log.calls.retain(|call| call.kind == 0 || call.start_ns < 700 * MS as i64);
+    let suspects = |failing_from: u64| {
+        let history = History::from_iter((0..10).flat_map(|nth| {
+            let order = Op::new("order").value(FIRST + nth).at(100 * nth * MS);
+            [order.clone(), order.kind(if nth == 1 || nth >= failing_from { Type::Fail } else { Type::Ok })]
+        }));
+        let faults = [("worker", 50), ("worker", 610), ("api", 650), ("api", 710), ("worker", 950)].map(
+            |(node, arm)| CallFault { caller: node.into(), arm, time_ns: arm * MS, ..CallFault::default() },
+        );
+        let relation = Relation::of(&history, &log);
+        Some(Vec::from_iter(
+            relation.suspects_of_outage(&relation.outage()?, &faults, 0).iter().map(|it| it.arm),
+        ))
+    };
+    assert_eq!(suspects(7), Some(vec![610, 650, 710]));
+    assert_eq!(suspects(9), None);
+}

@@ -70,14 +70,12 @@ impl<'a> Relation<'a> {
             .collect()
     }
 
-    /// The services that make changes for the peers of a successful action, and that its own trace never reaches.
+    /// The services that make changes for the peers of an action, and that its own trace never reaches.
     pub(super) fn unreached(&self, action: usize, trace: &[(&Exchange, Basis)]) -> BTreeSet<&'a str> {
         let all = self.changes();
         let callers = self.peers(action, &all).into_iter().flat_map(|peer| peer.counts.keys());
         let mut callers = BTreeSet::from_iter(callers.map(|&[from, ..]| from));
-        callers.retain(|&it| {
-            self.actions[action].is_ok && trace.iter().all(|(call, _)| self.kind(call).from != it)
-        });
+        callers.retain(|&it| trace.iter().all(|(call, _)| self.kind(call).from != it));
         callers
     }
 }

@@ -4,7 +4,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
 use squall_nemeses::CallAct;
-use squall_results::hunt::{Hunt, Outcome};
+use squall_results::hunt::{Cause, Hunt, Outcome};
 use squall_results::{Run, Store};
 use squall_testkit::has;
 
@@ -382,6 +382,25 @@ run()
         let established = Vec::from_iter(hunt.header.inquiries.iter().filter(|it| it.is_established));
         established.iter().any(|a| established.iter().any(|b| a.origin == b.origin && a.faults != b.faults))
     });
+}
+
+#[test]
+fn a_failed_recovery_is_traced_to_the_fault_at_which_the_failures_began() {
+    if !has(&["python3"]) {
+        return;
+    }
+    let folder = services(&["locker"], "locker");
+    let steps = [(1, "reservations"), (4, "charges"), (6, "reservations")].map(|(at, path)| {
+        format!("[[step]]\nat = '{at}s'\nfor = '1ms'\nfault = 'call:lose-reply@locker>ledger POST /{path}'\n")
+    });
+    folder.write("three.toml", steps.concat());
+    let args = "test -t app.toml -c 1 --rate 20 --time-limit 7s --recover-within 3s --schedule three.toml";
+    folder.squall_with_faults(args, &["call"]).code(1);
+    let causes = Cause::of_run(&Run::at(folder.latest().path("")).load().unwrap());
+    let first = causes[0].chief_suspects().min_by_key(|fault| fault.rank).unwrap();
+    assert_eq!((&*causes[0].kind, &*first.call), ("not-recovered", "locker>ledger POST /charges"));
+    let report = std::fs::read_to_string(folder.latest().path("report.html")).unwrap();
+    assert!(report.contains("the first of those that kept failing"));
 }
 
 #[test]

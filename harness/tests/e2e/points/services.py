@@ -1,9 +1,10 @@
-"""Five small programs, chosen by the first argument.
+"""Small programs, chosen by the first argument.
 
 ledger: applies every request, and answers with the time at which it did.
 probe:  calls the ledger at each path of the other arguments in turn, and prints the outcome.
 front:  charges through the ledger. Its planted bug: it repeats the request after any error.
 chain:  reserves and then charges. Its planted bugs: after an error at either step, it reports success.
+locker: reserves, and charges under a lock. Its planted bug: it keeps the lock after an error.
 upload: sends a gigabyte to the ledger at its first request.
 """
 
@@ -17,10 +18,12 @@ import os
 import pathlib
 import socketserver
 import sys
+import threading
 import time
 import zlib
 
 charges = collections.Counter()
+lock = threading.Lock()
 
 
 def say(**fields):
@@ -76,6 +79,12 @@ class Handler(http.server.BaseHTTPRequestHandler):
             with contextlib.suppress(OSError):
                 if post("/reservations", f"reserve {body}", 30)[0] == 200:
                     post("/charges", body, 30)
+        elif sys.argv[1] == "locker":
+            post("/reservations", f"reserve {body}", 30)
+            if not lock.acquire(blocking=False):
+                return self.send_error(503)
+            post("/charges", body, 30)
+            lock.release()
         elif sys.argv[1] == "upload":
             upload()
         elif body:

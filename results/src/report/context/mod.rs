@@ -120,14 +120,16 @@ impl<'a> Context<'a> {
     }
 
     /// The faults at calls in the `nth` most important card, from 1.
-    pub(super) fn calls(&self, found: &Found<'_>, nth: usize) -> Markup {
+    pub(super) fn calls(&self, data: &RunData, found: &Found<'_>, nth: usize) -> Markup {
         let cards = if found.calls.faults.len() == 1 { CARDS_WITH_CONTEXT } else { CARDS_WITH_DIAGRAM };
         let faults = sequence::render(found, if nth <= cards { &self.points.calls } else { &[] });
-        let broken_ns = found.rule.as_ref().map(|evaluation| evaluation.time_ns);
+        let broken_ns = crate::anomalies::broken_ns(&data.history, found.anomaly);
         let traced = self.points.traces.iter().find(|it| Some(it.broken_ns) == broken_ns);
         let Some(traced) = traced.filter(|it| !it.failed.steps.is_empty()) else { return faults };
+        let remark =
+            if found.rule.is_some() { "named by the rule" } else { "the first of those that kept failing" };
         html! {
-            (traces::render(traced, &found.calls.faults))
+            (traces::render(traced, &found.calls.faults, remark))
             @if !found.calls.is_empty() { details { summary { "All faults at calls before it" } (faults) } }
         }
     }

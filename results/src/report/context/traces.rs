@@ -1,4 +1,4 @@
-//! The trace of the action that a broken rule names, beside that of the same action when it went well.
+//! The trace of an action that went wrong, beside that of the same action when it went well.
 
 use std::collections::BTreeMap;
 
@@ -19,14 +19,18 @@ fn kind(step: &Step) -> (&str, &str) {
     (service(&step.from), &step.name)
 }
 
-pub(super) fn render(Comparison { failed, good, .. }: &Comparison, faults: &[CallFault]) -> Markup {
+pub(super) fn render(
+    Comparison { failed, good, .. }: &Comparison,
+    faults: &[CallFault],
+    remark: &str,
+) -> Markup {
     // The traces are folded up to just before the first fault.
     let folded =
         failed.steps.iter().position(|step| step.arm.is_some()).unwrap_or(0).saturating_sub(BEFORE_FAULT);
     let is_folded = |step: &&Step| failed.steps[..folded].iter().any(|other| kind(other) == kind(step));
     html! {
         div.traces {
-            (column(failed, good.as_ref(), faults, folded, "named by the rule"))
+            (column(failed, good.as_ref(), faults, folded, remark))
             @if let Some(good) = good {
                 @let folded = good.steps.iter().take(folded).take_while(is_folded).count();
                 (column(good, Some(failed), &[], folded, "without a fault"))
