@@ -33,8 +33,8 @@ const ACTIONS_PER_FAULT: u64 = 5;
 /// A trial may end at its first actions. Then this many times as many actions of runs in which the rule held will do.
 const ELSEWHERE: u64 = 20;
 
-/// Valid runs are then its control, if they had this share of the trial's operations. A fault that was only near the
-/// trace needs two controls, with twice the share for each.
+/// Valid runs are then its control, if they had this share of the trial's operations. For a fault that was only near
+/// the trace they replace up to two of its controls, with twice the share for each.
 const CONTROL_SHARE: f64 = 0.5;
 
 /// The least number of clients with which a race is sought.
@@ -336,7 +336,7 @@ impl Case {
                 && let Some(Some(suspicion)) = test.range(..self.faults.len()).map(suspicion).min()
             {
                 let trials = if suspicion == Suspicion::InTrace { 1 } else { 2 };
-                experiments.traced = Some((test.clone(), trials));
+                experiments.traced = Some((test.clone(), suspicion));
                 if suspicion == Suspicion::InTrace {
                     experiments.suspects_race &= experiments.is_established();
                 }

@@ -64,11 +64,13 @@ impl Window {
         let named = || found.faults.iter().map(|near| near.fault);
         let fault_ns = named().map(|fault| fault.start_ns as i64).min().unwrap_or(start_ns);
         let mut from_ns = fault_ns.max(start_ns - FAULT_WITHIN_NS).min(start_ns - BEFORE_NS);
-        // A failure to recover is reported long after the last fault, so extend the window back to that fault.
+        // A failure to recover is reported long after the last fault, so extend the window back to that fault, and to
+        // the suspects.
         if let Some(last) =
             data.faults.last().filter(|_| found.anomaly.kind == crate::anomalies::NOT_RECOVERED)
         {
-            from_ns = from_ns.min(last.time_ns as i64 - BEFORE_NS);
+            let first = found.calls.faults.iter().find(|fault| fault.suspicion.is_some());
+            from_ns = from_ns.min(first.map_or(last.time_ns, |fault| fault.time_ns) as i64 - BEFORE_NS);
         }
         // Nodes often log the problem only once they are reconnected.
         let healed = named().map(|fault| fault.end_ns as i64).filter(|&ns| ns <= end_ns + FAULT_WITHIN_NS);

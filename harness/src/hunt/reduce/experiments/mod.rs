@@ -25,6 +25,10 @@ const GIVE_UP: usize = 16;
 /// The smallest test is repeated until it has shown the violation this often.
 const HITS: usize = 3;
 
+/// The same if its fault is near the trace of the failed action, and none of its trials was clean. A fault is often
+/// near a race by chance.
+const HITS_IF_NEAR: usize = 2;
+
 /// The hits that a test needs to become the smallest if it has fewer nodes, clients, keys or repetitions. If one were
 /// enough, a test that shows the violation ten times less often would often be accepted.
 const HITS_TO_KEEP: usize = 2;
@@ -118,9 +122,8 @@ pub(super) struct Experiments {
     guess: Option<Vec<Need>>,
     /// The faults that the traces point to, the likeliest first, each with its suspicion.
     pub(super) suspects: Vec<(usize, Suspicion)>,
-    /// A test whose trial has had its faults in or near the trace of the action that failed, and the number of hits
-    /// and of clean trials without them that suffice because of this.
-    pub(super) traced: Option<(Parts, usize)>,
+    /// A test whose trial has had its faults in or near the trace of the action that failed. It needs fewer trials.
+    pub(super) traced: Option<(Parts, Suspicion)>,
     /// Whether a trial without faults comes before all but those of the faults in the traces.
     pub(super) suspects_race: bool,
     /// Whether only a trial can show that the test suffices.
@@ -285,20 +288,30 @@ impl Experiments {
         (self.count(&self.best, &[Answer::Hit]), self.count(&self.best, &[Answer::Hit, Answer::Clean]))
     }
 
-    fn traced_trials(&self) -> Option<usize> {
-        let (test, trials) = self.traced.as_ref().filter(|_| self.budget == Budget::Hunt)?;
-        (*test == self.best).then_some(*trials)
+    /// The relation of the smallest test's faults to the action that failed.
+    fn suspicion(&self) -> Option<Suspicion> {
+        let (test, suspicion) = self.traced.as_ref().filter(|_| self.budget == Budget::Hunt)?;
+        (*test == self.best).then_some(*suspicion)
     }
 
     fn hits_needed(&self) -> usize {
-        self.traced_trials().unwrap_or(self.budget.hits())
+        match self.suspicion() {
+            Some(Suspicion::InTrace) => 1,
+            Some(_) if self.count(&self.best, &[Answer::Clean]) == 0 => HITS_IF_NEAR,
+            _ => self.budget.hits(),
+        }
     }
 
     /// The number of clean trials which show that a smaller test lacks something.
     fn enough(&self) -> usize {
         let (hits, runs) = self.rate();
         let least = if self.budget == Budget::ShrinkExactly { SEEDS_MIN } else { 0 };
-        self.traced_trials().unwrap_or_else(|| clean_runs_needed(hits, runs).max(least))
+        match self.suspicion() {
+            Some(Suspicion::InTrace) => 1,
+            // The controls need not wait for the further hit.
+            Some(_) if hits == runs => clean_runs_needed(HITS_IF_NEAR, HITS_IF_NEAR),
+            _ => clean_runs_needed(hits, runs).max(least),
+        }
     }
 
     /// The number of trials for a test that would be smaller, but whose failure would say nothing about the cause.

@@ -166,7 +166,7 @@ fn a_suspect_that_is_in_the_trace_again_needs_only_one_control() {
         while let Some(test) = experiments.next() {
             let trial = experiments.begin(test.clone());
             if needed.is_subset(&test) {
-                experiments.traced = (test.len() == 1).then(|| (test.clone(), 1));
+                experiments.traced = (test.len() == 1).then(|| (test.clone(), Suspicion::InTrace));
                 experiments.hit(trial, &test);
             } else {
                 experiments.miss(trial, Answer::Clean);
@@ -175,6 +175,20 @@ fn a_suspect_that_is_in_the_trace_again_needs_only_one_control() {
         assert!(experiments.is_established() && experiments.best == needed, "{:?}", experiments.best);
         assert!(trials.contains(&experiments.begun()), "{needed:?}: {}", experiments.begun());
     }
+}
+
+#[test]
+fn a_fault_near_a_race_is_seldom_established() {
+    let is_blamed = |&seed: &u64| {
+        let parts = vec![Part::Fault { need: Need::named("call"), phase: 0, waits: true }];
+        let mut experiments = Experiments::new(parts, &[0].into(), None, Budget::Hunt);
+        experiments.traced = Some(([0].into(), Suspicion::Near));
+        experiments.assume_controls(2);
+        let reduced = finish(experiments, 60, seed, |_| 0.3);
+        reduced.is_established() && !reduced.best.is_empty()
+    };
+    let blamed = (0..200).filter(is_blamed).count();
+    assert!(blamed < 30, "{blamed}");
 }
 
 #[test]
@@ -193,7 +207,7 @@ fn the_halving_begins_after_the_first_suspect_and_follows_a_better_one() {
     experiments.suspect(17, Suspicion::InTrace);
     experiments.hit(2, &later);
     assert_eq!(begin_due(&mut experiments), [[17].into()]);
-    experiments.traced = Some(([17].into(), 1));
+    experiments.traced = Some(([17].into(), Suspicion::InTrace));
     experiments.assume_controls(1);
     experiments.hit(4, &[17].into());
     assert!(experiments.is_established() && !experiments.is_pending(), "the trial of 4 no longer matters");
