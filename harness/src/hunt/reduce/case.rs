@@ -40,6 +40,9 @@ const CONTROL_SHARE: f64 = 0.5;
 /// The least number of clients with which a race is sought.
 const RACING_CLIENTS: usize = 4;
 
+/// A race is sought in this many trials if no fault came before the violation, and otherwise in one.
+const BURSTS_MAX: usize = 4;
+
 /// A violation that is being examined.
 pub(super) struct Case {
     pub(super) symptom: Symptom,
@@ -352,7 +355,7 @@ impl Case {
             return is_smallest.then_some(at);
         }
         if is_burst && !experiments.is_established() {
-            experiments.suspects_race = false;
+            experiments.suspects_race = experiments.best == control && self.bursts.len() < BURSTS_MAX;
         }
         let is_whole = match run.outcome {
             // It was too short for a control.
@@ -519,6 +522,26 @@ mod tests {
             assert_eq!(calm, [vec![0.0], vec![5.0; controls]].concat());
             assert_eq!(case.smallest().spec.rate == Some(0.0), is_race);
         }
+    }
+
+    #[test]
+    fn a_violation_without_faults_is_tried_under_full_load_several_times_and_then_at_its_own_rate() {
+        let (squall, dir) = (Squall::new(), tempfile::tempdir().unwrap());
+        let (store, path, cause) =
+            (Store::open(dir.path()), dir.path().join("trial.toml"), &Cause::default());
+        let spec = TestSpec::from_flags(["--rate", "5"]).unwrap();
+        let test = Candidate::with_schedule(spec, "step = [{ fault = 'kill', for = '1s' }]").unwrap();
+        let origin = Origin { test, cause, guess: None, options: &[] };
+        let mut case = Case::open(origin, Symptom::of(cause), Budget::Hunt, &squall, &store).unwrap();
+        case.experiments.suspects_race = true;
+        case.experiments.demand_hit();
+        let rates = [(); 6].map(|()| {
+            let Begun { nth, test, .. } =
+                case.begin(|_| None, |_| path.clone(), &squall, &store).unwrap().unwrap();
+            case.learn(nth, &HuntRun { outcome: Outcome::Valid, ..HuntRun::default() }, 0);
+            test.spec.rate.unwrap()
+        });
+        assert_eq!(rates, [0.0, 0.0, 0.0, 0.0, 5.0, 5.0]);
     }
 
     #[test]

@@ -252,8 +252,10 @@ impl<'a> Cases<'a> {
         let cause = lead.unwrap_or(cause);
         let origin = Origin { test, cause, guess, options: &self.options };
         let mut case = Case::open(origin, Symptom::of(cause), Budget::Hunt, self.squall, self.store).ok()?;
-        case.experiments.suspects_race = self.chooses_load && ends_run(cause) && !cause.calls.is_empty();
-        if config.earlier_faults().is_some() || lead.is_some() {
+        let was_warm = config.earlier_faults().is_some();
+        case.experiments.suspects_race =
+            self.chooses_load && ends_run(cause) && (was_warm || !cause.calls.is_empty());
+        if was_warm || lead.is_some() {
             case.experiments.demand_hit();
         }
         case.names_all_faults.then(|| Examined {
