@@ -82,7 +82,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
         elif sys.argv[1] == "locker":
             post("/reservations", f"reserve {body}", 30)
             if not lock.acquire(blocking=False):
-                return self.send_error(503)
+                self.send_error(503)
+                return
             post("/charges", body, 30)
             lock.release()
         elif sys.argv[1] == "upload":
