@@ -338,13 +338,13 @@ impl Case {
             if run.ops.max(valid_ops / ELSEWHERE) >= ACTIONS_PER_FAULT * calls.len() as u64
                 && let Some(Some(suspicion)) = test.range(..self.faults.len()).map(suspicion).min()
             {
-                let trials = if suspicion == Suspicion::InTrace { 1 } else { 2 };
+                let replaceable = if suspicion == Suspicion::InTrace { 1 } else { 2 };
                 experiments.traced = Some((test.clone(), suspicion));
                 if suspicion == Suspicion::InTrace {
                     experiments.suspects_race &= experiments.is_established();
                 }
-                let controls = valid_ops as f64 / (CONTROL_SHARE * (trials as u64 * run.ops) as f64);
-                experiments.assume_controls(trials.min(controls as usize));
+                let controls = valid_ops as f64 / (CONTROL_SHARE * (replaceable as u64 * run.ops) as f64);
+                experiments.assume_controls(replaceable.min(controls as usize));
             }
             experiments.suspects_race |= is_burst;
             // A rule names one failure, which may be clearer in this run than in the first.
@@ -498,17 +498,23 @@ mod tests {
         );
     }
 
+    /// The case of a test with one kill and 5 operations per second.
+    fn suspected_race(cause: &Cause, squall: &Squall, store: &Store) -> Case {
+        let spec = TestSpec::from_flags(["--rate", "5"]).unwrap();
+        let test = Candidate::with_schedule(spec, "step = [{ fault = 'kill', for = '1s' }]").unwrap();
+        let origin = Origin { test, cause, guess: None, options: &[] };
+        let mut case = Case::open(origin, Symptom::of(cause), Budget::Hunt, squall, store).unwrap();
+        case.experiments.suspects_race = true;
+        case
+    }
+
     #[test]
     fn a_suspected_race_is_tried_under_full_load_once_and_that_is_no_control() {
         for is_race in [true, false] {
             let (squall, dir) = (Squall::new(), tempfile::tempdir().unwrap());
             let (store, path) = (Store::open(dir.path()), dir.path().join("trial.toml"));
-            let spec = TestSpec::from_flags(["--rate", "5"]).unwrap();
-            let test = Candidate::with_schedule(spec, "step = [{ fault = 'kill', for = '1s' }]").unwrap();
             let cause = &Cause { earlier: vec![Need::named("kill")], ..Cause::default() };
-            let origin = Origin { test, cause, guess: None, options: &[] };
-            let mut case = Case::open(origin, Symptom::of(cause), Budget::Hunt, &squall, &store).unwrap();
-            case.experiments.suspects_race = true;
+            let mut case = suspected_race(cause, &squall, &store);
             let mut calm = Vec::new();
             while !case.experiments.is_established() {
                 let Begun { nth, test, .. } =
@@ -529,11 +535,7 @@ mod tests {
         let (squall, dir) = (Squall::new(), tempfile::tempdir().unwrap());
         let (store, path, cause) =
             (Store::open(dir.path()), dir.path().join("trial.toml"), &Cause::default());
-        let spec = TestSpec::from_flags(["--rate", "5"]).unwrap();
-        let test = Candidate::with_schedule(spec, "step = [{ fault = 'kill', for = '1s' }]").unwrap();
-        let origin = Origin { test, cause, guess: None, options: &[] };
-        let mut case = Case::open(origin, Symptom::of(cause), Budget::Hunt, &squall, &store).unwrap();
-        case.experiments.suspects_race = true;
+        let mut case = suspected_race(cause, &squall, &store);
         case.experiments.demand_hit();
         let rates = [(); 6].map(|()| {
             let Begun { nth, test, .. } =

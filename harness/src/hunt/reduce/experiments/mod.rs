@@ -124,7 +124,8 @@ pub(super) struct Experiments {
     pub(super) suspects: Vec<(usize, Suspicion)>,
     /// A test whose trial has had its faults in or near the trace of the action that failed. It needs fewer trials.
     pub(super) traced: Option<(Parts, Suspicion)>,
-    /// Whether a trial without faults comes before all but those of the faults in the traces.
+    /// Whether a race between actions may be the cause. A trial without faults then has full load, and comes before all
+    /// but those of the faults in the traces.
     pub(super) suspects_race: bool,
     /// Whether only a trial can show that the test suffices.
     needs_hit: bool,
@@ -288,17 +289,19 @@ impl Experiments {
         (self.count(&self.best, &[Answer::Hit]), self.count(&self.best, &[Answer::Hit, Answer::Clean]))
     }
 
-    /// The relation of the smallest test's faults to the action that failed.
+    /// The relation of the smallest test's faults to the action that failed. That they were only near its trace no
+    /// longer counts after a clean trial.
     fn suspicion(&self) -> Option<Suspicion> {
         let (test, suspicion) = self.traced.as_ref().filter(|_| self.budget == Budget::Hunt)?;
-        (*test == self.best).then_some(*suspicion)
+        let holds = *suspicion == Suspicion::InTrace || self.count(&self.best, &[Answer::Clean]) == 0;
+        (*test == self.best && holds).then_some(*suspicion)
     }
 
     fn hits_needed(&self) -> usize {
         match self.suspicion() {
             Some(Suspicion::InTrace) => 1,
-            Some(_) if self.count(&self.best, &[Answer::Clean]) == 0 => HITS_IF_NEAR,
-            _ => self.budget.hits(),
+            Some(_) => HITS_IF_NEAR,
+            None => self.budget.hits(),
         }
     }
 
@@ -309,8 +312,8 @@ impl Experiments {
         match self.suspicion() {
             Some(Suspicion::InTrace) => 1,
             // The controls need not wait for the further hit.
-            Some(_) if hits == runs => clean_runs_needed(HITS_IF_NEAR, HITS_IF_NEAR),
-            _ => clean_runs_needed(hits, runs).max(least),
+            Some(_) => clean_runs_needed(HITS_IF_NEAR, HITS_IF_NEAR),
+            None => clean_runs_needed(hits, runs).max(least),
         }
     }
 
