@@ -70,7 +70,8 @@ impl Report {
         if !ended.status.success() || has_begun && !ended.output.contains("test result: ok") {
             show("FAILED");
             // Print the reason immediately, in case the run is interrupted before its summary.
-            let panic = ended.output.lines().skip_while(|line| !line.contains("panicked at"));
+            let mark = if ended.output.contains("panicked at") { "panicked at" } else { " ... FAILED" };
+            let panic = ended.output.lines().skip_while(|line| !line.contains(mark));
             panic.take(PANIC_LINES).for_each(print_cut);
             self.failed.push(ended);
         } else if !reasons.is_empty() {
