@@ -159,15 +159,18 @@ impl Stage {
     fn nothing_is_left(&self) -> Result<()> {
         // Only interfaces and mounts that persist count, because concurrent tests create and remove their own.
         let mut added = self.before.added()?;
+        let (mut left, mut empty_scans) = (Vec::new(), 0);
         for _ in 0..6000 {
             let present = self.before.added()?;
             added.retain(|item| present.contains(item));
-            if self.processes()?.is_empty() && added.is_empty() {
+            // One scan can miss a process: its environment reads as empty while it is in `execve`.
+            left = self.processes()?;
+            empty_scans = if left.is_empty() { empty_scans + 1 } else { 0 };
+            if empty_scans >= 2 && added.is_empty() {
                 break;
             }
             sleep(Duration::from_millis(10));
         }
-        let left = self.processes()?;
         ensure!(left.is_empty(), "processes are left: {left:?}");
         ensure!(added.is_empty(), "interfaces or mounts are left: {added:?}");
         ensure!(
