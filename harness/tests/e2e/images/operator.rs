@@ -13,18 +13,21 @@ services:
   web:
     image: ./old.tar
     command: [python3, -u, /web.py]
-    stop_signal: SIGINT
+    stop_signal: SIGUSR1
+    stop_grace_period: 5s
 x-squall:
   clients: [db]
   members: { services: [web], most: 3 }
   upgrade: { services: [web] }
 "#;
 
-/// Logs its version, whether it finds the file of an earlier start, and each new number of replicas.
+/// Logs its version, whether it finds the file of an earlier start, and each new number of replicas. Process 1
+/// ignores a signal for which it has no handler, so a stop during a slow start cannot suppress the first line.
 const WEB: &str = r#"
-import os, socket, time
+import os, signal, socket, time
 print("version VERSION", "used" if os.path.exists("/used") else "fresh")
 open("/used", "w").close()
+signal.signal(signal.SIGUSR1, lambda *_: os._exit(0))
 seen = 0
 while True:
     count = len(socket.gethostbyname_ex("web")[2])
@@ -46,14 +49,17 @@ fn a_service_is_scaled_and_gets_a_new_image() {
     in_turn(&images.folder, &["membership", "upgrade", "membership@web-2"]);
     let args =
         "test -t compose.yaml -w set --versions ./old.tar,./new.tar --schedule turns.toml --time-limit 9s";
-    let is_done = |_: &_| confirmed(&images.folder.latest()).len() == 3;
+    let lines = |node: &str, word| {
+        let log = images.folder.latest().text(&format!("nodes/{node}/web.log"));
+        Vec::from_iter(log.lines().filter_map(|line| line.strip_prefix(word))).join(", ")
+    };
+    // The run may end before the last replica has logged its start.
+    let is_done = |_: &_| {
+        confirmed(&images.folder.latest()).len() == 3 && lines("web-2", "version ").split(',').count() >= 3
+    };
     let said = images.folder.repeated(args, is_done, |args| images.squall(args)).code(0);
     let run = images.folder.latest();
     assert_eq!(confirmed(&run)[0], "membership web-2 joins", "{said:#?}");
-    let lines = |node: &str, word| {
-        let log = run.text(&format!("nodes/{node}/web.log"));
-        Vec::from_iter(log.lines().filter_map(|line| line.strip_prefix(word))).join(", ")
-    };
     assert_eq!(lines("web-1", "version "), "old fresh, new fresh");
     assert_eq!(lines("web-2", "version "), "old fresh, new fresh, new fresh");
     assert!(lines("web-1", "replicas ").starts_with("1, 2") && !run.path("nodes/web-3/web.log").exists());
