@@ -11,10 +11,10 @@ use squall_nemeses::{Effects, Mention};
 use squall_results::hunt::{Cause, HuntRun, Inquiry, Need, Outcome, Symptom};
 use squall_results::{CallFault, Store, Suspicion};
 
+use super::bursts::Bursts;
 use super::experiments::{Answer, Budget, Experiments, Part, Parts, Size};
 use crate::environment::Environment;
 use crate::hunt::candidate::{Candidate, ONE_KEY, need_of};
-use crate::hunt::space::pace::BURST;
 use crate::run::{action_name, plan};
 use crate::{Squall, TestSpec};
 
@@ -40,9 +40,6 @@ const CONTROL_SHARE: f64 = 0.5;
 /// The least number of clients with which a race is sought.
 const RACING_CLIENTS: usize = 4;
 
-/// A race is sought in this many trials if no fault came before the violation, and otherwise in one.
-const BURSTS_MAX: usize = 4;
-
 /// A violation that is being examined.
 pub(super) struct Case {
     pub(super) symptom: Symptom,
@@ -60,8 +57,7 @@ pub(super) struct Case {
     keeps_going_from: Option<usize>,
     /// The short forms of the tests with one suspect, until a trial of theirs is clean.
     hastened: BTreeMap<Parts, Candidate>,
-    /// The trials without faults under full load.
-    bursts: Vec<usize>,
+    bursts: Bursts,
 }
 
 /// A test that has shown a violation, and the facts that are needed to vary it.
@@ -142,7 +138,7 @@ impl Case {
             active,
             keeps_going_from,
             hastened,
-            bursts: Vec::new(),
+            bursts: Bursts::default(),
         };
         let suspects = case.suspect(cause, &kept);
         case.hasten(suspects);
@@ -208,7 +204,7 @@ impl Case {
             let seed = seed(is_repeated).or(test.spec.seed).unwrap_or_default();
             test.spec = test.written_to(&schedule(seed))?.seed(seed);
             if plan(squall, &test.spec, store, seed).is_ok() {
-                self.bursts.extend(self.is_burst(&kept).then(|| self.experiments.begun()));
+                self.bursts.trials.extend(self.is_burst(&kept).then(|| self.experiments.begun()));
                 return Ok(Some(Begun { nth: self.experiments.begin(kept), test, is_repeated }));
             }
             // The file exists only if the test has a schedule.
@@ -222,6 +218,11 @@ impl Case {
         &self.test.spec
     }
 
+    /// Notes that a race may have caused the violation, whose run had this many operations.
+    pub(super) fn suspect_race(&mut self, ops: u64) {
+        (self.experiments.suspects_race, self.bursts.ops_wanted) = (true, ops);
+    }
+
     /// A race between actions needs no fault, and is rare at the rate of a sweep. So it is sought under full load.
     fn is_burst(&self, test: &Parts) -> bool {
         self.experiments.suspects_race && test.range(..self.faults.len()).next().is_none()
@@ -229,7 +230,7 @@ impl Case {
 
     /// Whether a trial under full load has ended at another violation, which may be due to its backlog.
     pub(super) fn is_unfair(&self, trial: usize, run: &HuntRun) -> bool {
-        self.bursts.contains(&trial)
+        self.bursts.trials.contains(&trial)
             && !run.causes.is_empty()
             && self.symptom.position_in(&run.causes).is_none()
     }
@@ -281,7 +282,7 @@ impl Case {
         }
         spec.keep_going = self.keeps_going_from.is_some();
         if self.is_burst(kept) {
-            (spec.rate, spec.time_limit, spec.keep_going) = (Some(0.0), BURST, false);
+            (spec.rate, spec.time_limit, spec.keep_going) = (Some(0.0), self.bursts.length(), false);
             spec.concurrency = self.test.clients().max(RACING_CLIENTS).to_string();
         }
         for part in lacks {
@@ -312,7 +313,7 @@ impl Case {
     /// Learns from a trial that has ended. If its test is now the smallest, returns the index of its violation.
     /// `valid_ops` is the number of operations in runs without its symptom that had the same workload and options.
     pub(super) fn learn(&mut self, trial: usize, run: &HuntRun, valid_ops: u64) -> Option<usize> {
-        let is_burst = self.bursts.contains(&trial);
+        let is_burst = self.bursts.trials.contains(&trial);
         let control = self.experiments.with_faults(&[]);
         if !is_burst
             && *self.experiments.test(trial) == control
@@ -355,7 +356,7 @@ impl Case {
             return is_smallest.then_some(at);
         }
         if is_burst && !experiments.is_established() {
-            experiments.suspects_race = experiments.best == control && self.bursts.len() < BURSTS_MAX;
+            experiments.suspects_race = self.bursts.miss(run.ops, experiments.best != control);
         }
         let is_whole = match run.outcome {
             // It was too short for a control.
@@ -504,7 +505,7 @@ mod tests {
         let test = Candidate::with_schedule(spec, "step = [{ fault = 'kill', for = '1s' }]").unwrap();
         let origin = Origin { test, cause, guess: None, options: &[] };
         let mut case = Case::open(origin, Symptom::of(cause), Budget::Hunt, squall, store).unwrap();
-        case.experiments.suspects_race = true;
+        case.suspect_race(0);
         case
     }
 
@@ -544,6 +545,24 @@ mod tests {
             test.spec.rate.unwrap()
         });
         assert_eq!(rates, [0.0, 0.0, 0.0, 0.0, 5.0, 5.0]);
+    }
+
+    #[test]
+    fn a_trial_under_full_load_that_made_few_operations_is_repeated_once_for_longer() {
+        for (ops, expected) in [(100, vec![2]), (80, vec![2, 6]), (0, vec![2, 8])] {
+            let (squall, dir) = (Squall::new(), tempfile::tempdir().unwrap());
+            let (store, path) = (Store::open(dir.path()), dir.path().join("trial.toml"));
+            let cause = &Cause { earlier: vec![Need::named("kill")], ..Cause::default() };
+            let mut case = suspected_race(cause, &squall, &store);
+            case.suspect_race(200);
+            let seconds = std::iter::from_fn(|| {
+                let Begun { nth, test, .. } =
+                    case.begin(|_| None, |_| path.clone(), &squall, &store).unwrap()?;
+                case.learn(nth, &HuntRun { outcome: Outcome::Valid, ops, ..HuntRun::default() }, 0);
+                (test.spec.rate == Some(0.0)).then_some(test.spec.time_limit.as_secs())
+            });
+            assert_eq!(Vec::from_iter(seconds), expected);
+        }
     }
 
     #[test]

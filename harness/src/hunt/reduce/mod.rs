@@ -3,6 +3,7 @@
 //! `experiments` is the reducer, and a `case` applies it to a test. This file decides which of a hunt's violations are
 //! examined, and whose trial is next. `shrink` examines one with a larger budget, and `series` only repeats a test.
 
+mod bursts;
 mod case;
 mod experiments;
 mod series;
@@ -41,7 +42,7 @@ const LEADS_MAX: usize = 6;
 /// A violation gets this many trials in a row before another has its turn. They suffice for a simple bug.
 const TURN: usize = 6;
 
-/// This many trials on a violation with a fault in its trace come before all others.
+/// This many trials on a violation with a fault in its trace, or on a suspected race, come before all others.
 const QUICK: usize = 3;
 
 /// The workload, the options and the actions of a test.
@@ -82,9 +83,12 @@ impl Examined {
         self.earlier.trials + self.case.experiments.begun()
     }
 
-    /// A trace mostly settles its case in a trial or two.
+    /// A trace mostly settles its case in a trial or two, and so does full load if the cause is a race.
     fn is_quick(&self) -> bool {
-        self.cause.is_traced() && self.trials() < QUICK && !self.case.experiments.is_established()
+        let experiments = &self.case.experiments;
+        (self.cause.is_traced() || experiments.suspects_race)
+            && self.trials() < QUICK
+            && !experiments.is_established()
     }
 
     fn describe(&self, record: &mut Inquiry) {
@@ -253,8 +257,9 @@ impl<'a> Cases<'a> {
         let origin = Origin { test, cause, guess, options: &self.options };
         let mut case = Case::open(origin, Symptom::of(cause), Budget::Hunt, self.squall, self.store).ok()?;
         let was_warm = config.earlier_faults().is_some();
-        case.experiments.suspects_race =
-            self.chooses_load && ends_run(cause) && (was_warm || !cause.calls.is_empty());
+        if self.chooses_load && ends_run(cause) && (was_warm || !cause.calls.is_empty()) {
+            case.suspect_race(run.ops);
+        }
         if was_warm || lead.is_some() {
             case.experiments.demand_hit();
         }

@@ -58,17 +58,18 @@ impl Experiments {
             // This one trial mostly settles the case.
             return ControlFlow::Break(Some(self.best.clone()).filter(|best| !self.has_tried(best)));
         }
-        let control =
-            Some(self.with_faults(&[])).filter(|it| !self.has_tried(it) && !self.impossible.contains(it));
         let is_in_trace =
             |test: &Parts| self.faults(test).all(|(at, _)| self.suspects.contains(&(at, Suspicion::InTrace)));
         let (tests, has_hit) = (self.of_suspects(), self.rate().0 > 0);
         let is_open = |test: &Parts| self.count(test, &[Answer::Clean, Answer::Void]) == 0;
         if self.suspects_race && !has_hit && !tests.iter().any(|(test, _)| is_in_trace(test) && is_open(test))
         {
-            match self.count(&self.with_faults(&[]), &[Answer::Pending]) {
-                0 if control.is_none() => {}
-                _ => return ControlFlow::Break(control),
+            let control = self.with_faults(&[]);
+            let is_settled = self.is_established() && self.has_tried(&control);
+            if self.count(&control, &[Answer::Pending]) > 0 {
+                return ControlFlow::Break(None);
+            } else if !is_settled && !self.impossible.contains(&control) {
+                return ControlFlow::Break(Some(control));
             }
         }
         if !self.suspects.is_empty() && self.pending().count() >= PENDING_MAX && !self.has_lead(&self.best) {
