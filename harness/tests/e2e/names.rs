@@ -116,7 +116,8 @@ fn a_run_has_the_names_in_its_faults_its_logs_and_its_replay() {
     let journal =
         numbers.iter().fold(run.text("faults.jsonl"), |text, (name, number)| text.replace(name, number));
     std::fs::write(run.path("faults.jsonl"), journal).unwrap();
-    folder.squall(&format!("test -t roles.toml --replay {} --time-limit 4s", run.id())).code(0);
+    let replay = format!("test -t roles.toml --replay {} --time-limit 4s", run.id());
+    folder.squall_with_faults(&replay, &["kill"]).code(0);
     assert_eq!(Vec::from_iter(injected(&folder.latest())), expected);
 }
 
