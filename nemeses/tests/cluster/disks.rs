@@ -146,6 +146,12 @@ impl Stage<'_> {
             fs::read_to_string(&log).is_ok_and(|text| text.contains("os error 5"))
         })
         .await?;
+        // Healing restarts only a process that has exited, and the writer logs its error before that.
+        let began = Instant::now();
+        while self.cluster.nodes[0].has_processes().await? {
+            ensure!(began.elapsed() < Duration::from_secs(60), "the writer does not exit");
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
         let receipt = self.perform("stop-disk", "").await?;
         ensure!(receipt.confirmed && receipt.evidence.ends_with("n1 started again"), "{receipt:?}");
         self.progress("n1").await?;
