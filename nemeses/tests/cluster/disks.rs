@@ -142,16 +142,15 @@ impl Stage<'_> {
         self.progress("n1").await?;
         self.perform("start-disk", "eio-fsync=100%@n1").await?;
         let log = self.logs.join("n1/writer.log");
-        self.wait("the writer fails", || {
+        self.wait("the writer fails", async || {
             fs::read_to_string(&log).is_ok_and(|text| text.contains("os error 5"))
         })
         .await?;
         // Healing restarts only a process that has exited, and the writer logs its error before that.
-        let began = Instant::now();
-        while self.cluster.nodes[0].has_processes().await? {
-            ensure!(began.elapsed() < Duration::from_secs(60), "the writer does not exit");
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
+        self.wait("the writer exits", async || {
+            matches!(self.cluster.nodes[0].has_processes().await, Ok(false))
+        })
+        .await?;
         let receipt = self.perform("stop-disk", "").await?;
         ensure!(receipt.confirmed && receipt.evidence.ends_with("n1 started again"), "{receipt:?}");
         self.progress("n1").await?;
@@ -165,7 +164,7 @@ impl Stage<'_> {
 
         self.perform("start-disk", "full@n3").await?;
         let log = self.logs.join("n3/writer.log");
-        self.wait("the disk is full", || {
+        self.wait("the disk is full", async || {
             fs::read_to_string(&log).is_ok_and(|text| text.contains("os error 28"))
         })
         .await?;
@@ -221,12 +220,12 @@ impl Stage<'_> {
     async fn progress(&self, node: &str) -> Result<()> {
         let before = self.told(node).unwrap_or(0);
         let goal = |told: usize| told >= before + 30 || told + 30 < before;
-        self.wait("progress", || self.told(node).is_ok_and(goal)).await
+        self.wait("progress", async || self.told(node).is_ok_and(goal)).await
     }
 
-    async fn wait(&self, what: &str, met: impl Fn() -> bool) -> Result<()> {
+    async fn wait(&self, what: &str, met: impl AsyncFn() -> bool) -> Result<()> {
         for _ in 0..6000 {
-            if met() {
+            if met().await {
                 return Ok(());
             }
             tokio::time::sleep(Duration::from_millis(10)).await;
@@ -240,7 +239,7 @@ impl Stage<'_> {
         let script = format!("{script}; echo end");
         let pid = handle.spawn(Spawn::new(name, ["sh", "-c", &script])).await?;
         let log = self.logs.join(node).join(format!("{name}.log"));
-        self.wait(name, || fs::read_to_string(&log).is_ok_and(|text| text.ends_with("end\n"))).await?;
+        self.wait(name, async || fs::read_to_string(&log).is_ok_and(|text| text.ends_with("end\n"))).await?;
         // Wait until the shell has exited, so that it is not mistaken for a process of the target.
         while handle.pids().await?.contains(&pid) {
             tokio::time::sleep(Duration::from_millis(1)).await;

@@ -97,9 +97,8 @@ fn card(
     let words = Words::of(&data.history, found, keyed);
     let (first, then) = found.headline();
     let crash = &found.crash;
-    // Only the operations of other anomalies are a proof, which can be replayed and drawn.
-    let is_proof =
-        crash.is_none() && found.rule.is_none() && !crate::anomalies::is_node_failure(&anomaly.kind);
+    // The operations of a broken rule or of a failed node are no proof, so they are neither replayed nor drawn.
+    let is_proof = found.rule.is_none() && !crate::anomalies::is_node_failure(&anomaly.kind);
     let graph = graph::draw(&data.config, &data.history, ops, &anomaly.edges, &words);
     html! {
         details.anomaly id=(format!("anomaly-{nth}")) name="anomaly" open[nth == 1] data-anomaly=(nth) {

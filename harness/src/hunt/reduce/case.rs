@@ -228,6 +228,10 @@ impl Case {
         self.experiments.suspects_race && test.range(..self.faults.len()).next().is_none()
     }
 
+    pub(super) fn is_burst_next(&self) -> bool {
+        self.experiments.next().is_some_and(|test| self.is_burst(&test))
+    }
+
     /// Whether a trial under full load has ended at another violation, which may be due to its backlog.
     pub(super) fn is_unfair(&self, trial: usize, run: &HuntRun) -> bool {
         self.bursts.trials.contains(&trial)
@@ -499,27 +503,29 @@ mod tests {
         );
     }
 
-    /// The case of a test with one kill and 5 operations per second.
-    fn suspected_race(cause: &Cause, squall: &Squall, store: &Store) -> Case {
-        let spec = TestSpec::from_flags(["--rate", "5"]).unwrap();
+    /// The case of a test with one kill and 5 operations per second, and a function that begins its next trial.
+    fn suspected_race(cause: &Cause) -> (Case, impl Fn(&mut Case) -> Option<Begun>) {
+        let (squall, dir) = (Squall::new(), tempfile::tempdir().unwrap());
+        let (store, spec) = (Store::open(dir.path()), TestSpec::from_flags(["--rate", "5"]).unwrap());
         let test = Candidate::with_schedule(spec, "step = [{ fault = 'kill', for = '1s' }]").unwrap();
         let origin = Origin { test, cause, guess: None, options: &[] };
-        let mut case = Case::open(origin, Symptom::of(cause), Budget::Hunt, squall, store).unwrap();
+        let mut case = Case::open(origin, Symptom::of(cause), Budget::Hunt, &squall, &store).unwrap();
         case.suspect_race(0);
-        case
+        (case, move |case: &mut Case| {
+            case.begin(|_| None, |_| dir.path().join("trial.toml"), &squall, &store).unwrap()
+        })
     }
 
     #[test]
     fn a_suspected_race_is_tried_under_full_load_once_and_that_is_no_control() {
         for is_race in [true, false] {
-            let (squall, dir) = (Squall::new(), tempfile::tempdir().unwrap());
-            let (store, path) = (Store::open(dir.path()), dir.path().join("trial.toml"));
             let cause = &Cause { earlier: vec![Need::named("kill")], ..Cause::default() };
-            let mut case = suspected_race(cause, &squall, &store);
+            let (mut case, begin) = suspected_race(cause);
             let mut calm = Vec::new();
             while !case.experiments.is_established() {
-                let Begun { nth, test, .. } =
-                    case.begin(|_| None, |_| path.clone(), &squall, &store).unwrap().unwrap();
+                let is_burst = case.is_burst_next();
+                let Begun { nth, test, .. } = begin(&mut case).unwrap();
+                assert_eq!(is_burst, test.spec.rate == Some(0.0));
                 let has_faults = !test.entries().is_empty();
                 calm.extend(test.spec.rate.filter(|_| !has_faults));
                 let causes = Vec::from_iter((is_race || has_faults).then(|| cause.clone()));
@@ -533,14 +539,11 @@ mod tests {
 
     #[test]
     fn a_violation_without_faults_is_tried_under_full_load_several_times_and_then_at_its_own_rate() {
-        let (squall, dir) = (Squall::new(), tempfile::tempdir().unwrap());
-        let (store, path, cause) =
-            (Store::open(dir.path()), dir.path().join("trial.toml"), &Cause::default());
-        let mut case = suspected_race(cause, &squall, &store);
+        let cause = &Cause::default();
+        let (mut case, begin) = suspected_race(cause);
         case.experiments.demand_hit();
         let rates = [(); 6].map(|()| {
-            let Begun { nth, test, .. } =
-                case.begin(|_| None, |_| path.clone(), &squall, &store).unwrap().unwrap();
+            let Begun { nth, test, .. } = begin(&mut case).unwrap();
             case.learn(nth, &HuntRun { outcome: Outcome::Valid, ..HuntRun::default() }, 0);
             test.spec.rate.unwrap()
         });
@@ -550,14 +553,11 @@ mod tests {
     #[test]
     fn a_trial_under_full_load_that_made_few_operations_is_repeated_once_for_longer() {
         for (ops, expected) in [(100, vec![2]), (80, vec![2, 6]), (0, vec![2, 8])] {
-            let (squall, dir) = (Squall::new(), tempfile::tempdir().unwrap());
-            let (store, path) = (Store::open(dir.path()), dir.path().join("trial.toml"));
             let cause = &Cause { earlier: vec![Need::named("kill")], ..Cause::default() };
-            let mut case = suspected_race(cause, &squall, &store);
+            let (mut case, begin) = suspected_race(cause);
             case.suspect_race(200);
             let seconds = std::iter::from_fn(|| {
-                let Begun { nth, test, .. } =
-                    case.begin(|_| None, |_| path.clone(), &squall, &store).unwrap()?;
+                let Begun { nth, test, .. } = begin(&mut case)?;
                 case.learn(nth, &HuntRun { outcome: Outcome::Valid, ops, ..HuntRun::default() }, 0);
                 (test.spec.rate == Some(0.0)).then_some(test.spec.time_limit.as_secs())
             });

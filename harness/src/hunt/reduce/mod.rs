@@ -85,10 +85,9 @@ impl Examined {
 
     /// A trace mostly settles its case in a trial or two, and so does full load if the cause is a race.
     fn is_quick(&self) -> bool {
-        let experiments = &self.case.experiments;
-        (self.cause.is_traced() || experiments.suspects_race)
-            && self.trials() < QUICK
-            && !experiments.is_established()
+        self.trials() < QUICK
+            && !self.case.experiments.is_established()
+            && (self.cause.is_traced() || self.case.is_burst_next())
     }
 
     fn describe(&self, record: &mut Inquiry) {
