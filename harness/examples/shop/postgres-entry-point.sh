@@ -16,7 +16,7 @@ user=${POSTGRES_USER:-postgres}
 database=${POSTGRES_DB:-$user}
 method=${POSTGRES_PASSWORD:+scram-sha-256}
 echo "${POSTGRES_PASSWORD:-unused}" >/tmp/password
-initdb --username "$user" --pwfile /tmp/password -A trust --locale C
+initdb --username "$user" --pwfile /tmp/password -A trust --locale C --encoding UTF8
 printf "host %s all all ${method:-trust}\n" all replication >>"$PGDATA/pg_hba.conf"
 echo "listen_addresses = '*'" >>"$PGDATA/postgresql.conf"
 if [ "$database" != postgres ]; then
