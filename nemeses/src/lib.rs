@@ -73,7 +73,10 @@ pub use {
     context::NodeNames,
     kinds::call::CallAct,
     kinds::maintenance::maintenance_errors,
-    schedule::{CannotRun, Injections, Length, Mention, PhaseSpec, Repeat, ScheduleSpec, StepSpec, Trigger},
+    schedule::{
+        CannotRun, Injections, Length, ManualFault, Mention, PhaseSpec, Repeat, ScheduleSpec, StepSpec,
+        Trigger,
+    },
     spec::{FaultSpec, KnownFault},
     variants::{Aim, Variants},
 };

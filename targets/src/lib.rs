@@ -34,7 +34,7 @@ pub mod user_test;
 pub mod target {
     #[doc(hidden)]
     pub use crate::interface::{
-        Backups, Change, Contents, Facts, FailedStep, Gate, Moment, Roster, Versions, WayBack,
+        Backups, Change, Contents, Facts, FailedStep, Gate, Moment, Published, Roster, Versions, WayBack,
     };
     pub use crate::interface::{
         BroughtUp, Flags, HuntHints, Maintenance, MaintenanceJob, Membership, Primaries, Settling, Target,

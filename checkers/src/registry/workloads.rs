@@ -49,7 +49,7 @@ pub fn of_workload(workload: &str) -> Option<Vec<Box<dyn Checker>>> {
         }
         Origin::ACTIONS => Vec::new(),
         // A command may run until it is killed, so it need not ever succeed.
-        Origin::COMMANDS => return Some(Vec::new()),
+        Origin::COMMANDS | Origin::SCENARIO => return Some(Vec::new()),
         _ => return None,
     };
     checkers.push(Box::new(Stats));

@@ -47,7 +47,7 @@ pub(super) struct Fault {
     /// Whether the fault lasts for the whole run, if the schedule gives no times.
     pub(super) lasts: bool,
     /// For a fault at a call, the crash point that its step waits for.
-    point: Option<Pattern>,
+    pub(super) point: Option<Pattern>,
 }
 
 impl Fault {

@@ -10,6 +10,7 @@ mod forecast;
 mod journal;
 mod lane;
 mod load;
+mod manual;
 mod never;
 mod pattern;
 mod patterns;
@@ -36,6 +37,7 @@ use squall_workloads::generator::{nemesis, ops};
 use self::builder::{Builder, Fault};
 pub use self::forecast::{ActKind, Forecast, Foreseen};
 pub use self::load::{Load, Symptom};
+pub use self::manual::ManualFault;
 use self::player::Player;
 pub use self::remainder::Remainder;
 pub use self::spec::{Injections, Length, Mention, PhaseSpec, Repeat, ScheduleSpec, StepSpec};
@@ -282,6 +284,12 @@ impl Schedule {
     #[doc(hidden)]
     pub fn record_points(&mut self) {
         self.points = Some(Recording::All);
+    }
+
+    /// Makes a run record the crash points for which its nodes were prepared.
+    #[doc(hidden)]
+    pub fn record_prepared(&mut self, prepared: &[String]) {
+        self.points = Recording::among(prepared);
     }
 
     /// The crash points that a run records, if any.

@@ -9,6 +9,8 @@ pub mod cluster;
 pub mod containers;
 mod isolation;
 #[doc(hidden)]
+pub mod outside;
+#[doc(hidden)]
 pub mod procfs;
 #[doc(hidden)]
 pub mod programs;

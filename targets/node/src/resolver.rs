@@ -34,6 +34,8 @@ pub struct Names {
     pub owners: BTreeMap<Ipv4Addr, String>,
     /// The numbered name of the node of each address that is left out during the node's [`Absence`].
     pub nodes: Vec<(Ipv4Addr, String)>,
+    /// The service whose lookups of outside names are recorded. Empty for the controller.
+    pub asker: String,
 }
 
 /// Why no service runs on a node. It is a file in the cell's memory, so that all resolvers know it at once.
@@ -187,6 +189,9 @@ impl Names {
         let addresses = Some(self.living(&name)).filter(|all| !all.is_empty());
         let exists = addresses.is_some() || owner.is_some();
         let asks_address = matches!(question.qtype, QTYPE::TYPE(TYPE::A) | QTYPE::ANY);
+        if !self.asker.is_empty() && !self.addresses.contains_key(&name) {
+            crate::outside::note_lookup(&self.asker, &name);
+        }
         let addresses = addresses.filter(|_| asks_address);
         let failure = outage.and_then(|outage| outage.failure_of(&name, exists, addresses.is_some()));
         match (failure, addresses, owner) {
@@ -242,6 +247,7 @@ mod tests {
         let addresses = [("my_db", vec![one, two]), ("my_db.inner", vec![one]), ("my_db2", vec![two])];
         Names {
             nodes: Vec::new(),
+            asker: String::new(),
             addresses: addresses.map(|(name, all)| (name.to_owned(), all)).into(),
             owners: [(two, "shop-my_db-2.shop_default".to_owned())].into(),
         }

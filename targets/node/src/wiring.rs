@@ -3,7 +3,9 @@
 //! A cell holds one cluster at a time, so each of its processes keeps one [`Wiring`]: the controller makes it, and
 //! sends it to the agents and to the supervisor of a deterministic run.
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::collections::BTreeMap;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::ops::RangeInclusive;
 use std::sync::{Arc, LazyLock, Mutex};
 
 use serde::{Deserialize, Serialize};
@@ -34,6 +36,26 @@ pub fn ip6(number: u8) -> Ipv6Addr {
 /// The name that a node has by its number. It is also the name of the node's port on the bridge.
 pub fn numbered(number: u8) -> String {
     node_names::numbered(usize::from(number).saturating_sub(1))
+}
+
+/// The numbers of the addresses at which the controller stands in for outside services. Temporary nodes end below them.
+pub(crate) const OUTSIDE: RangeInclusive<u8> = 201..=250;
+
+/// Whether this is the address of an outside service.
+pub(crate) fn is_outside(address: IpAddr) -> bool {
+    matches!(address, IpAddr::V4(it) if OUTSIDE.contains(&it.octets()[3]) && it == ip(it.octets()[3]))
+}
+
+/// The ports that this process publishes on the cell's loopback, each with the first replica behind it.
+static PUBLISHED: Mutex<BTreeMap<u16, SocketAddr>> = Mutex::new(BTreeMap::new());
+
+pub(crate) fn note_published(port: u16, behind: SocketAddr) {
+    PUBLISHED.locked().insert(port, behind);
+}
+
+/// The address to which this process forwards the connections to a published port.
+pub(crate) fn behind_published(address: SocketAddr) -> Option<SocketAddr> {
+    address.ip().is_loopback().then(|| PUBLISHED.locked().get(&address.port()).copied())?
 }
 
 /// An address of a node in a subnet that the target has chosen.

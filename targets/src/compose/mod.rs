@@ -185,12 +185,12 @@ impl Containers {
             .filter(move |it| it.service == service)
     }
 
-    fn note(&self, warning: String) {
+    pub(crate) fn note(&self, warning: String) {
         self.notes.locked().insert(warning);
     }
 
     pub(crate) fn warnings(&self) -> Vec<String> {
-        let Some(stack) = &self.stack else { return Vec::new() };
+        let Some(stack) = &self.stack else { return Vec::from_iter(self.notes.locked().clone()) };
         let is_ignored = |key: &str| {
             let is_part = |listed: &String| {
                 key.starts_with(&format!("{listed}.")) || key.split([' ', ':']).any(|it| it == listed)

@@ -7,6 +7,7 @@ use std::path::PathBuf;
 
 use anyhow::{Context as _, Result, ensure};
 use serde_json::Value;
+use squall_node::outside;
 use squall_node::resolver::{self, Names};
 use squall_node::wiring::{Address, CONTROLLER_IP, NodeLayout, ip, numbered};
 
@@ -170,7 +171,10 @@ impl Networks {
         for (name, address) in by_number.chain([("controller".to_owned(), CONTROLLER_IP)]) {
             names.addresses.entry(name).or_insert(vec![address]);
         }
-        names
+        for (name, address) in outside::addresses() {
+            names.addresses.insert(name.clone(), vec![address]);
+        }
+        Names { asker: viewer.map(|it| it.service.name.clone()).unwrap_or_default(), ..names }
     }
 
     pub(super) fn hostname(&self, node: &str) -> Option<String> {

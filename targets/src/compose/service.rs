@@ -308,7 +308,13 @@ impl Keys<'_> {
             (!words.is_empty()).then(|| format!("{key} {}\n", words.join(" ")))
         };
         let lines = [line("search", self.texts("dns_search")), line("options", self.texts("dns_opt"))];
-        let ports = [items(&self.take("ports")), items(&self.take("expose"))].concat();
+        let published = items(&self.take("ports")).to_vec();
+        let ports = [&published[..], items(&self.take("expose"))].concat();
+        let number =
+            |value: &Value| text(value)?.split('-').next()?.parse::<u16>().ok().filter(|&port| port != 0);
+        let published = published.iter().filter(|port| port["protocol"] != "udp");
+        let published =
+            published.filter_map(|port| Some((number(&port["target"])?, number(&port["published"]))));
         let ports = ports.iter().filter_map(|port| port_number(&text(port.get("target").unwrap_or(port))?));
         Ok(Network {
             host,
@@ -320,6 +326,7 @@ impl Keys<'_> {
             extra_hosts: self.texts("extra_hosts").iter().map(|host| pair(host, '=')).collect(),
             resolver_lines: lines.into_iter().flatten().collect(),
             ports: ports.collect(),
+            published: published.collect(),
         })
     }
 }

@@ -1,9 +1,11 @@
 //! The facts that squall asks of a target from a file.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::procedures::FailedStep;
+use crate::cluster::Cluster;
 use crate::cluster::local::NodeLayout;
 
 /// The state of a target at one moment. A wrapper passes it on as a whole.
@@ -32,6 +34,31 @@ pub struct Facts {
     pub disk_warning: Option<String>,
     /// The steps of procedures that were tried in this run and have never succeeded.
     pub failed_steps: Vec<FailedStep>,
+    /// The published ports.
+    pub ports: Vec<Published>,
+}
+
+/// A TCP port that a service publishes.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Published {
+    /// The name of the service or the process.
+    pub service: String,
+    /// The numbers of its nodes. Empty for all.
+    pub(crate) on: Vec<usize>,
+    /// The port on the nodes.
+    pub port: u16,
+    /// The port on `localhost`, unless any will do.
+    pub on_host: Option<u16>,
+}
+
+impl Published {
+    /// The port on each replica.
+    pub fn replicas(&self, cluster: &Cluster) -> Vec<SocketAddr> {
+        let nodes =
+            cluster.nodes.iter().zip(1..).filter(|(_, id)| self.on.is_empty() || self.on.contains(id));
+        nodes.map(|(handle, _)| (handle.node.ip, self.port).into()).collect()
+    }
 }
 
 /// The parts of a target that its file alone does not determine.

@@ -20,7 +20,7 @@ pub(crate) use crate::options::VARIABLE;
 pub use bring_up::{BroughtUp, StartTimeout, bring_up};
 pub(crate) use bring_up::{READY_MAX, TRY_EVERY, bring_up_with};
 #[doc(hidden)]
-pub use facts::{Contents, Facts};
+pub use facts::{Contents, Facts, Published};
 #[doc(hidden)]
 pub use gate::Gate;
 pub(crate) use gate::Passage;

@@ -1,16 +1,19 @@
 //! The servers as the user's test sees them.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::Result;
 use async_trait::async_trait;
 use squall_history::node_names;
+use squall_node::programs;
 use squall_node::sdk::LIBRARY;
 use squall_workloads::Node;
 
 use super::Servers;
 use crate::cluster::{Cluster, NodeHandle};
 use crate::spec::process::Process;
+use crate::spec::service::{Mount, Source};
 use crate::step::{Action, Job, Place, Runs, Step, Words};
 use crate::user_test::{Host, TestContainer};
 
@@ -70,6 +73,28 @@ impl Host for Servers {
             }
         }
         containers
+    }
+
+    fn program_folders(&self) -> Vec<PathBuf> {
+        let (mut folders, places) = (vec![self.deployment.folder.clone()], self.deployment.common_places());
+        for process in &self.deployment.spec.process {
+            let mounts = process.service.iter().flat_map(|service| &service.mounts);
+            let bound = |mount: &Mount| {
+                if let Source::Bind(path) = &mount.source { Some(path.clone()) } else { None }
+            };
+            folders.extend(mounts.filter_map(bound));
+            if let Some(program) = process.argv.first().filter(|_| process.image.is_none()) {
+                // An interpreter has its packages in `lib` beside its `bin`, or in a list such as PYTHONPATH.
+                let path =
+                    format!("{}:{}", places.fill(&process.path), std::env::var("PATH").unwrap_or_default());
+                let program = places.fill(program);
+                let program = programs::find_in(&path, &program).unwrap_or_else(|| program.into());
+                folders.extend(program.ancestors().nth(2).map(|prefix| prefix.join("lib")));
+                let lists = process.env.iter().filter(|(name, _)| name.ends_with("PATH"));
+                lists.for_each(|(_, list)| folders.extend(std::env::split_paths(&places.fill(list))));
+            }
+        }
+        folders
     }
 
     fn has_client(&self) -> bool {

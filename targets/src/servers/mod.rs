@@ -5,12 +5,15 @@ mod jobs;
 mod settled;
 mod setup;
 
+use std::sync::Mutex;
 use std::time::Instant;
 
 use anyhow::{Context as _, Result, bail, ensure};
+use squall_history::parallel::Locked as _;
 use squall_workloads::Node;
 use tokio::time::sleep;
 
+use crate::cluster::local::forward::Forwards;
 use crate::cluster::{Cluster, NodeHandle};
 use crate::compose::{Containers, Launcher};
 use crate::deployment::{Deployment, Life};
@@ -23,11 +26,12 @@ pub(crate) struct Servers {
     pub(crate) deployment: Deployment,
     pub(crate) containers: Containers,
     connections: Connections,
+    published: Mutex<Forwards>,
 }
 
 impl Servers {
     pub(crate) fn new(deployment: Deployment, containers: Containers) -> Result<Servers> {
-        Ok(Servers { deployment, containers, connections: Connections::new()? })
+        Ok(Servers { deployment, containers, connections: Connections::new()?, published: Mutex::default() })
     }
 
     pub(crate) fn launcher(&self) -> Launcher<'_> {
@@ -94,6 +98,7 @@ impl Servers {
             &node.node,
         );
         spawn.env.extend(variables);
+        squall_node::outside::trust().inspect(|trust| trust.grant_to_process(&mut spawn.env));
         spawn.env.extend(self.deployment.connect_process(process, node, !node.was_started()).await?);
         node.spawn(spawn)
             .await
@@ -101,7 +106,22 @@ impl Servers {
             .map_err(|error| self.deployment.cannot_start(node.name(), &process.argv, error))
     }
 
+    /// Puts the published ports on `localhost` of the controller, where loads and test programs run.
+    fn publish_ports(&self, cluster: &Cluster) {
+        for port in self.deployment.spec.process.iter().flat_map(Process::published) {
+            if let Some(number) = port.on_host
+                && let Err(error) = self.published.locked().publish_in_cell(number, &port.replicas(cluster))
+            {
+                self.containers
+                    .note(format!("{} is not published on localhost:{number}: {error}.", port.service));
+            }
+        }
+    }
+
     pub(crate) async fn unite(&self, cluster: &Cluster) -> Result<()> {
+        if self.deployment.is_local() {
+            self.publish_ports(cluster);
+        }
         if let Some(stack) = &self.containers.stack {
             self.launcher().bring_stack_up(stack, cluster).await?;
         }

@@ -96,6 +96,9 @@ pub(crate) struct Spec {
     /// Steps that put load on the system, in the workload `commands`.
     #[serde(default)]
     pub(crate) load: Vec<LoadSpec>,
+    /// The services that stand in for [outside services](../guide/OUTSIDE.md), as `"api.stripe.com" = "payments:8080"`.
+    #[serde(default)]
+    pub(crate) outside: BTreeMap<String, String>,
     /// Settings for programs that were written for Antithesis.
     #[serde(default)]
     pub(crate) sdk: SdkSpec,

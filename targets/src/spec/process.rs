@@ -1,6 +1,7 @@
 //! The schema of a process in a target file.
 
 use std::collections::BTreeMap;
+use std::num::NonZeroU16;
 
 use anyhow::{Result, ensure};
 use serde::Deserialize;
@@ -9,6 +10,7 @@ use squall_node::restart::Restart;
 
 use super::service::Service;
 use crate::cluster::NodeHandle;
+use crate::interface::Published;
 use crate::step::Step;
 
 /// A process of a node.
@@ -33,6 +35,9 @@ pub(crate) struct Process {
     /// files of this machine.
     #[serde(default)]
     pub(crate) volumes: Vec<String>,
+    /// The TCP ports that loads and test programs also [reach on localhost](../guide/LOAD.md#published-ports).
+    #[serde(default)]
+    pub(crate) ports: Vec<NonZeroU16>,
     /// The settings that only a compose file has.
     #[serde(skip)]
     pub(crate) service: Option<Service>,
@@ -86,6 +91,20 @@ impl Process {
     /// The name in the user's file.
     pub(crate) fn given_name(&self) -> &str {
         self.service.as_ref().map_or(&self.name, |service| &service.name)
+    }
+
+    pub(crate) fn published(&self) -> impl Iterator<Item = Published> {
+        let of_service = self.service.iter().flat_map(|service| service.network.published.clone());
+        // A file may publish a port on several addresses.
+        let all = std::collections::BTreeSet::from_iter(
+            self.ports.iter().map(|it| (it.get(), Some(it.get()))).chain(of_service),
+        );
+        all.into_iter().map(|(port, on_host)| Published {
+            service: self.given_name().to_owned(),
+            on: self.on.clone(),
+            port,
+            on_host,
+        })
     }
 
     pub(crate) fn check(&self) -> Result<()> {

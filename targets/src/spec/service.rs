@@ -85,6 +85,8 @@ pub(crate) struct Network {
     pub(crate) resolver_lines: String,
     /// The ports that the service publishes or exposes.
     pub(crate) ports: Vec<u16>,
+    /// The TCP ports that it publishes, each with its number on the host, if the file gives one.
+    pub(crate) published: Vec<(u16, Option<u16>)>,
 }
 
 #[derive(Clone, Debug, Default)]

@@ -1,6 +1,6 @@
 //! The part of the user's test that a file declares, or that its images hold: rules, loads and test commands.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,6 +31,8 @@ pub struct Declared {
     pub(crate) program: Option<(String, PathBuf)>,
     pub(crate) rules: Vec<RuleSpec>,
     pub(crate) loads: Vec<LoadSpec>,
+    /// The services that stand in for outside names, as the file writes them.
+    pub(crate) outside: BTreeMap<String, String>,
     pub(crate) settings: SdkSpec,
     pub(crate) sdk: Sdk,
     pub(crate) host: Arc<dyn Host>,

@@ -25,6 +25,9 @@ pub(crate) trait Host: Send + Sync {
     /// The containers that squall has started on these nodes.
     fn containers_on(&self, cluster: &Cluster) -> Vec<TestContainer>;
 
+    /// The folders of this machine in which the system's programs and their libraries may be.
+    fn program_folders(&self) -> Vec<PathBuf>;
+
     /// Whether there is a client, also one that squall has only guessed.
     fn has_client(&self) -> bool;
 
@@ -105,6 +108,17 @@ impl Task {
         logs: &Path,
         stop: impl Future<Output = ()>,
     ) -> Result<Outcome> {
+        self.run_with(sdk, logs, stop, |_, _| ()).await
+    }
+
+    /// Like `run`. `prepare` may add variables, and is given a folder that both the command and squall see.
+    pub(super) async fn run_with(
+        &self,
+        sdk: &Sdk,
+        logs: &Path,
+        stop: impl Future<Output = ()>,
+        prepare: impl FnOnce(&mut Job, &Path),
+    ) -> Result<Outcome> {
         let mut job = self.host.test_job(&self.step, &self.node.node)?;
         let connection = self.process.as_ref().map(|_| sdk.connect(self.node.name())).transpose()?;
         job.site.env.extend(connection.iter().flat_map(|connection| connection.env.clone()));
@@ -112,6 +126,7 @@ impl Task {
             Some(connection) => ("test-commands.log", connection.folder.clone()),
             None => ("client-load.log", logs.to_owned()),
         };
+        prepare(&mut job, &std::path::absolute(&scratch)?);
         let path = logs.join(self.node.name()).join(file);
         let mut log = Log { name: self.name.clone(), path, scratch, is_followed: false };
         let outcome = job.follow(&mut log, TIMEOUT, stop).await;

@@ -7,6 +7,7 @@ mod host;
 mod ledger;
 mod load;
 mod obligations;
+pub mod outside;
 mod polled;
 pub mod process;
 pub mod program;
@@ -39,6 +40,8 @@ pub struct UserTest {
     pub program: Option<TestProgram>,
     /// The part in a target file or a compose file, if the target comes from one.
     pub declared: Option<Declared>,
+    /// The outside services for which the program or the file has stand-ins.
+    pub outside: outside::Outside,
 }
 
 impl UserTest {
@@ -52,20 +55,31 @@ impl UserTest {
             (None, Some((program, folder))) => Some(TestProgram::open(program, folder)?),
             (None, None) => None,
         };
-        Ok(UserTest { program, declared })
+        let outside = outside::Outside::new(declared.as_ref(), program.as_ref())?;
+        Ok(UserTest { program, declared, outside })
     }
 
     /// The rules and loads, for each of which a run owes evidence. The actions depend on the run's mix.
     pub fn subjects(&self) -> Vec<(Subject, &str)> {
         // These patterns name every field, so that a new part of a test does not compile until it is considered here.
-        let UserTest { program, declared } = self;
+        let UserTest { program, declared, outside: _ } = self;
         let of_program = program.iter().flat_map(TestProgram::rule_names);
         let mut all: Vec<_> = of_program.map(|name| (Subject::Rule, name)).collect();
-        if let Some(Declared { rules, loads, program: _, settings: _, sdk: _, host: _, ready_within: _ }) =
-            declared
+        if let Some(Declared {
+            rules,
+            loads,
+            program: _,
+            outside: _,
+            settings: _,
+            sdk: _,
+            host: _,
+            ready_within: _,
+        }) = declared
         {
             all.extend(rules.iter().map(|rule| (Subject::Rule, rule.name.as_str())));
-            all.extend(loads.iter().map(|load| (Subject::Load, load.name.as_str())));
+            // A suite is judged by its tests, and not by whether it succeeds as a whole.
+            let subject = |load: &LoadSpec| if load.suite { Subject::Command } else { Subject::Load };
+            all.extend(loads.iter().map(|load| (subject(load), load.name.as_str())));
         }
         all
     }
@@ -87,7 +101,9 @@ impl UserTest {
     pub fn rule_timings(&self) -> Vec<Timing> {
         let of_file =
             self.declared.iter().flat_map(|declared| &declared.rules).filter_map(|rule| rule.timing().ok());
-        self.program.iter().flat_map(TestProgram::rule_timings).chain(of_file).collect()
+        let suites = self.declared.iter().flat_map(|declared| &declared.loads).filter(|load| load.suite);
+        let of_suites = suites.map(|load| commands::suite_timing(&load.step));
+        self.program.iter().flat_map(TestProgram::rule_timings).chain(of_file).chain(of_suites).collect()
     }
 
     /// The receiver of the assertions that the system's processes make.

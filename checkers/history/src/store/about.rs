@@ -21,6 +21,9 @@ impl Origin {
     /// The workload of test commands and loads.
     #[doc(hidden)]
     pub const COMMANDS: &str = "commands";
+    /// The workload of a scripted scenario, whose clients are outside of the run.
+    #[doc(hidden)]
+    pub const SCENARIO: &str = "scenario";
 }
 
 impl crate::History {

@@ -1,5 +1,6 @@
 //! Executes the nemesis operations of a run, and heals the faults that they inject.
 
+mod drivers;
 mod healing;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -14,8 +15,8 @@ use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize as _, Serialize};
 use serde_json::{Map, Value, json};
 use squall_history::call_acts::TEST_NODE;
+use squall_history::faults;
 use squall_history::{Effects, FaultEvent, FaultSummary, Op, Receipt, Type};
-use squall_history::{faults, node_names};
 use squall_targets::agent::points::{Point, PointsRequest};
 use squall_targets::{Cluster, NodeHandle, Target, Unavailable};
 use squall_workloads::{Client, Completion, Node};
@@ -26,7 +27,6 @@ use super::after::After;
 use super::at_point::{AT_POINT, AtPoint, Hit, Hold, MISSED};
 use super::roles::{FIND_LEADER, find_leader};
 use super::together::{TOGETHER, Together};
-use super::wrappers::{Timeout, Validate};
 use crate::context::{Context, NodeNames};
 use crate::injection;
 use crate::journal::Journal;
@@ -34,9 +34,6 @@ use crate::nemesis::{Nemesis, Ops, Plan, Scene};
 use crate::nodes::{CHOICES, known, with_remark};
 use crate::patience::Skip;
 use crate::streams::stream;
-
-/// The time-out of a nemesis step in a small cluster. It is longer than the time-out of a call to an agent.
-const STEP_MAX: Duration = Duration::from_secs(30);
 
 /// The nemeses of a run, with their journal. Clones share them.
 ///
@@ -140,39 +137,8 @@ impl Chaos {
         target: Arc<dyn Target>,
         seed: u64,
     ) -> Result<Chaos> {
-        // Scale the time-out with the cluster, because some faults handle the nodes one by one.
-        let grace = target.facts().stop_grace;
-        let step_max = grace + STEP_MAX * cluster.nodes.len().div_ceil(node_names::FEW).max(1) as u32;
-        let mut drivers: Vec<Driver> = Vec::new();
-        for nemesis in nemeses {
-            let (fault, ops) = (nemesis.fault().to_owned(), nemesis.ops());
-            ensure!(ops.inject != ops.heal, "the nemesis {fault} injects and heals by the same operation");
-            for other in &drivers {
-                let name = other.nemesis.fault();
-                ensure!(name != fault, "two nemeses are called {fault}");
-                let taken = [&other.ops.inject, &other.ops.heal]
-                    .into_iter()
-                    .find(|op| **op == ops.inject || **op == ops.heal);
-                ensure!(taken.is_none(), "{name} and {fault} both handle {}", taken.expect("some"));
-            }
-            let (rng, effects) = (stream(seed, &fault), nemesis.effects());
-            // A procedure waits for each node, and may do so twice.
-            let waits = if effects.is_procedure() { 2 * cluster.nodes.len() as u32 } else { 0 };
-            let nemesis =
-                Box::new(Validate(Timeout::new(nemesis, step_max + waits * (target.ready_within() + grace))));
-            drivers.push(Driver {
-                nemesis,
-                ops,
-                effects,
-                rng,
-                open: Vec::new(),
-                lacks: None,
-                injected: false,
-                attempts: Attempts::default(),
-            });
-        }
-        Ok(Chaos(Arc::new(Mutex::new(State {
-            drivers,
+        let mut state = State {
+            drivers: Vec::new(),
             rng: stream(seed, TOGETHER),
             journal,
             names: NodeNames::new(cluster.names()),
@@ -186,7 +152,17 @@ impl Chaos {
             quiet_until: None,
             calm_from_ns: u64::MAX,
             stop: None,
-        }))))
+        };
+        nemeses.into_iter().try_for_each(|nemesis| state.add(nemesis, seed))?;
+        Ok(Chaos(Arc::new(Mutex::new(state))))
+    }
+
+    /// Adds a nemesis, unless there is one of its kind.
+    #[doc(hidden)]
+    pub async fn adopt(&self, nemesis: Box<dyn Nemesis>, seed: u64) -> Result<()> {
+        let mut state = self.0.lock().await;
+        let is_known = state.drivers.iter().any(|driver| driver.nemesis.fault() == nemesis.fault());
+        if is_known { Ok(()) } else { state.add(nemesis, seed) }
     }
 
     /// Passes the keys and files of crash points through this function before they are journaled.

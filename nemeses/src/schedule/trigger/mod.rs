@@ -116,6 +116,8 @@ struct TriggerState {
     /// How many times a crash point was armed.
     arms: AtomicU64,
     steps: Mutex<Vec<Waiting>>,
+    /// The crash points of manual faults, which belong to no step.
+    manual: Mutex<Vec<(Waiting, Trigger)>>,
     changes: AssertUnwindSafe<watch::Sender<()>>,
 }
 

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use squall_history::parallel::Locked;
 use squall_targets::agent::points::{Arm, Pattern, Recording};
 
-use super::{Seen, Trigger, Triggers};
+use super::{Seen, Trigger, Triggers, Waiting};
 
 /// The state of a step whose crash point is armed, so that agents hold the next matching system call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,8 +20,9 @@ impl Triggers {
     /// The points that should be armed on a node now. Once a node holds a call, only that node keeps the point.
     #[doc(hidden)]
     pub fn arms(&self, node: &str) -> Vec<Arm> {
-        let steps = self.0.steps.locked();
-        let here = steps.iter().zip(&self.0.triggers);
+        let (steps, manual) = (self.0.steps.locked(), self.0.manual.locked());
+        let here =
+            steps.iter().zip(&self.0.triggers).chain(manual.iter().map(|(waiting, point)| (waiting, point)));
         let here = here.filter(|(step, _)| step.last.as_ref().is_none_or(|seen| seen.node == node));
         here.filter_map(|(step, trigger)| match trigger {
             Trigger::Point(pattern) => Some(Arm { id: step.armed?.id, pattern: pattern.to_string() }),
@@ -33,7 +34,9 @@ impl Triggers {
     /// Reports that a node holds a system call at the crash point `key`, armed as `arm`. Only the first report counts.
     #[doc(hidden)]
     pub fn reached(&self, time_ns: u64, node: &str, arm: u64, key: &str) {
-        for step in self.0.steps.locked().iter_mut().filter(|step| step.last.is_none()) {
+        let (mut steps, mut manual) = (self.0.steps.locked(), self.0.manual.locked());
+        let all = steps.iter_mut().chain(manual.iter_mut().map(|(waiting, _)| waiting));
+        for step in all.filter(|step| step.last.is_none()) {
             if step.armed.is_some_and(|armed| armed.id == arm) {
                 let what = format!("{node} reached {key}");
                 step.last = Some(Arc::new(Seen { time_ns, node: node.to_owned(), what, held: step.armed }));
@@ -66,10 +69,34 @@ impl Triggers {
         let step = &mut self.0.steps.locked()[at];
         step.has_waited = true;
         if self.is_point(at) && step.armed.is_none() {
-            let id = self.0.arms.fetch_add(1, Ordering::Relaxed) + 1;
-            (step.armed, step.last) = (Some(Armed { id, since_ns }), None);
+            (step.armed, step.last) = (Some(self.new_arm(since_ns)), None);
             self.0.changes.send_replace(());
         }
+    }
+
+    fn new_arm(&self, since_ns: u64) -> Armed {
+        Armed { id: self.0.arms.fetch_add(1, Ordering::Relaxed) + 1, since_ns }
+    }
+
+    pub(in crate::schedule) fn arm_manually(&self, point: &Pattern, since_ns: u64) -> Armed {
+        let armed = self.new_arm(since_ns);
+        let waiting = Waiting { armed: Some(armed), ..Waiting::default() };
+        self.0.manual.locked().push((waiting, Trigger::Point(point.clone())));
+        self.0.changes.send_replace(());
+        armed
+    }
+
+    /// The pattern of a manual fault's point and the call that is held there, if one is.
+    pub(in crate::schedule) fn held_manually(&self, armed: Armed) -> Option<(String, Arc<Seen>)> {
+        match self.0.manual.locked().iter().find(|(waiting, _)| waiting.armed == Some(armed))? {
+            (waiting, Trigger::Point(pattern)) => Some((pattern.to_string(), waiting.last.clone()?)),
+            _ => None,
+        }
+    }
+
+    pub(in crate::schedule) fn disarm_manually(&self, armed: Armed) {
+        self.0.manual.locked().retain(|(waiting, _)| waiting.armed != Some(armed));
+        self.0.changes.send_replace(());
     }
 
     /// Disarms the points that this function selects.

@@ -83,6 +83,13 @@ pub struct Cluster {
 }
 
 impl Cluster {
+    /// A port on each node that a name stands for.
+    #[doc(hidden)]
+    pub fn replicas(&self, name: &str, port: u16) -> Result<Vec<std::net::SocketAddr>> {
+        let positions = squall_history::node_names::find(name, &self.names())?;
+        Ok(positions.into_iter().map(|at| (self.nodes[at].node.ip, port).into()).collect())
+    }
+
     /// The node of that name. A local node that is named after its service also answers to its number, such as `n1`.
     pub fn node(&self, name: &str) -> Option<&NodeHandle> {
         let named = |name: &str| self.nodes.iter().find(|handle| handle.node.name == name);

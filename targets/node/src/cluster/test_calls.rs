@@ -3,8 +3,12 @@
 //! The controller has crash points of its own. It reaches these and those of the spared nodes through one handle, as if
 //! they were one node.
 
+use std::io;
+use std::net::TcpStream;
 use std::path::Path;
 use std::process::Command;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, LazyLock, Mutex};
 
 use anyhow::{Result, bail};
@@ -32,6 +36,13 @@ pub fn include(spared: &[NodeHandle]) {
     *SPARED.locked() = spared.to_vec();
 }
 
+static WATCHES_PROGRAMS: AtomicBool = AtomicBool::new(true);
+
+/// Leaves out the programs on the controller, so that a rule cannot take a fault that is meant for the user's client.
+pub fn exclude_programs() {
+    WATCHES_PROGRAMS.store(false, Relaxed);
+}
+
 /// Sets whether the calls are watched from now on.
 pub(super) fn set_up(are_watched: bool) -> Result<()> {
     let start = || {
@@ -48,7 +59,17 @@ pub(super) fn set_up(are_watched: bool) -> Result<()> {
 /// # Errors
 /// A thread cannot be started.
 pub fn watch(command: &mut Command) -> Result<()> {
-    WATCHED.locked().iter().try_for_each(|(_, calls)| calls.watch(command))
+    WATCHED
+        .locked()
+        .iter()
+        .filter(|_| WATCHES_PROGRAMS.load(Relaxed))
+        .try_for_each(|(_, calls)| calls.watch(command))
+}
+
+/// Watches the calls of a client outside of the cell, for which this process has made the connection to the `server`.
+pub(super) fn relay(client: TcpStream, server: TcpStream) -> io::Result<()> {
+    let points = WATCHED.locked().as_ref().map(|(points, _)| points.clone());
+    points.ok_or(io::ErrorKind::NotFound)?.relay(client, server)
 }
 
 /// The handle for requests about crash points, if the run watches calls.

@@ -12,6 +12,7 @@ use super::rtnl::{Mac, Rtnl};
 /// The MAC address of the interface that has this IP address. Both addresses of a node end with its number.
 pub(crate) fn mac(address: IpAddr) -> Mac {
     let number = match address {
+        _ if crate::wiring::is_outside(address) => crate::wiring::CONTROLLER_IP.octets()[3],
         IpAddr::V4(ip) => ip.octets()[3],
         IpAddr::V6(ip) => ip.octets()[15],
     };

@@ -310,7 +310,7 @@ pub(crate) fn copy_descriptor(process: i32, descriptor: i32) -> io::Result<Owned
 }
 
 /// Sends a descriptor; neither allocates nor locks.
-fn send_descriptor(socket: &OwnedFd, descriptor: libc::c_int) -> io::Result<()> {
+pub(crate) fn send_descriptor(socket: &OwnedFd, descriptor: libc::c_int) -> io::Result<()> {
     let (mut byte, mut carried) = (0_u8, Descriptor::new(descriptor));
     let mut data = libc::iovec { iov_base: (&raw mut byte).cast(), iov_len: 1 };
     let message = carried.message(&mut data);

@@ -22,7 +22,7 @@ use crate::spec::shipped;
 use crate::spec::{Choice, Spec};
 
 /// The tables of a target file that `x-squall` may have.
-const TABLES: [&str; 17] = [
+const TABLES: [&str; 18] = [
     "backup",
     "client",
     "crashes",
@@ -32,6 +32,7 @@ const TABLES: [&str; 17] = [
     "maintenance",
     "members",
     "options",
+    "outside",
     "primaries",
     "ready",
     "rule",

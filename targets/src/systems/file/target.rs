@@ -19,7 +19,7 @@ use crate::interface::{
     Target, Transfer, Versions,
 };
 use crate::step::Step;
-use crate::user_test::Declared;
+use crate::user_test::{Declared, outside};
 
 #[async_trait]
 impl Target for FileTarget {
@@ -63,6 +63,7 @@ impl Target for FileTarget {
             missing_files: self.deployment().missing_files(),
             disk_warning: containers.disk_warning(),
             failed_steps: self.operator.outcomes.failed_steps(),
+            ports: spec.process.iter().flat_map(|process| process.published()).collect(),
         }
     }
 
@@ -72,6 +73,7 @@ impl Target for FileTarget {
             program: spec.test.clone().map(|program| (program, folder.clone())),
             rules: spec.rule.clone(),
             loads: spec.load.clone(),
+            outside: spec.outside.clone(),
             settings: spec.sdk.clone(),
             sdk: sdk.clone(),
             host: self.servers.clone(),
@@ -198,7 +200,8 @@ impl Target for FileTarget {
     }
 
     fn warnings(&self) -> Vec<String> {
-        [self.servers.containers.warnings(), self.operator.outcomes.warnings()].concat()
+        let unanswered = Vec::from_iter(outside::warning());
+        [self.servers.containers.warnings(), unanswered, self.operator.outcomes.warnings()].concat()
     }
 
     fn versions(&self) -> Option<&dyn Versions> {

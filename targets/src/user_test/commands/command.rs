@@ -40,6 +40,8 @@ pub(crate) struct Command {
     pub(crate) role: Role,
     /// The rule that it breaks if it fails.
     pub(crate) rule: Option<Rule>,
+    /// Whether it is a load that consists of tests.
+    pub(crate) is_suite: bool,
 }
 
 impl Command {

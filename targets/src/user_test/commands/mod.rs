@@ -3,6 +3,7 @@
 mod command;
 mod generator;
 mod results;
+mod suite;
 mod templates;
 
 use std::collections::BTreeMap;
@@ -25,6 +26,7 @@ pub(crate) use self::command::{Command, Role};
 pub use self::generator::Retry;
 use self::generator::{Ending, Last, Main, Retries};
 use self::results::{LAST, Results};
+pub(super) use self::suite::timing as suite_timing;
 pub(crate) use self::templates::{TEMPLATES, Templates};
 use super::sdk::Sdk;
 use crate::step::Outcome;
@@ -196,14 +198,22 @@ impl State {
         let ended = self.ended.subscribe().wait_for(Option::is_some).await.ok().and_then(|ended| *ended);
         let has_result =
             self.progress().by_name.get(&command.task.name).is_some_and(|results| results.has_ended);
-        if !command.role.is_load() && (self.drains || !has_result) {
+        if command.is_suite {
+            // A test that is killed does not clean up, and its leftovers could make it fail ever after.
+            let patience = self.progress().by_name.get(&command.task.name).map(Results::patience_with_suite);
+            sleep(patience.unwrap_or_default()).await;
+        } else if !command.role.is_load() && (self.drains || !has_result) {
             sleep_until((ended.unwrap_or_else(Instant::now) + self.finish_within).into()).await;
         }
     }
 
     async fn perform(&self, command: &Command) -> Completion {
         let (began, limit) = (Instant::now(), self.limit(command));
-        let outcome = command.task.run(&self.sdk, &self.logs, self.time_is_up(command, limit)).await;
+        let stop = self.time_is_up(command, limit);
+        let outcome = match command.is_suite {
+            true => self.run_for_xml(&command.task, stop).await.0,
+            false => command.task.run(&self.sdk, &self.logs, stop).await,
+        };
         // Enter the command's assertions before its exit, which they may explain.
         self.sdk.drain();
         let (ledger, name) = (self.sdk.ledger(), &command.task.name);

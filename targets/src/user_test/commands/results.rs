@@ -18,6 +18,9 @@ const WORKING_MIN: Duration = Duration::from_secs(1);
 /// After the faults, a load that has succeeded before gets this long, or four times as long as any success took.
 const RETRY_MIN: Duration = Duration::from_secs(5);
 
+/// A suite gets this much longer.
+const SUITE_GRACE: Duration = Duration::from_secs(30);
+
 /// The results of the commands of one name.
 #[derive(Default)]
 pub(super) struct Results {
@@ -45,6 +48,11 @@ impl Results {
         }
     }
 
+    /// How long a suite must run to show that it hangs. Its tests may wait for their own time-outs.
+    pub(super) fn patience_with_suite(&self) -> Duration {
+        self.patience() + SUITE_GRACE
+    }
+
     /// Whether a load has never succeeded, but seems to run for ever.
     pub(super) fn is_endless(&self) -> bool {
         !self.must_succeed
@@ -61,6 +69,7 @@ impl Session {
             self.0
                 .commands
                 .iter()
+                .filter(|command| !command.is_suite)
                 .filter_map(|command| Some((command.role, by_name.get_key_value(&command.task.name)?)))
         };
         let has_result = |is_meant: fn(Role) -> bool| {

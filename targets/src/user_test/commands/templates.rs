@@ -49,7 +49,7 @@ impl Templates {
                 let mut rule = Rule::new(format!("{template}/{name} exits with 0"), RuleKind::Always);
                 rule.source = Some(path.clone());
                 let task = Task::inside(host, &name, vec![path], container)?;
-                let command = Command { task, role, rule: Some(rule) };
+                let command = Command { task, role, rule: Some(rule), is_suite: false };
                 templates.entry(template).or_default().push(command);
             }
         }

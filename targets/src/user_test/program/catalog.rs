@@ -31,6 +31,8 @@ pub(super) const WEIGHT_MAX: u32 = 1_000_000;
 pub(super) struct Catalog {
     pub(super) actions: Vec<Action>,
     pub(super) rules: Vec<Announced>,
+    /// The outside names for which it has handlers.
+    pub(super) outside: Vec<String>,
 }
 
 #[derive(Clone, Debug, Deserialize)]
@@ -69,7 +71,10 @@ impl Catalog {
     }
 
     fn check(&self) -> Result<()> {
-        ensure!(!self.actions.is_empty() || !self.rules.is_empty(), "it has neither actions nor rules");
+        ensure!(
+            !self.actions.is_empty() || !self.rules.is_empty() || !self.outside.is_empty(),
+            "it has neither actions nor rules"
+        );
         ensure!(
             self.actions.len().max(self.rules.len()) <= ENTRIES_MAX,
             "it has more than {ENTRIES_MAX} actions or rules"

@@ -18,10 +18,13 @@ pub(super) fn provide(argv: &mut Vec<String>, command: &mut Command, folder: &Pa
     let write = |to: &Path| Ok(fs::write(to.join("squall.py"), PYTHON_MODULE)?);
     prepend(command, "PYTHONPATH", cached("python", PYTHON_MODULE.as_bytes(), write)?, None)?;
     let program = PathBuf::from(&argv[argv.len() - 1]);
-    // A program may also speak the protocol itself, or contain the library.
+    // A program may also speak the protocol itself, contain the library, or import it as a package.
     let uses = |call: &str, definition: &str| {
         let text = fs::read_to_string(folder.join(&program)).unwrap_or_default();
-        text.contains(call) && !text.contains(definition)
+        text.contains(call)
+            && ![definition, ". \"squall\"", "import squall.", "import static squall."]
+                .iter()
+                .any(|it| text.contains(it))
     };
     let beside = |name: &str, language: &str| {
         let library = program.with_file_name(name);

@@ -49,6 +49,11 @@ impl TestProgram {
         !self.catalog.actions.is_empty()
     }
 
+    /// The outside names for which it has handlers.
+    pub(super) fn handlers(&self) -> impl Iterator<Item = &str> {
+        self.catalog.outside.iter().map(String::as_str)
+    }
+
     pub(super) fn rule_names(&self) -> impl Iterator<Item = &str> {
         self.catalog.rules.iter().map(|announced| announced.rule.name.as_str())
     }
@@ -67,6 +72,8 @@ impl Launch {
         library::provide(&mut argv, &mut command, &self.folder)?;
         // Hashes of strings decide the order of Python's sets, which must not differ between runs with one seed.
         command.args(&argv[1..]).current_dir(&self.folder).env("PYTHONHASHSEED", "0");
+        // By this variable a library knows that squall has started its program.
+        command.env("SQUALL_NODES", "{}");
         Ok((argv, command))
     }
 }

@@ -6,6 +6,8 @@ use std::net::IpAddr;
 use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
@@ -39,6 +41,9 @@ const VALUE_CHARS: usize = 64 << 10;
 /// The length at which an error is cut.
 const ERROR_CHARS: usize = 300;
 
+/// The number of the first request to a handler, above those of all actions.
+const FIRST_HANDLED: u64 = 900_000_001;
+
 /// The running program of a run. As a [`Client`] it performs actions. Clones share the process.
 #[derive(Clone)]
 #[non_exhaustive]
@@ -66,6 +71,10 @@ struct Shared {
     op_timeout: Duration,
     /// Each action holds this for reading until it is answered, even if its operation has timed out.
     unanswered: Arc<RwLock<()>>,
+    ledger: Ledger,
+    is_set_up: AtomicBool,
+    /// The number of the next request to a handler.
+    next_handled: AtomicU64,
 }
 
 impl TestProgram {
@@ -100,6 +109,9 @@ impl TestProgram {
             seed,
             op_timeout,
             unanswered: Arc::default(),
+            ledger: ledger.clone(),
+            is_set_up: AtomicBool::new(false),
+            next_handled: FIRST_HANDLED.into(),
         });
         Ok(Session { shared, node: first.clone(), replica: None, lost_node: false })
     }
@@ -140,11 +152,37 @@ fn replicas(nodes: &[NodeHandle], own: &[NodeHandle]) -> Vec<Vec<NodeHandle>> {
 }
 
 impl Session {
-    /// Has the program prepare its data. A system may accept connections before it works, so a failure is repeated.
+    /// The same program, with this as the first node that gets clients.
+    pub fn on(&self, node: &Node) -> Session {
+        Session { node: node.clone(), ..self.clone() }
+    }
+
+    /// Has a handler answer a request. Its failure is a failure of the test.
+    pub(in crate::user_test) async fn handle<T>(
+        &self,
+        name: &str,
+        request: Value,
+        read: fn(Value) -> Result<T>,
+    ) -> Option<T> {
+        let Shared { program, next_handled, op_timeout, ledger, .. } = &*self.shared;
+        let mut call = self.call("action", name, next_handled.fetch_add(1, Relaxed), *op_timeout);
+        call["request"] = request;
+        let result = program.ask(None, "action", &call).await.and_then(|answer| match answer.outcome {
+            Outcome::Ok => read(answer.value.unwrap_or_default()),
+            Outcome::Fail | Outcome::Info => bail!(answer.error.unwrap_or_default()),
+        });
+        result.map_err(|error| ledger.test_error(format!("the handler of {name} failed: {error:#}"))).ok()
+    }
+
+    /// Has the program prepare its data, unless it has done so. A system may accept connections before it works, so a
+    /// failure is repeated.
     ///
     /// # Errors
     /// The program has ended, or the set-up did not succeed in time.
     pub async fn set_up(&self, within: Duration) -> Result<()> {
+        if self.shared.is_set_up.swap(true, Relaxed) {
+            return Ok(());
+        }
         let (deadline, mut last) = (Instant::now() + within, anyhow!("it did not answer"));
         while let Ok(answer) = timeout_at(deadline, self.ask("setup", "", 1, within)).await {
             match answer? {
@@ -186,6 +224,11 @@ impl Session {
     }
 
     async fn ask(&self, f: &str, name: &str, number: u64, limit: Duration) -> Result<Answer> {
+        self.shared.program.ask(None, f, &self.call(f, name, number, limit)).await
+    }
+
+    /// The value of a request.
+    fn call(&self, f: &str, name: &str, number: u64, limit: Duration) -> Value {
         let mut hasher = DefaultHasher::new();
         (self.shared.seed, f, name, number).hash(&mut hasher);
         // JavaScript's numbers have 53 bits.
@@ -204,14 +247,14 @@ impl Session {
         if let Some(replica) = self.replica {
             value["replica"] = replica.into();
         }
-        self.shared.program.ask(None, f, &value).await
+        value
     }
 }
 
 #[async_trait]
 impl Client for Session {
     async fn open(&self, node: &Node) -> Result<Box<dyn Client>> {
-        Ok(Box::new(Session { node: node.clone(), ..self.clone() }))
+        Ok(Box::new(self.on(node)))
     }
 
     async fn invoke(&mut self, op: &Op) -> Result<Completion> {

@@ -20,6 +20,7 @@ mod stack;
 mod watching;
 
 use std::collections::HashMap;
+use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -64,6 +65,12 @@ impl Recording {
             Recording::Sends => "sends",
             Recording::All => "points",
         }
+    }
+
+    /// The most that nodes record which were prepared for these kinds.
+    #[doc(hidden)]
+    pub fn among(prepared: &[String]) -> Option<Recording> {
+        prepared.iter().filter_map(|kind| Recording::named(kind)).max()
     }
 
     pub(crate) fn named(name: &str) -> Option<Recording> {
@@ -198,6 +205,12 @@ impl Points {
             }
         }
         Ok(Value::Null)
+    }
+
+    /// Relays between two sockets of this process, as a connection of the test.
+    pub(crate) fn relay(&self, client: TcpStream, server: TcpStream) -> std::io::Result<()> {
+        self.diversion
+            .adopt(server.peer_addr()?, squall_wire::Sides { client: client.into(), server: server.into() })
     }
 
     fn claim(&self, arm: u64, spared: &[u64]) -> Option<Point> {

@@ -10,6 +10,8 @@
 //! Interfaces in the cell: the bridge [`BRIDGE`], which has the controller's addresses, and one port for each node,
 //! named after its number (`n1`). A node sees `lo` and `eth0`.
 
+#[doc(hidden)]
+pub mod forward;
 mod ports;
 mod probe;
 mod start;

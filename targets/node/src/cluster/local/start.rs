@@ -20,6 +20,7 @@ use crate::containers;
 use crate::isolation::node::no_virtual_network;
 use crate::isolation::rtnl::Rtnl;
 use crate::isolation::{cell, ids, mounts, neighbours, routes};
+use crate::outside;
 use crate::resolver::{self, Names};
 use crate::supervision;
 use crate::wiring::{CONTROLLER_IP, CONTROLLER_IP6, NODES_MAX, NodeLayout, Wiring, ip, ip6, numbered};
@@ -128,7 +129,7 @@ impl LocalCluster {
 }
 
 fn watches_calls(prepare: &[String]) -> bool {
-    prepare.iter().any(|kind| Recording::named(kind).is_some())
+    Recording::among(prepare).is_some()
 }
 
 fn build_bridge(wiring: &Wiring) -> Result<()> {
@@ -146,6 +147,7 @@ fn build_bridge(wiring: &Wiring) -> Result<()> {
     neighbours::set_ipv6_default("disable_ipv6", "1");
     let mut address = || {
         links.add_address(BRIDGE, CONTROLLER_IP.into(), 24)?;
+        outside::addresses().try_for_each(|(_, address)| links.add_address(BRIDGE, address.into(), 24))?;
         crate::isolation::tolerate_no_ipv6(links.add_address(BRIDGE, CONTROLLER_IP6.into(), 64))?;
         neighbours::add_all(&mut links, BRIDGE, mac, &hosts(wiring))?;
         routes::of_controller(wiring, BRIDGE)
@@ -206,5 +208,6 @@ fn hosts(wiring: &Wiring) -> String {
         let alias = if *name == host { String::new() } else { format!(" {name}") };
         text.push_str(&format!("{} {host}{alias}\n{} {host}-v6\n", ip(*number), ip6(*number)));
     }
+    text.extend(outside::addresses().map(|(name, address)| format!("{address} {name}\n")));
     text
 }

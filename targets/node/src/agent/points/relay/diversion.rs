@@ -6,7 +6,7 @@
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
-use std::os::fd::AsFd as _;
+use std::os::fd::{AsFd as _, AsRawFd as _};
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::{fs, io, thread};
@@ -131,6 +131,15 @@ impl Diversion {
         self.links.with(link, |link| link.ends.client.is_readable = true);
         self.links.change(link, |link| link.origin.thread = thread);
         Some(addresses.server)
+    }
+
+    /// Takes over a connection of the test that needs no diversion, because this process has both of its ends.
+    pub(in crate::agent::points) fn adopt(&self, peer: SocketAddr, sockets: Sides<Socket>) -> io::Result<()> {
+        let thread = std::process::id().cast_signed();
+        let (caller, _) =
+            Foreign::open(thread, sockets.client.as_raw_fd()).ok_or(io::ErrorKind::Unsupported)?;
+        let origin = Origin { link: self.links.next_number(), route: Route { peer, is_test: true }, thread };
+        self.links.add(Link::new(origin, caller, sockets)?)
     }
 
     fn connect(

@@ -1,7 +1,7 @@
 //! The keys of calls to services, and the patterns that select them.
 
 use std::fmt;
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::str::FromStr;
 
 use anyhow::{Error, Result, ensure};
@@ -13,6 +13,7 @@ use squall_wire::{Call, Effect};
 
 use crate::agent::points::request::{Peers, Point, Route};
 use crate::agent::points::site::EPHEMERAL;
+use crate::wiring::{behind_published, is_outside};
 
 /// The prefix of a key or a pattern that stands for the reply of a call.
 const REPLY: &str = "reply:";
@@ -31,7 +32,9 @@ const LOOPBACK: &str = "localhost";
 impl Peers {
     /// The service that a node belongs to: `api` for `api-2`. `None` if the nodes have only numbers.
     fn service(&self, node: &str) -> Option<String> {
-        let names = Vec::from_iter(self.nodes.iter().map(|peer| &peer.name));
+        let names = Vec::from_iter(
+            self.nodes.iter().filter(|peer| !peer.ips.iter().copied().any(is_outside)).map(|peer| &peer.name),
+        );
         are_named(&names).then(|| service(node).to_owned())
     }
 
@@ -56,6 +59,7 @@ impl Peers {
 
     /// The service and the node at an address.
     fn at(&self, address: SocketAddr) -> (String, String) {
+        let address = behind_published(address).unwrap_or(address);
         let with_port = |host: &str| match address.port() {
             port @ ..EPHEMERAL => format!("{host}:{port}"),
             _ => host.to_owned(),
@@ -64,6 +68,7 @@ impl Peers {
         let node = self.nodes.iter().find(|peer| peer.ips.contains(&ip)).map(|peer| peer.name.clone());
         match node {
             _ if ip.is_loopback() || ip.is_unspecified() => (with_port(LOOPBACK), self.own.clone()),
+            Some(name) if is_outside(ip) => (name.clone(), name),
             Some(node) => (self.service(&node).unwrap_or_else(|| with_port(NUMBERED)), node),
             None => (with_port(&ip.to_string()), ip.to_string()),
         }
@@ -116,11 +121,8 @@ pub struct CallPattern {
 impl CallPattern {
     /// The callers and callees that must be names of nodes or services, since they have no other meaning.
     pub fn nodes(&self) -> impl Iterator<Item = &str> {
-        let is_name = |host: &&str| {
-            ![NUMBERED, LOOPBACK].contains(host)
-                && !host.contains(['*', ':'])
-                && host.parse::<IpAddr>().is_err()
-        };
+        // Addresses and the names of outside services have dots or colons.
+        let is_name = |host: &&str| ![NUMBERED, LOOPBACK].contains(host) && !host.contains(['*', ':', '.']);
         self.ends.iter().map(|end| host(end)).filter(is_name)
     }
 
@@ -222,6 +224,8 @@ impl fmt::Display for CallPattern {
 
 #[cfg(test)]
 mod tests {
+    use std::net::IpAddr;
+
     use super::*;
     use crate::agent::points::{Pattern, Peer};
     use crate::wiring::ip;

@@ -19,8 +19,8 @@ use squall_history::parallel::Locked as _;
 use crate::agent::process_table;
 use crate::isolation::mounts::SHARED;
 use crate::procfs::Process;
-use crate::supervision;
-use crate::wiring::{Wiring, numbered};
+use crate::wiring::{Wiring, is_outside, numbered};
+use crate::{outside, supervision};
 
 /// The limits of a search: the number of paths, and the size of a file.
 const PATHS_MAX: usize = 30_000;
@@ -82,6 +82,9 @@ impl Keys {
     ) -> Option<CertifiedKey> {
         let certificate = chain.first()?;
         let ask = || {
+            if owner.is_some_and(is_outside) {
+                return outside::server_key();
+            }
             let mut agent =
                 UnixStream::connect(socket_of(&numbered(Wiring::current().owner(owner?)?))).ok()?;
             agent.write_all(certificate).and_then(|()| agent.shutdown(Shutdown::Write)).ok()?;
