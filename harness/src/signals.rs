@@ -83,6 +83,11 @@ impl Stop {
         self.requested.send_replace(true);
     }
 
+    /// The means for another thread to make the request, by sending `true`.
+    pub(crate) fn requester(&self) -> watch::Sender<bool> {
+        self.requested.clone()
+    }
+
     pub(crate) fn is_requested(&self) -> bool {
         *self.requested.borrow()
     }

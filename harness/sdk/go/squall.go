@@ -1,6 +1,6 @@
 // squall's library for test programs. Do not edit it: `squall new test --lang go --library` replaces it.
 
-package main
+package squall
 
 import (
 	"bytes"
@@ -55,6 +55,28 @@ func Eventually(name string, times Times, body func(*T) error) {
 
 // Setup adds a function that runs before the first action, and again until it returns no error.
 func Setup(body func(*T) error) { add("setup", "", "", Times{}, body) }
+
+// OutsideRequest is an HTTP request to a handler. Body is decoded if it is JSON or a form. Headers are in lower case.
+type OutsideRequest struct {
+	Method, Path   string
+	Query, Headers map[string]string
+	Body           any
+	Content        []byte `json:"base64"`
+}
+
+// OutsideResponse is the answer of a handler. Status is 200 by default, and a Body other than a string is sent as JSON.
+type OutsideResponse struct {
+	Status  int               `json:"status,omitempty"`
+	Headers map[string]string `json:"headers"`
+	Body    any               `json:"body"`
+	Content []byte            `json:"base64"`
+}
+
+// Outside adds a handler that answers the system's requests to a host, such as "api.stripe.com".
+func Outside(name string, handler func(*T, OutsideRequest) OutsideResponse) {
+	body := func(t *T) (any, error) { return handler(t, *t.call.Request), nil }
+	catalog["outside"] = append(catalog["outside"], entry{Name: name, body: body})
+}
 
 // T is one call of an action or a rule. Its random numbers come from the seed of the run, and its context ends when
 // squall gives up on the call.
@@ -202,6 +224,7 @@ type call struct {
 	Number   int
 	Seed     int64
 	Replica  *int
+	Request  *OutsideRequest
 	Nodes    map[string][]string
 	Timeout  float64 `json:"timeout_s"`
 }
@@ -280,6 +303,9 @@ func answer(id int, f string, call call) {
 	t := &T{Rand: rand.New(rand.NewSource(call.Seed)), Context: limited, call: call, id: id, f: f}
 	var value any
 	var err error
+	if call.Request != nil {
+		f = "outside"
+	}
 	for _, it := range catalog[f] {
 		if err == nil && (f == "setup" || it.Name == call.Name) {
 			value, err = it.body(t)
@@ -307,7 +333,11 @@ func Run() {
 		}
 		must(0, requests.Decode(&request))
 		if request.F == "describe" {
-			value := Object{"actions": catalog["action"], "rules": catalog["rule"]}
+			outside := []string{}
+			for _, it := range catalog["outside"] {
+				outside = append(outside, it.Name)
+			}
+			value := Object{"actions": catalog["action"], "rules": catalog["rule"], "outside": outside}
 			send(Object{"id": request.ID, "type": "ok", "value": value})
 		} else {
 			go answer(request.ID, request.F, request.Value)

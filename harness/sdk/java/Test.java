@@ -3,6 +3,7 @@
 import java.io.IOException;
 import java.util.*;
 import java.util.concurrent.*;
+import squall.Squall;
 
 public class Test extends Squall {
     // One process serves all clients, with a thread for each call. This is what the guests were told.

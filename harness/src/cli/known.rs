@@ -96,25 +96,15 @@ pub(super) fn known(squall: &Squall, args: &KnownArgs, store: &Store, json: bool
     Ok(Exit::Valid)
 }
 
-/// Adds the finding with this id and its variants, from the newest hunt that has it.
+/// Adds the finding with this id and its variants.
 fn add(file: &mut KnownFile, id: &str, reason: &str, store: &Store) -> Result<Known> {
     if reason.trim_matches(['.', '…', ' ']).is_empty() {
         bail!(BadArgument(
             "--reason: say why the finding is accepted, for those who read the file".to_owned()
         ));
     }
-    let is_meant = |finding: &Finding| !id.is_empty() && finding.signature.id().starts_with(id);
-    let found = store.hunts(|_| true).find_map(|hunt| {
-        let findings = Vec::from_iter(hunt.findings().into_iter().filter(is_meant));
-        (!findings.is_empty()).then_some((hunt, findings))
-    });
-    let Some((hunt, findings)) = found else {
-        bail!(BadArgument(format!("no hunt in {} has a finding {id:?}", store.dir().display())));
-    };
-    let [finding] = findings.as_slice() else {
-        bail!(BadArgument(format!("{id:?} matches {} findings: give more of the id", findings.len())));
-    };
-    let entry = add_entry(file, &hunt, finding, reason)?;
+    let (hunt, finding) = crate::hunt::finding(id, store)?;
+    let entry = add_entry(file, &hunt, &finding, reason)?;
     for variant in &finding.variants {
         eprint!("also {}: ", variant.signature.title());
         add_entry(file, &hunt, variant, reason)?;

@@ -136,14 +136,15 @@ fn dispatch(squall: &Squall, cli: Cli) -> Result<Ended> {
         }
         Command::Logs(args) => debug::listings::logs(&args, &store, cli.json)?,
         Command::Ops(args) => debug::listings::ops(&args, &store, cli.json)?,
-        Command::Up(args) => return debug::held::up(squall, &args, &store),
+        Command::Up(args) => return debug::held::up(squall, &args, &store, cli.json),
         Command::Shell(args) => {
             return debug::held::exec(&args.held, &args.node, &[], args.host_tools, &store);
         }
         Command::Exec(args) => {
             return debug::held::exec(&args.held, &args.node, &args.command, args.host_tools, &store);
         }
-        Command::Fault(args) => debug::held::fault(&args, &store, cli.json)?,
+        Command::Fault(args) => return debug::held::fault(&args, &store, cli.json),
+        Command::Port(args) => return debug::held::port(args, &store),
         Command::Hunt(args) => return search::hunt(squall, *args, &store, cli.json, cli.quiet),
         Command::Known(args) => known::known(squall, &args, &store, cli.json)?,
         Command::Merge(args) => merge::merge(squall, &args, &store, cli.json)?,
@@ -157,6 +158,8 @@ fn dispatch(squall: &Squall, cli: Cli) -> Result<Ended> {
             new::client(&args, workload.map_err(BadArgument::of)?.op_set)?
         }
         Command::New(new::NewCommand::Test(args)) => new::test(&args)?,
+        Command::New(new::NewCommand::Regression(args)) => new::regression::write(squall, &args, &store)?,
+        Command::New(new::NewCommand::Example { folder }) => new::example(&folder)?,
         Command::Client(args) => return try_client(squall, &args, &cli.results, cli.json),
         Command::Check(args) => check::check(squall, &args, &store, cli.json)?,
         Command::Export(args) => export::export(&args, &store)?,

@@ -6,13 +6,16 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
 use futures_util::future::{join_all, try_join_all};
-use squall_checkers::FaultEvent;
 use squall_checkers::history::call_acts::GeneralKeys;
 use squall_checkers::history::exchanges::Exchanges;
+use squall_checkers::history::text::list;
+use squall_checkers::{FaultEvent, Unknown};
 use squall_nemeses::Triggers;
+use squall_node::outside;
 use squall_results::{CallRecord, CrashPoint, PointHit, Run};
 use squall_targets::agent::logs::stamps::unix_ns;
-use squall_targets::agent::points::{Peer, Peers, Point, PointCount, PointsRequest, Status};
+use squall_targets::agent::points::{Peer, Peers, Point, PointCount, PointsRequest, Recording, Status};
+use squall_targets::cluster::test_calls;
 use squall_targets::{Cluster, NodeHandle, Target};
 use squall_workloads::Node;
 use tokio::sync::watch;
@@ -29,6 +32,9 @@ const TRACED_MAX: usize = 20_000;
 /// The time-out of the probe of a restarting node.
 const READY_MAX: Duration = Duration::from_secs(1);
 
+/// The number of names that are suggested for an event that never occurred.
+pub(crate) const NEAREST: usize = 3;
+
 /// The controller's side of the crash points of a run.
 #[derive(Clone)]
 pub(crate) struct Points {
@@ -41,7 +47,24 @@ pub(crate) struct Points {
     pub(crate) start: Instant,
 }
 
+/// Makes the agents accept armed points again. Returns whether they were `prepared` for any.
+pub(crate) async fn renew(cluster: &Cluster, prepared: &[String]) -> Result<bool> {
+    let are_prepared = Recording::among(prepared).is_some();
+    for node in cluster.nodes.iter().chain(test_calls::node()).filter(|_| are_prepared) {
+        node.points::<()>(PointsRequest::Renew).await?;
+    }
+    Ok(are_prepared)
+}
+
 impl Points {
+    pub(crate) fn new(triggers: Triggers, target: &Arc<dyn Target>, cluster: &Cluster) -> Points {
+        let (exposed, spared) =
+            cluster.nodes.split_at(cluster.without_last(target.spared_nodes()).nodes.len());
+        let test = test_calls::node().inspect(|_| test_calls::include(spared));
+        let callers = exposed.iter().chain(test).cloned().collect();
+        Points { triggers, counts_per_action: false, target: target.clone(), callers, start: Instant::now() }
+    }
+
     /// Marks the end of the nodes' start-up, and arms the points that a client's first operation may reach. `all`
     /// includes the nodes that faults spare, since they may be called too.
     pub(crate) async fn begin(&self, all: &Cluster) -> Result<()> {
@@ -50,7 +73,12 @@ impl Points {
             Peer { name, ips: [vec![ip], other_ips].concat() }
         };
         let arm = async |node: &NodeHandle| {
-            let peers = Peers { own: node.name().to_owned(), nodes: all.nodes.iter().map(peer).collect() };
+            let outside =
+                outside::addresses().map(|(name, ip)| Peer { name: name.clone(), ips: vec![ip.into()] });
+            let peers = Peers {
+                own: node.name().to_owned(),
+                nodes: all.nodes.iter().map(peer).chain(outside).collect(),
+            };
             node.points::<()>(PointsRequest::Introduce(peers)).await?;
             if self.counts_per_action {
                 node.points::<()>(PointsRequest::CountPerAction).await?;
@@ -81,16 +109,7 @@ impl Points {
         loop {
             let arms = self.triggers.arms(node.name());
             if sent.replace(arms.clone()).is_none_or(|before| before != arms) {
-                let status: Status = node.points(PointsRequest::Arm { arms }).await.unwrap_or_default();
-                is_restarting.send_replace(status.is_restarting);
-                for (arm, key) in status.held {
-                    self.triggers.reached(
-                        self.start.elapsed().as_nanos() as u64,
-                        node.name(),
-                        arm,
-                        &hidden(key),
-                    );
-                }
+                is_restarting.send_replace(self.send_arms(node).await.unwrap_or_default());
             }
             tokio::select! {
                 biased;
@@ -105,6 +124,21 @@ impl Points {
         }
     }
 
+    /// Passes the armed points to one agent, and reports its held calls. Returns whether its node is restarting.
+    async fn send_arms(&self, node: &NodeHandle) -> Result<bool> {
+        let status: Status =
+            node.points(PointsRequest::Arm { arms: self.triggers.arms(node.name()) }).await?;
+        for (arm, key) in status.held {
+            self.triggers.reached(self.start.elapsed().as_nanos() as u64, node.name(), arm, &hidden(key));
+        }
+        Ok(status.is_restarting)
+    }
+
+    /// Returns once every agent knows the armed points.
+    pub(crate) async fn flush(&self) -> Result<()> {
+        try_join_all(self.callers.iter().map(|node| self.send_arms(node))).await.map(drop)
+    }
+
     /// Informs the agent when its restarted node answers again.
     async fn end_restarts(&self, node: &NodeHandle, is_restarting: &watch::Sender<bool>) {
         while is_restarting.subscribe().wait_for(|&is_restarting| is_restarting).await.is_ok() {
@@ -114,6 +148,15 @@ impl Points {
                 let _ = node.points::<()>(PointsRequest::Ready).await;
             }
         }
+    }
+
+    /// The keys of the points that were reached so far.
+    pub(crate) async fn keys(&self) -> BTreeSet<String> {
+        self.lists().await.into_iter().flatten().flatten().map(|count| hidden(count.point.key)).collect()
+    }
+
+    async fn lists(&self) -> Vec<Result<Vec<PointCount>>> {
+        join_all(self.callers.iter().map(|node| node.points(PointsRequest::List))).await
     }
 
     /// Releases all held calls. No call is held afterwards.
@@ -130,8 +173,7 @@ impl Points {
         has_actions: bool,
     ) -> (Exchanges, Vec<String>) {
         let nodes = &self.callers;
-        let lists =
-            join_all(nodes.iter().map(|node| node.points::<Vec<PointCount>>(PointsRequest::List))).await;
+        let lists = self.lists().await;
         let (mut points, mut errors) = (BTreeMap::<String, CrashPoint>::new(), Vec::new());
         let calls = lists.iter().flatten().flatten().filter_map(|count| count.point.remote.as_ref());
         let general = GeneralKeys::among(calls.map(|call| hidden(call.key())));
@@ -199,5 +241,18 @@ impl Points {
                 (call.start_ns - start_ns, call.end_ns.map(|end_ns| end_ns - start_ns));
         }
         Ok(all)
+    }
+}
+
+/// A clause with those of the `seen` points or texts that resemble one that was awaited in vain.
+pub(crate) fn nearest_of(noun: &str, wanted: &str, seen: &BTreeSet<String>) -> String {
+    match Unknown::new("event", wanted, seen.iter().map(String::as_str)).closest(NEAREST).as_slice() {
+        [] => format!(" (no {noun} were seen)"),
+        [same, ..] if *same == wanted.trim_start_matches("reply:") => {
+            " (it was seen only at other times)".to_owned()
+        }
+        names => {
+            format!(" (the nearest {noun} seen: {})", list(names.iter().map(|name| format!("`{name}`"))))
+        }
     }
 }

@@ -38,6 +38,7 @@ pub(crate) enum Feature {
     TestsOnNodes,
     Sdks,
     ProbesOnNodes,
+    OutsideServices,
 }
 
 /// A cell of the table.
@@ -61,7 +62,7 @@ const NO_SHELL: Ability = No("log in to the nodes yourself");
 
 /// Each feature, its name, and its cells in the order of [`Kind`].
 #[rustfmt::skip]
-const TABLE: [(Feature, &str, [Ability; 4]); 21] = [
+const TABLE: [(Feature, &str, [Ability; 4]); 22] = [
     (Feature::Determinism, "--deterministic", [Yes, Yes, NOT_SUPERVISED, NOT_SUPERVISED]),
     (Feature::Images, "starting images", [Yes, Yes, No("images run on local nodes only"), NOT_STARTED]),
     (Feature::CrashPoints, "crash points", [Yes, Yes, Yes, NOT_STARTED]),
@@ -88,6 +89,8 @@ const TABLE: [(Feature, &str, [Ability; 4]); 21] = [
     (Feature::TestsOnNodes, "rules and loads with `in` or `exec`", [Yes, Yes, USE_RUN, USE_RUN]),
     (Feature::Sdks, "assertions of SDKs, and test commands", [Yes, Yes, NO_RECORDS, NO_RECORDS]),
     (Feature::ProbesOnNodes, "probes with `in` or `exec`", [Yes, Yes, Yes, USE_RUN]),
+    (Feature::OutsideServices, "stand-ins for outside services",
+        [Yes, No("it does not simulate their addresses"), No("they answer on local nodes only"), NOT_STARTED]),
 ];
 
 impl Feature {

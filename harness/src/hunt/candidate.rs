@@ -5,7 +5,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
+use squall_checkers::history::call_acts::covers;
 use squall_nemeses::{FaultSpec, Injections, Length, Mention, ScheduleSpec};
+use squall_results::CallFault;
 use squall_results::hunt::Need;
 
 use crate::spec::values::parse_concurrency;
@@ -34,6 +36,21 @@ pub(super) fn need_of(fault: &FaultSpec) -> Need {
     }
 }
 
+/// Whether a fault of a schedule may be the one that a run has had.
+pub(super) fn is_seen_as(Mention { fault, call, .. }: &Mention, seen: &CallFault) -> bool {
+    let has_act = match fault.act() {
+        Some(act) => seen.act.parse().ok() == Some(act) && !seen.is_on_others(),
+        None => fault.kind() == seen.kind && seen.is_on_others(),
+    };
+    let has_call = |call: &String| {
+        let (call, nth) =
+            call.split_once('#').map_or((&**call, None), |(call, nth)| (call, nth.parse().ok()));
+        nth.unwrap_or(1) == seen.nth.unwrap_or(1)
+            && (seen.call.starts_with(call) || covers(&call.replacen(" =", " ", 1), &seen.call))
+    };
+    has_act && call.as_ref().is_some_and(has_call)
+}
+
 /// The specification of a run, with its parsed schedule.
 #[derive(Clone, Debug)]
 pub(crate) struct Candidate {
@@ -55,7 +72,7 @@ impl Candidate {
     }
 
     /// Creates a candidate from a test and the text of its schedule, which is empty for a list of faults.
-    pub(super) fn with_schedule(spec: TestSpec, text: &str) -> Result<Candidate> {
+    pub(crate) fn with_schedule(spec: TestSpec, text: &str) -> Result<Candidate> {
         let schedule = (!text.is_empty()).then(|| ScheduleSpec::parse("the schedule", text)).transpose()?;
         Ok(Candidate { spec, schedule })
     }
@@ -110,8 +127,23 @@ impl Candidate {
         Some(copy)
     }
 
+    /// A copy that owes each of its faults, and so has only those at calls that a run has `injected`.
+    pub(crate) fn requiring(&self, injected: &[CallFault]) -> Candidate {
+        let mut copy = self.clone();
+        if let Some(schedule) = copy.schedule.as_mut().filter(|schedule| schedule.skips_unavailable) {
+            let was_met =
+                |entry: &Mention| entry.call.is_none() || injected.iter().any(|seen| is_seen_as(entry, seen));
+            schedule.edit(|entry| was_met(&entry).then_some(entry.fault));
+            schedule.skips_unavailable = false;
+        }
+        if copy.schedule.take_if(|schedule| schedule.is_empty()).is_some() {
+            copy.spec = copy.spec.nemesis(listed(&[]));
+        }
+        copy
+    }
+
     /// The text of the schedule; empty if there is none.
-    pub(super) fn schedule_text(&self) -> String {
+    pub(crate) fn schedule_text(&self) -> String {
         self.schedule.iter().map(ScheduleSpec::to_string).collect()
     }
 

@@ -56,13 +56,18 @@ impl Outputs<'_> {
         Ok(exit)
     }
 
-    /// The command that marks a finding as known.
-    fn accept(&self, finding: &Finding) -> String {
+    /// A command that takes the id of a finding, and maybe a file of known findings.
+    fn command(&self, words: &str, finding: &Finding, known: Option<&Path>) -> String {
         let flag = |name, path: &Path| format!(" --{name} {}", shell_quoted(&path.to_string_lossy()));
         let results = Some(self.store.dir()).filter(|dir| *dir != Path::new(summary::RESULTS));
         let flags =
-            results.map(|dir| flag("results", dir)).into_iter().chain(self.known.map(|it| flag("known", it)));
-        format!("squall known add {}{} --reason '...'", finding.signature.id(), String::from_iter(flags))
+            results.map(|dir| flag("results", dir)).into_iter().chain(known.map(|it| flag("known", it)));
+        format!("squall {words} {}{}", finding.signature.id(), String::from_iter(flags))
+    }
+
+    /// The command that marks a finding as known.
+    fn accept(&self, finding: &Finding) -> String {
+        self.command("known add", finding, self.known) + " --reason '...'"
     }
 
     fn text(&self, hunt: &Hunt, findings: &[Finding]) -> String {
@@ -112,6 +117,7 @@ impl Outputs<'_> {
                     let _ = writeln!(text, "often?   squall rerun {name}");
                 }
                 let _ = writeln!(text, "smaller? squall shrink {name}");
+                let _ = writeln!(text, "keep?    {}", self.command("new regression", finding, None));
             }
             let kept = hunt.kept(example);
             text.extend(
@@ -265,6 +271,7 @@ fn warnings(hunt: &Hunt) -> Vec<String> {
     let mut warnings = hunt.header.warnings.clone();
     warnings.extend(hunt.failed_maintenance());
     warnings.extend(hunt.unread_links());
+    warnings.extend(hunt.header.unanswered.clone());
     warnings.extend(hunt.ids_in_rules());
     let best = Vec::from_iter(hunt.findings().iter().filter_map(|finding| finding.inquiries(hunt).next()));
     let unconfirmed = best.iter().filter(|it| it.hits == 0 && it.trials > 0);

@@ -139,6 +139,9 @@ impl Tally {
         {
             header.warnings.push(format!("in the run {}, {error}", record.id));
         }
+        let warnings = child.outcome.iter().flat_map(|outcome| &outcome.warnings);
+        let unanswered = warnings.filter(|it| it.starts_with(squall_targets::user_test::outside::UNANSWERED));
+        header.unanswered = unanswered.chain(&header.unanswered).max_by_key(|it| it.len()).cloned();
         let broke_new_rule = child.outcome.as_ref().is_ok_and(|outcome| header.count_rules(&outcome.verdict));
         self.stored.add([record])?;
         // The table of a hunt that is killed must not say that a rule of one of its findings held.

@@ -13,7 +13,7 @@ use squall_results::hunt::Ordinary;
 use squall_results::{Determinism, Run, RunData, one_line, standings};
 
 use crate::explain;
-use crate::outcome::{Document, TestOutcome};
+use crate::outcome::TestOutcome;
 
 /// The default folder for runs.
 pub(crate) const RESULTS: &str = "results/runs";
@@ -35,20 +35,25 @@ const MENTION_CHARS: usize = 200;
 /// The maximum number of gaps that are named.
 const GAPS_MAX: usize = 3;
 
-/// Prints the summary of a judged run, as text or as one JSON document.
+/// The summary of a judged run, as text or as one JSON document.
+pub(crate) fn told(
+    data: &RunData,
+    report: Option<String>,
+    after_healing: Option<String>,
+    json: bool,
+) -> Result<String> {
+    let outcome = TestOutcome { after_healing, ..TestOutcome::of(data, report)? };
+    Ok(if json { format!("{:#}\n", serde_json::to_value(outcome)?) } else { outcome.text(&sentences(data)) })
+}
+
+/// Prints the text of [`told`].
 pub(crate) fn tell(
     data: &RunData,
     report: Option<String>,
     after_healing: Option<String>,
     json: bool,
 ) -> Result<()> {
-    let outcome = TestOutcome { after_healing, ..TestOutcome::of(data, report)? };
-    if json {
-        Document::Judged(Box::new(outcome)).print()?;
-    } else {
-        print!("{}", outcome.text(&sentences(data)));
-    }
-    Ok(())
+    told(data, report, after_healing, json).map(|text| print!("{text}"))
 }
 
 /// The name to use for a run in a suggested command: its id if it is in the default folder, otherwise its path.
@@ -147,6 +152,8 @@ impl TestOutcome {
                     Some(at_s) => {
                         writeln!(text, "debug    squall rerun {} --hold-at {at_s:.3}s", name(folder))
                     }
+                    // Only its script can repeat a scenario.
+                    None if verdict.checker == squall_checkers::history::Origin::SCENARIO => Ok(()),
                     None => writeln!(text, "often?   squall rerun {}", name(folder)),
                 };
                 if self.determinism.is_some() {

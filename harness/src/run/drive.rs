@@ -68,7 +68,7 @@ impl<'a> Driver<'a> {
         let start = Instant::now();
         config.set_zero(SystemTime::now());
         supervised::begin_history()?;
-        let (folder, has_faults) = (run.folder.clone(), !nemeses.is_empty());
+        let (folder, has_faults) = (run.folder.clone(), !nemeses.is_empty() || run.is_scenario());
         // On another thread, because the file is synced and the clients must not start late.
         let storing_config = Some(tokio::task::spawn_blocking(move || folder.write_config(&config)));
         let journal = Journal::create(&run.folder.faults_path(), start)?;

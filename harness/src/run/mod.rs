@@ -14,6 +14,7 @@ mod procedures;
 mod record;
 mod recover;
 mod rereads;
+mod scenario;
 mod start;
 mod store;
 mod stuck;
@@ -25,6 +26,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
+use squall_checkers::history::Origin;
 use squall_checkers::history::exchanges::Exchanges;
 use squall_checkers::{FaultEvent, History, Judge, Valid};
 use squall_nemeses::Effects;
@@ -99,7 +101,7 @@ async fn perform(
 ) -> Result<Ended> {
     let recorded = async {
         let (mut cluster, ready) = start::start(run, plan, warm.take(), &mut record).await?;
-        record::record(run, &mut cluster, ready, &mut record).await.map(|()| cluster)
+        record::record(run, &mut cluster, ready, None, &mut record).await.map(|()| cluster)
     };
     let mut cluster = match recorded.await {
         Ok(cluster) => cluster,
@@ -113,7 +115,7 @@ async fn perform(
     let hold = examine::hold(squall, run, &mut cluster, &mut record, &verdict, print).await;
     let evidence = examine::examine(run, &mut cluster, &record, &verdict, hold.as_ref()).await;
     match Past::after(run, &record, &verdict) {
-        Some(past) => *warm = Some(Warm::keep(cluster, past, &mut record).await?),
+        Some(past) => *warm = Some(Warm::keep(cluster, past, None, &mut record).await?),
         None => cluster.close(&mut record).await,
     }
     store::finish(run, record, &verdict, evidence, hold.map(|hold| hold.printed), print).map(Ended::Judged)
@@ -238,6 +240,11 @@ impl Context {
             running,
         };
         Ok((run, record))
+    }
+
+    /// Whether a script outside of the run acts in place of its clients and its schedule.
+    fn is_scenario(&self) -> bool {
+        self.op_set == Origin::SCENARIO
     }
 
     fn display(&self) -> Display {

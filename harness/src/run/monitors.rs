@@ -1,13 +1,10 @@
 //! The tasks that watch a cluster beside its clients: for crashes, crash points, clocks, the events that the schedule
 //! waits for, and an early end of the run.
 
-use std::time::Instant;
-
 use anyhow::Result;
 use squall_checkers::Op;
 use squall_nemeses::{Chaos, Effects, Schedule, Triggers};
 use squall_targets::Cluster;
-use squall_targets::cluster::test_calls;
 use squall_targets::user_test::program::ACTIONS;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::{JoinHandle, JoinSet};
@@ -26,7 +23,7 @@ use crate::interpreter::Interpreter;
 /// The monitors of a run. Dropping this ends them.
 pub(super) struct Monitors {
     triggers: Triggers,
-    points: Option<Points>,
+    pub(super) points: Option<Points>,
     /// Takes events for the history.
     pub(super) events: mpsc::UnboundedSender<Op>,
     /// Turns true when the faults of a run that ends early are healed.
@@ -41,15 +38,9 @@ pub(super) struct Monitors {
 impl Monitors {
     pub(super) fn new(run: &Context, cluster: &Cluster, schedule: &Schedule) -> Monitors {
         let (target, triggers) = (&run.system.target, schedule.triggers());
-        let (exposed, spared) =
-            cluster.nodes.split_at(cluster.without_last(target.spared_nodes()).nodes.len());
-        let test = test_calls::node().inspect(|_| test_calls::include(spared));
         let points = schedule.recording().map(|_| Points {
             counts_per_action: schedule.is_once_per_action(),
-            triggers: triggers.clone(),
-            target: target.clone(),
-            callers: exposed.iter().chain(test).cloned().collect(),
-            start: Instant::now(),
+            ..Points::new(triggers.clone(), target, cluster)
         });
         let (events, healed) = (mpsc::unbounded_channel().0, watch::Sender::new(false));
         let (of_main_phase, of_whole_run) = (JoinSet::new(), JoinSet::new());

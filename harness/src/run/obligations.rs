@@ -7,9 +7,9 @@ use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::Read as _;
 
-use squall_checkers::history::text::{count, list};
+use squall_checkers::history::text::count;
 use squall_checkers::history::{Obligation, RemoteCall, Subject, faults};
-use squall_checkers::{FaultEvent, Op, Phase, Unknown};
+use squall_checkers::{FaultEvent, Op, Phase};
 use squall_nemeses::{Attempts, PARTIAL, Schedule, Trigger, Triggers};
 use squall_results::target_logs;
 use squall_targets::user_test::commands::COMMANDS;
@@ -17,12 +17,10 @@ use squall_targets::user_test::program::ACTIONS;
 
 use super::{Context, Record, procedures};
 use crate::controller::own_operations::OwnOperations;
+use crate::controller::points::{NEAREST, nearest_of};
 use crate::controller::readiness::NemesisClient;
 use crate::controller::secrets::hidden;
 use crate::spec::Faults;
-
-/// The number of names that are suggested for an event that never occurred.
-const NEAREST: usize = 3;
 
 /// The part of each log in which such names are sought.
 const LOG_BYTES: u64 = 64 << 10;
@@ -44,12 +42,15 @@ impl Owed {
         if run.op_set == ACTIONS {
             subjects.extend(actions.iter().map(|action| (Subject::Action, super::action_name(action))));
         }
+        if run.is_scenario() {
+            subjects.retain(|(subject, _)| *subject == Subject::Rule);
+        }
         let timed = schedule.timed_kinds(run.config.seed);
         subjects.extend(timed.iter().map(|kind| (Subject::Fault, kind.as_str())));
         let performed = if run.op_set == COMMANDS { Subject::Load } else { Subject::Action };
         for &(subject, name) in &subjects {
             obligations.owe(subject, name);
-            if subject == Subject::Load && performed != Subject::Load {
+            if matches!(subject, Subject::Load | Subject::Command) && performed != Subject::Load {
                 let sentence = format!("the load {name} did not run, because loads need -w {COMMANDS}");
                 obligations.waive(subject, name, &sentence);
             }
@@ -75,7 +76,8 @@ impl Owed {
             record.notes.extend(self.operations.errors());
         }
         self.report_events(run);
-        for (kind, attempts) in nemesis.chaos.attempts().await {
+        // The script of a scenario learns the effect of each fault, and decides whether it needs one.
+        for (kind, attempts) in nemesis.chaos.attempts().await.into_iter().filter(|_| !run.is_scenario()) {
             self.report_kind(run, &kind, &attempts, &record.faults);
             if attempts.replaced > 0 && self.required.contains(&kind) {
                 let faults = count(attempts.replaced, "fault");
@@ -166,18 +168,6 @@ fn nearest(run: &Context, event: &Trigger) -> String {
         _ => return String::new(),
     };
     nearest_of(noun, &wanted, &seen)
-}
-
-fn nearest_of(noun: &str, wanted: &str, seen: &BTreeSet<String>) -> String {
-    match Unknown::new("event", wanted, seen.iter().map(String::as_str)).closest(NEAREST).as_slice() {
-        [] => format!(" (no {noun} were seen)"),
-        [same, ..] if *same == wanted.trim_start_matches("reply:") => {
-            " (it was seen only at other times)".to_owned()
-        }
-        names => {
-            format!(" (the nearest {noun} seen: {})", list(names.iter().map(|name| format!("`{name}`"))))
-        }
-    }
 }
 
 /// The sequences of this many words at the beginning of the nodes' logs.

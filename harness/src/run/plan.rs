@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use squall_checkers::Judge;
+use squall_checkers::history::Origin;
 use squall_nemeses::{Forecast, NodeNames, Remainder, Schedule, Setting, journal};
 use squall_refkv::catalog::BUGS;
 use squall_results::{Run, RunConfig, Store};
@@ -13,7 +14,7 @@ use squall_targets::agent::points::Recording;
 use squall_targets::user_test::commands::COMMANDS;
 use squall_targets::user_test::program::ACTIONS;
 use squall_workloads::Workload;
-use squall_workloads::generator::GeneratorExt as _;
+use squall_workloads::generator::{GeneratorExt as _, nothing};
 use squall_workloads::workload::Options;
 
 use super::JUDGE_MAX;
@@ -243,6 +244,9 @@ pub(super) fn plan_on(
 ) -> Result<Plan> {
     let of_actions = super::actions::workload(&mut system, seed)?;
     let own = match of_actions {
+        None if spec.workload.as_deref() == Some(Origin::SCENARIO) => {
+            Some(Workload::new(Origin::SCENARIO, nothing()))
+        }
         None => super::commands::workload(&mut system)?,
         of_actions => of_actions,
     };
@@ -330,7 +334,8 @@ fn workload(
 /// Checks that the target's clients can perform the operations of the workload.
 fn require_op_set(squall: &Squall, system: &System, workload: &Workload) -> Result<(), UnsupportedWorkload> {
     let op_sets = &system.op_sets()[..];
-    if op_sets.contains(&workload.op_set.as_str()) || workload.name == COMMANDS {
+    if op_sets.contains(&workload.op_set.as_str()) || [COMMANDS, Origin::SCENARIO].contains(&&*workload.name)
+    {
         return Ok(());
     }
     if let Some(why) = system.target.facts().why_no_client {

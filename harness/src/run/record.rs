@@ -7,6 +7,7 @@ use squall_nemeses::{Effects, network};
 use super::cluster::OpenCluster;
 use super::drive::Driver;
 use super::procedures::NotRestored;
+use super::scenario::Scenario;
 use super::start::Ready;
 use super::{Context, Record, procedures, recover};
 use crate::controller::ending::Ending;
@@ -26,6 +27,7 @@ pub(super) async fn record(
     run: &Context,
     open: &mut OpenCluster<'_>,
     ready: Ready,
+    scenario: Option<&mut Scenario<'_>>,
     record: &mut Record,
 ) -> Result<()> {
     let (folder, cluster) = (&run.folder, &open.cluster);
@@ -48,7 +50,10 @@ pub(super) async fn record(
     sinks.0.extend(live_check.as_mut().map(|live_check| live_check as &mut dyn Sink));
     let phases = async {
         let (mut driver, generators) = Driver::new(run, cluster, ready, &ending, &mut sinks, record).await?;
-        let driven = driver.drive(generators.main).await;
+        let driven = match scenario {
+            Some(scenario) => scenario.drive(&mut driver).await,
+            None => driver.drive(generators.main).await,
+        };
         if driven.is_ok() && run.options.hold && ending.is_violated() {
             open.unhealed = Some(recover::leave_faults(&mut driver).await);
             return driver.finish().await;
@@ -78,7 +83,8 @@ pub(super) async fn record(
     record.notes.extend(procedures::forced_stops(cluster));
     let mut failure = ending.failure();
     let not_restored = failure.take_if(|error| error.is::<NotRestored>());
-    record.doubt = not_restored.map(|error| secrets::hidden(procedures::doubt(run, &error)));
+    record.doubt =
+        not_restored.map(|error| secrets::hidden(procedures::doubt(run, &error))).or(record.doubt.take());
     record.is_interrupted = ending.is_stopped() || failure.is_some() || ended.is_err();
     if record.is_interrupted {
         record.notes.push("The run was interrupted; the verdict covers the recorded part only.".to_owned());

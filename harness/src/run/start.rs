@@ -101,11 +101,13 @@ pub(super) async fn start<'a>(
         record.notes.extend(schedule.probe(config.seed, &Scene { cluster: &exposed, target }).await?);
         record.notes.extend(open.start_recording().await?);
         if !is_warm {
+            open.program =
+                run.system.start_stand_ins(&open.cluster, config.seed, &open.lasting_logs(), &run.ledger)?;
             start_system(run, &open).await?;
         }
         procedures::verify(run).await?;
         let commands = commands::begin(run, &open.cluster, &open.serving()).await?;
-        let rules = start_rules(run, &mut open).await?;
+        let rules = start_rules(run, &mut open, commands.as_ref()).await?;
         let clients = match commands {
             Some(commands) => clients_of_commands(run, &open, commands).await?,
             None => start_clients(run, &mut open).await?,
@@ -178,33 +180,42 @@ async fn start_system(run: &Context, open: &OpenCluster<'_>) -> Result<()> {
     }
 }
 
-/// Starts the test program, unless there is none or it is running. Returns its rules and those of the file.
-async fn start_rules(run: &Context, open: &mut OpenCluster<'_>) -> Result<Rules> {
+/// Starts the test program, unless there is none or it is running. Returns all rules that squall evaluates.
+async fn start_rules(run: &Context, open: &mut OpenCluster<'_>, commands: Option<&Session>) -> Result<Rules> {
     let (system, failed) = (&run.system, |error: Error| NothingRan(secrets::hidden(format!("{error:#}"))));
     let mut rules = match &system.test.declared {
         Some(declared) => declared.rules(&open.cluster, &open.serving(), &run.logs()).map_err(failed)?,
         None => Vec::new(),
     };
-    if let Some(program) = system.test.program.as_ref().filter(|_| open.program.is_none()) {
+    if system.test.program.is_some() {
         let first = open.serving().nodes.first().context("no node serves clients")?.node.clone();
-        let running = system.environment.running().cloned();
-        let session = program.start(
-            (&open.cluster.nodes, &first),
-            move |node| running.as_ref().map_or(node.ip, |running| running.client_ip(node)),
-            run.config.seed,
-            system.spec.op_timeout,
-            &open.lasting_logs(),
-            &run.ledger,
-        )?;
+        open.program = match &open.program {
+            Some(running) => Some(running.on(&first)),
+            None => system.start_program(
+                &open.cluster,
+                &first,
+                run.config.seed,
+                &open.lasting_logs(),
+                &run.ledger,
+            )?,
+        };
+    }
+    if let Some(session) = &open.program {
         tokio::select! {
             done = session.set_up(system.target.ready_within()) => {
                 done.context("the set-up of the test program failed").map_err(failed)?;
             }
             () = run.stop.requested() => bail!("interrupted during the set-up of the test program"),
         }
-        open.program = Some(session);
+        rules.extend(session.rules(&open.serving().nodes));
     }
-    rules.extend(open.program.iter().flat_map(|session| session.rules(&open.serving().nodes)));
+    if let Some(commands) = commands {
+        tokio::select! {
+            biased;
+            of_suites = commands.rules_of_suites() => rules.extend(of_suites.map_err(failed)?),
+            () = run.stop.requested() => bail!("interrupted while the suites ran without faults"),
+        }
+    }
     Ok(Rules::new(rules, run.ledger.clone(), procedures::gate(run).cloned().unwrap_or_default()))
 }
 

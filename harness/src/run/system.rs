@@ -1,6 +1,6 @@
 //! The system that a test names: its target, the target's options, and the environment of its nodes.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,13 +9,13 @@ use squall_checkers::Unknown;
 use squall_nemeses::{Effects, FaultSpec};
 use squall_refkv::catalog::BUGS;
 use squall_results::Tested;
-use squall_targets::Target;
 use squall_targets::systems::file::{IN_PLACE, file_of, is_compose};
 use squall_targets::systems::maelstrom;
 use squall_targets::target::{Contents, Secrets, TargetOptions};
-use squall_targets::user_test::UserTest;
 use squall_targets::user_test::commands::COMMANDS;
-use squall_targets::user_test::program::ACTIONS;
+use squall_targets::user_test::program::{ACTIONS, Session};
+use squall_targets::user_test::{Ledger, UserTest};
+use squall_targets::{Cluster, Node, Target};
 
 use crate::Squall;
 use crate::controller::key_cleanup::OwnKeys;
@@ -109,6 +109,36 @@ impl System {
         warnings
     }
 
+    /// Starts the test program, if there is one. Its log is in the folder of the `first` node.
+    pub(super) fn start_program(
+        &self,
+        cluster: &Cluster,
+        first: &Node,
+        seed: u64,
+        logs: &Path,
+        ledger: &Ledger,
+    ) -> Result<Option<Session>> {
+        let Some(program) = &self.test.program else { return Ok(None) };
+        let running = self.environment.running().cloned();
+        let locate = move |node: &Node| running.as_ref().map_or(node.ip, |running| running.client_ip(node));
+        program.start((&cluster.nodes, first), locate, seed, self.spec.op_timeout, logs, ledger).map(Some)
+    }
+
+    /// Starts the stand-ins for outside services. Returns the test program, if it had to start for them.
+    pub(super) fn start_stand_ins(
+        &self,
+        cluster: &Cluster,
+        seed: u64,
+        logs: &Path,
+        ledger: &Ledger,
+    ) -> Result<Option<Session>> {
+        let program = match self.test.outside.has_handlers() {
+            true => self.start_program(cluster, &cluster.nodes[0].node, seed, logs, ledger)?,
+            false => None,
+        };
+        self.test.outside.serve(cluster, program.as_ref()).map(|()| program)
+    }
+
     /// The op sets that the target's clients and the test program support.
     pub(crate) fn op_sets(&self) -> Vec<&str> {
         self.has_actions()
@@ -192,6 +222,10 @@ pub(crate) fn system(squall: &Squall, spec: &TestSpec) -> Result<System> {
     target.set_op_timeout(spec.op_timeout);
     let test =
         UserTest::new(declared, spec.test.as_deref()).map_err(|error| NothingRan(format!("{error:#}")))?;
+    if !test.outside.is_empty() {
+        environment.require(Feature::OutsideServices)?;
+        test.outside.check(&environment.names()).map_err(BadArgument::of)?;
+    }
     Ok(System { name, target, environment, options, test, spec })
 }
 

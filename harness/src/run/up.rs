@@ -1,68 +1,195 @@
-//! `squall up`: a cluster without a workload. Its folder is laid out like that of a run, but has no history.
+//! `squall up`: a cluster without a workload. Its folder is laid out like that of a run, but has no history. Each
+//! scenario on it is a run of its own.
 
+use std::cell::RefCell;
+use std::net::TcpListener;
+use std::path::PathBuf;
 use std::time::SystemTime;
 
-use anyhow::Result;
-use squall_nemeses::registry::Entry;
-use squall_results::{Run, RunConfig, Timestamp};
-use tokio::sync::watch;
+use anyhow::{Result, anyhow};
+use serde_json::json;
+use squall_results::{Evidence, Run, RunConfig, RunData, Store, Timestamp};
+use squall_targets::Cluster;
+use squall_targets::agent::LogStamps;
+use squall_targets::target::Published;
+use squall_targets::user_test::Ledger;
 
-use super::System;
-use crate::controller::hold::{self, Held};
+use super::cluster::warm::{self, Past, Warm};
+use super::scenario::Scenario;
+use super::{Context, Options, Record, System, judge, record, start, store};
+use crate::controller::hold::socket::Request;
+use crate::controller::hold::{self, Control, Held, ManualFaults, Stage};
 use crate::controller::readiness::{print_warnings, start_target};
-use crate::controller::secrets;
+use crate::controller::{crashes, secrets};
+use crate::output::summary;
+use crate::signals::Stop;
+use crate::{Squall, seed};
 
 /// The subfolder of the results folder that holds the logs of these clusters.
 pub(crate) const FOLDER: &str = "up";
 
-/// Starts the system with these kinds of faults prepared, and holds it until `stop` turns true.
-pub(crate) async fn up(
-    system: &System,
-    prepared: &[String],
-    nemeses: &[Entry],
-    run: &Run,
-    mut stop: watch::Receiver<bool>,
-) -> Result<()> {
-    let System { name, target, environment, .. } = system;
-    let (started, version) = (Timestamp::now(), env!("CARGO_PKG_VERSION").to_owned());
-    let mut config = RunConfig {
-        version,
-        started,
-        target: name.clone(),
-        target_options: system.stored_options(),
-        nodes: environment.names(),
-        ..RunConfig::default()
-    };
-    let lock = std::fs::File::open(run.dir())?;
-    lock.lock()?;
-    config.set_tested(&system.tested());
-    config.set_zero(SystemTime::now());
-    run.write_config(&config)?;
-    let logs = run.dir().join("nodes");
-    secrets::register(system.secrets());
-    let _log_watch = secrets::LogWatch::start(&logs);
-    let cluster = environment.start(run.id(), &logs, prepared).await?;
-    hold::prepare(&cluster, environment).await;
-    let stamps = environment.stamp_logs(&cluster, run).await;
-    let _stamps = stamps.inspect_err(|error| eprintln!("warning  the log lines have no times: {error:#}"));
-    let held = Held { cluster: &cluster, target, environment, run, nemeses, prepared, of_run: None };
-    target.without_workload();
-    let started = tokio::select! {
-        started = start_target(target.as_ref(), &cluster, &logs) => Some(started),
-        _ = stop.wait_for(|&stop| stop) => None,
-    };
-    print_warnings(&target.warnings());
-    let ended = match started {
-        Some(Ok(())) => {
-            let width = cluster.nodes.iter().map(|handle| handle.name().len()).fold(8, usize::max);
-            for handle in &cluster.nodes {
-                println!("{:<width$} {}", handle.name(), handle.node.ip);
+/// A cluster to start and to hold.
+pub(crate) struct Up<'a> {
+    pub(crate) squall: &'a Squall,
+    pub(crate) system: &'a System,
+    /// The kinds of fault for which the nodes are prepared.
+    pub(crate) prepared: &'a [String],
+    pub(crate) folder: Run,
+    /// The store for the runs of scenarios.
+    pub(crate) store: &'a Store,
+    pub(crate) json: bool,
+}
+
+impl Up<'_> {
+    /// Starts the system, publishes these ports, and holds it until the stop.
+    pub(crate) async fn run(&self, ports: Vec<(Published, TcpListener)>, stop: Stop) -> Result<()> {
+        let (system, run) = (self.system, &self.folder);
+        let mut config = RunConfig {
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            started: Timestamp::now(),
+            target: system.name.clone(),
+            target_options: system.stored_options(),
+            nodes: system.environment.names(),
+            ..RunConfig::default()
+        };
+        let lock = std::fs::File::open(run.dir())?;
+        lock.lock()?;
+        config.set_tested(&system.tested());
+        config.set_zero(SystemTime::now());
+        run.write_config(&config)?;
+        secrets::register(system.secrets());
+        let _log_watch = secrets::LogWatch::start(&self.logs());
+        system.test.outside.prepare()?;
+        let cluster = system.environment.start(run.id(), &self.logs(), self.prepared).await?;
+        let ended = self.hold(&cluster, ports, stop).await;
+        cluster.close().await;
+        ended
+    }
+
+    fn logs(&self) -> PathBuf {
+        self.folder.dir().join("nodes")
+    }
+
+    async fn stamp_logs(&self, cluster: &Cluster) -> Option<LogStamps> {
+        let stamps = self.system.environment.stamp_logs(cluster, &self.folder).await;
+        stamps.inspect_err(|error| eprintln!("warning  the log lines have no times: {error:#}")).ok()?
+    }
+
+    /// Starts the target with the stand-ins of its outside services.
+    async fn start(&self, cluster: &Cluster, ledger: &Ledger) -> Result<Warm> {
+        let (target, logs) = (self.system.target.as_ref(), warm::hold(&self.logs()).ok());
+        let lasting = logs.as_ref().map_or_else(|| self.logs(), warm::path_of);
+        squall_targets::cluster::test_calls::exclude_programs();
+        let program = self.system.start_stand_ins(cluster, seed::fresh(), &lasting, ledger)?;
+        target.without_workload();
+        crashes::watch_logs(cluster, &target.crash_rules()).await;
+        start_target(target, cluster, &self.logs()).await?;
+        Ok(Warm::new(cluster.clone(), program, logs, self.logs()))
+    }
+
+    async fn hold(
+        &self,
+        cluster: &Cluster,
+        ports: Vec<(Published, TcpListener)>,
+        mut stop: Stop,
+    ) -> Result<()> {
+        let (System { target, environment, .. }, ledger) = (self.system, Ledger::default());
+        hold::prepare(cluster, environment).await;
+        let mut stamps = self.stamp_logs(cluster).await;
+        let started = tokio::select! {
+            started = self.start(cluster, &ledger) => started.map(Some),
+            () = stop.requested() => Ok(None),
+        };
+        let warnings = target.warnings();
+        print_warnings(&warnings);
+        let Some(mut warm) = started? else { return Ok(()) };
+        let (run, nemeses, prepared) = (&self.folder, &self.squall.nemeses, self.prepared);
+        let held = &Held { cluster, target, environment, run, nemeses, prepared, of_run: None };
+        let control = &mut Control::open(run.dir())?;
+        self.announce(held, control, ports)?;
+        loop {
+            let mut faults = ManualFaults::new(held).await?;
+            let asked = control.serve(&mut faults, Stage::Idle, stop.subscribe()).await;
+            faults.finish().await;
+            let Some((Request::Begin(name), connection)) = asked else { break };
+            drop(stamps);
+            let mut scenario = Scenario { name, held, control, asking: Some(connection), wants_json: false };
+            match self.perform(&mut scenario, warm, stop, &ledger).await {
+                Ok(Some(next)) => (warm, stop) = next,
+                Ok(None) => break,
+                Err(error) => {
+                    scenario.answer(Err(anyhow!("{error:#}"))).await;
+                    return Err(error);
+                }
             }
-            println!("folder   {}", run.dir().display());
-            held.hold(stop).await.map(drop)
+            stamps = self.stamp_logs(cluster).await;
         }
-        failed => failed.unwrap_or(Ok(())),
-    };
-    cluster.close().await;
-    ended
+        print_warnings(&Vec::from_iter(target.warnings().into_iter().filter(|it| !warnings.contains(it))));
+        Ok(())
+    }
+
+    /// Publishes the ports, and prints how to reach the cluster.
+    fn announce(
+        &self,
+        held: &Held<'_>,
+        control: &mut Control,
+        ports: Vec<(Published, TcpListener)>,
+    ) -> Result<()> {
+        let publish =
+            |(it, listener): (Published, _)| Ok((control.publish(listener, it.replicas(held.cluster))?, it));
+        let (ports, nodes) =
+            (ports.into_iter().map(publish).collect::<Result<Vec<_>>>()?, &held.cluster.nodes);
+        if self.json {
+            let nodes = Vec::from_iter(nodes.iter().map(|it| json!({ "name": it.name(), "ip": it.node.ip })));
+            let ports =
+                ports.iter().map(|(at, it)| json!({ "service": it.service, "port": it.port, "address": at }));
+            let folder = std::path::absolute(self.folder.dir())?.display().to_string();
+            // One line, because the reader cannot wait for the end of the output.
+            println!("{}", json!({ "folder": folder, "nodes": nodes, "ports": Vec::from_iter(ports) }));
+        } else {
+            let width = nodes.iter().map(|handle| handle.name().len()).fold(8, usize::max);
+            nodes.iter().for_each(|handle| println!("{:<width$} {}", handle.name(), handle.node.ip));
+            ports.iter().for_each(|(at, it)| println!("port     {at} leads to {}:{}", it.service, it.port));
+            println!("folder   {}", self.folder.dir().display());
+        }
+        held.introduce(&[]);
+        Ok(())
+    }
+
+    /// The phases of a scenario. Gives the stack and the stop back, unless the cluster has ended.
+    async fn perform(
+        &self,
+        scenario: &mut Scenario<'_>,
+        warm: Warm,
+        stop: Stop,
+        ledger: &Ledger,
+    ) -> Result<Option<(Warm, Stop)>> {
+        let (plan, options) = (
+            scenario.plan(self.squall, self.system, self.store)?,
+            Options { quiet: true, ..Options::default() },
+        );
+        let (run, mut record): (_, Record) =
+            Context::new(&plan, options, self.store, stop, ledger.clone(), warm.past.clone())?;
+        let (mut open, ready) = match start::start(&run, plan, Some(warm), &mut record).await {
+            Ok(started) => started,
+            Err(error) => return run.abandon(error).map(|_| None),
+        };
+        record::record(&run, &mut open, ready, Some(scenario), &mut record).await?;
+        ledger.renew();
+        let verdict = judge::judge(&run, &mut open, &mut record).await?;
+        let warm = match open.is_open() {
+            true => {
+                Some(Warm::keep(open, Past::of_healing(&run, &record), Some(self.logs()), &mut record).await?)
+            }
+            false => None,
+        };
+        let lines = RefCell::new(Vec::new());
+        let print = |data: &RunData, report, _| {
+            summary::told(data, report, None, scenario.wants_json)
+                .map(|text| lines.borrow_mut().push(text.trim_end().to_owned()))
+        };
+        let exit = store::finish(&run, record, &verdict, Evidence::default(), None, &print)?;
+        scenario.answer(Ok((lines.take(), exit))).await;
+        Ok(warm.map(|warm| (warm, run.stop)))
+    }
 }

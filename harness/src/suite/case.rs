@@ -21,6 +21,8 @@ pub(super) struct Case {
     pub(super) spec: TestSpec,
     /// The flags as the suite spells them: `--dry-run` prints them, and `--resume` recognises the test by them.
     pub(super) words: Vec<String>,
+    /// The text of its schedule, if the suite has that as a table.
+    pub(super) schedule: Option<String>,
     /// At least one run must find one of these anomalies; `any` matches every anomaly. If empty, every run must be
     /// valid.
     pub(super) finds: Vec<String>,

@@ -1,10 +1,13 @@
 //! User-defined suites: TOML files whose lists expand into a matrix of tests.
 
+use std::collections::BTreeMap;
+use std::fs;
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::path::Path;
 
-use anyhow::Result;
+use anyhow::{Context as _, Result};
 use squall_checkers::Unknown;
-use squall_results::ANY_ANOMALY;
+use squall_results::{ANY_ANOMALY, Store};
 use squall_targets::target::TargetOptions;
 use toml::de::{DeTable, DeValue};
 use toml::{Table, Value};
@@ -12,6 +15,7 @@ use toml::{Table, Value};
 use super::case::{Case, redacted};
 use super::names::{default_runs, make_distinct};
 use super::{Options, Suite};
+use crate::TestSpec;
 use crate::environment::Feature;
 use crate::exit::{BadArgument, Exit};
 use crate::run::plan;
@@ -20,7 +24,8 @@ use crate::run::plan;
 const OWN: [&str; 6] = ["name", "expect", "runs", "strict", "test", "options"];
 
 /// Alternative keys for flags, mostly plurals that suit a list of values.
-const ALIASES: [(&str, &str); 8] = [
+const ALIASES: [(&str, &str); 9] = [
+    ("program", "test"),
     ("targets", "target"),
     ("workloads", "workload"),
     ("fault", "nemesis"),
@@ -35,7 +40,7 @@ const ALIASES: [(&str, &str); 8] = [
 const RESERVED: [&str; 5] = ["results", "json", "quiet", "dry-run", "help"];
 
 /// Flags whose value may be a file, which is then looked up in the suite's folder.
-const FILES: [&str; 3] = ["target", "schedule", "running"];
+const FILES: [&str; 4] = ["target", "schedule", "running", "test"];
 
 /// The maximum number of tests that the lists of one table may expand into.
 const MATRIX_MAX: usize = 10_000;
@@ -56,6 +61,7 @@ pub(crate) fn run(path: &Path, mut options: Options<'_>) -> Result<Exit> {
     for case in parse(&text, path.parent().unwrap_or(Path::new(""))).map_err(wrong)? {
         let name = case.name.clone();
         let wrong = |error: anyhow::Error| wrong(format!("{name}: {error:#}"));
+        let case = with_schedule_file(case, options.store).map_err(wrong)?;
         let case = case.parsed(options.parse).map_err(|error| wrong(error.into()))?;
         let plan = plan(options.squall, &case.spec, options.store, 0).map_err(wrong)?;
         shares_cluster |= !plan.system.environment.has(Feature::ParallelRuns);
@@ -70,6 +76,66 @@ pub(crate) fn run(path: &Path, mut options: Options<'_>) -> Result<Exit> {
     let name = path.file_stem().map_or_else(|| "suite".into(), |stem| stem.to_string_lossy().into_owned());
     Ok(super::run(&Suite { title: name.clone(), name, columns: vec!["test", "expected"], cases }, &options)?
         .1)
+}
+
+/// Moves a schedule that the suite has as a table into a file, which runs need. Its name depends only on its text.
+fn with_schedule_file(mut case: Case, store: &Store) -> Result<Case> {
+    if let Some(text) = &case.schedule {
+        let folder = store.dir().join("suites/schedules");
+        let path =
+            folder.join(format!("{:016x}.toml", BuildHasherDefault::<DefaultHasher>::new().hash_one(text)));
+        // Another suite may be reading it.
+        let unfinished = path.with_extension(std::process::id().to_string());
+        let written = fs::create_dir_all(&folder).and_then(|()| fs::write(&unfinished, text));
+        written
+            .and_then(|()| fs::rename(unfinished, &path))
+            .with_context(|| format!("writing {}", path.display()))?;
+        case.words.extend(["--schedule".to_owned(), path.display().to_string()]);
+    }
+    Ok(case)
+}
+
+/// The text of a suite in `folder` with one test, which must be valid in all its runs. `schedule` may be empty.
+pub(crate) fn of_test(
+    name: &str,
+    spec: &TestSpec,
+    schedule: &str,
+    runs: u32,
+    folder: &Path,
+) -> Result<String> {
+    let repeated = |value: Value| if value.is_array() { Value::Array(vec![value]) } else { value };
+    let mut table = Table::from_iter([("runs".to_owned(), runs.into())]);
+    for (flag, value) in (TestSpec { options: Vec::new(), ..spec.clone() }).to_toml().parse::<Table>()? {
+        let file =
+            value.as_str().filter(|_| FILES.contains(&flag.as_str())).and_then(|it| seen_from(folder, it));
+        table.insert(
+            if flag == "test" { "program".to_owned() } else { flag },
+            file.map_or(repeated(value), Into::into),
+        );
+    }
+    let mut options = BTreeMap::<&str, Vec<&str>>::new();
+    spec.options
+        .iter()
+        .filter_map(|it| it.split_once('='))
+        .for_each(|(key, it)| options.entry(key).or_default().push(it));
+    let value = |all: Vec<&str>| if let [only] = all[..] { only.into() } else { repeated(all.into()) };
+    let options = Table::from_iter(options.into_iter().map(|(key, all)| (key.to_owned(), value(all))));
+    table.extend((!options.is_empty()).then(|| ("options".to_owned(), options.into())));
+    if !schedule.is_empty() {
+        table.remove("nemesis");
+        table.insert("schedule".to_owned(), schedule.parse::<Table>()?.into());
+    }
+    Ok(format!("name = {}\n{table}", Value::from(name)))
+}
+
+/// The relative path from a folder to a file, if both exist.
+fn seen_from(folder: &Path, file: &str) -> Option<String> {
+    let (folder, file) =
+        (folder.canonicalize().ok()?, std::path::absolute(file).ok().filter(|it| it.is_file())?);
+    let file = file.parent()?.canonicalize().ok()?.join(file.file_name()?);
+    let (up, rest) =
+        folder.ancestors().enumerate().find_map(|(up, it)| Some((up, file.strip_prefix(it).ok()?)))?;
+    Some("../".repeat(up) + rest.to_str()?)
 }
 
 fn parse(text: &str, folder: &Path) -> Result<Vec<Case>, String> {
@@ -93,7 +159,7 @@ fn parse(text: &str, folder: &Path) -> Result<Vec<Case>, String> {
         all.retain(|common, _| !test.keys().any(|own| own != common && flag_of(own) == flag_of(common)));
         for (key, value) in test {
             match (all.get_mut(&key), value) {
-                (Some(Value::Table(options)), Value::Table(own)) => options.extend(own),
+                (Some(Value::Table(options)), Value::Table(own)) if key == "options" => options.extend(own),
                 (_, value) => drop(all.insert(key, value)),
             }
         }
@@ -101,7 +167,7 @@ fn parse(text: &str, folder: &Path) -> Result<Vec<Case>, String> {
         cases.extend(matrix(&all, Path::new(""))?);
         words.extend(matrix(&all, folder)?.into_iter().map(|case| case.words));
     }
-    if cases.iter().all(|case| case.words.is_empty()) {
+    if cases.iter().all(|case| case.words.is_empty() && case.schedule.is_none()) {
         return Err("the suite has no tests: add one, such as target = \"etcd\"".to_owned());
     }
     make_distinct(&mut cases);
@@ -174,6 +240,7 @@ fn matrix(table: &Table, folder: &Path) -> Result<Vec<Case>, String> {
         runs,
         until_found: true,
         strict,
+        schedule: table.get("schedule").and_then(Value::as_table).map(Table::to_string),
         ..Case::default()
     };
     Ok(rows.into_iter().map(case).collect())
@@ -227,7 +294,9 @@ fn axes(table: &Table, folder: &Path) -> Result<Vec<Vec<Choice>>, String> {
     let mut axes = Vec::new();
     for (key, value) in table.iter().filter(|(key, _)| !OWN.contains(&key.as_str())) {
         let flag = flag_of(key);
-        if RESERVED.contains(&flag.as_str()) {
+        if flag == "schedule" && value.is_table() {
+            continue;
+        } else if RESERVED.contains(&flag.as_str()) {
             return Err(format!("{key} cannot be set in a suite: give --{flag} to squall suite"));
         }
         if let Some(other) = table.keys().find(|other| *other != key && flag_of(other) == flag) {
@@ -260,8 +329,11 @@ fn axes(table: &Table, folder: &Path) -> Result<Vec<Vec<Choice>>, String> {
     Ok(axes)
 }
 
-/// One choice for each item of a list, or a single choice for a scalar.
+/// One choice for each item of a list, or a single choice for a scalar. One list inside a list repeats the flag.
 fn choices(value: &Value, key: &str, words: impl Fn(&str) -> Vec<String>) -> Result<Vec<Choice>, String> {
+    if let Some([together @ Value::Array(_)]) = value.as_array().map(Vec::as_slice) {
+        return Ok(vec![(None, scalars(together, key)?.iter().flat_map(|text| words(text)).collect())]);
+    }
     let texts = scalars(value, key)?;
     let name = |text: &str| {
         let option = format!("{key}={text}");
@@ -368,6 +440,20 @@ mod tests {
         std::fs::write(&file, "").unwrap();
         let case = parse("target = \"db.toml\"", dir.path()).unwrap().remove(0);
         assert_eq!((case.name.as_str(), Path::new(&case.words[1])), ("--target db.toml", &*file));
+    }
+
+    #[test]
+    fn a_written_suite_has_the_test_that_it_was_made_from() {
+        let flags =
+            "--test t.py --sticky --checker a --checker b -o profile=a -o profile=b -o var.A=1 --seed 1f";
+        let (spec, schedule) =
+            (TestSpec::from_flags(flags.split(' ')).unwrap(), "[[step]]\nfault = \"kill\"\n");
+        let [case] = &cases(&of_test("a \"b\"", &spec, schedule, 2, Path::new(".")).unwrap())[..] else {
+            panic!()
+        };
+        assert_eq!(TestSpec::from_flags(&case.words).unwrap(), spec);
+        assert_eq!((&*case.name, case.runs, case.schedule.as_deref()), ("a \"b\"", 2, Some(schedule)));
+        assert_eq!(seen_from(Path::new("src/cli"), "Cargo.toml").unwrap(), "../../Cargo.toml");
     }
 
     #[test]

@@ -99,6 +99,9 @@ pub struct Header {
     /// The reasons why the result is incomplete, such as a missing shard.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
+    /// The warning of a run about outside names for which nothing answered.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unanswered: Option<String>,
     /// The maximum number of runs to keep per finding; `None` keeps all.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub keep_per_finding: Option<usize>,

@@ -234,7 +234,10 @@ impl RunConfig {
         if self.argv.is_empty() && !self.nemeses.is_empty() {
             words.extend(["-n".into(), self.nemeses.join(",")]);
         }
-        if !words.iter().any(|word| word == "--seed" || word.starts_with("--seed=")) {
+        // The command of a scenario only starts its cluster.
+        if self.workload != Origin::SCENARIO
+            && !words.iter().any(|word| word == "--seed" || word.starts_with("--seed="))
+        {
             words.extend(["--seed".into(), seed_hex(self.seed)]);
         }
         words.iter().map(|word| shell_quoted(word)).collect::<Vec<_>>().join(" ")

@@ -1,4 +1,4 @@
-//! `squall logs`, `ops`, `up`, `shell`, `exec` and `fault`.
+//! `squall logs`, `ops`, `up`, `shell`, `exec`, `fault` and `port`.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -52,9 +52,18 @@ fn parse_around(text: &str) -> Result<Around, String> {
 pub(crate) struct UpArgs {
     #[command(flatten)]
     pub(crate) flags: SpecArgs<OfSystem>,
-    /// Faults to prepare the nodes for, without injecting them. `power`, `disk` and `clock` need this preparation.
+    /// Faults to prepare the nodes for, without injecting them. `call`, `power`, `disk` and `clock` need this.
     #[arg(long, short, help_heading = Group::Faults.heading(), value_name = "NAME,..", default_value = "none")]
     pub(crate) nemesis: String,
+    /// Test program with rules for scenarios and handlers for outside services, instead of that of the target.
+    #[arg(long, value_name = "PROGRAM")]
+    pub(crate) test: Option<String>,
+    /// Publish the target's `ports` on 127.0.0.1 of this machine.
+    #[arg(long)]
+    pub(crate) publish: bool,
+    /// End when standard input closes, as it does when the program that started squall is killed.
+    #[arg(long)]
+    pub(crate) attached: bool,
 }
 
 /// Selects a held cluster: one that `squall up` or `squall test --hold` keeps running.
@@ -96,9 +105,31 @@ pub(crate) struct ExecArgs {
 /// `squall fault`.
 #[derive(Debug, Args)]
 pub(crate) struct FaultArgs {
-    /// Faults as in `squall test -n`, or `heal`. Without any, the active faults are listed.
+    /// Faults as in `squall test -n`, `heal` for all, or `heal:FAULT` for one. Without any, the active faults are
+    /// listed.
     #[arg(value_name = "FAULT|heal")]
     pub(crate) faults: Vec<String>,
+    /// Begin a scenario: a run in which your own script acts, and to which rules and crash detection apply.
+    #[arg(long, value_name = "NAME")]
+    pub(crate) begin: Option<String>,
+    /// End the scenario, and print its verdict as `squall test` does.
+    #[arg(long, conflicts_with_all = ["begin", "faults"])]
+    pub(crate) end: bool,
+    /// With --end, record that the script has failed.
+    #[arg(long, value_name = "MESSAGE", requires = "end", allow_hyphen_values = true)]
+    pub(crate) failed: Option<String>,
+    #[command(flatten)]
+    pub(crate) held: ClusterArg,
+}
+
+/// `squall port`.
+#[derive(Debug, Args)]
+pub(crate) struct PortArgs {
+    /// The node, or a service whose replicas take turns.
+    pub(crate) node: String,
+    /// The TCP port there.
+    #[arg(value_parser = clap::value_parser!(u16).range(1..))]
+    pub(crate) port: u16,
     #[command(flatten)]
     pub(crate) held: ClusterArg,
 }

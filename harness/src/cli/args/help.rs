@@ -12,13 +12,13 @@ type Listed = (&'static str, &'static [&'static str]);
 const COMMANDS: [(&str, &[Listed]); 5] = [
     ("Test a system", &[("demo", &[]), ("test", &[]), ("hunt", &[]), ("suite", &[]), ("compare", &[])]),
     ("Understand a finding", &[
-        ("rerun", &[]), ("shrink", &[]), ("logs", QUIET), ("ops", QUIET), ("points", QUIET), ("up", NO_OUTPUT),
-        ("shell", NO_OUTPUT), ("exec", NO_OUTPUT), ("fault", QUIET), ("explain", ALL),
+        ("rerun", &[]), ("shrink", &[]), ("logs", QUIET), ("ops", QUIET), ("points", QUIET), ("up", QUIET),
+        ("shell", NO_OUTPUT), ("exec", NO_OUTPUT), ("fault", QUIET), ("port", NO_OUTPUT), ("explain", ALL),
     ]),
     ("Histories", &[("check", QUIET), ("export", NO_OUTPUT)]),
     ("Results", &[("runs", QUIET), ("report", NO_OUTPUT), ("serve", NO_OUTPUT), ("known", QUIET), ("merge", QUIET)]),
     ("Set-up", &[
-        ("doctor", &[]), ("list", &["results", "quiet"]), ("new", ALL), ("client", QUIET), ("heal", NO_OUTPUT),
+        ("doctor", &[]), ("list", &["results", "quiet"]), ("new", NO_OUTPUT), ("client", QUIET), ("heal", NO_OUTPUT),
         ("completions", ALL), ("man", ALL),
     ]),
 ];

@@ -139,8 +139,13 @@ or, if the node runs an image, inside that image with the user, variables and wo
   squall fault partition:n1
   squall fault kill:n2 pause:n3
   squall fault                       list the faults in force
+  squall fault heal:kill:n2          exits with 2 if it never took effect
   squall fault heal")]
     Fault(FaultArgs),
+    /// Print a local address that leads to a port of a held cluster.
+    #[command(after_help = "Example:
+  squall port api 8080")]
+    Port(PortArgs),
     /// List the crash points of a run: where nodes write, sync or send.
     #[command(after_help = "Examples:
   squall test -t etcd -n kill --points     record them

@@ -1,30 +1,43 @@
-//! `squall up`, and the commands for a held cluster: `shell`, `exec` and `fault`.
+//! `squall up`, and the commands for a held cluster: `shell`, `exec`, `fault` and `port`.
 
 use std::ffi::OsString;
-use std::io::{self, ErrorKind};
+use std::io::{self, ErrorKind, IsTerminal as _};
+use std::net::TcpListener;
 use std::path::PathBuf;
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Context as _, Result, bail, ensure};
 use squall_checkers::history::node_names;
+use squall_checkers::history::text::shortened;
 use squall_nemeses::{NodeNames, Setting};
 use squall_results::{Run, Store, Timestamp};
+use squall_targets::Unavailable;
 use squall_targets::cluster::local::{self};
+use squall_targets::target::Published;
 
-use crate::Squall;
-use crate::cli::args::{ClusterArg, FaultArgs, UpArgs};
+use crate::cli::args::{ClusterArg, FaultArgs, PortArgs, UpArgs};
 use crate::cli::{Ended, create_results_dir, runtime};
 use crate::controller::hold::socket::{self, Reply, Request};
 use crate::exit::{BadArgument, Exit, NothingRan};
 use crate::run;
+use crate::run::up::Up;
 use crate::signals::{SecondSignal, Stop};
+use crate::{Squall, TestSpec};
 
-pub(in crate::cli) fn up(squall: &Squall, args: &UpArgs, store: &Store) -> Result<Ended> {
-    let spec = &args.flags.spec;
+/// The length at which the message of a failed scenario is cut.
+const FAILURE_CHARS: usize = 2000;
+
+pub(in crate::cli) fn up(squall: &Squall, args: &UpArgs, store: &Store, json: bool) -> Result<Ended> {
+    ensure!(
+        !args.attached || !io::stdin().is_terminal(),
+        BadArgument::of("--attached needs a pipe as its input")
+    );
+    let spec = &TestSpec { test: args.test.clone(), ..args.flags.spec.clone() }.nemesis(&args.nemesis);
     let system = run::system(squall, spec)?;
     let setting = Setting::of(Some(system.target.as_ref()), system.environment.names().len(), spec.interval);
     let schedule =
         NodeNames::new(system.environment.names()).scope(|| squall.schedule_of_list(&args.nemesis, &setting));
     let prepared = schedule.map_err(BadArgument::of)?.preparations(0);
+    let ports = if args.publish { listen(system.target.facts().ports)? } else { Vec::new() };
     create_results_dir(store)?;
     // Name the folder before entering the cell: inside their cells, all controllers have the same pid.
     let folder = store.dir().join(run::up::FOLDER).join(format!(
@@ -38,9 +51,33 @@ pub(in crate::cli) fn up(squall: &Squall, args: &UpArgs, store: &Store) -> Resul
     std::fs::create_dir_all(&folder).with_context(|| format!("cannot create {}", folder.display()))?;
     runtime()?.block_on(async {
         let stop = Stop::on_signal("healing faults and ending the cluster", SecondSignal::Exit)?;
-        run::up::up(&system, &prepared, &squall.nemeses, &Run::at(&folder), stop.subscribe()).await
+        if args.attached {
+            let requested = stop.requester();
+            // The runtime would wait for a blocking task when it ends.
+            std::thread::spawn(move || {
+                (io::copy(&mut io::stdin(), &mut io::sink()), requested.send_replace(true))
+            });
+        }
+        Up { squall, system: &system, prepared: &prepared, folder: Run::at(&folder), store, json }
+            .run(ports, stop)
+            .await
     })?;
     Ok(Ended::Exit(Exit::Valid))
+}
+
+/// Takes these ports on the machine's loopback. It must happen before the cell is entered.
+fn listen(ports: Vec<Published>) -> Result<Vec<(Published, TcpListener)>> {
+    let other_way = "`squall port NODE PORT` publishes any port under a free number";
+    ensure!(!ports.is_empty(), BadArgument(format!("--publish: the target has no `ports`; {other_way}")));
+    let listen = |port: Published| {
+        let number = port.on_host.unwrap_or(0);
+        let why = |error| {
+            Unavailable::new(format!("{} cannot have 127.0.0.1:{number}: {error}", port.service), other_way)
+        };
+        let listener = local::forward::on_loopback(number).map_err(why)?;
+        Ok((port, listener))
+    };
+    ports.into_iter().map(listen).collect()
 }
 
 /// Sends a request to the cluster named by `--cluster`, or else to the only held cluster.
@@ -113,13 +150,35 @@ pub(in crate::cli) fn exec(
     Ok(Ended::Code(code as u8))
 }
 
-pub(in crate::cli) fn fault(args: &FaultArgs, store: &Store, json: bool) -> Result<Exit> {
-    let mut all = Vec::new();
+/// Sends one request, and prints its reply.
+fn tell(held: &ClusterArg, store: &Store, request: &Request) -> Result<Ended> {
+    let Reply { done, code, .. } = ask(held, store, request)?.0;
+    println!("{}", done.map_err(BadArgument)?.join("\n"));
+    Ok(Ended::Code(code))
+}
+
+pub(in crate::cli) fn port(args: PortArgs, store: &Store) -> Result<Ended> {
+    tell(&args.held, store, &Request::Port { node: args.node, port: args.port })
+}
+
+pub(in crate::cli) fn fault(args: &FaultArgs, store: &Store, json: bool) -> Result<Ended> {
+    if args.end {
+        let failed = args.failed.as_ref().map(|message| shortened(message, FAILURE_CHARS));
+        return tell(&args.held, store, &Request::End { failed, json });
+    }
     let items = args.faults.iter().flat_map(|list| squall_nemeses::registry::items(list));
-    let request = |item: &str| if item == "heal" { Request::Heal } else { Request::Inject(item.to_owned()) };
-    let requests = items.map(request).chain(args.faults.is_empty().then_some(Request::Describe));
+    let request = |item: &str| match item.strip_prefix("heal:") {
+        Some(fault) => Request::HealOne(fault.to_owned()),
+        None if item == "heal" => Request::Heal,
+        None => Request::Inject(item.to_owned()),
+    };
+    let mut requests =
+        Vec::from_iter(args.begin.clone().map(Request::Begin).into_iter().chain(items.map(request)));
+    requests.extend(requests.is_empty().then_some(Request::Describe));
+    let (mut all, mut worst) = (Vec::new(), 0);
     for request in requests {
-        let lines = ask(&args.held, store, &request)?.0.done.map_err(BadArgument)?;
+        let Reply { done, code, .. } = ask(&args.held, store, &request)?.0;
+        let lines = done.map_err(BadArgument)?;
         if !json {
             println!(
                 "{}",
@@ -127,9 +186,10 @@ pub(in crate::cli) fn fault(args: &FaultArgs, store: &Store, json: bool) -> Resu
             );
         }
         all.extend(lines);
+        worst = worst.max(code);
     }
     if json {
         println!("{}", serde_json::to_string_pretty(&all)?);
     }
-    Ok(Exit::Valid)
+    Ok(Ended::Code(worst))
 }

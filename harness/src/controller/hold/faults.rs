@@ -1,85 +1,206 @@
-//! The faults that a user injects into a held cluster. Each kind has a separate journal in `manual-faults/`.
+//! The faults that a user injects into a held cluster. Outside of a scenario, each kind has a separate journal in
+//! `manual-faults/`.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use anyhow::{Context as _, Result, bail};
-use rand_chacha::ChaCha8Rng;
-use rand_chacha::rand_core::SeedableRng as _;
 use squall_checkers::Op;
-use squall_nemeses::{Chaos, FaultSpec, Journal, NodeNames, Package, Scene, Setting};
+use squall_nemeses::{
+    Chaos, Effects, Journal, ManualFault, NodeNames, Scene, Schedule, Setting, Triggers, recovery,
+};
+use tokio::task::JoinSet;
 
 use super::Held;
+use crate::controller::points::{self, Points};
+use crate::controller::secrets;
 use crate::seed;
 
-pub(super) struct ManualFaults<'a> {
-    held: &'a Held<'a>,
+pub(crate) struct ManualFaults<'a> {
+    pub(super) held: &'a Held<'a>,
     start: Instant,
+    /// The nemeses of a scenario, which take all kinds.
+    of_scenario: Option<Chaos>,
     kinds: BTreeMap<String, Chaos>,
+    /// The faults that are armed or in force, each with the error of an injection at its call.
+    open: Vec<(ManualFault, Option<String>)>,
+    points: Option<Points>,
+    pub(super) triggers: Triggers,
+    /// The task that follows the agents, unless a run does.
+    following: JoinSet<()>,
 }
 
 impl<'a> ManualFaults<'a> {
-    pub(super) fn new(held: &'a Held<'a>) -> ManualFaults<'a> {
+    pub(crate) async fn new(held: &'a Held<'a>) -> Result<ManualFaults<'a>> {
         // Times in the journals are relative to the run's time 0, as in the history and the logs.
         let zero_ns = held.run.config().ok().and_then(|config| config.zero_unix_ns());
         let since = zero_ns.and_then(|ns| (UNIX_EPOCH + Duration::from_nanos(ns)).elapsed().ok());
         let start = since.and_then(|since| Instant::now().checked_sub(since)).unwrap_or_else(Instant::now);
-        ManualFaults { held, start, kinds: BTreeMap::new() }
+        let points = points::renew(held.cluster, held.prepared).await?;
+        let points =
+            points.then(|| Points { start, ..Points::new(Triggers::default(), held.target, held.cluster) });
+        let mut faults = ManualFaults::with(held, start, None, points.clone());
+        if let Some(points) = points {
+            points.begin(held.cluster).await?;
+            faults.following.spawn(points.watch(Duration::MAX));
+        }
+        Ok(faults)
     }
 
-    /// The active faults, including those of the run.
-    pub(super) async fn in_force(&self) -> Vec<String> {
+    /// Faults for a run that has begun at `start`, and that follows these points itself.
+    pub(crate) fn with(
+        held: &'a Held<'a>,
+        start: Instant,
+        of_scenario: Option<Chaos>,
+        points: Option<Points>,
+    ) -> ManualFaults<'a> {
+        let (kinds, open, following) = Default::default();
+        let triggers = points.as_ref().map(|points| points.triggers.clone()).unwrap_or_default();
+        ManualFaults { held, start, of_scenario, kinds, open, points, triggers, following }
+    }
+
+    fn all_nemeses(&self) -> impl Iterator<Item = &Chaos> {
+        self.of_scenario.iter().chain(self.kinds.values().filter(|_| self.of_scenario.is_none()))
+    }
+
+    /// The active and the armed faults, including those of the run.
+    pub(crate) async fn in_force(&self) -> Vec<String> {
         let mut faults = Vec::new();
-        for chaos in self.held.of_run.into_iter().chain(self.kinds.values()) {
+        for chaos in self.held.of_run.into_iter().chain(self.all_nemeses()) {
             faults.extend(
                 chaos.in_force().await.iter().map(|intent| format!("{} {}", intent.fault, intent.what)),
             );
         }
+        faults.extend(
+            self.open.iter().filter(|(it, _)| it.is_armed()).map(|(it, _)| format!("{} (armed)", it.text())),
+        );
         faults
     }
 
-    /// Injects a fault given in the syntax of `-n`, and returns its receipt.
+    /// Injects a fault given in the syntax of `-n` and returns its receipt, or arms it if it waits for a call.
     pub(super) async fn inject(&mut self, item: &str) -> Result<String> {
-        let Held { cluster, target, run, nemeses, prepared, of_run, .. } = *self.held;
+        let Held { cluster, target, nemeses, prepared, of_run, .. } = *self.held;
         let setting = Setting::of(Some(target.as_ref()), cluster.nodes.len(), Duration::from_secs(1));
-        let names = NodeNames::new(cluster.names());
-        let package = names.scope(|| FaultSpec::from(item).resolve(nemeses)?.package(&setting))?;
-        let Package { name, mut nemesis, draw, prepare, .. } =
-            package.with_context(|| format!("{item} is not a fault"))?;
-        if prepare.iter().any(|kind| !prepared.iter().any(|done| done == kind)) {
-            bail!("{item} must be prepared before the target starts: start the cluster again with -n {item}");
+        let list = NodeNames::new(cluster.names()).scope(|| Schedule::of_list(item, &setting, nemeses))?;
+        let (exposed, seed) = (&cluster.without_last(target.spared_nodes()), seed::fresh());
+        let (mut fault, nemesis) =
+            ManualFault::new(list, prepared, &Scene { cluster: exposed, target: target.as_ref() }, seed)
+                .await?;
+        if self.of_scenario.is_some()
+            && !nemesis.stacks()
+            && let Some((other, _)) = self.open.iter().find(|(other, _)| other.kind() == fault.kind())
+        {
+            bail!("{item} would replace {}: heal that first", other.text());
         }
-        names.scope_async(nemesis.probe(&Scene { cluster, target: target.as_ref() })).await?;
-        let (ops, seed) = (nemesis.ops(), seed::fresh());
         if let Some(of_run) = of_run.filter(|_| !nemesis.stacks()) {
             // The new fault replaces the run's fault of the same kind. Ignore the result: the run may have no such
             // nemesis.
-            of_run.perform(&Op::new(ops.heal)).await;
+            of_run.perform(&Op::new(nemesis.ops().heal)).await;
         }
-        if !self.kinds.contains_key(&name) {
-            let journals = run.manual_faults_dir();
-            std::fs::create_dir_all(&journals)
-                .with_context(|| format!("cannot create {}", journals.display()))?;
-            let journal = Journal::create(&journals.join(format!("{name}.jsonl")), self.start)?;
-            self.kinds.insert(
-                name.clone(),
-                Chaos::new(vec![nemesis], journal, cluster.clone(), target.clone(), seed)?,
+        let chaos = self.chaos_for(fault.kind(), seed).await?;
+        chaos.adopt(nemesis, seed).await?;
+        let receipt = fault.begin(&chaos, &self.triggers, self.start.elapsed().as_nanos() as u64).await?;
+        self.open.push((fault, None));
+        if let Some(points) = &self.points {
+            points.flush().await?;
+        }
+        Ok(receipt)
+    }
+
+    async fn chaos_for(&mut self, kind: &str, seed: u64) -> Result<Chaos> {
+        let chaos = match self.kinds.get(kind).or(self.of_scenario.as_ref()) {
+            Some(chaos) => chaos.clone(),
+            None => {
+                let Held { cluster, target, run, .. } = *self.held;
+                let journals = run.manual_faults_dir();
+                std::fs::create_dir_all(&journals)
+                    .with_context(|| format!("cannot create {}", journals.display()))?;
+                // The faults before an earlier scenario keep their journals.
+                let names = [kind.to_owned()].into_iter().chain((2..).map(|nth| format!("{kind}-{nth}")));
+                let path = names
+                    .map(|name| journals.join(name + ".jsonl"))
+                    .find(|it| !it.exists())
+                    .unwrap_or_default();
+                Chaos::new(
+                    Vec::new(),
+                    Journal::create(&path, self.start)?,
+                    cluster.clone(),
+                    target.clone(),
+                    seed,
+                )?
+            }
+        };
+        chaos.hide_secrets_with(secrets::hidden).await;
+        self.kinds.insert(kind.to_owned(), chaos.clone());
+        Ok(chaos)
+    }
+
+    /// Injects the armed faults whose calls are being held.
+    pub(super) async fn advance(&mut self) {
+        for (fault, failure) in &mut self.open {
+            let (chaos, now_ns) = (&self.kinds[fault.kind()], self.start.elapsed().as_nanos() as u64);
+            if let Err(error) = fault.advance(chaos, &self.triggers, now_ns).await {
+                *failure = Some(format!("{error:#}"));
+            }
+        }
+    }
+
+    /// The faults that have not been healed, as they were written.
+    pub(crate) fn unhealed(&self) -> Vec<String> {
+        self.open.iter().map(|(fault, _)| fault.text().to_owned()).collect()
+    }
+
+    /// Waits until the nodes answer that no remaining fault may hinder. One that stays silent is left to the verdict.
+    async fn await_nodes(&self, healed: &[String]) {
+        let (Held { cluster, target, of_run, .. }, mut others) = (self.held, Vec::new());
+        for chaos in self.all_nemeses().chain(*of_run) {
+            others.extend(
+                chaos.in_force().await.into_iter().filter(|it| !it.effects().contains(Effects::DELAYS_CALL)),
             );
         }
-        let value = draw(&mut ChaCha8Rng::seed_from_u64(seed));
-        let done = self.kinds[&name].perform(&Op::new(ops.inject).value(value)).await;
-        if let Some(error) = done.error {
-            bail!(error);
-        }
-        let value = done.value.unwrap_or_default();
-        let [what, receipt] = ["what", "receipt"].map(|field| value[field].as_str().unwrap_or_default());
-        Ok(format!("injected {name} {what} (receipt: {receipt})"))
+        let is_free =
+            |name: &String| healed.contains(name) && others.iter().all(|it| !it.nodes.contains(name));
+        let awaited = cluster.only(|handle| others.is_empty() || is_free(&handle.node.name));
+        recovery(target.as_ref(), &awaited, target.ready_within() / 2).await;
+    }
+
+    /// Heals one fault, and waits until the nodes answer. Returns its receipt, or else a sentence that
+    /// says why it never took effect.
+    pub(crate) async fn heal_one(&mut self, item: &str) -> Result<Result<String, String>> {
+        let at = self.open.iter().rposition(|(fault, _)| fault.text() == item);
+        let (mut fault, failure) = self.open.remove(at.with_context(|| format!("{item} was not injected"))?);
+        let chaos = &self.kinds[fault.kind()];
+        fault.disarm(&self.triggers);
+        fault
+            .heal(chaos, self.open.iter().all(|(other, _)| other.kind() != fault.kind() || other.is_armed()))
+            .await?;
+        let journaled = fault.journaled(chaos).await;
+        self.await_nodes(journaled.as_ref().map_or(&[], |it| &it.nodes)).await;
+        let why = match (journaled, &self.points) {
+            (Some(it), _) if !it.healed && (it.confirmed || it.pending) => {
+                return Ok(Ok(format!("{item} lasts until the last of its kind is healed")));
+            }
+            (Some(it), _) if it.confirmed => {
+                return Ok(Ok(format!("healed {item} (receipt: {})", it.evidence())));
+            }
+            (Some(it), _) => it.evidence(),
+            (None, Some(points)) if failure.is_none() => {
+                let call = item.split_once('@').map_or("*>*", |(_, call)| call);
+                format!("its call was not made{}", points::nearest_of("calls", call, &points.keys().await))
+            }
+            (None, _) => failure.unwrap_or_default(),
+        };
+        Ok(Err(format!("the fault {item} never took effect: {why}")))
     }
 
     /// Heals the manual faults and, with `also_of_run`, the run's faults. Returns the receipts.
-    pub(super) async fn heal(&self, also_of_run: bool) -> Result<Vec<String>> {
+    pub(super) async fn heal(&mut self, also_of_run: bool) -> Result<Vec<String>> {
         let (mut healed, mut errors) = (Vec::new(), Vec::new());
-        for chaos in self.kinds.values().chain(self.held.of_run.filter(|_| also_of_run)) {
+        for (mut fault, _) in self.open.drain(..).filter(|(fault, _)| fault.is_armed()) {
+            fault.disarm(&self.triggers);
+            healed.push(format!("disarmed {}, whose call was not made", fault.text()));
+        }
+        for chaos in self.all_nemeses().chain(self.held.of_run.filter(|_| also_of_run)) {
             for (fault, receipt) in chaos.heal_all().await {
                 match receipt {
                     Ok(receipt) => healed.push(format!("healed {fault} (receipt: {})", receipt.evidence)),
@@ -88,5 +209,15 @@ impl<'a> ManualFaults<'a> {
             }
         }
         if errors.is_empty() { Ok(healed) } else { bail!(errors.join("; ")) }
+    }
+
+    /// Heals the manual faults at the end of a hold.
+    pub(crate) async fn finish(mut self) {
+        if let Some(points) = &self.points {
+            points.disarm().await;
+        }
+        if let Err(error) = self.heal(false).await {
+            eprintln!("warning  {error:#}");
+        }
     }
 }

@@ -1,5 +1,6 @@
 //! Keeps a cluster up until a signal, and serves `squall shell`, `exec` and `fault` meanwhile.
 
+mod control;
 mod faults;
 pub(crate) mod socket;
 
@@ -12,7 +13,8 @@ use squall_results::{Run, shell_quoted};
 use squall_targets::{Cluster, Target};
 use tokio::sync::watch;
 
-use self::faults::ManualFaults;
+pub(crate) use self::control::{Control, Stage};
+pub(crate) use self::faults::ManualFaults;
 use self::socket::{Listener, Reply, Request};
 use crate::environment::{Environment, Feature};
 
@@ -33,35 +35,15 @@ pub(crate) struct Held<'a> {
 impl Held<'_> {
     /// Serves requests until `stop` turns true, and then heals the faults that they injected. Returns whether a fault
     /// was injected or a command was run on a node.
-    pub(crate) async fn hold(&self, mut stop: watch::Receiver<bool>) -> Result<bool> {
-        let listener = Listener::bind(self.run.dir())?;
-        let (mut faults, mut was_touched) = (ManualFaults::new(self), false);
+    pub(crate) async fn hold(&self, stop: watch::Receiver<bool>) -> Result<bool> {
+        let (mut faults, mut control) = (ManualFaults::new(self).await?, Control::open(self.run.dir())?);
         self.introduce(&faults.in_force().await);
-        loop {
-            let accepted = tokio::select! {
-                accepted = listener.accept() => accepted,
-                _ = stop.wait_for(|&stop| stop) => break,
-            };
-            let Some((request, connection)) = accepted else { continue };
-            was_touched |= matches!(request, Request::Enter | Request::Inject(_));
-            let done = match request {
-                Request::Describe => Ok(faults.in_force().await),
-                Request::Enter => {
-                    self.environment.require(Feature::Shell).map(|()| Vec::new()).map_err(Into::into)
-                }
-                Request::Inject(item) => faults.inject(&item).await.map(|line| vec![line]),
-                Request::Heal => faults.heal(true).await,
-            };
-            let done = done.map_err(|error| super::secrets::hidden(format!("{error:#}")));
-            connection.answer(&Reply { nodes: self.cluster.names(), done }).await;
-        }
-        if let Err(error) = faults.heal(false).await {
-            eprintln!("warning  {error:#}");
-        }
-        Ok(was_touched)
+        control.serve(&mut faults, Stage::AfterRun, stop).await;
+        faults.finish().await;
+        Ok(control.was_touched)
     }
 
-    fn introduce(&self, in_force: &[String]) {
+    pub(crate) fn introduce(&self, in_force: &[String]) {
         let first = self.cluster.nodes[0].name();
         let in_force = if in_force.is_empty() { "no fault".to_owned() } else { in_force.join(", ") };
         let flag = cluster_flag(self.run);
@@ -125,7 +107,7 @@ pub(crate) async fn hold_stopped(
             Request::Enter => Ok(Vec::new()),
             _ => Err("the target is stopped by --hold-at, so faults cannot be listed or changed".to_owned()),
         };
-        connection.answer(&Reply { nodes: cluster.names(), done }).await;
+        connection.answer(&Reply { nodes: cluster.names(), done, code: 0 }).await;
     }
 }
 

@@ -9,9 +9,14 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use serde::{Deserialize, Serialize};
+use squall_targets::Cluster;
+use squall_targets::cluster::local::forward;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::time::timeout;
+
+use crate::controller::secrets::hidden;
+use crate::exit::Exit;
 
 const NAME: &str = "control.sock";
 
@@ -30,6 +35,20 @@ pub(crate) enum Request {
     /// Injects a fault given in the syntax of `-n`.
     Inject(String),
     Heal,
+    /// Heals the fault that was injected with this text.
+    HealOne(String),
+    /// Publishes a port of a node or a service. A listener for it comes before the request.
+    Port {
+        node: String,
+        port: u16,
+    },
+    /// Begins the scenario with this name.
+    Begin(String),
+    /// Ends the scenario, whose script may have `failed`, and asks for its verdict.
+    End {
+        failed: Option<String>,
+        json: bool,
+    },
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -37,6 +56,17 @@ pub(crate) struct Reply {
     pub(crate) nodes: Vec<String>,
     /// Lines for the user, or an error.
     pub(crate) done: Result<Vec<String>, String>,
+    /// The exit code that goes with the lines.
+    #[serde(default)]
+    pub(crate) code: u8,
+}
+
+impl Reply {
+    pub(crate) fn of(cluster: &Cluster, done: Result<(Vec<String>, Exit)>) -> Reply {
+        let code = done.as_ref().map_or(0, |(_, exit)| *exit as u8);
+        let done = done.map(|(lines, _)| lines).map_err(|error| hidden(format!("{error:#}")));
+        Reply { nodes: cluster.names(), done, code }
+    }
 }
 
 /// A short path to the socket, valid while `folder` is open. The address of a socket holds only 107 bytes.
@@ -47,7 +77,11 @@ fn address(folder: &File) -> String {
 /// The listening socket. Dropping it removes the socket file.
 pub(super) struct Listener(UnixListener, PathBuf);
 
-pub(super) struct Connection(UnixStream);
+pub(crate) struct Connection {
+    stream: UnixStream,
+    /// The listener that has come with the request.
+    pub(super) listener: Option<std::net::TcpListener>,
+}
 
 impl Listener {
     pub(super) fn bind(folder: &Path) -> Result<Listener> {
@@ -66,11 +100,12 @@ impl Listener {
     /// The next request. `None` for a connection that sent none.
     pub(super) async fn accept(&self) -> Option<(Request, Connection)> {
         let (mut stream, mut text) = (self.0.accept().await.ok()?.0, Vec::new());
+        let listener = timeout(TRANSFER_MAX, forward::receive_listener(&stream)).await.ok()?.ok()?;
         timeout(TRANSFER_MAX, (&mut stream).take(REQUEST_BYTES_MAX).read_to_end(&mut text))
             .await
             .ok()?
             .ok()?;
-        Some((serde_json::from_slice(&text).ok()?, Connection(stream)))
+        Some((serde_json::from_slice(&text).ok()?, Connection { stream, listener }))
     }
 }
 
@@ -81,9 +116,10 @@ impl Drop for Listener {
 }
 
 impl Connection {
-    pub(super) async fn answer(mut self, reply: &Reply) {
+    pub(crate) async fn answer(mut self, reply: &Reply) {
         // The peer may have disconnected.
-        let _ = timeout(TRANSFER_MAX, self.0.write_all(&serde_json::to_vec(reply).unwrap_or_default())).await;
+        let _ = timeout(TRANSFER_MAX, self.stream.write_all(&serde_json::to_vec(reply).unwrap_or_default()))
+            .await;
     }
 }
 
@@ -105,6 +141,9 @@ pub(crate) async fn connect(folder: &Path) -> io::Result<Option<UnixStream>> {
 /// Sends a request, and returns the reply with the pid of the controller.
 pub(crate) async fn ask(mut stream: UnixStream, request: &Request) -> Result<(Reply, Option<i32>)> {
     let (pid, mut text) = (stream.peer_cred()?.pid(), Vec::new());
+    if let Request::Port { .. } = request {
+        forward::send_listener(&stream, &forward::on_loopback(0)?)?;
+    }
     stream.write_all(&serde_json::to_vec(request)?).await?;
     stream.shutdown().await?;
     stream.read_to_end(&mut text).await?;

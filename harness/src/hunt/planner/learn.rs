@@ -150,6 +150,10 @@ impl Planner<'_> {
             {
                 self.space.calibration.add_speed(&figures, child.spec.time_limit, took);
             }
+            if drawn.outline.measures == Some(Measurement::Survey) && self.space.has_commands() {
+                self.space.pace.pass =
+                    Duration::from_nanos(child.totals.duration_ns / child.totals.ops.max(1));
+            }
             let is_invalid = child.verdict(Valid::False).is_some();
             for strategy in &mut self.strategies {
                 strategy.learn(

@@ -6,7 +6,6 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::Result;
-use squall_checkers::history::call_acts::covers;
 use squall_nemeses::{Effects, Mention};
 use squall_results::hunt::{Cause, HuntRun, Inquiry, Need, Outcome, Symptom};
 use squall_results::{CallFault, Store, Suspicion};
@@ -14,7 +13,7 @@ use squall_results::{CallFault, Store, Suspicion};
 use super::bursts::Bursts;
 use super::experiments::{Answer, Budget, Experiments, Part, Parts, Size};
 use crate::environment::Environment;
-use crate::hunt::candidate::{Candidate, ONE_KEY, need_of};
+use crate::hunt::candidate::{Candidate, ONE_KEY, is_seen_as, need_of};
 use crate::run::{action_name, plan};
 use crate::{Squall, TestSpec};
 
@@ -423,21 +422,6 @@ fn scale(test: &Candidate) -> Vec<Part> {
         true
     });
     parts
-}
-
-/// Whether a fault of a schedule may be the one that a run has had.
-fn is_seen_as(Mention { fault, call, .. }: &Mention, seen: &CallFault) -> bool {
-    let has_act = match fault.act() {
-        Some(act) => seen.act.parse().ok() == Some(act) && !seen.is_on_others(),
-        None => fault.kind() == seen.kind && seen.is_on_others(),
-    };
-    let has_call = |call: &String| {
-        let (call, nth) =
-            call.split_once('#').map_or((&**call, None), |(call, nth)| (call, nth.parse().ok()));
-        nth.unwrap_or(1) == seen.nth.unwrap_or(1)
-            && (seen.call.starts_with(call) || covers(&call.replacen(" =", " ", 1), &seen.call))
-    };
-    has_act && call.as_ref().is_some_and(has_call)
 }
 
 /// The parts of a test, without the faults that cannot have come before its violation. `met` gives the need that a

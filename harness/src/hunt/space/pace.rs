@@ -50,6 +50,8 @@ pub(crate) struct Pace {
     pub(crate) processors: f64,
     /// The time by which each action had succeeded in the survey. No later run should be shorter.
     pub(crate) round: Duration,
+    /// The time for each run of a load in the survey. A fault may have to wait that long for its call.
+    pub(crate) pass: Duration,
     /// Whether an action has failed because others were left out.
     pub(crate) needs_all_actions: bool,
 }

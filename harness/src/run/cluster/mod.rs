@@ -3,12 +3,10 @@
 pub(crate) mod warm;
 
 use std::fs::File;
-use std::os::fd::AsRawFd as _;
 use std::path::PathBuf;
 
 use anyhow::Result;
 use squall_nemeses::{Chaos, network};
-use squall_node::procfs::Process;
 use squall_targets::Cluster;
 use squall_targets::agent::LogStamps;
 use squall_targets::user_test::program::{ACTIONS, Session};
@@ -51,6 +49,7 @@ impl<'a> OpenCluster<'a> {
         display.event(Event::Phase(opening));
         secrets::register(run.system.secrets());
         let log_watch = LogWatch::start(&logs);
+        run.system.test.outside.prepare()?;
         let cluster = environment.start(run.folder.id(), &logs, &run.prepared).await?;
         display.event(Event::Phase(starting));
         let logs = run.options.shortcuts.stays_warm.then(|| warm::hold(&logs)).transpose()?;
@@ -65,8 +64,7 @@ impl<'a> OpenCluster<'a> {
 
     /// A path that leads this process to the logs for as long as the nodes live.
     pub(super) fn lasting_logs(&self) -> PathBuf {
-        let of_open = |logs: &File| Process::own().path(format!("fd/{}", logs.as_raw_fd()));
-        self.logs.as_ref().map_or_else(|| self.run.logs(), of_open)
+        self.logs.as_ref().map_or_else(|| self.run.logs(), warm::path_of)
     }
 
     /// Starts timestamping the logs and counting packets. Failures are returned as warnings: a run works without
@@ -110,6 +108,8 @@ impl<'a> OpenCluster<'a> {
         let Context { system, op_set, folder, config, .. } = self.run;
         if let Some(program) = self.program.as_ref().filter(|_| op_set == ACTIONS) {
             return Ok(Box::new(program.clone()));
+        } else if self.run.is_scenario() {
+            return Ok(Box::new(squall_workloads::client::NoopClient));
         }
         system.target.client_of_run(op_set, &supervised::name_for_keys(folder, config), &self.run.logs())
     }

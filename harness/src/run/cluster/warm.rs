@@ -5,6 +5,7 @@
 //! log folders open, so the logs move from run to run by renaming. Each run has a history and a verdict of its own.
 
 use std::fs::{self, File};
+use std::os::fd::AsRawFd as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -14,16 +15,16 @@ use squall_checkers::history::text::count;
 use squall_checkers::history::{Obligation, faults};
 use squall_checkers::{FaultEvent, Phase, Type, Valid, Verdict};
 use squall_node::containers::{Ownership, fill};
+use squall_node::procfs::Process;
 use squall_results::Store;
 use squall_targets::Cluster;
-use squall_targets::agent::points::PointsRequest;
-use squall_targets::cluster::test_calls;
 use squall_targets::user_test::program::Session;
 use squall_workloads::generator::GeneratorExt as _;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 use super::OpenCluster;
+use crate::controller::points;
 use crate::controller::secrets::{self, LogWatch};
 use crate::run::plan::plan_on;
 use crate::run::{Context, Plan, Record, System};
@@ -62,16 +63,21 @@ impl Past {
         };
         let history = record.history.as_ref().filter(|_| run.options.shortcuts.stays_warm && is_well)?;
         let invoked = history.iter().filter(|op| op.is_client() && op.kind() == Type::Invoke);
-        let healing =
-            record.faults.iter().rfind(|event| event.phase == Phase::Healed).or(run.past.healing.as_ref());
         let past = Past {
             runs: run.past.runs + 1,
             actions: invoked.filter_map(|op| op.value().as_u64()).max()? + 1 - FIRST_NUMBER,
             faults: run.past.faults + faults(&record.faults, 0).len() as u32,
-            healing: healing.map(|event| FaultEvent { time_ns: 0, ..event.clone() }),
+            ..Past::of_healing(run, record)
         };
         let is_whole = !record.is_interrupted && record.lacking.is_empty() && !run.stop.is_requested();
         (is_whole && past.runs < RUNS_MAX && past.actions < ACTIONS_MAX).then_some(past)
+    }
+
+    /// A past that has only the last healing.
+    pub(in crate::run) fn of_healing(run: &Context, record: &Record) -> Past {
+        let healing =
+            record.faults.iter().rfind(|event| event.phase == Phase::Healed).or(run.past.healing.as_ref());
+        Past { healing: healing.map(|event| FaultEvent { time_ns: 0, ..event.clone() }), ..Past::default() }
     }
 
     /// The sentence for the report of a run on a warm stack.
@@ -96,21 +102,32 @@ pub(in crate::run) struct Warm {
 }
 
 impl Warm {
-    /// Ends a run, and leaves its stack up. The run keeps a copy of the logs.
+    /// A stack that has started outside of any run, with its logs in the folder `parked`.
+    pub(in crate::run) fn new(
+        cluster: Cluster,
+        program: Option<Session>,
+        logs: Option<File>,
+        parked: PathBuf,
+    ) -> Warm {
+        Warm { cluster, program, logs, log_watch: LogWatch::start(&parked), parked, past: Past::default() }
+    }
+
+    /// Ends a run, and leaves its stack up. The logs move to their `home`, if they have one, and the run keeps a copy.
     pub(in crate::run) async fn keep(
         mut open: OpenCluster<'_>,
         past: Past,
+        home: Option<PathBuf>,
         record: &mut Record,
     ) -> Result<Warm> {
         record.notes.extend(open.store_traffic().await);
         (open.stamps, open.log_watch) = (None, None);
         let (folder, logs) = (&open.run.folder, open.run.logs());
-        let parked = folder.dir().with_file_name(format!("{PARKED}{}", folder.id()));
+        let parked = home.unwrap_or_else(|| folder.dir().with_file_name(format!("{PARKED}{}", folder.id())));
         fs::rename(&logs, &parked).context("moving the logs")?;
         fill(&logs, &parked, Ownership::Dropped, None).context("copying the logs")?;
         secrets::hide_in_logs(&logs, secrets::all());
         let OpenCluster { cluster, program, logs, .. } = open;
-        Ok(Warm { cluster, program, logs, log_watch: LogWatch::start(&parked), parked, past })
+        Ok(Warm { past, ..Warm::new(cluster, program, logs, parked) })
     }
 
     /// Waits for the next test, and plans it. `None` if there is none.
@@ -147,9 +164,7 @@ impl Warm {
     pub(in crate::run) async fn open(self, run: &Context) -> Result<OpenCluster<'_>> {
         drop(self.log_watch);
         fs::rename(&self.parked, run.logs()).context("moving the logs")?;
-        for node in self.cluster.nodes.iter().chain(test_calls::node()) {
-            node.points::<()>(PointsRequest::Renew).await?;
-        }
+        points::renew(&self.cluster, &run.prepared).await?;
         let open = OpenCluster::of(run, self.cluster, run.display(), LogWatch::start(&run.logs()));
         Ok(OpenCluster { program: self.program, logs: self.logs, ..open })
     }
@@ -163,9 +178,14 @@ impl Warm {
 }
 
 /// Opens and locks the folder of a stack's logs, to show that it is in use.
-pub(super) fn hold(logs: &Path) -> std::io::Result<File> {
+pub(in crate::run) fn hold(logs: &Path) -> std::io::Result<File> {
     // A file system may have no locks, and then nothing counts as abandoned.
     File::open(logs).inspect(|folder| drop(folder.lock()))
+}
+
+/// A path that leads this process to an open folder, wherever it moves.
+pub(in crate::run) fn path_of(folder: &File) -> PathBuf {
+    Process::own().path(format!("fd/{}", folder.as_raw_fd()))
 }
 
 /// Removes the logs of the warm stacks that were killed between two runs.

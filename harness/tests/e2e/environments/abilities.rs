@@ -64,6 +64,9 @@ fn with_false_rule(feature: &str) -> Vec<String> {
         }
         "assertions of SDKs, and test commands" => vec![ASSERTING.to_owned()],
         "probes with `in` or `exec`" => vec![rule("run = 'false'") + "ready.exec = 'test -d {data}'"],
+        "stand-ins for outside services" => {
+            vec![rule("run = '! getent hosts a.example', in = 'db'") + "outside = { 'a.example' = 'n1:80' }"]
+        }
         _ => Vec::new(),
     }
 }

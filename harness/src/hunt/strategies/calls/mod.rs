@@ -214,8 +214,10 @@ impl Strategy for SingleCalls {
         let in_pairs = queue.first()?.0 >= PASSED && rng.random_bool(0.5);
         let mut table = Timetable::new(&sweep, self.rate(space), 2_f64.powi(self.slowdowns));
         let items = fill(&mut table, &queue, (room.as_secs_f64(), in_pairs), &tried);
-        let length =
-            Duration::from_secs_f64(table.length().max((ACTIONS_MIN / self.rate(space)).min(ROOM_S[1])));
+        let length = Duration::from_secs_f64(
+            (table.length() + space.pace.pass.as_secs_f64())
+                .max((ACTIONS_MIN / self.rate(space)).min(ROOM_S[1])),
+        );
         let outline = turn.outline(space.usual_size()).at_calls(table.steps, length, !table.has_sequels);
         self.planned.insert(outline.seed, items);
         Some(Outline { rate_max: (2.0 * self.rate).ceil().clamp(1.0, MODEST_RATE), ..outline })
@@ -246,7 +248,8 @@ impl Strategy for SingleCalls {
         let room = self.room(space);
         let runs =
             (table.length() / room.as_secs_f64() / (self.planned.len() + 1).max(2) as f64).ceil() as u32;
-        let left = (room + space.calibration.start_up.unwrap_or_default()) * runs;
+        // A suite also runs twice before the faults, to its end after them, and once more.
+        let left = (room + 4 * space.pace.pass + space.calibration.start_up.unwrap_or_default()) * runs;
         let left = if table.steps.is_empty() {
             String::new()
         } else {

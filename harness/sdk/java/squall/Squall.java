@@ -1,5 +1,7 @@
 // squall's library for test programs. Do not edit it: `squall new test --lang java --library` replaces it.
 
+package squall;
+
 import java.io.*;
 import java.math.BigInteger;
 import java.net.URI;
@@ -139,11 +141,17 @@ public class Squall {
         Object call(Call t) throws Exception;
     }
 
+    /** The request has "method", "path", "query", "headers" and "body", and the result "status", "headers" and "body". */
+    public interface OutsideHandler {
+        Map<String, ?> call(Call t, Map<?, ?> request) throws Exception;
+    }
+
     public interface Step {
         void call(Call t) throws Exception;
     }
 
     private static final List<Object> actions = new ArrayList<>(), rules = new ArrayList<>();
+    private static final Map<String, OutsideHandler> handlers = new TreeMap<>();
     private static final List<Step> setups = new ArrayList<>();
     private static final Map<String, Action> bodies = new HashMap<>();
     private static final PrintStream output = new PrintStream(new FileOutputStream(FileDescriptor.out));
@@ -177,6 +185,11 @@ public class Squall {
         setups.add(body);
     }
 
+    /** The handler answers the system's requests to a host, such as "api.stripe.com". */
+    public static void outside(String name, OutsideHandler handler) {
+        handlers.put(name, handler);
+    }
+
     /** Answers squall's requests until the run ends. */
     public static void run() throws IOException {
         ExecutorService threads = Executors.newCachedThreadPool();
@@ -199,8 +212,11 @@ public class Squall {
     }
 
     private static Object perform(String f, Map<?, ?> call) throws Exception {
-        if (f.equals("describe")) return Json.object("actions", actions, "rules", rules);
+        if (f.equals("describe")) {
+            return Json.object("actions", actions, "rules", rules, "outside", List.copyOf(handlers.keySet()));
+        }
         Call t = new Call(call);
+        if (call.get("request") instanceof Map<?, ?> request) return handlers.get(call.get("name")).call(t, request);
         if (!f.equals("setup")) return bodies.get(f + " " + call.get("name")).call(t);
         for (Step setup : setups) setup.call(t);
         return null;
@@ -270,13 +286,30 @@ public class Squall {
         send("rule", name, "kind", kind, "holds", holds, "details", details, "source", place(at));
     }
 
-    /** The innermost line of the test program, whose classes are in no package. */
+    /** The innermost line of the test program, whose classes are in the package that has called this library. */
     private static String place(Throwable at) {
-        return Stream.of(at.getStackTrace())
-                .filter(frame -> !frame.getClassName().contains(".") && !"Squall.java".equals(frame.getFileName()))
+        StackTraceElement[] frames = at.getStackTrace();
+        String own = "";
+        for (int i = 1; i < frames.length; i++) {
+            if (isLibrary(frames[i]) != isLibrary(frames[i - 1])) {
+                StackTraceElement other = frames[isLibrary(frames[i]) ? i - 1 : i];
+                if (other.getModuleName() == null) own = packageOf(other);
+            }
+        }
+        String wanted = own;
+        return Stream.of(frames)
+                .filter(frame -> packageOf(frame).equals(wanted) && !isLibrary(frame))
                 .map(frame -> frame.getFileName() + ":" + frame.getLineNumber())
                 .findFirst()
                 .orElse(null);
+    }
+
+    private static boolean isLibrary(StackTraceElement frame) {
+        return "Squall.java".equals(frame.getFileName());
+    }
+
+    private static String packageOf(StackTraceElement frame) {
+        return frame.getClassName().substring(0, frame.getClassName().lastIndexOf('.') + 1);
     }
 
     private static void send(Object... keysAndValues) {

@@ -5,6 +5,8 @@ package main
 import (
 	"fmt"
 	"sync"
+
+	. "squall"
 )
 
 type booking struct{ seat, guest int }

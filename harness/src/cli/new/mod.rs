@@ -1,6 +1,8 @@
 //! `squall new`: generates a client or a test program in the user's language. Either works at once, against a toy store
 //! or the reference KV.
 
+pub(super) mod regression;
+
 use std::fs::{self, OpenOptions};
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
@@ -24,6 +26,19 @@ pub(crate) enum NewCommand {
     #[command(after_help = "Example:
   squall new test --lang python")]
     Test(NewTestArgs),
+    /// Write a small application with a planted double charge, and its tests. It needs only Python 3.
+    #[command(after_help = "Example:
+  squall new example")]
+    Example {
+        /// Folder to write to.
+        #[arg(long, value_name = "DIR", default_value = ".")]
+        folder: PathBuf,
+    },
+    /// Write a finding as a suite to commit, which fails until the bug is fixed.
+    #[command(after_help = "Examples:
+  squall new regression              the findings of the latest hunt
+  squall new regression 3fa2c1 --folder tests")]
+    Regression(regression::RegressionArgs),
 }
 
 /// `squall new test`.
@@ -78,7 +93,7 @@ struct Template {
 const QUICK: &str = "-XX:TieredStopAtLevel=1";
 
 const TARGET: &str = "system.toml";
-const TARGET_TEXT: &str = include_str!("../../templates/system.toml");
+const TARGET_TEXT: &str = include_str!("../../../templates/system.toml");
 
 /// The named parts of the templates, and the op sets that each implements.
 const PARTS: [(&str, &[&str]); 5] = [
@@ -94,20 +109,20 @@ impl Language {
     fn test_files(self) -> [(&'static str, &'static str); 2] {
         match self {
             Language::Python => [
-                ("test.py", include_str!("../../sdk/python/test.py")),
-                ("squall.py", include_str!("../../sdk/python/squall.py")),
+                ("test.py", include_str!("../../../sdk/python/test.py")),
+                ("squall.py", include_str!("../../../sdk/python/squall.py")),
             ],
             Language::Go => [
-                ("test.go", include_str!("../../sdk/go/test.go")),
-                ("squall.go", include_str!("../../sdk/go/squall.go")),
+                ("test.go", include_str!("../../../sdk/go/example/test.go")),
+                ("squall.go", include_str!("../../../sdk/go/squall.go")),
             ],
             Language::Java => [
-                ("Test.java", include_str!("../../sdk/java/Test.java")),
-                ("Squall.java", include_str!("../../sdk/java/Squall.java")),
+                ("Test.java", include_str!("../../../sdk/java/Test.java")),
+                ("Squall.java", include_str!("../../../sdk/java/squall/Squall.java")),
             ],
             Language::Javascript => [
-                ("test.js", include_str!("../../sdk/javascript/test.js")),
-                ("squall.mjs", include_str!("../../sdk/javascript/squall.mjs")),
+                ("test.js", include_str!("../../../sdk/javascript/test.js")),
+                ("squall.mjs", include_str!("../../../sdk/javascript/squall.mjs")),
             ],
         }
     }
@@ -116,28 +131,28 @@ impl Language {
         match self {
             Language::Python => Template {
                 file: "client.py",
-                text: include_str!("../../templates/client.py"),
+                text: include_str!("../../../templates/client.py"),
                 build: None,
                 client: &["python3", "client.py"],
                 toy: &["python3", "{folder}/client.py", "toy"],
             },
             Language::Go => Template {
                 file: "client.go",
-                text: include_str!("../../templates/client.go"),
+                text: include_str!("../../../templates/client.go"),
                 build: Some("go build client.go"),
                 client: &["./client"],
                 toy: &["{folder}/client", "toy"],
             },
             Language::Java => Template {
                 file: "Client.java",
-                text: include_str!("../../templates/Client.java"),
+                text: include_str!("../../../templates/Client.java"),
                 build: Some("javac -d classes Client.java"),
                 client: &["java", QUICK, "-cp", "classes", "Client"],
                 toy: &["java", QUICK, "-cp", "{folder}/classes", "Client", "toy"],
             },
             Language::Javascript => Template {
                 file: "client.js",
-                text: include_str!("../../templates/client.js"),
+                text: include_str!("../../../templates/client.js"),
                 build: None,
                 client: &["node", "client.js"],
                 toy: &["node", "{folder}/client.js", "toy"],
@@ -174,8 +189,12 @@ pub(super) fn client(args: &NewClientArgs, op_set: &str) -> Result<Exit> {
 
 /// Writes a test program and its library, and prints the next steps.
 pub(super) fn test(args: &NewTestArgs) -> Result<Exit> {
-    let files @ [(file, _), (library, text)] = args.lang.test_files();
+    let [(file, program), (library, text)] = args.lang.test_files();
     let path = args.folder.join(library);
+    // A copy beside the program belongs to the program's own package.
+    let text = &*text.replace("\npackage squall\n", "\npackage main\n").replace("\npackage squall;\n", "");
+    let program = program.replace("\n\n\t. \"squall\"", "").replace("import squall.Squall;\n", "");
+    let files = [(file, &*program), (library, text)];
     if args.library {
         fs::create_dir_all(&args.folder)
             .and_then(|()| fs::write(&path, text))
@@ -187,6 +206,19 @@ pub(super) fn test(args: &NewTestArgs) -> Result<Exit> {
     write_all(&args.folder, if path.exists() { &files[..1] } else { &files })?;
     println!("next     squall test --test {file} -n partition,kill --time-limit 10s");
     println!("next     squall hunt --test {file} -t compose.yaml, once the file describes your own system");
+    Ok(Exit::Valid)
+}
+
+/// Writes the example, so that it needs no clone of the repository.
+pub(super) fn example(folder: &Path) -> Result<Exit> {
+    let files = [
+        ("app.py", include_str!("../../../examples/checkout/app.py")),
+        ("app.toml", include_str!("../../../examples/checkout/app.toml")),
+        ("test.py", include_str!("../../../examples/checkout/test.py")),
+        ("test_checkout.py", include_str!("../../../examples/checkout/test_checkout.py")),
+    ];
+    write_all(folder, &files)?;
+    println!("next     squall hunt -t app.toml");
     Ok(Exit::Valid)
 }
 
