@@ -6,7 +6,7 @@
 #
 # With `--heavy` it also installs the large servers whose built-in clients are tested at night: ZooKeeper, RabbitMQ, MariaDB
 # with Galera, and Mosquitto. Their services stay off, too. Go, a JDK and JUnit come with them, for the recipes of CI.md,
-# and so does Podman. Where micromamba is installed, Consul from conda-forge goes into the user's cache.
+# and so do Podman and Maven. Where micromamba is installed, Consul from conda-forge goes into the user's cache.
 #
 # With `--qemu` it also installs qemu (some 150 MB with what it needs) and puts Debian's cloud kernel (27 MB, unpacked 120 MB)
 # into the user's cache, not into /boot: some tests need a kernel with netem, and boot one in a virtual machine. They take
@@ -31,6 +31,7 @@ for option in "$@"; do
         programs="$programs mkfs.ext4:e2fsprogs curl:curl newuidmap:uidmap"
         programs="$programs memcached:memcached nats-server:nats-server node:nodejs pytest:python3-pytest"
         programs="$programs ssh:openssh-client sshd:openssh-server sudo:sudo fish:fish tcsh:tcsh gdb:gdb tshark:tshark"
+        /usr/bin/python3 -c 'import xdist' 2>/dev/null || need="$need python3-pytest-xdist"
         # The tests of registries push their images with Docker.
         ! command -v docker >/dev/null 2>&1 || programs="$programs docker-registry:docker-registry"
         ! command -v micromamba >/dev/null 2>&1 || compose=${XDG_CACHE_HOME:-$HOME/.cache}/squall/compose
@@ -43,6 +44,9 @@ for option in "$@"; do
         ! command -v micromamba >/dev/null 2>&1 || consul=${XDG_CACHE_HOME:-$HOME/.cache}/squall/consul
         [ -e /usr/share/java/junit-jupiter-api.jar ] || need="$need junit5"
         [ -e /usr/share/java/jackson-databind.jar ] || need="$need libjackson2-databind-java"
+        /usr/bin/python3 -c 'import ensurepip' 2>/dev/null || need="$need python3-venv"
+        [ -d /usr/share/maven-repo/org/apache/maven/plugins/maven-jar-plugin ] ||
+            need="$need maven libmaven-compiler-plugin-java libmaven-jar-plugin-java"
         [ -e /usr/share/java/zookeeper.jar ] || need="$need zookeeper"
         [ -e /usr/lib/galera/libgalera_smm.so ] || need="$need galera-4"
         ;;

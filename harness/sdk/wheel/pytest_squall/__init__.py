@@ -1,0 +1,156 @@
+"""squall's plugin for pytest: the fixture `stack`, and suites named `*.squall.toml` as tests."""
+
+from __future__ import annotations
+
+import contextlib
+import shlex
+import subprocess
+from collections.abc import Generator, Iterator
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from .stack import SquallError, Stack, environment
+
+__all__ = ["SquallError", "Stack"]
+
+# In the order in which Compose looks for them.
+COMPOSE_FILES = ["compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"]
+
+
+class _Stacks:
+    """The clusters of one pytest process, by their flags."""
+
+    def __init__(self, folder: Path) -> None:
+        self.folder = folder
+        self.running: dict[tuple[str, ...], Stack] = {}
+        # A stack that did not start is not tried again for each test.
+        self.refused: dict[tuple[str, ...], str] = {}
+
+    def get(self, flags: tuple[str, ...]) -> Stack:
+        if flags not in self.running and flags not in self.refused:
+            try:
+                self.running[flags] = Stack(flags, self.folder)
+            except SquallError as error:
+                self.refused[flags] = str(error)
+        if flags in self.refused:
+            pytest.fail(self.refused[flags], pytrace=False)
+        return self.running[flags]
+
+    def close(self) -> None:
+        while self.running:
+            self.running.popitem()[1].close()
+
+
+@dataclass
+class _Scenario:
+    stack: Stack
+    has_run: bool = False
+    failure: str | None = None
+    is_valid: bool = False
+    verdict: str = ""
+
+    def end(self) -> None:
+        try:
+            self.is_valid, self.verdict = self.stack.end(self.failure)
+        except SquallError as error:
+            self.verdict = f"the scenario has no verdict: {error}"
+
+
+_STACKS = pytest.StashKey[_Stacks]()
+_SCENARIO = pytest.StashKey[_Scenario]()
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addini("squall_up", "the flags of `squall up` for the fixture `stack`, as: -t compose.yaml", type="args")
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    config.addinivalue_line("markers", "squall(flags): the flags of `squall up` for the fixture `stack` of this test")
+    config.stash[_STACKS] = _Stacks(config.rootpath)
+    config.add_cleanup(config.stash[_STACKS].close)
+
+
+def _flags(request: pytest.FixtureRequest) -> tuple[str, ...]:
+    marker, root = request.node.get_closest_marker("squall"), request.config.rootpath
+    flags = shlex.split(" ".join(marker.args)) if marker else request.config.getini("squall_up")
+    flags = flags or next((["-t", name] for name in COMPOSE_FILES if (root / name).exists()), [])
+    if not flags:
+        pytest.fail(f"{root} has no compose file: add `squall_up = -t FILE` to the settings of pytest", pytrace=False)
+    return (*flags, *([] if any(flag.startswith(("-n", "--nemesis")) for flag in flags) else ["-n", "call"]))
+
+
+@pytest.fixture
+def stack(request: pytest.FixtureRequest) -> Iterator[Stack]:
+    """The system under test. It starts once, and anew only after a test that has failed."""
+    stacks, flags = request.config.stash[_STACKS], _flags(request)
+    scenario = _Scenario(stacks.get(flags))
+    try:
+        scenario.stack.begin(request.node.nodeid)
+        request.node.stash[_SCENARIO] = scenario
+        yield scenario.stack
+        # Another fixture has held a fault until now.
+        if scenario.has_run and not scenario.verdict:
+            scenario.end()
+            if not scenario.is_valid:
+                pytest.fail(scenario.verdict, pytrace=False)
+    finally:
+        if not scenario.is_valid:
+            # Its data may break the rules in every later test.
+            stacks.running.pop(flags).close()
+
+
+@pytest.hookimpl(hookwrapper=True, tryfirst=True)
+def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) -> Generator[None, Any, None]:
+    """Makes the verdict a part of the test's own result. In the fixture it would be a separate error."""
+    scenario, error, verdict = item.stash.get(_SCENARIO, None), call.excinfo, ""
+    if scenario and not scenario.has_run and (call.when == "call" or error):
+        scenario.has_run = True
+        if error and not error.errisinstance(pytest.skip.Exception):
+            scenario.failure = error.exconly(tryshort=True)
+        if not scenario.stack.open_faults:
+            scenario.end()
+        verdict = scenario.verdict
+        if verdict and not scenario.is_valid and scenario.failure is None:
+            with pytest.raises(pytest.fail.Exception) as call.excinfo:
+                pytest.fail(verdict, pytrace=False)
+            verdict = ""
+    report = (yield).get_result()
+    if verdict and hasattr(report.longrepr, "addsection"):
+        report.longrepr.addsection("squall", verdict)
+    elif verdict:
+        report.sections.append(("squall", verdict))
+
+
+def pytest_collect_file(file_path: Path, parent: pytest.Collector) -> pytest.Collector | None:
+    return _SuiteFile.from_parent(parent, path=file_path) if file_path.name.endswith(".squall.toml") else None
+
+
+class _SuiteFile(pytest.File):
+    def collect(self) -> Iterator[pytest.Item]:
+        yield _Suite.from_parent(self, name="suite")
+
+
+class _Suite(pytest.Item):
+    def runtest(self) -> None:
+        with subprocess.Popen(
+            ["squall", "suite", str(self.path)],
+            stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, cwd=self.config.rootpath, env=environment(),
+        ) as suite, _ending_with_this_process(suite.pid):  # fmt: skip
+            assert suite.stdout
+            output = suite.stdout.read()
+        if suite.returncode != 0:
+            pytest.fail(output.strip(), pytrace=False)
+
+    def reportinfo(self) -> tuple[Path, int, str]:
+        return self.path, 0, self.path.name
+
+
+@contextlib.contextmanager
+def _ending_with_this_process(child: int) -> Iterator[None]:
+    """Terminates a child if the block is left by an error, or if this process is killed."""
+    with subprocess.Popen(["sh", "-c", f"read -r done || kill {child}"], stdin=subprocess.PIPE) as guard:
+        yield
+        guard.communicate(b"\n")
