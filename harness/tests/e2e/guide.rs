@@ -3,7 +3,7 @@
 //! A test of the command line (`harness/src/cli/documented.rs`) parses every command. This module runs them as follows:
 //!
 //! - the `console` blocks in `README.md`, the tutorials and `MODELS.md`: always, in order, and the actual output is
-//!   compared with the page. `images::shop` runs those with the example shop, and its tutorial only at night
+//!   compared with the page. `images::shop` runs those with the example shop
 //! - `list`, `explain` and the like: always
 //! - `runs`, `export`, `serve`, `suite FILE`, on a small store and suite: always
 //! - `rerun`: always, but with one run unless `SQUALL_LONG` is set
@@ -75,6 +75,7 @@ pub(crate) fn follow_in(folder: &Folder, shell: impl Fn() -> Command, name: &str
     assert!(steps.len() > 1, "{name}: {steps:?}");
     for (command, answer) in steps {
         let is_invalid = answer.first().is_some_and(|line| line.starts_with("INVALID"));
+        let fails = is_invalid || answer.first().is_some_and(|line| line.starts_with("WRONG"));
         let run = |line: &str| in_shell(shell(), line);
         let said = if is_invalid {
             folder.until_race(command, run)
@@ -86,8 +87,35 @@ pub(crate) fn follow_in(folder: &Folder, shell: impl Fn() -> Command, name: &str
             let begins = expected.split('…').next().unwrap_or_default();
             assert!(lines.any(|line| line.starts_with(begins)), "{name}: $ {command}\n{expected}\n{said:#?}");
         }
-        assert_eq!(said.code, i32::from(is_invalid), "{name}: $ {command}\n{said:#?}");
+        assert_eq!(said.code, i32::from(fails), "{name}: $ {command}\n{said:#?}");
     }
+}
+
+/// README's commands for an application are a part of the tutorial's.
+#[test]
+fn the_tutorial_leads_from_a_double_charge_to_a_test_that_needs_its_call() {
+    if !has(&["python3"]) {
+        return;
+    }
+    let (folder, page) = (Folder::new(), page("APPLICATION.md"));
+    let steps = page.split_once("\n## 5. ").expect("a fifth step").0;
+    assert!(
+        transcripts(&section("README.md", "I have an application"))
+            .iter()
+            .all(|it| transcripts(steps).contains(it))
+    );
+    let shell = || {
+        let mut shell = folder.command("sh");
+        shell.env_remove("SQUALL_RATE");
+        shell
+    };
+    follow_in(&folder, shell, "APPLICATION.md", steps);
+    in_shell(
+        shell(),
+        "rm -r results && ! grep -e results -e nodes *.squall.toml && sed -i s,/charges,/pay, app.py",
+    )
+    .code(0);
+    in_shell(shell(), "squall suite *.squall.toml").code(1).says("UNKNOWN").says("/pay");
 }
 
 #[test]

@@ -5,6 +5,7 @@
 mod agreement;
 mod clients;
 mod commands;
+mod daily;
 mod debugging;
 mod declared;
 #[cfg(target_arch = "x86_64")]

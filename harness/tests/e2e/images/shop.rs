@@ -3,7 +3,7 @@
 use squall_testkit::{has_fuse, runs_long_tests};
 
 use super::builder::Images;
-use crate::guide::{follow_in, page, section};
+use crate::guide::{follow_in, section};
 use crate::squall::{SQUALL, Said};
 
 const VARIABLES: &str = "POSTGRES_IMAGE=./postgres.tar\nREDIS_IMAGE=./redis.tar\nNATS_IMAGE=./nats.tar
@@ -67,18 +67,10 @@ fn follow(images: &Images, name: &str, text: &str) {
 }
 
 #[test]
-fn the_readme_leads_from_an_application_to_a_finding() {
+fn the_tutorial_finds_a_bug_in_the_shop_without_a_registry() {
     let Some(images) = images_or_skip() else { return };
-    follow(&images, "README.md", &section("README.md", "I have an application"));
-}
-
-#[test]
-fn the_tutorial_leads_from_a_double_charge_to_its_fix() {
-    if !runs_long_tests() {
-        return;
-    }
-    let Some(images) = images_or_skip() else { return };
-    follow(&images, "APPLICATION.md", &page("APPLICATION.md"));
+    images.shell("rm .env *.tar");
+    follow(&images, "APPLICATION.md", &section("APPLICATION.md", "5. A compose stack"));
 }
 
 #[test]

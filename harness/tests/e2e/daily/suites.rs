@@ -1,0 +1,61 @@
+//! Existing tests as the load, through a port that is published on localhost.
+
+use serde_json::json;
+use squall_testkit::{has, runs_long_tests};
+
+use super::{checkout, example, prepare, sh};
+use crate::squall::Folder;
+
+/// The example with this load in place of its test program, and without retries.
+fn with_load(load: &str) -> Folder {
+    let folder = checkout();
+    folder.write("load", format!("{load}\nwithin = '1s'"));
+    sh(&folder, "sed -i /^test/d app.toml; cat load >> app.toml").code(0);
+    sh(&folder, "sed -i 's/range(3)/range(1)/' app.py").code(0);
+    folder.write("fault.toml", "step = [{ fault = 'call:lose-request@api>payments', for = '5ms' }]");
+    folder
+}
+
+/// A failure during the fault is no finding. One that lasts is, and names this test.
+fn is_judged_after_the_fault(folder: &Folder, test: &str) {
+    let run = |args: &str| sh(folder, &format!("squall test -t app.toml --schedule fault.toml {args}"));
+    folder.repeated("--time-limit 4s", |_| true, run).code(0);
+    assert!(folder.latest().holds("nodes/api/api.log", "\" 503 "));
+    assert!(folder.latest().holds("points.json", "test>api POST /orders"));
+    // A circuit breaker that never closes again.
+    sh(folder, "sed -i 's/^    return 503/    globals().update(api=lambda _: 503)\\n&/' app.py").code(0);
+    folder
+        .repeated("--time-limit 4s", |_| true, run)
+        .code(1)
+        .says("pass again")
+        .says(&format!("{test} fails: "));
+}
+
+#[test]
+fn only_a_test_that_passed_before_the_faults_must_pass_after_them() {
+    if has(&["python3", "pytest"]) {
+        let folder = with_load("[[load]]\nname = 'e2e'\nsuite = true\nrun = 'pytest --tb=line existing.py'");
+        folder.write("existing.py", include_str!("existing.py"));
+        is_judged_after_the_fault(&folder, "existing.test_order");
+        assert!(
+            folder.latest().holds("run.toml", "Of the 4 tests of e2e, squall judges the 2 that passed twice")
+        );
+    }
+}
+
+#[test]
+fn the_recipe_for_schemathesis_finds_an_operation_that_stays_broken() {
+    if !runs_long_tests() {
+        return;
+    }
+    let folder = with_load(&example("LOAD.md", "toml"));
+    prepare(&folder, "/usr/bin/python3 -m venv .venv; .venv/bin/pip install -q 'schemathesis>=4,<5'").code(0);
+    let order =
+        json!({ "type": "object", "required": ["order"], "properties": { "order": { "type": "integer" } } });
+    let body = json!({ "required": true, "content": { "application/json": { "schema": order } } });
+    let post = json!({ "requestBody": body, "responses": { "201": { "description": "" } } });
+    let paths = json!({ "/orders": { "post": post } });
+    let file = json!({ "openapi": "3.0.0", "info": { "title": "", "version": "1" }, "paths": paths });
+    folder.write("openapi.json", file.to_string());
+    is_judged_after_the_fault(&folder, "POST /orders");
+}
