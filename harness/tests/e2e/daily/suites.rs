@@ -4,7 +4,7 @@ use serde_json::json;
 use squall_testkit::{has, runs_long_tests};
 
 use super::{checkout, example, prepare, sh};
-use crate::squall::Folder;
+use crate::squall::{Folder, Said};
 
 /// The example with this load in place of its test program, and without retries.
 fn with_load(load: &str) -> Folder {
@@ -18,14 +18,15 @@ fn with_load(load: &str) -> Folder {
 
 /// A failure during the fault is no finding. One that lasts is, and names this test.
 fn is_judged_after_the_fault(folder: &Folder, test: &str) {
+    let had_fault = |_: &Said| folder.latest().confirms(&["call"]);
     let run = |args: &str| sh(folder, &format!("squall test -t app.toml --schedule fault.toml {args}"));
-    folder.repeated("--time-limit 4s", |_| true, run).code(0);
+    folder.repeated("--time-limit 4s", had_fault, run).code(0);
     assert!(folder.latest().holds("nodes/api/api.log", "\" 503 "));
     assert!(folder.latest().holds("points.json", "test>api POST /orders"));
     // A circuit breaker that never closes again.
     sh(folder, "sed -i 's/^    return 503/    globals().update(api=lambda _: 503)\\n&/' app.py").code(0);
     folder
-        .repeated("--time-limit 4s", |_| true, run)
+        .repeated("--time-limit 4s", had_fault, run)
         .code(1)
         .says("pass again")
         .says(&format!("{test} fails: "));
