@@ -132,7 +132,11 @@ fn a_wrong_test_is_neither_valid_nor_invalid() {
         (String::new(), 4, "neither actions nor rules"),
         (format!("@setup\ndef prepare(t): nothing\n{}", action("pass")), 4, "NameError"),
         (action("os._exit(3)"), 2, "the test program ended (exit status: 3)"),
-        (action("import squall; os.write(squall._take_over().fileno(), b'nonsense\\n')"), 2, "not \"nonsense\""),
+        (
+            action("import squall; os.write(squall._take_over().fileno(), b'nonsense\\n')"),
+            2,
+            "not \"nonsense\"",
+        ),
         (action("{}['key']"), 2, "KeyError: 'key' (test.py:6)"),
         (action("t.address('nowhere')"), 2, "there is no service or node 'nowhere'"),
         (action("time.sleep(1000)"), 2, "the test program did not answer after the faults were healed"),

@@ -210,9 +210,9 @@ impl State {
     async fn perform(&self, command: &Command) -> Completion {
         let (began, limit) = (Instant::now(), self.limit(command));
         let stop = self.time_is_up(command, limit);
-        let outcome = match command.is_suite {
-            true => self.run_for_xml(&command.task, stop).await.0,
-            false => command.task.run(&self.sdk, &self.logs, stop).await,
+        let (outcome, xml) = match command.is_suite {
+            true => self.run_for_xml(&command.task, stop).await,
+            false => (command.task.run(&self.sdk, &self.logs, stop).await, None),
         };
         // Enter the command's assertions before its exit, which they may explain.
         self.sdk.drain();
@@ -280,7 +280,7 @@ impl State {
         } else if truth == Some(Truth::False) && results.failures.len() < FAILURES_MAX {
             results.failures.push((began, took, results.last_error.clone()));
         }
-        completion
+        xml.and_then(|xml| suite::completion(command.value(), &xml)).unwrap_or(completion)
     }
 }
 

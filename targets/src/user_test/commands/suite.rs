@@ -8,9 +8,11 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail, ensure};
+use serde_json::Value;
 use squall_history::parallel::Locked as _;
 use squall_history::text::{count, one_line};
 use squall_history::{Evaluation, Rule, RuleKind, Subject, Truth};
+use squall_workloads::Completion;
 use tokio::time::sleep;
 
 use super::{Session, State};
@@ -168,6 +170,14 @@ impl State {
     }
 }
 
+/// The completion of a pass in which some test has passed. The others may fail, also without any fault.
+pub(super) fn completion(mut value: Value, xml: &str) -> Option<Completion> {
+    let tests = tests_in(xml).ok()?;
+    let failed = failures(&tests).count();
+    (value["passed"], value["failed"]) = ((tests.len() - failed).into(), failed.into());
+    (failed < tests.len()).then(|| Completion { value: Some(value), ..Completion::ok() })
+}
+
 /// Reads JUnit's XML. A name may occur twice, as when a test passes and its clean-up fails.
 fn tests_in(xml: &str) -> Result<Tests> {
     let mut tests = Tests::new();
@@ -193,6 +203,19 @@ fn tests_in(xml: &str) -> Result<Tests> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// Regression: with one test that always fails, no operation was ok, and a longer run was unknown.
+    #[test]
+    fn a_pass_is_ok_if_any_test_passes() {
+        let of = |other| {
+            completion(Value::Null, &format!("<s><testcase name='a'><failure/></testcase>{other}</s>"))
+        };
+        assert_eq!(
+            of("<testcase name='b'/>").unwrap().value,
+            Some(serde_json::json!({ "passed": 1, "failed": 1 }))
+        );
+        assert!(of("").is_none());
+    }
 
     #[test]
     fn a_command_that_has_succeeded_must_do_so_again_even_if_its_tests_pass() {
