@@ -27,8 +27,11 @@ fn a_run_ends_at_its_first_violation_unless_it_keeps_going() {
 #[test]
 fn a_hunt_finds_a_bug_which_is_repeated_and_made_smaller() {
     let folder = Folder::new();
+    // After a kill, a stale read at the end of a run counts as a lost write, which a repetition rarely shows.
     let found = folder
-        .squall_once("hunt --bug stale-read --nodes 3 -w register -j 3 --for 2m --trials 0 --json")
+        .squall_once(
+            "hunt --bug stale-read -n partition --nodes 3 -w register -j 3 --for 2m --trials 0 --json",
+        )
         .code(1)
         .json();
     let finding = &found["findings"][0];
