@@ -23,6 +23,7 @@ pub mod sdk;
 #[doc(hidden)]
 pub mod supervision;
 mod sys;
+mod tls;
 mod unavailable;
 #[doc(hidden)]
 pub mod wiring;

@@ -49,8 +49,7 @@ pub fn set_up(names: Vec<String>, folders: &[PathBuf]) -> Result<ServerConfig> {
     fs::write(key_file(), key.serialize_der())?;
     OF_CELL.set((names, trust)).map_err(|_| anyhow!("this cell has its outside services already"))?;
 
-    #[expect(deprecated, reason = "the traffic of a test needs no post-quantum key exchange")]
-    let server = ServerConfig::builder_with_provider(rustls::crypto::ring::default_provider().into());
+    let server = ServerConfig::builder_with_provider(crate::tls::PROVIDER.clone());
     let server = server.with_safe_default_protocol_versions()?.with_no_client_auth();
     Ok(server
         .with_single_cert(vec![certificate.into()], PrivatePkcs8KeyDer::from(key.serialize_der()).into())?)

@@ -13,10 +13,10 @@ use base64::prelude::{BASE64_STANDARD, Engine as _};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 use squall_history::parallel::Locked as _;
-use x509_cert::der::Decode as _;
 
 use crate::containers::{Container, Storage, Volume};
 use crate::isolation::mounts::{self, SHARED};
+use crate::tls::is_self_signed;
 
 /// The most folders that are searched below one.
 const FOLDERS_MAX: usize = 100_000;
@@ -50,7 +50,7 @@ impl Trust {
         fs::write(folder.join(KEY_STORE), key_store(authority))?;
         let searched = folders.iter().map(PathBuf::as_path).chain(OF_SYSTEM.map(Path::new));
         let searched = BTreeSet::from_iter(searched.filter_map(|it| it.canonicalize().ok()));
-        let of_machine = Bundles::from_iter(searched.iter().flat_map(|it| bundles(it, &pem)));
+        let of_machine = Bundles::from_iter(searched.iter().flat_map(|it| bundles(it, &searched, &pem)));
         for (nth, (path, text)) in of_machine.iter().enumerate() {
             let copy = Path::new(SHARED).join(format!(".bundle-{nth}"));
             fs::write(&copy, text)?;
@@ -69,9 +69,9 @@ impl Trust {
         let (mut of_images, image) = (self.of_images.locked(), &container.image);
         let inside =
             |(path, text): (PathBuf, _)| Some((Path::new("/").join(path.strip_prefix(image).ok()?), text));
-        let found = of_images
-            .entry(image.clone())
-            .or_insert_with(|| bundles(image, &self.pem).into_iter().filter_map(inside).collect());
+        let found = of_images.entry(image.clone()).or_insert_with(|| {
+            bundles(image, &BTreeSet::new(), &self.pem).into_iter().filter_map(inside).collect()
+        });
         container.files.extend(found.clone());
         self.complete(&mut container.env, found);
         let (target, source) = (self.folder.clone(), Some(self.folder.clone()));
@@ -93,14 +93,17 @@ impl Trust {
     }
 }
 
-/// The bundles below a folder. Links are not followed: they could lead out of an image.
-fn bundles(top: &Path, authority: &str) -> Bundles {
+/// The bundles below a folder, without the subfolders that are `searched` by themselves. Links are not followed: they
+/// could lead out of an image.
+fn bundles(top: &Path, searched: &BTreeSet<PathBuf>, authority: &str) -> Bundles {
     let (mut found, mut folders) = (Bundles::new(), VecDeque::from([top.to_owned()]));
     for _ in 0..FOLDERS_MAX {
         let Some(folder) = folders.pop_front() else { break };
         for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
             let (path, Ok(kind)) = (entry.path(), entry.file_type()) else { continue };
-            if kind.is_dir() && !path.ends_with(".git") && !path.ends_with("results/runs") {
+            let is_skipped =
+                || searched.contains(&path) || path.ends_with(".git") || path.ends_with("results/runs");
+            if kind.is_dir() && !is_skipped() {
                 folders.push_back(path);
             } else if kind.is_file()
                 && path.extension().is_some_and(|it| it == "pem" || it == "crt")
@@ -116,8 +119,7 @@ fn bundles(top: &Path, authority: &str) -> Bundles {
 /// Whether a file has several root certificates. The chain that a server shows has at most one.
 fn is_bundle(text: &str) -> bool {
     let all = CertificateDer::pem_slice_iter(text.as_bytes()).map_while(Result::ok);
-    let parsed = all.filter_map(|it| x509_cert::Certificate::from_der(&it).ok());
-    parsed.filter(|it| it.tbs_certificate().issuer() == it.tbs_certificate().subject()).nth(1).is_some()
+    all.filter(|it| is_self_signed(it)).nth(1).is_some()
 }
 
 /// A store in the format JKS with one trusted certificate. Without a password, Java reads no checksum.

@@ -2,13 +2,12 @@
 
 use std::io::{self, ErrorKind, Read as _};
 use std::os::fd::AsFd as _;
-use std::sync::{Arc, LazyLock, OnceLock};
+use std::sync::{Arc, OnceLock};
 
 use nix::libc;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{ResolvesClientCert, Resumption};
-use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::server::{Accepted, Acceptor, NoServerSessionStorage};
@@ -19,9 +18,7 @@ use rustls::{
 };
 use socket2::Socket;
 
-#[expect(deprecated, reason = "the traffic of a test needs no post-quantum key exchange")]
-static PROVIDER: LazyLock<Arc<CryptoProvider>> =
-    LazyLock::new(|| Arc::new(rustls::crypto::ring::default_provider()));
+use crate::tls::PROVIDER;
 
 /// An error of TLS itself, as opposed to one of the connection.
 pub(super) const OF_TLS: ErrorKind = ErrorKind::InvalidData;

@@ -19,12 +19,12 @@ use rustls::sign::CertifiedKey;
 use socket2::{Domain, Socket, Type};
 use squall_history::parallel::Locked as _;
 use squall_wire::{Event, Side, Sides, Stage};
-use x509_cert::der::Decode as _;
 
 use self::handshake::{Callee, OF_TLS, complete, patiently};
 use self::keys::Keys;
 use super::end::End;
 use super::link::Link;
+use crate::tls::is_self_signed;
 
 const NO_KEY: &str = "squall found no key for the callee's TLS certificate. Name it as an unencrypted PEM file in the \
                       callee's arguments or variables";
@@ -184,9 +184,7 @@ impl Decryption {
 /// The stand-in, unless the caller is likely to notice it: an authority has signed the real certificate, or the login
 /// may be bound to it.
 fn stand_in(link: &Link, real: &[u8]) -> Option<Arc<CertifiedKey>> {
-    let real = x509_cert::Certificate::from_der(real).ok()?;
-    let is_self_signed = real.tbs_certificate().issuer() == real.tbs_certificate().subject();
-    STAND_IN.clone().filter(|_| is_self_signed && link.conversation.protocol() != Some("postgres"))
+    STAND_IN.clone().filter(|_| is_self_signed(real) && link.conversation.protocol() != Some("postgres"))
 }
 
 /// Replaces the connection to the callee with a new one that is ready for a handshake.
