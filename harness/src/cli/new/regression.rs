@@ -9,6 +9,7 @@ use squall_checkers::history::text::one_line;
 use squall_results::hunt::{Finding, Hunt, Status};
 use squall_results::{CallFault, Run, Store, shell_quoted};
 
+use crate::chance::clean_runs_needed;
 use crate::exit::{BadArgument, Exit};
 use crate::hunt::{self, Candidate};
 use crate::spec::{Faults, TestSpec};
@@ -17,9 +18,8 @@ use crate::{Squall, run, suite};
 /// The end of the names of the suites that pytest collects.
 const SUFFIX: &str = ".squall.toml";
 
-/// A test gets enough runs to miss its bug with at most this probability, up to this number.
-const MISSES: f64 = 0.05;
-const RUNS_MAX: f64 = 20.0;
+/// The most runs of a test.
+const RUNS_MAX: usize = 20;
 
 /// The most words in the name of a file.
 const WORDS_MAX: usize = 8;
@@ -138,15 +138,15 @@ impl Violation {
 
 /// The number of runs of a test whose bug has shown in this many of its trials.
 fn runs_for((hits, runs): (usize, usize)) -> u32 {
-    // The run that found the bug counts as a hit, and one miss is assumed.
-    let miss = (runs.saturating_sub(hits) + 1) as f64 / (runs + 2) as f64;
-    (MISSES.ln() / miss.ln()).ceil().clamp(1.0, RUNS_MAX) as u32
+    // The run that found the bug was selected for its hit, so it counts only if there are no trials.
+    let needed = if runs == 0 { clean_runs_needed(1, 1) } else { clean_runs_needed(hits, runs) };
+    needed.min(RUNS_MAX) as u32
 }
 
 #[cfg(test)]
 mod tests {
     #[test]
     fn a_rarer_bug_gets_more_runs() {
-        assert_eq!([(3, 3), (1, 1), (0, 0), (1, 6), (1, 100)].map(super::runs_for), [2, 3, 5, 11, 20]);
+        assert_eq!([(3, 3), (1, 1), (0, 0), (3, 12), (0, 16)].map(super::runs_for), [3, 5, 5, 13, 20]);
     }
 }

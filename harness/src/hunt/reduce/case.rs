@@ -440,8 +440,8 @@ fn reached(faults: &[(Mention, Need)], test: &Parts, cause: &Cause, met: impl Fn
 mod tests {
     use squall_results::CallFault;
 
-    use super::super::experiments::clean_runs_needed;
     use super::*;
+    use crate::chance::clean_runs_needed;
 
     /// The smallest test of a bug that shows in the tests for which `shows` holds, and the number of trials.
     fn reduced(schedule: &str, budget: Budget, shows: impl Fn(&Candidate) -> bool) -> (Candidate, usize) {

@@ -15,7 +15,7 @@ use squall_checkers::history::text::{count, list, thousands};
 use squall_results::hunt::{Cause, NeededFaults, Symptom};
 use squall_results::{Run, Store, one_line, seed_hex};
 
-use super::experiments::{clean_runs_needed, rate_ruled_out};
+use crate::chance::{clean_runs_needed, rate_ruled_out};
 use crate::exit::Exit;
 use crate::hunt::tally::record;
 use crate::output::summary;

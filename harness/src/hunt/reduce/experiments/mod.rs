@@ -14,10 +14,7 @@ use std::ops::{ControlFlow, Range};
 use squall_results::Suspicion;
 use squall_results::hunt::Need;
 
-use crate::chance;
-
-/// The accepted probability that a series of runs is clean although the bug is still there.
-const FALSE_CLEAN_PROBABILITY: f64 = 0.05;
+use crate::chance::clean_runs_needed;
 
 /// The trials end after this many if none has shown the violation.
 const GIVE_UP: usize = 16;
@@ -528,17 +525,4 @@ impl Experiments {
         let is_named = self.is_established() && !self.suspects.is_empty() && !self.seeks_suspect();
         self.pending().any(|test| !is_named || test.is_subset(&self.best))
     }
-}
-
-/// The number of clean runs needed to conclude, with 95 % confidence, that a violation seen in `hits` of `runs` is
-/// gone.
-pub(super) fn clean_runs_needed(hits: usize, runs: usize) -> usize {
-    1 + chance::of_further_misses(hits, runs - hits)
-        .take_while(|&chance| chance > FALSE_CLEAN_PROBABILITY)
-        .count()
-}
-
-/// The lowest rate of a violation that this many clean runs rule out, with the same confidence.
-pub(super) fn rate_ruled_out(clean_runs: usize) -> f64 {
-    1.0 - FALSE_CLEAN_PROBABILITY.powf(1.0 / clean_runs as f64)
 }

@@ -95,14 +95,6 @@ fn a_rare_bug_is_left_open_rather_than_blamed_on_the_wrong_fault() {
     assert_eq!(reduce("partition kill", "kill", &[0], 0.0, 0).begun(), GIVE_UP);
 }
 
-#[test]
-fn rare_violations_and_few_runs_ask_for_more_clean_runs() {
-    assert_eq!(clean_runs_needed(3, 3), 3);
-    assert_eq!(clean_runs_needed(3, 12), 13);
-    assert_eq!(clean_runs_needed(30, 120), 11, "with certainty reduced is ln 0.05 / ln 0.75");
-    assert!(clean_runs_needed(1, 12) > 40);
-}
-
 /// The parts are a partition (0), a kill (1), the nodes 2 to 5 (2 to 5), clients (6 to 8), keys (9), and the
 /// repetitions of both faults (10, 11).
 fn shrinking(budget: Budget) -> Experiments {
