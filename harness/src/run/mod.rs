@@ -35,11 +35,13 @@ use squall_targets::Unavailable;
 use squall_targets::user_test::Ledger;
 
 pub(crate) use self::actions::action_name;
+use self::cluster::OpenCluster;
 pub(crate) use self::cluster::warm;
 use self::cluster::warm::{Past, Warm};
 pub(crate) use self::commands::fetch_to_plan;
 pub(crate) use self::judge::BROKEN;
 pub(crate) use self::plan::{Plan, StackKind, UnsupportedWorkload, plan};
+use self::scenario::Scenario;
 pub(crate) use self::system::{System, find_bug, system};
 use crate::Squall;
 use crate::controller::hold::Released;
@@ -99,11 +101,7 @@ async fn perform(
     mut record: Record,
     print: Print<'_>,
 ) -> Result<Ended> {
-    let recorded = async {
-        let (mut cluster, ready) = start::start(run, plan, warm.take(), &mut record).await?;
-        record::record(run, &mut cluster, ready, None, &mut record).await.map(|()| cluster)
-    };
-    let mut cluster = match recorded.await {
+    let mut cluster = match start_and_record(run, plan, warm.take(), None, &mut record).await {
         Ok(cluster) => cluster,
         Err(error) => return run.abandon(error),
     };
@@ -119,6 +117,18 @@ async fn perform(
         None => cluster.close(&mut record).await,
     }
     store::finish(run, record, &verdict, evidence, hold.map(|hold| hold.printed), print).map(Ended::Judged)
+}
+
+/// The phases that make the history. If they fail, [abandon](Context::abandon) the run.
+async fn start_and_record<'a>(
+    run: &'a Context,
+    plan: Plan,
+    warm: Option<Warm>,
+    scenario: Option<&mut Scenario<'_>>,
+    record: &mut Record,
+) -> Result<OpenCluster<'a>> {
+    let (mut cluster, ready) = start::start(run, plan, warm, record).await?;
+    record::record(run, &mut cluster, ready, scenario, record).await.map(|()| cluster)
 }
 
 /// The settings that do not affect the test itself, and so are left out of the command that repeats it.

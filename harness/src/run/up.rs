@@ -16,7 +16,7 @@ use squall_targets::user_test::Ledger;
 
 use super::cluster::warm::{self, Past, Warm};
 use super::scenario::Scenario;
-use super::{Context, Options, Record, System, judge, record, start, store};
+use super::{Context, Options, Record, System, judge, start_and_record, store};
 use crate::controller::hold::socket::Request;
 use crate::controller::hold::{self, Control, Held, ManualFaults, Stage};
 use crate::controller::readiness::{print_warnings, start_target};
@@ -58,11 +58,11 @@ impl Up<'_> {
         config.set_zero(SystemTime::now());
         run.write_config(&config)?;
         secrets::register(system.secrets());
-        let _log_watch = secrets::LogWatch::start(&self.logs());
         system.test.outside.prepare()?;
         let cluster = system.environment.start(run.id(), &self.logs(), self.prepared).await?;
         let ended = self.hold(&cluster, ports, stop).await;
         cluster.close().await;
+        secrets::hide_in_logs(&self.logs(), secrets::all());
         ended
     }
 
@@ -81,10 +81,11 @@ impl Up<'_> {
         let lasting = logs.as_ref().map_or_else(|| self.logs(), warm::path_of);
         squall_targets::cluster::test_calls::exclude_programs();
         let program = self.system.start_stand_ins(cluster, seed::fresh(), &lasting, ledger)?;
+        let warm = Warm::new(cluster.clone(), program, logs, self.logs());
         target.without_workload();
         crashes::watch_logs(cluster, &target.crash_rules()).await;
         start_target(target, cluster, &self.logs()).await?;
-        Ok(Warm::new(cluster.clone(), program, logs, self.logs()))
+        Ok(warm)
     }
 
     async fn hold(
@@ -170,11 +171,10 @@ impl Up<'_> {
         );
         let (run, mut record): (_, Record) =
             Context::new(&plan, options, self.store, stop, ledger.clone(), warm.past.clone())?;
-        let (mut open, ready) = match start::start(&run, plan, Some(warm), &mut record).await {
-            Ok(started) => started,
+        let mut open = match start_and_record(&run, plan, Some(warm), Some(scenario), &mut record).await {
+            Ok(open) => open,
             Err(error) => return run.abandon(error).map(|_| None),
         };
-        record::record(&run, &mut open, ready, Some(scenario), &mut record).await?;
         ledger.renew();
         let verdict = judge::judge(&run, &mut open, &mut record).await?;
         let warm = match open.is_open() {
