@@ -60,3 +60,15 @@ fn the_recipe_for_schemathesis_finds_an_operation_that_stays_broken() {
     folder.write("openapi.json", file.to_string());
     is_judged_after_the_fault(&folder, "POST /orders");
 }
+
+/// Regression: they had one file, so that a copy could read or remove the results of another.
+#[test]
+fn the_copies_of_a_suite_have_their_own_results() {
+    if has(&["python3"]) {
+        let folder = with_load("[[load]]\nname = 'e2e'\nsuite = true\ncopies = 3\nrun = 'sh suite.sh'");
+        let write = "echo '<testcase name=\"a\"/>' > \"$SQUALL_JUNIT\"";
+        folder.write("suite.sh", format!("set -C; {write} || touch shared; sleep 0.3"));
+        sh(&folder, "squall test -t app.toml -n none --time-limit 2s").code(0);
+        assert!(!folder.path().join("shared").exists());
+    }
+}

@@ -8,6 +8,7 @@ mod templates;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
@@ -64,6 +65,8 @@ struct State {
     /// When the main phase has ended.
     ended: watch::Sender<Option<Instant>>,
     progress: Mutex<Progress>,
+    /// The number of passes that suites have begun.
+    passes: AtomicUsize,
 }
 
 #[derive(Default)]
@@ -99,8 +102,9 @@ impl Session {
         for rule in commands.iter().filter_map(|command| command.rule.clone()) {
             sdk.ledger().record(Evaluation::new(rule, Truth::Declared));
         }
-        let (ended, progress) = Default::default();
-        let state = State { commands, nodes, sdk, logs, seed, drains, finish_within, ended, progress };
+        let (ended, progress, passes) = Default::default();
+        let state =
+            State { commands, nodes, sdk, logs, seed, drains, finish_within, ended, progress, passes };
         if let Some(&first) = state.with_roles(&[Role::First]).choose(&mut rng) {
             let completion = state.perform(&state.commands[first]).await;
             state.progress().first = Some((first, completion));

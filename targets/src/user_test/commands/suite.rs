@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
@@ -75,12 +76,13 @@ impl Session {
 /// Removes the tests that have passed from the `open` ones. The rule holds once none is left.
 fn evaluate(rule: Rule, open: &mut BTreeSet<String>, tests: &Tests) -> Result<Evaluation> {
     open.retain(|name| tests.get(name).is_none_or(Result::is_err));
-    let Some(first) = open.last() else { return Ok(Evaluation::new(rule, Truth::True)) };
+    // The command as a whole sorts first, so this is a named test if there is one.
+    let Some(example) = open.last() else { return Ok(Evaluation::new(rule, Truth::True)) };
     // A suite that fails while it collects its tests reports that under another name.
     let has_none = named(&*open).all(|name| !tests.contains_key(name)) && tests.values().all(Result::is_err);
     let (name, failure) = failures(tests)
         .find(|(name, _)| has_none || open.contains(*name))
-        .with_context(|| format!("{first} did not run"))?;
+        .with_context(|| format!("{example} did not run"))?;
     let all = named(&*open).count();
     let more = if all > 1 { format!(" ({all} tests in all)") } else { String::new() };
     let mut evaluation = Evaluation::new(rule, Truth::False);
@@ -153,9 +155,10 @@ impl State {
         task: &Task,
         stop: impl Future<Output = ()>,
     ) -> (Result<Outcome>, Option<String>) {
-        let mut file = PathBuf::new();
+        // The copies of a load run at the same time.
+        let (mut file, pass) = (PathBuf::new(), self.passes.fetch_add(1, Ordering::Relaxed));
         let name_file = |job: &mut Job, folder: &Path| {
-            file = folder.join(format!(".{}.xml", task.name));
+            file = folder.join(format!(".{}-{pass}.xml", task.name));
             let given =
                 std::env::var("PYTEST_ADDOPTS").ok().filter(|_| task.process.is_none()).unwrap_or_default();
             // pytest expands the variable itself.
