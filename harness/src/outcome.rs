@@ -163,10 +163,13 @@ impl Document {
         Document::Failed { error: format!("{error:#}"), refused_fault }
     }
 
-    /// Prints the document. Keys are sorted, as in all other documents.
+    /// The document as it is printed. Keys are sorted, as in all other documents.
+    pub(crate) fn text(&self) -> Result<String> {
+        Ok(format!("{:#}\n", serde_json::to_value(self)?))
+    }
+
     pub(crate) fn print(&self) -> Result<()> {
-        println!("{:#}", serde_json::to_value(self)?);
-        Ok(())
+        self.text().map(|text| print!("{text}"))
     }
 }
 

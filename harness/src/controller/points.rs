@@ -14,7 +14,7 @@ use squall_nemeses::Triggers;
 use squall_node::outside;
 use squall_results::{CallRecord, CrashPoint, PointHit, Run};
 use squall_targets::agent::logs::stamps::unix_ns;
-use squall_targets::agent::points::{Peer, Peers, Point, PointCount, PointsRequest, Recording, Status};
+use squall_targets::agent::points::{Arm, Peer, Peers, Point, PointCount, PointsRequest, Recording, Status};
 use squall_targets::cluster::test_calls;
 use squall_targets::{Cluster, NodeHandle, Target};
 use squall_workloads::Node;
@@ -109,7 +109,7 @@ impl Points {
         loop {
             let arms = self.triggers.arms(node.name());
             if sent.replace(arms.clone()).is_none_or(|before| before != arms) {
-                is_restarting.send_replace(self.send_arms(node).await.unwrap_or_default());
+                is_restarting.send_replace(self.send_arms(node, arms).await.unwrap_or_default());
             }
             tokio::select! {
                 biased;
@@ -125,9 +125,8 @@ impl Points {
     }
 
     /// Passes the armed points to one agent, and reports its held calls. Returns whether its node is restarting.
-    async fn send_arms(&self, node: &NodeHandle) -> Result<bool> {
-        let status: Status =
-            node.points(PointsRequest::Arm { arms: self.triggers.arms(node.name()) }).await?;
+    async fn send_arms(&self, node: &NodeHandle, arms: Vec<Arm>) -> Result<bool> {
+        let status: Status = node.points(PointsRequest::Arm { arms }).await?;
         for (arm, key) in status.held {
             self.triggers.reached(self.start.elapsed().as_nanos() as u64, node.name(), arm, &hidden(key));
         }
@@ -136,7 +135,8 @@ impl Points {
 
     /// Returns once every agent knows the armed points.
     pub(crate) async fn flush(&self) -> Result<()> {
-        try_join_all(self.callers.iter().map(|node| self.send_arms(node))).await.map(drop)
+        let sent = self.callers.iter().map(|node| self.send_arms(node, self.triggers.arms(node.name())));
+        try_join_all(sent).await.map(drop)
     }
 
     /// Informs the agent when its restarted node answers again.

@@ -140,7 +140,7 @@ impl Tally {
             header.warnings.push(format!("in the run {}, {error}", record.id));
         }
         let warnings = child.outcome.iter().flat_map(|outcome| &outcome.warnings);
-        let unanswered = warnings.filter(|it| it.starts_with(squall_targets::user_test::outside::UNANSWERED));
+        let unanswered = warnings.filter(|it| squall_targets::user_test::outside::is_warning(it));
         header.unanswered = unanswered.chain(&header.unanswered).max_by_key(|it| it.len()).cloned();
         let broke_new_rule = child.outcome.as_ref().is_ok_and(|outcome| header.count_rules(&outcome.verdict));
         self.stored.add([record])?;

@@ -13,7 +13,7 @@ use squall_results::hunt::Ordinary;
 use squall_results::{Determinism, Run, RunData, one_line, standings};
 
 use crate::explain;
-use crate::outcome::TestOutcome;
+use crate::outcome::{Document, TestOutcome};
 
 /// The default folder for runs.
 pub(crate) const RESULTS: &str = "results/runs";
@@ -43,7 +43,7 @@ pub(crate) fn told(
     json: bool,
 ) -> Result<String> {
     let outcome = TestOutcome { after_healing, ..TestOutcome::of(data, report)? };
-    Ok(if json { format!("{:#}\n", serde_json::to_value(outcome)?) } else { outcome.text(&sentences(data)) })
+    if json { Document::Judged(Box::new(outcome)).text() } else { Ok(outcome.text(&sentences(data))) }
 }
 
 /// Prints the text of [`told`].

@@ -6,7 +6,7 @@ pub(crate) mod socket;
 
 use std::sync::Arc;
 
-use anyhow::Result;
+use anyhow::{Result, anyhow};
 use squall_nemeses::Chaos;
 use squall_nemeses::registry::Entry;
 use squall_results::{Run, shell_quoted};
@@ -17,6 +17,7 @@ pub(crate) use self::control::{Control, Stage};
 pub(crate) use self::faults::ManualFaults;
 use self::socket::{Listener, Reply, Request};
 use crate::environment::{Environment, Feature};
+use crate::exit::Exit;
 
 /// A cluster to hold.
 pub(crate) struct Held<'a> {
@@ -104,10 +105,10 @@ pub(crate) async fn hold_stopped(
         };
         let Some((request, connection)) = accepted else { continue };
         let done = match request {
-            Request::Enter => Ok(Vec::new()),
-            _ => Err("the target is stopped by --hold-at, so faults cannot be listed or changed".to_owned()),
+            Request::Enter => Ok((Vec::new(), Exit::Valid)),
+            _ => Err(anyhow!("the target is stopped by --hold-at, so faults cannot be listed or changed")),
         };
-        connection.answer(&Reply { nodes: cluster.names(), done, code: 0 }).await;
+        connection.answer(&Reply::of(cluster, done)).await;
     }
 }
 

@@ -26,7 +26,7 @@ const WEB: [u16; 2] = [80, 443];
 const WITH_TLS: [u16; 3] = [443, 465, 8443];
 
 /// The beginning of the [`warning`].
-pub const UNANSWERED: &str = "Nothing answers for the outside";
+const UNANSWERED: &str = "Nothing answers for the outside";
 
 /// The outside services of a test. Clones share them.
 #[derive(Clone, Default)]
@@ -156,6 +156,11 @@ impl Destination {
             Destination::Handler(program, name) => handler::serve(client, program, name).await,
         }
     }
+}
+
+/// Whether this warning of a run is the one about outside names. A run stores its warnings only as text.
+pub fn is_warning(text: &str) -> bool {
+    text.starts_with(UNANSWERED)
 }
 
 /// A sentence with the outside names that services have looked up in vain.
