@@ -58,8 +58,12 @@ class _Scenario:
         except SquallError as error:
             self.verdict = f"the scenario has no verdict: {error}"
 
+    def end_or_fail(self) -> None:
+        self.end()
+        if not self.is_valid:
+            pytest.fail(self.verdict, pytrace=False)
 
-_STACKS = pytest.StashKey[_Stacks]()
+
 _SCENARIO = pytest.StashKey[_Scenario]()
 
 
@@ -69,8 +73,6 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line("markers", "squall(flags): the flags of `squall up` for the fixture `stack` of this test")
-    config.stash[_STACKS] = _Stacks(config.rootpath)
-    config.add_cleanup(config.stash[_STACKS].close)
 
 
 def _flags(request: pytest.FixtureRequest) -> tuple[str, ...]:
@@ -82,10 +84,20 @@ def _flags(request: pytest.FixtureRequest) -> tuple[str, ...]:
     return (*flags, *([] if any(flag.startswith(("-n", "--nemesis")) for flag in flags) else ["-n", "call"]))
 
 
+@pytest.fixture(scope="session")
+def _squall_stacks(request: pytest.FixtureRequest) -> Iterator[_Stacks]:
+    with contextlib.closing(_Stacks(request.config.rootpath)) as stacks:
+        yield stacks
+        # Fixtures clean up after the verdict of their test, and no later test would report a crash that they cause.
+        for running in stacks.running.values():
+            running.begin("the clean-up after the last test")
+            _Scenario(running).end_or_fail()
+
+
 @pytest.fixture
-def stack(request: pytest.FixtureRequest) -> Iterator[Stack]:
+def stack(request: pytest.FixtureRequest, _squall_stacks: _Stacks) -> Iterator[Stack]:
     """The system under test. It starts once, and anew only after a test that has failed."""
-    stacks, flags = request.config.stash[_STACKS], _flags(request)
+    stacks, flags = _squall_stacks, _flags(request)
     scenario = _Scenario(stacks.get(flags))
     try:
         scenario.stack.begin(request.node.nodeid)
@@ -93,9 +105,7 @@ def stack(request: pytest.FixtureRequest) -> Iterator[Stack]:
         yield scenario.stack
         # Another fixture has held a fault until now.
         if scenario.has_run and not scenario.verdict:
-            scenario.end()
-            if not scenario.is_valid:
-                pytest.fail(scenario.verdict, pytrace=False)
+            scenario.end_or_fail()
     finally:
         if not scenario.is_valid:
             # Its data may break the rules in every later test.

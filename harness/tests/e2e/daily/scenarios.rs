@@ -2,8 +2,11 @@
 
 use std::io::{BufRead as _, BufReader};
 use std::net::{SocketAddr, TcpStream};
+use std::os::unix::process::CommandExt as _;
 use std::process::Stdio;
 
+use nix::sys::signal::{Signal, kill, killpg};
+use nix::unistd::Pid;
 use serde_json::{Value, json};
 use squall_testkit::{has, skip};
 
@@ -24,8 +27,10 @@ fn plugin_or_skip() -> Option<Folder> {
 fn a_scenario_fails_at_a_broken_rule_a_crash_and_a_fault_without_effect() {
     let Some(folder) = plugin_or_skip() else { return };
     folder.write("test_scripted.py", include_str!("scripted.py"));
-    let said =
-        sh(&folder, "pytest test_scripted.py").code(1).says("F........FF").says("3 failed, 8 passed in");
+    let said = sh(&folder, "pytest test_scripted.py")
+        .code(1)
+        .says("F........FF.E")
+        .says("3 failed, 9 passed, 1 error in");
     let said = said.says("order 1 was charged 2 times, after the reply").says("SIGABRT");
     let said = said.says(
         "never took effect: its call was not made (the nearest calls seen: `api>payments POST /charges`",
@@ -33,7 +38,7 @@ fn a_scenario_fails_at_a_broken_rule_a_crash_and_a_fault_without_effect() {
     let reports = said.stdout.split([' ', '#']).filter(|word| word.ends_with("/report.html"));
     let reports =
         std::collections::BTreeSet::from_iter(reports.filter(|it| folder.path().join(it).is_file()));
-    assert_eq!(reports.len(), 3, "{said:#?}");
+    assert_eq!(reports.len(), 4, "{said:#?}");
 }
 
 #[test]
@@ -52,7 +57,7 @@ fn scenarios_and_suites_run_in_parallel_and_pass_after_the_fix() {
 }
 
 #[test]
-fn nothing_is_left_when_pytest_is_killed() {
+fn nothing_is_left_when_pytest_is_killed_or_interrupted() {
     let Some(folder) = plugin_or_skip() else { return };
     folder.write(
         "long.squall.toml",
@@ -63,10 +68,18 @@ fn nothing_is_left_when_pytest_is_killed() {
         "import time\ndef test(stack):\n  with stack.fault('pause:api'): time.sleep(3600)",
     );
     let marker = folder.path().display().to_string();
-    for file in ["test_long.py", "long.squall.toml"] {
-        let mut pytest = shell(&folder, &format!("exec pytest {file}")).env(MARKER, &marker).spawn().unwrap();
+    let files = ["test_long.py", "long.squall.toml"];
+    for (file, signal) in files.into_iter().flat_map(|file| [(file, Signal::SIGKILL), (file, Signal::SIGINT)])
+    {
+        let mut pytest = shell(&folder, &format!("exec pytest {file}"))
+            .env(MARKER, &marker)
+            .process_group(0)
+            .spawn()
+            .unwrap();
         let run = folder.run_with("faults.jsonl", "injected");
-        pytest.kill().unwrap();
+        // A terminal sends Ctrl-C to the whole process group.
+        let pid = Pid::from_raw(pytest.id() as i32);
+        if signal == Signal::SIGINT { killpg(pid, signal) } else { kill(pid, signal) }.unwrap();
         pytest.wait().unwrap();
         until("the end of all processes", || marked(&marker).is_empty().then_some(()));
         assert!(run.open_faults().is_empty());

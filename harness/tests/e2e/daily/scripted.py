@@ -80,7 +80,15 @@ def test_fails_without_the_call(stack):
         order(stack, 5)
 
 
-def test_fails_at_a_crash(stack):
+def crash(stack):
     pid = "$(grep -slzx 'payment[s]' /proc/[0-9]*/cmdline | cut -d/ -f3)"
     script = f"pid={pid}; kill -ABRT $pid; while grep -qs . /proc/$pid/cmdline; do sleep 0.1; done"
     subprocess.run(["squall", "exec", "--cluster", stack.cluster, "payments", "--", "sh", "-c", script], check=True)
+
+
+def test_fails_at_a_crash(stack):
+    crash(stack)
+
+
+def test_fails_in_the_last_clean_up(stack, request):
+    request.addfinalizer(lambda: crash(stack))
