@@ -1,6 +1,9 @@
 //! Finds the time from which actions no longer succeeded, and the faults of that time.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
+
+use squall_history::RemoteCall;
+use squall_history::node_names::service;
 
 use super::relate::Relation;
 use super::suspects::{NEAR_NS, involves};
@@ -25,6 +28,11 @@ impl Outage {
     }
 }
 
+/// Whether a fault came at this call or at its commit, whose name lists the changes.
+fn concerns(fault: &CallFault, call: &RemoteCall) -> bool {
+    service(&fault.callee) == call.to && format!("{} ", fault.call).contains(&format!(" {} ", call.name))
+}
+
 impl Relation<'_> {
     /// The outage of the action that has failed for the longest time, after it had worked.
     pub(super) fn outage(&self) -> Option<Outage> {
@@ -39,9 +47,27 @@ impl Relation<'_> {
         by_name.into_values().filter(|it| it.failed.len() >= FAILURES).min_by_key(Outage::first_failure)
     }
 
+    /// The calls that after the last fault get a kind of reply which they never got before the outage. A lock that was
+    /// left behind, for example, makes the call fail that takes it.
+    fn answered_differently(&self, outage: &Outage, faults: &[CallFault]) -> Vec<&RemoteCall> {
+        let last_ns = faults.iter().map(|fault| fault.time_ns as i64).fold(outage.from_ns, i64::max);
+        let (mut usual, mut changed) = (HashMap::<usize, BTreeSet<&str>>::new(), BTreeSet::new());
+        for call in self.log.calls.iter().filter(|call| call.arm.is_none()) {
+            // The other words may count rows or elements.
+            let Some(status) = call.status.split_whitespace().next() else { continue };
+            if call.start_ns < outage.from_ns {
+                usual.entry(call.kind).or_default().insert(status);
+            } else if call.start_ns > last_ns && usual.get(&call.kind).is_some_and(|it| !it.contains(status))
+            {
+                changed.insert(call.kind);
+            }
+        }
+        changed.into_iter().map(|kind| &self.log.kinds[kind].0).filter(|kind| !kind.is_of_test).collect()
+    }
+
     /// The faults around the start of an outage that was reported at `broken_ns`. Those of a service that the actions
-    /// no longer reach are the likeliest, and then those before the first failure. None is more than near, since any
-    /// fault may fail the action that it hits.
+    /// no longer reach are the likeliest, then those before the first failure, and then those at a call that has been
+    /// answered differently since. None is more than near, since any fault may fail the action that it hits.
     pub(super) fn suspects_of_outage(
         &self,
         outage: &Outage,
@@ -52,9 +78,16 @@ impl Relation<'_> {
         let unreached = self.unreached(certain, &self.trace(certain));
         let times = outage.from_ns - NEAR_NS..=self.actions[certain].end_ns;
         let mut near = Vec::from_iter(faults.iter().filter(|fault| times.contains(&(fault.time_ns as i64))));
-        near.sort_by_key(|fault| {
+        let changed = self.answered_differently(outage, faults);
+        near.sort_by_cached_key(|fault| {
             let is_between = (outage.from_ns..=first.end_ns).contains(&(fault.time_ns as i64));
-            (!involves(fault, &unreached), !is_between, first.start_ns.abs_diff(fault.time_ns as i64))
+            let is_changed = changed.iter().any(|call| concerns(fault, call));
+            (
+                !involves(fault, &unreached),
+                !is_between,
+                !is_changed,
+                first.start_ns.abs_diff(fault.time_ns as i64),
+            )
         });
         let suspect = |(fault, rank): (&CallFault, u32)| Suspect {
             broken_ns,

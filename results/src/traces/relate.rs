@@ -1,4 +1,4 @@
-//! Relates calls to the actions that caused them: by the values that they carry, by transaction, and by time.
+//! Relates calls to the actions that caused them: by the values that they carry, by transaction, thread and time.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -109,6 +109,7 @@ impl<'a> Relation<'a> {
     fn relate(&mut self, under_way: &[Vec<usize>]) {
         self.owners = self.log.calls.iter().map(|call| self.by_value(call)).collect();
         self.by_transaction();
+        self.by_thread();
         for (at, (call, causes)) in self.log.calls.iter().zip(under_way).enumerate() {
             if !self.owners[at].actions.is_empty() {
                 continue;
@@ -151,6 +152,29 @@ impl<'a> Relation<'a> {
             for at in members {
                 if self.owners[at].actions.is_empty() {
                     self.owners[at] = Owners { actions: actions.clone(), basis: Basis::Transaction };
+                }
+            }
+        }
+    }
+
+    /// A thread of the test program that has made an action's first call works on it until the action ends. This does
+    /// not hold for a thread whose calls overlap, as in an event loop.
+    fn by_thread(&mut self) {
+        let (mut threads, mut first_calls) = (HashMap::<i32, Vec<_>>::new(), HashMap::new());
+        for (at, call) in self.log.calls.iter().enumerate().filter(|(_, it)| self.kind(it).is_of_test) {
+            threads.entry(call.thread).or_default().push((at, call));
+            for &action in &self.owners[at].actions {
+                first_calls.entry(action).or_insert(at);
+            }
+        }
+        threads.retain(|_, calls| calls.windows(2).all(|pair| pair[0].1.end_ns <= Some(pair[1].1.start_ns)));
+        for calls in threads.into_values() {
+            let mut open = BTreeSet::<usize>::new();
+            for (at, call) in calls {
+                open.retain(|&action| call.start_ns <= self.actions[action].end_ns);
+                open.extend(self.owners[at].actions.iter().filter(|&action| first_calls[action] == at));
+                if self.owners[at].actions.is_empty() && open.len() == 1 {
+                    self.owners[at] = Owners { actions: open.clone(), basis: Basis::Time };
                 }
             }
         }

@@ -1,7 +1,7 @@
 //! Tests of the relation of calls to actions, and of the blame that follows from it.
 
 use squall_checkers::{Budget, Judge};
-use squall_history::{Op, Origin, RemoteCall, Rule, RuleKind, Truth, Type};
+use squall_history::{Op, Origin, Process, RemoteCall, Rule, RuleKind, Truth, Type};
 
 use super::*;
 use crate::calls::tests::entries;
@@ -289,4 +289,71 @@ fn the_suspects_of_an_outage_are_the_faults_around_its_start() {
     };
     assert_eq!(suspects(7), Some(vec![610, 650, 710]));
     assert_eq!(suspects(9), None);
+}
+
+#[test]
+fn an_outage_is_first_blamed_on_the_commit_of_the_call_that_has_failed_since() {
+    let (_, mut log) = handed_over(10, &[]);
+    for ((kind, _), name) in log.kinds.iter_mut().zip(["UPDATE stock", "INSERT locks"]) {
+        (kind.to, kind.name) = ("db".into(), name.into());
+    }
+    let history = History::from_iter((0..10).flat_map(|nth| {
+        let order = Op::new("order").value(FIRST + nth).at(100 * nth * MS);
+        [order.clone(), order.kind(if nth >= 7 { Type::Fail } else { Type::Ok })]
+    }));
+    let faults =
+        [(610, "INSERT locks"), (650, "INSERT locks_seen"), (690, "UPDATE stock")].map(|(arm, change)| {
+            let call = format!("worker>db COMMIT after {change}");
+            CallFault { callee: "db".into(), call, arm, time_ns: arm * MS, ..CallFault::default() }
+        });
+    let mut suspects = |later: &str| {
+        for (nth, call) in log.calls.iter_mut().enumerate() {
+            call.status = match call.kind {
+                0 => format!("UPDATE {nth}"),
+                _ if call.start_ns < 700 * MS as i64 => "INSERT 0 1".into(),
+                _ => later.into(),
+            };
+        }
+        let relation = Relation::of(&history, &log);
+        Vec::from_iter(
+            relation.suspects_of_outage(&relation.outage().unwrap(), &faults, 0).iter().map(|it| it.arm),
+        )
+    };
+    assert_eq!(suspects("INSERT 0 1"), [690, 650, 610]);
+    assert_eq!(suspects("error 23505"), [610, 690, 650]);
+}
+
+/// Regression: among concurrent actions, a trace lacked the requests without a value, even the one that had failed.
+#[test]
+fn a_call_of_the_test_belongs_to_the_action_of_its_thread() {
+    let visits =
+        [0, 1].map(|nth| Op::new("visit").process(Process::Client(nth)).value(FIRST + u64::from(nth)));
+    let history =
+        History::from_iter(visits.clone().into_iter().chain(visits.map(|it| it.kind(Type::Ok).at(99))));
+    let owners = |[a, b, rule]: [i32; 3]| {
+        let mut kind = RemoteCall::default();
+        kind.is_of_test = true;
+        let calls = [
+            (1, a, "100001"),
+            (2, b, "100002"),
+            (10, b, ""),
+            (20, a, ""),
+            (30, rule, "100001"),
+            (40, rule, ""),
+            (100, a, ""),
+        ];
+        let mut log = Exchanges::default();
+        log.kinds.push((kind, ["test", "api"].map(String::from)));
+        log.calls.extend(calls.map(|(start_ns, thread, request)| Exchange {
+            start_ns,
+            end_ns: Some(start_ns + 5),
+            thread,
+            request: request.into(),
+            ..Exchange::default()
+        }));
+        let owners = Relation::of(&history, &log).owners.into_iter();
+        Vec::from_iter(owners.map(|it| it.actions.first().copied().filter(|_| it.basis > Basis::Overlap)))
+    };
+    assert_eq!(owners([1, 2, 3]), [Some(0), Some(1), Some(1), Some(0), Some(0), None, None]);
+    assert_eq!(owners([1, 1, 1]), [Some(0), Some(1), None, None, Some(0), None, None], "an event loop");
 }
