@@ -272,10 +272,12 @@ impl<'a> Search<'a> {
     /// A trial starts its own stack, so that its command shows the violation by itself.
     fn terms(&self, purpose: &Purpose, spec: &TestSpec) -> Terms {
         match purpose {
-            Purpose::Search(..) => {
-                Terms { shares_stack: self.plan.planner.shares_stack(spec), stop: self.search_stop.clone() }
-            }
-            Purpose::Trial(_) => Terms::default(),
+            Purpose::Search(..) => Terms {
+                shares_stack: self.plan.planner.shares_stack(spec),
+                stop: self.search_stop.clone(),
+                ..Terms::default()
+            },
+            Purpose::Trial(trial) => Terms { tests_recovery: trial.tests_recovery, ..Terms::default() },
         }
     }
 

@@ -150,6 +150,9 @@ pub(crate) struct Shortcuts {
     /// End at the first crash that is a finding, without looking for its consequences.
     #[arg(long)]
     pub(crate) ends_at_crash: bool,
+    /// End at a failed recovery that is a finding, without waiting for the rules.
+    #[arg(long)]
+    pub(crate) ends_unrecovered: bool,
     /// Stop the target of a deterministic run at this time, and hold the cluster.
     #[arg(long, value_parser = parse_duration)]
     pub(crate) hold_at: Option<Duration>,

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use anyhow::{Error, Result};
-use squall_checkers::history::{FinalRecovery, Subject};
-use squall_checkers::{Judge, Op, Recovery, Type};
+use squall_checkers::history::{FinalRecovery, Process, Subject};
+use squall_checkers::{Checker as _, History, Judge, Op, Recovered, Recovery, Type, Valid};
 use squall_nemeses::{Chaos, RECOVER, forgotten};
 use squall_targets::user_test::program::ACTIONS;
 use squall_workloads::Generator;
@@ -72,7 +72,10 @@ pub(super) async fn recover(
         driver.owed.operations.await_first_successes();
         repeat_due(driver, SURVEY_TIMEOUTS * driver.run.system.spec.op_timeout).await?;
     }
-    let silent = await_recovery(driver, unhealed).await?;
+    let (silent, is_violation) = await_recovery(driver, unhealed).await?;
+    if is_violation && driver.run.options.shortcuts.ends_unrecovered {
+        return Ok(());
+    }
     if let Some(reads) = reads {
         final_reads::perform(driver, reads, recorder).await?;
     }
@@ -111,8 +114,11 @@ async fn record_during(
 }
 
 /// Waits until every node answers and the operations succeed again, and records the result in the history. Returns the
-/// nodes that do not answer.
-async fn await_recovery(driver: &mut Driver<'_>, unhealed: &[(String, Error)]) -> Result<Vec<String>> {
+/// nodes that do not answer, and whether the result is a violation.
+async fn await_recovery(
+    driver: &mut Driver<'_>,
+    unhealed: &[(String, Error)],
+) -> Result<(Vec<String>, bool)> {
     let Driver { run, sink, record, interpreter, has_faults, .. } = driver;
     let NemesisClient { recovery_wait, operations, start, .. } = &mut driver.nemesis;
     let healed_ns = start.elapsed().as_nanos() as i64;
@@ -123,7 +129,7 @@ async fn await_recovery(driver: &mut Driver<'_>, unhealed: &[(String, Error)]) -
         interpreter.run(&mut probe, *sink)
     );
     probed?;
-    let Some(mut last) = last else { return Ok(Vec::new()) };
+    let Some(mut last) = last else { return Ok((Vec::new(), false)) };
     record.notes.extend(recovery_wait.notes(&last).await);
     record.notes.extend(forgotten(&record.faults, recovery_wait.cluster.nodes.len()));
     if let Some(expected) = &mut last.expected {
@@ -138,7 +144,7 @@ async fn await_recovery(driver: &mut Driver<'_>, unhealed: &[(String, Error)]) -
         if last.is_complete() { retry(driver, &mut last, healed_ns as u64).await? } else { Vec::new() };
     let Driver { run, sink, record, interpreter, nemesis: NemesisClient { recovery_wait, .. }, .. } = driver;
     if !driver.has_faults {
-        return Ok(Vec::new());
+        return Ok((Vec::new(), false));
     }
     last.recovery.silent.values_mut().for_each(|error| *error = secrets::hidden(error.clone()));
     let mut value = serde_json::to_value(&last)?;
@@ -151,8 +157,9 @@ async fn await_recovery(driver: &mut Driver<'_>, unhealed: &[(String, Error)]) -
         value[FinalRecovery::FAILING] = failing.into();
     }
     let line = Op::new(RECOVER).kind(Type::Info).value(value);
+    let verdict = Recovered.check(&History::from_iter([line.clone().process(Process::Nemesis)]));
     interpreter.run(&mut nemesis(once(line)), *sink).await?;
-    Ok(last.recovery.silent.into_keys().collect())
+    Ok((last.recovery.silent.into_keys().collect(), verdict.valid == Valid::False))
 }
 
 /// Waits until the processes of the nodes that answer are healthy and stay up, and counts the other nodes as silent.

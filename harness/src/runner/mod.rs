@@ -59,6 +59,8 @@ pub(crate) enum Caller {
 pub(crate) struct Terms {
     /// Whether the run may take over the stack of an earlier one, and leave it to a later one.
     pub(crate) shares_stack: bool,
+    /// Whether the only question is whether the system recovers.
+    pub(crate) tests_recovery: bool,
     /// Stops the run when it is no longer wanted.
     pub(crate) stop: Rc<Stop>,
 }
@@ -166,7 +168,9 @@ impl<'a> Runner<'a> {
         }
         let mut fresh = match self.stop.is_requested() || terms.stop.is_requested() {
             true => ChildRun::new(spec.clone(), self.store, ProcessEnd::stopped()),
-            false => finish(self.spawn(&spec, shares_errors, kind.is_some()).context(CANNOT_RUN)?).await?,
+            false => {
+                finish(self.spawn(&spec, terms, shares_errors, kind.is_some()).context(CANNOT_RUN)?).await?
+            }
         };
         if let Some(doubtful) = doubtful {
             fresh.replace(&doubtful);
@@ -175,11 +179,18 @@ impl<'a> Runner<'a> {
         Ok(fresh)
     }
 
-    fn spawn(&self, spec: &TestSpec, shares_errors: bool, stays_warm: bool) -> io::Result<Process> {
+    fn spawn(
+        &self,
+        spec: &TestSpec,
+        terms: &Terms,
+        shares_errors: bool,
+        stays_warm: bool,
+    ) -> io::Result<Process> {
         let mut shortcuts =
             if let Caller::Search(shortcuts) = self.caller { shortcuts } else { Shortcuts::default() };
         // Do not end a deterministic run early: the command that repeats it would run on, and so differ.
         shortcuts.ends_at_crash &= !spec.deterministic;
+        shortcuts.ends_unrecovered = terms.tests_recovery && !spec.deterministic;
         shortcuts.shows_progress = shares_errors && self.caller == Caller::Command { quiet: false };
         let mut command = child_command(spec, self.store, Shortcuts { stays_warm, ..shortcuts })?;
         if self.caller != Caller::Library {
@@ -212,10 +223,12 @@ pub(crate) fn become_held_child(spec: &TestSpec, at: Duration, store: &Store) ->
 
 /// The command `squall child` for this test.
 fn child_command(spec: &TestSpec, store: &Store, shortcuts: Shortcuts) -> io::Result<Command> {
-    let Shortcuts { discarded, ends_at_crash, hold_at, shows_progress, stays_warm } = shortcuts;
+    let Shortcuts { discarded, ends_at_crash, ends_unrecovered, hold_at, shows_progress, stays_warm } =
+        shortcuts;
     let mut command = own_program()?;
     command.args(["child", "--results"]).arg(store.dir());
     command.args(discarded.then_some("--discarded")).args(ends_at_crash.then_some("--ends-at-crash"));
+    command.args(ends_unrecovered.then_some("--ends-unrecovered"));
     command.args(shows_progress.then_some("--shows-progress")).args(stays_warm.then_some("--stays-warm"));
     command.args(hold_at.map(|at| format!("--hold-at={}ns", at.as_nanos())));
     command.arg("--").args(spec.flags());

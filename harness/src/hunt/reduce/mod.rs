@@ -16,7 +16,7 @@ use anyhow::Result;
 use rand::Rng as _;
 use rand_chacha::ChaCha8Rng;
 use squall_checkers::Valid;
-use squall_checkers::history::{RuleKind, RuleTotals, Standing};
+use squall_checkers::history::{FinalRecovery, RuleKind, RuleTotals, Standing};
 use squall_results::hunt::{
     Cause, Finding, Header, Hunt, HuntRun, HuntWriter, Inquiry, Need, Outcome, Sighting, Status, Symptom,
 };
@@ -61,6 +61,8 @@ pub(super) struct Trial {
     pub(super) name: String,
     /// The file for its schedule.
     pub(super) schedule: PathBuf,
+    /// Whether its violation is a failed recovery.
+    pub(super) tests_recovery: bool,
 }
 
 /// A case, and its place in the hunt.
@@ -387,7 +389,14 @@ impl<'a> Cases<'a> {
             let _ = std::fs::create_dir_all(hunt.schedules_dir());
             if let Some(begun) = examined.case.begin(seed, schedule, self.squall, self.store)? {
                 let seed = begun.test.spec.seed.unwrap_or_default();
-                let trial = Trial { case: at, nth: begun.nth, name: name(seed), schedule: schedule(seed) };
+                let tests_recovery = examined.cause.kind == FinalRecovery::ANOMALY;
+                let trial = Trial {
+                    case: at,
+                    nth: begun.nth,
+                    name: name(seed),
+                    schedule: schedule(seed),
+                    tests_recovery,
+                };
                 return Ok(Some((trial, begun.test.spec)));
             }
         }

@@ -3,6 +3,7 @@
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
+use squall_checkers::history::{RuleTotals, Standing};
 use squall_nemeses::CallAct;
 use squall_results::hunt::{Cause, Hunt, Outcome};
 use squall_results::{Run, Store};
@@ -401,6 +402,31 @@ fn a_failed_recovery_is_traced_to_the_fault_at_which_the_failures_began() {
     assert_eq!((&*causes[0].kind, &*first.call), ("not-recovered", "locker>ledger POST /charges"));
     let report = std::fs::read_to_string(folder.latest().path("report.html")).unwrap();
     assert!(report.contains("the first of those that kept failing"));
+}
+
+#[test]
+fn only_the_trials_of_a_failed_recovery_do_not_wait_for_the_rules() {
+    if !has(&["python3"]) {
+        return;
+    }
+    let folder = services(&["locker"], "locker");
+    let rule = "from squall import eventually\n@eventually(within='1s')\ndef is_reached(t): pass\nrun()";
+    folder.write("test.py", TEST.replace("CALLED", "locker").replace("run()", rule));
+    folder.write(
+        "one.toml",
+        "step = [{ at = '1s', for = '1ms', fault = 'call:lose-reply@locker>ledger POST /charges' }]",
+    );
+    let flags =
+        "--keep-going --keep-runs -c 1 --rate 20 --time-limit 3s --recover-within 2s --schedule one.toml";
+    let hunt = hunt_until(&folder, flags, |hunt| hunt.header.inquiries.iter().any(|it| it.hits > 0));
+    let has_waited = |is_trial: bool| {
+        let run = hunt.runs.iter().find(|run| run.trial == is_trial && !run.causes.is_empty()).unwrap();
+        let verdict = hunt.kept(run).unwrap().load().unwrap().verdict.unwrap();
+        RuleTotals::in_verdict(&verdict)
+            .iter()
+            .any(|it| it.rule.name == "is reached" && it.standing() == Standing::Held)
+    };
+    assert_eq!([false, true].map(has_waited), [true, false]);
 }
 
 #[test]
