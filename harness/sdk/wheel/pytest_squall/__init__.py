@@ -52,6 +52,12 @@ class _Scenario:
     is_valid: bool = False
     verdict: str = ""
 
+    def begin(self, name: str) -> None:
+        try:
+            self.stack.begin(name)
+        except SquallError as error:
+            raise pytest.fail.Exception(f"{name} cannot be judged: {error}", pytrace=False) from None
+
     def end(self) -> None:
         try:
             self.is_valid, self.verdict = self.stack.end(self.failure)
@@ -90,8 +96,9 @@ def _squall_stacks(request: pytest.FixtureRequest) -> Iterator[_Stacks]:
         yield stacks
         # Fixtures clean up after the verdict of their test, and no later test would report a crash that they cause.
         for running in stacks.running.values():
-            running.begin("the clean-up after the last test")
-            _Scenario(running).end_or_fail()
+            scenario = _Scenario(running)
+            scenario.begin("the clean-up after the last test")
+            scenario.end_or_fail()
 
 
 @pytest.fixture
@@ -100,7 +107,7 @@ def stack(request: pytest.FixtureRequest, _squall_stacks: _Stacks) -> Iterator[S
     stacks, flags = _squall_stacks, _flags(request)
     scenario = _Scenario(stacks.get(flags))
     try:
-        scenario.stack.begin(request.node.nodeid)
+        scenario.begin(request.node.nodeid)
         request.node.stash[_SCENARIO] = scenario
         yield scenario.stack
         # Another fixture has held a fault until now.

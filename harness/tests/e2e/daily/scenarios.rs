@@ -35,10 +35,11 @@ fn a_scenario_fails_at_a_broken_rule_a_crash_and_a_fault_without_effect() {
     let said = said.says(
         "never took effect: its call was not made (the nearest calls seen: `api>payments POST /charges`",
     );
+    let said = said.says("the last test cannot be judged: error: the target on payments ended");
     let reports = said.stdout.split([' ', '#']).filter(|word| word.ends_with("/report.html"));
     let reports =
         std::collections::BTreeSet::from_iter(reports.filter(|it| folder.path().join(it).is_file()));
-    assert_eq!(reports.len(), 4, "{said:#?}");
+    assert_eq!(reports.len(), 3, "{said:#?}");
 }
 
 #[test]
