@@ -66,8 +66,8 @@ impl Relation<'_> {
     }
 
     /// The faults around the start of an outage that was reported at `broken_ns`. Those of a service that the actions
-    /// no longer reach are the likeliest, then those before the first failure, and then those at a call that has been
-    /// answered differently since. None is more than near, since any fault may fail the action that it hits.
+    /// no longer reach are the likeliest, then those at a call that has been answered differently since, and then those
+    /// before the first failure. None is more than near, since any fault may fail the action that it hits.
     pub(super) fn suspects_of_outage(
         &self,
         outage: &Outage,
@@ -84,8 +84,8 @@ impl Relation<'_> {
             let is_changed = changed.iter().any(|call| concerns(fault, call));
             (
                 !involves(fault, &unreached),
-                !is_between,
                 !is_changed,
+                !is_between,
                 first.start_ns.abs_diff(fault.time_ns as i64),
             )
         });

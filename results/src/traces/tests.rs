@@ -302,7 +302,7 @@ fn an_outage_is_first_blamed_on_the_commit_of_the_call_that_has_failed_since() {
         [order.clone(), order.kind(if nth >= 7 { Type::Fail } else { Type::Ok })]
     }));
     let faults =
-        [(610, "INSERT locks"), (650, "INSERT locks_seen"), (690, "UPDATE stock")].map(|(arm, change)| {
+        [(750, "INSERT locks"), (650, "INSERT locks_seen"), (690, "UPDATE stock")].map(|(arm, change)| {
             let call = format!("worker>db COMMIT after {change}");
             CallFault { callee: "db".into(), call, arm, time_ns: arm * MS, ..CallFault::default() }
         });
@@ -319,8 +319,8 @@ fn an_outage_is_first_blamed_on_the_commit_of_the_call_that_has_failed_since() {
             relation.suspects_of_outage(&relation.outage().unwrap(), &faults, 0).iter().map(|it| it.arm),
         )
     };
-    assert_eq!(suspects("INSERT 0 1"), [690, 650, 610]);
-    assert_eq!(suspects("error 23505"), [610, 690, 650]);
+    assert_eq!(suspects("INSERT 0 1"), [690, 650, 750]);
+    assert_eq!(suspects("error 23505"), [750, 690, 650], "the first failure may have another cause");
 }
 
 /// Regression: among concurrent actions, a trace lacked the requests without a value, even the one that had failed.
