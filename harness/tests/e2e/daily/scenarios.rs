@@ -72,7 +72,8 @@ fn nothing_is_left_when_pytest_is_killed_or_interrupted() {
     let files = ["test_long.py", "long.squall.toml"];
     for (file, signal) in files.into_iter().flat_map(|file| [(file, Signal::SIGKILL), (file, Signal::SIGINT)])
     {
-        let mut pytest = shell(&folder, &format!("exec pytest {file}"))
+        // A background job of a shell would ignore SIGINT.
+        let mut pytest = shell(&folder, &format!("exec env --default-signal pytest {file}"))
             .env(MARKER, &marker)
             .process_group(0)
             .spawn()
