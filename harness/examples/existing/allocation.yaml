@@ -2,7 +2,8 @@
 
 x-squall:
   load:
-    - {name: e2e, suite: true, within: 15s, run: "PYTHONPATH=src:packages /usr/bin/python3 -m pytest -q --tb=line tests/e2e"}
+    # With docker-compose on PATH, the tests would use it to restart a container.
+    - {name: e2e, suite: true, within: 15s, run: "PATH= PYTHONPATH=src:packages /usr/bin/python3 -m pytest -q --tb=line tests/e2e"}
 
 x-app: &app
   image: ./python.tar
