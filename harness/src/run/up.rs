@@ -17,10 +17,11 @@ use squall_targets::user_test::Ledger;
 use super::cluster::warm::{self, Past, Warm};
 use super::scenario::Scenario;
 use super::{Context, Options, Record, System, judge, start_and_record, store};
+use crate::controller::crashes;
 use crate::controller::hold::socket::Request;
 use crate::controller::hold::{self, Control, Held, ManualFaults, Stage};
 use crate::controller::readiness::{print_warnings, start_target};
-use crate::controller::{crashes, secrets};
+use crate::controller::secrets::{self, LogWatch};
 use crate::output::summary;
 use crate::signals::Stop;
 use crate::{Squall, seed};
@@ -59,8 +60,9 @@ impl Up<'_> {
         run.write_config(&config)?;
         secrets::register(system.secrets());
         system.test.outside.prepare()?;
+        let log_watch = LogWatch::start(&self.logs());
         let cluster = system.environment.start(run.id(), &self.logs(), self.prepared).await?;
-        let ended = self.hold(&cluster, ports, stop).await;
+        let ended = self.hold(&cluster, log_watch, ports, stop).await;
         cluster.close().await;
         secrets::hide_in_logs(&self.logs(), secrets::all());
         ended
@@ -76,12 +78,12 @@ impl Up<'_> {
     }
 
     /// Starts the target with the stand-ins of its outside services.
-    async fn start(&self, cluster: &Cluster, ledger: &Ledger) -> Result<Warm> {
+    async fn start(&self, cluster: &Cluster, log_watch: LogWatch, ledger: &Ledger) -> Result<Warm> {
         let (target, logs) = (self.system.target.as_ref(), warm::hold(&self.logs()).ok());
         let lasting = logs.as_ref().map_or_else(|| self.logs(), warm::path_of);
         squall_targets::cluster::test_calls::exclude_programs();
         let program = self.system.start_stand_ins(cluster, seed::fresh(), &lasting, ledger)?;
-        let warm = Warm::new(cluster.clone(), program, logs, self.logs());
+        let warm = Warm::new(cluster.clone(), program, logs, self.logs(), log_watch);
         target.without_workload();
         crashes::watch_logs(cluster, &target.crash_rules()).await;
         start_target(target, cluster, &self.logs()).await?;
@@ -91,6 +93,7 @@ impl Up<'_> {
     async fn hold(
         &self,
         cluster: &Cluster,
+        log_watch: LogWatch,
         ports: Vec<(Published, TcpListener)>,
         mut stop: Stop,
     ) -> Result<()> {
@@ -98,7 +101,7 @@ impl Up<'_> {
         hold::prepare(cluster, environment).await;
         let mut stamps = self.stamp_logs(cluster).await;
         let started = tokio::select! {
-            started = self.start(cluster, &ledger) => started.map(Some),
+            started = self.start(cluster, log_watch, &ledger) => started.map(Some),
             () = stop.requested() => Ok(None),
         };
         let warnings = target.warnings();

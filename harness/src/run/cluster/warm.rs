@@ -108,8 +108,9 @@ impl Warm {
         program: Option<Session>,
         logs: Option<File>,
         parked: PathBuf,
+        log_watch: LogWatch,
     ) -> Warm {
-        Warm { cluster, program, logs, log_watch: LogWatch::start(&parked), parked, past: Past::default() }
+        Warm { cluster, program, logs, log_watch, parked, past: Past::default() }
     }
 
     /// Ends a run, and leaves its stack up. The logs move to their `home`, if they have one, and the run keeps a copy.
@@ -127,7 +128,7 @@ impl Warm {
         fill(&logs, &parked, Ownership::Dropped, None).context("copying the logs")?;
         secrets::hide_in_logs(&logs, secrets::all());
         let OpenCluster { cluster, program, logs, .. } = open;
-        Ok(Warm { past, ..Warm::new(cluster, program, logs, parked) })
+        Ok(Warm { cluster, program, logs, log_watch: LogWatch::start(&parked), parked, past })
     }
 
     /// Waits for the next test, and plans it. `None` if there is none.
