@@ -12,7 +12,7 @@ use super::{BadArgument, runtime};
 use crate::exit::Exit;
 use crate::hunt::Series;
 use crate::output::summary;
-use crate::runner::{self, Caller, RunError, Runner};
+use crate::runner::{self, Caller, RunError, Runner, Terms};
 use crate::{Squall, TestSpec};
 
 /// Runs a test, repeats it if it is invalid, and prints its summary.
@@ -49,7 +49,7 @@ pub(super) fn rerun(
 ) -> Result<Option<Series>> {
     let (child, signalled) = runtime()?.block_on(async {
         let runner = Runner::new(squall, store, Caller::Batch)?;
-        anyhow::Ok((runner.run_once(spec.clone()).await?, runner.stop.signal()))
+        anyhow::Ok((runner.run_once(spec.clone(), &Terms::default()).await?, runner.stop.signal()))
     })?;
     if signalled.is_some() {
         child.forget();

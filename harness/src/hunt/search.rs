@@ -269,7 +269,6 @@ impl<'a> Search<'a> {
         if has_found || is_early || is_late && searching + trying > 0 { Ok(None) } else { self.draw() }
     }
 
-    /// A trial starts its own stack, so that its command shows the violation by itself.
     fn terms(&self, purpose: &Purpose, spec: &TestSpec) -> Terms {
         match purpose {
             Purpose::Search(..) => Terms {
@@ -277,7 +276,7 @@ impl<'a> Search<'a> {
                 stop: self.search_stop.clone(),
                 ..Terms::default()
             },
-            Purpose::Trial(trial) => Terms { tests_recovery: trial.tests_recovery, ..Terms::default() },
+            Purpose::Trial(trial) => trial.terms.clone(),
         }
     }
 

@@ -55,7 +55,7 @@ pub(crate) enum Caller {
 }
 
 /// The terms on which a hunt has a test run.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Terms {
     /// Whether the run may take over the stack of an earlier one, and leave it to a later one.
     pub(crate) shares_stack: bool,
@@ -123,9 +123,9 @@ impl<'a> Runner<'a> {
         Ok(first)
     }
 
-    /// Like [`run`](Runner::run), without a second run.
-    pub(crate) async fn run_once(&self, spec: TestSpec) -> Result<ChildRun> {
-        self.start(spec, self.shares_errors(), &Terms::default()).await
+    /// Like [`run_on`](Runner::run_on), without a second run.
+    pub(crate) async fn run_once(&self, spec: TestSpec, terms: &Terms) -> Result<ChildRun> {
+        self.start(spec, self.shares_errors(), terms).await
     }
 
     /// Stops the stacks that await another test.

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::Result;
+use squall_checkers::history::FinalRecovery;
 use squall_nemeses::{Effects, Mention};
 use squall_results::hunt::{Cause, HuntRun, Inquiry, Need, Outcome, Symptom};
 use squall_results::{CallFault, Store, Suspicion};
@@ -15,6 +16,7 @@ use super::experiments::{Answer, Budget, Experiments, Part, Parts, Size};
 use crate::environment::Environment;
 use crate::hunt::candidate::{Candidate, ONE_KEY, is_seen_as, need_of};
 use crate::run::{action_name, plan};
+use crate::runner::Terms;
 use crate::{Squall, TestSpec};
 
 /// Up to this many nodes, every size is tried, since a bug may need an odd or an even number.
@@ -57,6 +59,8 @@ pub(super) struct Case {
     /// The short forms of the tests with one suspect, until a trial of theirs is clean.
     hastened: BTreeMap<Parts, Candidate>,
     bursts: Bursts,
+    /// Whether the violation is a failed recovery.
+    tests_recovery: bool,
 }
 
 /// A test that has shown a violation, and the facts that are needed to vary it.
@@ -138,6 +142,7 @@ impl Case {
             keeps_going_from,
             hastened,
             bursts: Bursts::default(),
+            tests_recovery: cause.kind == FinalRecovery::ANOMALY,
         };
         let suspects = case.suspect(cause, &kept);
         case.hasten(suspects);
@@ -211,6 +216,11 @@ impl Case {
             self.experiments.rule_out(kept);
         }
         Ok(None)
+    }
+
+    /// A trial starts its own stack, so that its command shows the violation by itself.
+    pub(super) fn terms(&self) -> Terms {
+        Terms { tests_recovery: self.tests_recovery, ..Terms::default() }
     }
 
     pub(super) fn spec(&self) -> &TestSpec {

@@ -16,7 +16,7 @@ use anyhow::Result;
 use rand::Rng as _;
 use rand_chacha::ChaCha8Rng;
 use squall_checkers::Valid;
-use squall_checkers::history::{FinalRecovery, RuleKind, RuleTotals, Standing};
+use squall_checkers::history::{RuleKind, RuleTotals, Standing};
 use squall_results::hunt::{
     Cause, Finding, Header, Hunt, HuntRun, HuntWriter, Inquiry, Need, Outcome, Sighting, Status, Symptom,
 };
@@ -27,7 +27,7 @@ use self::experiments::{Budget, Part};
 pub(crate) use self::series::{Series, Until, series};
 pub(crate) use self::shrink::Shrink;
 use super::candidate::Candidate;
-use crate::runner::ChildRun;
+use crate::runner::{ChildRun, Terms};
 use crate::{Squall, TestSpec};
 
 /// The most violations that are examined of a finding whose cause stays open.
@@ -61,8 +61,7 @@ pub(super) struct Trial {
     pub(super) name: String,
     /// The file for its schedule.
     pub(super) schedule: PathBuf,
-    /// Whether its violation is a failed recovery.
-    pub(super) tests_recovery: bool,
+    pub(super) terms: Terms,
 }
 
 /// A case, and its place in the hunt.
@@ -389,14 +388,9 @@ impl<'a> Cases<'a> {
             let _ = std::fs::create_dir_all(hunt.schedules_dir());
             if let Some(begun) = examined.case.begin(seed, schedule, self.squall, self.store)? {
                 let seed = begun.test.spec.seed.unwrap_or_default();
-                let tests_recovery = examined.cause.kind == FinalRecovery::ANOMALY;
-                let trial = Trial {
-                    case: at,
-                    nth: begun.nth,
-                    name: name(seed),
-                    schedule: schedule(seed),
-                    tests_recovery,
-                };
+                let terms = examined.case.terms();
+                let trial =
+                    Trial { case: at, nth: begun.nth, name: name(seed), schedule: schedule(seed), terms };
                 return Ok(Some((trial, begun.test.spec)));
             }
         }

@@ -20,7 +20,7 @@ use crate::exit::Exit;
 use crate::hunt::tally::record;
 use crate::output::summary;
 use crate::run::Shortcuts;
-use crate::runner::{Caller, ChildRun, RunError, Runner};
+use crate::runner::{Caller, ChildRun, RunError, Runner, Terms};
 use crate::spec::Branch;
 use crate::{Squall, TestSpec};
 
@@ -155,11 +155,11 @@ pub(crate) async fn series(
         }
         while !runner.stop.is_requested() && children.len() < until.jobs && begun < until.runs {
             let seed = until.first_seed.filter(|_| begun == 0).unwrap_or_else(|| rng.random::<u32>().into());
-            let child = runner.run_once(match until.from {
+            let spec = match until.from {
                 Some(at) => spec.clone().branched(Branch { at, seed }),
                 None => spec.clone().seed(seed),
-            });
-            children.push(async move { (begun, child.await) });
+            };
+            children.push(async move { (begun, runner.run_once(spec, &Terms::default()).await) });
             begun += 1;
         }
         let ended = tokio::select! {

@@ -223,7 +223,8 @@ impl Shrink<'_> {
                 if !trial.is_repeated {
                     (self.progress)(&format!("trying {}", trial.test.described()));
                 }
-                children.push(async move { (runner.run_once(trial.test.spec.clone()).await, trial) });
+                let terms = case.terms();
+                children.push(async move { (runner.run_once(trial.test.spec.clone(), &terms).await, trial) });
             }
             let ended = tokio::select! {
                 ended = children.next() => ended,
