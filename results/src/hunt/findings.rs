@@ -66,14 +66,15 @@ impl Finding {
         self.hits.iter().map(|&(run, cause)| Sighting { run: hunt.runs[run].id.clone(), cause })
     }
 
-    /// The faults that the finding needs or, until that is established, those that are blamed for it.
+    /// The faults that the finding needs or, until that is established, a guess: the few to which its trials have come
+    /// down, or else those that are blamed for it.
     pub fn needs(&self, hunt: &Hunt) -> Vec<Need> {
         let example = self.example(hunt).map(|(_, cause)| cause);
         let guess = match example {
             Some(cause) if self.signature.faults.is_empty() => &cause.blamed,
             _ => &self.signature.faults,
         };
-        match self.inquiries(hunt).next().filter(|_| self.is_established) {
+        match self.inquiries(hunt).next().filter(|it| self.is_established || it.is_narrowed()) {
             Some(inquiry) => inquiry.needs.clone(),
             None => guess
                 .iter()

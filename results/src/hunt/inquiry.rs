@@ -51,6 +51,11 @@ pub struct Inquiry {
 }
 
 impl Inquiry {
+    /// Whether a trial has shown the violation with so few classes of fault that a guess should name them all.
+    pub(super) fn is_narrowed(&self) -> bool {
+        self.hits > 0 && (1..=2).contains(&Need::essential(&self.needs).len())
+    }
+
     /// The faults, pauses, operations and options that the violation is known to need, in words.
     pub fn needed(&self) -> Vec<String> {
         let faults = Need::essential(&self.needs).into_iter().filter(|_| self.is_established);
@@ -402,6 +407,21 @@ pub(super) mod tests {
         ] {
             let guessed = titles(&hunt([run(&data(kind, &faults))], &[]));
             assert_eq!(guessed, [format!("new 1: {kind} after {words} (a guess)")], "{faults:?}");
+        }
+    }
+
+    /// Regression: the title blamed one of the two faults to which the trials had come down.
+    #[test]
+    fn a_guess_names_the_few_faults_with_which_a_trial_has_shown_the_violation() {
+        for (classes, hits, words) in [
+            (&["clock", "network"][..], 1, "a clock skew and a network fault"),
+            (&["clock", "network"], 0, "a network fault"),
+            (&["clock", "kill", "network"], 1, "a network fault"),
+        ] {
+            let faults = [("clock", 1, 2), ("kill", 3, 4), ("partition", 9, 21)];
+            let mut hunt = hunt([run(&data("stale-read", &faults))], &[(0, 0, classes)]);
+            (hunt.header.inquiries[0].is_established, hunt.header.inquiries[0].hits) = (false, hits);
+            assert_eq!(titles(&hunt), [format!("new 1: stale-read after {words} (a guess)")]);
         }
     }
 
