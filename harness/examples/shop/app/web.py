@@ -1,5 +1,6 @@
 """An HTTP server for JSON."""
 
+import _thread
 import contextlib
 import http.server
 import json
@@ -19,8 +20,12 @@ def log(line: str) -> None:
 
 
 class Server(socketserver.ThreadingTCPServer):
-    allow_reuse_address = daemon_threads = True
+    allow_reuse_address = True
     request_queue_size = 256
+
+    def process_request(self, request: Any, client_address: Any) -> None:
+        # `threading.Thread.start` would wait for ever if the new thread ran out of memory before its first line.
+        _thread.start_new_thread(self.process_request_thread, (request, client_address))
 
 
 def serve(route: Callable[[str, Any, Message], Response]) -> None:
