@@ -112,6 +112,8 @@ jobs:
       - run: .ci/clients
       - run: harness/known-bugs/install --newest
       - run: harness/known-bugs/install consul-1.7.3 nats-2.12.1 nats-2.15.1 redis-7.0.12 redis-7.2.11
+      - run: harness/known-bugs/install etcd-3.4.3 mongodb-7.0.34 mongodb-8.0.23 rabbitmq-4.1.3 rabbitmq-4.2.5
+      - run: harness/known-bugs/install postgresql-13.2
       - run: |
           number=$(date +%Y%m%d)
           echo "SQUALL_LONG=$number SQUALL_FUZZ_SEED=${number}0000000" | tee -a "$GITHUB_STEP_SUMMARY"

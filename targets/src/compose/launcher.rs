@@ -19,7 +19,7 @@ use crate::agent::Spawn;
 use crate::cluster::local::LocalCluster;
 use crate::cluster::{Cluster, NodeHandle, Unavailable};
 use crate::deployment::Deployment;
-use crate::spec::process::{Process, includes};
+use crate::spec::process::{Process, includes, signal_number};
 use crate::spec::service::{Hook, Service};
 use crate::step::places::Places;
 
@@ -231,7 +231,7 @@ impl Launcher<'_> {
         let mut volumes = self.containers.volumes_of(&process.name, node.name());
         if process.service.is_some() {
             settings.stop_signal =
-                settings.stop_signal.or_else(|| service::signal_number(config.stop_signal.as_ref()?));
+                settings.stop_signal.or_else(|| signal_number(config.stop_signal.as_ref()?));
         } else {
             let of_image = config.volumes.iter().flat_map(BTreeMap::keys).cloned();
             volumes = volumes::parse(

@@ -5,14 +5,13 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
-use nix::sys::signal::Signal;
 use serde_json::{Map, Value};
 use squall_node::containers::{ARCHITECTURE, ProcessSettings};
 use squall_node::restart::Restart;
 
 use super::project::values::{into_map, items, permissions, text};
 use crate::spec::layout::is_node_name;
-use crate::spec::process::Process;
+use crate::spec::process::{Process, signal_number};
 use crate::spec::service::{
     Attachment, Condition, Dependency, Health, Hook, Mount, Network, Service, Source,
 };
@@ -338,12 +337,6 @@ fn mode(value: &Value, usual: u32) -> u32 {
 /// The first port of a text such as `53/udp` or `8000-8010`.
 pub(super) fn port_number(text: &str) -> Option<u16> {
     text.split(['/', '-']).next()?.parse().ok()
-}
-
-/// The number of a signal such as `SIGINT`, `INT` or `2`.
-pub(super) fn signal_number(name: &str) -> Option<i32> {
-    let named = || format!("SIG{}", name.to_uppercase().trim_start_matches("SIG")).parse::<Signal>().ok();
-    name.parse().ok().or_else(|| named().map(|signal| signal as i32))
 }
 
 fn dependency((service, how): (String, Value)) -> Result<Dependency> {

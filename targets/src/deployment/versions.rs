@@ -8,8 +8,8 @@ use squall_history::parallel::Locked as _;
 use squall_workloads::Node;
 
 use super::Deployment;
-use super::installation::PROGRAMS;
-use crate::cluster::Cluster;
+use super::installation::{PROGRAMS, version_number};
+use crate::cluster::{Cluster, Unavailable};
 use crate::interface::StartTimeout;
 use crate::spec::procedures::UpgradeSpec;
 use crate::spec::process::Process;
@@ -103,7 +103,7 @@ impl Deployment {
     pub(crate) async fn check_versions(&self, cluster: &Cluster) -> Result<()> {
         let versions = &self.spec.upgrade.versions;
         let exists = |version: &String| self.folder.join(version).exists();
-        let mut labels = Vec::new();
+        let mut labels: Vec<String> = Vec::new();
         for (at, version) in versions.iter().enumerate().filter(|_| self.option_of_versions().is_some()) {
             let label = async {
                 let is_path = self.spec.upgrade.option.is_some() && exists(&versions[0]);
@@ -118,6 +118,11 @@ impl Deployment {
                     |label| if labels.contains(&label) { format!("{label} #{}", at + 1) } else { label },
                 ),
             );
+        }
+        let majors = labels.iter().filter_map(|label| version_number(label)?.split('.').next());
+        if self.spec.upgrade.same_major && BTreeSet::from_iter(majors).len() > 1 {
+            let what = format!("a restart cannot upgrade this system from {}", labels.join(" to "));
+            return Err(Unavailable::new(what, "give releases of one major version").into());
         }
         if labels.len() == versions.len() {
             *self.labels.locked() = labels;

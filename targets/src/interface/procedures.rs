@@ -48,6 +48,12 @@ pub trait Versions: Send + Sync {
         true
     }
 
+    /// The number of the signal that makes a node hand over its work and exit, if that is not its usual stop signal.
+    #[doc(hidden)]
+    fn drain_signal(&self) -> Option<i32> {
+        None
+    }
+
     /// Performs the operator's steps for a moment. After an error, the next call continues at the step that failed.
     async fn act(&self, _moment: Moment, _node: &NodeHandle) -> Result<()> {
         Ok(())

@@ -191,12 +191,14 @@ impl Roster for Operator {
         let ready = answers.iter().filter(|answer| matches!(answer, Ok(Ok(())))).count();
         // No request tells the others that this copy of the data is about to vanish.
         let is_unannounced = has_quorum && (self.only_resyncs(change) || spec.remove.is_empty());
+        // A node that is shut down first still counts when the others vote on its removal.
+        let voters = rest.len() + usize::from(spec.stops_first);
         let name = node.name();
         if rest.len() < least {
             Some(format!("without {name}, fewer than {least} members would remain"))
         } else if is_unannounced && (!is_calm || ready < rest.len()) {
             Some(format!("the data of {name} may be dropped only while all other members are well"))
-        } else if ready <= if has_quorum { rest.len() / 2 } else { 0 } {
+        } else if ready <= if has_quorum { voters / 2 } else { 0 } {
             Some(format!("without {name}, too few members would answer"))
         } else {
             None
@@ -211,6 +213,9 @@ impl Roster for Operator {
         if let Stage::Removing(change) = self.stage(node) {
             if !self.only_resyncs(change) {
                 self.depose(node).await?;
+                if spec.stops_first && node.is_member() {
+                    self.stop(node).await?;
+                }
                 self.change(("members.remove", &spec.remove), node, false, is_calm).await?;
             }
             self.enter(node, Stage::Stopping(change));

@@ -8,6 +8,7 @@ use super::steps::Procedure;
 use crate::cluster::NodeHandle;
 use crate::interface::{Moment, Versions, WayBack};
 use crate::spec::procedures::{Place, UpgradeSpec};
+use crate::spec::process::signal_number;
 
 #[async_trait]
 impl Versions for Operator {
@@ -21,6 +22,10 @@ impl Versions for Operator {
 
     fn upgrades(&self, node: &NodeHandle) -> bool {
         self.deployment().is_among(&self.spec().upgrade.services, node)
+    }
+
+    fn drain_signal(&self) -> Option<i32> {
+        signal_number(self.spec().upgrade.signal.as_ref()?)
     }
 
     async fn act(&self, moment: Moment, node: &NodeHandle) -> Result<()> {

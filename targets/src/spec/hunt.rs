@@ -178,6 +178,14 @@ mod tests {
     }
 
     #[test]
+    fn some_faults_and_options_are_left_out_only_with_several_versions() {
+        let table = "vary.every = ['1000', '10']\n[upgrade]\nwithout = ['replace', 'every']";
+        let [one, two] = [&[][..], &["versions=old,new"]].map(|options| hints(table, options).unwrap());
+        assert!(one.without.is_empty() && one.varies("every=10"));
+        assert!(two.without == ["replace"] && !two.varies("every=10"));
+    }
+
+    #[test]
     fn hints_follow_the_table_and_the_chosen_options() {
         assert_eq!(hints("", &[]).unwrap(), HuntHints::default());
         let table = "failover = '3s'\nrate = 200\nvary.every = ['1000', '10']\nsurvives = ['kill', 'power']\n\

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::num::NonZeroU16;
 
 use anyhow::{Result, ensure};
+use nix::sys::signal::Signal;
 use serde::Deserialize;
 use squall_node::Rights;
 use squall_node::restart::Restart;
@@ -12,6 +13,12 @@ use super::service::Service;
 use crate::cluster::NodeHandle;
 use crate::interface::Published;
 use crate::step::Step;
+
+/// The number of a signal such as `SIGINT`, `INT` or `2`.
+pub(crate) fn signal_number(name: &str) -> Option<i32> {
+    let named = || format!("SIG{}", name.to_uppercase().trim_start_matches("SIG")).parse::<Signal>().ok();
+    name.parse().ok().or_else(|| named().map(|signal| signal as i32))
+}
 
 /// A process of a node.
 #[derive(Clone, Debug, Default, Deserialize)]

@@ -19,6 +19,12 @@ fn plays_all(args: &str, seconds: u32, others: &[&str]) {
 }
 
 #[test]
+fn etcd_follows_its_procedures() {
+    let Some(old) = installed_or_skip("etcd-3.4.3").filter(|_| has_file("/usr/bin/etcd")) else { return };
+    plays_all(&format!("-t etcd -w set --versions {old},/usr/bin"), 50, &["upgrade"]);
+}
+
+#[test]
 fn zookeeper_follows_its_procedures() {
     if runs_long_tests() && has(&["java"]) && has_file(ZOOKEEPER_JAR) {
         plays_all(
@@ -49,14 +55,20 @@ fn redis_cluster_follows_its_procedures() {
 
 #[test]
 fn rabbitmq_follows_its_procedures() {
-    let Some(new) = installed_or_skip("newest-rabbitmq") else { return };
-    plays_all(&format!("-t rabbitmq -w queue --versions {new},{new}"), 180, &["upgrade"]);
+    let Some((old, new)) = installed_or_skip("rabbitmq-4.1.3").zip(installed_or_skip("rabbitmq-4.2.5"))
+    else {
+        return;
+    };
+    plays_all(&format!("-t rabbitmq -w queue --versions {old},{new}"), 180, &["upgrade"]);
 }
 
 #[test]
 fn mongodb_follows_its_procedures() {
-    let Some(new) = installed_or_skip("newest-mongodb") else { return };
-    plays_all(&format!("-t mongodb -w set --versions {new},{new}"), 60, &["leader", "upgrade"]);
+    let Some((old, new)) = installed_or_skip("mongodb-7.0.34").zip(installed_or_skip("mongodb-8.0.23"))
+    else {
+        return;
+    };
+    plays_all(&format!("-t mongodb -w set --versions {old},{new}"), 60, &["leader", "upgrade"]);
 }
 
 #[test]

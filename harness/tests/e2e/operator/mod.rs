@@ -212,6 +212,26 @@ fn an_incomplete_version_is_refused_without_a_version_command() {
 }
 
 #[test]
+fn an_upgrade_sends_the_signal_of_the_file_and_keeps_to_a_major_version() {
+    let folder = Folder::new();
+    let file = "nodes = 1\nversion = ['db', '--version']\nload = [{ name = 'wait', run = 'sleep 0.1' }]\n\
+                process = [{ name = 'db', argv = ['db'] }]\nready.exec = ['test', '-e', '{data}/up']\n\
+                upgrade = { signal = 'USR2', same-major = true }";
+    folder.write("own.toml", file);
+    for version in ["1.0", "1.1", "2.0"] {
+        let script = format!(
+            "[ \"$1\" != --version ] || {{ echo {version}; exit; }}\n\
+             trap 'echo drained; exit' USR2; touch up; sleep 1000 & wait"
+        );
+        install(&folder, &format!("{version}/db"), &script);
+    }
+    let run = plays(&folder, "-t own.toml --versions 1.0,1.1 --time-limit 3s", &["upgrade"]);
+    assert!(run.holds("nodes/n1/db.log", "drained"));
+    let said = folder.squall("test -t own.toml -n upgrade --versions 1.0,2.0").code(3);
+    assert!(said.stderr.contains("from 1.0 to 2.0"), "{said:#?}");
+}
+
+#[test]
 fn consul_gets_members_and_backups_from_the_lines_in_the_guide() {
     let Some(consul) = built_in::installed_or_skip("consul-1.7.3") else { return };
     let (folder, lines) = (Folder::new(), example("toml", "[members]\nlist = { url"));

@@ -53,6 +53,9 @@ static MANNERS: [Named; 5] = [
 /// How long a node may take to shut down.
 const GRACE: Duration = Duration::from_secs(15);
 
+/// The same if it first hands over its work.
+const DRAINING: Duration = Duration::from_secs(60);
+
 /// How long the new version works before its nodes are taken back.
 const TRIAL: Duration = Duration::from_secs(1);
 
@@ -120,9 +123,12 @@ async fn answers(node: &NodeHandle, on: &Scene<'_>) -> Result<()> {
 }
 
 /// Stops a node, and returns whether it had to be killed.
-async fn shut_down(node: &NodeHandle) -> Result<bool> {
-    let is_killed = node.end_processes(node.stop_grace().unwrap_or(GRACE)).await?.measured.get("timed_out")
-        == Some(&Value::Bool(true));
+async fn shut_down(node: &NodeHandle, versions: &dyn Versions) -> Result<bool> {
+    let receipt = match versions.drain_signal() {
+        Some(signal) => node.drain(signal, DRAINING.max(node.stop_grace().unwrap_or_default())).await?,
+        None => node.end_processes(node.stop_grace().unwrap_or(GRACE)).await?,
+    };
+    let is_killed = receipt.measured.get("timed_out") == Some(&Value::Bool(true));
     // A crash during the shutdown is one of the old version.
     node.fetch_crashes(true).await?;
     if is_killed {
@@ -187,7 +193,7 @@ impl Upgrade {
             ensure!(live.iter().any(|name| name == node.name()), "{} is down or paused", node.name());
             self.patience.retry(on, || versions.act(Moment::Before, node)).await?;
         }
-        let are_killed = try_join_all(nodes.iter().map(shut_down)).await?;
+        let are_killed = try_join_all(nodes.iter().map(|node| shut_down(node, versions))).await?;
         let killed = nodes.iter().zip(are_killed).filter(|(_, is_killed)| *is_killed);
         self.killed.extend(killed.map(|(node, _)| node.name().to_owned()));
         nodes.iter().for_each(|node| node.set_version(version));

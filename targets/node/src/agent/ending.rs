@@ -116,7 +116,7 @@ impl Node {
 
     /// Begins to stop the target, unless that has begun. As with a service manager, the stop signal goes to the
     /// top-level processes, not to their children. Returns whether those have ended.
-    pub(super) fn ask_to_stop(&mut self, grace: Duration) -> Result<bool> {
+    pub(super) fn ask_to_stop(&mut self, grace: Duration, instead: Option<Signal>) -> Result<bool> {
         if self.stopping.is_none() {
             // A thread cannot handle a signal while it waits at a crash point.
             self.points.iter().for_each(|points| points.release_all());
@@ -125,13 +125,14 @@ impl Node {
             let live = process_table::target().into_iter().filter(|entry| !entry.is_zombie());
             let asked =
                 Vec::from_iter(live.filter(|it| it.parent == own || adopted::is_there()).map(|it| it.pid));
+            let signal_of = |pid| instead.unwrap_or_else(|| self.stop_signal(pid));
             if !asked.is_empty() {
                 adopted::goes_down()?;
                 if !adopted::stop(grace)? {
-                    asked.iter().try_for_each(|&pid| signal(pid, self.stop_signal(pid)).map(drop))?;
+                    asked.iter().try_for_each(|&pid| signal(pid, signal_of(pid)).map(drop))?;
                 }
             }
-            let stop = asked.first().map_or(Signal::SIGTERM, |&pid| self.stop_signal(pid));
+            let stop = asked.first().map_or(Signal::SIGTERM, |&pid| signal_of(pid));
             self.stopping = Some(Stopping { began, stop, asked, otherwise: self.cancel_restarts() });
         }
         Ok(self.stopping.iter().flat_map(|stopping| &stopping.asked).all(|&pid| self.is_gone(pid)))
@@ -145,7 +146,8 @@ impl Node {
     /// Stops the target gracefully. Once its top-level processes have exited or the grace period is over, all remaining
     /// processes are killed.
     pub(super) fn terminate(&mut self, grace: Duration) -> Result<Receipt> {
-        while !self.ask_to_stop(grace)? && self.stopping.as_ref().is_some_and(|it| it.began.elapsed() < grace)
+        while !self.ask_to_stop(grace, None)?
+            && self.stopping.as_ref().is_some_and(|it| it.began.elapsed() < grace)
         {
             sleep(POLL);
             self.reap(Cause::Terminated);

@@ -250,7 +250,10 @@ impl Node {
                 return Ok(Reply::Observed { what: serde_json::to_value((self.restarts.states(), pids))? });
             }
             Message::AskToStop => {
-                return Ok(Reply::Observed { what: self.ask_to_stop(Duration::ZERO)?.into() });
+                return Ok(Reply::Observed { what: self.ask_to_stop(Duration::ZERO, None)?.into() });
+            }
+            Message::Drain { signal } => {
+                return self.ask_to_stop(Duration::ZERO, Some(signal.try_into()?)).map(|_| Reply::Done);
             }
             Message::SaveData => return save(&self.data).context("syncing the data").map(|()| Reply::Done),
             Message::Time => return Ok(Reply::Observed { what: unix_ns().into() }),

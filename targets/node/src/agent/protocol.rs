@@ -274,6 +274,9 @@ pub enum Message {
     /// Begins a [`Request::Terminate`] without waiting, unless one has begun. Asks whether the processes have ended.
     #[doc(hidden)]
     AskToStop,
+    /// Begins a [`Request::Terminate`] with another signal than the usual one.
+    #[doc(hidden)]
+    Drain { signal: i32 },
     /// Makes the content of the data directory survive a power failure.
     #[doc(hidden)]
     SaveData,

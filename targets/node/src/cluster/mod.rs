@@ -271,6 +271,15 @@ impl NodeHandle {
         self.receipt("terminate", Request::Terminate { grace_ms }).await
     }
 
+    /// Like [`end_processes`](NodeHandle::end_processes), with this signal in place of the usual one.
+    #[doc(hidden)]
+    pub async fn drain(&self, signal: i32, grace: Duration) -> Result<Receipt> {
+        self.wanted.locked().kills += 1;
+        self.accepted(self.agent.send_message(Message::Drain { signal }).await?)?;
+        self.await_stop(grace).await?;
+        self.receipt("terminate", Request::Terminate { grace_ms: grace.as_millis() as u64 }).await
+    }
+
     /// Kills every process of the node, and holds the target down until a process is spawned there explicitly.
     pub async fn kill(&self) -> Result<Receipt> {
         self.wanted.locked().hold(None);

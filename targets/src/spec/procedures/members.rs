@@ -6,7 +6,7 @@ use anyhow::{Result, ensure};
 use serde::Deserialize;
 
 use super::check_services;
-use super::steps::{Operation, Steps};
+use super::steps::{Operation, Place, Steps};
 use crate::interface::Change;
 
 /// The option with the number of nodes that form the cluster at first.
@@ -25,6 +25,8 @@ pub(crate) struct MembersSpec {
     pub(crate) key: Option<String>,
     /// The steps that remove a node. Without any, a node leaves by shutting down.
     pub(crate) remove: Steps,
+    /// If `true`, a node is shut down before the steps that remove it. By default it is shut down after them.
+    pub(crate) stops_first: bool,
     /// The steps that add a node, before it is started.
     pub(crate) add: Steps,
     /// Extra arguments for each start of a node that has joined an existing cluster.
@@ -62,6 +64,10 @@ impl MembersSpec {
             self.key.as_ref().map_or(!changes.iter().any(|steps| steps.mentions("{member.key}")), |key| key
                 .starts_with('/')),
             "{{member.key}} needs `key`, a JSON pointer such as /ID"
+        );
+        ensure!(
+            !self.stops_first || self.remove.0.iter().all(|(place, _)| *place != Place::Subject),
+            "with `stops-first`, no step of `remove` can run on the member that leaves"
         );
         ensure!(self.least != Some(0), "`least` is at least 1");
         ensure!(

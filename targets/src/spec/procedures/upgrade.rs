@@ -1,12 +1,14 @@
 //! The `[upgrade]` table of a target file.
 
 use anyhow::{Result, bail};
+use nix::sys::signal::Signal;
 use serde::Deserialize;
 use squall_history::Unknown;
 
 use super::check_services;
 use super::steps::Steps;
-use crate::interface::WayBack;
+use crate::interface::{HuntHints, WayBack};
+use crate::spec::process::signal_number;
 
 /// The option that replaces the file's list of versions.
 pub(crate) const VERSIONS: &str = "versions";
@@ -26,6 +28,14 @@ pub(crate) struct UpgradeSpec {
     /// Until when the system supports a return to the previous version: `never` (the default), `while-mixed` or
     /// `until-finished`.
     pub(crate) back: WayBack,
+    /// If `true`, versions whose first numbers differ are refused, because the system cannot start on such data.
+    /// It needs a `version` command, and does not apply to images.
+    pub(crate) same_major: bool,
+    /// The faults, and the options of `hunt.vary`, that a hunt with several versions leaves out.
+    without: Vec<String>,
+    /// The signal that stops the processes of a node, such as `"USR2"`, if the system has one for draining it. They get
+    /// a minute.
+    pub(crate) signal: Option<String>,
     /// The steps on each node before it is stopped.
     pub(crate) before: Steps,
     /// The steps on each node when it answers again.
@@ -37,9 +47,27 @@ pub(crate) struct UpgradeSpec {
 impl UpgradeSpec {
     pub(crate) fn check(&self, services: &[&str], options: &[&str]) -> Result<()> {
         check_services(&self.services, services)?;
+        if let Some(name) = self
+            .signal
+            .as_ref()
+            .filter(|name| signal_number(name).is_none_or(|it| Signal::try_from(it).is_err()))
+        {
+            bail!("there is no signal {name}: give a name such as USR2");
+        }
         match self.option.as_ref().filter(|option| !options.contains(&option.as_str())) {
             Some(option) => bail!(Unknown::new("option", option, options.iter().copied())),
             None => Ok(()),
         }
+    }
+
+    /// Takes from a hunt what the system does not support during an upgrade.
+    pub(crate) fn restrict(&self, mut hints: HuntHints) -> HuntHints {
+        for name in self.without.iter().filter(|_| !self.versions.is_empty()) {
+            match hints.vary.iter().position(|(option, _)| option == name) {
+                Some(at) => drop(hints.vary.remove(at)),
+                None => hints.without.push(name.clone()),
+            }
+        }
+        hints
     }
 }

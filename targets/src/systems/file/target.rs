@@ -191,7 +191,7 @@ impl Target for FileTarget {
         HuntHints {
             maintenance: self.operations(),
             clients_are_processes,
-            ..self.spec().hunt.hints(&self.deployment().chosen)
+            ..self.spec().upgrade.restrict(self.spec().hunt.hints(&self.deployment().chosen))
         }
     }
 
