@@ -19,6 +19,13 @@ pub enum Choice {
 impl Choice {
     pub const NONE: &str = "none";
     pub const ALL: &str = "all";
+    /// The prefix of the items of a run that pauses threads only after they have synced a file.
+    pub const AFTER_SYNC: &str = "after-sync:";
+
+    /// Whether the run with these items pauses threads only after they have synced a file.
+    pub fn follow_syncs(items: &[String]) -> bool {
+        items.iter().any(|item| item.starts_with(Choice::AFTER_SYNC))
+    }
 }
 
 impl FromStr for Choice {
@@ -27,6 +34,10 @@ impl FromStr for Choice {
     fn from_str(text: &str) -> Result<Choice, String> {
         let mistake =
             || "must be all, none, the name of a program or library, or a point such as libdb.so+0x1a2b";
+        let text = match text.strip_prefix(Choice::AFTER_SYNC) {
+            Some(Choice::NONE) => return Err("none takes no prefix".to_owned()),
+            rest => rest.unwrap_or(text),
+        };
         match (text, text.rsplit_once("+0x")) {
             (Choice::NONE, _) => Ok(Choice::None),
             (Choice::ALL, _) => Ok(Choice::All),
@@ -91,7 +102,8 @@ mod tests {
         let name = "libstdc++.so.6";
         assert_eq!(name.parse(), Ok(Choice::Files(name.into())));
         assert_eq!(point(name, 0x1a2b).parse(), Ok(Choice::Point(name.into(), 0x1a2b)));
-        for mistake in ["", "db+0xg", "+0x1", "/usr/bin/db"] {
+        assert_eq!("after-sync:all".parse(), Ok(Choice::All));
+        for mistake in ["", "after-sync:", "after-sync:none", "db+0xg", "+0x1", "/usr/bin/db"] {
             assert!(mistake.parse::<Choice>().is_err(), "{mistake}");
         }
     }

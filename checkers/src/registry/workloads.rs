@@ -25,7 +25,7 @@ pub fn of_workload(workload: &str) -> Option<Vec<Box<dyn Checker>>> {
             ready(&[workload])
         }
         "set-reads" => ready(&["set"]),
-        "append" | "txn-list-append" => ready(&["append"]),
+        "append" | "append-short" | "txn-list-append" => ready(&["append"]),
         "rw-register" | "multi-register" | "txn-rw-register" => ready(&["rw-register"]),
         "write-skew" => ready(&["rw-register-serializable"]),
         "broadcast" | "g-set" => ready(&["set-full", "convergence"]),

@@ -13,6 +13,7 @@ use std::fmt::Display;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use squall_checkers::history::pauses::Choice;
 use squall_targets::cluster::ssh::{SshOptions, Via};
 
 pub(crate) use self::branch::Branch;
@@ -226,7 +227,13 @@ impl TestSpec {
 
     /// Whether threads of the target are paused.
     pub(crate) fn has_pauses(&self) -> bool {
-        self.pauses.iter().any(|item| item != squall_checkers::history::pauses::Choice::NONE)
+        self.pauses.iter().any(|item| item != Choice::NONE)
+    }
+
+    /// Narrows the pauses to these points, and keeps their kind.
+    pub(crate) fn pause_only_at(&mut self, points: &[impl AsRef<str>]) {
+        let prefix = if Choice::follow_syncs(&self.pauses) { Choice::AFTER_SYNC } else { "" };
+        self.pauses = points.iter().map(|point| [prefix, point.as_ref()].concat()).collect();
     }
 
     /// The same test without the supervisor.

@@ -200,7 +200,8 @@ pub(crate) static FLAGS: &[Flag] = &[
          explain deterministic`"),
     Flag::new(Debugging, "pauses", "WHERE,..", field!(pauses, PAUSE)).list().help(
         "With --deterministic, pause threads between instructions to find races: `all`, `none`, the name of a program \
-         or library, or a point such as libdb.so+0x1a2b. A hunt chooses by itself"),
+         or library, or a point such as libdb.so+0x1a2b. The prefix `after-sync:` pauses only commits. A hunt \
+         chooses by itself"),
     Flag::new(Debugging, "branch", "TIME:HEX", field!(branches, BRANCH)).repeated().help(
         "With --deterministic, keep the history up to this time, and go on with this further seed"),
     Flag::new(Debugging, "calm-from", "TIME", field!(calm_from, TIME_OR_ZERO)).help(

@@ -7,6 +7,7 @@ use std::sync::OnceLock;
 
 use serde::Serialize;
 use squall_history::fault_names::class;
+use squall_history::pauses::Choice;
 
 use super::inquiry::Evidence;
 use super::{Cause, Hunt, HuntRun, Inquiry, Need, Sighting, Signature, Symptom};
@@ -118,11 +119,14 @@ impl Finding {
         // A rule may look at damage of any age, so its run alone suggests no fault.
         let has_faults = is_new && (self.is_established || signature.rule().is_none());
         let is_race = self.inquiries(hunt).next().is_some_and(|inquiry| inquiry.needs_pauses);
-        let without = if is_race { "after a thread was paused" } else { "without faults" };
-        let without = self.is_established.then(|| without.to_owned());
+        // Until a run without pauses has shown the violation, they may be the cause.
+        let may_be_race =
+            !is_race && needs.is_empty() && self.hits.iter().all(|&(run, _)| has_pauses(&hunt.runs[run]));
+        let without = if is_race || may_be_race { "after a thread was paused" } else { "without faults" };
+        let without = (self.is_established || may_be_race).then(|| without.to_owned());
         let shown = if is_new && at_calls.is_some() { &signature.without_point() } else { signature };
         let clause = at_calls.or_else(|| Need::clause(&needs).or(without).filter(|_| has_faults));
-        shown.title_with(clause, is_new && !self.is_established)
+        shown.title_with(clause, is_new && (may_be_race || !self.is_established))
     }
 
     /// The faults besides the cause that were the only fault at a call in one of the runs, in words. They may be
@@ -158,6 +162,11 @@ impl Finding {
     pub fn after_s(&self, hunt: &Hunt) -> f64 {
         self.runs(hunt).iter().map(|(run, _)| run.after_s).reduce(f64::min).unwrap_or_default()
     }
+}
+
+/// Whether the command of an invalid run pauses threads.
+fn has_pauses(run: &HuntRun) -> bool {
+    super::shell_words(&run.again).windows(2).any(|pair| pair[0] == "--pauses" && pair[1] != Choice::NONE)
 }
 
 /// A pair of (index of a run in the hunt, index of a cause in that run).

@@ -425,6 +425,20 @@ pub(super) mod tests {
         }
     }
 
+    /// Regression: a rare race was said to occur "without faults".
+    #[test]
+    fn pauses_are_the_guess_until_trials_have_decided() {
+        let title = |pauses: &str, needs_pauses| {
+            let again = format!("squall test --deterministic --pauses {pauses}");
+            let mut hunt = hunt([HuntRun { again, ..lost(&[]) }], &[(0, 0, &[])]);
+            hunt.header.inquiries[0].needs_pauses = needs_pauses;
+            titles(&hunt).concat()
+        };
+        assert_eq!(title("all", false), "new 1: lost-write after a thread was paused (a guess)");
+        assert_eq!(title("all", true), "new 1: lost-write after a thread was paused");
+        assert_eq!(title("none", false), "new 1: lost-write without faults");
+    }
+
     #[test]
     fn an_established_finding_can_be_accepted_and_survives_a_merge() {
         let long_after = || run(&data("duplicate", &[("maintenance", 1, 2), ("kill", 12, 13)]));

@@ -83,7 +83,9 @@ impl Run {
         })?;
         let Some(store) = self.dir().parent().map(Store::open) else { return Ok(()) };
         let is_own = |hunt: &Hunt| hunt.runs.iter().any(|run| run.id == self.id()) && !hunt.is_running();
-        let mut hunts = store.hunts(|header| header.is_deterministic()).filter(is_own);
+        let target = self.config()?.target;
+        let mut hunts =
+            store.hunts(|header| header.is_deterministic() || header.target == target).filter(is_own);
         hunts.try_for_each(|hunt| hunt.write_page(&hunt.findings()))
     }
 }

@@ -3,6 +3,7 @@
 use squall_checkers::Unknown;
 
 use super::set::set_reads;
+use super::transactions::append::append_short;
 use super::{
     Options, Workload, append, bank, causal, convergence, convergence_counter, convergence_register, counter,
     counter_with_negative, election, exactly_once, herd, idempotent_retry, lock, log, long_fork, monotonic,
@@ -35,6 +36,7 @@ pub(super) const fn entry(
 /// Every built-in workload.
 pub const ALL: &[Entry] = &[
     entry("append", "transactions that append to lists and read them", "txn", append),
+    entry("append-short", "like append with one write at most, so that few abort", "txn", append_short),
     entry("bank", "transfers between accounts, whose total must not change", "bank", bank),
     entry(
         "causal",

@@ -52,6 +52,7 @@ pub(super) fn simulate(
 /// different kind are listed by their op set.
 const FOUND: &[(&str, Fault, &str)] = &[
     ("append", Fault::StaleRead(50), "G-single-realtime"),
+    ("append-short", Fault::StaleRead(50), "G-single-realtime"),
     ("bank", Fault::LostWrite(50), "wrong-total"),
     ("causal", Fault::StaleRead(20), "write-co-read"),
     ("convergence", Fault::StaleRead(3), "divergence"),

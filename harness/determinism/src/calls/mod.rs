@@ -363,6 +363,7 @@ fn begin_wait(world: &mut World, mut call: Box<Call>, wait: Wait, name: &str) ->
         world.stop_waiting(thread);
         return skip(&call, -(errno as i64));
     }
+    world.process_of(thread).breakpoints.synced.remove(&thread);
     call.progress = wait.progress.or(call.progress.take());
     world.futex_waiters.extend(wait.futex.map(|(futex, bits)| FutexWaiter { thread, futex, bits }));
     if let Some(until_ns) = wait.until_ns {

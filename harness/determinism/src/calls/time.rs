@@ -155,7 +155,11 @@ fn sleep(world: &mut World, call: &Call) -> Handled {
 /// Delays the target's fsync, so that other threads can run and faults can occur before the data is durable.
 fn fsync(world: &mut World, call: &Call) -> Handled {
     let until_ns = call.since_ns + chance::delay_ns(world.chance(call.thread), FSYNC_NS);
-    if call.has_waited || world.process_of(call.thread).role != Role::Target {
+    if world.process_of(call.thread).role != Role::Target {
+        return Ok(Outcome::Pass);
+    } else if call.has_waited {
+        let (pauses, turn) = world.pauses_of(call.thread);
+        pauses.arm_after_sync(turn);
         return Ok(Outcome::Pass);
     }
     Ok(Outcome::Wait(Wait { until_ns: Some(until_ns), interruption: Interruption::None, ..Wait::default() }))

@@ -4,7 +4,7 @@
 //! All points are armed at first; later, one at a time.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{File, OpenOptions};
 use std::ops::Range;
 use std::os::unix::fs::FileExt as _;
@@ -25,6 +25,10 @@ const RIVALS: u64 = 3;
 /// otherwise pause only in the first round of a loop, or for the first request of a batch.
 const PASSES_MAX: u64 = 6;
 
+/// At this sync of a process all its points are armed, to learn which of them follow a sync. The first syncs are not
+/// typical.
+const SURVEY: u64 = 8;
+
 /// A child process inherits a copy, with the memory.
 #[derive(Clone, Default)]
 pub(crate) struct Breakpoints {
@@ -39,6 +43,12 @@ pub(crate) struct Breakpoints {
     pub(super) next_ns: u64,
     /// The time from which the process has run for as long as it was paused.
     pub(super) free_ns: u64,
+    /// The number of its syncs of files.
+    syncs: u64,
+    /// The threads that have synced a file since they last waited.
+    pub(crate) synced: BTreeSet<Tid>,
+    /// The points that such threads have reached, and the named points that any thread has.
+    after_sync: BTreeSet<u64>,
 }
 
 #[derive(Clone)]
@@ -50,8 +60,22 @@ struct Mapped {
     armed_ns: u64,
 }
 
+/// The reason why a point is armed.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Reason {
+    /// No thread has reached it yet.
+    New,
+    /// It is its turn.
+    Turn,
+    /// To learn whether it follows a sync.
+    Survey,
+    /// A thread has just synced a file.
+    Sync,
+}
+
 #[derive(Clone, Copy)]
 pub(crate) struct Armed {
+    reason: Reason,
     address: u64,
     since_ns: u64,
     tries: u32,
@@ -72,7 +96,7 @@ pub(super) struct Hit {
     pub(super) file: Rc<CodeFile>,
     /// The link-time address.
     pub(super) point: u64,
-    pub(super) is_first: bool,
+    pub(super) reason: Reason,
     /// If the hit is to pass, the point as it must be armed once the thread has stepped over it.
     pub(super) passes: Option<Armed>,
 }
@@ -128,13 +152,15 @@ impl Breakpoints {
         // `syscall` and `pushf` would notice a single step.
         let can_step = !matches!(code, [0x0f, 0x05, ..] | [0x9c, ..]);
         let (file, point) = (mapped.file.clone(), address.wrapping_sub(mapped.bias));
-        let first = Armed { address, since_ns: mapped.armed_ns, tries: 0, passes: 0 };
+        let first = Armed { reason: Reason::New, address, since_ns: mapped.armed_ns, tries: 0, passes: 0 };
         let armed = self.rearmed.remove(&address).unwrap_or(first);
         let passes = armed.passes.checked_sub(1).filter(|_| can_step).map(|passes| Armed { passes, ..armed });
         if passes.is_none() {
             self.idle.push(Idle { address, tries: armed.tries, waited_ns: now_ns - armed.since_ns });
         }
-        Some(Hit { file, point, is_first: armed.tries == 0, passes })
+        let follows_sync = self.synced.contains(&thread) || file.named.contains(&point);
+        self.after_sync.extend(follows_sync.then_some(address));
+        Some(Hit { file, point, reason: armed.reason, passes })
     }
 
     /// Takes back a point that a hit was to pass, if the thread could not step over it.
@@ -149,7 +175,19 @@ impl Breakpoints {
         let Some(Idle { address, tries, .. }) = best.map(|at| self.idle.swap_remove(at)) else { return };
         let passes = (random >> 32) % (2 * PASSES_MAX);
         let passes = (passes + 1).saturating_sub(PASSES_MAX);
-        self.arm(thread, Armed { address, since_ns: now_ns, tries: tries + 1, passes });
+        self.arm(thread, Armed { reason: Reason::Turn, address, since_ns: now_ns, tries: tries + 1, passes });
+    }
+
+    /// Arms one of the points that a thread is likely to reach between its sync of a file and its next wait.
+    pub(super) fn arm_after_sync(&mut self, thread: Tid, random: u64, now_ns: u64) {
+        self.synced.insert(thread);
+        self.syncs += 1;
+        let reason = if self.syncs == SURVEY { Reason::Survey } else { Reason::Sync };
+        let drawn = self.after_sync.iter().nth(random as usize % self.after_sync.len().max(1)).copied();
+        let chosen = self.idle.extract_if(.., |idle| reason == Reason::Survey || Some(idle.address) == drawn);
+        for Idle { address, tries, .. } in Vec::from_iter(chosen) {
+            self.arm(thread, Armed { reason, address, since_ns: now_ns, tries, passes: 0 });
+        }
     }
 
     pub(crate) fn arm(&mut self, thread: Tid, armed: Armed) {

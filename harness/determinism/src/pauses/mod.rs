@@ -14,6 +14,7 @@ use std::rc::Rc;
 use squall_history::pauses::{self, Choice, Pause, PauseLog};
 
 pub(crate) use self::blocks::may_store;
+use self::breakpoints::Reason;
 pub(crate) use self::breakpoints::{Armed, Breakpoints, INT3};
 use self::files::CodeFile;
 use crate::chance::mix;
@@ -25,6 +26,9 @@ const LENGTHS_NS: [u64; 2] = [20_000, 40_000_000];
 /// The lengths in Go programs. They see one processor, so another goroutine runs only after the runtime has preempted
 /// the paused one, which takes 10 to 20 ms.
 const GO_LENGTHS_NS: [u64; 2] = [12_000_000, 48_000_000];
+
+/// The lengths after a sync: from one round trip of a client to a few short transactions.
+const SYNC_LENGTHS_NS: [u64; 2] = [200_000, 3_200_000];
 
 /// A process gets one more armed point at this interval, and at most this many at a time.
 const ARM_EVERY_NS: u64 = 1_000_000;
@@ -39,6 +43,11 @@ const FIRST_HITS: u64 = 16;
 pub(crate) struct Pauses {
     /// The items of `--pauses`, as written and as parsed.
     choices: (Vec<String>, Vec<Choice>),
+    /// Whether threads are paused only between a sync and their next wait, where a commit becomes visible. They are
+    /// then paused one at a time, since a race needs another commit to overtake the paused one.
+    follows_syncs: bool,
+    /// The end of the latest pause.
+    paused_until_ns: u64,
     seed: u64,
     /// The virtual times of the start of the history, and of the end of the pauses.
     pub(crate) zero_ns: Option<u64>,
@@ -72,7 +81,16 @@ impl Pauses {
     pub(crate) fn new(items: &[String], seed: u64) -> Pauses {
         let parsed = items.iter().filter_map(|item| Some((item.clone(), item.parse().ok()?)));
         let choices = parsed.filter(|(_, choice)| *choice != Choice::None).unzip();
-        Pauses { choices, seed, zero_ns: None, until_ns: u64::MAX, files: BTreeMap::new(), made: Vec::new() }
+        Pauses {
+            choices,
+            follows_syncs: Choice::follow_syncs(items),
+            paused_until_ns: 0,
+            seed,
+            zero_ns: None,
+            until_ns: u64::MAX,
+            files: BTreeMap::new(),
+            made: Vec::new(),
+        }
     }
 
     pub(crate) fn is_used(&self) -> bool {
@@ -98,6 +116,9 @@ impl Pauses {
                 self.files.entry(mapping.id.clone()).or_insert_with(open).clone()
             })?;
         }
+        if self.follows_syncs {
+            return Ok(());
+        }
         let earliest_ns = now_ns.saturating_sub((ARMINGS_MAX - 1) * ARM_EVERY_NS).max(breakpoints.free_ns);
         breakpoints.next_ns = breakpoints.next_ns.max(earliest_ns);
         while breakpoints.next_ns <= now_ns {
@@ -105,6 +126,13 @@ impl Pauses {
             breakpoints.next_ns += ARM_EVERY_NS;
         }
         Ok(())
+    }
+
+    /// Arms a point ahead of a thread that syncs a file.
+    pub(crate) fn arm_after_sync(&self, Turn { thread, breakpoints, now_ns, chance, .. }: Turn<'_>) {
+        if self.follows_syncs && self.is_active(now_ns) && self.paused_until_ns <= now_ns {
+            breakpoints.arm_after_sync(thread, mix(chance, 0), now_ns);
+        }
     }
 
     /// Handles a thread that has received SIGTRAP. `None` unless it is at a pause point.
@@ -122,14 +150,20 @@ impl Pauses {
             return Some(Onward::Step(armed));
         }
         let random = mix(chance, hit.point);
-        let is_due = match hit.is_first && !hit.file.named.contains(&hit.point) {
-            true => breakpoints.free_ns <= now_ns && random.is_multiple_of(FIRST_HITS),
-            false => breakpoints.free_ns <= now_ns + BURST_NS,
+        let is_due = match hit.reason {
+            Reason::Sync => breakpoints.synced.contains(&thread) && self.paused_until_ns <= now_ns,
+            _ if self.follows_syncs => false,
+            Reason::New if !hit.file.named.contains(&hit.point) => {
+                breakpoints.free_ns <= now_ns && random.is_multiple_of(FIRST_HITS)
+            }
+            _ => breakpoints.free_ns <= now_ns + BURST_NS,
         };
         if !is_due || !self.is_active(now_ns) {
             return Some(Onward::AtOnce);
         }
-        let length_ns = length_ns(random >> 8, if hit.file.is_go { GO_LENGTHS_NS } else { LENGTHS_NS });
+        let lengths = if self.follows_syncs { SYNC_LENGTHS_NS } else { LENGTHS_NS };
+        let length_ns = length_ns(random >> 8, if hit.file.is_go { GO_LENGTHS_NS } else { lengths });
+        self.paused_until_ns = now_ns + length_ns;
         breakpoints.free_ns = breakpoints.free_ns.max(now_ns) + 2 * length_ns;
         hit.file.paused.borrow_mut().insert(hit.point);
         Some(Onward::After(pauses::point(hit.file.code.name(), hit.point), length_ns))
@@ -149,12 +183,17 @@ impl Pauses {
         let is_served = |choice| self.files.values().flatten().any(|file| file.serves(choice));
         let items =
             self.choices.0.iter().zip(&self.choices.1).filter(|_| self.is_active(self.zero_ns.unwrap_or(0)));
-        items.filter(move |(_, choice)| !is_served(choice)).map(|(item, choice)| match choice {
+        let lacks_syncs =
+            self.follows_syncs && self.made.is_empty() && self.is_active(self.zero_ns.unwrap_or(0));
+        let unused = items.filter(move |(_, choice)| !is_served(choice)).map(|(item, choice)| match choice {
             Choice::Point(..) => {
                 format!("--pauses {item}: the target has no such point. Addresses change with each build.")
             }
             _ => format!("--pauses {item}: the target has loaded no such program or library."),
-        })
+        });
+        unused.chain(
+            lacks_syncs.then(|| "--pauses: no thread was paused after an fsync or fdatasync.".to_owned()),
+        )
     }
 
     pub(crate) fn log(&self, with_places: bool) -> PauseLog {

@@ -112,6 +112,7 @@ impl Planner<'_> {
                 self.dealer.deal_evenly("operations per key", OPS_PER_KEY, rng).unwrap_or(spec.ops_per_key);
         }
         self.choose_clients(&mut spec, &outline, rng);
+        self.strategies.iter().filter(|it| it.name() == strategy).for_each(|it| it.adjust(&mut spec));
         let mut schedule = None;
         spec = match &outline.faults {
             Faults::Given => spec,

@@ -61,7 +61,10 @@ impl Planner<'_> {
             }
             return !works;
         }
-        if !matches!(child.outcome, Err(RunError::Failed(Exit::Environment, _))) {
+        let mut strategy = self.strategies.iter_mut().find(|strategy| strategy.name() == drawn.strategy);
+        if strategy.as_mut().is_some_and(|strategy| strategy.rejects(child, &mut self.space.coverage)) {
+            return true;
+        } else if !matches!(child.outcome, Err(RunError::Failed(Exit::Environment, _))) {
             return false;
         }
         match &child.refused_fault {
@@ -76,7 +79,6 @@ impl Planner<'_> {
             }
             None if drawn.outline.measures == Some(Measurement::Survey) => self.end_survey(),
             None => {
-                let strategy = self.strategies.iter_mut().find(|strategy| strategy.name() == drawn.strategy);
                 return strategy
                     .is_some_and(|strategy| strategy.gives_up(&drawn.outline, &mut self.space.coverage));
             }

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use squall_checkers::history::FinalRecovery;
+use squall_checkers::history::pauses::Choice;
 use squall_nemeses::{Effects, Mention};
 use squall_results::hunt::{Cause, HuntRun, Inquiry, Need, Outcome, Symptom};
 use squall_results::{CallFault, Store, Suspicion};
@@ -104,7 +105,8 @@ impl Case {
         }
         parts.extend(kill.map(|_| Part::Loss));
         if test.spec.has_pauses() {
-            let at_once = if budget == Budget::Hunt { test.spec.pauses.len() } else { 1 };
+            let are_one = budget == Budget::Hunt && !Choice::follow_syncs(&test.spec.pauses);
+            let at_once = if are_one { test.spec.pauses.len() } else { 1 };
             parts.extend(test.spec.pauses.chunks(at_once).map(|items| Part::Pauses(items.to_vec())));
         }
         parts.extend(

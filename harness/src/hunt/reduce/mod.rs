@@ -6,6 +6,7 @@
 mod bursts;
 mod case;
 mod experiments;
+mod moment;
 mod series;
 mod shrink;
 
@@ -239,7 +240,8 @@ impl<'a> Cases<'a> {
         if cause.operations.is_empty() && cause.earlier.is_empty() && run.faults > 0 {
             return None;
         }
-        let config = hunt.kept(run)?.config().ok()?;
+        let folder = hunt.kept(run)?;
+        let config = folder.config().ok()?;
         let stored = TestSpec::of_run(&config)?;
         // Unlike the stored flags, those with which the run was started include secrets.
         let mut spec = TestSpec {
@@ -252,6 +254,11 @@ impl<'a> Cases<'a> {
         };
         // If nothing else can end a trial first, it need not go on after this rule is broken.
         spec.keep_going &= !run.causes.iter().filter(|it| ends_run(it)).eq([cause]);
+        // With only these points, each is paused at far more often.
+        let suspects = moment::last_paused_commits(&spec, &folder, cause);
+        if let Some(points) = &suspects {
+            spec.pause_only_at(points);
+        }
         let test = Candidate::with_schedule(spec, &config.schedule).ok()?;
         let cause = lead.unwrap_or(cause);
         let origin = Origin { test, cause, guess, options: &self.options };
@@ -260,7 +267,7 @@ impl<'a> Cases<'a> {
         if self.chooses_load && ends_run(cause) && (was_warm || !cause.calls.is_empty()) {
             case.suspect_race(run.ops);
         }
-        if was_warm || lead.is_some() {
+        if was_warm || suspects.is_some() || lead.is_some() {
             case.experiments.demand_hit();
         }
         case.names_all_faults.then(|| Examined {

@@ -18,6 +18,9 @@ const GENERAL: [&str; 3] = ["register", "set", "append"];
 /// The workload that detects both lost writes and brief stale reads.
 pub(crate) const SET_READS: &str = "set-reads";
 
+/// The workload whose transactions seldom abort.
+pub(crate) const APPEND_SHORT: &str = "append-short";
+
 /// The weight of a workload that performs the same operations as another, and only checks them differently.
 const REPEATING: f64 = 0.1;
 
@@ -46,9 +49,11 @@ impl Workloads {
     /// runs. A workload with a distinct op set exercises other code in the system, whereas one that only checks the
     /// same operations differently adds little.
     pub(crate) fn new(mut served: Vec<(&str, &str)>) -> Workloads {
-        if served.iter().all(|(name, _)| *name != "set") {
-            // A system that fails the guarantee of `set` also fails that of its variant.
-            served.retain(|(name, _)| *name != SET_READS);
+        for (original, variant) in [("set", SET_READS), ("append", APPEND_SHORT)] {
+            // A system that fails the guarantee of a workload also fails that of its variant.
+            if served.iter().all(|(name, _)| *name != original) {
+                served.retain(|(name, _)| *name != variant);
+            }
         }
         served.sort_by_key(|(name, _)| !GENERAL.contains(name));
         let is_first = |at: usize| served[..at].iter().all(|(_, op_set)| *op_set != served[at].1);

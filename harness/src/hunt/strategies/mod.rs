@@ -2,6 +2,7 @@
 
 mod absences;
 mod calls;
+mod commits;
 mod damage;
 mod full_load;
 mod given;
@@ -24,9 +25,11 @@ use squall_checkers::FaultEvent;
 use squall_results::hunt::Cause;
 use squall_results::{Coverage, CrashPoint, Run};
 
+use crate::TestSpec;
 use crate::hunt::space::dealer::Dealer;
 use crate::hunt::space::outline::Outline;
 use crate::hunt::space::{SingleNode, Space};
+use crate::runner::ChildRun;
 
 /// At most this many runs are under full load at a time. They take all the processor time that they get.
 const FULL_LOADS_MAX: usize = 2;
@@ -47,6 +50,9 @@ pub(super) trait Strategy {
     /// The next run; `None` passes the turn to another strategy.
     fn draw(&mut self, turn: &mut Turn<'_>) -> Option<Outline>;
 
+    /// Sets the flags of its run that an outline cannot express.
+    fn adjust(&self, _: &mut TestSpec) {}
+
     /// Whether it can draw now. If not, it waits for an active run to end.
     fn is_ready(&self, _: &Turn<'_>) -> bool {
         true
@@ -63,6 +69,11 @@ pub(super) trait Strategy {
     /// A line on its progress, if it works through a list.
     fn progress(&self, _: &Space<'_>) -> Option<String> {
         None
+    }
+
+    /// Whether a run of its own has only shown that such runs do not suit the system. That run does not count.
+    fn rejects(&mut self, _: &ChildRun, _: &mut Coverage) -> bool {
+        false
     }
 
     /// Reacts to a run of its own that this machine has refused. Returns whether it draws no more such runs.
@@ -92,6 +103,7 @@ pub(super) fn available(space: &Space<'_>) -> Vec<Box<dyn Strategy>> {
         Box::new(races::PausedThreads),
         Box::new(full_load::FullLoad),
         Box::new(procedures::Procedures),
+        Box::new(commits::PausedCommits::default()),
     ]
 }
 

@@ -26,13 +26,23 @@
 //!
 //! After the cluster is healed, two threads per node read the 32 newest keys in one transaction, each until it succeeds
 //! or has tried ten times. This detects the loss of appends acknowledged late in the run, and nodes that disagree.
+//!
+//! # Short transactions
+//!
+//! With hot keys and several writes, most transactions that overlap are aborted or deadlock, so a cycle of three seldom
+//! commits. `append-short` has four equally likely keys, and at most one append in a transaction.
 
-use super::transactions;
+use super::{Keys, transactions};
 use crate::workload::{Options, Workload};
 
 /// List-append transactions; op set `txn`.
 pub fn append(options: &Options) -> Workload {
-    transactions("append", "append", options).op_set("txn").built_in()
+    transactions("append", "append", Keys::any, options).op_set("txn").built_in()
+}
+
+/// Transactions with at most one append, on four keys.
+pub(crate) fn append_short(options: &Options) -> Workload {
+    transactions("append-short", "append", Keys::short, options).op_set("txn").built_in()
 }
 
 #[cfg(test)]

@@ -11,6 +11,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use rand::Rng as _;
+use rand::seq::SliceRandom as _;
 use squall_checkers::parallel::Locked;
 use squall_checkers::{Op, Value};
 
@@ -33,6 +34,9 @@ const FINAL_KEYS: u64 = 32;
 /// a long history can be checked in parts.
 const EPOCH_TXNS: u64 = 10_000;
 
+/// Draws the next transaction.
+type Draw = fn(&mut Keys, &mut Context<'_>) -> Op;
+
 /// The active keys, each with its number of writes so far, and the next unused key.
 #[derive(Debug)]
 struct Keys {
@@ -48,10 +52,11 @@ impl Keys {
     fn mop(&mut self, ctx: &mut Context<'_>) -> Value {
         // Slot i has weight 2^i: that many of the numbers from 1 to 2^10 - 1 have the integer logarithm i.
         let slot = ctx.rng.random_range(1..1_u64 << WINDOW).ilog2() as usize;
+        if ctx.rng.random_bool(0.5) { read(self.active[slot].0) } else { self.write(slot) }
+    }
+
+    fn write(&mut self, slot: usize) -> Value {
         let (key, writes) = &mut self.active[slot];
-        if ctx.rng.random_bool(0.5) {
-            return read(*key);
-        }
         *writes += 1;
         let mop = mop(self.write, *key, *writes);
         if *writes >= self.writes_max {
@@ -61,14 +66,30 @@ impl Keys {
         mop
     }
 
-    fn txn(&mut self, ctx: &mut Context<'_>) -> Op {
+    fn txn(&mut self, draw: Draw, ctx: &mut Context<'_>) -> Op {
         self.txns += 1;
         if self.txns.is_multiple_of(EPOCH_TXNS) {
             self.active = (self.next..self.next + WINDOW).map(|key| (key, 0)).collect();
             self.next += WINDOW;
         }
+        draw(self, ctx)
+    }
+
+    /// Any reads and writes, mostly of a few hot keys.
+    fn any(&mut self, ctx: &mut Context<'_>) -> Op {
         let mops = ctx.rng.random_range(1..=MOPS_MAX);
         txn((0..mops).map(|_| self.mop(ctx)))
+    }
+
+    /// A write, a read and a write of another key, or a read of all keys.
+    fn short(&mut self, ctx: &mut Context<'_>) -> Op {
+        let mut slots: [usize; MOPS_MAX] = std::array::from_fn(|slot| slot);
+        slots.shuffle(&mut ctx.rng);
+        match ctx.rng.random_range(0..3) {
+            0 => txn([self.write(slots[0])]),
+            1 => txn([read(self.active[slots[0]].0), self.write(slots[1])]),
+            _ => txn(slots.map(|slot| read(self.active[slot].0))),
+        }
     }
 
     fn read_youngest(&self) -> Op {
@@ -92,12 +113,12 @@ pub(super) fn read(key: u64) -> Value {
 }
 
 /// A workload of random transactions that write with this micro-operation. It ends by reading the newest keys.
-pub(super) fn transactions(name: &str, write: &'static str, options: &Options) -> Workload {
+fn transactions(name: &str, write: &'static str, draw: Draw, options: &Options) -> Workload {
     let writes_max = (options.ops_per_key as u64 / 2).clamp(1, WRITES_MAX);
     let active = (0..WINDOW).map(|key| (key, 0)).collect();
     let keys = Arc::new(Mutex::new(Keys { write, active, next: WINDOW, writes_max, txns: 0 }));
     let end = keys.clone();
-    let main = from_fn(move |ctx| keys.locked().txn(ctx));
+    let main = from_fn(move |ctx| keys.locked().txn(draw, ctx));
     let last = from_fn(move |_| end.locked().read_youngest());
     let last = last.delay(Duration::from_millis(500)).until_ok().limit(10).each_thread();
     Workload::new(name, main).finally(last.on_threads(options.final_readers()))

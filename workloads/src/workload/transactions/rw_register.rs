@@ -12,10 +12,10 @@
 //!
 //! **Judged by** `rw-register`.
 
-use super::transactions;
+use super::{Keys, transactions};
 use crate::workload::{Options, Workload};
 
 /// Transactions over registers; op set `txn-register`.
 pub fn rw_register(options: &Options) -> Workload {
-    transactions("rw-register", "w", options).op_set("txn-register").built_in()
+    transactions("rw-register", "w", Keys::any, options).op_set("txn-register").built_in()
 }

@@ -265,6 +265,19 @@ fn time_outs_are_shortened_only_where_the_hunt_times_the_faults_on_few_nodes() {
 }
 
 #[test]
+fn an_ordinary_hunt_pauses_the_commits_of_a_single_server_unless_flags_forbid_it() {
+    let pauses = |flags, given| {
+        runs_after(calibrate, flags, given, &[], 0, 20)
+            .iter()
+            .any(|run| run.spec.deterministic && run.spec.has_pauses())
+    };
+    assert!(pauses("--nodes 1", &["nodes"][..]));
+    assert!(!pauses("--nodes 3", &["nodes"]));
+    assert!(!pauses("--nodes 1 --rate 5", &["nodes", "rate"]));
+    assert!(!pauses("--nodes 1 -w set", &["nodes", "workload"]));
+}
+
+#[test]
 fn a_deterministic_hunt_draws_only_faults_that_it_can_simulate() {
     let runs = runs_after(calibrate, "--deterministic", &["deterministic"], &[], 0, 120);
     assert!(

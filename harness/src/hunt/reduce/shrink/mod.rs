@@ -14,15 +14,15 @@ use anyhow::{Context as _, Result, bail};
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use rand::Rng as _;
 use rand_chacha::ChaCha8Rng;
-use squall_checkers::history::Crash;
 use squall_checkers::history::text::count;
-use squall_results::hunt::{Cause, Inquiry, Symptom};
-use squall_results::{RunData, Store};
+use squall_results::Store;
+use squall_results::hunt::{Inquiry, Symptom};
 use squall_targets::agent::points::Recording;
 
 use self::summary::Shrunk;
 use super::case::{Case, Origin};
 use super::experiments::Budget;
+use super::moment::seen_ns;
 use super::series::{Hit, Others, Series, Until, runner, series};
 use crate::exit::{Exit, NothingRan, Signalled};
 use crate::hunt::candidate::Candidate;
@@ -277,15 +277,6 @@ impl Shrink<'_> {
         self.others.append(&mut tried.others);
         Ok(tried)
     }
-}
-
-/// The time of the last event of a violation.
-fn seen_ns(data: &RunData, cause: &Cause) -> Option<u64> {
-    let witness = &data.verdict.as_ref()?.all_anomalies().get(cause.nth.checked_sub(1)?)?.witness;
-    // The event of a crash is recorded some time after it.
-    let crash = Crash::all(&data.history).into_iter().find(|(event, _)| *witness == [*event]);
-    let events = witness.iter().filter(|&&at| at < data.history.len());
-    crash.map(|(_, crash)| crash.time_ns).or_else(|| events.map(|&at| data.history.get(at).time_ns()).max())
 }
 
 /// The time by which a run had shown its violation. Only a deterministic run may go on after that.

@@ -11,6 +11,7 @@ use squall_checkers::history::text::count;
 use super::{Shown, Shrink};
 use crate::hunt::candidate::Candidate;
 use crate::hunt::reduce::experiments::SEEDS_MIN;
+use crate::hunt::reduce::moment::last_paused_commits;
 
 /// The numbers of points that are tried, counted back from the moment.
 const POINTS: [usize; 4] = [1, 3, 12, 48];
@@ -20,8 +21,15 @@ impl Shrink<'_> {
     pub(super) async fn name_pauses(&mut self, whole: &Shown) -> Result<Option<Shown>> {
         let (best, hit) = (&whole.shortened(&whole.test), &whole.series.hits[0]);
         let log = hit.child.run.as_ref().map(|run| run.pauses()).unwrap_or_default();
-        if log.pauses.is_empty() || log.pauses.iter().all(|pause| best.spec.pauses.contains(&pause.point)) {
+        if log.pauses.iter().all(|pause| best.spec.pauses.iter().any(|item| item.ends_with(&pause.point))) {
             return Ok(None);
+        }
+        if let Some(last) =
+            hit.child.run.as_ref().and_then(|run| last_paused_commits(&best.spec, run, &hit.cause))
+            && let Some(shown) =
+                self.with_pauses(best, &Vec::from_iter(last.iter().map(String::as_str))).await?
+        {
+            return Ok(Some(shown));
         }
         if let Some(shown) = self.with_pauses(best, &[]).await? {
             return Ok(Some(shown));
@@ -51,7 +59,7 @@ impl Shrink<'_> {
             return Ok(None);
         }
         let (mut test, schedule) = (best.clone(), self.scratch().join("pauses.toml"));
-        test.spec.pauses = points.iter().map(ToString::to_string).collect();
+        test.spec.pause_only_at(points);
         (self.progress)(&format!("trying {}", count(points.len(), "pause point")));
         let series = self.repeat(&test, (1, SEEDS_MIN), &schedule).await?;
         Ok((!series.hits.is_empty()).then_some(Shown { test, series }))

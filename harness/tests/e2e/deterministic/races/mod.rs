@@ -5,6 +5,7 @@ use squall_testkit::{has, runs_long_tests};
 use super::{compiled, same_twice};
 use crate::commands::files::fits;
 use crate::squall::{Folder, ended};
+use crate::versions::cached_or_skip;
 
 const TEST: &str = "test --deterministic -t own.toml --time-limit 3s --seed 1";
 
@@ -57,6 +58,40 @@ fn a_hunt_pauses_threads_by_itself() {
         found.stdout.contains("an update is lost") && found.stdout.contains(" pause points in "),
         "{found:#?}"
     );
+}
+
+#[test]
+fn commits_are_paused_one_at_a_time_and_a_hunt_names_the_point() {
+    let folder = compiled(
+        "commit.c",
+        include_str!("commit.c"),
+        "cc -Wall -Werror -O2 -g -pthread commit.c -o program",
+    );
+    run_with(&folder, &["{data}/log"]);
+    let flags = "--deterministic -t own.toml -n none --time-limit 1s --seed 1";
+    folder.squall_once(&format!("test {flags}")).code(0);
+    let found = folder.squall_once(&format!("test {flags} --pauses after-sync:program")).code(1);
+    assert!(found.line("exact").starts_with("a second run was the same"), "{found:#?}");
+    let log = squall_results::Run::at(folder.latest().path("")).pauses();
+    assert!(log.pauses.len() > 10 && log.places.values().all(|it| !it.starts_with("begin")), "{log:#?}");
+    assert!(log.pauses.windows(2).all(|two| two[0].time_ns + two[0].length_ns <= two[1].time_ns));
+
+    let found = folder.squall_once(&format!("hunt {flags} --pauses after-sync:program --for 5m")).code(1);
+    found
+        .says("after a thread was paused")
+        .says("--pauses after-sync:program+0x")
+        .says("in finish (commit.c:");
+}
+
+/// The cycle of SYSTEMS.md. The version is fixed, since a later one may have mended it.
+#[test]
+fn postgresql_commits_a_cycle_if_a_commit_is_overtaken() {
+    let Some(programs) = cached_or_skip(&["postgresql-13.2/bin".to_owned()]) else { return };
+    let hunt = format!(
+        "hunt -t postgres -o programs={} --strategies paused-commits --for 9m",
+        programs[0].display()
+    );
+    Folder::new().squall_once(&hunt).code(1).says("after a thread was paused");
 }
 
 #[test]
