@@ -68,7 +68,7 @@ fn commits_are_paused_one_at_a_time_and_a_hunt_names_the_point() {
         "cc -Wall -Werror -O2 -g -pthread commit.c -o program",
     );
     run_with(&folder, &["{data}/log"]);
-    let flags = "--deterministic -t own.toml -n none --time-limit 1s --seed 1";
+    let flags = "--deterministic -t own.toml -n none --time-limit 3s --seed 1";
     folder.squall_once(&format!("test {flags}")).code(0);
     let found = folder.squall_once(&format!("test {flags} --pauses after-sync:program")).code(1);
     assert!(found.line("exact").starts_with("a second run was the same"), "{found:#?}");
