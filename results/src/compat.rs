@@ -41,6 +41,7 @@ impl Setup {
             nodes: values("--nodes").find_map(|nodes| nodes.parse().ok()).unwrap_or_default(),
             options: options.map(|(name, value)| (name.to_owned(), value.into())).collect(),
             deterministic: words.iter().any(|word| word == "--deterministic"),
+            paused: values("--pauses").any(|item| item != squall_history::pauses::Choice::NONE),
         }
     }
 }

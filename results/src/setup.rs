@@ -17,6 +17,9 @@ pub struct Setup {
     /// Whether the run was deterministic.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub deterministic: bool,
+    /// Whether the run had `--pauses`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub paused: bool,
 }
 
 impl Setup {
@@ -26,6 +29,7 @@ impl Setup {
             nodes: config.nodes.len(),
             options: config.target_options.clone(),
             deterministic: config.determinism().is_some(),
+            paused: config.determinism().is_some_and(|it| !it.pauses.is_empty()),
         }
     }
 }

@@ -141,6 +141,11 @@ impl ChildRun {
         self.verdict(Valid::True).or(self.verdict(Valid::False)).is_some()
     }
 
+    /// Whether this machine lacks something that the run needs.
+    pub(crate) fn is_refused(&self) -> bool {
+        matches!(self.outcome, Err(RunError::Failed(Exit::Environment, _)))
+    }
+
     /// Whether the run would have been valid if all its faults had been in force.
     pub(crate) fn lacks_only_faults(&self) -> bool {
         self.verdict(Valid::Unknown).is_some_and(Obligation::lacks_only_faults)

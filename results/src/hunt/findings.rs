@@ -7,7 +7,6 @@ use std::sync::OnceLock;
 
 use serde::Serialize;
 use squall_history::fault_names::class;
-use squall_history::pauses::Choice;
 
 use super::inquiry::Evidence;
 use super::{Cause, Hunt, HuntRun, Inquiry, Need, Sighting, Signature, Symptom};
@@ -121,7 +120,7 @@ impl Finding {
         let is_race = self.inquiries(hunt).next().is_some_and(|inquiry| inquiry.needs_pauses);
         // Until a run without pauses has shown the violation, they may be the cause.
         let may_be_race =
-            !is_race && needs.is_empty() && self.hits.iter().all(|&(run, _)| has_pauses(&hunt.runs[run]));
+            !is_race && needs.is_empty() && self.hits.iter().all(|&(run, _)| hunt.runs[run].setup().paused);
         let without = if is_race || may_be_race { "after a thread was paused" } else { "without faults" };
         let without = (self.is_established || may_be_race).then(|| without.to_owned());
         let shown = if is_new && at_calls.is_some() { &signature.without_point() } else { signature };
@@ -162,11 +161,6 @@ impl Finding {
     pub fn after_s(&self, hunt: &Hunt) -> f64 {
         self.runs(hunt).iter().map(|(run, _)| run.after_s).reduce(f64::min).unwrap_or_default()
     }
-}
-
-/// Whether the command of an invalid run pauses threads.
-fn has_pauses(run: &HuntRun) -> bool {
-    super::shell_words(&run.again).windows(2).any(|pair| pair[0] == "--pauses" && pair[1] != Choice::NONE)
 }
 
 /// A pair of (index of a run in the hunt, index of a cause in that run).

@@ -46,8 +46,6 @@ pub(crate) struct Pauses {
     /// Whether threads are paused only between a sync and their next wait, where a commit becomes visible. They are
     /// then paused one at a time, since a race needs another commit to overtake the paused one.
     follows_syncs: bool,
-    /// The end of the latest pause.
-    paused_until_ns: u64,
     seed: u64,
     /// The virtual times of the start of the history, and of the end of the pauses.
     pub(crate) zero_ns: Option<u64>,
@@ -84,7 +82,6 @@ impl Pauses {
         Pauses {
             choices,
             follows_syncs: Choice::follow_syncs(items),
-            paused_until_ns: 0,
             seed,
             zero_ns: None,
             until_ns: u64::MAX,
@@ -99,6 +96,12 @@ impl Pauses {
 
     pub(crate) fn is_active(&self, now_ns: u64) -> bool {
         self.is_used() && self.zero_ns.is_some() && now_ns < self.until_ns
+    }
+
+    /// Whether the latest pause still lasts.
+    fn is_pausing(&self, now_ns: u64) -> bool {
+        let latest = self.made.last().zip(self.zero_ns);
+        latest.is_some_and(|(pause, zero_ns)| now_ns < zero_ns + pause.time_ns + pause.length_ns)
     }
 
     /// Arms the points of new code, and those that are due.
@@ -130,7 +133,7 @@ impl Pauses {
 
     /// Arms a point ahead of a thread that syncs a file.
     pub(crate) fn arm_after_sync(&self, Turn { thread, breakpoints, now_ns, chance, .. }: Turn<'_>) {
-        if self.follows_syncs && self.is_active(now_ns) && self.paused_until_ns <= now_ns {
+        if self.follows_syncs && self.is_active(now_ns) && !self.is_pausing(now_ns) {
             breakpoints.arm_after_sync(thread, mix(chance, 0), now_ns);
         }
     }
@@ -151,7 +154,7 @@ impl Pauses {
         }
         let random = mix(chance, hit.point);
         let is_due = match hit.reason {
-            Reason::Sync => breakpoints.synced.contains(&thread) && self.paused_until_ns <= now_ns,
+            Reason::Sync => breakpoints.synced.contains(&thread) && !self.is_pausing(now_ns),
             _ if self.follows_syncs => false,
             Reason::New if !hit.file.named.contains(&hit.point) => {
                 breakpoints.free_ns <= now_ns && random.is_multiple_of(FIRST_HITS)
@@ -163,7 +166,6 @@ impl Pauses {
         }
         let lengths = if self.follows_syncs { SYNC_LENGTHS_NS } else { LENGTHS_NS };
         let length_ns = length_ns(random >> 8, if hit.file.is_go { GO_LENGTHS_NS } else { lengths });
-        self.paused_until_ns = now_ns + length_ns;
         breakpoints.free_ns = breakpoints.free_ns.max(now_ns) + 2 * length_ns;
         hit.file.paused.borrow_mut().insert(hit.point);
         Some(Onward::After(pauses::point(hit.file.code.name(), hit.point), length_ns))

@@ -10,7 +10,6 @@ use squall_results::hunt::Cause;
 use squall_results::{Coverage, Run, RunData};
 
 use super::Planner;
-use crate::exit::Exit;
 use crate::hunt::space::cards::{Card, pair};
 use crate::hunt::space::failovers::{Loss, longest_outage, lost_leaders};
 use crate::hunt::space::outline::Measurement;
@@ -61,10 +60,11 @@ impl Planner<'_> {
             }
             return !works;
         }
-        let mut strategy = self.strategies.iter_mut().find(|strategy| strategy.name() == drawn.strategy);
-        if strategy.as_mut().is_some_and(|strategy| strategy.rejects(child, &mut self.space.coverage)) {
+        let strategy = self.strategies.iter_mut().find(|strategy| strategy.name() == drawn.strategy);
+        if strategy.is_some_and(|strategy| strategy.rejects(child, &drawn.outline, &mut self.space.coverage))
+        {
             return true;
-        } else if !matches!(child.outcome, Err(RunError::Failed(Exit::Environment, _))) {
+        } else if !child.is_refused() {
             return false;
         }
         match &child.refused_fault {
@@ -78,10 +78,6 @@ impl Planner<'_> {
                 self.space.shuffle_cards();
             }
             None if drawn.outline.measures == Some(Measurement::Survey) => self.end_survey(),
-            None => {
-                return strategy
-                    .is_some_and(|strategy| strategy.gives_up(&drawn.outline, &mut self.space.coverage));
-            }
             _ => return false,
         }
         true

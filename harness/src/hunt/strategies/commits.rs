@@ -70,7 +70,7 @@ impl Strategy for PausedCommits {
         spec.concurrency = CLIENTS.to_string();
     }
 
-    fn rejects(&mut self, child: &ChildRun, coverage: &mut Coverage) -> bool {
+    fn rejects(&mut self, child: &ChildRun, _: &Outline, coverage: &mut Coverage) -> bool {
         let has_paused = || child.run.as_ref().is_some_and(|run| !run.pauses().pauses.is_empty());
         let works = *self.works.get_or_insert_with(|| child.is_decided() && has_paused());
         if !works {

@@ -71,13 +71,8 @@ pub(super) trait Strategy {
         None
     }
 
-    /// Whether a run of its own has only shown that such runs do not suit the system. That run does not count.
-    fn rejects(&mut self, _: &ChildRun, _: &mut Coverage) -> bool {
-        false
-    }
-
-    /// Reacts to a run of its own that this machine has refused. Returns whether it draws no more such runs.
-    fn gives_up(&mut self, _: &Outline, _: &mut Coverage) -> bool {
+    /// Whether a run of its own has only shown that such runs are impossible here. That run does not count.
+    fn rejects(&mut self, _: &ChildRun, _: &Outline, _: &mut Coverage) -> bool {
         false
     }
 }

@@ -16,6 +16,7 @@ use crate::hunt::space::dealer::Dealer;
 use crate::hunt::space::outline::{Additions, Faults, Outline};
 use crate::hunt::space::script::{Script, Step};
 use crate::hunt::space::{Shape, Space};
+use crate::runner::ChildRun;
 
 /// The maximum number of crash points armed in a run. Each stays armed for the whole run, so they trigger in the order
 /// of the calls.
@@ -144,8 +145,8 @@ impl Strategy for Points {
     }
 
     /// Until a point is known, such a run needs only one thing that other runs do not: to record points.
-    fn gives_up(&mut self, run: &Outline, coverage: &mut Coverage) -> bool {
-        let cannot_record = self.is_empty(run.nodes);
+    fn rejects(&mut self, child: &ChildRun, run: &Outline, coverage: &mut Coverage) -> bool {
+        let cannot_record = child.is_refused() && child.refused_fault.is_none() && self.is_empty(run.nodes);
         if cannot_record {
             self.is_available = false;
             coverage.expect(Coverage::LEFT_OUT, "crash points (not available here)");

@@ -124,10 +124,9 @@ async fn answers(node: &NodeHandle, on: &Scene<'_>) -> Result<()> {
 
 /// Stops a node, and returns whether it had to be killed.
 async fn shut_down(node: &NodeHandle, versions: &dyn Versions) -> Result<bool> {
-    let receipt = match versions.drain_signal() {
-        Some(signal) => node.drain(signal, DRAINING.max(node.stop_grace().unwrap_or_default())).await?,
-        None => node.end_processes(node.stop_grace().unwrap_or(GRACE)).await?,
-    };
+    let (signal, own) = (versions.drain_signal(), node.stop_grace());
+    let grace = if signal.is_some() { DRAINING.max(own.unwrap_or_default()) } else { own.unwrap_or(GRACE) };
+    let receipt = node.end_processes_by(signal, grace).await?;
     let is_killed = receipt.measured.get("timed_out") == Some(&Value::Bool(true));
     // A crash during the shutdown is one of the old version.
     node.fetch_crashes(true).await?;

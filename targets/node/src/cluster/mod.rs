@@ -263,20 +263,19 @@ impl NodeHandle {
     /// Sends SIGTERM to the node's processes, and kills any that remain after the grace period. Does not change whether
     /// the target is held down.
     pub async fn end_processes(&self, grace: Duration) -> Result<Receipt> {
-        let grace_ms = grace.as_millis() as u64;
-        self.wanted.locked().kills += 1;
-        if self.stop_grace().is_some() {
-            self.await_stop(grace).await?;
-        }
-        self.receipt("terminate", Request::Terminate { grace_ms }).await
+        self.end_processes_by(None, grace).await
     }
 
-    /// Like [`end_processes`](NodeHandle::end_processes), with this signal in place of the usual one.
+    /// Like [`end_processes`](NodeHandle::end_processes), with this signal in place of the usual one if it is given.
     #[doc(hidden)]
-    pub async fn drain(&self, signal: i32, grace: Duration) -> Result<Receipt> {
+    pub async fn end_processes_by(&self, signal: Option<i32>, grace: Duration) -> Result<Receipt> {
         self.wanted.locked().kills += 1;
-        self.accepted(self.agent.send_message(Message::Drain { signal }).await?)?;
-        self.await_stop(grace).await?;
+        if let Some(signal) = signal {
+            self.accepted(self.agent.send_message(Message::Drain { signal }).await?)?;
+        }
+        if signal.is_some() || self.stop_grace().is_some() {
+            self.await_stop(grace).await?;
+        }
         self.receipt("terminate", Request::Terminate { grace_ms: grace.as_millis() as u64 }).await
     }
 
