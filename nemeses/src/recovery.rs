@@ -17,8 +17,9 @@ pub const RECOVER: &str = "recover";
 /// The time-out of one readiness probe, after which it is retried: the request may have been lost.
 const REPLY_MAX: Duration = Duration::from_secs(5);
 
-/// The interval between readiness probes.
+/// The interval between readiness probes is a twentieth of the wait so far, within these bounds.
 const ASK_EVERY: Duration = Duration::from_millis(20);
+const ASK_EVERY_MAX: Duration = Duration::from_millis(250);
 
 /// The number of nodes probed concurrently. If a busy controller probes 100 at once, all its requests time out.
 const AWAITED_MAX: usize = 16;
@@ -28,7 +29,8 @@ const TURN_MIN: Duration = Duration::from_secs(1);
 
 /// Probes a node until it is ready, for at most `max`. The error is that of the last probe that was not cut short.
 pub async fn await_ready(target: &dyn Target, node: &NodeHandle, max: Duration) -> Result<()> {
-    let deadline = Instant::now() + max;
+    let began = Instant::now();
+    let deadline = began + max;
     let mut earlier = None;
     loop {
         let limit = deadline.saturating_duration_since(Instant::now()).clamp(ASK_EVERY, REPLY_MAX);
@@ -39,7 +41,7 @@ pub async fn await_ready(target: &dyn Target, node: &NodeHandle, max: Duration) 
             return Err(earlier.filter(|_| was_cut_short).unwrap_or(error));
         }
         earlier = Some(error);
-        tokio::time::sleep(ASK_EVERY).await;
+        tokio::time::sleep((began.elapsed() / 20).clamp(ASK_EVERY, ASK_EVERY_MAX)).await;
     }
 }
 

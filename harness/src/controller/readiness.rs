@@ -352,7 +352,7 @@ impl RecoveryWait {
                 Err(_) => since = None,
             }
             tokio::select! {
-                () = sleep((5 * asked.elapsed()).clamp(SETTLED_EVERY, ASK_EVERY)) => {}
+                () = sleep((5 * asked.elapsed()).max(began.elapsed() / 20).clamp(SETTLED_EVERY, ASK_EVERY)) => {}
                 _ = self.stop.wait_for(|&stop| stop) => return None,
             }
         }

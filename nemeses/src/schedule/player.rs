@@ -78,7 +78,17 @@ impl Player {
         let first = plot.phases.first().filter(|phase| phase.leader.is_none());
         let steps = first.iter().flat_map(|phase| &phase.steps).filter(|step| step.at.is_zero());
         steps.filter_map(|step| step.when).for_each(|when| plot.triggers.arm(when, 0));
-        Player::unarmed(plot, seed)
+        let player = Player::unarmed(plot, seed);
+        player.watch_for_next_phase();
+        player
+    }
+
+    /// Has the nodes watched for the events of the next phase. The healing at the end of this one may cause them.
+    fn watch_for_next_phase(&self) {
+        if !self.foresees {
+            let next = self.plot.phases.get(self.next_phase).or(self.plot.phases.first());
+            self.plot.triggers.turn_to(next.iter().flat_map(|it| &it.steps).filter_map(|step| step.when));
+        }
     }
 
     fn unarmed(plot: Arc<ScheduleData>, seed: u64) -> Player {
@@ -181,11 +191,15 @@ impl Player {
         };
         for lane in lanes {
             let Lane::Step(stepping) = lane else { continue };
-            let Some(when) = self.plot.phases[*phase].steps[stepping.place()].when else { continue };
+            let step = &self.plot.phases[*phase].steps[stepping.place()];
+            let Some(when) = step.when else { continue };
             if triggers.last(when).is_some_and(|seen| stepping.offer_event(renamed(seen), *begun_ns)) {
                 // A crash point counts as reached only once the agent confirms that it still holds the call.
                 if !triggers.is_point(when) {
                     triggers.meet(when);
+                    if step.every.is_none() {
+                        triggers.finish(when);
+                    }
                 }
                 self.idle_until_ns = 0;
             }
@@ -382,6 +396,7 @@ impl Player {
             }
         }
         self.plot.triggers.disarm(|_| true);
+        self.watch_for_next_phase();
         self.current = None;
         self.acting = None;
         self.begin_ns = end_ns;

@@ -124,6 +124,8 @@ struct TriggerState {
 /// The state of a waiting step.
 #[derive(Clone, Debug, Default)]
 struct Waiting {
+    /// Whether its phase is due or under way, and an event could still trigger the step.
+    is_current: bool,
     /// Whether its phase has begun.
     begun: bool,
     /// Whether an event has triggered the step.
@@ -160,6 +162,25 @@ impl Triggers {
     /// Whether a step waits for a node that answers again.
     pub fn needs_recoveries(&self) -> bool {
         self.0.triggers.contains(&Trigger::Recovered)
+    }
+
+    /// Whether the current phase has use for such an event. [`changes`](Self::changes) signals when it begins to.
+    #[doc(hidden)]
+    pub fn awaits(&self, which: impl Fn(&Trigger) -> bool) -> bool {
+        self.0.steps.locked().iter().zip(&self.0.triggers).any(|(step, it)| step.is_current && which(it))
+    }
+
+    /// Makes these steps the only current ones.
+    pub(super) fn turn_to(&self, current: impl Iterator<Item = usize>) {
+        let mut steps = self.0.steps.locked();
+        steps.iter_mut().for_each(|step| step.is_current = false);
+        current.for_each(|at| steps[at].is_current = true);
+        self.0.changes.send_replace(());
+    }
+
+    /// Notes that a step will not wait again in this phase.
+    pub(super) fn finish(&self, at: usize) {
+        self.0.steps.locked()[at].is_current = false;
     }
 
     /// Reports a new line of a node's log, at a time in nanoseconds since the start of the run.
