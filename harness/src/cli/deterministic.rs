@@ -71,8 +71,8 @@ pub(super) fn rerun(
     }
     let steps = run.config()?.determinism().map(|determinism| determinism.steps);
     let mut series = Series { exact_steps: steps, needed: Some(Default::default()), ..Series::default() };
-    if child.verdict(Valid::False).is_some() {
-        child.note_repetition(None)?;
+    if let Some(second) = child.verdict(Valid::False).and(child.run.as_ref()) {
+        runner::note_repetition(second, None)?;
     }
     series.add(child, sought);
     Ok(Some(series))

@@ -7,7 +7,7 @@ use anyhow::{Context as _, Result};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng as _;
 use squall_checkers::history::text::count;
-use squall_results::hunt::{Header, Hunt, Ordinary, Sought};
+use squall_results::hunt::{Header, Hunt, HuntWriter, Ordinary, Sought, Status};
 use squall_results::{Reruns, Run, Store, Timestamp, seed_hex, shell_quoted};
 use squall_targets::target::TargetOptions;
 
@@ -20,7 +20,7 @@ use crate::hunt::{
     self, Candidate, Capacity, Clock, Plan, Planner, Series, Shrink, Space, Table, Tally, Until,
 };
 use crate::output::{ci, summary};
-use crate::run::plan;
+use crate::run::{Shortcuts, plan};
 use crate::runner::{Caller, Runner};
 use crate::spec::{Faults, TestSpec};
 use crate::{Squall, seed, shard};
@@ -30,6 +30,9 @@ const RUNS_A_PROCESSOR: usize = 3;
 
 /// A hunt raises its number of parallel runs by up to this factor while the machine has spare capacity.
 const GROWTH: usize = 4;
+
+/// The most runs that are repeated after the end of a hunt.
+const REPEATED_MAX: usize = 5;
 
 /// How often a hunt draws its table and measures the machine.
 const TICK: Duration = Duration::from_millis(200);
@@ -109,8 +112,27 @@ pub(super) fn hunt(squall: &Squall, args: HuntArgs, store: &Store, json: bool, q
     // Look again: the runs of a killed hunt may still have been healing when this hunt began.
     hunt::settle_abandoned(&mut tally, store, is_local)?;
     table.finish();
+    if matches!(signalled, Ok(None))
+        && let Err(error) = super::runtime()?.block_on(repeat_examples(squall, store, &tally.stored))
+    {
+        eprintln!("warning  a finding's run could not be repeated: {error:#}");
+    }
     let outputs = Outputs { store, known: stored.known.as_deref(), junit, summary, json };
     Ok(Ended::Exit(outputs.report(&tally.stored, Some(tally.behaviour.len()), signalled?)?))
+}
+
+/// Tests whether the deterministic runs that a hunt is about to report come out the same again.
+async fn repeat_examples(squall: &Squall, store: &Store, stored: &HuntWriter) -> Result<()> {
+    let new = stored.findings.iter().filter(|finding| finding.status == Status::New);
+    let examples = new.filter_map(|finding| stored.hunt.kept(finding.example(&stored.hunt)?.0));
+    let is_due =
+        |run: &Run| run.config().is_ok_and(|it| it.determinism().is_some_and(|it| it.repeats.is_none()));
+    let runner =
+        Runner::new(squall, store, Caller::Search(Shortcuts { discarded: true, ..Shortcuts::default() }))?;
+    for run in examples.filter(is_due).take(REPEATED_MAX) {
+        runner.repeat(&run, spec_of(&run)?).await?;
+    }
+    Ok(())
 }
 
 /// The hunt's command line, limited to the flags that determine its search space, with secrets redacted.

@@ -23,7 +23,7 @@ pub(crate) trait Executor {
 
 impl Executor for Runner<'_> {
     async fn run(&self, spec: TestSpec, terms: Terms) -> Result<ChildRun> {
-        self.run_on(spec, &terms).await
+        self.run_once(spec, &terms).await
     }
 
     fn stop(&self) -> &Stop {

@@ -8,7 +8,7 @@ use std::time::Duration;
 use nix::sys::signal::Signal;
 use squall_checkers::history::{FinalRecovery, Obligation};
 use squall_checkers::{Anomaly, Judge, Valid, Verdict};
-use squall_results::{Determinism, Run, Store, Totals};
+use squall_results::{Run, Store, Totals};
 
 use super::repetition;
 use crate::outcome::Document;
@@ -199,12 +199,6 @@ impl ChildRun {
             (Some(run), Ok(_)) => repetition::difference(earlier, run),
             (_, outcome) => outcome.as_ref().err().map(|error| format!("the run has no verdict: {error}")),
         }
-    }
-
-    /// Stores the result of comparing this run with another of the same test, and returns what is stored.
-    pub(crate) fn note_repetition(&self, difference: Option<String>) -> anyhow::Result<Option<Determinism>> {
-        let Some(run) = &self.run else { return Ok(None) };
-        run.update_determinism(|it| (it.repeats, it.difference) = (Some(difference.is_none()), difference))
     }
 
     /// Removes the folder of the run.

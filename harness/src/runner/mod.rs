@@ -20,13 +20,14 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use futures_util::future::join_all;
-use squall_results::Store;
+use squall_results::{Determinism, Run, Store};
 
 pub(crate) use self::child_run::ChildRun;
 use self::child_run::ProcessEnd;
 pub use self::child_run::RunError;
 pub(crate) use self::hunt::{ChildHunt, HuntCommand};
 use self::process::Process;
+pub(crate) use self::repetition::note_repetition;
 use crate::exit::BadArgument;
 use crate::run::{Plan, Shortcuts, StackKind, plan};
 use crate::signals::{SecondSignal, Stop};
@@ -98,32 +99,31 @@ impl<'a> Runner<'a> {
     ///
     /// # Errors
     /// The process could not be started. A test without a verdict is a [`ChildRun`] with a [`RunError`].
-    pub(crate) async fn run(&self, spec: TestSpec) -> Result<ChildRun> {
-        self.run_on(spec, &Terms::default()).await
-    }
-
-    /// Like [`run`](Runner::run), on these terms.
-    pub(crate) async fn run_on(&self, mut spec: TestSpec, terms: &Terms) -> Result<ChildRun> {
+    pub(crate) async fn run(&self, mut spec: TestSpec) -> Result<ChildRun> {
         if spec.deterministic {
             spec.seed.get_or_insert_with(crate::seed::fresh);
         }
-        let mut first = self.start(spec, self.shares_errors(), terms).await?;
+        let mut first = self.run_once(spec, &Terms::default()).await?;
         if let Some(run) =
             first.run.as_ref().filter(|_| first.spec.deterministic && first.anomaly().is_some())
+            && let Some(noted) = self.repeat(run, first.spec.clone()).await?
         {
-            let second = self.start(first.spec.clone(), false, terms).await?;
-            // A second run without a verdict does not show whether the run is reproducible.
-            if !self.stop.is_requested() && second.outcome.is_ok() {
-                let noted = first.note_repetition(second.difference_from(run))?;
-                first.outcome.iter_mut().for_each(|outcome| outcome.determinism.clone_from(&noted));
-            }
-            first.cpu = first.cpu.map(|cpu| cpu + second.cpu.unwrap_or_default());
-            second.forget();
+            first.outcome.iter_mut().for_each(|outcome| outcome.determinism = Some(noted.clone()));
         }
         Ok(first)
     }
 
-    /// Like [`run_on`](Runner::run_on), without a second run.
+    /// Repeats a deterministic run, and records in it whether the second was the same. Returns that record, unless the
+    /// second run has no verdict.
+    pub(crate) async fn repeat(&self, run: &Run, spec: TestSpec) -> Result<Option<Determinism>> {
+        let second = self.start(spec, false, &Terms::default()).await?;
+        let is_whole = !self.stop.is_requested() && second.outcome.is_ok();
+        let noted = if is_whole { note_repetition(run, second.difference_from(run)) } else { Ok(None) };
+        second.forget();
+        noted
+    }
+
+    /// Like [`run`](Runner::run), on these terms and without a second run.
     pub(crate) async fn run_once(&self, spec: TestSpec, terms: &Terms) -> Result<ChildRun> {
         self.start(spec, self.shares_errors(), terms).await
     }

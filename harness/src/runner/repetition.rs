@@ -4,8 +4,13 @@ use std::fs::File;
 use std::io::{self, BufRead as _, BufReader};
 
 use squall_checkers::history::text::{printable, thousands};
-use squall_results::Run;
+use squall_results::{Determinism, Run};
 use squall_targets::supervision::EPOCH_UNIX_S;
+
+/// Stores the result of comparing a run with another of the same test, and returns what is stored.
+pub(crate) fn note_repetition(run: &Run, difference: Option<String>) -> anyhow::Result<Option<Determinism>> {
+    run.update_determinism(|it| (it.repeats, it.difference) = (Some(difference.is_none()), difference))
+}
 
 /// Returns `None` if the two runs have the same hash, and otherwise a sentence about their first difference.
 pub(crate) fn difference(first: &Run, second: &Run) -> Option<String> {
