@@ -102,10 +102,11 @@ pub(crate) fn finish(run: &Run, history: &History) -> Result<Vec<String>> {
         format!("{:?}", event.to_op()).hash(&mut hasher);
     }
     let last_step = format!("history: {} events, hash {:016x}", history.len(), hasher.finish());
-    let Recorded { steps, hash, warnings } = supervision::ask(&Request::Finish { last_step })?;
+    let Recorded { steps, hash, real_ms, warnings } = supervision::ask(&Request::Finish { last_step })?;
     IS_RECORDED.store(true, Ordering::Relaxed);
     let (mut config, mut determinism) = (run.config()?, Determinism::default());
     (determinism.steps, determinism.hash) = (steps, format!("{hash:016x}"));
+    determinism.real_ms = real_ms;
     config.set_determinism(&determinism);
     run.write_config(&config).map(|()| warnings)
 }

@@ -24,6 +24,10 @@ pub struct Determinism {
     pub steps: u64,
     /// A hash of all steps and of the history, in hexadecimal.
     pub hash: String,
+    /// The real time that the history took, without the start of the cluster.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub real_ms: Option<u64>,
     /// Whether a second run had the same hash. `None` if there was none; only invalid runs are repeated.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub repeats: Option<bool>,

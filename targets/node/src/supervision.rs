@@ -130,6 +130,8 @@ pub struct Recorded {
     pub steps: u64,
     /// The hash of all steps.
     pub hash: u64,
+    /// The real time from the start of the history.
+    pub real_ms: Option<u64>,
     /// One warning for each feature that a program requested but that the supervisor does not simulate.
     pub warnings: Vec<String>,
 }

@@ -11,6 +11,7 @@ use squall_node::supervision::{ASK, FETCH, MARK, OBSERVE, OBSERVE_TEST, Observed
 use super::{Entry, Handled, Interruption, Outcome, Wait, entries};
 use crate::network::{CONTROLLER, Host};
 use crate::state::{Call, Phase, Role, State, World};
+use crate::sys;
 use crate::tracee::Tid;
 
 const REQUEST_BYTES_MAX: u64 = 1 << 26;
@@ -81,7 +82,13 @@ fn perform(world: &mut World, thread: Tid, request: Request) -> Result<Option<Va
             let mut warnings = Vec::from_iter(world.warnings.iter().cloned().chain(world.pauses.warnings()));
             warnings
                 .extend(world.steps.end().err().map(|error| format!("The steps were not stored: {error}.")));
-            return Ok(Some(json!(Recorded { steps: world.steps.count, hash: world.steps.hash, warnings })));
+            let real_ms = world.history_began.map(|began| (sys::real_time() - began).as_millis() as u64);
+            return Ok(Some(json!(Recorded {
+                steps: world.steps.count,
+                hash: world.steps.hash,
+                real_ms,
+                warnings
+            })));
         }
         Request::NextCall => return Ok(next_call(world, thread).map(|call| json!(call))),
         Request::ReleaseCall { id, returns } => release_call(world, Tid(id as i32), returns),

@@ -21,8 +21,12 @@ pub(crate) const BOOTED_NS: u64 = 100_000 * SECOND_NS;
 /// the real time.
 pub(crate) const CLOCK_WORDS: usize = 6;
 
-/// Linux's default timer slack, by which a sleep ends late. Go's monitor thread sleeps for 20 µs at a time.
+/// Linux's default timer slack, by which a sleep ends late.
 const SLACK_NS: u64 = 50_000;
+
+/// The sleep of Go's monitor thread while its program is busy, and the slack with which it oversleeps.
+const MONITOR_SLEEP_NS: u64 = 20_000;
+const MONITOR_SLACK_NS: u64 = 2_000_000;
 
 /// The shortest time that an fsync takes.
 const FSYNC_NS: u64 = 100_000;
@@ -143,7 +147,9 @@ fn sleep(world: &mut World, call: &Call) -> Handled {
     if until_ns <= world.now_ns {
         return Ok(Outcome::Return(0));
     }
-    let slack_ns = if world.process_of(call.thread).role == Role::Target { SLACK_NS } else { 0 };
+    let is_monitor = call.number() == libc::SYS_nanosleep && asked_ns == MONITOR_SLEEP_NS;
+    let slack_ns = if is_monitor && world.has_lazy_monitors() { MONITOR_SLACK_NS } else { SLACK_NS };
+    let slack_ns = if world.process_of(call.thread).role == Role::Target { slack_ns } else { 0 };
     let interruption = Interruption::Fails { remaining_at };
     Ok(Outcome::Wait(Wait {
         until_ns: Some(until_ns.saturating_add(slack_ns)),

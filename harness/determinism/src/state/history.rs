@@ -8,6 +8,7 @@ use crate::tracee::Tid;
 impl World {
     pub(crate) fn begin_history(&mut self) {
         self.pauses.zero_ns = Some(self.now_ns);
+        self.history_began = Some(crate::sys::real_time());
         if let Some(calm_from) = self.options.calm_from {
             self.pauses.until_ns =
                 self.now_ns.saturating_add(calm_from.as_nanos().try_into().unwrap_or(u64::MAX));

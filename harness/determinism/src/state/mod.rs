@@ -74,6 +74,8 @@ pub(crate) struct World {
     pub(crate) turn: Option<Tid>,
     /// The real time at which the turn began. `None` while the history is recorded.
     pub(crate) turn_began: Option<Duration>,
+    /// The real time at which the history began.
+    pub(crate) history_began: Option<Duration>,
     /// The unsupported features that programs asked for, as sentences.
     pub(crate) warnings: BTreeSet<String>,
 }
@@ -352,6 +354,7 @@ impl World {
             phase: Phase::Recording,
             turn: None,
             turn_began: None,
+            history_began: None,
             warnings: BTreeSet::new(),
         })
     }
@@ -452,6 +455,11 @@ impl World {
     /// A random number that depends only on the seed, the thread and the time.
     pub(crate) fn chance(&self, thread: Tid) -> u64 {
         mix(self.threads[&thread].key ^ self.salt, self.now_ns)
+    }
+
+    /// Whether Go's monitor threads oversleep. That saves stops but changes the order of threads, so the seed chooses.
+    pub(crate) fn has_lazy_monitors(&self) -> bool {
+        mix(self.options.seed, 1).is_multiple_of(2)
     }
 
     pub(crate) fn random_bytes(&mut self, thread: Tid, length: usize) -> Vec<u8> {

@@ -102,9 +102,10 @@ impl Calibration {
     }
 
     /// Records the figures of a run under full load. Its clients ran for `time`, and the whole run took `wall`.
+    /// For a deterministic run, `wall` is the CPU time of its history.
     pub(crate) fn add_speed(&mut self, figures: &Figures, time: Duration, wall: Duration) {
         let ran = Duration::from_nanos(figures.totals.duration_ns);
-        // In virtual time the rate is that of the operations for each real second.
+        // In virtual time the rate is that of the operations for each CPU second.
         let (time, ran) = if self.is_virtual { (wall, wall) } else { (time, ran) };
         self.start_up.get_or_insert(wall.saturating_sub(ran));
         self.latency = self.latency.or(figures.p99_ns.map(Duration::from_nanos));
