@@ -40,7 +40,10 @@ pub(super) fn suite(squall: &Squall, args: &SuiteArgs, store: &Store, json: bool
         }
         (Some(SuiteTable::KnownBugs(args)), _) => {
             let (only, tries, limit, controls) = (&args.only, args.tries, args.limit, !args.no_controls);
-            known_bugs::run(&known_bugs::Selection { only, tries, limit, controls }, options)
+            known_bugs::run(
+                &known_bugs::Selection { only, tries, limit, controls, flags: &args.flags },
+                options,
+            )
         }
         (None, Some(path)) => file::run(path, options),
         (None, None) => {

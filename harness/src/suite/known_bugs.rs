@@ -85,6 +85,8 @@ pub(crate) struct Selection<'a> {
     pub(crate) tries: u32,
     pub(crate) limit: Duration,
     pub(crate) controls: bool,
+    /// Further flags of each hunt.
+    pub(crate) flags: &'a [String],
 }
 
 /// Runs the selected rows whose versions are installed.
@@ -181,7 +183,7 @@ fn case(bug: &Bug, version: &str, source: &Source, selection: &Selection<'_>, fo
     let is_file = FILES.iter().any(|(name, _)| *name == bug.target);
     let target = if is_file { folder.join(&bug.target).display().to_string() } else { bug.target.clone() };
     let limit = format!("{}s", selection.limit.as_secs_f64());
-    let mut flags = Vec::new();
+    let mut flags = selection.flags.to_vec();
     if let Some(old) = &bug.upgraded_from {
         flags.push(format!("--versions={},{}", self::prefix(old)?.join("bin").display(), bin.display()));
     }

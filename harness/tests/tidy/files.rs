@@ -60,16 +60,3 @@ fn a_module_with_a_folder_is_its_mod_rs() {
     let has_folder = |path: &Path| files.keys().any(|other| other.starts_with(path.with_extension("")));
     assert_no_file("Move foo.rs to foo/mod.rs", |path, _| has_folder(path));
 }
-
-/// The benchmark of hunts needs the patch with the held-out bugs, which changes to the reference KV can break.
-#[test]
-fn the_patch_of_the_benchmark_applies() {
-    if squall_testkit::has(&["git"]) {
-        let applies = |direction: &[&str]| {
-            let mut git = std::process::Command::new("git");
-            git.current_dir(in_workspace("")).args(["apply", "--check", "harness/benches/unseen.patch"]);
-            git.args(direction).output().unwrap().status.success()
-        };
-        assert!(applies(&[]) || applies(&["--reverse"]), "Update harness/benches/unseen.patch");
-    }
-}

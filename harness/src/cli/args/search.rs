@@ -264,6 +264,9 @@ pub(crate) struct KnownBugsArgs {
     /// Do not hunt in the fixed versions.
     #[arg(long)]
     pub(crate) no_controls: bool,
+    /// Further flags of each hunt.
+    #[arg(last = true, value_name = "FLAG")]
+    pub(crate) flags: Vec<String>,
     /// Seed for all random choices (hexadecimal).
     #[arg(long, value_name = "HEX", value_parser = parse_seed)]
     pub(crate) seed: Option<u64>,

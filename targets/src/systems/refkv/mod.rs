@@ -37,6 +37,7 @@ pub const OPTIONS: &[(&str, &str)] = &[
     ("design", "the protocol to run (raft if not given)"),
     ("bug", "a bug to switch on; may be repeated"),
     ("flag", "an argument to add to the server's command line; may be repeated"),
+    ("programs", "the folder of another build of the server, a program named refkv"),
     ("idempotency-keys", "whether clients send idempotency keys with writes: yes (if not given) or no"),
     ("timeout-ms", "how long a client waits for an answer (by default as long as --op-timeout)"),
     (
@@ -66,6 +67,8 @@ const QUICK: [&str; 3] = ["--election-timeout-ms=150", "--heartbeat-ms=25", "--r
 
 /// The reference key-value store.
 pub struct RefKv {
+    /// The words that start the server.
+    program: Vec<String>,
     design: String,
     /// The op sets that both the design and the client support.
     op_sets: Vec<&'static str>,
@@ -109,7 +112,12 @@ impl RefKv {
         let endpoints = Endpoints::default();
         let design = options.last("design").unwrap_or("raft").to_owned();
         let served = promises::of(&design);
+        let program = match options.last("programs") {
+            Some(folder) => vec![std::path::absolute(Path::new(folder).join(NAME))?.display().to_string()],
+            None => vec!["squall".to_owned(), NAME.to_owned()],
+        };
         Ok(RefKv {
+            program,
             op_sets: OpSet::NAMES.iter().copied().filter(|op_set| served.has(op_set)).collect(),
             design,
             has_versions,
@@ -143,7 +151,8 @@ impl RefKv {
             .iter()
             .map(|handle| format!("{}={}", handle.name(), host(handle.node.ip)))
             .collect();
-        let mut argv: Vec<String> = ["squall", "refkv", "--design", &self.design].map(str::to_owned).to_vec();
+        let mut argv = self.program.clone();
+        argv.extend(["--design".to_owned(), self.design.clone()]);
         argv.extend(self.bugs.iter().flat_map(|bug| ["--bug".to_owned(), bug.clone()]));
         let own = [
             ("--id", id),
