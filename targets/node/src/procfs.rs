@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fmt::Display;
+use std::io::Read as _;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -229,7 +230,10 @@ pub fn processors() -> Vec<(usize, Ticks)> {
 
 /// The names of processes and files need not be UTF-8.
 fn read(path: impl AsRef<Path>) -> io::Result<String> {
-    Ok(String::from_utf8_lossy(&fs::read(path)?).into_owned())
+    // These files report a size of 0, with which `fs::read` begins with reads of 32 bytes. `take` hides the size.
+    let mut bytes = Vec::with_capacity(4096);
+    fs::File::open(path)?.take(u64::MAX).read_to_end(&mut bytes)?;
+    Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
 fn ids(folder: &Path) -> io::Result<Vec<i32>> {

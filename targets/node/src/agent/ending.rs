@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, bail};
 use nix::errno::Errno;
 use nix::sys::signal::{Signal, kill};
-use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
+use nix::sys::wait::{Id, WaitPidFlag, WaitStatus, waitid, waitpid};
 use nix::unistd::{Pid, getpid};
 use squall_history::Receipt;
 use squall_history::text;
@@ -28,6 +28,11 @@ const POLL: Duration = Duration::from_millis(2);
 impl Node {
     /// Reaps the target's exited processes, including orphans. Faults reap their own processes.
     pub(super) fn reap(&mut self, cause: Cause) {
+        // Most requests come here, and one call is much cheaper than the process table.
+        let exited = waitid(Id::All, WaitPidFlag::WEXITED | WaitPidFlag::WNOHANG | WaitPidFlag::WNOWAIT);
+        if matches!(exited, Ok(WaitStatus::StillAlive) | Err(nix::errno::Errno::ECHILD)) {
+            return;
+        }
         let cause = if self.stopping.is_some() { Cause::Terminated } else { cause };
         let own = getpid().as_raw();
         for entry in process_table::started().into_iter().filter(|e| e.is_zombie() && e.parent == own) {
