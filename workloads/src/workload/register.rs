@@ -31,7 +31,8 @@
 //!
 //! # Deletes
 //!
-//! If a target's clients support deletes ([`register_with_deletes`]), one in nine updates is a `delete`. Some keys end
+//! If a target's clients support deletes ([`register_with_deletes`]), one in nine updates is a `delete`, and one in
+//! three on every second key: only a delete takes a key back to a state that it has had before. Some keys end
 //! up deleted, so a deleted value that reappears is detected. A deleted key reads as `null`, like one that was never
 //! written, and a `cas` may expect `null` too. The checkers work out which delete a `null` came from.
 
@@ -116,7 +117,7 @@ impl Register {
 
 /// The generator for one key. If `apart`, half of the threads read and the others write, cas and (with `deletes`)
 /// delete. Otherwise all threads do everything.
-fn one_key(threads: usize, apart: bool, deletes: bool) -> impl Generator {
+fn one_key(threads: usize, apart: bool, key: u64, deletes: bool) -> impl Generator {
     let register = Arc::new(Mutex::new(Register { deletes, ..Register::default() }));
     let change = |make: fn(&mut Register, &mut Context<'_>) -> Op| {
         let register = register.clone();
@@ -126,7 +127,11 @@ fn one_key(threads: usize, apart: bool, deletes: bool) -> impl Generator {
     let write = change(|register, _| register.write()).boxed();
     let cas = change(Register::cas).boxed();
     let changes = match deletes {
-        true => vec![(4, write), (4, cas), (1, forever(Op::new("delete")).boxed())],
+        true => vec![
+            (4, write),
+            (4, cas),
+            (if key.is_multiple_of(2) { 1 } else { 4 }, forever(Op::new("delete")).boxed()),
+        ],
         false => vec![(1, write), (1, cas)],
     };
     let all = match threads {
@@ -157,7 +162,8 @@ fn workload(options: &Options, deletes: bool) -> Workload {
     let begun = Arc::new(AtomicU64::new(0));
     let count = begun.clone();
     let keys = (0_u64..).inspect(move |key| count.store(key + 1, Ordering::Relaxed));
-    let main = concurrent_keys(threads, keys, move |_| one_key(threads, apart, deletes).limit(ops_per_key));
+    let main =
+        concurrent_keys(threads, keys, move |&key| one_key(threads, apart, key, deletes).limit(ops_per_key));
     Workload::new("register", main).repeating(move || last_reads(begun.clone())).built_in()
 }
 

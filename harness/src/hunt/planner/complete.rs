@@ -21,6 +21,9 @@ use crate::spec::{SWARM, TestSpec};
 /// updates.
 const OPS_PER_KEY: [u32; 3] = [8, 40, 200];
 
+/// Only the last value of a register shows a lost write or a lost delete for long, so other runs use many of them.
+const OPS_PER_REGISTER: [u32; 2] = [16, 60];
+
 /// The minimum lengths of runs of commands. Each command is a process, so a run gets far fewer of them than operations.
 const COMMAND_SECONDS: [u64; 3] = [6, 12, 30];
 
@@ -107,9 +110,14 @@ impl Planner<'_> {
             let seconds = self.dealer.deal_evenly("seconds of commands", COMMAND_SECONDS, rng);
             spec.time_limit = spec.time_limit.max(Duration::from_secs(seconds.unwrap_or_default()));
         }
-        if !space.is_given("ops_per_key") && load.is_none() && !is_plain {
+        if !space.is_given("ops_per_key") && !is_plain {
+            let is_register = spec.workload.as_deref() == Some("register");
+            let (group, choices): (_, &[u32]) = match load {
+                None => ("operations per key", &OPS_PER_KEY),
+                Some(_) => ("operations per register", if is_register { &OPS_PER_REGISTER } else { &[] }),
+            };
             spec.ops_per_key =
-                self.dealer.deal_evenly("operations per key", OPS_PER_KEY, rng).unwrap_or(spec.ops_per_key);
+                self.dealer.deal_evenly(group, choices.iter().copied(), rng).unwrap_or(spec.ops_per_key);
         }
         self.choose_clients(&mut spec, &outline, rng);
         self.strategies.iter().filter(|it| it.name() == strategy).for_each(|it| it.adjust(&mut spec));
@@ -148,12 +156,6 @@ impl Planner<'_> {
         };
         if outline.has_all_actions || space.pace.needs_all_actions {
             spec.actions = spec.actions.take().filter(|actions| actions != SWARM);
-        }
-        if let Some(ops) = outline.ops_per_register
-            && workload == "register"
-            && !space.is_given("ops_per_key")
-        {
-            spec.ops_per_key = ops;
         }
         if !space.is_given("concurrency") {
             let is_survey = space.has_actions() && outline.measures == Some(Measurement::Survey);

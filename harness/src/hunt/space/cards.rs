@@ -213,6 +213,8 @@ impl Cards {
     ) -> Option<Vec<Card>> {
         // Choose disk and clock faults more often: each has several settings that do very different things.
         let weight = |card: &Card| match card.effects {
+            // A single node has nothing but its files.
+            effects if self.nodes == 1 && effects.contains(Effects::FAILS_DISK) => 8.0,
             effects if effects.intersects(Effects::FAILS_DISK | Effects::SKEWS_CLOCKS) => 2.0,
             _ if card.is_kill() && self.nodes == 1 => 3.0,
             _ => 1.0,

@@ -83,12 +83,6 @@ impl Workloads {
         GENERAL.into_iter().find(|general| self.names().any(|name| name == *general))
     }
 
-    /// The workload that detects the symptoms of all fault patterns, unless it is unsupported or never reaches a
-    /// verdict.
-    pub(crate) fn for_patterns(&self, coverage: &Coverage) -> Option<String> {
-        self.usable(SET_READS, coverage)
-    }
-
     /// This workload, unless it is unsupported or never reaches a verdict.
     pub(crate) fn usable(&self, wanted: &str, coverage: &Coverage) -> Option<String> {
         let is_usable = |name: &&str| *name == wanted && !coverage.get(Coverage::WORKLOADS, name).is_futile();

@@ -57,8 +57,6 @@ pub(crate) struct Outline {
     pub(crate) has_all_actions: bool,
     /// Whether the run may be one of several on a stack.
     pub(crate) shares_stack: bool,
-    /// The operations per key if the workload is `register`; `None` means the default.
-    pub(crate) ops_per_register: Option<u32>,
 }
 
 /// A fact about the system that a run establishes.
@@ -98,7 +96,11 @@ impl Outline {
         let (interval, intervals) = match space.is_given("interval") {
             true => (space.base.interval, rng.random_range(5..=7)),
             false => {
-                let usual = if nodes > 1 { space.calibration.interval() } else { Duration::from_secs(1) };
+                let usual = if nodes > 1 {
+                    space.calibration.interval()
+                } else {
+                    Duration::from_secs_f64(space.calibration.pace())
+                };
                 let interval =
                     Duration::from_millis((usual.as_millis() as f64 * rng.random_range(0.8..1.25)) as u64);
                 (
@@ -125,7 +127,6 @@ impl Outline {
             rate_max: f64::INFINITY,
             has_all_actions: false,
             shares_stack: false,
-            ops_per_register: None,
         }
     }
 

@@ -102,9 +102,9 @@ impl Cards {
         if card.effects.contains(Effects::DAMAGES_FILES)
             || (card.is_crash() && (is_outage || rng.random_bool(0.3)))
         {
-            rng.random_range(0.02..0.3)
+            interval.min(1.0) * rng.random_range(0.02..0.3)
         } else if is_outage && card.causes_latent_damage() {
-            rng.random_range(0.3..1.0)
+            interval.min(1.0) * rng.random_range(0.3..1.0)
         } else if is_outage && !card.effects.intersects(MILD) {
             interval.min(3.0) * rng.random_range(1.0..1.6)
         } else {

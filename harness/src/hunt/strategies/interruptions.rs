@@ -13,7 +13,6 @@ use squall_nemeses::{Aim, Effects, Trigger};
 use super::{Strategy, Turn};
 use crate::hunt::space::Space;
 use crate::hunt::space::cards::{Card, Cards};
-use crate::hunt::space::clients::SET_READS;
 use crate::hunt::space::dealer::Dealer;
 use crate::hunt::space::outline::{Faults, Outline};
 use crate::hunt::space::script::{SETTLING, Script, Step, has_room, settling};
@@ -24,12 +23,6 @@ const AWAY: Effects = Effects::CUTS_NETWORK.union(Effects::PAUSES).union(Effects
 /// The effects of requests to the cluster.
 const REQUESTS: Effects = Effects::CHANGES_MEMBERS.union(Effects::MOVES_LEADER);
 
-/// The workloads, with their weights. Only `register` deletes. An empty name leaves the choice open.
-const WORKLOADS: [(&str, f64); 3] = [("register", 2.0), (SET_READS, 2.0), ("", 1.0)];
-
-/// Only the last value of a key shows a lost write or a lost delete for long, so `register` uses many keys.
-const OPS_PER_REGISTER: u32 = 40;
-
 pub(super) struct Interruptions;
 
 impl Strategy for Interruptions {
@@ -38,7 +31,7 @@ impl Strategy for Interruptions {
     }
 
     fn share(&self, space: &Space<'_>) -> Option<f64> {
-        are_possible(space).then(|| 4.0 / space.calibration.slowness())
+        are_possible(space).then(|| 5.0 / space.calibration.slowness())
     }
 
     fn draw(&mut self, turn: &mut Turn<'_>) -> Option<Outline> {
@@ -46,12 +39,6 @@ impl Strategy for Interruptions {
         let outline = turn.outline(nodes);
         let (interval, room) =
             (outline.interval.as_secs_f64(), turn.space.room(outline.time_limit).as_secs_f64());
-        let (workload, _) = turn.dealer.deal(
-            "workloads of interruptions",
-            WORKLOADS,
-            |&(name, weight)| (name.into(), weight),
-            turn.rng,
-        )?;
         let (deck, has_leader) = (turn.space.cards.get(&nodes)?, turn.space.has_leader());
         let mut events: Vec<_> =
             turn.space.log_events().iter().map(|&line| Trigger::Log(line.to_owned())).collect();
@@ -68,18 +55,11 @@ impl Strategy for Interruptions {
             rounds.push(script.round());
         }
         let cards = drawn.cards;
-        // A cluster that does not settle gets no further round, which might hide that weight was stuck.
+        // A cluster that does not settle gets no further round, which might hide that it was stuck.
         let time_limit = Duration::from_secs_f64(used.ceil());
-        let workload = turn.space.workloads.usable(workload, &turn.space.coverage);
+        let workload = turn.workload_for_rounds();
         let faults = (!rounds.is_empty()).then(|| Faults::Written(settling(rounds, used.max(room))))?;
-        Some(Outline {
-            faults,
-            cards,
-            time_limit,
-            workload,
-            ops_per_register: Some(OPS_PER_REGISTER),
-            ..outline
-        })
+        Some(Outline { faults, cards, time_limit, workload, ..outline })
     }
 
     fn is_ready(&self, turn: &Turn<'_>) -> bool {
@@ -145,7 +125,7 @@ impl Change {
 }
 
 /// Whether the system has elections, and some fault can begin one.
-pub(super) fn are_possible(space: &Space<'_>) -> bool {
+fn are_possible(space: &Space<'_>) -> bool {
     let nodes = space.usual_size();
     nodes > 2 && space.cards.get(&nodes).is_some_and(|deck| deck.has(|card| card.effects.intersects(AWAY)))
 }

@@ -15,6 +15,7 @@ mod procedures;
 mod races;
 mod scenarios;
 mod single_node;
+mod swarms;
 
 use std::collections::HashMap;
 use std::path::PathBuf;
@@ -26,6 +27,7 @@ use squall_results::hunt::Cause;
 use squall_results::{Coverage, CrashPoint, Run};
 
 use crate::TestSpec;
+use crate::hunt::space::clients::SET_READS;
 use crate::hunt::space::dealer::Dealer;
 use crate::hunt::space::outline::Outline;
 use crate::hunt::space::{SingleNode, Space};
@@ -33,6 +35,10 @@ use crate::runner::ChildRun;
 
 /// At most this many runs are under full load at a time. They take all the processor time that they get.
 const FULL_LOADS_MAX: usize = 2;
+
+/// The workloads of runs with many rounds, with their weights. Only `register` deletes and compares. An empty name
+/// leaves the choice open.
+const WORKLOADS: [(&str, f64); 3] = [("register", 3.0), (SET_READS, 2.0), ("", 1.0)];
 
 /// One way to draw runs.
 pub(super) trait Strategy {
@@ -82,11 +88,12 @@ pub(super) fn available(space: &Space<'_>) -> Vec<Box<dyn Strategy>> {
     if space.has_given_faults() {
         return vec![Box::new(given::GivenFaults)];
     } else if space.is_given("nemesis") {
-        return vec![Box::new(scenarios::Scenarios)];
+        return vec![Box::new(swarms::Swarms)];
     }
     vec![
         Box::new(scenarios::Scenarios),
         Box::new(interruptions::Interruptions),
+        Box::new(swarms::Swarms),
         Box::new(pairs::Pairs),
         Box::new(absences::Absences),
         Box::new(damage::DamagedFiles),
@@ -149,6 +156,17 @@ impl Turn<'_> {
     fn small_size(&mut self, group: &str) -> Option<usize> {
         let single = (self.space.single_node == SingleNode::Works).then_some(1);
         self.dealer.deal_evenly(group, self.space.sizes.first().copied().into_iter().chain(single), self.rng)
+    }
+
+    /// The next workload for a run whose rounds may have any symptom; `None` if any will do.
+    fn workload_for_rounds(&mut self) -> Option<String> {
+        let (name, _) = self.dealer.deal(
+            "workloads of rounds",
+            WORKLOADS,
+            |&(name, weight)| (name.into(), weight),
+            self.rng,
+        )?;
+        self.space.workloads.usable(name, &self.space.coverage)
     }
 
     fn has_room_for_full_load(&self) -> bool {

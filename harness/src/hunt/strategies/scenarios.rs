@@ -1,4 +1,4 @@
-//! Runs with a random schedule of `-n swarm`, or with rounds of patterns.
+//! Runs with rounds of patterns.
 //!
 //! A pattern is a scenario: a fixed order of faults that replicated systems are known to get wrong. A run includes as
 //! many different patterns as fit, each with its own timing, so that the first seconds of a hunt try all of them.
@@ -6,33 +6,28 @@
 use std::time::Duration;
 
 use rand::Rng as _;
-use squall_nemeses::{Length, PhaseSpec, ScheduleSpec, Theme};
+use squall_nemeses::{Length, PhaseSpec, Theme};
 use squall_results::Coverage;
 
-use super::{Strategy, Turn, interruptions};
+use super::{Strategy, Turn};
 use crate::hunt::space::Space;
+use crate::hunt::space::clients::SET_READS;
 use crate::hunt::space::outline::{Faults, Outline};
 use crate::hunt::space::script::{SETTLING, settling};
 
-/// The weight of runs with patterns. Runs with a random schedule have weight 1.
-const PATTERNS_WEIGHT: f64 = 3.5;
-
 /// The chance that a run has the load and the number of nodes that its first pattern is made for.
 const SUITED: f64 = 0.85;
-
-/// The chance that a run with patterns has the workload that shows the symptoms of all of them.
-const SET_READS_CHANCE: f64 = 0.7;
 
 /// A hunt begins with one pass through all patterns only if the system's fault interval is at most this long.
 const FIRST_PASS_INTERVAL: Duration = Duration::from_millis(750);
 
 /// The maximum number of attempts to generate a schedule that has only allowed faults.
-const TRIES: usize = 8;
+pub(super) const TRIES: usize = 8;
 
 /// The dealer's group for the kinds of schedule.
 const THEMES: &str = "themes";
 
-fn card(theme: &Theme) -> (String, f64) {
+pub(super) fn card(theme: &Theme) -> (String, f64) {
     (format!("{theme:?}"), 1.0)
 }
 
@@ -44,22 +39,11 @@ impl Strategy for Scenarios {
     }
 
     fn share(&self, space: &Space<'_>) -> Option<f64> {
-        let share = if interruptions::are_possible(space) { 6.0 } else { 10.0 };
-        (space.is_replicated() || space.is_given("nemesis")).then(|| share / space.calibration.slowness())
+        space.is_replicated().then(|| 4.0 / space.calibration.slowness())
     }
 
     fn draw(&mut self, turn: &mut Turn<'_>) -> Option<Outline> {
-        if self.is_urgent(turn) {
-            return patterns(turn, true);
-        }
-        let styles = [(true, PATTERNS_WEIGHT), (false, 1.0)];
-        let (has_patterns, _) = turn.dealer.deal(
-            "scenarios",
-            styles,
-            |&(style, weight)| (style.to_string(), weight),
-            turn.rng,
-        )?;
-        has_patterns.then(|| patterns(turn, false)).flatten().or_else(|| random_schedule(turn))
+        patterns(turn, self.is_urgent(turn))
     }
 
     fn is_ready(&self, turn: &Turn<'_>) -> bool {
@@ -75,34 +59,6 @@ impl Strategy for Scenarios {
             && runs < Theme::patterns().count() as u64
             && Theme::patterns().any(|theme| !turn.dealer.has_dealt(THEMES, &card(&theme).0))
     }
-}
-
-fn random_schedule(turn: &mut Turn<'_>) -> Option<Outline> {
-    let themes = || Theme::all().filter(|theme| theme.nodes().is_none());
-    for _ in themes() {
-        let theme = turn.dealer.deal(THEMES, themes(), card, turn.rng)?;
-        let nodes = turn.any_size();
-        let mut outline = turn.outline(nodes);
-        if !turn.space.is_given("interval") {
-            // A fault in a random mixture may last only half an interval, so lengthen the interval to leave time
-            // for a failover.
-            outline.interval = Duration::from_millis((outline.interval * 4 / 3).as_millis() as u64);
-        }
-        for _ in 0..TRIES {
-            let (seed, setting) =
-                (turn.space.seed(theme, turn.rng), turn.space.setting(nodes, outline.interval));
-            let schedule =
-                ScheduleSpec::drawn(seed, &setting, &turn.space.squall.nemeses, &turn.space.log_events());
-            if schedule.faults().all(|fault| turn.space.allows(nodes, fault.as_str())) {
-                // `-n swarm` supports only the log events defined in the target's code, and is rejected on a
-                // running cluster.
-                let is_swarm = turn.space.hints.log_events.is_empty() && !turn.space.is_running;
-                let faults = if is_swarm { Faults::Swarm(schedule) } else { Faults::Written(schedule) };
-                return Some(Outline { seed, faults, ..outline });
-            }
-        }
-    }
-    None
 }
 
 /// The next run with rounds of patterns; `None` if none suits the target.
@@ -141,8 +97,10 @@ fn patterns(turn: &mut Turn<'_>, is_first_pass: bool) -> Option<Outline> {
     let time_limit = Duration::from_secs(time_limit.as_secs() + 1);
     let faults = Faults::Written(settling(rounds, time_limit.as_secs_f64()));
     let load = first.load().filter(|_| turn.rng.random_bool(suited)).or(outline.load);
-    let workload = turn.space.workloads.for_patterns(&turn.space.coverage);
-    let workload = workload.filter(|_| is_first_pass || turn.rng.random_bool(SET_READS_CHANCE));
+    let workload = match is_first_pass {
+        true => turn.space.workloads.usable(SET_READS, &turn.space.coverage),
+        false => turn.workload_for_rounds(),
+    };
     Some(Outline { faults, time_limit, load, symptom, workload, ..outline })
 }
 

@@ -12,7 +12,9 @@ impl Strategy for OnSingleNode {
     }
 
     fn share(&self, space: &Space<'_>) -> Option<f64> {
-        (space.single_node != SingleNode::Never && space.has_faults_for(1)).then_some(2.5)
+        // Its rounds are cheap, and a quick system has time for more of them.
+        let share = 2.5 / space.calibration.pace();
+        (space.single_node != SingleNode::Never && space.has_faults_for(1)).then_some(share)
     }
 
     fn draw(&mut self, turn: &mut Turn<'_>) -> Option<Outline> {

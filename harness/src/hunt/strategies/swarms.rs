@@ -1,0 +1,63 @@
+//! Runs with a schedule of `-n swarm`.
+
+use std::time::Duration;
+
+use squall_nemeses::{ScheduleSpec, Theme};
+
+use super::scenarios::{TRIES, card};
+use super::{Strategy, Turn};
+use crate::hunt::space::Space;
+use crate::hunt::space::outline::{Faults, Outline};
+
+pub(super) struct Swarms;
+
+impl Strategy for Swarms {
+    fn name(&self) -> &'static str {
+        "swarms"
+    }
+
+    fn share(&self, space: &Space<'_>) -> Option<f64> {
+        (space.is_replicated() || space.is_given("nemesis")).then(|| 1.0 / space.calibration.slowness())
+    }
+
+    fn draw(&mut self, turn: &mut Turn<'_>) -> Option<Outline> {
+        // The other themes are scenarios, which have their own strategy.
+        let is_alone = turn.space.is_given("nemesis");
+        let themes = || Theme::all().filter(move |theme| is_alone || theme.nodes().is_none());
+        for _ in themes() {
+            let theme = turn.dealer.deal(self.name(), themes(), card, turn.rng)?;
+            let least = theme.nodes().filter(|_| !turn.space.is_given("nodes"));
+            let nodes = turn.any_size().max(least.unwrap_or(1));
+            let mut outline = turn.outline(nodes);
+            if !turn.space.is_given("interval") {
+                // A fault in a random mixture may last only half an interval, so lengthen the interval to leave time
+                // for a failover.
+                outline.interval = Duration::from_millis((outline.interval * 4 / 3).as_millis() as u64);
+            }
+            for _ in 0..TRIES {
+                let (seed, setting) =
+                    (turn.space.seed(theme, turn.rng), turn.space.setting(nodes, outline.interval));
+                let schedule =
+                    ScheduleSpec::drawn(seed, &setting, &turn.space.squall.nemeses, &turn.space.log_events());
+                if schedule.faults().all(|fault| turn.space.allows(nodes, fault.as_str())) {
+                    // `-n swarm` supports only the log events defined in the target's code, and is rejected on a
+                    // running cluster.
+                    let is_swarm = turn.space.hints.log_events.is_empty() && !turn.space.is_running;
+                    let faults = if is_swarm { Faults::Swarm(schedule) } else { Faults::Written(schedule) };
+                    return Some(Outline {
+                        seed,
+                        faults,
+                        load: theme.load().or(outline.load),
+                        symptom: theme.symptom(),
+                        ..outline
+                    });
+                }
+            }
+        }
+        None
+    }
+
+    fn is_ready(&self, turn: &Turn<'_>) -> bool {
+        turn.space.can_time_faults()
+    }
+}
