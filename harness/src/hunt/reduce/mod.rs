@@ -17,6 +17,7 @@ use anyhow::Result;
 use rand::Rng as _;
 use rand_chacha::ChaCha8Rng;
 use squall_checkers::Valid;
+use squall_checkers::history::pauses::Choice;
 use squall_checkers::history::{RuleKind, RuleTotals, Standing};
 use squall_results::hunt::{
     Cause, Finding, Header, Hunt, HuntRun, HuntWriter, Inquiry, Need, Outcome, Sighting, Status, Symptom,
@@ -255,7 +256,8 @@ impl<'a> Cases<'a> {
         // If nothing else can end a trial first, it need not go on after this rule is broken.
         spec.keep_going &= !run.causes.iter().filter(|it| ends_run(it)).eq([cause]);
         // With only these points, each is paused at far more often.
-        let suspects = moment::last_paused_commits(&spec, &folder, cause);
+        let log = Choice::follow_syncs(&spec.pauses).then(|| folder.pauses());
+        let suspects = log.and_then(|log| moment::last_paused_commits(&log, &folder, cause));
         if let Some(points) = &suspects {
             spec.pause_only_at(points);
         }

@@ -391,6 +391,10 @@ impl Experiments {
         tests.extend(
             self.phases(&self.best).into_iter().rev().map(|kept| of_faults(&|_, _, phase| phase == kept)),
         );
+        // Pause points share the pauses of a run, so the right one shows a race most often when it is alone.
+        let is_pause = |part: &Part| matches!(part, Part::Pauses(_));
+        let points = self.best.iter().filter(|&&at| self.budget == Budget::Hunt && is_pause(&self.parts[at]));
+        tests.extend(points.map(|&point| self.only(&self.best, |at, part| at == point || !is_pause(part))));
         tests.retain(|test| *test != self.best);
         tests
     }

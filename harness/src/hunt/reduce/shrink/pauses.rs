@@ -6,6 +6,7 @@
 use std::time::Instant;
 
 use anyhow::Result;
+use squall_checkers::history::pauses::Choice;
 use squall_checkers::history::text::count;
 
 use super::{Shown, Shrink};
@@ -24,8 +25,9 @@ impl Shrink<'_> {
         if log.pauses.iter().all(|pause| best.spec.pauses.iter().any(|item| item.ends_with(&pause.point))) {
             return Ok(None);
         }
-        if let Some(last) =
-            hit.child.run.as_ref().and_then(|run| last_paused_commits(&best.spec, run, &hit.cause))
+        if Choice::follow_syncs(&best.spec.pauses)
+            && let Some(last) =
+                hit.child.run.as_ref().and_then(|run| last_paused_commits(&log, run, &hit.cause))
             && let Some(shown) =
                 self.with_pauses(best, &Vec::from_iter(last.iter().map(String::as_str))).await?
         {
