@@ -117,7 +117,7 @@ impl Register {
 
 /// The generator for one key. If `apart`, half of the threads read and the others write, cas and (with `deletes`)
 /// delete. Otherwise all threads do everything.
-fn one_key(threads: usize, apart: bool, key: u64, deletes: bool) -> impl Generator {
+fn one_key(threads: usize, apart: bool, key: &Value, deletes: bool) -> impl Generator + use<> {
     let register = Arc::new(Mutex::new(Register { deletes, ..Register::default() }));
     let change = |make: fn(&mut Register, &mut Context<'_>) -> Op| {
         let register = register.clone();
@@ -130,7 +130,10 @@ fn one_key(threads: usize, apart: bool, key: u64, deletes: bool) -> impl Generat
         true => vec![
             (4, write),
             (4, cas),
-            (if key.is_multiple_of(2) { 1 } else { 4 }, forever(Op::new("delete")).boxed()),
+            (
+                if key.as_u64().is_some_and(|key| key.is_multiple_of(2)) { 1 } else { 4 },
+                forever(Op::new("delete")).boxed(),
+            ),
         ],
         false => vec![(1, write), (1, cas)],
     };
@@ -163,7 +166,7 @@ fn workload(options: &Options, deletes: bool) -> Workload {
     let count = begun.clone();
     let keys = (0_u64..).inspect(move |key| count.store(key + 1, Ordering::Relaxed));
     let main =
-        concurrent_keys(threads, keys, move |&key| one_key(threads, apart, key, deletes).limit(ops_per_key));
+        concurrent_keys(threads, keys, move |key| one_key(threads, apart, key, deletes).limit(ops_per_key));
     Workload::new("register", main).repeating(move || last_reads(begun.clone())).built_in()
 }
 
