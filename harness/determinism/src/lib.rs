@@ -20,6 +20,7 @@ mod program;
 mod progress;
 mod spin;
 mod state;
+mod statistics;
 mod steps;
 mod supervisor;
 mod sys;

@@ -11,6 +11,7 @@ use nix::sys::uio::{RemoteIoVec, process_vm_readv, process_vm_writev};
 use nix::unistd::Pid;
 use squall_node::procfs::{Fields, Process};
 
+use crate::statistics::Statistics;
 use crate::sys;
 
 /// The major and minor number of `/dev/fuse`.
@@ -29,6 +30,8 @@ pub(crate) enum Descriptor {
     Pollable(u64),
     /// `/dev/random` or `/dev/urandom`.
     Random,
+    /// A file of `/proc` whose contents are replaced.
+    Statistics(Statistics),
     /// A file that is always ready.
     File,
 }
@@ -138,7 +141,7 @@ impl Tid {
                 Ok((libc::S_IFCHR, [1, 8 | 9])) => Descriptor::Random,
                 Ok((libc::S_IFCHR, [1, _] | FUSE_DEVICE)) => Descriptor::File,
                 Ok((libc::S_IFCHR | libc::S_IFIFO, _)) => pollable(),
-                _ => Descriptor::File,
+                _ => Statistics::at(&name).map_or(Descriptor::File, Descriptor::Statistics),
             },
         })
     }

@@ -212,9 +212,14 @@ pub fn family(table: &[Stat], roots: impl IntoIterator<Item = i32>) -> BTreeSet<
     }
 }
 
+/// A file on the whole machine, such as `vmstat`; empty if it cannot be read.
+pub fn of_machine(name: &str) -> String {
+    read(Path::new("/proc").join(name)).unwrap_or_default()
+}
+
 /// The machine's memory (proc_meminfo(5)).
 pub fn memory() -> Fields {
-    Fields(read("/proc/meminfo").unwrap_or_default())
+    Fields(of_machine("meminfo"))
 }
 
 /// The number and the times of each processor that is online (proc_stat(5)).
@@ -225,7 +230,7 @@ pub fn processors() -> Vec<(usize, Ticks)> {
         let times = Vec::from_iter(times.split(' ').flat_map(str::parse::<u64>).take(8));
         Some((number.parse().ok()?, Ticks { idle: *times.get(3)?, total: times.iter().sum() }))
     };
-    read("/proc/stat").unwrap_or_default().lines().filter_map(row).collect()
+    of_machine("stat").lines().filter_map(row).collect()
 }
 
 /// The names of processes and files need not be UTF-8.

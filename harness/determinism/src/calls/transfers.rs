@@ -10,6 +10,7 @@ use nix::fcntl::{FcntlArg, OFlag, fcntl};
 use nix::libc::{self, user_regs_struct};
 use nix::poll::PollFlags;
 use nix::sys::socket::{MsgFlags, SockType, getsockopt, recv, sockopt};
+use nix::unistd::{Whence, lseek};
 
 use super::buffers::buffers_of;
 use super::descriptors::{is_detached, kind_of, open_file, progress_of, wait_for};
@@ -81,6 +82,15 @@ fn fill_randomly(world: &mut World, call: &Call, buffers: &Buffers) -> Handled {
     buffers.fill(call.thread, 0, &bytes).map(|()| Outcome::Return(bytes.len() as i64))
 }
 
+/// Performs a read as if the file had these contents.
+fn read_instead(call: &Call, file: &OwnedFd, contents: &[u8]) -> Handled {
+    let rest = contents.get(lseek(file, 0, Whence::SeekCur)? as usize..).unwrap_or_default();
+    let buffers = Buffers::of(call)?;
+    let length = buffers.total().min(rest.len() as u64) as i64;
+    buffers.fill(call.thread, 0, rest)?;
+    lseek(file, length, Whence::SeekCur).map(|_| Outcome::Return(length))
+}
+
 /// The `MSG_` flags of a call. `None` if the call is not one of those for sockets.
 fn message_flags(call: &Call) -> Option<i32> {
     match call.number() {
@@ -120,6 +130,12 @@ fn read(world: &mut World, call: &Call) -> Handled {
     match kind {
         Descriptor::Random if message_flags(call).is_none() => {
             return fill_randomly(world, call, &Buffers::of(call)?);
+        }
+        Descriptor::Statistics(file)
+            if message_flags(call).is_none() && !world.process_of(call.thread).is_squall =>
+        {
+            let text = file.text(super::BOOTED_NS / 1_000_000_000);
+            return read_instead(call, &progress_of(world, call, kind)?.file, text.as_bytes());
         }
         Descriptor::Socket(inode) if world.notifiers.contains_key(&inode) => {
             return notifiers::read(world, call, inode);
@@ -163,7 +179,7 @@ fn write(world: &mut World, call: &Call) -> Handled {
 fn transfer(world: &mut World, call: &Call, kind: Descriptor, events: PollFlags) -> Handled {
     let (is_read, is_tcp) = (events == PollFlags::POLLIN, sockets::find(world, kind).is_some());
     let never_blocks = match kind {
-        Descriptor::File | Descriptor::Random => true,
+        Descriptor::File | Descriptor::Random | Descriptor::Statistics(_) => true,
         Descriptor::Pollable(_) => message_flags(call).is_some(),
         Descriptor::Socket(_) => has_flag(call, libc::MSG_DONTWAIT | libc::MSG_ERRQUEUE | libc::MSG_OOB),
     };

@@ -100,6 +100,30 @@ fn another_seed_gives_another_history_and_no_root_is_needed() {
     assert_ne!(run("1"), run("2"));
 }
 
+/// Regression: runs of MinIO differed, because it reads these files at its start.
+#[test]
+fn the_statistics_of_the_machine_are_constant_and_have_the_fields_of_the_real_ones() {
+    let files = ["meminfo", "vmstat", "stat", "loadavg", "diskstats"];
+    let log = |bytes: usize| {
+        let folder = Folder::new();
+        let reads = files.map(|file| format!("dd if=/proc/{file} bs={bytes} status=none; ")).concat();
+        let process = format!("{{ name = 'p', argv = ['sh', '-c', '{reads}sleep 99'] }}");
+        folder.write(
+            "own.toml",
+            format!("nodes = 1\nload = [{{ name = 'wait', run = 'sleep 0.1' }}]\nprocess = [{process}]"),
+        );
+        folder.squall_once("test --deterministic -t own.toml --time-limit 2s --seed 1").code(0);
+        folder.run().text("nodes/n1/p.log")
+    };
+    let seen = log(100);
+    assert_eq!(seen, log(9000));
+    let real =
+        String::from_iter(files[..3].iter().map(|file| fs::read_to_string(format!("/proc/{file}")).unwrap()));
+    for name in real.lines().filter_map(|line| line.split([' ', ':']).next()) {
+        assert!(name.starts_with("cpu") || seen.lines().any(|line| line.starts_with(name)), "{name}: {seen}");
+    }
+}
+
 /// A cut drops segments until it ends, a delay holds each of them, and a reset ends connections.
 #[test]
 fn network_faults_act_on_the_simulated_connections() {

@@ -265,3 +265,23 @@ fn a_name_may_alias_the_leader_and_events_keep_their_nodes() {
     let error = read("[[phase]]\nleader = \"n7\"").err().unwrap();
     assert!(error.starts_with("s.toml:2:10: there is no node n7"), "{error}");
 }
+
+#[test]
+fn an_event_is_awaited_only_in_its_phase_and_until_its_step_is_done() {
+    let text = "phase = [{ for = '5s' }, { for = '5s', step = [
+        { when = 'leader', fault = 'kill', for = '1s' },
+        { when = 'log:up', fault = 'pause', for = '1s', every = '2s' },
+    ] }, { for = '5s', step = [{ at = '4s', fault = 'term' }] }]";
+    fn awaited(triggers: &Triggers) -> [bool; 2] {
+        ["leader", "log:up"].map(|event| triggers.awaits(|it| it.to_string() == event))
+    }
+    let reports: [Report; 6] = [
+        (4000, |triggers, _| assert_eq!(awaited(triggers), [false, false])),
+        (5100, |triggers, _| assert_eq!(awaited(triggers), [true, true])),
+        (6000, |triggers, ns| triggers.leads(ns, "n2")),
+        (6000, |triggers, ns| triggers.logged(ns, "n1", "up")),
+        (9000, |triggers, _| assert_eq!(awaited(triggers), [false, true])),
+        (11000, |triggers, _| assert_eq!(awaited(triggers), [false, false])),
+    ];
+    assert!(played(text, &reports).0.iter().any(|(at, f, _)| (*at, f.as_str()) == (140, "term")));
+}

@@ -1,0 +1,69 @@
+//! Constant contents for the files of `/proc` that tell how busy the machine is. Servers size their caches by them, and
+//! their mere length changes when a garbage collector runs.
+
+use squall_node::procfs;
+use squall_node::supervision::EPOCH_UNIX_S;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Statistics {
+    Memory,
+    Paging,
+    Processors,
+    Load,
+    Disks,
+}
+
+/// The fields of proc_meminfo(5) that do not change, and those that show half of the memory. All others show 0.
+const CONSTANT: [&str; 4] = ["MemTotal", "CommitLimit", "VmallocTotal", "Hugepagesize"];
+const FREE: [&str; 2] = ["MemFree", "MemAvailable"];
+
+impl Statistics {
+    /// In an image, a path begins with that of the root.
+    pub(crate) fn at(path: &str) -> Option<Statistics> {
+        match path.rsplit_once("/proc/")?.1 {
+            "meminfo" => Some(Statistics::Memory),
+            "vmstat" => Some(Statistics::Paging),
+            "stat" => Some(Statistics::Processors),
+            "loadavg" => Some(Statistics::Load),
+            "diskstats" => Some(Statistics::Disks),
+            _ => None,
+        }
+    }
+
+    /// The contents on a machine that was booted this long before the run.
+    pub(crate) fn text(self, booted_s: u64) -> String {
+        let edited = |file: &str, edit: &dyn Fn(&str) -> Option<String>| {
+            procfs::of_machine(file).lines().filter_map(edit).map(|line| line + "\n").collect()
+        };
+        match self {
+            Statistics::Memory => {
+                let half_kb = procfs::memory().bytes("MemTotal").unwrap_or_default() / 2048;
+                edited("meminfo", &|line| {
+                    let (name, unit) =
+                        (line.split_once(':')?.0, if line.ends_with("kB") { " kB" } else { "" });
+                    let value = if FREE.contains(&name) { half_kb } else { 0 };
+                    Some(if CONSTANT.contains(&name) {
+                        line.to_owned()
+                    } else {
+                        format!("{name}: {value:>8}{unit}")
+                    })
+                })
+            }
+            Statistics::Paging => edited("vmstat", &|line| Some(format!("{} 0", line.split_once(' ')?.0))),
+            Statistics::Processors => {
+                let (times, boot) =
+                    (format!("0 0 0 {} 0 0 0 0 0 0", 100 * booted_s), EPOCH_UNIX_S - booted_s);
+                format!(
+                    "cpu  {times}\ncpu0 {times}\nintr 0\nctxt 0\nbtime {boot}\nprocesses 1\nprocs_running 1\n\
+                     procs_blocked 0\nsoftirq 0 0 0 0 0 0 0 0 0 0 0\n"
+                )
+            }
+            Statistics::Load => "0.00 0.00 0.00 1/1 1\n".to_owned(),
+            // Each line begins with the two numbers and the name of a device.
+            Statistics::Disks => edited("diskstats", &|line| {
+                let words = line.split_whitespace().enumerate();
+                Some(Vec::from_iter(words.map(|(at, word)| if at < 3 { word } else { "0" })).join(" "))
+            }),
+        }
+    }
+}
