@@ -40,9 +40,8 @@ fn nats_follows_its_procedures() {
     let Some((old, new)) = installed_or_skip("nats-2.12.1").zip(installed_or_skip("nats-2.15.1")) else {
         return;
     };
-    // Upgrade first: with the old version, a removal sometimes leaves the stream without a quorum.
     let args = format!("-t nats -w set --versions {old},{new} --members 3 --nodes 4 --time-limit 50s");
-    plays(&Folder::new(), &args, &["upgrade", "membership", "membership@n1", "replace@n2", "leader"]);
+    plays(&Folder::new(), &args, &["membership", "membership@n1", "replace@n2", "upgrade", "leader"]);
 }
 
 #[test]

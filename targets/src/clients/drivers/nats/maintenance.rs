@@ -66,7 +66,14 @@ async fn remove_server(mut purpose: Purpose, node: &Node) -> Result<()> {
     let info: Value = serde_json::from_str(info.trim_start_matches("INFO")).context("the server's INFO")?;
     (purpose.login.user, purpose.login.password) = (Some("admin".to_owned()), Some("squall".to_owned()));
     let request = json!({"peer": info["server_name"]}).to_string();
-    let answer = Nats(purpose).connect(node).await?.ask("$JS.API.SERVER.REMOVE", "", &request).await?;
+    let mut connection = Nats(purpose).connect(node).await?;
+    // If 2.12.1 removes the leader of the metadata, no other server gets its replicas, and streams may lose their quorum.
+    let leader = connection.ask("$SYS.REQ.SERVER.PING.JSZ", "", r#"{"leader_only":true}"#).await?;
+    if leader["server"]["name"] == info["server_name"] {
+        connection.ask("$JS.API.META.LEADER.STEPDOWN", "", "").await?;
+        bail!("the server leads the metadata, and was asked to step down");
+    }
+    let answer = connection.ask("$JS.API.SERVER.REMOVE", "", &request).await?;
     ensure!(
         answer["success"] == true,
         "{}",
