@@ -99,6 +99,16 @@ jobs:
           name: systems
           path: results
           retention-days: 30
+  # A part of the table of yields, with a new seed each night.
+  yields:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v6
+      - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
+      - run: ./setup.sh
+      - run: cargo bench --locked -p squall --bench bugs -- --sets fresh --seeds "$(date +%-j)" | tee -a "$GITHUB_STEP_SUMMARY"
+        shell: bash # with pipefail
   # Random series whole and with fresh seeds, more kills and mutated histories, and kernels that a virtual machine boots.
   tests:
     runs-on: ubuntu-24.04

@@ -64,8 +64,8 @@ pub(crate) fn bugs(set: &str) -> Vec<Bug> {
 pub(crate) struct Hunter<'a> {
     args: &'a Args,
     way: &'a str,
-    /// The anomalies that each design of the reference KV shows without a bug.
-    of_designs: BTreeMap<&'static str, Vec<String>>,
+    /// The anomalies that the reference KV shows without a bug, by the option that selects its design or its build.
+    of_servers: BTreeMap<String, Vec<String>>,
     /// Whether the fixed version of each known bug lacks it.
     of_rows: BTreeMap<String, bool>,
 }
@@ -80,7 +80,7 @@ struct Ended {
 
 impl<'a> Hunter<'a> {
     pub(crate) fn new(args: &'a Args, way: &'a str) -> Hunter<'a> {
-        Hunter { args, way, of_designs: BTreeMap::new(), of_rows: BTreeMap::new() }
+        Hunter { args, way, of_servers: BTreeMap::new(), of_rows: BTreeMap::new() }
     }
 
     /// `None` if the system is not installed.
@@ -100,8 +100,8 @@ impl<'a> Hunter<'a> {
         }
         runs.retain(|run| run.after_s <= self.args.max.as_secs_f64());
         let found = runs.iter().position(|run| match bug.source {
-            Source::BuiltIn { design } => self.is_beyond(design, run),
-            Source::Patch { .. } => self.is_beyond("raft", run),
+            Source::BuiltIn { design } => self.is_beyond(&format!("design={design}"), run),
+            Source::Patch { ref programs } => self.is_beyond(&format!("programs={programs}"), run),
             Source::Known { has_control } => {
                 rows.iter().any(|row| row.right && row.run == run.id)
                     && (!has_control || self.is_fixed(&bug.name))
@@ -111,16 +111,16 @@ impl<'a> Hunter<'a> {
         Some(Attempt { bug, way: self.way, seed, is_found: found.is_some(), runs, cpu_s })
     }
 
-    /// Whether a run has an anomaly that a hunt of the correct design lacks.
-    fn is_beyond(&mut self, design: &'static str, run: &HuntRun) -> bool {
-        if !self.of_designs.contains_key(design) {
-            let control = self.hunt(&["-o", &format!("design={design}"), "--keep-going"], "").runs;
+    /// Whether a run has an anomaly that a hunt of the correct server lacks.
+    fn is_beyond(&mut self, server: &str, run: &HuntRun) -> bool {
+        if !self.of_servers.contains_key(server) {
+            let control = self.hunt(&["-o", server, "--keep-going", "--seed", "1"], "").runs;
             let causes = control.iter().flat_map(|run| &run.causes);
             let anomalies = Vec::from_iter(causes.map(|cause| cause.signature.anomaly.clone()));
-            eprintln!("control {design}, {}: {} runs, anomalies {anomalies:?}", self.way, control.len());
-            self.of_designs.insert(design, anomalies);
+            eprintln!("control {server}, {}: {} runs, anomalies {anomalies:?}", self.way, control.len());
+            self.of_servers.insert(server.to_owned(), anomalies);
         }
-        run.causes.iter().any(|cause| !self.of_designs[design].contains(&cause.signature.anomaly))
+        run.causes.iter().any(|cause| !self.of_servers[server].contains(&cause.signature.anomaly))
     }
 
     fn is_fixed(&mut self, row: &str) -> bool {

@@ -64,7 +64,7 @@ pub(crate) fn print_ways(attempts: &[Attempt<'_>]) {
     }
 }
 
-/// The strategies of a hunt compete: a find goes to the first that shows the bug, and each pays for its runs until then.
+/// Strategies compete: a find goes to the first that shows the bug, and each pays for its runs until then.
 pub(crate) fn print_strategies(attempts: &[Attempt<'_>]) {
     let mut yields = BTreeMap::<(&str, &str), Yield>::new();
     let mut finders = BTreeMap::<(&str, &str), BTreeSet<&str>>::new();

@@ -1,5 +1,7 @@
 //! Constant contents for the files of `/proc` that tell how busy the machine is. Servers size their caches by them, and
-//! their mere length changes when a garbage collector runs.
+//! their mere length changes the number of calls that read them.
+
+use std::path::Path;
 
 use squall_node::procfs;
 use squall_node::supervision::EPOCH_UNIX_S;
@@ -18,9 +20,14 @@ const CONSTANT: [&str; 4] = ["MemTotal", "CommitLimit", "VmallocTotal", "Hugepag
 const FREE: [&str; 2] = ["MemFree", "MemAvailable"];
 
 impl Statistics {
-    /// In an image, a path begins with that of the root.
-    pub(crate) fn at(path: &str) -> Option<Statistics> {
-        match path.rsplit_once("/proc/")?.1 {
+    /// The statistics behind a file that a process has open. In an image, its path begins with that of the root.
+    pub(crate) fn at(path: &Path, process: &procfs::Process) -> Option<Statistics> {
+        let statistics = Statistics::named(path.file_name()?.to_str()?)?;
+        (path.parent()? == std::fs::read_link(process.path("root")).ok()?.join("proc")).then_some(statistics)
+    }
+
+    fn named(name: &str) -> Option<Statistics> {
+        match name {
             "meminfo" => Some(Statistics::Memory),
             "vmstat" => Some(Statistics::Paging),
             "stat" => Some(Statistics::Processors),

@@ -141,7 +141,7 @@ impl Tid {
                 Ok((libc::S_IFCHR, [1, 8 | 9])) => Descriptor::Random,
                 Ok((libc::S_IFCHR, [1, _] | FUSE_DEVICE)) => Descriptor::File,
                 Ok((libc::S_IFCHR | libc::S_IFIFO, _)) => pollable(),
-                _ => Statistics::at(&name).map_or(Descriptor::File, Descriptor::Statistics),
+                _ => Statistics::at(&link, &self.procfs()).map_or(Descriptor::File, Descriptor::Statistics),
             },
         })
     }

@@ -4,10 +4,11 @@ use std::thread::available_parallelism;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
+use futures_util::future::join_all;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng as _;
 use squall_checkers::history::text::count;
-use squall_results::hunt::{Header, Hunt, HuntWriter, Ordinary, Sought, Status};
+use squall_results::hunt::{Header, Hunt, Ordinary, Sought};
 use squall_results::{Reruns, Run, Store, Timestamp, seed_hex, shell_quoted};
 use squall_targets::target::TargetOptions;
 
@@ -112,26 +113,26 @@ pub(super) fn hunt(squall: &Squall, args: HuntArgs, store: &Store, json: bool, q
     // Look again: the runs of a killed hunt may still have been healing when this hunt began.
     hunt::settle_abandoned(&mut tally, store, is_local)?;
     table.finish();
-    if matches!(signalled, Ok(None))
-        && let Err(error) = super::runtime()?.block_on(repeat_examples(squall, store, &tally.stored))
-    {
-        eprintln!("warning  a finding's run could not be repeated: {error:#}");
+    if matches!(signalled, Ok(None)) {
+        super::runtime()?.block_on(repeat_examples(squall, store, &tally, quiet || json))?;
     }
     let outputs = Outputs { store, known: stored.known.as_deref(), junit, summary, json };
     Ok(Ended::Exit(outputs.report(&tally.stored, Some(tally.behaviour.len()), signalled?)?))
 }
 
 /// Tests whether the deterministic runs that a hunt is about to report come out the same again.
-async fn repeat_examples(squall: &Squall, store: &Store, stored: &HuntWriter) -> Result<()> {
-    let new = stored.findings.iter().filter(|finding| finding.status == Status::New);
-    let examples = new.filter_map(|finding| stored.hunt.kept(finding.example(&stored.hunt)?.0));
-    let is_due =
-        |run: &Run| run.config().is_ok_and(|it| it.determinism().is_some_and(|it| it.repeats.is_none()));
-    let runner =
-        Runner::new(squall, store, Caller::Search(Shortcuts { discarded: true, ..Shortcuts::default() }))?;
-    for run in examples.filter(is_due).take(REPEATED_MAX) {
-        runner.repeat(&run, spec_of(&run)?).await?;
-    }
+async fn repeat_examples(squall: &Squall, store: &Store, tally: &Tally, quiet: bool) -> Result<()> {
+    let shortcuts = Shortcuts { discarded: true, ..Shortcuts::default() };
+    let runner = Runner::new(squall, store, Caller::Search(shortcuts))?;
+    let repeat = async |(run, spec): (Run, TestSpec)| {
+        if !quiet {
+            eprintln!("checking whether {} repeats exactly", run.id());
+        }
+        if let Err(error) = runner.repeat(&run, spec).await {
+            eprintln!("warning  {} could not be repeated: {error:#}", run.id());
+        }
+    };
+    join_all(tally.deterministic_examples().take(REPEATED_MAX).map(repeat)).await;
     Ok(())
 }
 

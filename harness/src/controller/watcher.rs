@@ -20,7 +20,7 @@ use tokio::time::{sleep, timeout};
 const LEAST: Duration = Duration::from_millis(5);
 /// The maximum interval between two polls of a node, reached when a poll is slow.
 const MOST: Duration = Duration::from_millis(100);
-/// How often a node is polled for events that the current phase has no use for.
+/// How often a node is polled for events that the schedule does not await.
 const RECORD_EVERY: Duration = Duration::from_millis(200);
 /// The time-out of the leader probe. A node that exceeds it counts as not being the leader.
 const ROLE_MAX: Duration = Duration::from_millis(250);
@@ -60,18 +60,15 @@ impl Watcher {
         sleep((5 * began.elapsed()).clamp(least, MOST.max(least))).await;
     }
 
-    /// Like `pause` if the current phase awaits such an event. Otherwise rests for longer, or until it does, and returns
-    /// the start of the rest. The next poll's events get that time, since they may be too old to trigger a step.
-    async fn pause_or_rest(&self, began: Instant, which: fn(&Trigger) -> bool) -> Option<u64> {
+    /// Like `pause` if the schedule awaits such an event. Otherwise rests for longer, or until it does.
+    async fn pause_or_rest(&self, began: Instant, which: fn(&Trigger) -> bool) {
         if self.triggers.awaits(which) {
-            self.pause(began).await;
-            return None;
+            return self.pause(began).await;
         }
-        let (since_ns, mut changes) = (self.now_ns(), self.triggers.changes());
+        let mut changes = self.triggers.changes();
         let awaited = async { while !self.triggers.awaits(which) && changes.changed().await.is_ok() {} };
         let least = RECORD_EVERY * self.cluster.nodes.len().div_ceil(node_names::FEW) as u32;
         let _ = timeout((20 * began.elapsed()).clamp(least, 4 * least), awaited).await;
-        Some(since_ns)
     }
 
     fn now_ns(&self) -> u64 {
@@ -84,7 +81,7 @@ impl Watcher {
             return;
         };
         let alone = Cluster { nodes: vec![node.clone()], switch: None };
-        let (mut has_led, mut rested_ns) = (false, None);
+        let mut has_led = false;
         loop {
             let began = Instant::now();
             let leading = timeout(ROLE_MAX, primaries.primaries(&alone)).await.unwrap_or_default();
@@ -94,7 +91,7 @@ impl Watcher {
                 (leads && leaders.last.is_none(), leaders.note(node.name(), leads))
             };
             if is_new {
-                self.triggers.leads(rested_ns.unwrap_or_else(|| self.now_ns()), node.name());
+                self.triggers.leads(self.now_ns(), node.name());
             }
             if let Some(run) = &self.leaders {
                 let (time_ns, node) = (self.now_ns(), || node.name().to_owned());
@@ -106,7 +103,7 @@ impl Watcher {
                     let _ = append(&run.roles_path(), &RoleChange { time_ns, node: node(), leads });
                 }
             }
-            rested_ns = self.pause_or_rest(began, |it| *it == Trigger::Leader).await;
+            self.pause_or_rest(began, |it| *it == Trigger::Leader).await;
         }
     }
 
@@ -128,15 +125,14 @@ impl Watcher {
             return;
         }
         let mut logs = Logs::from_their_ends(self.logs.join(node.name()));
-        let mut rested_ns = None;
         loop {
             let began = Instant::now();
             // The logs of a remote node must be fetched first. Errors in fetching are reported at the end of the run.
             let _ = node.fetch_logs().await;
             for line in logs.new_lines() {
-                self.triggers.logged(rested_ns.unwrap_or_else(|| self.now_ns()), node.name(), &line);
+                self.triggers.logged(self.now_ns(), node.name(), &line);
             }
-            rested_ns = self.pause_or_rest(began, |it| matches!(it, Trigger::Log(_))).await;
+            self.pause_or_rest(began, |it| matches!(it, Trigger::Log(_))).await;
         }
     }
 }

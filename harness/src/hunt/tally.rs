@@ -25,6 +25,8 @@ pub(crate) struct Tally {
     pub(super) sweep: Option<String>,
     /// For each run that was stopped, what it was waiting for if its clients had not begun.
     stopped: Vec<Option<String>>,
+    /// The tests of the invalid deterministic runs, by id. Unlike the stored flags, they include secrets.
+    deterministic: BTreeMap<String, TestSpec>,
 }
 
 impl Tally {
@@ -71,12 +73,27 @@ impl Tally {
             stored.hunt.runs.iter().rfind(|run| run.behaviour.as_ref().is_some_and(|new| !new.is_empty()));
         let news_s = last.map_or(stored.hunt.header.elapsed_s, |run| run.after_s);
         let news = Duration::try_from_secs_f64(news_s).unwrap_or_default();
-        Tally { behaviour: Behaviour::of(&stored.hunt.runs), stored, news, sweep: None, stopped: Vec::new() }
+        Tally {
+            behaviour: Behaviour::of(&stored.hunt.runs),
+            stored,
+            news,
+            sweep: None,
+            stopped: Vec::new(),
+            deterministic: BTreeMap::new(),
+        }
     }
 
     /// The findings that a run of this hunt has shown.
     pub(super) fn seen(&self) -> impl Iterator<Item = &Finding> {
         self.stored.findings.iter().filter(|finding| finding.status != Status::Gone)
+    }
+
+    /// The deterministic runs that stand for the new findings, each with its test.
+    pub(crate) fn deterministic_examples(&self) -> impl Iterator<Item = (Run, TestSpec)> {
+        let (hunt, new) = (&self.stored.hunt, self.seen().filter(|it| it.status == Status::New));
+        let examples =
+            BTreeMap::from_iter(new.filter_map(|it| it.example(hunt)).map(|(run, _)| (&run.id, run)));
+        examples.into_iter().filter_map(|(id, run)| hunt.kept(run).zip(self.deterministic.get(id).cloned()))
     }
 
     /// Records an invalid run that ended after its hunt was killed, or too shortly before.
@@ -131,6 +148,8 @@ impl Tally {
         let record = HuntRun { behaviour, ..record };
         if matches!(record.outcome, Outcome::Valid | Outcome::Unknown) && !keep {
             child.forget();
+        } else if record.outcome == Outcome::Invalid && child.spec.deterministic {
+            self.deterministic.insert(record.id.clone(), child.spec.clone());
         }
         let header = &mut self.stored.hunt.header;
         // The violation may be a known one, which must not hide that the test failed too.

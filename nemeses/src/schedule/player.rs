@@ -79,15 +79,16 @@ impl Player {
         let steps = first.iter().flat_map(|phase| &phase.steps).filter(|step| step.at.is_zero());
         steps.filter_map(|step| step.when).for_each(|when| plot.triggers.arm(when, 0));
         let player = Player::unarmed(plot, seed);
-        player.watch_for_next_phase();
+        player.watch_next_phases();
         player
     }
 
-    /// Has the nodes watched for the events of the next phase. The healing at the end of this one may cause them.
-    fn watch_for_next_phase(&self) {
+    /// Has the nodes watched for the events of the phase that is due, and of the one after it. Events that are noticed
+    /// late then still get a time before their phase.
+    fn watch_next_phases(&self) {
         if !self.foresees {
-            let next = self.plot.phases.get(self.next_phase).or(self.plot.phases.first());
-            self.plot.triggers.turn_to(next.iter().flat_map(|it| &it.steps).filter_map(|step| step.when));
+            let next = self.plot.phases.iter().cycle().skip(self.next_phase).take(2);
+            self.plot.triggers.turn_to(next.flat_map(|it| &it.steps).filter_map(|step| step.when));
         }
     }
 
@@ -197,7 +198,7 @@ impl Player {
                 // A crash point counts as reached only once the agent confirms that it still holds the call.
                 if !triggers.is_point(when) {
                     triggers.meet(when);
-                    if step.every.is_none() {
+                    if step.every.is_none() && self.plot.rounds == Some(1) {
                         triggers.finish(when);
                     }
                 }
@@ -396,7 +397,7 @@ impl Player {
             }
         }
         self.plot.triggers.disarm(|_| true);
-        self.watch_for_next_phase();
+        self.watch_next_phases();
         self.current = None;
         self.acting = None;
         self.begin_ns = end_ns;

@@ -241,7 +241,12 @@ pub struct HuntRun {
 impl HuntRun {
     /// The set-up of an invalid run.
     pub fn setup(&self) -> Setup {
-        self.setup.clone().unwrap_or_else(|| Setup::of_old_command(&self.again))
+        let old = Setup::of_old_command(&self.again);
+        // The first hunts that stored a set-up had its pauses only in the command.
+        self.setup
+            .clone()
+            .map(|stored| Setup { paused: stored.paused || old.paused, ..stored })
+            .unwrap_or(old)
     }
 
     /// For example `36 runs and 41 trials`.

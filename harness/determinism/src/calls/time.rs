@@ -148,7 +148,9 @@ fn sleep(world: &mut World, call: &Call) -> Handled {
         return Ok(Outcome::Return(0));
     }
     let is_monitor = call.number() == libc::SYS_nanosleep && asked_ns == MONITOR_SLEEP_NS;
-    let slack_ns = if is_monitor && world.has_lazy_monitors() { MONITOR_SLACK_NS } else { SLACK_NS };
+    // Oversleeping saves stops but changes the order of threads, so the seed chooses.
+    let oversleeps = is_monitor && chance::mix(world.options.seed, 1).is_multiple_of(2);
+    let slack_ns = if oversleeps { MONITOR_SLACK_NS } else { SLACK_NS };
     let slack_ns = if world.process_of(call.thread).role == Role::Target { slack_ns } else { 0 };
     let interruption = Interruption::Fails { remaining_at };
     Ok(Outcome::Wait(Wait {

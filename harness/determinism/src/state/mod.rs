@@ -66,7 +66,7 @@ pub(crate) struct World {
     pub(crate) steps: Steps,
     pub(crate) pauses: Pauses,
     /// The options, with the branches that are still ahead.
-    options: Options,
+    pub(crate) options: Options,
     /// The seeds of the branches so far, mixed. It takes part in every random decision.
     pub(crate) salt: u64,
     pub(crate) phase: Phase,
@@ -455,11 +455,6 @@ impl World {
     /// A random number that depends only on the seed, the thread and the time.
     pub(crate) fn chance(&self, thread: Tid) -> u64 {
         mix(self.threads[&thread].key ^ self.salt, self.now_ns)
-    }
-
-    /// Whether Go's monitor threads oversleep. That saves stops but changes the order of threads, so the seed chooses.
-    pub(crate) fn has_lazy_monitors(&self) -> bool {
-        mix(self.options.seed, 1).is_multiple_of(2)
     }
 
     pub(crate) fn random_bytes(&mut self, thread: Tid, length: usize) -> Vec<u8> {

@@ -124,7 +124,7 @@ struct TriggerState {
 /// The state of a waiting step.
 #[derive(Clone, Debug, Default)]
 struct Waiting {
-    /// Whether its phase is due or under way, and an event could still trigger the step.
+    /// Whether its phase is under way or next, and an event could still trigger the step.
     is_current: bool,
     /// Whether its phase has begun.
     begun: bool,
@@ -164,7 +164,7 @@ impl Triggers {
         self.0.triggers.contains(&Trigger::Recovered)
     }
 
-    /// Whether the current phase has use for such an event. [`changes`](Self::changes) signals when it begins to.
+    /// Whether this phase or the next has use for such an event. [`changes`](Self::changes) signals when it begins to.
     #[doc(hidden)]
     pub fn awaits(&self, which: impl Fn(&Trigger) -> bool) -> bool {
         self.0.steps.locked().iter().zip(&self.0.triggers).any(|(step, it)| step.is_current && which(it))
@@ -178,7 +178,7 @@ impl Triggers {
         self.0.changes.send_replace(());
     }
 
-    /// Notes that a step will not wait again in this phase.
+    /// Notes that a step will not wait again.
     pub(super) fn finish(&self, at: usize) {
         self.0.steps.locked()[at].is_current = false;
     }

@@ -267,8 +267,8 @@ fn a_name_may_alias_the_leader_and_events_keep_their_nodes() {
 }
 
 #[test]
-fn an_event_is_awaited_only_in_its_phase_and_until_its_step_is_done() {
-    let text = "phase = [{ for = '5s' }, { for = '5s', step = [
+fn an_event_is_awaited_from_the_phase_before_until_its_step_is_done() {
+    let text = "phase = [{ for = '3s' }, { for = '2s' }, { for = '5s', step = [
         { when = 'leader', fault = 'kill', for = '1s' },
         { when = 'log:up', fault = 'pause', for = '1s', every = '2s' },
     ] }, { for = '5s', step = [{ at = '4s', fault = 'term' }] }]";
@@ -276,8 +276,8 @@ fn an_event_is_awaited_only_in_its_phase_and_until_its_step_is_done() {
         ["leader", "log:up"].map(|event| triggers.awaits(|it| it.to_string() == event))
     }
     let reports: [Report; 6] = [
-        (4000, |triggers, _| assert_eq!(awaited(triggers), [false, false])),
-        (5100, |triggers, _| assert_eq!(awaited(triggers), [true, true])),
+        (2000, |triggers, _| assert_eq!(awaited(triggers), [false, false])),
+        (3100, |triggers, _| assert_eq!(awaited(triggers), [true, true])),
         (6000, |triggers, ns| triggers.leads(ns, "n2")),
         (6000, |triggers, ns| triggers.logged(ns, "n1", "up")),
         (9000, |triggers, _| assert_eq!(awaited(triggers), [false, true])),

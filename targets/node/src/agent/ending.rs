@@ -30,7 +30,7 @@ impl Node {
     pub(super) fn reap(&mut self, cause: Cause) {
         // Most requests come here, and one call is much cheaper than the process table.
         let exited = waitid(Id::All, WaitPidFlag::WEXITED | WaitPidFlag::WNOHANG | WaitPidFlag::WNOWAIT);
-        if matches!(exited, Ok(WaitStatus::StillAlive) | Err(nix::errno::Errno::ECHILD)) {
+        if matches!(exited, Ok(WaitStatus::StillAlive) | Err(Errno::ECHILD)) {
             return;
         }
         let cause = if self.stopping.is_some() { Cause::Terminated } else { cause };

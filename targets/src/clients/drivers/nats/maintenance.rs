@@ -67,7 +67,7 @@ async fn remove_server(mut purpose: Purpose, node: &Node) -> Result<()> {
     (purpose.login.user, purpose.login.password) = (Some("admin".to_owned()), Some("squall".to_owned()));
     let request = json!({"peer": info["server_name"]}).to_string();
     let mut connection = Nats(purpose).connect(node).await?;
-    // If 2.12.1 removes the leader of the metadata, no other server gets its replicas, and streams may lose their quorum.
+    // If 2.12.1 removes the leader of the metadata, no other server gets its replicas.
     let leader = connection.ask("$SYS.REQ.SERVER.PING.JSZ", "", r#"{"leader_only":true}"#).await?;
     if leader["server"]["name"] == info["server_name"] {
         connection.ask("$JS.API.META.LEADER.STEPDOWN", "", "").await?;
