@@ -6,7 +6,7 @@ use std::fs::{self, File};
 use std::ops::Range;
 
 use squall_history::pauses::Choice;
-use squall_node::agent::points::Code;
+use squall_node::agent::points::{Code, functions_of_stopped};
 use squall_node::procfs::Mapping;
 
 use super::blocks;
@@ -16,6 +16,9 @@ use crate::tracee::Tid;
 /// A run uses about this many bytes of a file's functions, which its seed chooses. The first hit of each point costs a
 /// stop, and a run has time to pause at only some hundred points anyway.
 const CODE_MAX: u64 = 512 << 10;
+
+/// The number of frames that stand for a place.
+const FRAMES_MAX: usize = 6;
 
 /// The dynamic linker runs before a program has a second thread.
 const LINKERS: [&str; 2] = ["ld-linux", "ld-musl"];
@@ -100,6 +103,15 @@ impl CodeFile {
             Choice::Point(file, address) => file == self.code.name() && self.named.contains(address),
         }
     }
+}
+
+/// The functions on a thread's stack, unless the supervisor cannot open all its code.
+pub(super) fn stack(thread: Tid) -> Option<String> {
+    let mappings = thread.procfs().mappings().ok()?;
+    let mut code = mappings.iter().filter(|it| it.is_executable && it.path.starts_with('/'));
+    let functions =
+        code.all(|it| open_mapped(thread, it).is_some()).then(|| functions_of_stopped(thread.0))?;
+    (!functions.is_empty()).then(|| functions[..functions.len().min(FRAMES_MAX)].join(" < "))
 }
 
 /// Opens the file of a mapping, unless it is on a FUSE file system, whose server cannot answer while the supervisor

@@ -40,6 +40,9 @@ const BURST_NS: u64 = 50_000_000;
 /// One first hit in this many is a pause. That covers the code which runs only once.
 const FIRST_HITS: u64 = 16;
 
+/// Each stack needs the unwind tables of its files.
+const STACKS_MAX: usize = 4;
+
 pub(crate) struct Pauses {
     /// The items of `--pauses`, as written and as parsed.
     choices: (Vec<String>, Vec<Choice>),
@@ -53,6 +56,8 @@ pub(crate) struct Pauses {
     /// By device and inode.
     files: BTreeMap<String, Option<Rc<CodeFile>>>,
     made: Vec<Pause>,
+    /// The stack at the first pause of some named points. It stands for their place in a file without symbols.
+    stacks: BTreeMap<String, Option<String>>,
 }
 
 /// The thread whose turn it is.
@@ -87,6 +92,7 @@ impl Pauses {
             until_ns: u64::MAX,
             files: BTreeMap::new(),
             made: Vec::new(),
+            stacks: BTreeMap::new(),
         }
     }
 
@@ -168,7 +174,11 @@ impl Pauses {
         let length_ns = length_ns(random >> 8, if hit.file.is_go { GO_LENGTHS_NS } else { lengths });
         breakpoints.free_ns = breakpoints.free_ns.max(now_ns) + 2 * length_ns;
         hit.file.paused.borrow_mut().insert(hit.point);
-        Some(Onward::After(pauses::point(hit.file.code.name(), hit.point), length_ns))
+        let point = pauses::point(hit.file.code.name(), hit.point);
+        if hit.file.named.contains(&hit.point) && self.stacks.len() < STACKS_MAX {
+            self.stacks.entry(point.clone()).or_insert_with(|| files::stack(thread));
+        }
+        Some(Onward::After(point, length_ns))
     }
 
     pub(crate) fn add(&mut self, now_ns: u64, thread: String, point: String, length_ns: u64) {
@@ -200,6 +210,8 @@ impl Pauses {
 
     pub(crate) fn log(&self, with_places: bool) -> PauseLog {
         let mut log = PauseLog { pauses: self.made.clone(), ..PauseLog::default() };
+        let stacks = self.stacks.clone().into_iter().filter(|_| with_places);
+        log.places.extend(stacks.filter_map(|(point, stack)| Some((point, stack?))));
         for file in self.files.values().flatten().filter(|file| !file.reached.borrow().is_empty()) {
             let (name, paused) = (file.code.name(), Vec::from_iter(file.paused.borrow().iter().copied()));
             log.reached.entry(name.to_owned()).or_default().extend(file.reached.borrow().iter());

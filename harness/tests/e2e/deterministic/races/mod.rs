@@ -77,10 +77,14 @@ fn commits_are_paused_one_at_a_time_and_a_hunt_names_the_point() {
     assert!(log.pauses.windows(2).all(|two| two[0].time_ns + two[0].length_ns <= two[1].time_ns));
 
     let found = folder.squall_once(&format!("hunt {flags} --pauses after-sync:program --for 5m")).code(1);
+    let again = found.line("again").trim_start_matches("squall ").to_owned();
     found
         .says("after a thread was paused")
         .says("--pauses after-sync:program+0x")
         .says("in finish (commit.c:");
+
+    ended(folder.command("objcopy").args(["--strip-debug", "--strip-symbol=finish", "program"])).code(0);
+    folder.squall_once(&again).code(1).says(" < commit");
 }
 
 /// The cycle of SYSTEMS.md. The version is fixed, since a later one may have mended it.

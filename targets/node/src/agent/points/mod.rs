@@ -42,6 +42,8 @@ pub use self::remote::CallPattern;
 use self::request::Stage;
 pub use self::request::{Arm, Break, Peer, Peers, Point, PointCount, PointsRequest, Status};
 use self::site::{Site, Sites};
+#[doc(hidden)]
+pub use self::stack::functions_of_stopped;
 use self::stack::{Stack, Stacks};
 use self::watching::Watching;
 use super::calls::{Call, Observed, Observer, Watched};

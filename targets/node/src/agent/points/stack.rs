@@ -105,6 +105,17 @@ impl Stacks {
     }
 }
 
+/// The functions on the stack of a traced thread that has stopped before an instruction, innermost first.
+#[doc(hidden)]
+pub fn functions_of_stopped(thread: i32) -> Vec<String> {
+    let stack = Thread::open(thread).and_then(|mut thread| {
+        // The counter of a frame is taken for a return address, which lies after its instruction.
+        let (pointer, counter) = thread.registers()?;
+        thread.unwind((pointer, counter + 1), &mut Modules::new())
+    });
+    stack.unwrap_or_default().names()
+}
+
 impl Thread {
     fn open(id: i32) -> Option<Thread> {
         let process = Process::of(id);
@@ -145,7 +156,10 @@ impl Thread {
             // 0 fails in a live address space, but returns no bytes after an exec.
             return self.memory.read_at(&mut [0], 0).is_err().then(Stack::default);
         }
-        let (mut pointer, mut counter) = self.registers()?;
+        self.unwind(self.registers()?, modules)
+    }
+
+    fn unwind(&mut self, (mut pointer, mut counter): (u64, u64), modules: &mut Modules) -> Option<Stack> {
         let mut memory = Memory { start: pointer, bytes: Vec::new() };
         memory.word(&self.memory, pointer)?;
         let (mut frames, mut frame_pointer) = (Vec::new(), None::<u64>);
