@@ -95,7 +95,7 @@ impl<'a> Hunter<'a> {
             Source::Known { .. } => self.suite(&["--only", &bug.name, "--no-controls", "--seed", &own]),
         };
         if let Some(why) = rows.first().and_then(|row| row.skipped.as_ref()) {
-            eprintln!("skipped {}: {why}", bug.name);
+            eprintln!("no hunt for {}: {why}", bug.name);
             return None;
         }
         runs.retain(|run| run.after_s <= self.args.max.as_secs_f64());

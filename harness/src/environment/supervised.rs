@@ -106,7 +106,7 @@ pub(crate) fn finish(run: &Run, history: &History) -> Result<Vec<String>> {
     IS_RECORDED.store(true, Ordering::Relaxed);
     let (mut config, mut determinism) = (run.config()?, Determinism::default());
     (determinism.steps, determinism.hash) = (steps, format!("{hash:016x}"));
-    determinism.real_ms = real_ms;
+    config.set_real_ms(real_ms);
     config.set_determinism(&determinism);
     run.write_config(&config).map(|()| warnings)
 }

@@ -24,10 +24,6 @@ pub struct Determinism {
     pub steps: u64,
     /// A hash of all steps and of the history, in hexadecimal.
     pub hash: String,
-    /// The real time that the history took, without the start of the cluster.
-    #[doc(hidden)]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub real_ms: Option<u64>,
     /// Whether a second run had the same hash. `None` if there was none; only invalid runs are repeated.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub repeats: Option<bool>,
@@ -42,6 +38,9 @@ pub struct Determinism {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub futures: Option<Curve>,
 }
+
+/// The key of [`RunConfig::real_ms`].
+const REAL_MS: &str = "real_ms";
 
 /// The points with pauses are listed if there are at most this many.
 const POINTS_LISTED: usize = 4;
@@ -61,6 +60,18 @@ impl RunConfig {
     /// The summary of a deterministic run. `None` unless the run was deterministic and recorded its history to the end.
     pub fn determinism(&self) -> Option<Determinism> {
         self.extra.get(KEY)?.clone().try_into().ok()
+    }
+
+    /// The real time that the history of a deterministic run took. Unlike its summary, this differs between equal runs.
+    #[doc(hidden)]
+    pub fn real_ms(&self) -> Option<u64> {
+        self.extra.get(REAL_MS)?.as_integer()?.try_into().ok()
+    }
+
+    /// Records [`real_ms`](Self::real_ms).
+    #[doc(hidden)]
+    pub fn set_real_ms(&mut self, real_ms: Option<u64>) {
+        self.extra.extend(real_ms.map(|ms| (REAL_MS.to_owned(), ms.cast_signed().into())));
     }
 
     /// Records the schedule of a deterministic run.

@@ -148,8 +148,7 @@ impl Planner<'_> {
             {
                 // A deterministic run uses one processor, so this leaves out its waits for that.
                 let busy = child.cpu.map_or(1.0, |cpu| cpu.div_duration_f64(took).min(1.0));
-                let real_ms = data.config.determinism().and_then(|it| it.real_ms);
-                let cost = real_ms.map_or(took, |ms| Duration::from_millis(ms).mul_f64(busy));
+                let cost = data.config.real_ms().map_or(took, |ms| Duration::from_millis(ms).mul_f64(busy));
                 self.space.calibration.add_speed(&figures, child.spec.time_limit, cost);
             }
             if drawn.outline.measures == Some(Measurement::Survey) && self.space.has_commands() {

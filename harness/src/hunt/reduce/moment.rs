@@ -44,7 +44,7 @@ mod tests {
 
     use super::*;
 
-    /// Regression: the suspects were the pauses before the last witness, 60 pauses too late.
+    /// Regression: the suspects were the pauses before the last witness, which came much later.
     #[test]
     fn a_cycle_is_made_before_the_read_that_reveals_it() {
         let times = |edges| {
