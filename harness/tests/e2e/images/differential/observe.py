@@ -155,7 +155,9 @@ if PORT == 7000:
 if "LEAVE" in os.environ:
     Path(os.environ["LEAVE"]).write_text(LABEL)
 Path("/arrived", f"{LABEL}-{os.urandom(4).hex()}").touch()
-wait_for(lambda: len(files("/arrived")) >= int(os.environ["OBSERVERS"]))
+# On a busy machine, Docker takes minutes to start all containers. The test limits the time from then on.
+while len(files("/arrived")) < int(os.environ["OBSERVERS"]):
+    time.sleep(0.1)
 answers = zip(QUERIES, ThreadPoolExecutor(8).map(answer, QUERIES))
 print("".join(f"{LABEL} {query} = {result!r}\n" for query, result in answers) + f"{LABEL} has finished", flush=True)
 time.sleep(600)
