@@ -125,6 +125,11 @@ impl Process {
     pub fn mappings(&self) -> io::Result<Vec<Mapping>> {
         Ok(self.read("maps")?.lines().filter_map(Mapping::parse).collect())
     }
+
+    /// The mappings with the code of its program and its libraries.
+    pub fn code_mappings(&self) -> io::Result<Vec<Mapping>> {
+        Ok(self.mappings()?.into_iter().filter(|it| it.is_executable && it.path.starts_with('/')).collect())
+    }
 }
 
 impl Stat {
@@ -296,7 +301,7 @@ mod tests {
         );
         assert!((1 << 16..memory().bytes("MemTotal").unwrap()).contains(&status.bytes("VmRSS").unwrap()));
         let code = processors as *const () as u64;
-        let mapping = own.mappings().unwrap().into_iter().find(|it| it.range.contains(&code)).unwrap();
+        let mapping = own.code_mappings().unwrap().into_iter().find(|it| it.range.contains(&code)).unwrap();
         assert!(mapping.is_executable && Path::new(&mapping.path) == std::env::current_exe().unwrap());
         assert!(table().iter().any(|stat| stat.pid == getpid().as_raw()));
         assert!(processors().first().is_some_and(|(_, ticks)| ticks.idle < ticks.total));

@@ -112,9 +112,7 @@ impl Breakpoints {
         self.is_current = true;
         let memory = OpenOptions::new().read(true).write(true).open(thread.procfs().path("mem"))?;
         let mut mapped = Vec::new();
-        for mapping in
-            thread.procfs().mappings()?.iter().filter(|it| it.is_executable && it.path.starts_with('/'))
-        {
+        for mapping in &thread.procfs().code_mappings()? {
             let Some(file) = file_of(mapping) else { continue };
             let Some((address, offset)) = file.code.text() else { continue };
             let bias =

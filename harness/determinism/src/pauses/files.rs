@@ -107,10 +107,9 @@ impl CodeFile {
 
 /// The functions on a thread's stack, unless the supervisor cannot open all its code.
 pub(super) fn stack(thread: Tid) -> Option<String> {
-    let mappings = thread.procfs().mappings().ok()?;
-    let mut code = mappings.iter().filter(|it| it.is_executable && it.path.starts_with('/'));
+    let code = thread.procfs().code_mappings().ok()?;
     let functions =
-        code.all(|it| open_mapped(thread, it).is_some()).then(|| functions_of_stopped(thread.0))?;
+        code.iter().all(|it| open_mapped(thread, it).is_some()).then(|| functions_of_stopped(thread.0))?;
     (!functions.is_empty()).then(|| functions[..functions.len().min(FRAMES_MAX)].join(" < "))
 }
 

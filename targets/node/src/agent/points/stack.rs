@@ -206,8 +206,7 @@ impl Thread {
             return frame.clone();
         }
         if !self.mappings.iter().any(|mapping| mapping.range.contains(&address)) {
-            self.mappings = self.process.mappings().ok()?;
-            self.mappings.retain(|mapping| mapping.is_executable && mapping.path.starts_with('/'));
+            self.mappings = self.process.code_mappings().ok()?;
         }
         let frame = self.locate(address, modules).and_then(|(module, offset)| module.frame(offset));
         self.frames.insert(address, frame.clone());
