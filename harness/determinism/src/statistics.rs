@@ -2,9 +2,13 @@
 //! their mere length changes the number of calls that read them.
 
 use std::path::Path;
+use std::sync::OnceLock;
 
 use squall_node::procfs;
 use squall_node::supervision::EPOCH_UNIX_S;
+
+/// The uptime of the machine at the start of a run.
+pub(crate) const BOOTED_S: u64 = 100_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Statistics {
@@ -37,8 +41,12 @@ impl Statistics {
         }
     }
 
-    /// The contents on a machine that was booted this long before the run.
-    pub(crate) fn text(self, booted_s: u64) -> String {
+    pub(crate) fn text(self) -> &'static str {
+        static TEXTS: [OnceLock<String>; 5] = [const { OnceLock::new() }; 5];
+        TEXTS[self as usize].get_or_init(|| self.compose())
+    }
+
+    fn compose(self) -> String {
         let edited = |file: &str, edit: &dyn Fn(&str) -> Option<String>| {
             procfs::of_machine(file).lines().filter_map(edit).map(|line| line + "\n").collect()
         };
@@ -59,7 +67,7 @@ impl Statistics {
             Statistics::Paging => edited("vmstat", &|line| Some(format!("{} 0", line.split_once(' ')?.0))),
             Statistics::Processors => {
                 let (times, boot) =
-                    (format!("0 0 0 {} 0 0 0 0 0 0", 100 * booted_s), EPOCH_UNIX_S - booted_s);
+                    (format!("0 0 0 {} 0 0 0 0 0 0", 100 * BOOTED_S), EPOCH_UNIX_S - BOOTED_S);
                 format!(
                     "cpu  {times}\ncpu0 {times}\nintr 0\nctxt 0\nbtime {boot}\nprocesses 1\nprocs_running 1\n\
                      procs_blocked 0\nsoftirq 0 0 0 0 0 0 0 0 0 0 0\n"

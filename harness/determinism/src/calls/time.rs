@@ -14,7 +14,7 @@ use crate::tracee::Tid;
 const SECOND_NS: u64 = 1_000_000_000;
 
 /// The monotonic time at the start of a run. Programs subtract time-outs from it, so it is not zero.
-pub(crate) const BOOTED_NS: u64 = 100_000 * SECOND_NS;
+pub(crate) const BOOTED_NS: u64 = crate::statistics::BOOTED_S * SECOND_NS;
 
 /// The number of words in a process's clock page, from which it reads the time without a system call. They hold: the
 /// number of reads left; the real time and the monotonic time, each as seconds and nanoseconds; and the microseconds of

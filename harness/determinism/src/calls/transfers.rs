@@ -134,8 +134,7 @@ fn read(world: &mut World, call: &Call) -> Handled {
         Descriptor::Statistics(file)
             if message_flags(call).is_none() && !world.process_of(call.thread).is_squall =>
         {
-            let text = file.text(super::BOOTED_NS / 1_000_000_000);
-            return read_instead(call, &progress_of(world, call, kind)?.file, text.as_bytes());
+            return read_instead(call, &progress_of(world, call, kind)?.file, file.text().as_bytes());
         }
         Descriptor::Socket(inode) if world.notifiers.contains_key(&inode) => {
             return notifiers::read(world, call, inode);
