@@ -216,7 +216,7 @@ impl<'a> Search<'a> {
         let mut cases = Cases::new(squall, store, plan.trials, plan.keep_going, plan.planner.space.options());
         cases.chooses_load = ["rate", "concurrency"].iter().all(|flag| !plan.planner.space.is_given(flag));
         cases.resume(hunt);
-        cases.open(&mut tally.stored);
+        cases.open(tally);
         let (avoidance, spent, searched, troubled, examines_until, search_stop) = Default::default();
         Search { plan, tally, cases, avoidance, rng, spent, searched, troubled, examines_until, search_stop }
     }
@@ -350,12 +350,11 @@ impl<'a> Search<'a> {
         } else {
             child.forget();
         }
-        let (has_room, stored) = (!self.has_too_many_findings(), &mut self.tally.stored);
-        under_way::end(&stored.hunt, &name);
-        if has_room && (is_invalid || trial) {
-            self.cases.open(stored);
+        under_way::end(&self.tally.stored.hunt, &name);
+        if !self.has_too_many_findings() && (is_invalid || trial) {
+            self.cases.open(self.tally);
         }
-        self.avoidance.update(&stored.hunt, &stored.findings);
+        self.avoidance.update(&self.tally.stored.hunt, &self.tally.stored.findings);
         Ok(())
     }
 

@@ -25,8 +25,8 @@ pub(crate) struct Tally {
     pub(super) sweep: Option<String>,
     /// For each run that was stopped, what it was waiting for if its clients had not begun.
     stopped: Vec<Option<String>>,
-    /// The tests of the invalid deterministic runs, by id. Unlike the stored flags, they include secrets.
-    deterministic: BTreeMap<String, TestSpec>,
+    /// The tests of the invalid runs that are kept, by id. Unlike the stored flags, they include secrets.
+    pub(super) specs: BTreeMap<String, TestSpec>,
 }
 
 impl Tally {
@@ -79,7 +79,7 @@ impl Tally {
             news,
             sweep: None,
             stopped: Vec::new(),
-            deterministic: BTreeMap::new(),
+            specs: BTreeMap::new(),
         }
     }
 
@@ -93,7 +93,9 @@ impl Tally {
         let (hunt, new) = (&self.stored.hunt, self.seen().filter(|it| it.status == Status::New));
         let examples =
             BTreeMap::from_iter(new.filter_map(|it| it.example(hunt)).map(|(run, _)| (&run.id, run)));
-        examples.into_iter().filter_map(|(id, run)| hunt.kept(run).zip(self.deterministic.get(id).cloned()))
+        let kept =
+            examples.into_iter().filter_map(|(id, run)| hunt.kept(run).zip(self.specs.get(id).cloned()));
+        kept.filter(|(_, spec)| spec.deterministic)
     }
 
     /// Records an invalid run that ended after its hunt was killed, or too shortly before.
@@ -148,8 +150,10 @@ impl Tally {
         let record = HuntRun { behaviour, ..record };
         if matches!(record.outcome, Outcome::Valid | Outcome::Unknown) && !keep {
             child.forget();
-        } else if record.outcome == Outcome::Invalid && child.spec.deterministic {
-            self.deterministic.insert(record.id.clone(), child.spec.clone());
+        } else if record.outcome == Outcome::Invalid {
+            let hunt = &self.stored.hunt;
+            self.specs.retain(|id, _| hunt.runs.iter().any(|run| run.id == *id && hunt.kept(run).is_some()));
+            self.specs.insert(record.id.clone(), child.spec.clone());
         }
         let header = &mut self.stored.hunt.header;
         // The violation may be a known one, which must not hide that the test failed too.

@@ -241,12 +241,10 @@ pub struct HuntRun {
 impl HuntRun {
     /// The set-up of an invalid run.
     pub fn setup(&self) -> Setup {
-        let old = Setup::of_old_command(&self.again);
+        let old = || Setup::of_old_command(&self.again);
+        let Some(stored) = self.setup.clone() else { return old() };
         // The first hunts that stored a set-up had its pauses only in the command.
-        self.setup
-            .clone()
-            .map(|stored| Setup { paused: stored.paused || old.paused, ..stored })
-            .unwrap_or(old)
+        Setup { paused: stored.paused || self.again.contains("--pauses") && old().paused, ..stored }
     }
 
     /// For example `36 runs and 41 trials`.

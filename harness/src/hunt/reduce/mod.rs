@@ -10,7 +10,7 @@ mod moment;
 mod series;
 mod shrink;
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::path::PathBuf;
 
 use anyhow::Result;
@@ -29,6 +29,7 @@ use self::experiments::{Budget, Part};
 pub(crate) use self::series::{Series, Until, series};
 pub(crate) use self::shrink::Shrink;
 use super::candidate::Candidate;
+use super::tally::Tally;
 use crate::runner::{ChildRun, Terms};
 use crate::{Squall, TestSpec};
 
@@ -116,8 +117,6 @@ pub(super) struct Cases<'a> {
     cases: Vec<Examined>,
     /// The number of operations in valid runs, and for each rule in the whole runs that broke only others.
     valid_ops: HashMap<(Work, Option<String>), u64>,
-    /// The tests of the invalid runs that are stored, by id.
-    specs: HashMap<String, TestSpec>,
     /// The violations whose runs cannot be repeated.
     failed: Vec<Sighting>,
 }
@@ -130,25 +129,23 @@ impl<'a> Cases<'a> {
         splits: bool,
         options: Vec<String>,
     ) -> Cases<'a> {
-        let (chooses_load, cases, valid_ops, specs, failed) = Default::default();
-        Cases { squall, store, trials_max, splits, options, chooses_load, cases, valid_ops, specs, failed }
+        let (chooses_load, cases, valid_ops, failed) = Default::default();
+        Cases { squall, store, trials_max, splits, options, chooses_load, cases, valid_ops, failed }
     }
 
     /// Continues the trials that an earlier session left unfinished, each from its smallest test.
     pub(super) fn resume(&mut self, hunt: &Hunt) {
         let open = hunt.header.inquiries.iter().enumerate();
         for (at, record) in open.filter(|(_, record)| !record.is_done && !record.is_established) {
-            let case = self.case(hunt, &record.smallest, None, None, (at, record));
+            let case = self.case(hunt, &BTreeMap::new(), &record.smallest, None, None, (at, record));
             self.cases.extend(case);
         }
     }
 
-    /// Notes the test of an invalid run, and the operations that can serve as a control.
+    /// Notes the operations of a run that can serve as a control.
     pub(super) fn remember(&mut self, run: &HuntRun, child: &ChildRun) {
         let mut count = |rule| *self.valid_ops.entry((work(&child.spec), rule)).or_default() += run.ops;
-        if !run.causes.is_empty() {
-            self.specs.insert(run.id.clone(), child.spec.clone());
-        } else if run.outcome == Outcome::Valid {
+        if run.outcome == Outcome::Valid {
             count(None);
         }
         let is_whole = child.spec.keep_going && run.causes.iter().all(|it| it.signature.rule().is_some());
@@ -158,13 +155,12 @@ impl<'a> Cases<'a> {
     }
 
     /// Begins to examine a violation of each finding that needs it.
-    pub(super) fn open(&mut self, stored: &mut HuntWriter) {
-        self.specs.retain(|id, _| self.store.dir().join(id).exists());
+    pub(super) fn open(&mut self, Tally { stored, specs, .. }: &mut Tally) {
         let (before, has_trials) = (self.cases.len(), self.trials_max > 0);
         for finding in stored.findings.iter().filter(|_| has_trials) {
             let (hunt, without_leads) = (&mut stored.hunt, self.cases.len());
             while let Some((origin, lead)) = self.untried_lead(finding, hunt) {
-                self.examine(finding, hunt, origin, Some(&lead), None);
+                self.examine(finding, hunt, specs, origin, Some(&lead), None);
             }
             let Some(origin) = self.unexamined(finding, hunt).filter(|_| self.cases.len() == without_leads)
             else {
@@ -177,7 +173,7 @@ impl<'a> Cases<'a> {
                     .collect()
             };
             let guess = finding.is_established.then(|| classes(Need::essential(&finding.needs(hunt))));
-            self.examine(finding, hunt, origin, None, guess);
+            self.examine(finding, hunt, specs, origin, None, guess);
         }
         if self.cases.len() > before {
             stored.findings = stored.hunt.findings();
@@ -188,12 +184,13 @@ impl<'a> Cases<'a> {
         &mut self,
         finding: &Finding,
         hunt: &mut Hunt,
+        specs: &BTreeMap<String, TestSpec>,
         origin: Sighting,
         lead: Option<&Cause>,
         guess: Option<Vec<Need>>,
     ) {
         let mut record = Inquiry { origin: origin.clone(), smallest: origin.clone(), ..Inquiry::default() };
-        match self.case(hunt, &origin, lead, guess, (hunt.header.inquiries.len(), &record)) {
+        match self.case(hunt, specs, &origin, lead, guess, (hunt.header.inquiries.len(), &record)) {
             Some(case) => {
                 case.describe(&mut record);
                 hunt.header.inquiries.push(record);
@@ -231,6 +228,7 @@ impl<'a> Cases<'a> {
     fn case(
         &self,
         hunt: &Hunt,
+        specs: &BTreeMap<String, TestSpec>,
         seen: &Sighting,
         lead: Option<&Cause>,
         guess: Option<Vec<Need>>,
@@ -244,11 +242,8 @@ impl<'a> Cases<'a> {
         let folder = hunt.kept(run)?;
         let config = folder.config().ok()?;
         let stored = TestSpec::of_run(&config)?;
-        // Unlike the stored flags, those with which the run was started include secrets.
-        let mut spec = TestSpec {
-            actions: stored.actions.clone(),
-            ..self.specs.get(&run.id).cloned().unwrap_or(stored)
-        };
+        let mut spec =
+            TestSpec { actions: stored.actions.clone(), ..specs.get(&run.id).cloned().unwrap_or(stored) };
         let ends_run = |cause: &Cause| {
             let mut rules = hunt.header.rules.iter().map(|it| &it.totals.rule);
             rules.any(|it| Some(&*it.name) == cause.signature.rule() && it.kind != RuleKind::Eventually)
