@@ -124,14 +124,7 @@ impl Breakpoints {
                 armed_ns: old.map_or(now_ns, |it| it.armed_ns),
                 file,
             };
-            if old.is_none() && new.file.names == ["covered"] {
-                let mut bytes = vec![0; (new.range.end - new.range.start) as usize];
-                memory.read_exact_at(&mut bytes, new.range.start)?;
-                for point in new.file.functions.iter().flat_map(|function| &function.points) {
-                    bytes[(point.wrapping_add(bias) - new.range.start) as usize] = INT3;
-                }
-                memory.write_all_at(&bytes, new.range.start)?;
-            } else if old.is_none() {
+            if old.is_none() {
                 new.file.functions.iter().for_each(|function| _ = new.arm(function, &memory));
             }
             mapped.push(new);

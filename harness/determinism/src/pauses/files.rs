@@ -26,7 +26,7 @@ const LINKERS: [&str; 2] = ["ld-linux", "ld-musl"];
 pub(super) struct CodeFile {
     pub(super) code: Code,
     /// The names by which `--pauses` can choose it.
-    pub(super) names: Vec<String>,
+    names: Vec<String>,
     pub(super) is_go: bool,
     /// The functions that have points, in the order of their addresses.
     pub(super) functions: Vec<Function>,
@@ -57,21 +57,6 @@ impl CodeFile {
             fs::read_link(thread.procfs().path("exe")).is_ok_and(|it| it.as_os_str() == &*mapping.path);
         let names =
             Vec::from_iter([name].into_iter().chain(is_program.then_some(program)).map(str::to_owned));
-        if choices == [Choice::Files("covered".to_owned())] {
-            let code = is_program.then(|| Code::open(&mapping.path, open_mapped(thread, mapping)?))??;
-            let known = fs::read("/opt/covered").ok()?;
-            let known = Vec::from_iter(known.chunks(8).flat_map(<[u8; 8]>::try_from).map(u64::from_le_bytes));
-            let function = |range: Range<u64>| {
-                let bytes = code.bytes(&range)?;
-                let mut points = blocks::points(range.start, bytes);
-                points.retain(|point| known.binary_search(point).is_err());
-                (!points.is_empty()).then(|| Function { range, bytes: bytes.to_vec(), points })
-            };
-            let functions = Vec::from_iter(code.functions().into_iter().filter_map(function));
-            let (named, reached, paused) = Default::default();
-            let names = vec!["covered".to_owned()];
-            return Some(CodeFile { is_go: false, code, names, functions, named, reached, paused });
-        }
         let is_whole = choices.iter().any(|choice| match choice {
             Choice::All => !LINKERS.iter().any(|linker| name.starts_with(linker)),
             Choice::Files(start) => names.iter().any(|name| name.starts_with(start)),

@@ -125,7 +125,7 @@ impl Pauses {
                 self.files.entry(mapping.id.clone()).or_insert_with(open).clone()
             })?;
         }
-        if self.follows_syncs || self.choices.0 == ["covered"] {
+        if self.follows_syncs {
             return Ok(());
         }
         let earliest_ns = now_ns.saturating_sub((ARMINGS_MAX - 1) * ARM_EVERY_NS).max(breakpoints.free_ns);
@@ -161,7 +161,7 @@ impl Pauses {
         let random = mix(chance, hit.point);
         let is_due = match hit.reason {
             Reason::Sync => breakpoints.synced.contains(&thread) && !self.is_pausing(now_ns),
-            _ if self.follows_syncs || self.choices.0 == ["covered"] => false,
+            _ if self.follows_syncs => false,
             Reason::New if !hit.file.named.contains(&hit.point) => {
                 breakpoints.free_ns <= now_ns && random.is_multiple_of(FIRST_HITS)
             }

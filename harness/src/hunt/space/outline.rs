@@ -20,7 +20,6 @@ const LOADS: [Load; 5] = [Load::Light, Load::Busy, Load::Busy, Load::Crowd, Load
 pub(crate) const RUN_MIN: Duration = Duration::from_secs(4);
 
 /// The faults of a run.
-#[derive(Clone)]
 pub(crate) enum Faults {
     /// The faults that the flags name.
     Given,
@@ -31,7 +30,6 @@ pub(crate) enum Faults {
 }
 
 /// A run before its clients are chosen.
-#[derive(Clone)]
 pub(crate) struct Outline {
     pub(crate) nodes: usize,
     /// The number of further nodes, which are no members at first.

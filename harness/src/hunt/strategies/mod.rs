@@ -16,7 +16,6 @@ mod races;
 mod scenarios;
 mod single_node;
 mod swarms;
-mod variations;
 
 use std::collections::HashMap;
 use std::path::PathBuf;
@@ -106,7 +105,6 @@ pub(super) fn available(space: &Space<'_>) -> Vec<Box<dyn Strategy>> {
         Box::new(races::PausedThreads),
         Box::new(full_load::FullLoad),
         Box::new(procedures::Procedures),
-        Box::new(variations::Variations::default()),
         Box::new(commits::PausedCommits::default()),
     ]
 }
