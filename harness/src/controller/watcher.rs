@@ -22,10 +22,12 @@ const LEAST: Duration = Duration::from_millis(5);
 const MOST: Duration = Duration::from_millis(100);
 /// How often a node is polled for events that the schedule does not await.
 const RECORD_EVERY: Duration = Duration::from_millis(200);
-/// The time-out of the leader probe. A node that exceeds it counts as not being the leader.
-const ROLE_MAX: Duration = Duration::from_millis(250);
-/// The time-out of the readiness probe. A node that exceeds it counts as down.
-const READY_MAX: Duration = Duration::from_secs(1);
+/// The least time-out of the leader probe. A node that exceeds it counts as not being the leader.
+const ROLE_TIMEOUT: Duration = Duration::from_millis(250);
+/// The least time-out of the readiness probe. A node that exceeds it counts as down.
+const READY_TIMEOUT: Duration = Duration::from_secs(1);
+/// The longest time-out of either probe.
+const TIMEOUT_MAX: Duration = Duration::from_secs(5);
 /// How much of a log is read at a time.
 const READ_MAX: u64 = 1 << 20;
 
@@ -81,10 +83,10 @@ impl Watcher {
             return;
         };
         let alone = Cluster { nodes: vec![node.clone()], switch: None };
-        let mut has_led = false;
+        let (mut has_led, mut patience) = (false, Patience::new(ROLE_TIMEOUT));
         loop {
             let began = Instant::now();
-            let leading = timeout(ROLE_MAX, primaries.primaries(&alone)).await.unwrap_or_default();
+            let leading = patience.probe(primaries.primaries(&alone)).await.unwrap_or_default();
             let leads = leading.iter().any(|name| name == node.name());
             let (is_first, is_new) = {
                 let mut leaders = leaders.locked();
@@ -108,10 +110,10 @@ impl Watcher {
     }
 
     async fn watch_health(&self, node: &NodeHandle) {
-        let mut answered = true;
+        let (mut answered, mut patience) = (true, Patience::new(READY_TIMEOUT));
         while self.triggers.needs_recoveries() {
             let began = Instant::now();
-            let answers = matches!(timeout(READY_MAX, self.target.ready(node)).await, Ok(Ok(())));
+            let answers = matches!(patience.probe(self.target.ready(node)).await, Some(Ok(())));
             if answers && !answered {
                 self.triggers.recovered(self.now_ns(), node.name());
             }
@@ -172,6 +174,26 @@ impl Leaders {
         }
         self.before.extend(self.last.replace(node.to_owned()));
         true
+    }
+}
+
+/// The time-out of a probe that is repeated. It follows the probe's last duration, so that a node that stops answering
+/// is soon noticed, and a probe that is always slow still gets its answer.
+struct Patience {
+    least: Duration,
+    last: Duration,
+}
+
+impl Patience {
+    fn new(least: Duration) -> Patience {
+        Patience { least, last: TIMEOUT_MAX }
+    }
+
+    async fn probe<T>(&mut self, probe: impl Future<Output = T>) -> Option<T> {
+        let began = Instant::now();
+        let answer = timeout((3 * self.last).clamp(self.least, TIMEOUT_MAX), probe).await;
+        self.last = began.elapsed();
+        answer.ok()
     }
 }
 

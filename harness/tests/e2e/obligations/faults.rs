@@ -31,6 +31,21 @@ fn a_fault_whose_event_never_comes_is_named_with_the_nearest_that_came() {
     }
 }
 
+/// Regression: a probe that took more than 250 ms never showed a leader.
+#[test]
+fn a_slow_probe_shows_the_leader() {
+    if !has(&["python3"]) {
+        return;
+    }
+    let folder = shelf(
+        "load = [{ name = 'order', url = 'http://{ip}:8080/order' }]\nprimaries.run = ['sleep', '0.4']",
+    );
+    folder.write("faults.toml", "step = [{ for = '100ms', fault = 'pause' }]");
+    let has_leader = || folder.latest().path("leaders.jsonl").exists();
+    folder.squall_until(&format!("{TEST} --schedule faults.toml"), |_| has_leader()).code(0);
+    assert!(folder.latest().holds("leaders.jsonl", "n1"));
+}
+
 /// Logs the round trips from the first node to the other two, as two digits in tenths of a second.
 const PINGS: &str = "import socket, sys, time
 listener = socket.create_server(('', 9000), backlog=4000)
