@@ -5,6 +5,7 @@
 use std::time::Duration;
 
 use squall_checkers::history::pauses::Choice;
+use squall_nemeses::Load;
 use squall_results::Coverage;
 
 use super::{Strategy, Turn};
@@ -21,6 +22,9 @@ const CLIENTS: usize = 4;
 /// The transactions per virtual second and the seconds of the first run, and of the others, whose clients never rest.
 const FIRST_LOAD: (f64, u64) = (200.0, 1);
 const LOAD: (f64, u64) = (4000.0, 2);
+
+/// These runs take many times as long as others, and would soon hold all places.
+const ACTIVE_MAX: usize = 2;
 
 /// The ids of the flags that these runs must choose.
 const FLAGS: [&str; 4] = ["pauses", "rate", "concurrency", "time_limit"];
@@ -50,13 +54,13 @@ impl Strategy for PausedCommits {
     }
 
     fn is_ready(&self, turn: &Turn<'_>) -> bool {
-        let is_probing = self.works.is_none() && turn.active.values().any(|run| run.strategy == self.name());
-        turn.has_room_for_full_load() && !is_probing
+        let most = if self.works.is_none() { 1 } else { ACTIVE_MAX };
+        turn.active.values().filter(|run| run.strategy == self.name()).count() < most
     }
 
     fn draw(&mut self, turn: &mut Turn<'_>) -> Option<Outline> {
         Some(Outline {
-            load: None,
+            load: Some(Load::Light),
             is_plain: true,
             workload: Some(APPEND_SHORT.to_owned()),
             ..turn.outline(1)

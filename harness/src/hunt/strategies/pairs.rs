@@ -19,7 +19,7 @@ impl Strategy for Pairs {
     }
 
     fn share(&self, space: &Space<'_>) -> Option<f64> {
-        space.is_replicated().then_some(4.0)
+        space.is_replicated().then_some(2.0)
     }
 
     fn share_in_application(&self, _: &Space<'_>) -> Option<f64> {

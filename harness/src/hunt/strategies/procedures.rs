@@ -19,7 +19,7 @@ use crate::run::plan;
 /// The share of these runs in a hunt with several versions, and in any other. The user who gives versions wants those
 /// tested.
 const SHARE_OF_UPGRADES: f64 = 24.0;
-const SHARE: f64 = 4.0;
+const SHARE: f64 = 2.0;
 
 /// The chance that a change of members begins with a cluster that has yet to grow.
 const GROWS: f64 = 0.35;

@@ -12,8 +12,8 @@ impl Strategy for OnSingleNode {
     }
 
     fn share(&self, space: &Space<'_>) -> Option<f64> {
-        // Its rounds are cheap, and a quick system has time for more of them.
-        let share = 2.5 / space.calibration.pace();
+        // Such a run costs about a third of one on a cluster.
+        let share = if space.is_replicated() { 5.0 } else { 2.5 };
         (space.single_node != SingleNode::Never && space.has_faults_for(1)).then_some(share)
     }
 
