@@ -249,7 +249,8 @@ impl<'a> Search<'a> {
         self.plan.capacity.admits_trial(searching, trying) && self.cases.has_quick_trial()
     }
 
-    /// The next run; `None` if an active run must end first. Trials get at most as much time as the search.
+    /// The next run; `None` if an active run must end first. Trials get at most as much time as the search, and in a store
+    /// half of the places.
     fn next(&mut self, now: Duration) -> Result<Option<(Purpose, TestSpec)>> {
         let [(searching, searched), (trying, tried)] = self.spent;
         let has_found = self.has_found();
@@ -257,10 +258,12 @@ impl<'a> Search<'a> {
         let usual = searched / self.searched.max(1) / 2;
         // A run of an application that the time limit will cut off only takes the processors from those that can end.
         let is_late = self.plan.planner.space.is_application() && now + 3 * usual / 2 > self.plan.max;
+        // Otherwise a late finding would stop the search for as long as it had run.
+        let has_place = trying <= searching || self.plan.planner.space.is_application();
         if (has_found
             || is_late
             || self.has_urgent_trial()
-            || tried + usual * trying <= searched + usual * searching)
+            || has_place && tried + usual * trying <= searched + usual * searching)
             && let Some((trial, spec)) = self.cases.next(&self.tally.stored, &mut self.rng)?
         {
             return Ok(Some((Purpose::Trial(trial), spec)));

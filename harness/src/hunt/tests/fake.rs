@@ -29,6 +29,8 @@ pub(super) struct Fake<'a> {
     pub(super) store: &'a Store,
     /// A run ends at the first of these that it has, unless it keeps going.
     pub(super) bugs: &'a [Bug],
+    /// The bugs show only after this many runs have begun.
+    pub(super) clean_runs: usize,
     pub(super) stop: Stop,
     /// The seeds of the runs that have begun.
     pub(super) seeds: &'a RefCell<Vec<u64>>,
@@ -85,7 +87,8 @@ impl Fake<'_> {
             zstd::Encoder::new(std::fs::File::create(run.history_path())?, 1)?.auto_finish(),
         )?;
         let has = |kind: &&str| schedule.faults().any(|fault| fault.kind() == *kind);
-        let shown = self.bugs.iter().filter(|bug| bug.needs.iter().all(has));
+        let is_due = self.seeds.borrow().len() > self.clean_runs;
+        let shown = self.bugs.iter().filter(|bug| is_due && bug.needs.iter().all(has));
         let shown = shown.take(if spec.keep_going { usize::MAX } else { 1 });
         let anomalies = shown.map(|bug| Anomaly::new(bug.anomaly, "the read is wrong", [1, 3]));
         run.write_verdict_on(&Verdict::of("set", anomalies.collect()), &history, &journal)?;

@@ -23,6 +23,7 @@ const PHANTOM: Bug = Bug { anomaly: "phantom-read", needs: &["clock"] };
 struct FakeHunt {
     folder: TempDir,
     bugs: Vec<Bug>,
+    clean_runs: usize,
     strategies: Vec<String>,
     keep_going: bool,
     /// The seeds of all runs that have begun.
@@ -35,6 +36,7 @@ impl FakeHunt {
         FakeHunt {
             folder,
             bugs: bugs.to_vec(),
+            clean_runs: 0,
             strategies: Vec::new(),
             keep_going: false,
             seeds: RefCell::default(),
@@ -66,7 +68,14 @@ impl FakeHunt {
             Some(tally) => tally,
             None => Tally::begin(store, Header::default())?,
         };
-        let fake = Fake { squall, store, bugs: &self.bugs, stop: Default::default(), seeds: &self.seeds };
+        let fake = Fake {
+            squall,
+            store,
+            bugs: &self.bugs,
+            clean_runs: self.clean_runs,
+            stop: Default::default(),
+            seeds: &self.seeds,
+        };
         let clock =
             Clock::start(Duration::from_secs_f64(tally.stored.hunt.header.elapsed_s), Duration::from_secs(1));
         hunt(plan, &mut tally, &fake, clock, &mut Table::new(String::new(), max, true)).await?;
@@ -118,6 +127,17 @@ async fn a_frequent_finding_is_avoided_and_does_not_hide_another() {
     let late: Vec<&HuntRun> = hunt.runs.iter().rev().filter(|run| !run.trial).take(60).collect();
     let invalid = late.iter().filter(|run| run.outcome == Outcome::Invalid).count();
     assert!((1..18).contains(&invalid), "{invalid}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_search_goes_on_beside_the_trials_of_late_findings() {
+    let fake = FakeHunt { keep_going: true, clean_runs: 60, ..FakeHunt::new(&[LOST, PHANTOM]) };
+    let runs = fake.until(200).await.unwrap().runs;
+    // Runs are numbered as they begin, and four more have begun than have ended.
+    let trials_at = |ended: usize| {
+        runs[ended..].iter().filter(|run| run.trial && run.id <= format!("run-{:04}", ended + 4)).count()
+    };
+    assert_eq!((0..runs.len()).map(trials_at).max(), Some(2));
 }
 
 #[tokio::test(start_paused = true)]
