@@ -304,7 +304,7 @@ impl RecoveryWait {
         }
         if let Some(started) = last_start {
             sleep(STAYS_UP.saturating_sub(started.elapsed())).await;
-            self.mark_exited_nodes(&mut recovery).await;
+            self.mark_exited_nodes(&mut recovery, &expected).await;
         }
         if recovery.nodes.is_empty() {
             operations.give_up();
@@ -314,7 +314,7 @@ impl RecoveryWait {
         {
             // If a node has exited meanwhile, that is the real cause, and the node may have an excuse such as damaged
             // files.
-            self.mark_exited_nodes(&mut recovery).await;
+            self.mark_exited_nodes(&mut recovery, &expected).await;
             if recovery.silent.is_empty() {
                 let first = self.cluster.nodes[0].name();
                 recovery.nodes.remove(first);
@@ -358,10 +358,15 @@ impl RecoveryWait {
         }
     }
 
-    /// Reclassifies as silent the nodes that answered but have exited since.
-    async fn mark_exited_nodes(&self, recovery: &mut Recovery) {
+    /// Reclassifies as silent the nodes that answered but have exited since. A node with an excuse may lack any of its
+    /// processes; on another node such an exit is reported as a crash.
+    async fn mark_exited_nodes(&self, recovery: &mut Recovery, expected: &Expected) {
         for node in &self.cluster.nodes {
-            if node.is_down().await.unwrap_or(false) && recovery.nodes.remove(node.name()).is_some() {
+            let is_partial = expected.excused.contains_key(node.name())
+                && node.pids().await.is_ok_and(|pids| !node.is_whole(&pids));
+            if (is_partial || node.is_down().await.unwrap_or(false))
+                && recovery.nodes.remove(node.name()).is_some()
+            {
                 recovery.silent.insert(node.name().to_owned(), Recovery::ENDED.to_owned());
             }
         }
@@ -396,7 +401,7 @@ impl RecoveryWait {
         for (name, error) in last.recovery.silent.iter().filter(|(_, error)| said(error)) {
             let node = self.cluster.node(name).expect("a node that was asked");
             let why = excused.get(name).map_or_else(String::new, |why| format!(" ({why})"));
-            let ended = node.is_down().await.unwrap_or(false);
+            let ended = error == Recovery::ENDED || node.is_down().await.unwrap_or(false);
             let note = if ended {
                 let [output, _] = output(node, &self.logs).await;
                 format!("The target on {name} ended by itself, or could not start again{why}: {output}.")

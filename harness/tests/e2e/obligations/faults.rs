@@ -46,6 +46,39 @@ fn a_slow_probe_shows_the_leader() {
     assert!(folder.latest().holds("leaders.jsonl", "n1"));
 }
 
+/// Each node has a second server, which checks its file when it starts.
+const TWO_SERVERS: &str = r#"nodes = 3
+load = [{ name = 'order', url = 'http://{ip}:8080/order' }]
+ready.tcp = 8080
+settled.each.tcp = 8081
+[[process]]
+name = 'first'
+argv = ['python3', '{folder}/shelf.py', '{ip}', '8080', 'none']
+[[process]]
+name = 'second'
+init = ['sh', '-c', 'seq 999 > numbers']
+argv = ['sh', '-c', 'seq 999 | cmp - numbers && exec python3 {folder}/shelf.py {ip} 8081 none']
+"#;
+
+/// Regression: a hunt accused Redis Cluster of not settling, after one of a node's two servers had refused its log.
+#[test]
+fn damage_excuses_a_node_on_which_only_one_process_refuses_to_start() {
+    if !has(&["python3"]) {
+        return;
+    }
+    let folder = shelf("");
+    folder.write("shelf.toml", TWO_SERVERS);
+    folder.write(
+        "faults.toml",
+        "step = [{ at = '500ms', for = '100ms', fault = 'files:flip=8+file=numbers@n3' },
+                 { at = '800ms', for = '100ms', fault = 'kill@n3' }]",
+    );
+    folder
+        .squall_with_faults(&format!("{TEST} --schedule faults.toml"), &["files", "kill"])
+        .code(0)
+        .says("could not start again (its files were damaged)");
+}
+
 /// Logs the round trips from the first node to the other two, as two digits in tenths of a second.
 const PINGS: &str = "import socket, sys, time
 listener = socket.create_server(('', 9000), backlog=4000)
