@@ -9,7 +9,7 @@ use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng as _;
 use squall_checkers::history::Rule;
-use squall_results::hunt::{HuntRun, Outcome, State, Status};
+use squall_results::hunt::{Header, HuntRun, Outcome, State, Status};
 use squall_results::seed_hex;
 
 use super::avoidance::{Avoidance, Traits};
@@ -35,6 +35,7 @@ const SAVE_EVERY: Duration = Duration::from_secs(5);
 const ERRORS_IN_A_ROW_MAX: usize = 5;
 
 /// A hunt that stops at a finding examines it for at most this many times the mean duration of its runs, or this long.
+/// The time begins again whenever the trials have left out a fault.
 const EXAMINING_RUNS: u32 = 12;
 const EXAMINING_MIN: Duration = Duration::from_secs(30);
 
@@ -249,8 +250,8 @@ impl<'a> Search<'a> {
         self.plan.capacity.admits_trial(searching, trying) && self.cases.has_quick_trial()
     }
 
-    /// The next run; `None` if an active run must end first. Trials get at most as much time as the search, and in a store
-    /// half of the places.
+    /// The next run; `None` if an active run must end first. Trials get at most as much time as the search, and in a
+    /// store half of the places.
     fn next(&mut self, now: Duration) -> Result<Option<(Purpose, TestSpec)>> {
         let [(searching, searched), (trying, tried)] = self.spent;
         let has_found = self.has_found();
@@ -336,8 +337,13 @@ impl<'a> Search<'a> {
                 counts
             }
             Purpose::Trial(trial) => {
+                let faults = |header: &Header| header.inquiries.iter().map(|it| it.faults.len()).min();
+                let before = faults(&self.tally.stored.hunt.header);
                 let is_fair = !matches!(child.outcome, Err(RunError::Stopped))
                     && self.cases.learn(&trial, &run, &mut self.tally.stored.hunt.header);
+                if faults(&self.tally.stored.hunt.header) < before {
+                    self.examines_until = None;
+                }
                 if !(self.plan.keep_runs || is_invalid && is_fair) {
                     // A leftover file is harmless.
                     let _ = std::fs::remove_file(trial.schedule);
