@@ -304,7 +304,7 @@ impl RecoveryWait {
         }
         if let Some(started) = last_start {
             sleep(STAYS_UP.saturating_sub(started.elapsed())).await;
-            self.mark_exited_nodes(&mut recovery, &expected).await;
+            self.mark_exited_nodes(&mut recovery, |_| false).await;
         }
         if recovery.nodes.is_empty() {
             operations.give_up();
@@ -314,7 +314,7 @@ impl RecoveryWait {
         {
             // If a node has exited meanwhile, that is the real cause, and the node may have an excuse such as damaged
             // files.
-            self.mark_exited_nodes(&mut recovery, &expected).await;
+            self.mark_exited_nodes(&mut recovery, |node| expected.excused.contains_key(node)).await;
             if recovery.silent.is_empty() {
                 let first = self.cluster.nodes[0].name();
                 recovery.nodes.remove(first);
@@ -358,12 +358,12 @@ impl RecoveryWait {
         }
     }
 
-    /// Reclassifies as silent the nodes that answered but have exited since. A node with an excuse may lack any of its
-    /// processes; on another node such an exit is reported as a crash.
-    async fn mark_exited_nodes(&self, recovery: &mut Recovery, expected: &Expected) {
+    /// Reclassifies as silent the nodes that answered but have exited since. For a node that `may_be_partial`, the exit
+    /// of one of its processes suffices.
+    async fn mark_exited_nodes(&self, recovery: &mut Recovery, may_be_partial: impl Fn(&str) -> bool) {
         for node in &self.cluster.nodes {
-            let is_partial = expected.excused.contains_key(node.name())
-                && node.pids().await.is_ok_and(|pids| !node.is_whole(&pids));
+            let is_partial = may_be_partial(node.name())
+                && node.pids().await.is_ok_and(|pids| !pids.is_empty() && !node.is_whole(&pids));
             if (is_partial || node.is_down().await.unwrap_or(false))
                 && recovery.nodes.remove(node.name()).is_some()
             {

@@ -244,7 +244,7 @@ impl HuntRun {
         let old = || Setup::of_old_command(&self.again);
         let Some(stored) = self.setup.clone() else { return old() };
         // The first hunts that stored a set-up had its pauses only in the command.
-        Setup { paused: stored.paused || self.again.contains("--pauses") && old().paused, ..stored }
+        Setup { paused: stored.paused || stored.deterministic && old().paused, ..stored }
     }
 
     /// For example `36 runs and 41 trials`.

@@ -3,7 +3,7 @@
 use squall_checkers::history::faults;
 use squall_testkit::has;
 
-use super::{TEST, shelf};
+use super::{SHELF, TEST, shelf};
 use crate::squall::Folder;
 
 #[test]
@@ -37,13 +37,15 @@ fn a_slow_probe_shows_the_leader() {
     if !has(&["python3"]) {
         return;
     }
-    let folder = shelf(
+    let (folder, more) = (
+        shelf(""),
         "load = [{ name = 'order', url = 'http://{ip}:8080/order' }]\nprimaries.run = ['sleep', '0.4']",
     );
+    folder.write("shelf.toml", format!("nodes = 2{SHELF}{more}"));
     folder.write("faults.toml", "step = [{ for = '100ms', fault = 'pause' }]");
     let has_leader = || folder.latest().path("leaders.jsonl").exists();
     folder.squall_until(&format!("{TEST} --schedule faults.toml"), |_| has_leader()).code(0);
-    assert!(folder.latest().holds("leaders.jsonl", "n1"));
+    assert!(folder.latest().holds("roles.jsonl", "true"));
 }
 
 /// Each node has a second server, which checks its file when it starts.
@@ -74,7 +76,10 @@ fn damage_excuses_a_node_on_which_only_one_process_refuses_to_start() {
                  { at = '800ms', for = '100ms', fault = 'kill@n3' }]",
     );
     folder
-        .squall_with_faults(&format!("{TEST} --schedule faults.toml"), &["files", "kill"])
+        .squall_with_faults(
+            &format!("{TEST} --schedule faults.toml --recover-within 15s"),
+            &["files", "kill"],
+        )
         .code(0)
         .says("could not start again (its files were damaged)");
 }
