@@ -11,7 +11,7 @@ use crate::{Anomaly, Budget, Checker, History, Recovery, Verdict};
 /// Only the nemesis's last `recover` event is checked, and only if it states what was [`Expected`]. An excuse, such as
 /// damaged data, covers one node. The other nodes need not serve if so many excused nodes do not that the rest is no
 /// majority. If fewer stay down and the others run but do not serve, the verdict is unknown, because a system without
-/// replicas needs every node.
+/// replicas needs every node. It is also unknown if a cluster with an excused node serves but does not settle.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Recovered;
 
@@ -40,9 +40,13 @@ impl Checker for Recovered {
             None => failure,
         };
         let of_any = lines.first().filter(|first| !silent.contains_key(&first.node));
-        let mut failures: Vec<(&str, String)> = silent
+        // A cluster that has not settled is recorded under its first node, but says nothing about that node.
+        let is_unsettled = |said: &String| matches!(Silence::decode(said), Silence::Unsettled(_));
+        let (down, others): (Vec<_>, Vec<_>) = silent
             .iter()
-            .filter(|(node, _)| !expected.excused.contains_key(*node))
+            .partition(|(node, said)| expected.excused.contains_key(*node) && !is_unsettled(said));
+        let mut failures: Vec<(&str, String)> = others
+            .iter()
             .map(|(node, said)| {
                 (node.as_str(), with_line(silence(node, said, &expected), line_of(node).or(of_any)))
             })
@@ -64,15 +68,12 @@ impl Checker for Recovered {
             failures.push(with_line(failure, of_any));
             summary.extend(failures.last().cloned());
         }
-        let (down, others): (Vec<_>, Vec<_>) =
-            silent.iter().partition(|(node, _)| expected.excused.contains_key(*node));
         let down = down.first().map(|(node, _)| (node, &expected.excused[*node]));
         if failures.is_empty() {
             let except = down.map(|(node, why)| format!("; {node} is down because {why}"));
             let summary = format!("the cluster recovered in {took_s:.2} s{}", except.unwrap_or_default());
             return Verdict::valid("recovered", summary);
         }
-        let is_unsettled = |said: &String| matches!(Silence::decode(said), Silence::Unsettled(_));
         // A node that answers may still refuse work, but only if the cluster as a whole does not work.
         let is_stuck = expected.write_error.is_some() || silent.values().any(is_unsettled);
         let impaired = expected.excused.keys().filter(|node| is_stuck || silent.contains_key(*node)).count();
@@ -86,6 +87,13 @@ impl Checker for Recovered {
         if let Some((node, why)) = down.filter(|_| !has_ended || !has_majority) {
             let reason = format!("{summary}; the system may need {node}, which is down because {why}");
             return Verdict::unknown("recovered", reason);
+        }
+        let serves = expected.write_error.is_none() && silent.values().all(is_unsettled);
+        if let Some((node, why)) = expected.excused.iter().next().filter(|_| serves) {
+            return Verdict::unknown(
+                "recovered",
+                format!("{summary}; {node} may be the reason, because {why}"),
+            );
         }
         let anomaly = |failure| {
             Anomaly::new(FinalRecovery::ANOMALY, format!("not recovered{Detail}{failure}"), [event])
@@ -171,6 +179,22 @@ mod tests {
         ] {
             let verdict = check([recovery(silent.clone(), expected(excused.clone(), error))]);
             assert_eq!(verdict.valid, valid, "{excused}: {}", verdict.summary);
+        }
+    }
+
+    #[test]
+    fn the_verdict_on_an_unsettled_cluster_does_not_depend_on_which_node_is_excused() {
+        for (error, valid) in [(Value::Null, Valid::Unknown), (json!("no quorum"), Valid::False)] {
+            for node in ["n1", "n2"] {
+                let verdict = check([json!({
+                    "took_s": 30.0,
+                    "nodes": {"n2": 0.1, "n3": 0.1},
+                    "silent": {"n1": format!("{}a replica lags", Recovery::UNSETTLED)},
+                    "expected": {"within_s": 30.0, "excused": {node: "damaged"}, "write_error": error},
+                })]);
+                assert_eq!(verdict.valid, valid, "{}", verdict.summary);
+                assert!(verdict.summary.contains("a replica lags"), "{}", verdict.summary);
+            }
         }
     }
 
