@@ -299,11 +299,15 @@ impl<'a> Cases<'a> {
         let origins: Vec<_> = earlier.iter().filter_map(|record| hunt.sighted(&record.origin)).collect();
         let smallest: Vec<_> = earlier.iter().filter_map(|record| hunt.sighted(&record.smallest)).collect();
         let (needs, runs) = (finding.needs(hunt), finding.runs(hunt));
+        // A trial has other faults than its origin, so the same violation may get another guess, and another finding.
+        let is_under_examination = |cause: &Cause| {
+            self.cases.iter().any(|it| it.case.symptom.is_shown_by(cause) && self.is_active(it))
+        };
         let is_worth = |run: &HuntRun, cause: &Cause| match finding.status {
             _ if must_wait && !origins.iter().all(|(_, other)| cause.is_traced_apart_from(other)) => false,
             // A known finding is examined only to learn how to avoid it.
             Status::Known | Status::Gone => cause.earlier.is_empty() && runs.len() > 1,
-            Status::New if earlier.is_empty() => true,
+            Status::New if earlier.is_empty() => !(run.trial && is_under_examination(cause)),
             Status::New if run.trial => false,
             Status::New if !finding.is_established => true,
             Status::New if !smallest.iter().any(|(_, examined)| cause.has_place_of(examined)) => true,

@@ -114,8 +114,8 @@ async fn a_correct_system_is_hunted_with_every_strategy_until_the_time_is_up() {
 async fn a_hunt_ends_once_its_trials_have_established_the_faults_of_a_finding() {
     let hunt = FakeHunt::new(&[STALE]).until(900).await.unwrap();
     assert_eq!(findings(&hunt), ["stale-read: clock network"]);
-    let established = hunt.header.inquiries.iter().find(|inquiry| inquiry.is_established).unwrap();
-    assert_eq!(established.faults.len(), 2, "{:#?}", hunt.header.inquiries);
+    let faults = Vec::from_iter(hunt.header.inquiries.iter().map(|inquiry| inquiry.faults.len()));
+    assert_eq!(faults, [2], "{:#?}", hunt.header.inquiries);
     assert!(hunt.header.elapsed_s < 900.0 && hunt.runs.last().unwrap().strategy == "trials");
 }
 

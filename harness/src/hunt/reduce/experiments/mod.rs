@@ -461,7 +461,8 @@ impl Experiments {
     fn most_due(&self, wanted: Vec<(Parts, f64, usize)>) -> Option<Parts> {
         let due = wanted.into_iter().filter_map(|(test, weight, most)| {
             // A smaller test that has shown the violation, but has not become the smallest, deserves another trial.
-            let begun = if self.budget == Budget::Hunt || test == self.best {
+            // That happens if a concurrent trial has left out other parts first.
+            let begun = if test == self.best {
                 self.count(&test, &[Answer::Pending, Answer::Hit, Answer::Clean])
             } else {
                 self.count(&test, &[Answer::Pending, Answer::Clean])

@@ -69,6 +69,14 @@ fn the_needed_faults_are_established_whatever_the_guess() {
 }
 
 #[test]
+fn needless_faults_all_go_although_concurrent_trials_each_leave_out_another() {
+    for needed in (0..5).flat_map(|one| (0..one).map(move |other| [other, one])) {
+        let reduced = reduce("partition clock kill pause memory", "disk", &needed, 1.0, 0);
+        assert!(reduced.is_established() && reduced.best.range(..5).eq(&needed), "{:?}", reduced.best);
+    }
+}
+
+#[test]
 fn one_of_many_faults_at_calls_is_found_in_few_trials() {
     for needed in 0..16 {
         let reduced = reduce(&"call? kill? call? pause? ".repeat(4), "kill", &[needed], 1.0, 0);
