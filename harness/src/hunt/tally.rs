@@ -152,7 +152,11 @@ impl Tally {
             child.forget();
         } else if record.outcome == Outcome::Invalid {
             let hunt = &self.stored.hunt;
-            self.specs.retain(|id, _| hunt.runs.iter().any(|run| run.id == *id && hunt.kept(run).is_some()));
+            for run in &hunt.runs {
+                if self.specs.contains_key(&run.id) && hunt.kept(run).is_none() {
+                    self.specs.remove(&run.id);
+                }
+            }
             self.specs.insert(record.id.clone(), child.spec.clone());
         }
         let header = &mut self.stored.hunt.header;
