@@ -125,7 +125,9 @@ impl<'a> Hunter<'a> {
 
     fn is_fixed(&mut self, row: &str) -> bool {
         if !self.of_rows.contains_key(row) {
-            let control = self.suite(&["--only", row]).rows.pop().expect("the row of the control");
+            // The control is the second of the two tests of a row.
+            let control =
+                self.suite(&["--only", row, "--shard", "2/2"]).rows.pop().expect("the row of the control");
             eprintln!(
                 "control {row}, {}: {}",
                 self.way,
