@@ -93,7 +93,6 @@ pub(super) fn available(space: &Space<'_>) -> Vec<Box<dyn Strategy>> {
     vec![
         Box::new(scenarios::Scenarios),
         Box::new(interruptions::Interruptions),
-        Box::new(swarms::Swarms),
         Box::new(pairs::Pairs),
         Box::new(absences::Absences),
         Box::new(damage::DamagedFiles),

@@ -1,4 +1,4 @@
-//! Runs with a schedule of `-n swarm`.
+//! Runs with a schedule of `-n swarm`, for a hunt that was given that flag.
 
 use std::time::Duration;
 
@@ -16,16 +16,13 @@ impl Strategy for Swarms {
         "swarms"
     }
 
-    fn share(&self, space: &Space<'_>) -> Option<f64> {
-        (space.is_replicated() || space.is_given("nemesis")).then(|| 1.0 / space.calibration.slowness())
+    fn share(&self, _: &Space<'_>) -> Option<f64> {
+        Some(1.0)
     }
 
     fn draw(&mut self, turn: &mut Turn<'_>) -> Option<Outline> {
-        // The other themes are scenarios, which have their own strategy.
-        let is_alone = turn.space.is_given("nemesis");
-        let themes = || Theme::all().filter(move |theme| is_alone || theme.nodes().is_none());
-        for _ in themes() {
-            let theme = turn.dealer.deal(self.name(), themes(), card, turn.rng)?;
+        for _ in Theme::all() {
+            let theme = turn.dealer.deal(self.name(), Theme::all(), card, turn.rng)?;
             let least = theme.nodes().filter(|_| !turn.space.is_given("nodes"));
             let nodes = turn.any_size().max(least.unwrap_or(1));
             let mut outline = turn.outline(nodes);
