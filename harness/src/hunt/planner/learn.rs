@@ -32,6 +32,7 @@ impl Planner<'_> {
             _ if self.is_impossible(child, &drawn) || self.is_unfair(child, &drawn) => false,
             _ => {
                 self.measure(child, causes, &drawn, took);
+                self.extra_turns.learn(drawn.strategy, causes);
                 true
             }
         };

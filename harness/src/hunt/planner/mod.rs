@@ -4,6 +4,7 @@
 //! draws an outline, which the planner [complete]s, and all [learn] from every run that ends.
 
 mod complete;
+mod extra_turns;
 mod learn;
 mod measure;
 mod pauses;
@@ -21,6 +22,7 @@ use squall_checkers::Unknown;
 use squall_checkers::history::text::list;
 use squall_results::Coverage;
 
+use self::extra_turns::ExtraTurns;
 use self::pauses::Pauses;
 use crate::exit::BadArgument;
 use crate::hunt::space::dealer::Dealer;
@@ -37,6 +39,7 @@ pub(crate) struct Planner<'a> {
     pub(super) space: Space<'a>,
     strategies: Vec<Box<dyn Strategy>>,
     dealer: Dealer,
+    extra_turns: ExtraTurns,
     pauses: Pauses,
     /// The active runs, by their seeds.
     active: HashMap<u64, Drawn>,
@@ -64,10 +67,14 @@ impl<'a> Planner<'a> {
             space,
             strategies,
             dealer: Dealer::default(),
+            extra_turns: ExtraTurns::default(),
             pauses: Pauses::default(),
             active: HashMap::new(),
         };
         planner.expect_runs();
+        for strategy in &planner.strategies {
+            planner.extra_turns.grant(strategy.name(), strategy.first_turns(&planner.space));
+        }
         Ok(planner)
     }
 
@@ -133,7 +140,7 @@ impl<'a> Planner<'a> {
     /// A measurement, or else a run of the strategy that is furthest behind its share among those that can draw now.
     fn outline(&mut self, rng: &mut ChaCha8Rng) -> Option<(&'static str, Outline)> {
         let mut shares = self.shares();
-        let Planner { space, strategies, dealer, active, .. } = self;
+        let Planner { space, strategies, dealer, extra_turns, active, .. } = self;
         let turn = &mut Turn { space, active, dealer, rng, nodes: space.usual_size() };
         let urgent = shares.iter().map(|&(at, _)| at).find(|&at| strategies[at].is_urgent(turn));
         if let Some(outline) = measure::next(turn, urgent.is_some()) {
@@ -149,6 +156,15 @@ impl<'a> Planner<'a> {
             return Some((strategy.name(), outline));
         }
         shares.retain(|&(at, _)| strategies[at].is_ready(turn));
+        for &(at, _) in shares.iter().filter(|_| space.shape == Shape::Store) {
+            let name = strategies[at].name();
+            if active.values().all(|run| run.strategy != name)
+                && extra_turns.take(name)
+                && let Some(outline) = strategies[at].draw(turn)
+            {
+                return Some((name, outline));
+            }
+        }
         loop {
             let card = |&(at, share): &(usize, f64)| (strategies[at].name().to_owned(), share);
             let (at, _) = turn.dealer.deal(Coverage::RUNS, shares.iter().copied(), card, turn.rng)?;

@@ -18,6 +18,11 @@ impl Strategy for Maintenance {
         space.has_maintenance.then_some(2.0)
     }
 
+    /// A cluster has so many strategies that the share alone would leave some op sets untried for minutes.
+    fn first_turns(&self, space: &Space<'_>) -> usize {
+        if space.is_replicated() { space.workloads.with_own_operations(&space.coverage).len() } else { 0 }
+    }
+
     fn draw(&mut self, turn: &mut Turn<'_>) -> Option<Outline> {
         let nodes = turn.small_size("sizes under maintenance")?;
         let workloads = turn.space.workloads.with_own_operations(&turn.space.coverage);

@@ -69,6 +69,11 @@ pub(super) trait Strategy {
         false
     }
 
+    /// The number of runs that it gets at the start of a hunt, one at a time and on top of its share.
+    fn first_turns(&self, _: &Space<'_>) -> usize {
+        0
+    }
+
     /// Learns from a run that was judged, whichever strategy drew it.
     fn learn(&mut self, _: &Observed<'_>, _: &mut Space<'_>) {}
 

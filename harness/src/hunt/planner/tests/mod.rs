@@ -249,6 +249,42 @@ fn the_first_runs_on_a_quick_system_play_every_pattern() {
     }
 }
 
+/// Regression: a hunt of 5 minutes missed that etcd's watches lose events in a compaction.
+#[test]
+fn the_first_runs_on_a_cluster_have_maintenance_under_every_op_set() {
+    let runs = runs_after(calibrate, "-t etcd", &["target"], &[], 0, 10);
+    let maintained = runs.iter().filter(|run| run.faults == ["maintenance"]);
+    let workloads = BTreeSet::from_iter(maintained.filter_map(|run| run.spec.workload.as_deref()));
+    assert!(workloads.is_superset(&["append", "register", "set", "watch"].into()), "{workloads:?}");
+}
+
+#[test]
+fn only_a_new_anomaly_earns_extra_turns_which_come_one_at_a_time() {
+    let (squall, folder) = (Squall::new(), tempfile::tempdir().unwrap());
+    let store = Store::open(folder.path());
+    let mut space = Space::new(&squall, &store, TestSpec::new("refkv"), Vec::new(), &[]).unwrap();
+    calibrate(&mut space);
+    space.single_node = SingleNode::Works;
+    let (mut planner, rng) = (Planner::new(space, &[]).unwrap(), &mut ChaCha8Rng::seed_from_u64(1));
+    // The first pass through the scenarios comes before extra turns.
+    while planner.draw(rng).unwrap().unwrap().0 != "absences" {}
+    planner.active.clear();
+    let mut absences_of_eight = |anomaly: &str, do_runs_end: bool| {
+        let mut cause = squall_results::hunt::Cause::default();
+        cause.signature.anomaly = anomaly.to_owned();
+        planner.extra_turns.learn("absences", &[cause]);
+        let is_absence = |_: &usize| {
+            let (strategy, _) = planner.draw(rng).unwrap().unwrap();
+            planner.active.retain(|_, _| !do_runs_end);
+            strategy == "absences"
+        };
+        (0..8).filter(is_absence).count()
+    };
+    assert_eq!(absences_of_eight("crash", true), 8);
+    assert!(absences_of_eight("crash", true) <= 2);
+    assert!((1..=3).contains(&absences_of_eight("lost-write", false)));
+}
+
 #[test]
 fn time_outs_are_shortened_only_where_the_hunt_times_the_faults_on_few_nodes() {
     let is_quick = |flags, given: &[&str]| {
