@@ -5,7 +5,7 @@ use std::fs::read_to_string;
 use std::process::{Command, Stdio};
 
 use squall_refkv::catalog::BUGS;
-use squall_results::hunt::HuntRun;
+use squall_results::hunt::{Cause, HuntRun, Signature};
 use squall_results::{Store, TestRecord};
 
 use crate::Args;
@@ -64,8 +64,8 @@ pub(crate) fn bugs(set: &str) -> Vec<Bug> {
 pub(crate) struct Hunter<'a> {
     args: &'a Args,
     way: &'a str,
-    /// The anomalies that the reference KV shows without a bug, by the option that selects its design or its build.
-    of_servers: BTreeMap<String, Vec<String>>,
+    /// The findings that the reference KV shows without a bug, by the option that selects its design or its build.
+    of_servers: BTreeMap<String, BTreeSet<Signature>>,
     /// Whether the fixed version of each known bug lacks it.
     of_rows: BTreeMap<String, bool>,
 }
@@ -111,16 +111,22 @@ impl<'a> Hunter<'a> {
         Some(Attempt { bug, way: self.way, seed, is_found: found.is_some(), runs, cpu_s })
     }
 
-    /// Whether a run has an anomaly that a hunt of the correct server lacks.
+    /// Whether a run has an anomaly that a hunt of the correct server lacks, or shows only after other faults.
     fn is_beyond(&mut self, server: &str, run: &HuntRun) -> bool {
         if !self.of_servers.contains_key(server) {
             let control = self.hunt(&["-o", server, "--keep-going", "--seed", "1"], "").runs;
             let causes = control.iter().flat_map(|run| &run.causes);
-            let anomalies = Vec::from_iter(causes.map(|cause| cause.signature.anomaly.clone()));
-            eprintln!("control {server}, {}: {} runs, anomalies {anomalies:?}", self.way, control.len());
-            self.of_servers.insert(server.to_owned(), anomalies);
+            let findings = BTreeSet::from_iter(causes.map(|cause| cause.signature.clone()));
+            eprintln!("control {server}, {}: {} runs, findings {findings:?}", self.way, control.len());
+            self.of_servers.insert(server.to_owned(), findings);
         }
-        run.causes.iter().any(|cause| !self.of_servers[server].contains(&cause.signature.anomaly))
+        let may_be = |cause: &Cause, Signature { anomaly, faults, .. }: &Signature| {
+            // The faults of the control are a guess, so any one of them is enough.
+            let has_fault =
+                faults.is_empty() || cause.earlier.iter().any(|it| faults.contains(&it.class().to_owned()));
+            cause.signature.anomaly == *anomaly && has_fault
+        };
+        run.causes.iter().any(|cause| !self.of_servers[server].iter().any(|other| may_be(cause, other)))
     }
 
     fn is_fixed(&mut self, row: &str) -> bool {
