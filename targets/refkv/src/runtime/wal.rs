@@ -9,9 +9,10 @@
 //! the disk has written to the wrong place counts as damaged. A server that writes format 2 converts an older log at
 //! its start; one that writes format 1 refuses a newer log.
 //!
-//! A crash can tear the last write, so a file may end in a damaged record. That record was never acknowledged, and is
-//! truncated. A damaged record that is followed by an intact one must once have been complete. That is disk corruption,
-//! and the node refuses to start rather than forget what it acknowledged.
+//! A crash can tear the last write, so a file may end in a record that is cut short or has unwritten sectors. That
+//! record was never acknowledged, and is truncated. Any other damaged record, and one that is followed by an intact one,
+//! must once have been complete. That is disk corruption, and the node refuses to start rather than forget what it
+//! acknowledged.
 //!
 //! A checkpoint record, which replaces all others, is written to a new file, fsynced, and renamed over the old one. The
 //! whole log is rewritten in the same way at each start.
@@ -27,6 +28,9 @@ use std::time::{Duration, Instant};
 const MAGIC: &[u8] = b"refkv-wal-1\n";
 const MARK: [u8; 4] = [0xf5, b'r', b'e', b'c'];
 const HEADER_BYTES: usize = 12;
+
+/// The unit in which a disk writes.
+const SECTOR_BYTES: usize = 512;
 
 /// The format of a log, which is what differs between the versions of the server.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, clap::ValueEnum)]
@@ -86,8 +90,8 @@ impl Wal {
     ///
     /// # Errors
     ///
-    /// Fails if the disk fails, the file is not a refkv log, a record before the last one is damaged, or `replay`
-    /// rejects a record.
+    /// Fails if the disk fails, the file is not a refkv log, a record is damaged other than by a torn write, or
+    /// `replay` rejects a record.
     pub fn recover(dir: &Path, bugs: Bugs, replay: Replay<'_>) -> Result<Wal> {
         Wal::recover_as(Format::One, dir, bugs, replay)
     }
@@ -253,7 +257,23 @@ fn read(format: Format, bytes: &[u8], replay: Replay<'_>) -> Result<usize> {
              torn write. {RECOVERY_ADVICE}"
         );
     }
+    if !is_torn(format, bytes, at) {
+        bail!(
+            "the record at byte {at} is damaged, but complete, so this is not a torn write. {RECOVERY_ADVICE}"
+        );
+    }
     Ok(at)
+}
+
+/// Whether a write that did not finish can have left the bytes from `at` on, which begin with no intact record.
+fn is_torn(format: Format, bytes: &[u8], at: usize) -> bool {
+    let Some((header, payload)) = bytes[at..].split_at_checked(HEADER_BYTES) else { return true };
+    let length = u32::from_le_bytes([header[4], header[5], header[6], header[7]]) as usize;
+    let has_wrong_length = header[8..] == format.checksum(at, &(payload.len() as u32).to_le_bytes(), payload);
+    let is_cut_short = header.starts_with(&MARK) && length > payload.len() && !has_wrong_length;
+    let (first, others) = bytes[at..].split_at((SECTOR_BYTES - at % SECTOR_BYTES).min(bytes.len() - at));
+    let is_unwritten = |sector: &[u8]| sector.iter().all(|&byte| byte == 0);
+    is_cut_short || is_unwritten(first) || others.chunks(SECTOR_BYTES).any(is_unwritten)
 }
 
 /// CRC-32 as in zlib and Ethernet (reflected polynomial 0xEDB88320).
@@ -357,16 +377,25 @@ mod tests {
         }
     }
 
+    /// Regression: damage to the last record was taken for a torn write, so an acknowledged entry was cut off.
     #[test]
-    fn a_flipped_bit_is_refused_before_the_last_record_and_cut_off_in_it() {
-        let (bytes, last_begins) = (file(RECORDS.len()), file(RECORDS.len() - 1).len());
+    fn a_flipped_bit_is_refused_in_any_record() {
+        let bytes = file(RECORDS.len());
         for (at, bit) in (0..bytes.len()).flat_map(|at| (0..8).map(move |bit| (at, bit))) {
             let mut flipped = bytes.clone();
             flipped[at] ^= 1 << bit;
-            match read(Format::One, &flipped, &mut |_| Ok(())) {
-                Ok(sound) => assert!(at >= last_begins && sound == last_begins, "byte {at} bit {bit}"),
-                Err(error) => assert!(at < last_begins, "byte {at} bit {bit}: {error}"),
-            }
+            assert!(read(Format::One, &flipped, &mut |_| Ok(())).is_err(), "byte {at} bit {bit}");
+        }
+    }
+
+    #[test]
+    fn a_last_record_with_any_unwritten_sector_is_cut_off() {
+        let (mut bytes, sound) = (file(1), file(1).len());
+        encode(Format::One, 0, format!("{:?}", "x".repeat(3 * SECTOR_BYTES)).as_bytes(), &mut bytes).unwrap();
+        for sector in (0..bytes.len()).step_by(SECTOR_BYTES) {
+            let mut torn = bytes.clone();
+            torn[sector.max(sound)..bytes.len().min(sector + SECTOR_BYTES)].fill(0);
+            assert_eq!(read(Format::One, &torn, &mut |_| Ok(())).unwrap(), sound, "byte {sector}");
         }
     }
 
