@@ -204,7 +204,7 @@ impl<'a> Search<'a> {
         let (squall, store) = (plan.planner.space.squall, plan.planner.space.store);
         let (hunt, header) = (&tally.stored.hunt, &tally.stored.hunt.header);
         plan.planner.store_schedules_in(hunt.schedules_dir(), plan.keep_runs);
-        plan.planner.resume(&header.coverage);
+        plan.planner.resume(hunt);
         let earlier =
             store.hunts(|other| other.command == header.command).find(|other| other.dir != hunt.dir);
         plan.planner.space.earlier = earlier.map(|hunt| hunt.header.coverage).unwrap_or_default();

@@ -19,14 +19,15 @@ pub(super) struct ExtraTurns {
 }
 
 impl ExtraTurns {
-    pub(super) fn grant(&mut self, strategy: &'static str, turns: usize) {
-        self.left.insert(strategy, turns);
+    /// The state of a hunt whose earlier runs had these causes, which earn no further turns.
+    pub(super) fn after<'a>(earlier: impl Iterator<Item = &'a Cause>) -> ExtraTurns {
+        ExtraTurns { shown: earlier.map(key).collect(), left: HashMap::new() }
     }
 
     pub(super) fn learn(&mut self, strategy: &'static str, causes: &[Cause]) {
         for cause in causes {
-            if self.shown.insert((cause.signature.anomaly.clone(), cause.signature.log.clone())) {
-                self.grant(strategy, AFTER_ANOMALY);
+            if self.shown.insert(key(cause)) {
+                self.left.insert(strategy, AFTER_ANOMALY);
             }
         }
     }
@@ -34,5 +35,27 @@ impl ExtraTurns {
     /// Uses up a turn of this strategy. Returns whether it had one.
     pub(super) fn take(&mut self, strategy: &str) -> bool {
         self.left.get_mut(strategy).filter(|left| **left > 0).map(|left| *left -= 1).is_some()
+    }
+}
+
+fn key(cause: &Cause) -> (String, String) {
+    (cause.signature.anomaly.clone(), cause.signature.log.clone())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_anomaly_from_before_a_resume_earns_no_turns() {
+        let [old, new] = ["crash", "lost-write"].map(|anomaly| {
+            let mut cause = Cause::default();
+            cause.signature.anomaly = anomaly.to_owned();
+            cause
+        });
+        let mut turns = ExtraTurns::after([&old].into_iter());
+        turns.learn("absences", &[old]);
+        turns.learn("scenarios", &[new]);
+        assert!(!turns.take("absences") && turns.take("scenarios"));
     }
 }

@@ -21,6 +21,7 @@ use rand_chacha::ChaCha8Rng;
 use squall_checkers::Unknown;
 use squall_checkers::history::text::list;
 use squall_results::Coverage;
+use squall_results::hunt::Hunt;
 
 use self::extra_turns::ExtraTurns;
 use self::pauses::Pauses;
@@ -72,9 +73,6 @@ impl<'a> Planner<'a> {
             active: HashMap::new(),
         };
         planner.expect_runs();
-        for strategy in &planner.strategies {
-            planner.extra_turns.grant(strategy.name(), strategy.first_turns(&planner.space));
-        }
         Ok(planner)
     }
 
@@ -84,8 +82,10 @@ impl<'a> Planner<'a> {
         (self.schedules, self.keeps_schedules) = (dir, keep_all);
     }
 
-    /// Restores the coverage of an earlier part of the same hunt.
-    pub(super) fn resume(&mut self, coverage: &Coverage) {
+    /// Restores the coverage of an earlier part of the same hunt, and the anomalies that it has shown.
+    pub(super) fn resume(&mut self, hunt: &Hunt) {
+        let coverage = &hunt.header.coverage;
+        self.extra_turns = ExtraTurns::after(hunt.runs.iter().flat_map(|run| &run.causes));
         self.space.coverage.merge(coverage);
         for (group, items) in coverage.groups() {
             for (item, reach) in items {
@@ -158,7 +158,7 @@ impl<'a> Planner<'a> {
         shares.retain(|&(at, _)| strategies[at].is_ready(turn));
         for &(at, _) in shares.iter().filter(|_| space.shape == Shape::Store) {
             let name = strategies[at].name();
-            if active.values().all(|run| run.strategy != name)
+            if !turn.is_active(name)
                 && extra_turns.take(name)
                 && let Some(outline) = strategies[at].draw(turn)
             {

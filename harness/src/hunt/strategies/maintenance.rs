@@ -4,8 +4,11 @@
 use squall_nemeses::Load;
 
 use super::{Strategy, Turn};
-use crate::hunt::space::Space;
 use crate::hunt::space::outline::{Additions, Outline, RUN_MIN};
+use crate::hunt::space::{Shape, Space};
+
+/// The dealer's group for the workloads of these runs.
+const WORKLOADS: &str = "workloads under maintenance";
 
 pub(super) struct Maintenance;
 
@@ -19,14 +22,22 @@ impl Strategy for Maintenance {
     }
 
     /// A cluster has so many strategies that the share alone would leave some op sets untried for minutes.
-    fn first_turns(&self, space: &Space<'_>) -> usize {
-        if space.is_replicated() { space.workloads.with_own_operations(&space.coverage).len() } else { 0 }
+    fn is_urgent(&self, turn: &Turn<'_>) -> bool {
+        let space = turn.space;
+        space.shape == Shape::Store
+            && space.is_replicated()
+            && !turn.is_active(self.name())
+            && turn.is_first_pass(
+                self.name(),
+                WORKLOADS,
+                &space.workloads.with_own_operations(&space.coverage),
+            )
     }
 
     fn draw(&mut self, turn: &mut Turn<'_>) -> Option<Outline> {
         let nodes = turn.small_size("sizes under maintenance")?;
         let workloads = turn.space.workloads.with_own_operations(&turn.space.coverage);
-        let workload = turn.dealer.deal_evenly("workloads under maintenance", workloads, turn.rng);
+        let workload = turn.dealer.deal_evenly(WORKLOADS, workloads, turn.rng);
         let additions = Additions { maintenance: 1.0, maintains_continuously: true, ..Additions::USUAL };
         Some(Outline {
             workload,

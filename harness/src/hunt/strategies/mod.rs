@@ -69,11 +69,6 @@ pub(super) trait Strategy {
         false
     }
 
-    /// The number of runs that it gets at the start of a hunt, one at a time and on top of its share.
-    fn first_turns(&self, _: &Space<'_>) -> usize {
-        0
-    }
-
     /// Learns from a run that was judged, whichever strategy drew it.
     fn learn(&mut self, _: &Observed<'_>, _: &mut Space<'_>) {}
 
@@ -171,6 +166,18 @@ impl Turn<'_> {
             self.rng,
         )?;
         self.space.workloads.usable(name, &self.space.coverage)
+    }
+
+    /// Whether a run of this strategy is active.
+    pub(super) fn is_active(&self, strategy: &str) -> bool {
+        self.active.values().any(|run| run.strategy == strategy)
+    }
+
+    /// Whether a strategy is still on its first pass through these items of a dealer's group.
+    fn is_first_pass(&self, strategy: &str, group: &str, items: &[String]) -> bool {
+        // A resumed hunt does not remember which items it has tried, only how many runs it has made.
+        self.space.coverage.get(Coverage::RUNS, strategy).tried < items.len() as u64
+            && items.iter().any(|item| !self.dealer.has_dealt(group, item))
     }
 
     fn has_room_for_full_load(&self) -> bool {

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use rand::Rng as _;
 use squall_nemeses::{Length, PhaseSpec, Theme};
-use squall_results::Coverage;
 
 use super::{Strategy, Turn};
 use crate::hunt::space::Space;
@@ -53,11 +52,9 @@ impl Strategy for Scenarios {
     /// Whether the hunt is still on its first pass through the patterns, and the system is so quick that the pass takes
     /// only seconds.
     fn is_urgent(&self, turn: &Turn<'_>) -> bool {
-        // A resumed hunt does not remember which patterns it has tried, only how many runs it has made.
-        let runs = turn.space.coverage.get(Coverage::RUNS, self.name()).tried;
+        let patterns = Vec::from_iter(Theme::patterns().map(|theme| card(&theme).0));
         turn.space.calibration.interval() <= FIRST_PASS_INTERVAL
-            && runs < Theme::patterns().count() as u64
-            && Theme::patterns().any(|theme| !turn.dealer.has_dealt(THEMES, &card(&theme).0))
+            && turn.is_first_pass(self.name(), THEMES, &patterns)
     }
 }
 
