@@ -12,8 +12,8 @@ impl Strategy for OnSingleNode {
     }
 
     fn share(&self, space: &Space<'_>) -> Option<f64> {
-        // Such a run costs about a third of one on a cluster.
-        let share = if space.is_replicated() { 5.0 } else { 2.5 };
+        // Such a run costs about a third of one on a cluster, and has the highest yield on known bugs.
+        let share = if space.is_replicated() { 12.0 } else { 2.5 };
         (space.single_node != SingleNode::Never && space.has_faults_for(1)).then_some(share)
     }
 
