@@ -10,9 +10,9 @@
 //! its start; one that writes format 1 refuses a newer log.
 //!
 //! A crash can tear the last write, so a file may end in a record that is cut short or has unwritten sectors. That
-//! record was never acknowledged, and is truncated. Any other damaged record, and one that is followed by an intact one,
-//! must once have been complete. That is disk corruption, and the node refuses to start rather than forget what it
-//! acknowledged.
+//! record was never acknowledged, and is truncated. A damaged record that does not look like this, or that is followed
+//! by an intact one, must once have been complete. That is disk corruption, and the node refuses to start rather than
+//! forget what it acknowledged.
 //!
 //! A checkpoint record, which replaces all others, is written to a new file, fsynced, and renamed over the old one. The
 //! whole log is rewritten in the same way at each start.
@@ -20,6 +20,7 @@
 use crate::catalog::{BugKind, Bugs};
 use crate::protocol::{RECOVERY_ADVICE, Record};
 use anyhow::{Context, Result, bail};
+use serde::de::IgnoredAny;
 use std::fs::{File, OpenOptions};
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -257,7 +258,7 @@ fn read(format: Format, bytes: &[u8], replay: Replay<'_>) -> Result<usize> {
              torn write. {RECOVERY_ADVICE}"
         );
     }
-    if !is_torn(format, bytes, at) {
+    if !is_torn(bytes, at) {
         bail!(
             "the record at byte {at} is damaged, but complete, so this is not a torn write. {RECOVERY_ADVICE}"
         );
@@ -265,15 +266,22 @@ fn read(format: Format, bytes: &[u8], replay: Replay<'_>) -> Result<usize> {
     Ok(at)
 }
 
-/// Whether a write that did not finish can have left the bytes from `at` on, which begin with no intact record.
-fn is_torn(format: Format, bytes: &[u8], at: usize) -> bool {
-    let Some((header, payload)) = bytes[at..].split_at_checked(HEADER_BYTES) else { return true };
-    let length = u32::from_le_bytes([header[4], header[5], header[6], header[7]]) as usize;
-    let has_wrong_length = header[8..] == format.checksum(at, &(payload.len() as u32).to_le_bytes(), payload);
-    let is_cut_short = header.starts_with(&MARK) && length > payload.len() && !has_wrong_length;
+/// Whether a write that did not finish can have left the bytes from `at` on, which begin with no intact record. Up to
+/// their first unwritten sector, they must then be the beginning of a record.
+fn is_torn(bytes: &[u8], at: usize) -> bool {
     let (first, others) = bytes[at..].split_at((SECTOR_BYTES - at % SECTOR_BYTES).min(bytes.len() - at));
-    let is_unwritten = |sector: &[u8]| sector.iter().all(|&byte| byte == 0);
-    is_cut_short || is_unwritten(first) || others.chunks(SECTOR_BYTES).any(is_unwritten)
+    let sectors = [first].into_iter().chain(others.chunks(SECTOR_BYTES));
+    let written: usize = sectors.take_while(|it| it.iter().any(|&byte| byte != 0)).map(<[u8]>::len).sum();
+    let Some((header, payload)) = bytes[at..at + written].split_at_checked(HEADER_BYTES) else { return true };
+    let length = u32::from_le_bytes([header[4], header[5], header[6], header[7]]) as usize;
+    // The length may be damaged too, so the payload must confirm that it is incomplete.
+    header.starts_with(&MARK) && length > payload.len() && is_unfinished_json(payload)
+}
+
+fn is_unfinished_json(text: &[u8]) -> bool {
+    // The beginning of a number can be a whole number, or a syntax error.
+    let end = text.iter().rposition(|byte| !b"0123456789+-.eE".contains(byte)).map_or(0, |last| last + 1);
+    serde_json::from_slice::<IgnoredAny>(&text[..end]).is_err_and(|error| error.is_eof())
 }
 
 /// CRC-32 as in zlib and Ethernet (reflected polynomial 0xEDB88320).
@@ -386,6 +394,40 @@ mod tests {
             flipped[at] ^= 1 << bit;
             assert!(read(Format::One, &flipped, &mut |_| Ok(())).is_err(), "byte {at} bit {bit}");
         }
+    }
+
+    #[test]
+    fn a_length_beyond_the_end_of_the_file_does_not_hide_other_damage() {
+        let (bytes, begins) = (file(2), [file(0).len(), file(1).len()]);
+        let flips = (begins[1]..bytes.len()).flat_map(|at| (0..8).map(move |bit| (at, bit)));
+        for (begin, (at, bit)) in flips.flat_map(|flip| begins.map(|begin| (begin, flip))) {
+            let mut flipped = bytes.clone();
+            flipped[at] ^= 1 << bit;
+            flipped[begin + 7] |= 0x40;
+            // Only a change to the structure of the last payload can make it look unfinished.
+            let is_structure = at >= begins[1] + HEADER_BYTES && b"{}\":".contains(&bytes[at])
+                || b"{[\"\\".contains(&flipped[at]);
+            let is_refused = read(Format::One, &flipped, &mut |_| Ok(())).is_err();
+            assert!(is_refused || begin == begins[1] && is_structure, "record {begin} byte {at} bit {bit}");
+        }
+    }
+
+    #[test]
+    fn damage_before_a_torn_record_is_refused() {
+        let (bytes, second) = (file(2), file(1).len());
+        for at in MAGIC.len()..second {
+            for zeros in [0, 2 * SECTOR_BYTES] {
+                let mut damaged = [&bytes[..bytes.len() - 1], &vec![0; zeros]].concat();
+                damaged[at] ^= 0x40;
+                assert!(read(Format::One, &damaged, &mut |_| Ok(())).is_err(), "byte {at}, {zeros} zeros");
+            }
+        }
+    }
+
+    #[test]
+    fn every_beginning_of_a_json_value_is_unfinished() {
+        let text = r#"{"a":[-1.5e+10,0,true,false,null,{}],"é\u00e9\"\\":"1e"}"#.as_bytes();
+        assert!((0..text.len()).all(|end| is_unfinished_json(&text[..end])) && !is_unfinished_json(text));
     }
 
     #[test]
