@@ -63,9 +63,17 @@ fn shrink_continues_the_trials_of_a_hunt_and_reduces_the_nodes() {
     if !has(&["python3"]) {
         return;
     }
-    let folder = with_bugs("lose lose");
-    let hunted = folder.squall_once(&format!("hunt {FLAGS} --nodes 2 -n pause --interval 100ms -j 2 --json"));
-    let trials = &hunted.code(1).json()["findings"][0]["inquiries"][0];
+    let hunt = |_| {
+        let folder = with_bugs("lose lose");
+        let command = format!("hunt {FLAGS} --nodes 2 -n pause --interval 100ms -j 2 --json");
+        let findings = folder.squall_once(&command).code(1).json()["findings"].take();
+        // `shrink` would seek the other finding, since the first run is its example.
+        (findings.as_array().unwrap().len() == 1).then_some((folder, findings))
+    };
+    let (folder, findings) = squall_testkit::tries(0..3, "the first run also had a stale read")
+        .find_map(hunt)
+        .expect("a hunt with one finding");
+    let trials = &findings[0]["inquiries"][0];
     assert!(trials["trials"].as_u64() > Some(0), "{trials:#}");
     let said =
         folder.squall_once(&format!("shrink {} -j 2 --json", trials["origin"]["run"].as_str().unwrap()));
