@@ -144,7 +144,8 @@ fn description(arg: &clap::Arg) -> String {
         if !choices.is_empty() && !spelling(arg).contains('|') {
             text = format!("{text}. One of {}", choices.join(", "));
         }
-        if let Some(default) = arg.get_default_values().first() {
+        // The help of such an argument may name its default itself.
+        if let Some(default) = arg.get_default_values().first().filter(|_| !text.contains(" by default")) {
             text = format!("{text}. Default: `{}`", default.to_string_lossy());
         }
     }
@@ -152,13 +153,13 @@ fn description(arg: &clap::Arg) -> String {
 }
 
 /// The sections of a command and of its subcommands. Arguments that are described in `of_test` are only named.
-fn sections(command: &clap::Command, path: &str, of_test: &[String]) -> String {
+fn sections(command: &clap::Command, path: &str, of_test: &[&clap::Arg]) -> String {
     let about = command.get_about().map(ToString::to_string).unwrap_or_default();
     let mut text = format!("\n## {path}\n\n{}.\n", about.trim_end_matches('.'));
     let (mut items, mut shared) = (String::new(), Vec::new());
     for arg in command.get_arguments().filter(|arg| !arg.is_hide_set()) {
-        if path != "squall test" && of_test.contains(&item(arg)) {
-            shared.push(format!("`{}`", spelling(arg)));
+        if path != "squall test" && of_test.iter().any(|other| item(other) == item(arg)) {
+            shared.push(name(arg));
         } else {
             items += &item(arg);
         }
@@ -166,13 +167,24 @@ fn sections(command: &clap::Command, path: &str, of_test: &[String]) -> String {
     if !items.is_empty() {
         text = format!("{text}\n{items}");
     }
-    if !shared.is_empty() {
+    let others: Vec<String> =
+        of_test.iter().map(|arg| name(arg)).filter(|name| !shared.contains(name)).collect();
+    if others.len() < shared.len() {
+        text = format!(
+            "{text}\nThe flags of [squall test](#squall-test) apply too, except {}.\n",
+            others.join(", ")
+        );
+    } else if !shared.is_empty() {
         text = format!("{text}\nAs in [squall test](#squall-test): {}.\n", shared.join(", "));
     }
     for sub in command.get_subcommands().filter(|sub| !sub.is_hide_set()) {
         text += &sections(sub, &format!("{path} {}", sub.get_name()), of_test);
     }
     text
+}
+
+fn name(arg: &clap::Arg) -> String {
+    format!("`{}`", arg.get_long().map_or_else(|| spelling(arg), |long| format!("--{long}")))
 }
 
 fn item(arg: &clap::Arg) -> String {
@@ -186,7 +198,7 @@ fn the_reference_has_every_command_and_flag() {
         Most flags can be set by [an environment variable or in a file](../guide/CI.md#other-ci-systems).\n";
     let command = args::command();
     let test = command.find_subcommand("test").expect("the command `test`");
-    let of_test: Vec<String> = test.get_arguments().filter(|arg| !arg.is_hide_set()).map(item).collect();
+    let of_test: Vec<_> = test.get_arguments().filter(|arg| !arg.is_hide_set()).collect();
     let made = format!("{HEAD}{}", sections(&command, "squall", &of_test));
     pages::assert_generated("reference/COMMANDS.md", &made, "-p squall --lib cli::documented");
 }

@@ -141,6 +141,8 @@ mod tests {
             let cells = cells.map(|cell| match cell {
                 Yes => "yes".to_owned(),
                 Partly(how) => format!("yes, {how}"),
+                // The text above the table gives this reason once.
+                No(_) if cell == NOT_STARTED => "no".to_owned(),
                 No(why) => format!("no: {why}"),
             });
             table += &format!("| {name} | {} |\n", cells.join(" | "));
