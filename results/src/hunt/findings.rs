@@ -1,4 +1,13 @@
 //! Groups the violations of a hunt into findings, and compares them with what was known before.
+//!
+//! - A run joins an established finding if it has the same anomaly, and the needed faults came at any time before it. A
+//!   power failure also counts as a kill.
+//! - A run joins a guessed finding with the same anomaly if all of the finding's faults were active at the anomaly or
+//!   up to 2 s before. Only writes lost after a power failure or file damage stay separate.
+//! - A run that ends at a missing element cannot tell a lost write from a stale read. Unless a fault may have lost
+//!   data, it joins a new finding of stale reads, and its trials go on to the final reads.
+//! - A finding of writes lost in a kill, a power failure or file damage includes the other anomalies that the loss
+//!   explains.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

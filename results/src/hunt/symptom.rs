@@ -1,4 +1,13 @@
 //! Decides whether a run shows the same violation. Findings, known findings, trials, `rerun` and `shrink` all ask here.
+//!
+//! Doubtful cases depend on what a violation is compared with:
+//!
+//! - One run, in trials, `rerun` and `shrink`: the error line must be equal, apart from numbers. A stale read also
+//!   counts if that run ended too early to tell its lost write from one.
+//! - A new finding: the error line must contain the finding's. Another anomaly counts if the finding's lost writes
+//!   explain it, or if it is a lost write that may be one of the finding's stale reads.
+//! - A known finding: the error line must contain the entry's, if it has one. Another anomaly counts if the entry's
+//!   lost writes explain it.
 
 use super::signature::{log_matches, without_numbers};
 use super::{Cause, Signature};

@@ -1,5 +1,21 @@
 //! Gathers the new findings that the hunt's evidence attributes to one defect. One of them leads, and the others are
 //! its *variants*. A variant keeps its own signature, so that a known finding never accepts more than was seen.
+//!
+//! There are four cases:
+//!
+//! - Trials have shown that a mere delay causes the anomaly. A network fault, a pause, a kill or a change of members
+//!   also makes a node late, so the findings of that anomaly which need only such faults are one. Writes that are lost
+//!   after a kill stay apart.
+//! - Most runs of a finding also show an earlier one with a related anomaly, and no trials have told them apart. Both
+//!   show operations in a wrong order, as `lost-update` and `G-single` do, or both a value that no successful operation
+//!   wrote.
+//! - One fault at a call has several symptoms, such as two broken rules. The conflicts of one caller count as one
+//!   fault, and so do the kills of one callee.
+//! - Faults at calls have one symptom, and nothing tells them apart: they hit the same call, or only one is in the
+//!   trace of the failing action, or one finding is a guess whose runs all had the fault of the other. If a rule also
+//!   breaks without faults, only a fault in the trace is a finding of its own.
+//!
+//! Other findings with a log line, a rule, a crash point or a call are never variants.
 
 use std::collections::BTreeSet;
 

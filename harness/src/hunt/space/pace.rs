@@ -1,4 +1,8 @@
 //! Learns how many actions a second an application finishes, so that a hunt accuses no queue of a backlog of its own.
+//!
+//! If a rule is of the kind `eventually`, a backlog may take only a share of its time, and full load is only a burst.
+//! Actions keep their `--op-timeout`. Once an action has failed in a run that left others out, all runs have all
+//! actions.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -1,4 +1,12 @@
 //! A record of the packets that reached the switch, and of the fate of each.
+//!
+//! In JSON, a record has these fields:
+//!
+//! - `unix_ns`, `from`, `to`: when the switch handled the packet, and the names of both nodes.
+//! - `fate`, `delay_us`: its outcome, and the delay that was drawn for it.
+//! - `protocol`, `ports`: the number of the IP protocol, and the source and destination ports; null where there are
+//!   none.
+//! - `bytes`, `head`: the length of the Ethernet frame, and its first 128 bytes in hex.
 
 use std::collections::VecDeque;
 use std::time::{Duration, SystemTime};

@@ -1,4 +1,16 @@
 //! The trials of the faults that the traces point to.
+//!
+//! Each suspect is tried alone in a short run. If the first is innocent, the faults are halved as well.
+//!
+//! - A fault that is again in the trace of the failing action is established by one clean run without it. This requires
+//!   that at most one action in five had it, or that the rule has held for 100 actions in other runs, and that the rule
+//!   names no more undisturbed actions than there were faults. Earlier runs in which the rule held can serve as the
+//!   clean run.
+//! - Any other suspect must show the violation in two of two trials, or in three, and needs the usual number of clean
+//!   runs.
+//! - Several bugs can break one rule in one run. With `--keep-going`, up to six more faults therefore get one trial
+//!   each: those of the other actions that the rule names and, for a rule of the kind `eventually`, those of unfinished
+//!   actions.
 
 use std::ops::ControlFlow;
 

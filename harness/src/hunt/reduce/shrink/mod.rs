@@ -2,6 +2,11 @@
 //!
 //! It repeats the run, names its pauses, makes the trials, counts how often the smallest test shows the violation, and
 //! for a deterministic run finds the moment that decided it.
+//!
+//! An ordinary test with fewer nodes, clients, keys or repetitions must show the violation twice, or a much rarer test
+//! would often be accepted. Each test gets the seed of the last trial with the violation, and then fresh ones. A
+//! smaller deterministic test gets at least eight, because its history differs from the first fault that it lacks. A
+//! trial that ends at another violation decides nothing, and later trials go on after their first violation.
 
 mod branches;
 mod pauses;

@@ -1,4 +1,15 @@
 //! The faults of the sweep: those that can make a difference at each call, their order, and their lengths.
+//!
+//! A *change* is a commit, or a write outside a transaction. The order is:
+//!
+//! 1. Changes get lost requests and replies, errors and duplicates.
+//! 2. Changes get a kill of the caller after the reply or of a third-party callee, and a pause if there is a lease.
+//! 3. Reads get a reply that is held while other actions pass.
+//! 4. Changes get a kill before the request.
+//! 5. Reads get a lost request or an error, and statements in a transaction only a conflict.
+//! 6. From here on, the calls of retries and recoveries, and changes outside any trace, get the faults above.
+//! 7. Changes and reads get silences, and changes also delays and pauses.
+//! 8. Other calls outside any trace, and those that set up connections, get the faults of reads.
 
 use squall_checkers::history::RemoteCall;
 use squall_checkers::history::call_acts::{CallError, Deed};
