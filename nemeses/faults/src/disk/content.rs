@@ -197,14 +197,12 @@ impl Content {
         if data { Some(at).filter(|&at| at < self.size) } else { Some(at.min(self.size)) }
     }
 
-    /// Whether saving the content changes the file's size or its blocks on disk, which takes a commit of the journal.
-    pub(super) fn changes_layout(&self) -> bool {
+    /// Whether saving the content changes the file's blocks on disk, which takes a commit of the journal.
+    pub(super) fn changes_blocks(&self) -> bool {
         let is_written = |page: Option<&Page>| page.is_some_and(|page| !Arc::ptr_eq(page, &ZEROS));
-        self.saved_size != self.size
-            || self
-                .unsaved
-                .iter()
-                .any(|(page, saved)| is_written(saved.as_ref()) != is_written(self.pages.get(page)))
+        self.unsaved
+            .iter()
+            .any(|(page, saved)| is_written(saved.as_ref()) != is_written(self.pages.get(page)))
     }
 
     /// fsync: makes the content durable, except for pages whose earlier fsync failed. Returns whether anything was

@@ -250,8 +250,11 @@ fn the_disk_keeps_what_ext4_guarantees_and_can_lose_what_ext4_loses() {
     let (bench, rng) = (Bench::new(), &mut ChaCha8Rng::seed_from_u64(long.unwrap_or(0)));
     let random = |_| Vec::from_iter((0..rng.random_range(2..12)).map(|_| random_step(rng)));
     let unsynced = vec![Step::Rename("x/a", "x/d"), Step::Write("x/b", 10, 0), Step::Fdatasync("x/b")];
+    // The new size is committed before the rename, so the fdatasync has nothing to commit.
+    let grown =
+        vec![Step::Append("y/c"), Step::SyncFolder("y"), Step::Rename("y/c", "x/d"), Step::Fdatasync("x/d")];
     let sequences =
-        Vec::from_iter((1..if long.is_some() { 2_000 } else { 30 }).map(random).chain([unsynced]));
+        Vec::from_iter((2..if long.is_some() { 2_000 } else { 30 }).map(random).chain([unsynced, grown]));
     let mut losses = 0;
     for (steps, seed) in sequences.iter().zip(0..) {
         let (done, written, on_ext4) = ext4.crash_after(steps);

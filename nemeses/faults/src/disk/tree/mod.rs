@@ -30,7 +30,7 @@ pub(super) struct Tree {
     touched: BTreeSet<u64>,
     /// The last inode whose creation is on disk.
     last_committed: u64,
-    /// Files whose size is changed by the next commit.
+    /// Files that were resized since the last commit, also by a write.
     resized: BTreeSet<u64>,
     /// Pages in use, of all files.
     pages: u64,
@@ -284,8 +284,11 @@ impl Tree {
         let now = SystemTime::now();
         (inode.attributes.modified, inode.attributes.changed) = (now, now);
         let Body::File(content) = &mut inode.body else { return Err(Errno::EINVAL) };
-        let before = content.pages();
+        let (before, size) = (content.pages(), content.size());
         let done = act(content);
+        if content.size() != size {
+            self.resized.insert(file);
+        }
         self.pages = self.pages + content.pages() - before;
         Ok(done)
     }
@@ -318,7 +321,7 @@ impl Tree {
             || what == Synced::All && self.touched.contains(&number);
         let (commits, has_written) = match self.inodes.get_mut(&number) {
             Some(Inode { body: Body::File(content), .. }) => {
-                (is_in_journal || content.changes_layout(), content.save())
+                (is_in_journal || content.changes_blocks(), content.save())
             }
             _ => (true, false),
         };
