@@ -26,6 +26,10 @@ pub(crate) fn separator(line: &[u8]) -> Option<u8> {
 
 /// Like `separator`, but honours the column names given by the user.
 pub(crate) fn separator_with(line: &[u8], options: &ReadOptions) -> Option<u8> {
+    // The strings of a list in a JSON or EDN event look like cells.
+    if line.iter().find(|byte| !b"[( \t".contains(byte)) == Some(&b'{') {
+        return None;
+    }
     SEPARATORS.into_iter().find(|&separator| {
         let has = |role| {
             let mut cells = line.split(|&byte| byte == separator).map(String::from_utf8_lossy);
@@ -170,6 +174,16 @@ mod tests {
             ops(semicolon),
             ["invoke", "ok"].map(|kind| format!("3\t{kind}\twrite\t[\"x\",\"some text\"]"))
         );
+    }
+
+    /// Regression: an event whose value had the names of columns was taken for a header.
+    #[test]
+    fn an_event_is_no_header() {
+        let event = r#"{"process":0,"type":"invoke","f":"write","value":["a","type","f","b"]}"#;
+        for text in [event.to_owned(), format!("[ {event} ]")] {
+            assert_eq!(read(text.as_bytes(), "h").unwrap().history.len(), 1, "{text}");
+        }
+        assert_eq!(ops("(row),process,type,f\n1,0,invoke,read").len(), 1);
     }
 
     #[test]

@@ -177,7 +177,9 @@ fn line_moved(random: &mut Random, bytes: &mut Vec<u8>) {
 fn alone(entry: &CheckerEntry, facts: &Facts, witness: &History) -> (String, Valid) {
     let mut text = Vec::new();
     write_jsonl(witness, &mut text).unwrap();
-    let read = read_in(&text[..], "witness", None).unwrap_or_else(|e| panic!("{}: {e}", entry.name)).history;
+    let read = read_in(&text[..], "witness", None)
+        .unwrap_or_else(|e| panic!("{}: {e}\n{}", entry.name, String::from_utf8_lossy(&text)))
+        .history;
     let budget = Budget::default().time(TIME_CAP).memory_bytes(MEMORY_CAP);
     (String::from_utf8_lossy(&text).into_owned(), (entry.build)(facts).check_within(&read, &budget).valid)
 }
