@@ -1,14 +1,19 @@
-//! Constant contents for the files of `/proc` that tell how busy the machine is. Servers size their caches by them, and
+//! Steady contents for the files of `/proc` that tell how busy the machine is. Servers size their caches by them, and
 //! their mere length changes the number of calls that read them.
 
+use std::os::fd::OwnedFd;
 use std::path::Path;
 use std::sync::OnceLock;
 
+use nix::sys::uio::pread;
 use squall_node::procfs;
 use squall_node::supervision::EPOCH_UNIX_S;
 
 /// The uptime of the machine at the start of a run.
 pub(crate) const BOOTED_S: u64 = 100_000;
+
+/// The width of the ids in `mountinfo`.
+const ID_DIGITS: usize = 7;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Statistics {
@@ -81,4 +86,38 @@ impl Statistics {
             }),
         }
     }
+}
+
+/// Whether an open file is the `mountinfo` of a process or a thread.
+pub(crate) fn is_mount_table(path: &Path, process: &procfs::Process) -> bool {
+    let is_in_proc =
+        || std::fs::read_link(process.path("root")).is_ok_and(|root| path.starts_with(root.join("proc")));
+    path.ends_with("mountinfo") && is_in_proc()
+}
+
+/// An open `mountinfo`, with leading zeros in the ids of mounts, devices and peer groups. These ids grow with the
+/// mounts of the whole machine, and their length changes when a JVM compiles the code that parses them.
+pub(crate) fn padded_mounts(file: &OwnedFd) -> nix::Result<Vec<u8>> {
+    let (mut table, mut part) = (Vec::new(), [0; 8192]);
+    while let length @ 1.. = pread(file, &mut part, table.len() as i64)? {
+        table.extend(&part[..length]);
+    }
+    let pad = |line: &[u8]| {
+        let mut words = Vec::from_iter(line.split(|&byte| byte == b' ').map(<[u8]>::to_vec));
+        // The root, the mount point and the options are the fields 3 to 5.
+        let ids = words
+            .iter_mut()
+            .take_while(|word| **word != b"-")
+            .enumerate()
+            .filter(|(at, _)| !(3..6).contains(at));
+        for (_, word) in ids {
+            let digits = word.iter().rev().take_while(|byte| byte.is_ascii_digit()).count();
+            if (1..ID_DIGITS).contains(&digits) {
+                let at = word.len() - digits;
+                word.splice(at..at, vec![b'0'; ID_DIGITS - digits]);
+            }
+        }
+        words.join(&b' ')
+    };
+    Ok(Vec::from_iter(table.split(|&byte| byte == b'\n').map(pad)).join(&b'\n'))
 }

@@ -11,7 +11,7 @@ use nix::sys::uio::{RemoteIoVec, process_vm_readv, process_vm_writev};
 use nix::unistd::Pid;
 use squall_node::procfs::{Fields, Process};
 
-use crate::statistics::Statistics;
+use crate::statistics::{Statistics, is_mount_table};
 use crate::sys;
 
 /// The major and minor number of `/dev/fuse`.
@@ -32,6 +32,8 @@ pub(crate) enum Descriptor {
     Random,
     /// A file of `/proc` whose contents are replaced.
     Statistics(Statistics),
+    /// The file `mountinfo` in `/proc`.
+    Mounts,
     /// A file that is always ready.
     File,
 }
@@ -141,6 +143,7 @@ impl Tid {
                 Ok((libc::S_IFCHR, [1, 8 | 9])) => Descriptor::Random,
                 Ok((libc::S_IFCHR, [1, _] | FUSE_DEVICE)) => Descriptor::File,
                 Ok((libc::S_IFCHR | libc::S_IFIFO, _)) => pollable(),
+                _ if is_mount_table(&link, &self.procfs()) => Descriptor::Mounts,
                 _ => Statistics::at(&link, &self.procfs()).map_or(Descriptor::File, Descriptor::Statistics),
             },
         })

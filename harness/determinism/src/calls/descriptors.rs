@@ -144,7 +144,7 @@ fn poll_all(world: &mut World, thread: Tid, asked: &[(i32, PollFlags)]) -> (Vec<
     let mut wait = Wait::default();
     let mut poll_one = |&(number, events): &(i32, PollFlags)| match world.open_files.kind(thread, number) {
         _ if number < 0 => PollFlags::empty(),
-        Ok(Descriptor::File | Descriptor::Random | Descriptor::Statistics(_)) => {
+        Ok(Descriptor::File | Descriptor::Random | Descriptor::Statistics(_) | Descriptor::Mounts) => {
             events & (PollFlags::POLLIN | PollFlags::POLLOUT)
         }
         Ok(_) => copy(world, thread, number).map_or(PollFlags::POLLNVAL, |descriptor| {

@@ -18,8 +18,8 @@ use super::{
     Entry, Handled, Interruption, Next, Outcome, Then, Wait, entries, notifiers, refuse, restarted, sockets,
 };
 use crate::state::{Call, Progress, World};
-use crate::sys;
 use crate::tracee::{Descriptor, Tid};
+use crate::{statistics, sys};
 
 /// The most bytes that one call receives from a random device.
 const RANDOM_MAX: u64 = 1 << 25;
@@ -136,6 +136,10 @@ fn read(world: &mut World, call: &Call) -> Handled {
         {
             return read_instead(call, &progress_of(world, call, kind)?.file, file.text().as_bytes());
         }
+        Descriptor::Mounts if message_flags(call).is_none() && !world.process_of(call.thread).is_squall => {
+            let file = &progress_of(world, call, kind)?.file;
+            return read_instead(call, file, &statistics::padded_mounts(file)?);
+        }
         Descriptor::Socket(inode) if world.notifiers.contains_key(&inode) => {
             return notifiers::read(world, call, inode);
         }
@@ -178,7 +182,7 @@ fn write(world: &mut World, call: &Call) -> Handled {
 fn transfer(world: &mut World, call: &Call, kind: Descriptor, events: PollFlags) -> Handled {
     let (is_read, is_tcp) = (events == PollFlags::POLLIN, sockets::find(world, kind).is_some());
     let never_blocks = match kind {
-        Descriptor::File | Descriptor::Random | Descriptor::Statistics(_) => true,
+        Descriptor::File | Descriptor::Random | Descriptor::Statistics(_) | Descriptor::Mounts => true,
         Descriptor::Pollable(_) => message_flags(call).is_some(),
         Descriptor::Socket(_) => has_flag(call, libc::MSG_DONTWAIT | libc::MSG_ERRQUEUE | libc::MSG_OOB),
     };

@@ -100,6 +100,25 @@ fn another_seed_gives_another_history_and_no_root_is_needed() {
     assert_ne!(run("1"), run("2"));
 }
 
+/// Regression: runs of ZooKeeper differed when other runs had made the ids of its mounts longer.
+#[test]
+fn the_table_of_mounts_has_the_true_ids_with_a_constant_width() {
+    let folder = Folder::new();
+    let script = "stat -c %d /tmp; dd if=/proc/self/mountinfo bs=100 status=none; sleep 99";
+    let process = format!("{{ name = 'p', argv = ['sh', '-c', '{script}'] }}");
+    folder.write(
+        "own.toml",
+        format!("nodes = 1\nload = [{{ name = 'wait', run = 'sleep 0.1' }}]\nprocess = [{process}]"),
+    );
+    folder.squall_once("test --deterministic -t own.toml --time-limit 2s --seed 1").code(0);
+    let log = folder.run().text("nodes/n1/p.log");
+    let (device, table) = log.split_once('\n').unwrap();
+    let mounts = Vec::from_iter(table.lines().map(|line| Vec::from_iter(line.split(' '))));
+    assert!(mounts.iter().all(|it| it[0].len() == 7 && it[1].len() == 7 && it.contains(&"-")), "{table}");
+    let tmp = mounts.iter().rfind(|mount| mount[4] == "/tmp").expect("a private /tmp");
+    assert_eq!(tmp[2], format!("0:{:07}", nix::sys::stat::minor(device.parse().unwrap())));
+}
+
 /// Regression: runs of MinIO differed, because it reads these files at its start.
 #[test]
 fn the_statistics_of_the_machine_are_constant_and_have_the_fields_of_the_real_ones() {
