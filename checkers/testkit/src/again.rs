@@ -33,6 +33,7 @@ pub fn in_namespaces(test: &str, ways: &[&[&str]], body: impl FnOnce()) {
 /// Re-runs the test with this full name in a virtual machine with Debian's cloud kernel and these extra programs.
 /// Reports the test as skipped if no such machine is available or `SQUALL_GUEST` is not set.
 pub fn in_guest(test: &str, programs: &[&str], body: impl FnOnce()) {
+    assert!(test.contains("guest"), "the runner recognizes such a test by its name");
     if is_guest() {
         return body();
     }

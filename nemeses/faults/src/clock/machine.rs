@@ -333,8 +333,8 @@ mod tests {
 
     /// Really sets the system clock, so it runs only in a virtual machine.
     #[test]
-    fn a_machine_reports_the_skewed_time() {
-        const TEST: &str = "clock::machine::tests::a_machine_reports_the_skewed_time";
+    fn a_guest_reports_the_skewed_time() {
+        const TEST: &str = "clock::machine::tests::a_guest_reports_the_skewed_time";
         in_guest(TEST, &[], || {
             let truth = TrueTime { day_ns: read(ClockId::CLOCK_REALTIME) - read(ClockId::CLOCK_BOOTTIME) };
             let near = |seen: f64, asked: f64| assert!((seen - asked).abs() < 2.0, "{seen} s, not {asked} s");

@@ -46,7 +46,11 @@ fn run() -> io::Result<Report> {
         return Err(io::Error::other(format!("no test matches {:?}", selection.filters)));
     }
     let mut report = Report::new();
-    schedule::run(tests, |ended| report.add(ended))?;
+    // Beside other tests, an emulated machine is so slow that the time-outs within it expire.
+    let (guests, others): (Vec<_>, Vec<_>) = tests.into_iter().partition(|test| test.name.contains("guest"));
+    for group in guests.into_iter().map(|guest| vec![guest]).chain([others]) {
+        schedule::run(group, |ended| report.add(ended))?;
+    }
     report.print();
     Ok(report)
 }
