@@ -128,7 +128,11 @@ fn the_readme_leads_the_builder_of_a_database_to_a_finding() {
 #[test]
 fn the_readme_leads_from_existing_tests_and_histories_to_a_finding() {
     if has(&["python3"]) {
-        follow("README.md", &section("README.md", "I have tests or histories already"));
+        // The repository may be below /tmp, of which nodes see only the folder in which squall was started.
+        let folder = Folder::new();
+        in_shell(folder.command("sh"), "mkdir harness && cp -R \"$CLONE/harness/examples\" harness").code(0);
+        let text = section("README.md", "I have tests or histories already").replace("$CLONE", "$PWD");
+        follow_in(&folder, || folder.command("sh"), "README.md", &text);
     }
 }
 
@@ -171,7 +175,7 @@ enum Needs {
 fn needs(named: &Named) -> Needs {
     let words: Vec<&str> = named.words.iter().map(String::as_str).collect();
     let is_placeholder = |word: &&str| *word == "…" || word.chars().all(|c| c.is_ascii_uppercase());
-    let reader = ["--env", "--running", "--replay", "--schedule", "--seed"];
+    let reader = ["--env", "--running", "--replay", "--schedule", "--seed", "--bin", "--test"];
     let target = words.iter().position(|word| *word == "-t").map_or("refkv", |at| words[at + 1]);
     match words[..] {
         [_] if named.mentioned => Needs::More,
@@ -241,8 +245,8 @@ fn on_stored_runs(named: &Named) -> Option<String> {
     match words[..] {
         // These runs are valid, and a bug report needs an anomaly.
         ["export", .., "issue"] => None,
-        // It needs a deterministic run and waits for Ctrl-C, so `deterministic::findings` tests it.
-        ["rerun", _, "--hold-at", ..] => None,
+        // These need a deterministic run, so the module `deterministic` tests them.
+        ["rerun", _, "--hold-at" | "--from" | "--ordinary", ..] => None,
         ["rerun", run, ..] if !is_night() => Some(format!("rerun {run} --runs 1")),
         ["runs" | "serve", ..] | ["export" | "rerun", _, ..] | ["suite", "ci.toml", ..] => {
             Some(words.join(" ").replace("FORM", "csv"))

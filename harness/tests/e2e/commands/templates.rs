@@ -108,7 +108,7 @@ fn runs_on_one_store_have_their_own_keys_in_javascript() {
 #[test]
 fn runs_on_one_store_have_their_own_keys_in_java() {
     if squall_testkit::runs_long_tests() {
-        runs_have_their_own_keys_and_remove_them("java", "javac", "java Client.java");
+        runs_have_their_own_keys_and_remove_them("java", "javac", "java -cp classes Client");
     }
 }
 
@@ -130,6 +130,8 @@ fn runs_have_their_own_keys_and_remove_them(language: &str, program: &str, toy: 
         folder.squall(&format!("new client --lang {language} -w {workload}")).code(0);
         if language == "go" {
             ended(folder.command("go").args(["build", "client.go"])).code(0);
+        } else if language == "java" {
+            ended(folder.command("javac").args(["-d", "classes", "Client.java"])).code(0);
         }
         let text = fs::read_to_string(folder.path().join("system.toml")).unwrap();
         folder.write("system.toml", text.replace("\"client.py", "\"{folder}/client.py"));

@@ -96,7 +96,10 @@ impl Visit<'_> {
         let plain = ended(&mut (self.test)("--dry-run --json")).code(0).json();
         for (feature, cell) in column(environment) {
             println!("{feature}: {cell}");
-            let reason = cell.strip_prefix("no: ");
+            let reason = match cell {
+                "no" => Some("that needs a system that squall has started"),
+                _ => cell.strip_prefix("no: "),
+            };
             assert_eq!(plain["without"][feature].as_str(), reason, "{feature}");
             let files = with_false_rule(feature);
             match reason {
