@@ -13,21 +13,22 @@ pub(super) fn installed_or_skip(version: &str) -> Option<String> {
 }
 
 /// Lets a cluster of three grow, and then plays the other procedures.
-fn plays_all(args: &str, seconds: u32, others: &[&str]) {
+fn plays_all(folder: &Folder, args: &str, seconds: u32, others: &[&str]) {
     let faults = [&["membership", "membership@n1", "replace@n2"], others].concat();
-    plays(&Folder::new(), &format!("{args} --members 3 --nodes 4 --time-limit {seconds}s"), &faults);
+    plays(folder, &format!("{args} --members 3 --nodes 4 --time-limit {seconds}s"), &faults);
 }
 
 #[test]
 fn etcd_follows_its_procedures() {
     let Some(old) = installed_or_skip("etcd-3.4.3").filter(|_| has_file("/usr/bin/etcd")) else { return };
-    plays_all(&format!("-t etcd -w set --versions {old},/usr/bin"), 50, &["upgrade"]);
+    plays_all(&Folder::new(), &format!("-t etcd -w set --versions {old},/usr/bin"), 50, &["upgrade"]);
 }
 
 #[test]
 fn zookeeper_follows_its_procedures() {
     if runs_long_tests() && has(&["java"]) && has_file(ZOOKEEPER_JAR) {
         plays_all(
+            &Folder::new(),
             &format!("-t zookeeper -w set --versions {ZOOKEEPER_JAR},{ZOOKEEPER_JAR}"),
             40,
             &["upgrade"],
@@ -49,7 +50,12 @@ fn redis_cluster_follows_its_procedures() {
     let Some((old, new)) = installed_or_skip("redis-7.0.12").zip(installed_or_skip("redis-7.2.11")) else {
         return;
     };
-    plays_all(&format!("-t redis-cluster -w set --versions {old},{new}"), 90, &["leader", "upgrade"]);
+    plays_all(
+        &Folder::new(),
+        &format!("-t redis-cluster -w set --versions {old},{new}"),
+        90,
+        &["leader", "upgrade"],
+    );
 }
 
 /// Regression test: the new node never joined if its predecessor's removal had interrupted a reshard.
@@ -76,7 +82,7 @@ fn rabbitmq_follows_its_procedures() {
     else {
         return;
     };
-    plays_all(&format!("-t rabbitmq -w queue --versions {old},{new}"), 180, &["upgrade"]);
+    plays_all(&Folder::new(), &format!("-t rabbitmq -w queue --versions {old},{new}"), 180, &["upgrade"]);
 }
 
 #[test]
@@ -85,12 +91,31 @@ fn mongodb_follows_its_procedures() {
     else {
         return;
     };
-    plays_all(&format!("-t mongodb -w set --versions {old},{new}"), 60, &["leader", "upgrade"]);
+    plays_all(
+        &Folder::new(),
+        &format!("-t mongodb -w set --versions {old},{new}"),
+        60,
+        &["leader", "upgrade"],
+    );
 }
 
 #[test]
 fn galera_follows_its_procedures() {
     if runs_long_tests() && has(&["mariadbd", "rsync"]) && has_file("/usr/lib/galera/libgalera_smm.so") {
-        plays_all("-t galera -w set -o sync-wait=7 --versions /usr/sbin,/usr/sbin", 120, &["upgrade"]);
+        // With the file's short time-outs, a busy machine breaks the first state transfer, which disables the donor.
+        let folder = Folder::new();
+        let target = include_str!("../../../../targets/systems/galera.toml");
+        let short = "evs.suspect_timeout=PT2S;evs.inactive_timeout=PT5S";
+        assert!(target.contains(short));
+        folder.write(
+            "patient.toml",
+            target.replace(short, "evs.suspect_timeout=PT15S;evs.inactive_timeout=PT30S"),
+        );
+        plays_all(
+            &folder,
+            "-t patient.toml -w set -o sync-wait=7 --versions /usr/sbin,/usr/sbin",
+            120,
+            &["upgrade"],
+        );
     }
 }
