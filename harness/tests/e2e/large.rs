@@ -156,7 +156,8 @@ fn every_design_keeps_its_promise_on_large_clusters() {
             let args =
                 format!("--nodes {nodes} -o design={design} -n partition,kill --interval 2s --time-limit 8s");
             println!("{args}");
-            faults_of_valid(&folder, run(&folder, &args));
+            // A lock has one holder however many clients there are, so few of its operations are ok.
+            faults_of_valid(&folder, folder.repeated(&args, |_| true, |args| run(&folder, args)));
         }
     }
 }

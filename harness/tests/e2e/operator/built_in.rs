@@ -82,7 +82,10 @@ fn rabbitmq_follows_its_procedures() {
     else {
         return;
     };
-    plays_all(&Folder::new(), &format!("-t rabbitmq -w queue --versions {old},{new}"), 180, &["upgrade"]);
+    // Each step starts an Erlang VM, so a busy machine does not get through all procedures in one run.
+    let args = format!("-t rabbitmq -w queue --versions {old},{new}");
+    plays_all(&Folder::new(), &args, 180, &[]);
+    plays(&Folder::new(), &format!("{args} --nodes 3 --time-limit 20s"), &["upgrade"]);
 }
 
 #[test]

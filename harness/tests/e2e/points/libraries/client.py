@@ -126,14 +126,25 @@ def grpcio():
     return write
 
 
-def jetstream(timeout):
-    return wait(import_module("nats").connect("nats://server:7000", allow_reconnect=False)).jetstream(timeout=timeout)
+def nats():
+    return wait(import_module("nats").connect("nats://server:7000", allow_reconnect=False))
 
 
 def natspy():
     consumer()
-    stream = jetstream(0.3)
-    return lambda place, n: wait(stream.publish(place, b"%d" % n))
+    connection = nats()
+
+    # A request outlives its connection until it times out, and a busy machine would exceed a short time-out.
+    async def publish(place, n):
+        sent = asyncio.ensure_future(connection.jetstream(timeout=60).publish(place, b"%d" % n))
+        while not sent.done():
+            if connection.is_closed:
+                sent.cancel()
+                raise ConnectionError("closed")
+            await asyncio.sleep(0.001)
+        sent.result()
+
+    return lambda place, n: wait(publish(place, n))
 
 
 def channel():
@@ -186,7 +197,7 @@ def consumer():
             received[int(message.data)] += 1
             await message.ack()
 
-        stream = jetstream(10)
+        stream = nats().jetstream(timeout=10)
         wait(stream.add_stream(name="all", subjects=places))
         wait(stream.subscribe("*", stream="all", cb=note, manual_ack=True))
         return lambda: wait(asyncio.sleep(0.01))
