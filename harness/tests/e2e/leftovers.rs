@@ -28,7 +28,11 @@ impl Machine {
         Machine {
             interfaces: lines("/proc/self/net/dev", |line| Some(line.split_once(':')?.0.trim())),
             mounts: lines("/proc/self/mounts", |line| line.starts_with("squall ").then_some(line)),
-            scratch: ["/run", "/dev/shm", "/var/tmp"].iter().flat_map(|dir| names(Path::new(dir))).collect(),
+            scratch: ["/run", "/dev/shm", "/var/tmp"]
+                .iter()
+                .flat_map(|dir| names(Path::new(dir)))
+                .filter(|name| !is_folder_of_a_user(name))
+                .collect(),
         }
     }
 
@@ -51,6 +55,13 @@ impl Machine {
         let outside: Vec<_> = names(folder.path()).into_iter().filter(|name| name != "results").collect();
         assert!(outside.is_empty(), "files outside of the results: {outside:?}");
     }
+}
+
+/// Whether this is `squall-UID` or a cache `squall-NAME-UID`. All runs of a user share these folders, so a test that
+/// runs at the same time may create one.
+fn is_folder_of_a_user(name: &str) -> bool {
+    let words = Vec::from_iter(name.split('-'));
+    matches!(words[..], ["squall", user] | ["squall", _, user] if user.parse::<u32>().is_ok())
 }
 
 fn names(dir: &Path) -> Vec<String> {
