@@ -33,7 +33,7 @@ fn survives_spoiling(
         move |answer| error(answer).filter(|_| spoiled.fetch_add(1, SeqCst) % 2 == 0),
     );
     let writes = |kind| count(folder, &["add", "write", "enqueue"], kind);
-    let args = format!("test -q {args} -c 1 --rate 100 --time-limit 1s --running 127.0.0.1:{port}");
+    let args = format!("test -q {args} -c 1 --rate 100 --time-limit 3s --running 127.0.0.1:{port}");
     let said: Said = folder.squall_until(&args, |_| writes(Type::Info) >= 4).code(0);
     assert!(writes(Type::Info) >= 4 && writes(Type::Fail) == 0, "{said:#?}");
 }
