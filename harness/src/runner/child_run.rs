@@ -6,7 +6,7 @@ use std::process::Output;
 use std::time::Duration;
 
 use nix::sys::signal::Signal;
-use squall_checkers::history::{FinalRecovery, Obligation};
+use squall_checkers::history::{FinalRecovery, Obligation, Subject};
 use squall_checkers::{Anomaly, Judge, Valid, Verdict};
 use squall_results::{Run, Store, Totals};
 
@@ -149,6 +149,16 @@ impl ChildRun {
     /// Whether the run would have been valid if all its faults had been in force.
     pub(crate) fn lacks_only_faults(&self) -> bool {
         self.verdict(Valid::Unknown).is_some_and(Obligation::lacks_only_faults)
+    }
+
+    /// Whether the run found nothing wrong, but a kind of fault that it was asked for never took effect.
+    pub(crate) fn has_missed_a_fault(&self) -> bool {
+        let is_missed = |owed: &Obligation| owed.subject == Subject::Fault && owed.missing.is_some();
+        let has_warning = self.outcome.as_ref().is_ok_and(|outcome| !outcome.warnings.is_empty());
+        let valid_run = self.run.as_ref().filter(|_| has_warning && self.exit == Some(Exit::Valid));
+        let data = valid_run.and_then(|run| run.load().ok());
+        self.lacks_only_faults()
+            || data.is_some_and(|data| Obligation::all(&data.history).iter().any(is_missed))
     }
 
     /// Whether the system and its test have worked well enough to be judged, whether or not the faults did.

@@ -28,6 +28,8 @@ pub(super) struct Case {
     pub(super) finds: Vec<String>,
     /// The maximum number of runs.
     pub(super) runs: u32,
+    /// How many further runs may replace those in which a fault never took effect.
+    pub(super) spare_runs: u32,
     /// Whether to stop as soon as the anomaly has been found.
     pub(super) until_found: bool,
     /// Whether a valid run with a warning counts as a failure.
@@ -80,6 +82,16 @@ impl Case {
         let kinds = Vec::from_iter(anomalies.map(|anomaly| anomaly.kind.clone()).collect::<BTreeSet<_>>());
         let (seconds, warnings) =
             outcome.map_or((0.0, &[][..]), |outcome| (outcome.seconds, &outcome.warnings));
+        let said = match (&child.outcome, if kinds.is_empty() { warnings } else { &kinds }) {
+            (Err(error), _) => error.to_string(),
+            (Ok(outcome), []) => outcome.word.clone(),
+            (Ok(outcome), details) => format!("{} ({})", outcome.word, details.join(", ")),
+        };
+        // A run that is replaced is listed among the verdicts, but not counted.
+        if done.verdicts.len() < done.runs + self.spare_runs as usize && child.has_missed_a_fault() {
+            done.verdicts.push(said);
+            return;
+        }
         let is_wanted = |kind: &String| self.finds.iter().any(|find| find == ANY_ANOMALY || find == kind);
         let found = child.exit == Some(Exit::Invalid) && kinds.iter().any(is_wanted);
         let is_right = match self.finds.as_slice() {
@@ -110,11 +122,6 @@ impl Case {
             }
         }
         done.seconds = seconds;
-        let said = match (&child.outcome, if kinds.is_empty() { warnings } else { &kinds }) {
-            (Err(error), _) => error.to_string(),
-            (Ok(outcome), []) => outcome.word.clone(),
-            (Ok(outcome), details) => format!("{} ({})", outcome.word, details.join(", ")),
-        };
         if !is_right && !done.unexpected.contains(&said) {
             done.unexpected.push(said.clone());
         }
@@ -135,8 +142,9 @@ pub(super) fn redacted(words: &[String]) -> String {
 
 #[cfg(test)]
 mod tests {
+    use squall_checkers::history::{History, Obligation, Subject, write_jsonl};
     use squall_checkers::{Anomaly, Verdict};
-    use squall_results::RunData;
+    use squall_results::{Run, RunData};
 
     use super::*;
     use crate::{RunError, TestOutcome};
@@ -204,6 +212,32 @@ mod tests {
         let mut done = case.begin();
         case.add(&warned, &mut done);
         assert!(done.right && case.is_over(&done));
+    }
+
+    #[test]
+    fn a_spare_run_replaces_only_one_in_which_a_fault_never_took_effect() {
+        let folder = tempfile::tempdir().unwrap();
+        let run = Run::at(folder.path());
+        let tried = |code, kind, subject, spare_runs| {
+            let mut owed = Obligation::new(subject, "upgrade");
+            (owed.missing, owed.waived) = (Some("it never took effect".to_owned()), true);
+            let history = History::from_iter([Obligation::event(&[owed])]);
+            write_jsonl(&history, std::fs::File::create(run.history_path()).unwrap()).unwrap();
+            let mut missed = ChildRun { run: Some(run.clone()), ..output(code, kind, 1.0) };
+            missed.outcome.as_mut().unwrap().warnings.push("It never took effect.".into());
+            let case = Case { runs: 1, spare_runs, strict: true, ..Case::default() };
+            let mut done = case.begin();
+            for child in [&missed, &missed, &output(0, "", 2.0)] {
+                if !case.is_over(&done) {
+                    case.add(child, &mut done);
+                }
+            }
+            (done.right, done.verdicts.len())
+        };
+        assert_eq!(tried(0, "", Subject::Fault, 2), (true, 3));
+        assert_eq!(tried(0, "", Subject::Fault, 1), (false, 2));
+        assert_eq!(tried(0, "", Subject::Action, 2), (false, 1));
+        assert_eq!(tried(1, "lost-write", Subject::Fault, 2), (false, 1));
     }
 
     /// Regression: a test with `runs = 5` ended after its first valid run.

@@ -200,7 +200,7 @@ async fn try_case(case: &Case, runner: &Runner<'_>, results: &Path, seed: u64) -
     let began = Instant::now();
     let mut done = case.begin();
     while case.skipped.is_none() && !case.is_over(&done) {
-        let seed = case.spec.seed.unwrap_or_else(|| derived_seed(seed, done.runs));
+        let seed = case.spec.seed.unwrap_or_else(|| derived_seed(seed, done.verdicts.len()));
         match &case.hunts {
             Some(hunts) => hunts.run(runner, seed, &mut done).await?,
             None => case.add(&runner.run(case.spec.clone().seed(seed)).await?, &mut done),

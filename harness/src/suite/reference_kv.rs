@@ -61,7 +61,7 @@ pub(crate) struct Selection {
     pub(crate) correct: bool,
     pub(crate) bugs: bool,
     pub(crate) quick: bool,
-    /// Attempts to find each bug.
+    /// Attempts to find each bug, and to make each fault of a correct design take effect.
     pub(crate) tries: u32,
     pub(crate) time_limit: Duration,
 }
@@ -120,7 +120,8 @@ pub(crate) fn run(selection: &Selection, options: Options<'_>) -> Result<Exit> {
 }
 
 impl Row<'_> {
-    /// A correct design is run once and must be valid; a bug is tried until it is found or the tries are used up.
+    /// A correct design must be valid in its first run in which all faults take effect; a bug is tried until it is
+    /// found. Both end when the tries are used up.
     fn case(&self, selection: &Selection) -> Case {
         let time_limit = match self.bug {
             _ if !selection.quick => selection.time_limit,
@@ -158,9 +159,9 @@ impl Row<'_> {
                 .flat_map(|bug| bug.anomalies.iter().map(|&kind| kind.to_owned()))
                 .collect(),
             runs: if self.bug.is_some() { selection.tries } else { 1 },
+            spare_runs: if self.bug.is_some() { 0 } else { selection.tries - 1 },
             until_found: true,
             strict: true,
-
             about: about
                 .into_iter()
                 .map(|(name, value): (&str, Value)| (name.to_owned(), value))

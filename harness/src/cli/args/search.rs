@@ -192,7 +192,7 @@ pub(crate) struct SuiteArgs {
     /// Tests to run in parallel; always one if a test uses ssh nodes or a running cluster.
     #[arg(long, short, value_name = "N", default_value_t = 2, value_parser = clap::value_parser!(u32).range(1..=64))]
     pub(crate) jobs: u32,
-    /// Attempts to find each bug.
+    /// Attempts to find each bug, and to make each fault take effect.
     #[arg(help_heading = OF_REFKV, long, value_name = "N", default_value_t = 3)]
     #[arg(value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) tries: u32,
