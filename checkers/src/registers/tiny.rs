@@ -234,7 +234,8 @@ pub(crate) fn timed(rng: &mut Random, n: usize) -> (Vec<Timed>, History) {
             }
         }
     }
-    (ops, history)
+    // A history without an acknowledged operation has no verdict.
+    if ops.iter().all(|op| op.end == usize::MAX) { timed(rng, n) } else { (ops, history) }
 }
 
 /// The least `k` for which some order that respects `before` lets each read return one of the last `k` values, the
