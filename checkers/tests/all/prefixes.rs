@@ -246,6 +246,20 @@ fn no_prefix_of_a_valid_history_is_invalid() {
     );
 }
 
+#[test]
+fn an_append_that_fails_later_does_not_hide_an_invented_element() {
+    let event =
+        |process, kind, value| Op::new("txn").process(Process::Client(process)).kind(kind).value(value);
+    let whole = History::from_iter([
+        event(0, Type::Invoke, json!([["append", 1, 1]])),
+        event(1, Type::Invoke, json!([["r", 1, null]])),
+        event(1, Type::Ok, json!([["r", 1, [1, 2]]])),
+        event(0, Type::Fail, json!([["append", 1, 1]])),
+    ]);
+    let weakest = checkers(&Facts::of(&whole)).into_iter().find(|it| it.name() == "append-read-uncommitted");
+    assert_eq!(weakest.unwrap().check(&whole).valid, Valid::False);
+}
+
 /// The names of statistics become keys in `--json` output, so jq must be able to address them without quotes.
 #[test]
 fn the_figures_of_a_verdict_have_plain_names() {

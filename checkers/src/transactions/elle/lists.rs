@@ -24,8 +24,10 @@ pub(super) struct Versions {
     longest: u32,
     /// The transaction that read it.
     pub(super) reader: u32,
-    /// The position of the list's first element that was never appended, or only by a failed transaction; or `NONE`.
-    first_bad: u32,
+    /// The position of the list's first element that only a failed transaction appended, or `NONE`.
+    first_aborted: u32,
+    /// The position of its first element that was never appended, or `NONE`.
+    first_invented: u32,
     /// Whether the order is unreliable.
     pub(super) tainted: bool,
 }
@@ -77,7 +79,13 @@ const CHECK_INTERVAL: u32 = 4096;
 impl<'a> Orders<'a> {
     /// Derives the orders.
     pub(super) fn derive(txns: &'a Txns, budget: &Budget) -> Result<Orders<'a>, Spent> {
-        let none = Versions { longest: NONE, reader: NONE, first_bad: NONE, tainted: false };
+        let none = Versions {
+            longest: NONE,
+            reader: NONE,
+            first_aborted: NONE,
+            first_invented: NONE,
+            tainted: false,
+        };
         let mut orders = Orders {
             txns,
             keys: vec![none; txns.keys.len()],
@@ -161,11 +169,15 @@ impl<'a> Orders<'a> {
                         self.faults.push(DirectAnomaly::Duplicate { txn: versions.reader, element });
                     }
                 }
-                if versions.first_bad == NONE && self.txns.elements[element as usize].writer == NONE {
-                    versions.first_bad = at;
+                match self.txns.elements[element as usize] {
+                    Element { writer: NONE, aborted: NONE, .. } => {
+                        versions.first_invented = versions.first_invented.min(at)
+                    }
+                    Element { writer: NONE, .. } => versions.first_aborted = versions.first_aborted.min(at),
+                    _ => {}
                 }
             }
-            if versions.first_bad != NONE {
+            if versions.first_aborted != NONE {
                 let reader = versions.reader;
                 self.check_dirty(elements, reader);
             }
@@ -301,11 +313,15 @@ impl<'a> Orders<'a> {
                 continue;
             }
             let elements = self.elements(key);
-            if versions.first_bad < len {
-                let element = elements[versions.first_bad as usize];
-                self.faults.push(match self.txns.elements[element as usize].aborted {
-                    NONE => DirectAnomaly::ThinAir { txn, element },
-                    _ => DirectAnomaly::Aborted { txn, element },
+            // Read uncommitted allows an aborted element, so that must not hide an invented one.
+            if versions.first_aborted < len {
+                self.faults
+                    .push(DirectAnomaly::Aborted { txn, element: elements[versions.first_aborted as usize] });
+            }
+            if versions.first_invented < len {
+                self.faults.push(DirectAnomaly::ThinAir {
+                    txn,
+                    element: elements[versions.first_invented as usize],
                 });
             }
             let element = elements[len as usize - 1];
