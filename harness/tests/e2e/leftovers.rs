@@ -28,10 +28,10 @@ impl Machine {
         Machine {
             interfaces: lines("/proc/self/net/dev", |line| Some(line.split_once(':')?.0.trim())),
             mounts: lines("/proc/self/mounts", |line| line.starts_with("squall ").then_some(line)),
-            scratch: ["/run", "/dev/shm", "/var/tmp"]
+            scratch: ["/run", "/dev/shm"]
                 .iter()
                 .flat_map(|dir| names(Path::new(dir)))
-                .filter(|name| !is_folder_of_a_user(name))
+                .chain(names(Path::new("/var/tmp")).into_iter().filter(|name| !is_folder_of_a_user(name)))
                 .collect(),
         }
     }

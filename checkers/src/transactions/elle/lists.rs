@@ -169,12 +169,11 @@ impl<'a> Orders<'a> {
                         self.faults.push(DirectAnomaly::Duplicate { txn: versions.reader, element });
                     }
                 }
-                match self.txns.elements[element as usize] {
-                    Element { writer: NONE, aborted: NONE, .. } => {
-                        versions.first_invented = versions.first_invented.min(at)
-                    }
-                    Element { writer: NONE, .. } => versions.first_aborted = versions.first_aborted.min(at),
-                    _ => {}
+                let element = &self.txns.elements[element as usize];
+                if element.is_invented() {
+                    versions.first_invented = versions.first_invented.min(at);
+                } else if element.is_aborted() {
+                    versions.first_aborted = versions.first_aborted.min(at);
                 }
             }
             if versions.first_aborted != NONE {
@@ -185,10 +184,7 @@ impl<'a> Orders<'a> {
     }
 
     fn check_dirty(&mut self, elements: &[u32], reader: u32) {
-        let aborted = |element: &u32| {
-            let element = &self.txns.elements[*element as usize];
-            element.writer == NONE && element.aborted != NONE
-        };
+        let aborted = |&element: &u32| self.txns.elements[element as usize].is_aborted();
         let Some(at) = elements.iter().position(aborted) else { return };
         if let Some(&committed) = elements[at..].iter().find(|element| self.writer(**element) != NONE) {
             self.faults.push(DirectAnomaly::DirtyUpdate { aborted: elements[at], committed, reader });
@@ -253,9 +249,7 @@ impl<'a> Orders<'a> {
     /// Reports an element in `got` that was never appended. Needed for keys whose order is unreliable (`tainted`),
     /// because their reads need not be prefixes of the longest list, which is checked separately.
     fn check_invented(&mut self, txn: u32, got: &[u32]) {
-        let is_invented = |&element: &u32| {
-            self.writer(element) == NONE && self.txns.elements[element as usize].aborted == NONE
-        };
+        let is_invented = |&element: &u32| self.txns.elements[element as usize].is_invented();
         if let Some(element) = got.iter().copied().find(is_invented) {
             self.faults.push(DirectAnomaly::ThinAir { txn, element });
         }

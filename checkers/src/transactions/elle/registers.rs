@@ -173,8 +173,7 @@ impl<'a> Registers<'a> {
         if element != NONE {
             let found = self.txns.elements[element as usize];
             if found.writer == NONE {
-                let aborted = found.aborted != NONE;
-                self.faults.push(match (aborted, self.assumptions.open) {
+                self.faults.push(match (found.is_aborted(), self.assumptions.open) {
                     (true, _) => DirectAnomaly::Aborted { txn, element },
                     (false, false) => DirectAnomaly::ThinAir { txn, element },
                     (false, true) => DirectAnomaly::Unwritten { txn, element },

@@ -120,6 +120,18 @@ impl Element {
     pub(crate) fn writer(&self, allow_failed: bool) -> u32 {
         if self.writer == NONE && allow_failed { self.aborted } else { self.writer }
     }
+
+    /// Whether only a failed transaction wrote it.
+    #[inline]
+    pub(crate) fn is_aborted(&self) -> bool {
+        self.writer == NONE && self.aborted != NONE
+    }
+
+    /// Whether no transaction wrote it, not even a failed one.
+    #[inline]
+    pub(crate) fn is_invented(&self) -> bool {
+        self.writer(true) == NONE
+    }
 }
 
 /// All transactions of a history in order of invocation.

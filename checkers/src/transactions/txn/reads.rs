@@ -89,7 +89,7 @@ impl<'a> Replay<'a> {
             return ReadResolution::Several;
         }
         match value.writer(self.allow_failed) {
-            NONE if value.aborted != NONE => ReadResolution::Wrong(BadRead::Aborted { txn, element }),
+            NONE if value.is_aborted() => ReadResolution::Wrong(BadRead::Aborted { txn, element }),
             NONE => ReadResolution::Wrong(BadRead::ThinAir { txn, element }),
             writer if writer == txn => ReadResolution::Wrong(BadRead::Future { txn, element }),
             _ if !value.last => ReadResolution::Wrong(BadRead::Intermediate { txn, element }),
