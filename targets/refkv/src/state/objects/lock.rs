@@ -21,10 +21,16 @@ pub struct Lock {
 }
 
 impl Lock {
+    /// Whether the lock is held at this time. A holder that seems to have acquired it more than a lease later got it
+    /// from a clock that was far ahead, and would else keep it until the other clocks have caught up.
+    fn is_held(&self, at_ms: u64) -> bool {
+        self.held_until_ms.is_some_and(|until| at_ms < until && until <= at_ms + 2 * LEASE_MS)
+    }
+
     pub(super) fn change(&mut self, call: &Call) -> Outcome {
         let token = || call.value.as_i64().ok_or_else(|| call.misfit("a token"));
         match call.f.as_str() {
-            "acquire" if self.held_until_ms.is_some_and(|until| call.at_ms < until) => {
+            "acquire" if self.is_held(call.at_ms) => {
                 return Err(Refusal::State("another client holds the lock".into()));
             }
             "acquire" => {
@@ -70,5 +76,15 @@ mod tests {
         assert!(at(LEASE_MS, "acquire", Value::Null).is_err(), "released by somebody who does not hold it");
         at(LEASE_MS, "release", json!(2)).unwrap();
         assert_eq!(at(LEASE_MS, "acquire", Value::Null), Ok(json!(3)));
+    }
+
+    #[test]
+    fn a_clock_that_was_far_ahead_does_not_block_the_lock() {
+        let mut lock = Lock::default();
+        let mut acquire = |at_ms| lock.change(&Call { at_ms, ..call("lock", "acquire", Value::Null) });
+        assert_eq!(acquire(3_600_000), Ok(json!(1)));
+        assert!(acquire(3_600_000 - LEASE_MS).is_err(), "clocks may differ by a lease");
+        assert_eq!(acquire(1_000), Ok(json!(2)));
+        assert!(acquire(1_001).is_err());
     }
 }
