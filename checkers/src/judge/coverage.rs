@@ -2,6 +2,7 @@
 
 use serde_json::Value;
 
+use crate::final_phase::FinalPhase;
 use crate::history::text::{count, thousands};
 use crate::history::{CLIENT_MISTAKE, Does, Omitted};
 use crate::{History, Type, Verdict};
@@ -100,7 +101,13 @@ impl<'a> Tally<'a> {
             return Some(format!("no transaction that writes was ok{}", usual_error().unwrap_or_default()));
         }
         let silence_ns = self.last_invoke_ns.saturating_sub(self.last_ok_ns);
-        (silence_ns >= SILENCE_MIN_NS.max(self.last_ok_ns) && self.since_ok >= OK_MIN).then(|| {
+        let is_silent = silence_ns >= SILENCE_MIN_NS.max(self.last_ok_ns) && self.since_ok >= OK_MIN;
+        // Once a final read has succeeded, those that keep failing are for nodes that did not recover.
+        let has_final_read = || {
+            let start = FinalPhase::of(history).start();
+            start.is_some_and(|start| history.get(start as usize).time_ns() < self.last_ok_ns)
+        };
+        (is_silent && !has_final_read()).then(|| {
             let [silence, all] = [silence_ns, self.last_invoke_ns].map(|ns| ns as f64 / 1e9);
             let error = usual_error().unwrap_or_default();
             format!("no operation was ok in the last {silence:.0} of {all:.0} s{error}")

@@ -161,6 +161,19 @@ fn a_run_without_a_success_in_its_second_half_is_unknown() {
     }
 }
 
+/// Regression: the retries of the final reads on a dead node made a short run unknown, though the others had answered.
+#[test]
+fn final_reads_that_fail_after_one_has_succeeded_are_no_silence() {
+    for (first, expected) in [(Type::Ok, Valid::True), (Type::Fail, Valid::Unknown)] {
+        let mut history = writes(10);
+        append(&mut history, "write", Type::Ok, "", 3_000_000_000);
+        history.push(&final_round_event().at(4_000_000_000));
+        append(&mut history, "read", first, "", 5_000_000_000);
+        (5..20).for_each(|s| append(&mut history, "read", Type::Fail, "refused", s * 1_000_000_000));
+        assert_eq!(valid(&history), expected, "{first:?}");
+    }
+}
+
 #[test]
 fn a_history_without_a_success_is_unknown() {
     for kind in [Type::Fail, Type::Info] {
