@@ -20,13 +20,21 @@ const ROUND_MAX: Duration = Duration::from_secs(30);
 /// The pause after the first round. Each later pause is as long as all rounds and pauses before it.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 
+/// The earliest default deadline if the run did not wait for the cluster to settle, because a node does not answer.
+const UNSETTLED_MIN: Duration = Duration::from_secs(3);
+
+/// `all_answer` says whether every node has recovered.
 pub(super) async fn perform(
     driver: &mut Driver<'_>,
     reads: Box<dyn Generator>,
     recorder: &Flusher,
+    all_answer: bool,
 ) -> Result<()> {
     let (run, began) = (driver.run, Instant::now());
-    let within = run.system.eventually_within();
+    let mut within = run.system.eventually_within();
+    if !all_answer && run.system.target.settling().is_some() && run.system.spec.eventually_within.is_none() {
+        within = within.max(UNSETTLED_MIN);
+    }
     driver.sink.event(Event::Phase("final reads"));
     driver.interpreter.return_to_nodes()?;
     if !driver.clients.are_pinned {

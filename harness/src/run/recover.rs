@@ -77,7 +77,7 @@ pub(super) async fn recover(
         return Ok(());
     }
     if let Some(reads) = reads {
-        final_reads::perform(driver, reads, recorder).await?;
+        final_reads::perform(driver, reads, recorder, silent.is_empty()).await?;
     }
     if let Some(program) = driver.clients.program.clone().filter(|_| !driver.has_faults) {
         // After a fault, a call may wait for ever on a connection that the other side has forgotten.

@@ -176,3 +176,25 @@ fn a_run_warns_when_a_fault_removes_saved_data_from_a_node() {
     let told = "files:restore took saved data from";
     assert!(restored(&said) && said.stdout.contains(told), "{said:#?}");
 }
+
+/// Cuts n1 off, kills it and damages its files, so that it never returns with the writes that only it has.
+const LOST_NODE: &str = "step = [
+    { at = '300ms', for = '2s', fault = 'partition:n1' },
+    { at = '1500ms', for = '1500ms', fault = 'kill@n1' },
+    { at = '2500ms', for = '200ms', fault = 'files:flip=8+file=wal@n1' },
+]";
+
+/// Regression: with a node down, the final reads neither waited for the others to settle nor were repeated. And hunts
+/// damaged the files of designs that do not promise to survive the loss of a node.
+#[test]
+fn data_of_a_lost_node_is_awaited_and_hunts_leave_out_that_fault() {
+    let folder = Folder::new();
+    folder.write("lost.toml", LOST_NODE);
+    let run = "test -o design=crdt -w convergence --nodes 3 --schedule lost.toml --time-limit 4s";
+    folder.squall_with_faults(run, &["partition", "kill", "files"]).code(1).says("n1 did not answer");
+    let history = folder.latest().history();
+    assert!(history.iter().filter(|event| event.f() == "final-reads").count() > 1);
+
+    let hunt = folder.squall_once("hunt -o design=crdt -j 1 --for 1s --json");
+    hunt.says("left out: files (not promised)");
+}

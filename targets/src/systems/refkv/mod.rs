@@ -319,6 +319,11 @@ impl Target for RefKv {
             failover: Some(Duration::from_millis(election_ms.max(1).into()) * 13 / 8),
             rate: Some(5000.0),
             quick: quick.iter().map(|flag| format!("flag={flag}")).collect(),
+            without: if promises::survives_lost_nodes(&self.design) {
+                vec![]
+            } else {
+                vec!["files".to_owned()]
+            },
             ..HuntHints::default()
         }
     }

@@ -58,6 +58,12 @@ pub(super) fn of(design: &str) -> Served {
     DESIGNS.iter().find(|(name, _)| *name == design).map_or(AllBut(&["cached"]), |(_, served)| *served)
 }
 
+/// Whether a design keeps its promises if a minority of the nodes never returns, as after damage to their files. These
+/// designs do not, because they acknowledge a write that only one or two nodes have.
+pub(super) fn survives_lost_nodes(design: &str) -> bool {
+    !["cache-behind", "crdt", "quorum-sloppy"].contains(&design)
+}
+
 impl Served {
     pub(super) fn has(self, op_set: &str) -> bool {
         match self {
