@@ -5,7 +5,7 @@
 # Where micromamba is installed, `--all` also puts a current Docker Compose from conda-forge into the user's cache.
 #
 # With `--heavy` it also installs the large servers whose built-in clients are tested at night: ZooKeeper, RabbitMQ, MariaDB
-# with Galera, and Mosquitto. Their services stay off, too. Go, a JDK and JUnit come with them, for the recipes of CI.md,
+# with Galera, Patroni and Mosquitto. Their services stay off, too. Go, a JDK and JUnit come with them, for the recipes of CI.md,
 # and so do Podman and Maven. Where micromamba is installed, Consul from conda-forge goes into the user's cache.
 #
 # With `--qemu` it also installs qemu (some 150 MB with what it needs) and puts Debian's cloud kernel (27 MB, unpacked 120 MB)
@@ -40,8 +40,10 @@ for option in "$@"; do
         ;;
     --heavy)
         programs="$programs java:default-jre-headless rabbitmq-server:rabbitmq-server mariadbd:mariadb-server"
-        programs="$programs mosquitto:mosquitto rsync:rsync go:golang-go javac:default-jdk-headless podman:podman"
+        programs="$programs patroni:patroni mosquitto:mosquitto rsync:rsync"
+        programs="$programs go:golang-go javac:default-jdk-headless podman:podman"
         ! command -v micromamba >/dev/null 2>&1 || consul=${XDG_CACHE_HOME:-$HOME/.cache}/squall/consul
+        /usr/bin/python3 -c 'import psycopg2' 2>/dev/null || need="$need python3-psycopg2"
         [ -e /usr/share/java/junit-jupiter-api.jar ] || need="$need junit5"
         [ -e /usr/share/java/jackson-databind.jar ] || need="$need libjackson2-databind-java"
         /usr/bin/python3 -c 'import ensurepip' 2>/dev/null || need="$need python3-venv"
@@ -106,7 +108,7 @@ case "$need" in
 *openssh-server*) ! command -v systemctl >/dev/null 2>&1 || $sudo systemctl mask -q ssh.service ssh.socket || true ;;
 esac
 # The tests start servers of their own, too.
-for service in etcd redis-server postgresql memcached nats-server slurmctld slurmd munge rabbitmq-server mariadb mosquitto docker-registry; do
+for service in etcd redis-server postgresql memcached nats-server slurmctld slurmd munge rabbitmq-server mariadb mosquitto patroni docker-registry; do
     case "$need" in
     *$service*) ! command -v systemctl >/dev/null 2>&1 || $sudo systemctl mask -q "$service.service" || true ;;
     esac
