@@ -1,5 +1,5 @@
 //! The round trip and the throughput of TCP between two local nodes, through the kernel and through the switch. Prints
-//! a table.
+//! the table of `harness/docs/internals/BENCHMARKS.md`.
 //!
 //! `cargo bench -p squall-nemeses --bench network`
 //!
