@@ -177,17 +177,15 @@ impl<'a> Orders<'a> {
                 }
             }
             if versions.first_aborted != NONE {
-                let reader = versions.reader;
-                self.check_dirty(elements, reader);
+                let (at, reader) = (versions.first_aborted as usize, versions.reader);
+                self.check_dirty(elements[at], &elements[at + 1..], reader);
             }
         }
     }
 
-    fn check_dirty(&mut self, elements: &[u32], reader: u32) {
-        let aborted = |&element: &u32| self.txns.elements[element as usize].is_aborted();
-        let Some(at) = elements.iter().position(aborted) else { return };
-        if let Some(&committed) = elements[at..].iter().find(|element| self.writer(**element) != NONE) {
-            self.faults.push(DirectAnomaly::DirtyUpdate { aborted: elements[at], committed, reader });
+    fn check_dirty(&mut self, aborted: u32, later: &[u32], reader: u32) {
+        if let Some(&committed) = later.iter().find(|element| self.writer(**element) != NONE) {
+            self.faults.push(DirectAnomaly::DirtyUpdate { aborted, committed, reader });
         }
     }
 
