@@ -6,6 +6,7 @@ pub(crate) mod ending;
 pub(crate) mod event_queue;
 pub(crate) mod hold;
 pub(crate) mod key_cleanup;
+pub(crate) mod late_removals;
 pub(crate) mod live_check;
 pub(crate) mod overtime;
 pub(crate) mod own_operations;

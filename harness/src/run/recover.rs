@@ -1,5 +1,6 @@
 //! The phases after the time limit: heal the faults, wait until the cluster has recovered, and do the final reads.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{Error, Result};
@@ -16,7 +17,7 @@ use super::{final_reads, stuck};
 use crate::controller::event_queue::Flusher;
 use crate::controller::own_operations::TIMEOUT;
 use crate::controller::readiness::{NemesisClient, RecoveryWait};
-use crate::controller::{secrets, write_probe};
+use crate::controller::{late_removals, secrets, write_probe};
 use crate::event::Event;
 
 /// How long an action or a load that has stopped working is tried again, in a run without faults.
@@ -124,10 +125,20 @@ async fn await_recovery(
     let healed_ns = start.elapsed().as_nanos() as i64;
     sink.event(Event::Phase("waiting for recovery"));
     let mut probe = operations.probe(if *has_faults { recovery_wait.within } else { Duration::ZERO });
-    let (last, probed) = tokio::join!(
-        recovery_wait.last(operations, &record.faults, unhealed),
-        interpreter.run(&mut probe, *sink)
-    );
+    let (target, cluster) = (recovery_wait.target.clone(), recovery_wait.cluster.clone());
+    let mut added_again = BTreeSet::new();
+    let recovered = async {
+        tokio::join!(
+            recovery_wait.last(operations, &record.faults, unhealed),
+            interpreter.run(&mut probe, *sink)
+        )
+    };
+    let (last, probed) = tokio::select! {
+        biased;
+        both = recovered => both,
+        never = late_removals::undo(target.as_ref(), &cluster, &record.faults, &mut added_again) => match never {},
+    };
+    record.notes.extend(added_again);
     probed?;
     let Some(mut last) = last else { return Ok((Vec::new(), false)) };
     record.notes.extend(recovery_wait.notes(&last).await);

@@ -198,3 +198,20 @@ fn data_of_a_lost_node_is_awaited_and_hunts_leave_out_that_fault() {
     let hunt = folder.squall_once("hunt -o design=crdt -j 1 --for 1s --json");
     hunt.says("left out: files (not promised)");
 }
+
+/// Asks n2 to remove the leader n1. The request times out, and reaches n1 only after the healing.
+const LATE_REMOVAL: &str = "step = [
+    { at = '100ms', for = '100ms', fault = 'leader:transfer@n1' },
+    { at = '1s', for = '2500ms', fault = 'packets:delay=1500ms@n2' },
+    { at = '1100ms', for = '200ms', fault = 'membership@n1' },
+]";
+
+/// Regression: the node stayed out, and was blamed for not recovering.
+#[test]
+fn a_node_whose_removal_takes_effect_after_the_healing_is_added_again() {
+    let folder = Folder::new();
+    folder.write("late.toml", LATE_REMOVAL);
+    let run = "test -w set --nodes 3 --schedule late.toml --time-limit 4s -o flag=--request-timeout-ms=100";
+    folder.squall_until(run, |said| said.stdout.contains("The removal of n1 took effect after the healing"));
+    assert!(last(&folder).is_complete());
+}

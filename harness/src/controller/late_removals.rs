@@ -1,0 +1,100 @@
+//! Adds the nodes again whose removal took effect only after its fault had been healed.
+//!
+//! A request to remove a node can time out, wait in the network or in an uncommitted log, and succeed later. The
+//! healing then finds the node among the members and does nothing, and it would be blamed for not recovering.
+
+use std::collections::BTreeSet;
+use std::convert::Infallible;
+use std::future::pending;
+use std::time::Duration;
+
+use squall_checkers::{FaultEvent, Phase};
+use squall_nemeses::Effects;
+use squall_targets::{Cluster, Membership, NodeHandle, Target};
+use tokio::time::sleep;
+
+const ASK_EVERY: Duration = Duration::from_millis(200);
+
+/// Watches the members until it is dropped. Puts a warning into `warnings` for each node that it asks to add.
+pub(crate) async fn undo(
+    target: &dyn Target,
+    cluster: &Cluster,
+    faults: &[FaultEvent],
+    warnings: &mut BTreeSet<String>,
+) -> Infallible {
+    let doubtful = cluster.only(|node| may_leave_late(faults, node.name())).nodes;
+    let Some(members) = target.membership().filter(|_| !doubtful.is_empty()) else { return pending().await };
+    loop {
+        for node in &doubtful {
+            let Some(via) = member_that_misses(members, cluster, node).await else { continue };
+            let name = node.name();
+            warnings.insert(format!(
+                "The removal of {name} took effect after the healing, so squall asked to add it again."
+            ));
+            // Errors are retried in the next round. If they last, the recovery reports that the node does not answer.
+            let _ = members.add(via, node).await;
+        }
+        sleep(ASK_EVERY).await;
+    }
+}
+
+/// Whether a change of members about this node was healed without having been confirmed. A node that drops out after
+/// other changes is not added again, because that is the system's failure.
+fn may_leave_late(faults: &[FaultEvent], node: &str) -> bool {
+    let is_healed = |id| faults.iter().any(|event| event.id == id && event.phase == Phase::Healed);
+    faults.iter().any(|event| {
+        event.phase == Phase::Injected
+            && event.effects().contains(Effects::CHANGES_MEMBERS)
+            && event.nodes.iter().any(|name| name == node)
+            && event.receipt.as_ref().is_some_and(|receipt| !receipt.confirmed)
+            && is_healed(event.id)
+    })
+}
+
+/// The first node that lists itself as a member, if it does not list `node`.
+async fn member_that_misses<'a>(
+    members: &dyn Membership,
+    cluster: &'a Cluster,
+    node: &NodeHandle,
+) -> Option<&'a NodeHandle> {
+    for via in cluster.nodes.iter().filter(|via| via.name() != node.name()) {
+        let seen = members.members(via).await.unwrap_or_default();
+        let lists = |node: &NodeHandle| seen.iter().any(|name| name == node.name());
+        if lists(via) {
+            return (!lists(node)).then_some(via);
+        }
+    }
+    None
+}
+
+#[cfg(test)]
+mod tests {
+    use squall_nemeses::Receipt;
+
+    use super::*;
+
+    #[test]
+    fn only_a_node_whose_unconfirmed_removal_was_healed_may_leave_late() {
+        let event = |id, phase, fault: &str, node: &str, confirmed| FaultEvent {
+            id,
+            phase,
+            fault: fault.to_owned(),
+            nodes: vec![node.to_owned()],
+            receipt: Some(Receipt { confirmed, ..Receipt::confirmed("") }),
+            ..FaultEvent::default()
+        };
+        let faults = [
+            event(1, Phase::Injected, "membership", "n1", false),
+            event(1, Phase::Healed, "membership", "n1", true),
+            event(2, Phase::Injected, "replace", "n2", false),
+            event(2, Phase::Healed, "replace", "n2", true),
+            event(3, Phase::Injected, "membership", "n3", true),
+            event(3, Phase::Healed, "membership", "n3", true),
+            event(4, Phase::Injected, "kill", "n4", false),
+            event(4, Phase::Healed, "kill", "n4", true),
+            event(5, Phase::Injected, "membership", "n5", false),
+        ];
+        let late = ["n1", "n2", "n3", "n4", "n5"].map(|node| may_leave_late(&faults, node));
+        assert_eq!(late, [true, true, false, false, false]);
+    }
+}
