@@ -8,6 +8,7 @@ use std::convert::Infallible;
 use std::future::pending;
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use squall_checkers::{FaultEvent, Phase};
 use squall_nemeses::Effects;
 use squall_targets::{Cluster, Membership, NodeHandle, Target};
@@ -26,7 +27,7 @@ pub(crate) async fn undo(
     let Some(members) = target.membership().filter(|_| !doubtful.is_empty()) else { return pending().await };
     loop {
         for node in &doubtful {
-            let Some(via) = member_that_misses(members, cluster, node).await else { continue };
+            let Some(via) = member_after_removal(members, cluster, node).await else { continue };
             let name = node.name();
             warnings.insert(format!(
                 "The removal of {name} took effect after the healing, so squall asked to add it again."
@@ -51,20 +52,20 @@ fn may_leave_late(faults: &[FaultEvent], node: &str) -> bool {
     })
 }
 
-/// The first node that lists itself as a member, if it does not list `node`.
-async fn member_that_misses<'a>(
+/// One of the remaining members, if most of them no longer list `node`. A list that only a few have is no removal but
+/// the system's mistake, which adding the node would hide.
+async fn member_after_removal<'a>(
     members: &dyn Membership,
     cluster: &'a Cluster,
     node: &NodeHandle,
 ) -> Option<&'a NodeHandle> {
-    for via in cluster.nodes.iter().filter(|via| via.name() != node.name()) {
-        let seen = members.members(via).await.unwrap_or_default();
+    let views = cluster.nodes.iter().map(|via| async move {
+        let seen = members.members(via).await.ok()?;
         let lists = |node: &NodeHandle| seen.iter().any(|name| name == node.name());
-        if lists(via) {
-            return (!lists(node)).then_some(via);
-        }
-    }
-    None
+        (lists(via) && !lists(node)).then_some((via, seen.len()))
+    });
+    let without: Vec<_> = join_all(views).await.into_iter().flatten().collect();
+    without.iter().find(|(_, remaining)| 2 * without.len() > *remaining).map(|(via, _)| *via)
 }
 
 #[cfg(test)]

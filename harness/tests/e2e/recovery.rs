@@ -199,8 +199,10 @@ fn data_of_a_lost_node_is_awaited_and_hunts_leave_out_that_fault() {
     hunt.says("left out: files (not promised)");
 }
 
-/// Asks n2 to remove the leader n1. The request times out, and reaches n1 only after the healing.
-const LATE_REMOVAL: &str = "step = [
+/// Asks n2 to remove the leader n1. The request times out, and reaches n1 only after the healing. The transfer
+/// is skipped if n1 leads already.
+const LATE_REMOVAL: &str = "unavailable = 'skip'
+step = [
     { at = '100ms', for = '100ms', fault = 'leader:transfer@n1' },
     { at = '1s', for = '2500ms', fault = 'packets:delay=1500ms@n2' },
     { at = '1100ms', for = '200ms', fault = 'membership@n1' },
@@ -212,6 +214,12 @@ fn a_node_whose_removal_takes_effect_after_the_healing_is_added_again() {
     let folder = Folder::new();
     folder.write("late.toml", LATE_REMOVAL);
     let run = "test -w set --nodes 3 --schedule late.toml --time-limit 4s -o flag=--request-timeout-ms=100";
-    folder.squall_until(run, |said| said.stdout.contains("The removal of n1 took effect after the healing"));
-    assert!(last(&folder).is_complete());
+    folder.squall_until(run, |said| said.stdout.contains("The removal of n1 took effect after")).code(0);
+}
+
+/// Regression: this was taken for a late removal, and adding the node hid the bug.
+#[test]
+fn a_node_that_only_the_leader_has_dropped_is_not_added_again() {
+    let run = "test -w register -n recipe --nodes 3 --bug truncated-change-stays --time-limit 7s";
+    Folder::new().squall_finds_race(&format!("{run} --recover-within 3s")).says("n2 has not answered");
 }
