@@ -175,7 +175,7 @@ impl Visit<'_> {
                 assert!(report.with_file_name("nodes/n1/data/kept").exists());
             }
             "long runs in bounded memory" => {
-                let run = self.run_as("", &[], |test| test.env("SQUALL_LONG_HISTORY", "2KiB"));
+                let run = self.run_as("", &[], |test| test.env("SQUALL_LONG_HISTORY", "256B"));
                 assert!(run.holds("report.html", "This run is long"));
             }
             "parallel runs" => self.runs_twice_at_once(),
