@@ -9,10 +9,12 @@ use std::future::pending;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use squall_checkers::{FaultEvent, Phase};
-use squall_nemeses::Effects;
+use squall_checkers::FaultEvent;
+use squall_checkers::history::Fault;
 use squall_targets::{Cluster, Membership, NodeHandle, Target};
 use tokio::time::sleep;
+
+use super::readiness::member_changes;
 
 const ASK_EVERY: Duration = Duration::from_millis(200);
 
@@ -42,14 +44,8 @@ pub(crate) async fn undo(
 /// Whether a change of members about this node was healed without having been confirmed. A node that drops out after
 /// other changes is not added again, because that is the system's failure.
 fn may_leave_late(faults: &[FaultEvent], node: &str) -> bool {
-    let is_healed = |id| faults.iter().any(|event| event.id == id && event.phase == Phase::Healed);
-    faults.iter().any(|event| {
-        event.phase == Phase::Injected
-            && event.effects().contains(Effects::CHANGES_MEMBERS)
-            && event.nodes.iter().any(|name| name == node)
-            && event.receipt.as_ref().is_some_and(|receipt| !receipt.confirmed)
-            && is_healed(event.id)
-    })
+    let was_unconfirmed = |change: &Fault| !change.failed && (change.pending || !change.confirmed);
+    member_changes(faults, node).iter().any(|change| change.healed && was_unconfirmed(change))
 }
 
 /// One of the remaining members, if most of them no longer list `node`. A list that only a few have is no removal but
@@ -70,6 +66,7 @@ async fn member_after_removal<'a>(
 
 #[cfg(test)]
 mod tests {
+    use squall_checkers::Phase;
     use squall_nemeses::Receipt;
 
     use super::*;

@@ -10,8 +10,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Error, Result, bail};
 use async_trait::async_trait;
 use futures_util::future::{TryFutureExt as _, join_all};
-use squall_checkers::history::Silence;
-use squall_checkers::history::{Expected, FinalRecovery, node_names};
+use squall_checkers::history::{Expected, Fault, FinalRecovery, JournalEffects, Silence, faults, node_names};
 use squall_checkers::{FaultEvent, Op, Phase, Recovery, Type};
 use squall_nemeses::{
     AWAITS_RESTART, Chaos, Effects, RECOVER, await_ready, awaiting_restart, damaged, ended, recovery,
@@ -299,7 +298,9 @@ impl RecoveryWait {
         let mut recovery = self.recovery(self.within).await?;
         for (_, error) in unhealed.iter().filter(|(fault, _)| is_of_system(fault)) {
             let error = hidden(format!("{error:#}"));
-            let absent = self.cluster.only(|node| !node.is_member() && has_left(faults, node.name())).names();
+            let has_left =
+                |node: &NodeHandle| !node.is_member() && !member_changes(faults, node.name()).is_empty();
+            let absent = self.cluster.only(has_left).names();
             recovery.silent.extend(absent.into_iter().map(|name| (name, error.clone())));
         }
         if let Some(started) = last_start {
@@ -421,10 +422,12 @@ impl RecoveryWait {
 /// The effects whose healing depends on the cooperation of the system under test.
 const OF_THE_SYSTEM: Effects = Effects::CHANGES_MEMBERS.union(Effects::MOVES_LEADER);
 
-/// Whether a change of members has been about this node.
-fn has_left(faults: &[FaultEvent], node: &str) -> bool {
-    let changes = faults.iter().filter(|event| event.effects().contains(Effects::CHANGES_MEMBERS));
-    changes.flat_map(|event| &event.nodes).any(|name| name == node)
+/// The changes of members that were about this node.
+pub(super) fn member_changes(journal: &[FaultEvent], node: &str) -> Vec<Fault> {
+    let effects = JournalEffects::new(journal);
+    let changes =
+        faults(journal, 0).into_iter().filter(|fault| effects.of(fault).contains(Effects::CHANGES_MEMBERS));
+    changes.filter(|fault| fault.nodes.iter().any(|name| name == node)).collect()
 }
 
 /// The description of the last event on a node that was restarted.
