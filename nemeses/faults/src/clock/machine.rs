@@ -8,8 +8,7 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
-use nix::sys::time::TimeSpec;
-use nix::time::{ClockId, clock_gettime, clock_settime};
+use nix::time::{ClockId, clock_gettime};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use squall_history::Receipt;
@@ -89,7 +88,7 @@ impl Shared {
                 self.others.fetch_add(1, Ordering::Relaxed);
             }
             if is.abs_diff(shall) > FINE_NS {
-                if let Err(error) = set(self.truth.now_ns() + shall) {
+                if let Err(error) = step(shall - is) {
                     eprintln!("{error:#}");
                 }
                 put = shall;
@@ -112,12 +111,12 @@ impl TrueTime {
 
     /// How far the clock of the machine is ahead.
     fn ahead_ns(self) -> i64 {
-        read(ClockId::CLOCK_REALTIME) - self.now_ns()
+        boot_time_ns(read) - self.day_ns
     }
 
     /// Takes the current clock as the true time, and records it in the state file.
     fn write_down() -> Result<TrueTime> {
-        let truth = TrueTime { day_ns: read(ClockId::CLOCK_REALTIME) - read(ClockId::CLOCK_BOOTTIME) };
+        let truth = TrueTime { day_ns: boot_time_ns(read) };
         let mut file = match OpenOptions::new().write(true).create_new(true).open(STATE) {
             Ok(file) => file,
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
@@ -142,7 +141,7 @@ impl TrueTime {
     /// Restores the clock, and returns how far it was ahead.
     fn restore(self) -> Result<i64> {
         let was = self.ahead_ns();
-        set(self.now_ns())?;
+        step(-was)?;
         fs::remove_file(STATE).with_context(|| format!("removing {STATE}"))?;
         Ok(was)
     }
@@ -188,7 +187,7 @@ impl NodeFault for MachineClock {
         let (stop, others) = Default::default();
         let shared = Arc::new(Shared { skew, truth, since_ns: truth.now_ns(), stop, others });
         let asked_ns = shared.error_ns();
-        if let Err(error) = set(truth.now_ns() + asked_ns) {
+        if let Err(error) = step(asked_ns) {
             fs::remove_file(STATE)?;
             return Err(error);
         }
@@ -222,7 +221,7 @@ impl NodeFault for MachineClock {
         let mut evidence = format!(
             "the clock of the machine was {} before healing, and is restored to within {}",
             ahead(was_ns),
-            seconds(off_ns)
+            seconds(off_ns.abs())
         );
         if others > 0 {
             evidence += &format!("; another process set it {}", count(others, "time"));
@@ -266,9 +265,22 @@ fn read(clock: ClockId) -> i64 {
     time.tv_sec() * 1_000_000_000 + time.tv_nsec()
 }
 
-fn set(day_ns: i64) -> Result<()> {
-    let time = TimeSpec::new(day_ns.div_euclid(1_000_000_000), day_ns.rem_euclid(1_000_000_000));
-    clock_settime(ClockId::CLOCK_REALTIME, time).context("setting the clock of the machine")
+/// The wall-clock time minus the time since boot. A thread that is suspended between reading the two clocks would take
+/// its pause for a skew, so the quickest of several readings counts.
+fn boot_time_ns(mut read: impl FnMut(ClockId) -> i64) -> i64 {
+    const READINGS: usize = 5;
+    let readings = (0..READINGS).map(|_| {
+        let before = read(ClockId::CLOCK_BOOTTIME);
+        let wall = read(ClockId::CLOCK_REALTIME);
+        let took = read(ClockId::CLOCK_BOOTTIME) - before;
+        (took, wall - before - took / 2)
+    });
+    readings.min().expect("there are readings").1
+}
+
+/// Moves the clock. Setting it to a computed time would lose any pause between the computation and the call.
+fn step(by_ns: i64) -> Result<()> {
+    crate::sys::step_wall_clock(by_ns).context("setting the clock of the machine")
 }
 
 fn boot_id() -> Result<String> {
@@ -301,12 +313,15 @@ fn setter() -> Option<&'static str> {
 mod tests {
     use std::time::SystemTime;
 
+    use nix::sys::time::TimeSpec;
+    use nix::time::clock_settime;
+
     use super::*;
     use crate::testnet::{in_guest, sh};
 
     #[test]
     fn the_clock_of_the_machine_of_the_controller_is_left_alone() {
-        let before = read(ClockId::CLOCK_REALTIME) - read(ClockId::CLOCK_BOOTTIME);
+        let before = boot_time_ns(read);
         let skew = "offset=1h+machine".parse().unwrap();
         let args = serde_json::to_value(MachineClockArgs::from_here(Some(skew)).unwrap()).unwrap();
         let mut clock = MachineClock::default();
@@ -319,8 +334,21 @@ mod tests {
         }
         assert!(!clock.heal(&[]).unwrap().confirmed);
         assert_eq!(TrueTime::written_down(), None);
-        let after = read(ClockId::CLOCK_REALTIME) - read(ClockId::CLOCK_BOOTTIME);
+        let after = boot_time_ns(read);
         assert!(before.abs_diff(after) < 1_000_000_000, "{before} {after}");
+    }
+
+    #[test]
+    fn a_pause_between_reading_the_two_clocks_is_no_skew() {
+        const BOOTED_NS: i64 = 1_700_000_000_000_000_000;
+        for paused_before in 0..20 {
+            let (mut calls, mut since_boot) = (0.., 0);
+            let read = |clock| {
+                since_boot += if calls.next() == Some(paused_before) { 500_000_000 } else { 100 };
+                since_boot + if clock == ClockId::CLOCK_REALTIME { BOOTED_NS } else { 0 }
+            };
+            assert_eq!(boot_time_ns(read), BOOTED_NS, "paused before call {paused_before}");
+        }
     }
 
     /// How many seconds the timestamp of a newly created file is ahead of the true time.
@@ -336,7 +364,7 @@ mod tests {
     fn a_guest_reports_the_skewed_time() {
         const TEST: &str = "clock::machine::tests::a_guest_reports_the_skewed_time";
         in_guest(TEST, &[], || {
-            let truth = TrueTime { day_ns: read(ClockId::CLOCK_REALTIME) - read(ClockId::CLOCK_BOOTTIME) };
+            let truth = TrueTime { day_ns: boot_time_ns(read) };
             let near = |seen: f64, asked: f64| assert!((seen - asked).abs() < 2.0, "{seen} s, not {asked} s");
             let args = |text: &str| {
                 let controller = "another machine".to_owned();
@@ -365,7 +393,8 @@ mod tests {
             let gained = stamped_ahead_s(truth) - first;
             println!("twice as fast: {gained:.3} s gained in 5 s");
             assert!((4.0..10.0).contains(&gained), "{gained}");
-            set(truth.now_ns()).unwrap();
+            let now = TimeSpec::from_duration(Duration::from_nanos(truth.now_ns() as u64));
+            clock_settime(ClockId::CLOCK_REALTIME, now).unwrap();
             thread::sleep(Duration::from_millis(500));
             let receipt = clock.heal(&[]).unwrap();
             println!("healed: {receipt:?}");

@@ -43,6 +43,18 @@ pub(crate) fn prefer_this_thread() {
     }
 }
 
+/// Adds this to the machine's wall clock, in one step and to the microsecond. `ADJ_NANO` would be finer, but it also
+/// changes the unit in which the kernel reports to other programs.
+pub(crate) fn step_wall_clock(by_ns: i64) -> nix::Result<()> {
+    // SAFETY: the structure holds only integers, for which zero is valid.
+    let mut change: libc::timex = unsafe { std::mem::zeroed() };
+    change.modes = libc::ADJ_SETOFFSET;
+    change.time.tv_sec = by_ns.div_euclid(1_000_000_000);
+    change.time.tv_usec = by_ns.rem_euclid(1_000_000_000) / 1000;
+    // SAFETY: the structure lives on this stack for the call.
+    nix::errno::Errno::result(unsafe { libc::adjtimex(&raw mut change) }).map(drop)
+}
+
 /// Starts a child that executes no program and only sleeps. It dies with the calling thread, or after a minute.
 pub(crate) fn fork_sleeper() -> io::Result<i32> {
     // SAFETY: the child makes only async-signal-safe calls, so it needs no lock that another thread may have held.
