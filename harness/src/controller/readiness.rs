@@ -298,9 +298,7 @@ impl RecoveryWait {
         let mut recovery = self.recovery(self.within).await?;
         for (_, error) in unhealed.iter().filter(|(fault, _)| is_of_system(fault)) {
             let error = hidden(format!("{error:#}"));
-            let has_left =
-                |node: &NodeHandle| !node.is_member() && !member_changes(faults, node.name()).is_empty();
-            let absent = self.cluster.only(has_left).names();
+            let absent = self.cluster.only(|node| has_left(faults, node)).names();
             recovery.silent.extend(absent.into_iter().map(|name| (name, error.clone())));
         }
         if let Some(started) = last_start {
@@ -421,6 +419,11 @@ impl RecoveryWait {
 
 /// The effects whose healing depends on the cooperation of the system under test.
 const OF_THE_SYSTEM: Effects = Effects::CHANGES_MEMBERS.union(Effects::MOVES_LEADER);
+
+/// Whether this node is no member after a change of members that was about it.
+fn has_left(journal: &[FaultEvent], node: &NodeHandle) -> bool {
+    !node.is_member() && !member_changes(journal, node.name()).is_empty()
+}
 
 /// The changes of members that were about this node.
 pub(super) fn member_changes(journal: &[FaultEvent], node: &str) -> Vec<Fault> {
