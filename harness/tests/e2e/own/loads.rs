@@ -57,3 +57,19 @@ fn a_load_that_never_succeeds_makes_the_verdict_unknown() {
         assert!(folder.latest().verdict().to_string().contains(why), "{run}");
     }
 }
+
+#[test]
+fn a_load_that_has_failed_is_endless_only_if_it_keeps_running_after_the_faults() {
+    let hangs_at_the_end = "mkdir first && exit 3; mkdir second && sleep 600";
+    for (after_the_faults, code, why) in [
+        ("exit 3", 2, "never succeeded"),
+        ("mkdir third && sleep 2; exit 3", 2, "never succeeded"),
+        ("sleep 600", 0, "ran until it was killed"),
+    ] {
+        let folder = with_load(&format!("run = '{hangs_at_the_end}; {after_the_faults}'"));
+        folder.write("pause.toml", "step = [{ at = '1s', for = '1s', fault = 'pause@n1' }]");
+        let said =
+            folder.squall_once(&format!("{TEST} --schedule pause.toml --recover-within 8s")).code(code);
+        assert!(said.stdout.contains(why), "{after_the_faults}: {said:?}");
+    }
+}

@@ -135,6 +135,10 @@ impl Session {
     /// After the main phase: repeats each of these loads until it works. `within` is the time for the recovery.
     pub fn retries(&self, mut loads: Vec<Retry>, within: Duration) -> Box<dyn Generator> {
         self.0.progress().recover_within = Some(within);
+        for load in &loads {
+            // The last run of a load that otherwise fails may have hung because of a fault.
+            self.0.progress().by_name.entry(load.name.clone()).and_modify(|it| it.keeps_running = false);
+        }
         loads.retain(|load| !self.0.is_endless(&load.name));
         Box::new(Retries::new(self.0.clone(), loads))
     }
@@ -187,11 +191,7 @@ impl State {
         let mut progress = self.progress();
         let within = progress.recover_within?;
         let results = progress.by_name.entry(command.task.name.clone()).or_default();
-        Some(match results.longest_success {
-            Some(_) => results.patience(),
-            None if results.must_succeed => within,
-            None => results.patience().min(within),
-        })
+        Some(results.retry_limit(within))
     }
 
     /// Completes when a command is to be killed.

@@ -15,7 +15,8 @@ const AFTERMATH_NS: u64 = 2_000_000_000;
 /// A load that never ends is taken to work once it has run for this long, and for twice as long as any failure took.
 const WORKING_MIN: Duration = Duration::from_secs(1);
 
-/// After the faults, a load that has succeeded before gets this long, or four times as long as any success took.
+/// After the faults, a load gets at least this long, and four times as long as any success took. A load that always
+/// fails would otherwise seem endless if a busy machine delays one attempt.
 const RETRY_MIN: Duration = Duration::from_secs(5);
 
 /// A suite gets this much longer.
@@ -45,6 +46,15 @@ impl Results {
         match self.longest_success {
             Some(took) => RETRY_MIN.max(4 * took),
             None => self.failures.iter().map(|(_, took, _)| 2 * *took).fold(WORKING_MIN, Duration::max),
+        }
+    }
+
+    /// The time limit of an attempt after the faults. `within` is the time for the recovery.
+    pub(super) fn retry_limit(&self, within: Duration) -> Duration {
+        match self.longest_success {
+            Some(_) => self.patience(),
+            None if self.must_succeed => within,
+            None => self.patience().max(RETRY_MIN).min(within),
         }
     }
 
