@@ -6,7 +6,7 @@
 #
 # With `--heavy` it also installs the large servers whose built-in clients are tested at night: ZooKeeper, RabbitMQ, MariaDB
 # with Galera, Patroni and Mosquitto. Their services stay off, too. Go, a JDK and JUnit come with them, for the recipes of CI.md,
-# and so do Podman and Maven. Where micromamba is installed, Consul from conda-forge goes into the user's cache.
+# and so do Podman, Maven and the rarer shells. Where micromamba is installed, Consul from conda-forge goes into the user's cache.
 #
 # With `--qemu` it also installs qemu (some 150 MB with what it needs) and puts Debian's cloud kernel (27 MB, unpacked 120 MB)
 # into the user's cache, not into /boot: some tests need a kernel with netem, and boot one in a virtual machine. They take
@@ -41,7 +41,7 @@ for option in "$@"; do
     --heavy)
         programs="$programs java:default-jre-headless rabbitmq-server:rabbitmq-server mariadbd:mariadb-server"
         programs="$programs patroni:patroni mosquitto:mosquitto rsync:rsync"
-        programs="$programs go:golang-go javac:default-jdk-headless podman:podman"
+        programs="$programs go:golang-go javac:default-jdk-headless podman:podman zsh:zsh ksh:ksh busybox:busybox"
         ! command -v micromamba >/dev/null 2>&1 || consul=${XDG_CACHE_HOME:-$HOME/.cache}/squall/consul
         /usr/bin/python3 -c 'import psycopg2' 2>/dev/null || need="$need python3-psycopg2"
         [ -e /usr/share/java/junit-jupiter-api.jar ] || need="$need junit5"
