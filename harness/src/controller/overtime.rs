@@ -1,5 +1,5 @@
-//! Lets a replay run past its time limit until its last nemesis operation is done, because operations can happen later
-//! than in the original run.
+//! Applies the time limit. A replay runs past it until its last nemesis operation is done, because operations can
+//! happen later than in the original run.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -13,19 +13,48 @@ use squall_workloads::{Context, Generator, Next};
 const LOOK_EVERY_NS: u64 = 10_000_000;
 
 /// Applies the time limit to the generators of the clients and of the nemesis. With `overtime`, both continue until the
-/// nemesis has no operations left, so its schedule must be finite.
+/// nemesis has no operations left, so its schedule must be finite. The third generator is a timer: it has no
+/// operations, and is done when the clients' time is over.
 pub(crate) fn limited(
     clients: Box<dyn Generator>,
     nemesis: Box<dyn Generator>,
     limit: Duration,
     overtime: bool,
-) -> [Box<dyn Generator>; 2] {
+) -> [Box<dyn Generator>; 3] {
     let (is_over, limit_ns) =
         (Arc::new(AtomicBool::new(false)), limit.as_nanos().try_into().unwrap_or(u64::MAX));
-    [(clients, false), (nemesis, true)].map(|(generator, is_nemesis)| match overtime {
+    [(clients, false), (nemesis, true), (Idle.boxed(), false)].map(|(generator, is_nemesis)| match overtime {
         true => Overtime { generator, is_nemesis, is_over: is_over.clone(), limit_ns, end_ns: None }.boxed(),
         false => generator.time_limit(limit).boxed(),
     })
+}
+
+struct Idle;
+
+impl Generator for Idle {
+    fn next(&mut self, _ctx: &mut Context<'_>) -> Next {
+        Next::Pending(None)
+    }
+}
+
+/// A generator beside which a timer is polled. The clients' own generator is not polled while all their threads are
+/// busy, so it would never learn that their operations must be ended.
+pub(crate) struct WithTimer {
+    pub(crate) generator: Box<dyn Generator>,
+    pub(crate) timer: Box<dyn Generator>,
+}
+
+impl Generator for WithTimer {
+    fn next(&mut self, ctx: &mut Context<'_>) -> Next {
+        match (self.generator.next(ctx), self.timer.next(ctx)) {
+            (Next::Pending(until), Next::Pending(end)) => Next::Pending(until.into_iter().chain(end).min()),
+            (next, _) => next,
+        }
+    }
+
+    fn update(&mut self, ctx: &mut Context<'_>, event: &Op) {
+        self.generator.update(ctx, event);
+    }
 }
 
 struct Overtime {

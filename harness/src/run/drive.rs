@@ -7,6 +7,7 @@ use squall_checkers::Judge;
 use squall_checkers::history::faults;
 use squall_nemeses::{Chaos, Composition, Journal};
 use squall_targets::Cluster;
+use squall_targets::user_test::commands::Session;
 use squall_workloads::generator::{GeneratorExt as _, clients, clients_and_nemesis, seq};
 use squall_workloads::{Client, Generator};
 use tokio::task::JoinHandle;
@@ -108,13 +109,8 @@ impl<'a> Driver<'a> {
         monitors.start(run, &nemesis, ending, has_faults);
         monitors.watch_rules(run, &nemesis, ending, &rules);
         let main = nemesis.operations.clone().rate(run.config.rate_hz.unwrap_or(0.0)).boxed();
-        let [main, faults] = overtime::limited(main, faults, nemesis.time_limit, overtime && has_faults);
-        let main = connected.commands.iter().fold(main, |main, commands| commands.ending_with(main));
-        let main = match has_faults {
-            // In-flight operations may block for as long as the faults last, so healing does not wait for them.
-            true => clients_and_nemesis(main, seq([faults, heal])).boxed(),
-            false => clients(main).boxed(),
-        };
+        let limited = overtime::limited(main, faults, nemesis.time_limit, overtime && has_faults);
+        let main = main_phase(limited, has_faults.then_some(heal), connected.commands.as_ref());
         let driver = Driver {
             run,
             ending,
@@ -172,6 +168,24 @@ impl<'a> Driver<'a> {
             .notes
             .extend(stored.err().map(|error| format!("The nodes' versions were not stored: {error:#}.")));
         Ok(())
+    }
+}
+
+/// Joins the results of [`overtime::limited`] into one generator. `heal` is `None` in a run without faults.
+fn main_phase(
+    [main, faults, timer]: [Box<dyn Generator>; 3],
+    heal: Option<Box<dyn Generator>>,
+    commands: Option<&Session>,
+) -> Box<dyn Generator> {
+    let main = commands.iter().fold(main, |main, commands| commands.ending_with(main));
+    let generator = match heal {
+        // In-flight operations may block for as long as the faults last, so healing does not wait for them.
+        Some(heal) => clients_and_nemesis(main, seq([faults, heal])).boxed(),
+        None => clients(main).boxed(),
+    };
+    match commands {
+        Some(commands) => overtime::WithTimer { generator, timer: commands.ending_with(timer) }.boxed(),
+        None => generator,
     }
 }
 
