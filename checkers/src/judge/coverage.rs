@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use crate::final_phase::FinalPhase;
 use crate::history::text::{count, thousands};
-use crate::history::{CLIENT_MISTAKE, Does, Omitted};
+use crate::history::{CLIENT_MISTAKE, Does, Obligation, Omitted, Subject};
 use crate::{History, Type, Verdict};
 
 /// The minimum number of acknowledged operations for a run to be meaningful.
@@ -107,7 +107,12 @@ impl<'a> Tally<'a> {
             let start = FinalPhase::of(history).start();
             start.is_some_and(|start| history.get(start as usize).time_ns() < self.last_ok_ns)
         };
-        (is_silent && !has_final_read()).then(|| {
+        // A load that never ends has no success, however well it works.
+        let is_endless = || {
+            let is_waived = |owed: &Obligation| owed.subject == Subject::Load && owed.waived;
+            by_rules && self.ok == 0 && Obligation::all(history).iter().any(is_waived)
+        };
+        (is_silent && !has_final_read() && !is_endless()).then(|| {
             let [silence, all] = [silence_ns, self.last_invoke_ns].map(|ns| ns as f64 / 1e9);
             let error = usual_error().unwrap_or_default();
             format!("no operation was ok in the last {silence:.0} of {all:.0} s{error}")

@@ -59,17 +59,31 @@ fn a_load_that_never_succeeds_makes_the_verdict_unknown() {
 }
 
 #[test]
-fn a_load_that_has_failed_is_endless_only_if_it_keeps_running_after_the_faults() {
-    let hangs_at_the_end = "mkdir first && exit 3; mkdir second && sleep 600";
-    for (after_the_faults, code, why) in [
-        ("exit 3", 2, "never succeeded"),
-        ("mkdir third && sleep 2; exit 3", 2, "never succeeded"),
-        ("sleep 600", 0, "ran until it was killed"),
+fn a_load_is_endless_only_if_it_keeps_running_after_the_faults() {
+    let (fails, endless) = ((2, "never succeeded"), (0, "ran until it was killed"));
+    for (run, within, (code, why)) in [
+        ("mkdir a && sleep 600; exit 3", "8s", fails),
+        ("mkdir a && exit 3; mkdir b && sleep 600; exit 3", "8s", fails),
+        ("mkdir a && exit 3; mkdir b && sleep 600; mkdir c && sleep 2; exit 3", "8s", fails),
+        ("sleep 1.5; exit 3", "1s", fails),
+        ("sleep 600", "8s", endless),
+        ("for n in $(seq 12); do mkdir $n && exit 3; done; sleep 600", "8s", endless),
     ] {
-        let folder = with_load(&format!("run = '{hangs_at_the_end}; {after_the_faults}'"));
+        let folder = with_load(&format!("run = '{run}'"));
         folder.write("pause.toml", "step = [{ at = '1s', for = '1s', fault = 'pause@n1' }]");
-        let said =
-            folder.squall_once(&format!("{TEST} --schedule pause.toml --recover-within 8s")).code(code);
-        assert!(said.stdout.contains(why), "{after_the_faults}: {said:?}");
+        let said = folder.squall_once(&format!("{TEST} --schedule pause.toml --recover-within {within}"));
+        assert!(said.code == code && said.stdout.contains(why), "{run}: {said:?}");
+    }
+}
+
+#[test]
+fn the_time_limit_ends_loads_that_occupy_all_threads() {
+    let folder = with_load("run = 'sleep 600'\ncopies = 2");
+    folder.write("pause.toml", "step = [{ at = '1s', for = '1s', fault = 'pause@n1' }]");
+    for flags in ["", "--schedule pause.toml", "--replay latest"] {
+        folder.squall(&format!("{TEST} -c 2 {flags}")).code(0);
+        let history = folder.latest().history();
+        let killed = history.iter().filter(|it| it.error() == Some("killed at the end of the run"));
+        assert_eq!(killed.count(), 2, "{flags}");
     }
 }

@@ -133,13 +133,11 @@ impl Session {
     }
 
     /// After the main phase: repeats each of these loads until it works. `within` is the time for the recovery.
-    pub fn retries(&self, mut loads: Vec<Retry>, within: Duration) -> Box<dyn Generator> {
+    pub fn retries(&self, loads: Vec<Retry>, within: Duration) -> Box<dyn Generator> {
         self.0.progress().recover_within = Some(within);
         for load in &loads {
-            // The last run of a load that otherwise fails may have hung because of a fault.
-            self.0.progress().by_name.entry(load.name.clone()).and_modify(|it| it.keeps_running = false);
+            self.0.progress().by_name.entry(load.name.clone()).and_modify(Results::forget_hangs);
         }
-        loads.retain(|load| !self.0.is_endless(&load.name));
         Box::new(Retries::new(self.0.clone(), loads))
     }
 }

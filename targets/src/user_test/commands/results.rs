@@ -54,8 +54,17 @@ impl Results {
         match self.longest_success {
             Some(_) => self.patience(),
             None if self.must_succeed => within,
-            None => self.patience().max(RETRY_MIN).min(within),
+            None => {
+                // An attempt that is shorter than every failure cannot show that the load no longer fails.
+                let quickest = self.failures.iter().map(|(_, took, _)| *took).min().unwrap_or_default();
+                self.patience().max(RETRY_MIN).min(within.max(2 * quickest))
+            }
         }
+    }
+
+    /// Makes a load show again that it keeps running. So far a fault may have held it.
+    pub(super) fn forget_hangs(&mut self) {
+        (self.was_stopped, self.keeps_running) = (false, false);
     }
 
     /// How long a suite must run to show that it hangs. Its tests may wait for their own time-outs.
