@@ -280,7 +280,7 @@ pub(super) const BUGS: &[Bug] = &[
         design: "raft",
         breaks: "a new leader changes the membership before an entry of its own term is committed, while a change by \
             the previous leader may still be pending",
-        anomalies: &["lost-write", "stale-read"],
+        anomalies: &["lost-write", "stale-read", "dirty-read"],
         workload: "set",
         nemesis: "membership,partition:primaries",
         recipe: "with four members, isolate the leader with a change that only it has, let the next one \
