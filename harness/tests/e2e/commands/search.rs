@@ -61,9 +61,9 @@ fn a_hunt_finds_a_bug_which_is_repeated_and_made_smaller() {
 fn a_hunt_keeps_to_the_flags_that_are_given_and_leaves_nothing_of_clean_runs() {
     let hunt_for = |seconds: u32| {
         let (folder, each) = (Folder::new(), seconds / 4);
-        let hunt = format!(
-            "hunt -w set -n pause --nodes 1 -c 2 -j 2 --time-limit {each}s --for {seconds}s --seed 7 --json"
-        );
+        // At the default interval, a run of 1 s ends before its first pause and has no verdict.
+        let test = "-w set -n pause --interval 200ms --nodes 1 -c 2";
+        let hunt = format!("hunt {test} -j 2 --time-limit {each}s --for {seconds}s --seed 7 --json");
         let said = folder.squall_once(&hunt);
         let hunted = said.json();
         assert_ne!(said.code, 1, "{said:#?}");
