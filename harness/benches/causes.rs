@@ -94,7 +94,9 @@ fn main() {
                     .current_dir(folder),
                 None => command.args(["--bug", &names]),
             };
-            command.arg("--results").arg(&store).stdout(Stdio::null()).status().expect("squall starts");
+            command.arg("--results").arg(&store).stdout(Stdio::null());
+            let status = command.status().expect("squall starts");
+            assert_ne!(status.code(), Some(4), "{command:?}: no run has a verdict");
             Store::open(store).hunts(|_| true).next().expect("a stored hunt")
         };
         let together = hunt(bugs, &["--keep-going"]);

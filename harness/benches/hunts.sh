@@ -15,8 +15,8 @@ for seed in $seeds; do
     # A hunt learns from the earlier ones in its folder.
     results=$(mktemp -d "results/seed-$seed-XXXX")
     began=$(date +%s) ticks=$(busy)
-    # The exit code only repeats whether there are findings.
-    "$squall" hunt "$@" --seed "$seed" --results "$results" --json >"$results/hunt.json" || true
+    # The exit codes 1 and 2 are conclusions. After a higher one there is nothing to time.
+    "$squall" hunt "$@" --seed "$seed" --results "$results" --json >"$results/hunt.json" || [ $? -le 2 ]
     printf '| %s | %d | %d | ' "$seed" $(($(date +%s) - began)) $((($(busy) - ticks + 50) / 100))
     python3 -c 'import json, sys; print("; ".join(it["title"] for it in json.load(sys.stdin)["findings"]), "|")' \
         <"$results/hunt.json"

@@ -40,6 +40,8 @@ struct Args {
 
 fn main() {
     let args = Args::parse();
+    // Below /tmp, nodes see only the folder in which squall starts, and the patched servers are in its `target`.
+    std::env::set_current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/..")).expect("the repository");
     let mut bugs = Vec::from_iter(args.sets.iter().flat_map(|set| sets::bugs(set)));
     bugs.retain(|bug| args.bugs.is_empty() || args.bugs.contains(&bug.name));
     assert!(!bugs.is_empty(), "the sets have no such bug");

@@ -5,7 +5,7 @@ use std::fs::read_to_string;
 use std::process::{Command, Stdio};
 
 use squall_refkv::catalog::BUGS;
-use squall_results::hunt::{Cause, HuntRun, Signature};
+use squall_results::hunt::{Cause, HuntRun, Outcome, Signature};
 use squall_results::{Store, TestRecord};
 
 use crate::Args;
@@ -180,7 +180,12 @@ impl<'a> Hunter<'a> {
         let hunt = Store::open(folder.path()).hunts(|_| true).next();
         let rows: Vec<TestRecord> = serde_json::from_slice(&output.stdout).unwrap_or_default();
         assert!(hunt.is_some() || !rows.is_empty(), "{command:?}: {output:?}");
-        Ended { runs: hunt.map(|hunt| hunt.runs).unwrap_or_default(), rows, cpu_s }
+        let runs = hunt.map(|hunt| hunt.runs).unwrap_or_default();
+        // A hunt whose servers never started must not count as one that missed its bug.
+        if let Some(first) = runs.first().filter(|_| runs.iter().all(|run| run.outcome == Outcome::Error)) {
+            panic!("{command:?}: no run has a verdict: {}", first.reason);
+        }
+        Ended { runs, rows, cpu_s }
     }
 }
 
