@@ -10,6 +10,7 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use clap::Parser;
+use squall::Exit;
 use squall_results::Store;
 use squall_results::hunt::{Finding, Hunt, Need};
 
@@ -96,7 +97,7 @@ fn main() {
             };
             command.arg("--results").arg(&store).stdout(Stdio::null());
             let status = command.status().expect("squall starts");
-            assert_ne!(status.code(), Some(4), "{command:?}: no run has a verdict");
+            assert_ne!(status.code(), Some(Exit::NothingRan as i32), "{command:?}: no run has a verdict");
             Store::open(store).hunts(|_| true).next().expect("a stored hunt")
         };
         let together = hunt(bugs, &["--keep-going"]);
