@@ -19,9 +19,23 @@ const ENDINGS: [&str; 10] = [
 /// These name a secret only as whole words.
 const WORDS: [&str; 2] = ["pass", "pwd"];
 
-/// In the content of a call, these suggest a secret too. A JSON Web Token begins with `eyJ`.
-const HINTS: [&str; 10] =
-    ["passw", "pwd", "credential", "cookie", "session", "authoriz", "bearer", "signature", "private", "eyj"];
+/// In the content of a call, these suggest a secret too. A JSON Web Token begins with `eyJ`, and the last three
+/// words precede passwords in SQL and in Redis.
+const HINTS: [&str; 13] = [
+    "passw",
+    "pwd",
+    "credential",
+    "cookie",
+    "session",
+    "authoriz",
+    "bearer",
+    "signature",
+    "private",
+    "eyj",
+    "identified",
+    "masterauth",
+    "setuser",
+];
 const HINT_WORDS: [&str; 2] = ["pw", "otp"];
 
 const SEPARATORS: [char; 3] = ['-', '_', '.'];

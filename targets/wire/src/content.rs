@@ -9,10 +9,13 @@ use crate::input::{Input, Parsed};
 pub const CONTENT_MAX: usize = 2048;
 /// The same for one column or parameter, so that a long one leaves room for the others.
 const FIELD_MAX: usize = 400;
-/// A shorter run of printable bytes in binary data is there by chance.
+/// A shorter run of printable bytes in binary data is there by chance, unless it names a secret, as `pwd` does.
 const RUN_MIN: usize = 4;
 /// Messages of Protocol Buffers are followed to this depth.
 const DEPTH_MAX: usize = 4;
+
+/// The [`warning`] for rows whose columns were not described on their connection.
+pub(crate) const UNNAMED_COLUMNS: &str = "possibly secret";
 
 /// A part of the content of a request or a reply.
 #[derive(Clone, Debug)]
@@ -51,7 +54,8 @@ pub(crate) fn joined(texts: impl IntoIterator<Item = String>, separator: &str) -
 /// Text, or the strings in binary data.
 pub(crate) fn text(bytes: &[u8]) -> String {
     let bytes = start(bytes, CONTENT_MAX);
-    let runs = bytes.split(|byte| !(b' '..=b'~').contains(byte)).filter(|run| run.len() >= RUN_MIN);
+    let runs = bytes.split(|byte| !(b' '..=b'~').contains(byte));
+    let runs = runs.filter(|run| run.len() >= RUN_MIN || !warning(run).is_empty());
     as_text(bytes).unwrap_or_else(|| joined(runs.filter_map(as_text), " "))
 }
 
@@ -127,6 +131,7 @@ mod tests {
         assert_eq!(fields(Input::of(&row), 0), "100042, NULL, tea, abababab-abab-abab-abab-abababababab");
         assert_eq!(grpc(b"\0\0\0\0\x0b\x08\xca\x8d\x06\x12\x05\x0a\x03tea"), "100042, tea");
         assert_eq!(text(b"\x80\x04ab\x8c\x0corder-100042\x94."), "order-100042");
+        assert_eq!(text(b"\x02pwd\0\x05\0\0\0moss\0\x10id\0"), "pwd moss");
         assert_eq!(text("\u{e9}".repeat(CONTENT_MAX).as_bytes()).len(), CONTENT_MAX);
     }
 }

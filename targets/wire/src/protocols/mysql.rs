@@ -14,7 +14,7 @@ use crate::call::{Call, Effect};
 use crate::content;
 use crate::flow::{Flow, Id, Sides};
 use crate::input::{Input, Parsed, Stop, valid};
-use crate::ledger::{Event, Ledger, Switch};
+use crate::ledger::{Event, Ledger, Recent, Switch};
 
 const COMPRESS: usize = 0x20 | 1 << 26;
 const PROTOCOL_41: usize = 0x200;
@@ -48,6 +48,11 @@ pub(super) struct Mysql {
     continues: Sides<bool>,
     /// Whether the client is sending a file.
     uploads: bool,
+    /// The id of the statement that was prepared last.
+    last_prepared: u64,
+    /// The warning of each prepared statement that has a secret column. A cursor's rows come without their columns, and
+    /// so do those of MariaDB if the client caches them.
+    columns: Recent<u64, String>,
 }
 
 /// A command whose reply is incomplete.
@@ -56,6 +61,8 @@ struct Awaited {
     next: Next,
     /// The bytes that the client gets in place of the reply.
     substitute: Option<Vec<u8>>,
+    /// The prepared statement whose columns or rows the reply has.
+    statement: Option<u64>,
 }
 
 /// The part of a reply that comes next.
@@ -177,7 +184,8 @@ impl Mysql {
                     Next::Columns | Next::Rows => {}
                     Next::Packets(left) => *left -= 1,
                     Next::Prepared(statements) => {
-                        self.session.prepared.insert(body.little(1, 4)? as u64, take(statements));
+                        self.last_prepared = body.little(1, 4)? as u64;
+                        self.session.prepared.insert(self.last_prepared, take(statements));
                         let packets = |count| count + usize::from(has_eof && count > 0);
                         *next = Next::Packets(packets(body.little(5, 2)?) + packets(body.little(7, 2)?));
                     }
@@ -194,6 +202,21 @@ impl Mysql {
         }
         let remark = if flags & IN_TRANSACTION == 0 { "" } else { ", not committed yet" };
         Ok((flags & MORE_RESULTS == 0).then(|| format!("{status}{remark}")))
+    }
+
+    /// Quotes a packet of a reply, after the warning for its statement's columns.
+    fn quote(&mut self, packet: &[u8], statement: Option<u64>, found: &mut Ledger) {
+        if packet.starts_with(COLUMN) {
+            let warning = content::warning(packet);
+            found.quote(|| warning.clone());
+            if let Some(statement) = statement.filter(|_| !warning.is_empty()) {
+                self.columns.insert(statement, warning);
+            }
+        } else {
+            let warning = statement.and_then(|statement| self.columns.get(&statement));
+            found.quote(|| warning.cloned().unwrap_or_default());
+            found.quote(|| content::text(packet));
+        }
     }
 
     fn query(&self, text: &str) -> Vec<u8> {
@@ -226,7 +249,17 @@ impl Parser for Mysql {
                 self.login = Some(found.add_setup("AUTH"));
             } else if let Some((mut call, next)) = self.command(command, body.bytes) {
                 call.errors.retain(|&error| !body.is_cut || error == CallError::Shutdown);
-                self.awaited.push_back(Awaited { id: Some(found.add(call)), next, substitute: None });
+                let statement = match command {
+                    0x16 => Some(LAST_STATEMENT),
+                    0x17 | 0x1c | 0xfa => body.little(0, 4).ok().map(|id| id as u64),
+                    _ => None,
+                };
+                self.awaited.push_back(Awaited {
+                    id: Some(found.add(call)),
+                    next,
+                    substitute: None,
+                    statement,
+                });
                 if command != QUERY {
                     found.quote(|| content::text(body.bytes));
                 }
@@ -255,11 +288,11 @@ impl Parser for Mysql {
                 [0xff, ..] => found.end(id, "an error"),
                 _ => found.end(id, "a challenge"),
             }
-        } else if let Some(Awaited { id, substitute, .. }) = self.awaited.front_mut() {
+        } else if let Some(Awaited { id, substitute, statement, .. }) = self.awaited.front_mut() {
             found.substitute = substitute.as_mut().map(take);
             id.iter().for_each(|&id| found.part(id));
-            let read = if body.bytes.starts_with(COLUMN) { content::warning } else { content::text };
-            found.quote(|| read(body.bytes));
+            let statement = statement.map(|id| if id == LAST_STATEMENT { self.last_prepared } else { id });
+            self.quote(body.bytes, statement, found);
             if !self.continues.server
                 && let Some(status) = self.reply(body, length).or(Err(Stop::Invalid))?
             {
@@ -292,7 +325,10 @@ impl Parser for Mysql {
         }
         self.awaited[at].substitute = Some(error_packet(error));
         for _ in 1..commands.len() {
-            self.awaited.insert(at, Awaited { id: None, next: Next::Result, substitute: Some(Vec::new()) });
+            self.awaited.insert(
+                at,
+                Awaited { id: None, next: Next::Result, substitute: Some(Vec::new()), statement: None },
+            );
         }
         flows.client.replace(|frame| (frame.serial == event.serial).then(|| commands.concat()));
         None

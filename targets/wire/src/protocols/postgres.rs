@@ -15,7 +15,7 @@ use crate::call::{Call, Effect};
 use crate::content;
 use crate::flow::{Flow, Frame, Id, Sides};
 use crate::input::{Input, Parsed, code, hash, valid};
-use crate::ledger::{Event, Ledger, Switch};
+use crate::ledger::{Event, Ledger, Recent, Switch};
 
 const CANCEL_REQUEST: usize = 80_877_102;
 const SSL_REQUEST: usize = 80_877_103;
@@ -38,6 +38,10 @@ pub(super) struct Postgres {
     done: BTreeMap<Id, String>,
     /// The status of the error after which the server skips messages.
     error: Option<String>,
+    /// The hash of the SQL text of each statement (`S`) and portal (`P`), by the hash of its name.
+    texts: Recent<(u8, u64), u64>,
+    /// The warning for the columns of each SQL text. A driver may ask for them once, and then execute it many times.
+    columns: Recent<u64, String>,
 }
 
 /// A message that the server has not answered yet.
@@ -50,6 +54,8 @@ struct Awaited {
     /// The preparation that its answer completes, if the client has asked for no `ReadyForQuery`.
     completes: Option<Id>,
     error: Option<CallError>,
+    /// The hash of the SQL text that it describes or executes.
+    text: Option<u64>,
 }
 
 fn message(kind: u8, body: &str) -> Vec<u8> {
@@ -114,6 +120,24 @@ impl Postgres {
         }
         self.current = (kind != b'E').then_some((id, kind == b'B'));
         id
+    }
+
+    /// Follows the names of statements and portals. Returns the hash of the SQL text that a message concerns.
+    fn text_of(&mut self, kind: u8, body: Input) -> Option<u64> {
+        let first = body.string(0);
+        let second = body.string(first.len() + 1);
+        match kind {
+            b'P' => self.texts.insert((b'S', hash(first)), hash(second)),
+            b'B' => match self.texts.get(&(b'S', hash(second))).copied() {
+                Some(text) => self.texts.insert((b'P', hash(first)), text),
+                // SQL's own `PREPARE` has made the statement.
+                None => self.texts.insert((b'P', hash(first)), hash(second)),
+            },
+            b'D' => return self.texts.get(&(*first.first()?, hash(&first[1..]))).copied(),
+            b'E' => return self.texts.get(&(b'P', hash(first))).copied(),
+            _ => {}
+        }
+        None
     }
 
     /// Ends the calls up to the message that `ReadyForQuery` answers.
@@ -190,7 +214,10 @@ impl Parser for Postgres {
                 _ = self.awaited.pop_back()
             }
             b'c' | b'f' | b'H' | b'X' => {}
-            _ => self.awaited.push_back(Awaited { kind, id, ..Awaited::default() }),
+            _ => {
+                let text = self.text_of(kind, body);
+                self.awaited.push_back(Awaited { kind, id, text, ..Awaited::default() });
+            }
         }
         found.frame.owner = id;
         Ok(end)
@@ -202,7 +229,7 @@ impl Parser for Postgres {
             return Ok(1);
         }
         let (kind, end) = header(input, b"RKSZCEITDNAGHWVdcnstv123")?;
-        let body = input.body(5, if b"RZCE".contains(&kind) { end } else { 5 })?;
+        let body = input.body(5, if b"RZCET".contains(&kind) { end } else { 5 })?;
         let error = || {
             let state = body.bytes.split(|&byte| byte == 0).find_map(|field| field.strip_prefix(b"C"));
             format!("error {}", code(state.unwrap_or_default()))
@@ -231,8 +258,20 @@ impl Parser for Postgres {
         }
         match kind {
             b'A' => found.quote(|| content::text(input.visible(9, end))),
-            b'T' => found.quote(|| content::warning(input.visible(5, end))),
-            b'D' => found.quote(|| content::fields(Input::of(input.visible(5, end)), 0)),
+            b'T' => {
+                let warning = content::warning(body.bytes);
+                found.quote(|| warning.clone());
+                if let Some(text) = first.text {
+                    self.columns.insert(text, warning);
+                }
+            }
+            b'D' => {
+                if first.kind == b'E' {
+                    let known = first.text.and_then(|text| self.columns.get(&text));
+                    found.quote(|| known.cloned().unwrap_or_else(|| content::UNNAMED_COLUMNS.to_owned()));
+                }
+                found.quote(|| content::fields(Input::of(input.visible(5, end)), 0));
+            }
             _ => {}
         }
         if let Some(id) = first

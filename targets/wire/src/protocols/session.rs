@@ -18,6 +18,8 @@ pub(super) struct Session {
     /// Whether the next statement will be part of a transaction.
     pub(super) is_open: bool,
     transaction: Transaction,
+    /// The warning of a statement that SQL's own `PREPARE` has stored. `EXECUTE` sends its values without names.
+    prepared_warning: String,
 }
 
 #[derive(Default)]
@@ -73,6 +75,11 @@ impl Session {
 
     fn follow(&mut self, Statement { mut call, role, isolation }: Statement) -> Call {
         self.is_open = role == Role::Begin || self.is_open && ![Role::Commit, Role::Rollback].contains(&role);
+        if call.name.starts_with("PREPARE") && self.prepared_warning.is_empty() {
+            self.prepared_warning = content::warning(call.opening.as_bytes());
+        } else if call.name.starts_with("EXECUTE") {
+            call.opening = content::joined([self.prepared_warning.clone(), call.opening], ", ");
+        }
         match role {
             Role::Commit => {
                 let Transaction { changes, last_change, .. } = take(&mut self.transaction);

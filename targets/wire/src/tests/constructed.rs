@@ -365,3 +365,52 @@ fn an_amqp_method_with_no_wait_has_no_reply() {
         (C, b"\x01\0\x01\0\0\0\x0d\0\x32\0\x0a\0\0\x01q\x10\0\0\0\0\xce", "queue.declare q (no reply)"),
     ]);
 }
+
+/// The text that is quoted of the last of these steps.
+fn last_quoted(steps: &[(Side, &[u8])]) -> String {
+    let mut conversation = Conversation::default();
+    for (side, bytes) in steps {
+        conversation.receive(*side, bytes);
+    }
+    Vec::from_iter(conversation.quotes().iter().map(|quote| quote.text.as_str())).join(" ")
+}
+
+/// Regression: asyncpg asks for the columns only when it prepares a statement, so a password in a row had no name.
+#[test]
+fn rows_of_postgres_follow_the_warning_of_columns_that_an_earlier_call_described() {
+    let prepare = [postgres(b'P', "s\0SELECT * FROM users\0\0"), postgres(b'D', "Ss")].concat();
+    let execute = [postgres(b'B', "\0s\0\0\0\0\0\0"), postgres(b'E', "\0\0\0\0")].concat();
+    let row = b"2\0\0\0\x04D\0\0\0\x0e\0\x01\0\0\0\x04moss";
+    let opening = [(Side::Client, STARTUP), (Side::Server, READY)];
+    for (column, expected) in [("password", "password moss"), ("name", "moss")] {
+        let columns = [b"1\0\0\0\x04".to_vec(), postgres(b'T', &format!("\0\x01{column}"))].concat();
+        let steps = [
+            (Side::Client, &prepare[..]),
+            (Side::Server, &columns),
+            (Side::Client, &execute),
+            (Side::Server, row),
+        ];
+        assert_eq!(last_quoted(&[&opening[..], &steps].concat()), expected);
+    }
+    let undescribed = last_quoted(&[&opening[..], &[(Side::Client, &execute), (Side::Server, row)]].concat());
+    assert_eq!(undescribed, "possibly secret moss");
+    let execute = last_query(&["PREPARE s AS UPDATE users SET password = $1", "EXECUTE s('moss')"]);
+    assert_eq!(execute.opening, "password, 'moss'");
+}
+
+#[test]
+fn rows_of_mysql_follow_the_warning_of_the_columns_of_their_prepared_statement() {
+    let packet = |sequence: u8, body: &[u8]| [&[body.len() as u8, 0, 0, sequence][..], body].concat();
+    let capabilities = b"\0\x02\0\x01";
+    let prepared = [packet(1, b"\0\x07\0\0\0\x01\0\0\0\0\0\0"), packet(2, b"\x03def\x08password")].concat();
+    let steps = [
+        (Side::Server, packet(0, &[&b"\x0a8\0"[..], &[0xff; 32]].concat())),
+        (Side::Client, packet(1, &[&capabilities[..], &[0; 32]].concat())),
+        (Side::Server, packet(2, &[0; 7])),
+        (Side::Client, packet(0, b"\x16SELECT * FROM users")),
+        (Side::Server, prepared),
+        (Side::Client, packet(0, b"\x1c\x07\0\0\0\x01\0\0\0")),
+        (Side::Server, packet(1, b"\0\0\x04moss")),
+    ];
+    assert_eq!(last_quoted(&steps.each_ref().map(|(side, bytes)| (*side, &bytes[..]))), "password moss");
+}
