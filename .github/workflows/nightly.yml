@@ -41,11 +41,13 @@ jobs:
         shell: bash # with pipefail
       - run: cargo run --release --locked -- runs trend --html
         if: always()
+      - run: bash .github/actions/squall/stage results "$RUNNER_TEMP/results"
+        if: always()
       - uses: actions/upload-artifact@v7
         if: always()
         with:
           name: runs
-          path: results
+          path: ${{ runner.temp }}/results
           retention-days: 30
       # The trend and the reports that it links to, without histories and logs.
       - run: |
@@ -93,11 +95,13 @@ jobs:
           key: nightly-systems-${{ github.run_id }}-${{ github.run_attempt }}
       - run: cargo run --release --locked -- runs trend --html
         if: always()
+      - run: bash .github/actions/squall/stage results "$RUNNER_TEMP/results"
+        if: always()
       - uses: actions/upload-artifact@v7
         if: always()
         with:
           name: systems
-          path: results
+          path: ${{ runner.temp }}/results
           retention-days: 30
   # A part of the table of yields, with a new seed each night.
   yields:

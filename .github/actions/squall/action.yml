@@ -38,9 +38,12 @@ runs:
         RUN: ${{ inputs.run }}
         ARTIFACT: ${{ inputs.artifact }}
       run: bash "$GITHUB_ACTION_PATH/run"
+    - shell: bash
+      if: always() && steps.squall.outputs.artifact != ''
+      run: bash "$GITHUB_ACTION_PATH/stage" results/runs "$RUNNER_TEMP/squall-runs"
     - uses: actions/upload-artifact@v7
       if: always() && steps.squall.outputs.artifact != ''
       with:
         name: ${{ steps.squall.outputs.artifact }}
-        path: results/runs
+        path: ${{ runner.temp }}/squall-runs
         if-no-files-found: ignore

@@ -73,6 +73,25 @@ fn each_use_has_the_exit_code_of_squall_a_summary_and_its_own_artifact() {
     assert!(first != second && first.starts_with("artifact=squall-runs-faults-"), "{output}");
 }
 
+/// Regression: one data file with a `:` or a `*` in its name made GitHub refuse the whole artifact.
+#[test]
+fn files_whose_names_github_refuses_are_uploaded_in_an_archive() {
+    let folder = Folder::new();
+    let odd = ["a:b", "***ql/conf", "two\nlines", "-q?", "<\"|>", "back\\slash", "caf\u{e9}"];
+    for name in odd.into_iter().chain(["report.html", "plain name"]) {
+        let path = folder.path().join("runs/one").join(name);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(path, name).unwrap();
+    }
+    let shell = |script: &str| {
+        ended(folder.command("bash").args(["-ec", script, &format!("{ACTION}/stage")])).code(0).stdout
+    };
+    let staged = shell(r#"bash "$0" runs copy; cd copy; find . -type f | LC_ALL=C sort"#);
+    assert_eq!(staged, "./one/plain name\n./one/report.html\n./other-names.tar.gz\n");
+    shell("cd copy; tar -xf other-names.tar.gz; rm other-names.tar.gz; diff -r . ../runs");
+    shell(r#"bash "$0" no-runs copy; test ! -e copy"#);
+}
+
 /// Regression: an action that was pinned to a version installed the latest release.
 #[test]
 fn the_action_installs_its_own_version_unless_another_is_given() {
