@@ -145,10 +145,8 @@ impl<'a> Hunter<'a> {
     }
 
     fn hunt(&self, flags: &[&str], patched_bug: &str) -> Ended {
-        self.run(
-            Command::new(&self.args.squall).arg("hunt").args(flags).env("REFKV_UNSEEN", patched_bug),
-            None,
-        )
+        let variables = [("REFKV_UNSEEN", patched_bug), ("SQUALL_PASS_ENV", "REFKV_UNSEEN")];
+        self.run(Command::new(&self.args.squall).arg("hunt").args(flags).envs(variables), None)
     }
 
     fn suite(&self, flags: &[&str]) -> Ended {

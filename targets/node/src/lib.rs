@@ -7,6 +7,7 @@ pub mod agent;
 pub mod cluster;
 #[doc(hidden)]
 pub mod containers;
+mod inherited;
 mod isolation;
 #[doc(hidden)]
 pub mod outside;

@@ -4,9 +4,6 @@
 //! A request is JSON, passed in a `prctl` call with an option that the kernel does not know. The supervisor intercepts
 //! the call. Without a supervisor it fails with EINVAL.
 
-use std::collections::BTreeMap;
-use std::env;
-use std::ffi::OsString;
 use std::path::PathBuf;
 use std::sync::LazyLock;
 use std::time::Duration;
@@ -33,25 +30,6 @@ pub const OBSERVE_TEST: u64 = 4;
 
 /// The wall-clock time at which every deterministic run begins: 2027-01-01 00:00:00 UTC.
 pub const EPOCH_UNIX_S: u64 = 1_798_761_600;
-
-/// The environment variable that lists, separated by commas, further variables for deterministic nodes to inherit.
-const PASSED: &str = "SQUALL_PASS_ENV";
-
-/// The environment variables that the nodes of a deterministic run inherit: search paths, the locale, and the settings
-/// of language runtimes. The size of the environment decides when a garbage collector first runs, so variables that
-/// differ between two terminals would change the history.
-pub(crate) fn inherited_variables() -> BTreeMap<OsString, OsString> {
-    const STARTS: [&str; 10] =
-        ["LC_", "LD_", "PYTHON", "GO", "RUST_", "JAVA_", "NODE_", "RUBY", "ERL_", "REFKV_"];
-    const ENDS: [&str; 3] = ["PATH", "HOME", "_ROOT"];
-    let passed = env::var(PASSED).unwrap_or_default();
-    let is_inherited = |name: &str| {
-        ["USER", "LANG", "TZ"].into_iter().chain(passed.split(',')).any(|known| known == name)
-            || STARTS.iter().any(|start| name.starts_with(start))
-            || ENDS.iter().any(|end| name.ends_with(end))
-    };
-    env::vars_os().filter(|(name, _)| name.to_str().is_some_and(is_inherited)).collect()
-}
 
 /// A request to the supervisor.
 #[derive(Debug, Serialize, Deserialize)]

@@ -26,7 +26,7 @@ use super::{Prepare, Spawn};
 use crate::containers::Root;
 use crate::isolation::rights::HOW_TO_ASK;
 use crate::unavailable::Unavailable;
-use crate::{programs, sys};
+use crate::{inherited, programs, sys};
 
 /// Time limit of a command that sets up data, below the 30 s for which the controller waits.
 const INIT_MAX: Duration = Duration::from_secs(28);
@@ -69,6 +69,7 @@ impl SpawnSettings {
             Some(path) => Command::new(path),
             None => Command::new(program),
         };
+        command.env_clear().envs(inherited::variables());
         // The program may start other programs from the same folder.
         let folder = found.and_then(|path| Some(path.parent()?.to_owned()));
         let folders =

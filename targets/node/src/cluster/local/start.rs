@@ -173,9 +173,7 @@ fn start_node(layout: &NodeLayout, prepare: &[String]) -> impl Future<Output = R
 /// Starts the agent of the node with this number, or of the switch.
 async fn start_agent(node: Node, number: Option<u8>, setup: Setup) -> Result<NodeHandle> {
     let mut command = Command::new("/proc/self/exe");
-    if supervision::is_active() {
-        command.env_clear().envs(supervision::inherited_variables());
-    }
+    command.env_clear().envs(crate::inherited::variables());
     command.arg0("squall").arg(agent::COMMAND).env("PATH", super::path_with_sbin());
     command.env(NODE_VARIABLE, &setup.node);
     let (link, wiring) = (PipeLink::start(&node.name, &mut command)?, Wiring::current());
