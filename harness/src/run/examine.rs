@@ -13,7 +13,6 @@ use super::rereads::Readers;
 use super::{Context, Print, Record, store, warn};
 use crate::Squall;
 use crate::controller::hold::Held;
-use crate::controller::secrets;
 use crate::environment::Feature;
 use crate::event::{Event, Sink as _};
 
@@ -108,15 +107,15 @@ async fn keep_data(run: &Context, cluster: &Cluster) -> BTreeMap<String, KeptDat
     let copies = join_all(nodes.iter().map(|node| node.keep_data(cap))).await;
     for (node, copy) in nodes.iter().zip(copies) {
         match copy {
-            Ok(copy) if copy.files == 0 && copy.left_out.is_empty() => {}
+            Ok(copy) if copy.files == 0 && copy.left_out.is_empty() && copy.unchanged == 0 => {}
             Ok(copy) => {
-                let left_out = copy.left_out.into_iter().map(secrets::hidden).collect();
-                let kept = KeptData { files: copy.files, bytes: copy.bytes, left_out };
+                let unchanged = Some(copy.unchanged);
+                let kept =
+                    KeptData { files: copy.files, bytes: copy.bytes, left_out: copy.left_out, unchanged };
                 data.insert(node.name().to_owned(), kept);
             }
             Err(error) => eprintln!("warning  the data was not kept: {error:#}"),
         }
     }
-    secrets::hide_in_data(&run.logs(), secrets::all());
     data
 }

@@ -289,6 +289,26 @@ fn a_zip_file_leaves_out_the_inputs_that_hold_secrets() {
     assert_eq!(names.map(|name| String::from_utf8_lossy(&zip).contains(name)), [true, true, false]);
 }
 
+/// Regression: the zip file had the mounted project, which runs of earlier versions kept as data.
+#[test]
+fn a_zip_file_leaves_out_the_data_of_containers_in_an_older_run() {
+    for (images, unchanged, is_exported) in
+        [("tested.images.a = 'b'", None, false), ("tested.images.a = 'b'", Some(0), true), ("", None, true)]
+    {
+        let dir = tempfile::tempdir().unwrap();
+        let mut config = run().config;
+        config.extra.extend(images.parse::<toml::Table>().unwrap());
+        let run = Store::open(dir.path()).create(&config).unwrap();
+        let data = [("n1".to_owned(), crate::KeptData { unchanged, ..Default::default() })].into();
+        run.write_evidence(&crate::Evidence { data, ..Default::default() }).unwrap();
+        std::fs::create_dir_all(run.node_dir("n1").join("data")).unwrap();
+        std::fs::write(run.node_dir("n1").join("data/.env"), "").unwrap();
+        let mut zip = Vec::new();
+        write_zip(&run, &mut zip).unwrap();
+        assert_eq!(String::from_utf8_lossy(&zip).contains("data/.env"), is_exported);
+    }
+}
+
 #[test]
 fn a_log_of_porcupine_is_exported_as_it_was_read() {
     let log = r#"{:process 0, :type :invoke, :f :append, :key "a", :value "x"}

@@ -37,7 +37,7 @@ impl Entry {
 }
 
 /// Writes a zip file with the files of a run, in a folder named after the run. Skips symlinks, `.tmp` files, and
-/// copies of input files that hold secrets.
+/// the copies of the user's files that only older runs have.
 ///
 /// # Errors
 /// Fails if a file cannot be read or the output cannot be written.
@@ -45,8 +45,8 @@ pub fn write_zip(run: &Run, out: &mut dyn Write) -> Result<()> {
     let mut paths = Vec::new();
     find_files(run.dir(), String::new(), &mut paths)
         .with_context(|| format!("cannot read {}", run.dir().display()))?;
-    let is_private = run.is_private_input();
-    paths.retain(|path| !is_private(path));
+    let is_foreign = run.is_foreign();
+    paths.retain(|path| !is_foreign(path));
     ensure!(paths.len() <= FILES_MAX, "{} has too many files for a zip file", run.id());
     let (mut entries, mut at) = (Vec::new(), 0);
     for path in paths {

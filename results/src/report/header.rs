@@ -166,6 +166,7 @@ pub(crate) fn settings(data: &RunData) -> Markup {
                         code #again-in-folder tabindex="0" { (again) }
                         button.button type="button" data-copy="again-in-folder" { "Copy" }
                     }
+                    @if let Some(missing) = data.config.missing_inputs() { p.quiet { (missing) } }
                 }
                 (facts(&data.config))
             }

@@ -226,6 +226,9 @@ fn write_reproduction(
         writeln!(text, "In the attached folder of the run, which holds the files that the command names:\n")?;
     }
     writeln!(text, "{}\n", fenced("sh", &[in_folder.unwrap_or_else(|| data.config.again())]))?;
+    if let Some(missing) = data.config.missing_inputs() {
+        writeln!(text, "{missing}\n")?;
+    }
     match reruns {
         Some(Reruns { runs, invalid }) => {
             writeln!(text, "With new seeds, {invalid} of {} showed a violation again.", count(runs, "run"))?;

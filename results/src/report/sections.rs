@@ -237,6 +237,9 @@ pub(crate) fn files(data: &RunData, evidence: &Evidence) -> Markup {
                                     code { "nodes/" (node) "/data/" } " "
                                     span {
                                         (count(kept.files, "file")) ", " (units::bytes(kept.bytes))
+                                        @if let Some(unchanged @ 1..) = kept.unchanged {
+                                            "; without " (count(unchanged, "unchanged file")) " from mounts and images"
+                                        }
                                         @if !kept.left_out.is_empty() {
                                             "; left out: " (shortened(&kept.left_out.join(", "), 200))
                                         }

@@ -74,7 +74,8 @@ impl NodeFault for Files {
         };
         let at = self.data.join(&path);
         let told = || format!("damaging {}", at.display());
-        match damage.act {
+        let modified = fs::metadata(&at).and_then(|file| file.modified()).with_context(told)?;
+        let receipt = match damage.act {
             Act::Flip(bits) => {
                 let size = used_size(&at).with_context(told)?;
                 let places =
@@ -89,9 +90,12 @@ impl NodeFault for Files {
                     Receipt::confirmed(format!("{}: {} remembered", path.display(), bytes_of(&bytes)));
                 let receipt = receipt.with("file", json!(path)).with("bytes", bytes.len());
                 self.done = Some(Done::Remembered { path, bytes });
-                Ok(receipt)
+                return Ok(receipt);
             }
-        }
+        };
+        // A failing disk changes no timestamp. The target may have removed the file by now.
+        let _ = open(&at).map(|file| file.set_modified(modified));
+        receipt
     }
 
     fn heal(&mut self, _: &[i32]) -> Result<Receipt> {

@@ -1,17 +1,20 @@
 //! Copies of a run's input files, so that the run can be repeated elsewhere.
 
-use std::collections::BTreeSet;
 use std::fs;
-use std::path::{Component, Path};
+use std::path::Path;
 
 use anyhow::{Context as _, Result};
+use squall_history::text::count;
 
-use super::private::PrivateFiles;
+use super::programs::{named_files, named_programs};
 use crate::store::config::RunConfig;
 use crate::store::run::Run;
 
 /// The key in [`RunConfig::extra`] of the table that maps flags to the copies of their files.
 pub(crate) const INPUTS: &str = "inputs";
+
+/// The key in [`RunConfig::extra`] of the number of files that the target file names and that were not copied.
+const LEFT_OUT: &str = "inputs_left_out";
 
 /// The maximum total size of the copied input files.
 const BYTES_MAX: u64 = 8 << 20;
@@ -21,8 +24,8 @@ const FLAGS: [(&str, &str, &str); 3] =
     [("target", "-t", ""), ("schedule", "--schedule", ""), ("bin", "-o", "bin=")];
 
 impl Run {
-    /// Copies the schedule, the target file with the files that it names, and the program of a Maelstrom node into the
-    /// run's folder, and lists the copies in the configuration.
+    /// Copies the schedule, the target file with the programs that it names, and the program of a Maelstrom node into
+    /// the run's folder, and lists the copies in the configuration.
     #[doc(hidden)]
     pub fn keep_inputs(
         &self,
@@ -46,14 +49,14 @@ impl Run {
         }
         if let Some((file, folder)) = target.zip(target.and_then(Path::parent)) {
             let text = fs::read_to_string(file).unwrap_or_default();
-            let private = PrivateFiles::new(config, &text);
-            let is_small = |name: &Path| {
-                fs::metadata(folder.join(name)).is_ok_and(|it| it.is_file() && it.len() <= BYTES_MAX)
-            };
-            named_files(&text)
-                .iter()
-                .filter(|name| is_small(name) && !private.contains(folder, name))
-                .try_for_each(|name| self.copy_input(folder, name, &mut room).map(drop))?;
+            for program in named_programs(&text, folder) {
+                self.copy_input(folder, &program, &mut room)?;
+            }
+            let named = named_files(&text, folder);
+            let left_out = named.iter().filter(|name| !self.dir().join(INPUTS).join(name).exists()).count();
+            if left_out > 0 {
+                config.extra.insert(LEFT_OUT.to_owned(), (left_out as i64).into());
+            }
         }
         config.extra.extend((!copies.is_empty()).then(|| (INPUTS.to_owned(), copies.into())));
         Ok(())
@@ -70,18 +73,24 @@ impl Run {
         fs::copy(&from, &to).with_context(|| format!("cannot copy {}", from.display())).map(|_| true)
     }
 
-    /// Whether a path in the run's folder is the copy of an input file with secrets, as earlier versions made them.
-    pub(crate) fn is_private_input(&self) -> impl Fn(&str) -> bool {
-        let (config, folder) = (self.config().unwrap_or_default(), self.dir().join(INPUTS));
+    /// Whether a path in the run's folder is the copy of a file of the user's that a run does not keep. Runs of 0.4.0
+    /// and earlier have such copies.
+    pub(crate) fn is_foreign(&self) -> impl Fn(&str) -> bool {
+        let config = self.config().unwrap_or_default();
         let copy = |input: &str| Some(config.extra.get(INPUTS)?.get(input)?.as_str()?.to_owned());
         let own = [copy("target"), copy("bin")];
         let text = own[0].as_ref().and_then(|target| fs::read_to_string(self.dir().join(target)).ok());
-        let private = text.map(|text| PrivateFiles::new(&config, &text));
-        move |path| {
-            let name = Path::new(path).strip_prefix(INPUTS).ok();
-            // Without the target file, nothing says which of the files that it named are harmless.
-            !own.iter().flatten().any(|own| own == path)
-                && name.is_some_and(|name| private.as_ref().is_none_or(|it| it.contains(&folder, name)))
+        let programs = named_programs(&text.unwrap_or_default(), &self.dir().join(INPUTS));
+        // Nothing says which files of such data came from a mount.
+        let mut mixed = Vec::new();
+        for (node, kept) in self.evidence().data {
+            if kept.unchanged.is_none() && !config.tested().is_empty() {
+                mixed.push(self.node_dir(&node).join("data"));
+            }
+        }
+        move |path| match Path::new(path).strip_prefix(INPUTS) {
+            Ok(name) => !programs.contains(name) && !own.iter().flatten().any(|own| own == path),
+            Err(_) => mixed.iter().any(|data| self.dir().join(path).starts_with(data)),
         }
     }
 
@@ -94,6 +103,14 @@ impl Run {
 }
 
 impl RunConfig {
+    /// A sentence about the files that the target file names and the run's folder lacks.
+    pub(crate) fn missing_inputs(&self) -> Option<String> {
+        let files = count(self.extra.get(LEFT_OUT)?.as_integer()? as u64, "file");
+        Some(format!(
+            "The folder lacks {files} that the target file names: add the originals to inputs/ first."
+        ))
+    }
+
     /// The command that repeats the run inside any copy of its folder, if that differs from the recorded one.
     pub(crate) fn again_in_folder(&self) -> Option<String> {
         Some(self.clone().with_copies(Path::new(""), |_| true).again()).filter(|again| *again != self.again())
@@ -114,21 +131,14 @@ impl RunConfig {
     }
 }
 
-/// The words in a target file that may be paths under its folder.
-fn named_files(text: &str) -> BTreeSet<&Path> {
-    let lines = text.lines().filter(|line| !line.trim_start().starts_with('#'));
-    let words = lines.flat_map(|line| line.split(|c: char| c.is_whitespace() || "\"',=[]:;".contains(c)));
-    let paths = words.map(|word| Path::new(word.trim_start_matches("{folder}/").trim_start_matches("./")));
-    let is_below = |path: &&Path| path.components().all(|part| matches!(part, Component::Normal(_)));
-    paths.filter(|path| !path.as_os_str().is_empty()).filter(is_below).collect()
-}
-
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use super::*;
 
     #[test]
-    fn a_target_file_is_kept_with_the_files_that_it_names_except_keys() {
+    fn a_target_file_is_kept_with_the_programs_that_it_names() {
         let [own, run] = [(); 2].map(|()| tempfile::tempdir().unwrap());
         let text =
             "argv = ['python3', '{folder}/db.py', './client.py', '../up', '/etc/hosts']\ntls = 'client.key'";
@@ -144,6 +154,7 @@ mod tests {
         run.keep_inputs(&mut config, Some(&file), None).unwrap();
         let kept = fs::read_dir(run.dir().join(INPUTS)).unwrap().map(|entry| entry.unwrap().file_name());
         assert_eq!(BTreeSet::from_iter(kept), ["client.py", "db.py", "db.toml"].map(Into::into).into());
+        assert_eq!(config.extra[LEFT_OUT].as_integer(), Some(1));
         let again = "squall test -t inputs/db.toml --schedule schedule.toml --seed 00000000";
         assert_eq!(config.again_in_folder().unwrap(), again);
         run.write_config(&config).unwrap();

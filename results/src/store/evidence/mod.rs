@@ -6,7 +6,7 @@ pub(crate) mod inputs;
 pub(crate) mod line_kinds;
 pub(crate) mod logs;
 pub(crate) mod messages;
-mod private;
+mod programs;
 mod stamped;
 pub(crate) mod traffic;
 
@@ -72,6 +72,10 @@ pub struct KeptData {
     pub bytes: u64,
     /// The files that exceeded the cap or could not be read.
     pub left_out: Vec<String>,
+    /// The number of files that were left out because they came unchanged from a mount or an image. `None` in a run of
+    /// 0.4.0 or earlier, which kept them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unchanged: Option<u64>,
 }
 
 /// The totals over all invocations of `squall rerun` on a run.

@@ -5,7 +5,7 @@ use std::fs::{self, File};
 use std::path::PathBuf;
 use std::process::ExitStatus;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::{Context, Result, bail};
 use nix::sys::prctl;
@@ -17,6 +17,7 @@ use super::adopted::{self, Adopted};
 use super::calls::{Answers, Calls, Observer};
 use super::commands::Commands;
 use super::crashes::{Cause, Crashes};
+use super::logs::originals::Originals;
 use super::logs::stamps::{LogStamps, unix_ns};
 use super::logs::{self, cores, data, log};
 use super::points::{Points, Recording};
@@ -33,6 +34,8 @@ use crate::sdk;
 pub(super) struct Node {
     pub(super) name: String,
     pub(super) data: PathBuf,
+    /// The time at which the agent was set up.
+    began: SystemTime,
     /// The log folder. It is held open, because the node's own mounts may hide its path.
     pub(super) logs: File,
     /// Records the times of log lines. `None` for a local node, where the controller does that.
@@ -130,6 +133,7 @@ impl Node {
             name,
             data,
             logs,
+            began: SystemTime::now(),
             stamps,
             spawned,
             ended,
@@ -262,7 +266,10 @@ impl Node {
                 return Ok(Reply::Done);
             }
             Message::KeepData { bytes_max } => {
-                let copied = data::copy(&self.data, &logs::path_of(&self.logs).join("data"), bytes_max);
+                let roots = self.manners.by_name.values().filter_map(|manner| manner.root.as_ref());
+                let originals = Originals::at(roots.flat_map(Root::sources), self.began);
+                let copied =
+                    data::copy(&self.data, &logs::path_of(&self.logs).join("data"), bytes_max, originals);
                 return Ok(Reply::Observed { what: serde_json::to_value(copied)? });
             }
             Message::Points(request) => {

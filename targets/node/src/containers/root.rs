@@ -136,6 +136,12 @@ impl Root {
         serde_json::from_slice(&fs::read(FIRST).ok()?).ok()
     }
 
+    /// The files and folders from which the volumes got their first content.
+    pub(crate) fn sources(&self) -> impl Iterator<Item = PathBuf> {
+        let volumes = self.container.volumes.iter();
+        volumes.filter_map(|volume| volume.source.clone().or(resolve(&self.path, &volume.target).ok()))
+    }
+
     /// Creates a volume unless it exists, and returns its place.
     fn store(&mut self, volume: &Volume, data: &Path) -> Result<PathBuf> {
         let in_image = resolve(&self.path, &volume.target)?;

@@ -1,13 +1,15 @@
-//! Copies a node's data directory into its log folder, up to a size.
+//! Copies the files that a run wrote in a node's data directory into its log folder, up to a size.
 
 use std::cmp::Reverse;
-use std::fs::{self, File, Metadata};
+use std::fs::{self, File};
 use std::io::{self, Read as _};
 use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _, PermissionsExt as _};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
+
+use super::originals::{Originals, files_at};
 
 /// All-zero blocks of this size become holes in the copy and do not count towards the size limit, because servers
 /// preallocate their logs.
@@ -30,21 +32,35 @@ pub struct CopiedData {
     pub bytes: u64,
     /// The files that did not fit, could not be read, or are private keys.
     pub left_out: Vec<String>,
+    /// The number of files that were not copied because they equal one from a mount or an image.
+    pub unchanged: u64,
 }
 
-/// Copies the regular files below `data` to `to`, the most recently modified first.
-pub(in crate::agent) fn copy(data: &Path, to: &Path, bytes_max: u64) -> CopiedData {
-    let (mut files, mut copied, deadline) = (Vec::new(), CopiedData::default(), Instant::now() + COPY_MAX);
-    list(data, Path::new(""), &mut files);
+/// Copies the regular files below `data` to `to`, the most recently modified first, except for the `originals`.
+pub(in crate::agent) fn copy(data: &Path, to: &Path, bytes_max: u64, mut originals: Originals) -> CopiedData {
+    let deadline = Instant::now() + COPY_MAX;
+    let mut copied = CopiedData::default();
+    let mut files = files_at(&data.join("."));
     files.sort_by_key(|(_, metadata)| Reverse(metadata.modified().ok()));
-    for (file, _) in files {
-        if is_private_key(&data.join(&file)) {
-            copied.left_out.push(file.display().to_string());
-            continue;
-        }
-        match copy_file(&data.join(&file), &to.join(&file), bytes_max - copied.bytes, deadline) {
-            Ok(bytes) => (copied.files, copied.bytes) = (copied.files + 1, copied.bytes + bytes),
-            Err(_) => copied.left_out.push(file.display().to_string()),
+    for (path, metadata) in files {
+        let name = path.strip_prefix(data).unwrap_or(&path);
+        let is_original = (Instant::now() < deadline).then(|| originals.compare(&path, &metadata));
+        let bytes = match is_original {
+            Some(Ok(true)) => {
+                copied.unchanged += 1;
+                continue;
+            }
+            Some(Ok(false)) if !is_private_key(&path) => {
+                copy_file(&path, &to.join(name), bytes_max - copied.bytes, deadline).ok()
+            }
+            _ => None,
+        };
+        match bytes {
+            Some(bytes) => {
+                copied.files += 1;
+                copied.bytes += bytes;
+            }
+            None => copied.left_out.push(name.display().to_string()),
         }
     }
     copied.left_out.sort();
@@ -56,17 +72,6 @@ fn is_private_key(path: &Path) -> bool {
     let mut text = String::new();
     let read = File::open(path).and_then(|file| file.take(PEM_MAX).read_to_string(&mut text));
     read.is_ok() && text.lines().any(|line| line.starts_with("-----BEGIN ") && line.contains("PRIVATE KEY-"))
-}
-
-fn list(data: &Path, folder: &Path, files: &mut Vec<(PathBuf, Metadata)>) {
-    for entry in fs::read_dir(data.join(folder)).into_iter().flatten().flatten() {
-        let path = folder.join(entry.file_name());
-        match entry.metadata() {
-            Ok(metadata) if metadata.is_dir() => list(data, &path, files),
-            Ok(metadata) if metadata.is_file() => files.push((path, metadata)),
-            _ => {}
-        }
-    }
 }
 
 /// Copies a whole file or nothing, and returns the size of its blocks that are not zero.
@@ -106,8 +111,27 @@ mod tests {
         let [data, to] = [(); 2].map(|()| tempfile::tempdir().unwrap());
         fs::write(data.path().join("c"), "-----BEGIN CERTIFICATE-----\n").unwrap();
         fs::write(data.path().join("k"), "-----BEGIN EC PRIVATE KEY-----\n").unwrap();
-        assert_eq!(copy(data.path(), to.path(), 5000).left_out, ["k"]);
+        assert_eq!(copy(data.path(), to.path(), 5000, Originals::default()).left_out, ["k"]);
         assert!(to.path().join("c").exists() && !to.path().join("k").exists());
+    }
+
+    /// Regression: a run kept the whole project that was mounted in a container, with its `.env`.
+    #[test]
+    fn only_files_that_the_run_created_or_changed_are_copied() {
+        let [source, data, to] = [(); 3].map(|()| tempfile::tempdir().unwrap());
+        for (name, text) in [("same", "a"), ("changed", "b"), ("moved", "c"), ("empty", "")] {
+            fs::write(source.path().join(name), text).unwrap();
+            File::open(source.path().join(name)).unwrap().set_modified(SystemTime::UNIX_EPOCH).unwrap();
+        }
+        fs::write(source.path().join("of-job"), "j").unwrap();
+        let own = [("changed", "B"), ("lock", ""), ("of-job", "j")];
+        for (name, text) in [("same", "a"), ("elsewhere", "c"), ("empty", "")].into_iter().chain(own) {
+            fs::write(data.path().join(name), text).unwrap();
+        }
+        let began = SystemTime::now() - Duration::from_secs(3600);
+        let copied = copy(data.path(), to.path(), 5000, Originals::at([source.path().to_owned()], began));
+        assert_eq!((copied.files, copied.unchanged), (3, 3));
+        assert!(own.iter().all(|(name, _)| to.path().join(name).exists()));
     }
 
     #[test]
@@ -119,8 +143,8 @@ mod tests {
         fs::write(data.path().join("old"), [1; 3000]).unwrap();
         File::open(data.path().join("old")).unwrap().set_modified(SystemTime::UNIX_EPOCH).unwrap();
         std::os::unix::fs::symlink("wal/0", data.path().join("link")).unwrap();
-        let copied = copy(data.path(), to.path(), 5000);
-        assert_eq!(copied, CopiedData { files: 1, bytes: 4096, left_out: vec!["old".into()] });
+        let copied = copy(data.path(), to.path(), 5000, Originals::default());
+        assert_eq!(copied, CopiedData { files: 1, bytes: 4096, left_out: vec!["old".into()], unchanged: 0 });
         assert_eq!(fs::read(to.path().join("wal/0")).unwrap(), preallocated);
         assert_eq!(fs::read_dir(to.path()).unwrap().count(), 1);
     }

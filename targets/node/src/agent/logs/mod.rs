@@ -3,6 +3,7 @@
 pub(super) mod cores;
 pub(crate) mod data;
 pub mod error_line;
+pub(super) mod originals;
 pub(super) mod output;
 pub mod stamps;
 
