@@ -84,6 +84,7 @@ mod output;
 mod programs;
 mod run;
 mod runner;
+mod secrets;
 mod seed;
 mod shard;
 mod signals;

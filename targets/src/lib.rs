@@ -21,7 +21,6 @@ mod misspelt;
 mod options;
 mod procedures;
 mod registry;
-mod secrets;
 mod servers;
 mod spec;
 mod step;
@@ -41,8 +40,6 @@ pub mod target {
         TargetOptions, Transfer, bring_up,
     };
     pub use crate::registry::{ALL, Entry, find};
-    #[doc(hidden)]
-    pub use crate::secrets::Secrets;
 }
 
 pub use cluster::{Cluster, NodeHandle, Unavailable};

@@ -7,13 +7,24 @@ use squall_history::secrets::is_secret;
 /// A secret with the value `env:NAME` is read from the environment variable `NAME`.
 const FROM_VARIABLE: &str = "env:";
 
+/// The prefix of the variable from which a repetition reads a secret option.
+const OF_SECRET: &str = "SQUALL_SECRET_";
+
 /// The prefix of the options that set a variable of a compose file, as in `var.TAG=17`.
 pub(crate) const VARIABLE: &str = "var.";
 
 /// Whether an option holds a secret.
 fn holds_secret(key: &str, value: &str) -> bool {
-    key.strip_prefix(VARIABLE)
-        .map_or_else(|| is_secret(key), |name| TargetOptions::is_secret_variable(name, value))
+    match key.strip_prefix(VARIABLE) {
+        Some(name) => TargetOptions::is_secret_variable(name, value),
+        None => is_secret(key) || has_login(value),
+    }
+}
+
+/// Whether a value has a password in a URL, as in `postgres://app:pw@db`.
+fn has_login(value: &str) -> bool {
+    let mut logins = value.split("://").skip(1).filter_map(|url| url.rsplit_once('@'));
+    logins.any(|(login, _)| login.contains(':'))
 }
 
 /// The `key=value` options of a target. A key may occur several times.
@@ -33,7 +44,7 @@ impl TargetOptions {
                 .ok_or_else(|| anyhow!("a target option is key=value, not {:?}", item.as_ref()))?;
             let value = match value
                 .strip_prefix(FROM_VARIABLE)
-                .filter(|_| is_secret(key) || key.starts_with(VARIABLE))
+                .filter(|name| is_secret(key) || key.starts_with(VARIABLE) || name.starts_with(OF_SECRET))
             {
                 Some(name) => std::env::var(name).map_err(|_| {
                     anyhow!("option {key} is a secret and is not stored: set the variable {name} to it")
@@ -53,19 +64,18 @@ impl TargetOptions {
                 if holds_secret(key, value) && !value.is_empty() && !value.starts_with(FROM_VARIABLE) =>
             {
                 let name = key.to_uppercase().replace(|c: char| !c.is_ascii_alphanumeric(), "_");
-                format!("{key}={FROM_VARIABLE}SQUALL_SECRET_{name}")
+                format!("{key}={FROM_VARIABLE}{OF_SECRET}{name}")
             }
             _ => item.to_owned(),
         }
     }
 
-    /// The values of the secret options, so that they can be redacted. Values shorter than four characters are left
-    /// out, because they would match too much unrelated text.
+    /// The values of the secret options, so that they can be hidden.
     #[doc(hidden)]
     pub fn secrets(&self) -> Vec<String> {
         self.0
             .iter()
-            .filter(|(key, value)| holds_secret(key, value) && value.len() >= 4)
+            .filter(|(key, value)| holds_secret(key, value))
             .map(|(_, value)| value.clone())
             .collect()
     }
@@ -74,21 +84,17 @@ impl TargetOptions {
     /// people choose the names of variables, so more of them count than of the names of options.
     pub(crate) fn is_secret_variable(name: &str, value: &str) -> bool {
         let is_secret_word = |word: &str| is_secret(word) || ["key", "pw", "salt"].contains(&word);
-        let has_login = |url: &str| url.rsplit_once('@').is_some_and(|(login, _)| login.contains(':'));
         let names_secret = |before: &str| before.rsplit([' ', '&', ';', '?']).next().is_some_and(is_secret);
         let is_named = is_secret(name) || name.to_lowercase().split(['_', '-', '.']).any(is_secret_word);
         (is_named && name != "PWD" && !value.is_empty())
-            || value.split("://").skip(1).any(has_login)
+            || has_login(value)
             || value.contains("@tcp(")
             || value.rsplit('=').skip(1).any(names_secret)
     }
 
-    /// The option that sets a variable of a compose file. Without a value, it requires the variable in the environment.
-    pub(crate) fn of_variable(name: &str, value: Option<&str>) -> String {
-        match value.filter(|value| !value.starts_with(FROM_VARIABLE)) {
-            Some(value) => format!("{VARIABLE}{name}={value}"),
-            None => format!("{VARIABLE}{name}={FROM_VARIABLE}{name}"),
-        }
+    /// The option that takes a variable of a compose file from the environment.
+    pub(crate) fn of_variable(name: &str) -> String {
+        format!("{VARIABLE}{name}={FROM_VARIABLE}{name}")
     }
 
     /// Appends an option.
@@ -157,6 +163,7 @@ mod tests {
     #[test]
     fn only_the_values_of_secrets_are_redacted() {
         assert_eq!(TargetOptions::redacted("db.Password=a=b"), "db.Password=env:SQUALL_SECRET_DB_PASSWORD");
+        assert_eq!(TargetOptions::redacted("url=pg://me:pw@db"), "url=env:SQUALL_SECRET_URL");
         for secret in ["api_key", "auth-token", "root-pwd", "aws-secret-access-key"] {
             assert!(!TargetOptions::redacted(&format!("{secret}=hunter2")).contains("hunter2"), "{secret}");
         }

@@ -8,6 +8,7 @@ use squall_checkers::history::text::count;
 use squall_nemeses::journal;
 use squall_results::{Run, RunConfig, Store};
 use squall_targets::cluster::ssh::Access;
+use squall_targets::systems::file::file_of;
 use squall_targets::target::TargetOptions;
 
 use super::{BadArgument, runtime};
@@ -19,6 +20,7 @@ use crate::environment::Environment;
 use crate::exit::Exit;
 use crate::output::summary::RESULTS;
 use crate::run::up;
+use crate::secrets::{Sources, hide_in_run};
 use crate::spec::{EnvironmentSpec, TestSpec};
 
 /// Cleans up after runs that were killed. Removes their keys from clusters that they did not start. Marks unhealed
@@ -44,7 +46,7 @@ pub(super) fn heal(squall: &Squall, args: &EnvironmentSpec, store: &Store) -> Re
     for folder in fs::read_dir(store.dir().join(up::FOLDER)).into_iter().flatten().flatten() {
         // `squall up` holds this lock while it runs.
         if fs::File::open(folder.path()).is_ok_and(|folder| folder.try_lock().is_ok()) {
-            hide_secrets(squall, &Run::at(folder.path()));
+            hide_secrets(squall, &Run::at(folder.path()))?;
         }
     }
     let (mut healed, mut told) = (0, 0);
@@ -64,7 +66,7 @@ pub(super) fn heal(squall: &Squall, args: &EnvironmentSpec, store: &Store) -> Re
         // Check this before reading the journal: a run that ends between the two steps has healed its own faults.
         let live = RunLog::is_live(&run.log_path());
         if !live && !run.verdict_path().exists() {
-            hide_secrets(squall, &run);
+            hide_secrets(squall, &run)?;
         }
         match heal_run(&run, live, &clean) {
             Ok(Healed::Nothing) => {}
@@ -94,19 +96,21 @@ pub(super) fn heal(squall: &Squall, args: &EnvironmentSpec, store: &Store) -> Re
     Ok(exit)
 }
 
-/// Redacts the secrets in the logs of a killed run. Secrets are not stored, so their environment variables must be set.
-fn hide_secrets(squall: &Squall, run: &Run) {
-    let options = run.config().map(|config| config.target_options).unwrap_or_default();
-    let options = options.iter().filter_map(|(key, value)| Some(format!("{key}={}", value.as_str()?)));
-    let known = options.filter(|option| option.contains("=env:") && TargetOptions::parse([option]).is_ok());
-    let known = TargetOptions::parse(known).unwrap_or_default();
-    let target =
-        run.config().ok().as_ref().and_then(TestSpec::of_run).and_then(|spec| {
-            squall.make_target(&spec.target, &TargetOptions::parse(&spec.options).ok()?).ok()
-        });
-    let secrets = crate::controller::secrets::of(&known, target.as_ref().map(|(_, target)| target.as_ref()));
-    crate::controller::secrets::hide_in_logs(&run.dir().join("nodes"), &secrets);
-    crate::controller::secrets::hide_in_data(&run.dir().join("nodes"), &secrets);
+/// Hides the secrets in the files of a killed run. Secrets are not stored, so their environment variables must be set.
+fn hide_secrets(squall: &Squall, run: &Run) -> Result<()> {
+    let config = run.config().unwrap_or_default();
+    let items =
+        config.target_options.iter().filter_map(|(key, value)| Some(format!("{key}={}", value.as_str()?)));
+    let known = items.filter(|item| item.contains("=env:") && TargetOptions::parse([item]).is_ok());
+    let options = TargetOptions::parse(known)?;
+    let spec = TestSpec::of_run(&config);
+    let file = spec.as_ref().and_then(|spec| file_of(&spec.target));
+    let target = spec
+        .and_then(|spec| squall.make_target(&spec.target, &TargetOptions::parse(&spec.options).ok()?).ok());
+    let target = target.as_ref().map(|(_, target)| target.as_ref());
+    let sources = Sources { options: &options, target, target_file: file.as_deref() };
+    hide_in_run(run, &sources.secrets(&config, run.dir())?);
+    Ok(())
 }
 
 /// Removes the keys that a run left on a cluster that outlived the run. Returns a message about the outcome.

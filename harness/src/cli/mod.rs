@@ -39,6 +39,7 @@ use crate::Squall;
 use crate::environment::Environment;
 use crate::exit::{BadArgument, Exit, NothingRan, Signalled};
 use crate::run::UnsupportedWorkload;
+use crate::secrets::{self, LogWatch, Sources};
 use crate::spec::EnvironmentSpec;
 use args::{Cli, Command};
 
@@ -120,6 +121,10 @@ fn try_client(squall: &Squall, args: &client::ClientArgs, results: &Path, json: 
         return Ok(Ended::Code(code));
     }
     let logs = results.join("client");
+    let file = squall_targets::systems::file::file_of(&args.target);
+    let sources = Sources { options: &options, target: Some(target.as_ref()), target_file: file.as_deref() };
+    secrets::register(sources.secrets(&squall_results::RunConfig::default(), &logs)?);
+    let _watch = LogWatch::start(&logs);
     let tried = client::run(target.as_ref(), op_set, args, &logs, json);
     Ok(Ended::Exit(runtime()?.block_on(tried)?))
 }

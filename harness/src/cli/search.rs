@@ -10,7 +10,6 @@ use rand_chacha::rand_core::SeedableRng as _;
 use squall_checkers::history::text::count;
 use squall_results::hunt::{Header, Hunt, Ordinary, Sought};
 use squall_results::{Reruns, Run, Store, Timestamp, seed_hex, shell_quoted};
-use squall_targets::target::TargetOptions;
 
 use super::args::{HuntArgs, RerunArgs, ShrinkArgs};
 use super::{BadArgument, Ended, create_results_dir, deterministic, known};
@@ -186,14 +185,20 @@ fn spec_of(run: &Run) -> Result<TestSpec> {
     let config = run.repeatable_config()?;
     let unknown = || format!("{}: its run.toml does not say how it was started", run.id());
     let spec = TestSpec::of_run(&config).with_context(unknown)?;
-    // Fail early: a missing secret would make every run fail.
-    TargetOptions::parse(&spec.options).map_err(BadArgument::of)?;
     if matches!(spec.faults, Faults::Replay(_)) || config.schedule.is_empty() {
         return Ok(spec);
     }
     let path = run.schedule_path();
     std::fs::write(&path, &config.schedule).with_context(|| format!("cannot write {}", path.display()))?;
     Ok(spec.schedule(path))
+}
+
+/// Refuses a repetition that lacks a variable or a secret, before every run fails. Names the variables that differ.
+fn check_variables(squall: &Squall, spec: &TestSpec) -> Result<()> {
+    if let Some(changed) = crate::run::system(squall, spec)?.changed_variables() {
+        eprintln!("note     {changed}");
+    }
+    Ok(())
 }
 
 /// `squall rerun`.
@@ -208,6 +213,7 @@ pub(super) fn rerun(
     let (symptom, needed) = Sought::of(&run)?.map(|sought| (sought.symptom, sought.needed)).unzip();
     let was_invalid = symptom.is_some();
     let mut test = spec_of(&run)?;
+    check_variables(squall, &test)?;
     if let Some(at) = args.hold_at {
         return deterministic::hold(&run, &test, at, store);
     }
@@ -297,6 +303,7 @@ pub(super) fn shrink(
         anyhow::Ok(test)
     };
     let before = test_of(&run)?;
+    check_variables(squall, &before.spec)?;
     let earlier = trials.and_then(|(trials, smallest)| Some((trials, test_of(&smallest).ok()?)));
     let progress = |step: &str| {
         if !quiet && !json {

@@ -134,6 +134,9 @@ pub(super) fn test(squall: &Squall, spec: &TestSpec, store: &Store, mode: Mode) 
 /// Prints the seed, what the run will do, and warnings about it.
 fn introduce(squall: &Squall, plan: &Plan, spec: &TestSpec, store: &Store, quiet: bool) -> Result<()> {
     eprintln!("seed     {}", seed_hex(plan.config.seed));
+    if let Some(changed) = plan.system.changed_variables() {
+        eprintln!("note     {changed}");
+    }
     if let Some(running) = plan.system.environment.running() {
         eprintln!("cluster  {}", running.acts());
         OwnKeys::warn_of_those_left_on(store, running.addresses());

@@ -13,7 +13,7 @@ use squall_targets::cluster::CrashRules;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::sleep;
 
-use super::{results_disk, secrets};
+use super::results_disk;
 
 /// The interval at which each node is polled. Large clusters use a multiple of it.
 const INTERVAL: Duration = Duration::from_millis(100);
@@ -134,14 +134,11 @@ impl CrashWatch {
     }
 
     fn with_excuse(&self, mut crash: Crash) -> Crash {
-        crash.log = crash.log.into_iter().map(secrets::hidden).collect();
-        crash.cause = crash.cause.map(secrets::hidden);
         let faults = journal::read(&self.journal).unwrap_or_default();
         let is_after_fault = faults.iter().any(|fault| fault.nodes.contains(&crash.node));
         let is_allowed =
             self.allow_unrecovered && is_after_fault && crash.exit_code.is_some() && crash.trap().is_none();
-        let excused =
-            crash.excused.take().map(secrets::hidden).or_else(|| excuse(&faults, &self.effects, &crash));
+        let excused = crash.excused.take().or_else(|| excuse(&faults, &self.effects, &crash));
         let is_full = || self.logs.as_deref().is_some_and(results_disk::is_full);
         crash.excused = excused
             .or_else(|| excuse(self.earlier.as_slice(), &[], &crash))

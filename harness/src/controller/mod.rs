@@ -18,6 +18,5 @@ pub(crate) mod recorder;
 pub(crate) mod results_disk;
 pub(crate) mod rules;
 pub(crate) mod run_log;
-pub(crate) mod secrets;
 pub(crate) mod watcher;
 pub(crate) mod write_probe;

@@ -21,7 +21,7 @@ use squall_workloads::Node;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
-use super::secrets::hidden;
+use crate::secrets::hidden;
 
 /// How often a restarting node is probed, and an agent that has failed is asked again.
 const RETRY_EVERY: Duration = Duration::from_millis(50);

@@ -64,7 +64,7 @@ impl PreopenedClients {
             }
         }
         if let Some(error) = error.filter(|_| open.is_empty()) {
-            return Err(NothingRan(super::secrets::hidden(format!("{error:#}"))).into());
+            return Err(NothingRan(format!("{error:#}")).into());
         }
         *self.open.locked() = open;
         Ok(())

@@ -25,7 +25,6 @@ use tokio::sync::watch;
 use tokio::time::error::Elapsed;
 use tokio::time::{sleep, timeout};
 
-use super::secrets::hidden;
 use super::write_probe::Operations;
 use crate::exit::NothingRan;
 
@@ -80,14 +79,14 @@ pub(crate) async fn start_target(target: &dyn Target, cluster: &Cluster, logs: &
         target.set_up(cluster).await
     };
     started.await.map_err(|error| match error.is::<StartTimeout>() {
-        true => NothingRan(hidden(format!("{error:#}"))).into(),
+        true => NothingRan(format!("{error:#}")).into(),
         false => error,
     })
 }
 
 /// Prints warnings that no verdict will show.
 pub(crate) fn print_warnings(warnings: &[String]) {
-    warnings.iter().for_each(|warning| eprintln!("warning  {}", hidden(warning.clone())));
+    warnings.iter().for_each(|warning| eprintln!("warning  {warning}"));
 }
 
 /// Records the server's version in the run's configuration. Returns a warning if it is unknown.
@@ -97,8 +96,8 @@ pub(crate) async fn record_version(
     config: &mut RunConfig,
 ) -> Option<String> {
     match target.version(cluster).await {
-        Ok(version) => config.set_server_version(version.map(hidden)),
-        Err(error) => return Some(hidden(format!("The server's version is unknown: {error:#}."))),
+        Ok(version) => config.set_server_version(version),
+        Err(error) => return Some(format!("The server's version is unknown: {error:#}.")),
     }
     None
 }
@@ -118,8 +117,7 @@ async fn await_all(target: &dyn Target, cluster: &Cluster, logs: &Path) -> Resul
                 error = reason;
             }
             let output = output(node, logs).await.concat();
-            let error = hidden(format!("{error:#}"));
-            bail!(NothingRan(format!("the target on {} does not answer: {error}; {output}", node.name())));
+            bail!(NothingRan(format!("the target on {} does not answer: {error:#}; {output}", node.name())));
         }
         node.is_well().await?;
     }
@@ -139,9 +137,7 @@ async fn print_pending_nodes(target: &dyn Target, cluster: &Cluster) -> Infallib
 async fn unready<'a>(target: &dyn Target, cluster: &'a Cluster) -> Vec<(&'a str, String)> {
     let asked = cluster.nodes.iter().map(|node| async move { (node.name(), target.ready(node).await) });
     let answers = join_all(asked).await.into_iter();
-    answers
-        .filter_map(|(name, answer)| Some((name, hidden(format!("{name}: {:#}", answer.err()?)))))
-        .collect()
+    answers.filter_map(|(name, answer)| Some((name, format!("{name}: {:#}", answer.err()?)))).collect()
 }
 
 /// For a start that was interrupted: how many nodes are not ready, and why the first is not.
@@ -179,7 +175,7 @@ async fn output(node: &NodeHandle, logs: &Path) -> [String; 2] {
     if files.is_empty() {
         return ["squall has no log of it".to_owned(), String::new()];
     }
-    let lines: Vec<String> = files.iter().flat_map(|log| error_line::of_start(log)).map(hidden).collect();
+    let lines: Vec<String> = files.iter().flat_map(|log| error_line::of_start(log)).collect();
     let mut text = format!("its output is in {}", logs.display());
     let Some((last, earlier)) = lines.split_last() else { return [text, String::new()] };
     text += &format!(", and says: {last}");
@@ -292,12 +288,12 @@ impl RecoveryWait {
         // A procedure that is written wrongly may have left the cluster in any state.
         let mut failed = self.target.facts().failed_steps.into_iter();
         let failed = failed.find(|step| !step.is_maintenance && !unhealed.is_empty());
-        if let Some(why) = why.or(failed.map(|step| hidden(format!("the {}", step.sentence)))) {
+        if let Some(why) = why.or(failed.map(|step| format!("the {}", step.sentence))) {
             expected.excused.extend(self.cluster.names().into_iter().map(|name| (name, why.clone())));
         }
         let mut recovery = self.recovery(self.within).await?;
         for (_, error) in unhealed.iter().filter(|(fault, _)| is_of_system(fault)) {
-            let error = hidden(format!("{error:#}"));
+            let error = format!("{error:#}");
             let absent = self.cluster.only(|node| has_left(faults, node)).names();
             recovery.silent.extend(absent.into_iter().map(|name| (name, error.clone())));
         }
@@ -406,10 +402,7 @@ impl RecoveryWait {
                 format!("The target on {name} ended by itself, or could not start again{why}: {output}.")
             } else {
                 let within_s = self.within.as_secs();
-                format!(
-                    "{name} did not answer within {within_s} s of healing{why}: {}.",
-                    hidden(error.clone())
-                )
+                format!("{name} did not answer within {within_s} s of healing{why}: {error}.")
             };
             notes.push((name.as_str(), note));
         }

@@ -5,7 +5,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
-use serde_json::Value;
 use squall_checkers::history::{Evaluation, Rule, RuleKind, Subject, Truth};
 use squall_checkers::{Judge, Op};
 use squall_nemeses::Chaos;
@@ -14,8 +13,6 @@ use squall_targets::target::Gate;
 use squall_targets::user_test::{Entry, Ledger, Polled};
 use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;
-
-use super::secrets;
 
 /// The shortest pause between two attempts after the recovery. Later pauses are a quarter of the time so far.
 const PAUSE_MIN: Duration = Duration::from_millis(200);
@@ -33,32 +30,16 @@ pub(crate) fn record(
     keeps_going: bool,
 ) {
     ledger.begin(start, move |entry| {
-        let (mut event, ends) = match entry {
+        let (event, ends) = match entry {
             Entry::Evaluation(evaluation) => (evaluation.event(), evaluation.breaks_rule() && !keeps_going),
             Entry::TestError(error) => (Judge::test_error_event(&error), true),
         };
-        hide_secrets(&mut event.value);
         // The receiver lives as long as the history is recorded.
         let _ = events.send(event);
         if ends {
             end.send_replace(true);
         }
     });
-}
-
-/// Hides secrets in the user's texts. The other fields are squall's own words, which a short password may equal.
-fn hide_secrets(event: &mut Value) {
-    fn hide(value: &mut Value) {
-        match value {
-            Value::String(text) => *text = secrets::hidden(std::mem::take(text)),
-            Value::Array(items) => items.iter_mut().for_each(hide),
-            Value::Object(fields) => fields.values_mut().for_each(hide),
-            _ => {}
-        }
-    }
-    for field in ["name", "details", "assertion", "error"] {
-        event.get_mut(field).map(hide);
-    }
 }
 
 /// The rules that squall evaluates itself. Clones share them.

@@ -28,17 +28,19 @@ pub(crate) struct Topic {
     pub(crate) source: String,
 }
 
+/// The files that define the topics.
+pub(crate) const TEXTS: [&str; 6] = [
+    include_str!("texts/guides.toml"),
+    include_str!("texts/words.toml"),
+    include_str!("texts/models.toml"),
+    include_str!("texts/anomalies.toml"),
+    include_str!("texts/transactions.toml"),
+    include_str!("texts/uses.toml"),
+];
+
 /// All topics: guides, words, models, then anomalies.
 pub(crate) fn topics() -> impl Iterator<Item = &'static Topic> {
-    const FILES: [&str; 6] = [
-        include_str!("texts/guides.toml"),
-        include_str!("texts/words.toml"),
-        include_str!("texts/models.toml"),
-        include_str!("texts/anomalies.toml"),
-        include_str!("texts/transactions.toml"),
-        include_str!("texts/uses.toml"),
-    ];
-    static TOPICS: LazyLock<Vec<Topic>> = LazyLock::new(|| FILES.into_iter().flat_map(entries).collect());
+    static TOPICS: LazyLock<Vec<Topic>> = LazyLock::new(|| TEXTS.into_iter().flat_map(entries).collect());
     TOPICS.iter()
 }
 

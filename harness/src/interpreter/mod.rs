@@ -67,8 +67,6 @@ pub struct Interpreter {
     done: mpsc::Receiver<Done>,
     /// Events that have no invocation, such as crashes.
     observed: Option<mpsc::UnboundedReceiver<Op>>,
-    /// Rewrites the error of a completion before it is recorded.
-    error_as: fn(String) -> String,
     /// Dropping the set ends the workers.
     _workers: JoinSet<()>,
 }
@@ -142,7 +140,6 @@ impl Interpreter {
             queues,
             done,
             observed: None,
-            error_as: |error| error,
             _workers: workers,
         })
     }
@@ -176,11 +173,6 @@ impl Interpreter {
     /// Also asks the generator after each of these signals.
     pub(crate) fn woken_by(self, news: watch::Receiver<()>) -> Interpreter {
         Interpreter { news, ..self }
-    }
-
-    /// Passes each error through `error_as` before it is recorded.
-    pub(crate) fn with_errors_as(self, error_as: fn(String) -> String) -> Interpreter {
-        Interpreter { error_as, ..self }
     }
 
     /// Also records these events, which no generator sees.
@@ -319,7 +311,6 @@ impl Interpreter {
     fn complete(&mut self, done: Done, generator: &mut dyn Generator, sink: &mut dyn Sink) -> Result<()> {
         let Done { thread, mut op, lost_node } = done;
         op.time_ns = self.now_ns();
-        op.error = op.error.map(self.error_as);
         self.free.insert(thread);
         self.record(&mut op, sink);
         generator.update(&mut self.context(), &op);

@@ -15,7 +15,6 @@ use tokio::sync::{mpsc, watch};
 use super::Context;
 use super::system::{System, system};
 use crate::Squall;
-use crate::controller::secrets;
 use crate::exit::{BadArgument, NothingRan};
 use crate::spec::TestSpec;
 
@@ -58,7 +57,7 @@ pub(super) async fn begin(run: &Context, cluster: &Cluster, serving: &Cluster) -
     let logs = run.logs();
     tokio::select! {
         session = declared.begin_commands(cluster, serving, run.config.seed, &logs) => {
-            Ok(Some(session.map_err(|error| NothingRan(secrets::hidden(format!("{error:#}"))))?))
+            Ok(Some(session.map_err(|error| NothingRan(format!("{error:#}")))?))
         }
         () = run.stop.requested() => bail!("interrupted while the test commands waited for the set-up"),
     }

@@ -17,14 +17,15 @@ use super::obligations::Owed;
 use super::start::{Connected, Ready};
 use super::{Context, Record};
 use crate::controller::ending::Ending;
+use crate::controller::overtime;
 use crate::controller::readiness::{NemesisClient, RecoveryWait};
 use crate::controller::rules::Rules;
 use crate::controller::write_probe::Operations;
-use crate::controller::{overtime, secrets};
 use crate::environment::supervised;
 use crate::event::{Event, Sink};
 use crate::interpreter::{Crew, Interpreter};
 use crate::programs::checker_event;
+use crate::secrets;
 
 /// The clients, the nemesis and the monitors of a run, from its first operation to its final reads.
 pub(super) struct Driver<'a> {
@@ -98,7 +99,7 @@ impl<'a> Driver<'a> {
         };
         let interpreter =
             Interpreter::new(crew, start, seed, ending.now.subscribe())?.branching(&spec.branches);
-        let mut interpreter = monitors.report_to(interpreter.with_errors_as(secrets::hidden));
+        let mut interpreter = monitors.report_to(interpreter);
         // Record these first in the history, so that a run that is killed has them too.
         let checkers = spec.checkers.iter().map(|program| checker_event(program));
         for event in spec.availability.map(Judge::availability_event).into_iter().chain(checkers) {

@@ -291,7 +291,7 @@ impl Context {
             return Ok(Ended::Stopped { id: self.folder.id().to_owned(), why, exit });
         }
         // Ignore a failure to store the error: it is printed in any case.
-        let _ = self.folder.refuse(&why);
+        let _ = self.folder.refuse(&crate::secrets::hidden(why));
         Err(error)
     }
 }

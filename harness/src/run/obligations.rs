@@ -19,7 +19,6 @@ use super::{Context, Record, procedures};
 use crate::controller::own_operations::OwnOperations;
 use crate::controller::points::{NEAREST, nearest_of};
 use crate::controller::readiness::NemesisClient;
-use crate::controller::secrets::hidden;
 use crate::spec::Faults;
 
 /// The part of each log in which such names are sought.
@@ -90,9 +89,6 @@ impl Owed {
         let mut all = run.ledger.obligations().all();
         // With `--calm-from`, the user asks for the faults to be left out.
         all.retain(|owed| owed.subject != Subject::Fault || run.system.spec.calm_from.is_none());
-        for owed in &mut all {
-            (owed.name, owed.missing) = (hidden(owed.name.clone()), owed.missing.take().map(hidden));
-        }
         (!all.is_empty()).then(|| Obligation::event(&all))
     }
 

@@ -18,7 +18,6 @@ use squall_targets::user_test::Obligations;
 use squall_workloads::op_set::{Clients, OpSet};
 
 use super::{Context, System};
-use crate::controller::secrets::hidden;
 use crate::exit::{BadArgument, NothingRan};
 
 /// A step that has failed this often and never succeeded is taken to be wrong. Fewer failures may be due to faults.
@@ -62,9 +61,7 @@ pub(super) fn leave_out_newcomers(system: &System, cluster: &Cluster) -> Result<
 /// Checks that the members can be listed, if the run changes them.
 pub(super) async fn verify(run: &Context) -> Result<()> {
     match run.system.target.roster().filter(|_| has(&run.faults, Effects::CHANGES_MEMBERS)) {
-        Some(roster) => {
-            Ok(roster.verify().await.map_err(|error| NothingRan(hidden(format!("{error:#}"))))?)
-        }
+        Some(roster) => Ok(roster.verify().await.map_err(|error| NothingRan(format!("{error:#}")))?),
         None => Ok(()),
     }
 }
@@ -83,7 +80,7 @@ pub(super) async fn failure(gate: Option<Gate>) -> Error {
 /// The event that keeps the history of a run whose restore has failed from being valid by itself.
 pub(super) fn failed_restore(run: &Context) -> Option<Op> {
     let (failure, owed) = (failure(gate(run).cloned()).now_or_never()?, Obligations::default());
-    owed.lack(Subject::Procedure, "restore", &hidden(doubt(run, &failure)));
+    owed.lack(Subject::Procedure, "restore", &doubt(run, &failure));
     Some(Obligation::event(&owed.all()))
 }
 
@@ -152,7 +149,7 @@ pub(super) fn store_standings(run: &Context, cluster: &Cluster, start: Instant) 
             time_ns: at.saturating_duration_since(start).as_nanos() as u64,
             node: node.name().to_owned(),
             member: standing.is_member,
-            version: labels.as_ref().map(|labels| hidden(labels[standing.version].clone())),
+            version: labels.as_ref().map(|labels| labels[standing.version].clone()),
         }));
     }
     if all.is_empty() {

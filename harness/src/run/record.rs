@@ -14,10 +14,11 @@ use crate::controller::ending::Ending;
 use crate::controller::hold::{self, Released};
 use crate::controller::live_check::LiveCheck;
 use crate::controller::recorder::Recorder;
+use crate::controller::results_disk;
 use crate::controller::run_log::RunLog;
-use crate::controller::{results_disk, secrets};
 use crate::environment::{Feature, supervised};
 use crate::event::{All, Sink};
+use crate::secrets::Hiding;
 
 /// Runs the phases that make the history. A failure in one of them is put into [`Record::broken`].
 ///
@@ -48,6 +49,7 @@ pub(super) async fn record(
     };
     let mut sinks = All(vec![&mut recorder, log, &mut open.display]);
     sinks.0.extend(live_check.as_mut().map(|live_check| live_check as &mut dyn Sink));
+    let mut sinks = Hiding(sinks);
     let phases = async {
         let (mut driver, generators) = Driver::new(run, cluster, ready, &ending, &mut sinks, record).await?;
         let driven = match scenario {
@@ -83,8 +85,7 @@ pub(super) async fn record(
     record.notes.extend(procedures::forced_stops(cluster));
     let mut failure = ending.failure();
     let not_restored = failure.take_if(|error| error.is::<NotRestored>());
-    record.doubt =
-        not_restored.map(|error| secrets::hidden(procedures::doubt(run, &error))).or(record.doubt.take());
+    record.doubt = not_restored.map(|error| procedures::doubt(run, &error)).or(record.doubt.take());
     record.is_interrupted = ending.is_stopped() || failure.is_some() || ended.is_err();
     if record.is_interrupted {
         record.notes.push("The run was interrupted; the verdict covers the recorded part only.".to_owned());

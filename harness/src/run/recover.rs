@@ -17,7 +17,7 @@ use super::{final_reads, stuck};
 use crate::controller::event_queue::Flusher;
 use crate::controller::own_operations::TIMEOUT;
 use crate::controller::readiness::{NemesisClient, RecoveryWait};
-use crate::controller::{late_removals, secrets, write_probe};
+use crate::controller::{late_removals, write_probe};
 use crate::event::Event;
 
 /// How long an action or a load that has stopped working is tried again, in a run without faults.
@@ -157,7 +157,6 @@ async fn await_recovery(
     if !driver.has_faults {
         return Ok((Vec::new(), false));
     }
-    last.recovery.silent.values_mut().for_each(|error| *error = secrets::hidden(error.clone()));
     let mut value = serde_json::to_value(&last)?;
     let first_ns = record.faults.first().map_or(healed_ns, |first| first.time_ns as i64);
     let errors = stuck::errors(run, &recovery_wait.cluster, &last, [first_ns, healed_ns]).await;
@@ -197,7 +196,7 @@ async fn await_health(driver: &mut Driver<'_>, recovery: &mut Recovery) -> Resul
                 recovery.silent.insert(node, format!("{}{why:#}", Recovery::UNWELL));
             }
             Err(why) => {
-                let sentence = secrets::hidden(format!("{node} is not well, without any fault: {why:#}"));
+                let sentence = format!("{node} is not well, without any fault: {why:#}");
                 run.ledger.obligations().explain(Subject::Recovery, &node, &sentence, wait.allow_unrecovered);
             }
         }

@@ -10,8 +10,6 @@ use squall_workloads::Client;
 use squall_workloads::op_set::OpSet;
 use tokio::time::{sleep, timeout};
 
-use crate::controller::secrets;
-
 /// How long nodes may take to answer after healing.
 const ANSWER_MAX: Duration = Duration::from_secs(8);
 
@@ -66,14 +64,14 @@ impl Readers<'_> {
 
     async fn read(&self, node: &NodeHandle, op: &Op) -> Result<Value, String> {
         let opened = timeout(ANSWER_MAX, self.client.open(&node.node)).await;
-        let error = |error: anyhow::Error| secrets::hidden(format!("{error:#}"));
+        let error = |error: anyhow::Error| format!("{error:#}");
         let mut client =
             opened.map_err(|_| "no client could be opened in time".to_owned())?.map_err(error)?;
         let completion = timeout(self.op_timeout.min(READ_MAX), client.invoke(op)).await;
         let _ = timeout(PAUSE, client.close()).await;
         match completion.map_err(|_| "timed out".to_owned())?.map_err(error)? {
             done if done.kind == Type::Ok => Ok(done.value.unwrap_or_else(|| op.value.clone())),
-            done => Err(secrets::hidden(done.error.unwrap_or_else(|| "the read failed".to_owned()))),
+            done => Err(done.error.unwrap_or_else(|| "the read failed".to_owned())),
         }
     }
 }

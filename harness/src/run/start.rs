@@ -22,7 +22,7 @@ use crate::controller::readiness::{
     print_warnings, record_version, start_target, still_runs, why_not_started,
 };
 use crate::controller::rules::Rules;
-use crate::controller::{crashes, hold, port_owner, secrets};
+use crate::controller::{crashes, hold, port_owner};
 use crate::environment::supervised;
 use crate::event::{Event, Sink as _};
 use crate::exit::NothingRan;
@@ -182,7 +182,7 @@ async fn start_system(run: &Context, open: &OpenCluster<'_>) -> Result<()> {
 
 /// Starts the test program, unless there is none or it is running. Returns all rules that squall evaluates.
 async fn start_rules(run: &Context, open: &mut OpenCluster<'_>, commands: Option<&Session>) -> Result<Rules> {
-    let (system, failed) = (&run.system, |error: Error| NothingRan(secrets::hidden(format!("{error:#}"))));
+    let (system, failed) = (&run.system, |error: Error| NothingRan(format!("{error:#}")));
     let mut rules = match &system.test.declared {
         Some(declared) => declared.rules(&open.cluster, &open.serving(), &run.logs()).map_err(failed)?,
         None => Vec::new(),
@@ -288,9 +288,10 @@ async fn remove_keys_briefly(open: &mut OpenCluster<'_>) {
 
 async fn set_up(client: &dyn Client, node: &Node) -> Result<()> {
     let mut client = client.open(node).await.context("no client could be opened for the setup")?;
-    client.setup().await.map_err(|error| {
-        NothingRan(format!("the setup of the workload failed: {}", secrets::hidden(format!("{error:#}"))))
-    })?;
+    client
+        .setup()
+        .await
+        .map_err(|error| NothingRan(format!("the setup of the workload failed: {error:#}")))?;
     client.close().await;
     Ok(())
 }

@@ -7,8 +7,8 @@ use squall_checkers::{Valid, Verdict};
 use squall_results::{Evidence, Run, RunConfig, RunData};
 
 use super::{Context, Print, Record, warn};
-use crate::controller::secrets::hidden;
 use crate::exit::Exit;
+use crate::secrets::{self, hidden};
 
 /// Completes the folder of a run whose cluster is closed, and prints the summary unless a hold has `printed` it.
 pub(super) fn finish(
@@ -59,8 +59,8 @@ pub(super) fn traces(run: &Context, record: &mut Record, verdict: &Verdict) -> R
         .map_or(Ok(()), |history| run.folder.write_traces(history, &record.faults, verdict, &calls, hidden))
 }
 
-/// Writes the verdict and the report. Returns the run, which takes the record's history, and the report's path. A write
-/// error does not change the verdict.
+/// Hides the secrets in the folder, and writes the verdict and the report. Returns the run, which takes the record's
+/// history, and the report's path. A write error does not change the verdict.
 pub(super) fn write(
     folder: &Run,
     record: &mut Record,
@@ -68,12 +68,18 @@ pub(super) fn write(
     has_report: bool,
 ) -> (RunData, Option<String>) {
     let history = record.history.take().unwrap_or_default();
-    folder.write_verdict_on(verdict, &history, &record.faults).unwrap_or_else(warn);
+    let mut verdict = verdict.clone();
+    secrets::hide_in(&mut verdict).unwrap_or_else(warn);
+    secrets::hide_in(&mut record.faults).unwrap_or_else(warn);
+    secrets::hide_in(&mut record.notes).unwrap_or_else(warn);
+    // A run without a verdict counts as killed, and `squall heal` searches it again.
+    secrets::hide_in_run(folder, secrets::all());
+    folder.write_verdict_on(&verdict, &history, &record.faults).unwrap_or_else(warn);
     let mut data = folder.load_without_history().unwrap_or_default();
     // Use the data in memory, since the files on disk may be incomplete.
     data.history = history;
     data.faults.clone_from(&record.faults);
-    data.verdict = Some(verdict.clone());
+    data.verdict = Some(verdict);
     // `squall check` may have judged the run while it was in progress, and noted that it was cut short. Drop such
     // notes.
     let noted = std::mem::take(&mut data.config.notes);

@@ -8,7 +8,6 @@ use squall_node::agent::persistent_error;
 use squall_targets::Cluster;
 
 use super::Context;
-use crate::controller::secrets;
 
 /// The number of lines that are read from the end of each part of a log.
 const LINES: usize = 5000;
@@ -54,7 +53,7 @@ pub(super) async fn errors(
             let (during, after) = (text(log, first_ns, healed_ns), text(log, healed_ns, i64::MAX));
             persistent_error(&healthy, &format!("{during}{after}"), during.len(), is_silent(node))
         })?;
-        Some(((*node).to_owned(), secrets::hidden(error)))
+        Some(((*node).to_owned(), error))
     });
     // Different lines on different nodes more likely show one failure than several, so only the first is kept.
     errors.take(1).collect()

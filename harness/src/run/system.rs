@@ -4,14 +4,15 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Result, bail};
+use anyhow::{Error, Result, bail};
 use squall_checkers::Unknown;
+use squall_checkers::history::text::list;
 use squall_nemeses::{Effects, FaultSpec};
 use squall_refkv::catalog::BUGS;
-use squall_results::Tested;
+use squall_results::{Run, RunConfig, Tested};
 use squall_targets::systems::file::{IN_PLACE, file_of, is_compose};
 use squall_targets::systems::maelstrom;
-use squall_targets::target::{Contents, Secrets, TargetOptions};
+use squall_targets::target::{Contents, TargetOptions};
 use squall_targets::user_test::commands::COMMANDS;
 use squall_targets::user_test::program::{ACTIONS, Session};
 use squall_targets::user_test::{Ledger, UserTest};
@@ -20,9 +21,9 @@ use squall_targets::{Cluster, Node, Target};
 use crate::Squall;
 use crate::controller::key_cleanup::OwnKeys;
 use crate::controller::rules::RETRY_MAX;
-use crate::controller::secrets;
 use crate::environment::{Environment, Feature};
 use crate::exit::{BadArgument, NothingRan};
+use crate::secrets::{Secrets, Sources};
 use crate::spec::TestSpec;
 
 /// The system of a test, and its nodes.
@@ -39,7 +40,7 @@ pub(crate) struct System {
 }
 
 impl System {
-    /// The test as a run stores it: with options in place of the shell's variables, and without the values of secrets.
+    /// The test as a run stores it: with the names of the shell's variables, and without the values of secrets.
     pub(super) fn stored_spec(&self) -> TestSpec {
         let mut spec = self.spec.redacted(|option| self.target.is_choice(option));
         for option in self.target.facts().contents.options {
@@ -55,7 +56,21 @@ impl System {
     /// The project, the images and the variables. The images are known only after the environment has been entered.
     pub(super) fn tested(&self) -> Tested {
         let Contents { project, images, variables, .. } = self.target.facts().contents;
-        Tested { project, images, variables }
+        let options = self.stored_options();
+        let mut tested = Tested { project, images, ..Tested::default() };
+        for name in variables {
+            let given = options.get(&format!("var.{name}")).and_then(toml::Value::as_str);
+            let shown = given.filter(|value| !value.starts_with("env:")).unwrap_or("***");
+            tested.variables.insert(name, shown.to_owned());
+        }
+        tested
+    }
+
+    /// A sentence about the variables whose values differ from those of the run that is repeated.
+    pub(crate) fn changed_variables(&self) -> Option<String> {
+        let names = self.target.facts().contents.changed;
+        let verb = if names.len() == 1 { "differs" } else { "differ" };
+        (!names.is_empty()).then(|| format!("{} {verb} from the first run.", list(&names)))
     }
 
     /// The options as a run stores them.
@@ -69,9 +84,15 @@ impl System {
         table
     }
 
-    /// The values that must not be stored.
-    pub(super) fn secrets(&self) -> Secrets {
-        secrets::of(&self.options, Some(self.target.as_ref()))
+    /// The values that this run must neither store nor print.
+    pub(super) fn secrets(&self, config: &RunConfig, run: &Run) -> Result<Secrets> {
+        let file = file_of(&self.spec.target);
+        let sources = Sources {
+            options: &self.options,
+            target: Some(self.target.as_ref()),
+            target_file: file.as_deref(),
+        };
+        sources.secrets(config, run.dir())
     }
 
     /// Refuses the parts of the user's test that a run of this workload would need and the environment lacks.
@@ -216,17 +237,33 @@ pub(crate) fn system(squall: &Squall, spec: &TestSpec) -> Result<System> {
         squall.find_workload(workload).map_err(BadArgument::of)?;
     }
     let options = target_options(&spec, &environment)?;
-    let (name, target) = squall.make_target(&spec.target, &options).map_err(BadArgument::of)?;
+    let made = squall.make_target(&spec.target, &options);
+    let (name, target) = made.map_err(|error| BadArgument(without_secrets(&error, &spec, &options, None)))?;
     let declared = target.declared_test();
     let (environment, target) = environment.with_target(target, &mut spec.environment)?;
     target.set_op_timeout(spec.op_timeout);
-    let test =
-        UserTest::new(declared, spec.test.as_deref()).map_err(|error| NothingRan(format!("{error:#}")))?;
+    let test = UserTest::new(declared, spec.test.as_deref())
+        .map_err(|error| NothingRan(without_secrets(&error, &spec, &options, Some(target.as_ref()))))?;
     if !test.outside.is_empty() {
         environment.require(Feature::OutsideServices)?;
         test.outside.check(&environment.names()).map_err(BadArgument::of)?;
     }
     Ok(System { name, target, environment, options, test, spec })
+}
+
+/// The text of an error that comes before any run has registered its secrets.
+fn without_secrets(
+    error: &Error,
+    spec: &TestSpec,
+    options: &TargetOptions,
+    target: Option<&dyn Target>,
+) -> String {
+    let file = file_of(&spec.target);
+    let config = RunConfig { argv: spec.redacted(|_| false).command_line(), ..RunConfig::default() };
+    match (Sources { options, target, target_file: file.as_deref() }).secrets(&config, Path::new("")) {
+        Ok(secrets) => secrets.hidden(format!("{error:#}")),
+        Err(other) => format!("{other:#}"),
+    }
 }
 
 /// The options that the user gave, and those that the bugs and the environment imply.

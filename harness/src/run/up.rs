@@ -21,8 +21,8 @@ use crate::controller::crashes;
 use crate::controller::hold::socket::Request;
 use crate::controller::hold::{self, Control, Held, ManualFaults, Stage};
 use crate::controller::readiness::{print_warnings, start_target};
-use crate::controller::secrets::{self, LogWatch};
 use crate::output::summary;
+use crate::secrets::{self, LogWatch};
 use crate::signals::Stop;
 use crate::{Squall, seed};
 
@@ -58,13 +58,13 @@ impl Up<'_> {
         config.set_tested(&system.tested());
         config.set_zero(SystemTime::now());
         run.write_config(&config)?;
-        secrets::register(system.secrets());
+        secrets::register(system.secrets(&config, run)?);
         system.test.outside.prepare()?;
         let log_watch = LogWatch::start(&self.logs());
         let cluster = system.environment.start(run.id(), &self.logs(), self.prepared).await?;
         let ended = self.hold(&cluster, log_watch, ports, stop).await;
         cluster.close().await;
-        secrets::hide_in_logs(&self.logs(), secrets::all());
+        secrets::hide_in_run(run, secrets::all());
         ended
     }
 

@@ -64,6 +64,9 @@ pub(crate) fn run(path: &Path, mut options: Options<'_>) -> Result<Exit> {
         let case = with_schedule_file(case, options.store).map_err(wrong)?;
         let case = case.parsed(options.parse).map_err(|error| wrong(error.into()))?;
         let plan = plan(options.squall, &case.spec, options.store, 0).map_err(wrong)?;
+        if let Some(changed) = plan.system.changed_variables() {
+            eprintln!("note     {name}: {changed}");
+        }
         shares_cluster |= !plan.system.environment.has(Feature::ParallelRuns);
         cases.push(case);
     }

@@ -195,7 +195,8 @@ impl RunConfig {
         self.extra.get(REFUSED).and_then(toml::Value::as_str)
     }
 
-    /// The command line without `--seed` and `--results`. Runs with the same value count as the same test.
+    /// The command line without `--seed`, `--results` and the checksums of variables. Runs with the same value count
+    /// as the same test.
     pub fn test(&self) -> String {
         let mut test = Vec::new();
         let mut words = self.argv.iter().skip(1).skip_while(|word| *word == "test");
@@ -203,6 +204,8 @@ impl RunConfig {
             match word.as_str() {
                 "--seed" | "--results" => drop(words.next()),
                 word if word.starts_with("--seed=") || word.starts_with("--results=") => {}
+                // The `-o` before it goes too.
+                word if word.starts_with("variables=") && self.tested().project.is_some() => drop(test.pop()),
                 word => test.push(shell_quoted(word)),
             }
         }

@@ -23,7 +23,7 @@ pub struct Tested {
     /// The digest of each image's configuration, by the image's name.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub images: BTreeMap<String, String>,
-    /// The variables that the compose files used. The value of a secret is `***`.
+    /// The variables that the compose files used. The value is `***` unless an option gave it.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub variables: BTreeMap<String, String>,
 }

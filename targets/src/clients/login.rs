@@ -168,11 +168,6 @@ impl Login {
         self.password.as_deref().unwrap_or_default()
     }
 
-    /// The password, unless it is so short that hiding it would garble unrelated text.
-    pub(crate) fn secret(&self) -> Option<String> {
-        self.password.clone().filter(|password| password.len() >= 4)
-    }
-
     /// The environment variables that pass the credentials to the systems' own tools, for the probes of a target file.
     pub(crate) fn env(&self) -> Vec<(&'static str, String)> {
         let password = self.password.iter().flat_map(|password| {

@@ -112,7 +112,10 @@ impl Containers {
     pub(crate) fn contents(&self) -> Contents {
         let digests = |(name, image): (&String, &Arc<Image>)| (name.clone(), image.digest.clone());
         let images = self.images.locked().iter().map(digests).collect();
-        Contents { images, ..self.stack.as_ref().map(|stack| stack.project.contents()).unwrap_or_default() }
+        Contents {
+            images,
+            ..self.stack.as_ref().map(|stack| stack.project.contents.clone()).unwrap_or_default()
+        }
     }
 
     pub(crate) fn layout(&self) -> Option<Vec<NodeLayout>> {

@@ -29,7 +29,6 @@ use crate::clients::login::Login;
 use crate::clients::timeouts::Timeouts;
 use crate::cluster::{NodeHandle, Unavailable};
 use crate::interface::{READY_MAX, TargetOptions};
-use crate::secrets::Secrets;
 use crate::spec::Spec;
 use crate::spec::process::{Process, includes};
 use crate::step::places::Places;
@@ -54,9 +53,8 @@ pub(crate) struct Deployment {
     /// The op set and the name of the current run, by which maintenance operations find the workload's data.
     pub(crate) workload: Mutex<(String, String)>,
     pub(crate) timeouts: Mutex<Timeouts>,
-    /// The values of the secret options and the password, which errors must not quote.
-    pub(crate) secret_values: Vec<String>,
-    pub(crate) secrets: Secrets,
+    /// The password of the clients.
+    pub(crate) secrets: Vec<String>,
     pub(crate) sdk: Sdk,
     /// All nodes, once the target has been started.
     handles: Mutex<Vec<NodeHandle>>,

@@ -9,7 +9,6 @@ use crate::clients::login;
 use crate::clients::login::Login;
 use crate::cluster::NodeHandle;
 use crate::interface::{Change, TargetOptions};
-use crate::secrets::Secrets;
 use crate::spec::Choice;
 use crate::spec::procedures::{Flag, MEMBERS, VERSIONS};
 use crate::step::places::Places;
@@ -18,16 +17,14 @@ impl Deployment {
     /// Applies the options in place of their defaults. `of_server` is the login that the settings of a stack create.
     pub(crate) fn choose(&mut self, options: &TargetOptions, of_server: Option<Login>) -> Result<()> {
         let mut options = options.clone();
-        self.secret_values = options.split(|option| !self.is_choice(option)).0.secrets();
         if let Some(client) = self.spec.client.as_ref().filter(|client| client.driver.is_some()) {
             let own: Vec<&str> = self.spec.options.keys().map(String::as_str).collect();
             let (of_login, others) = login::split(&options, &own)?;
             let login = client.login.clone().unwrap_or_default().login(&self.folder, &of_login)?;
-            self.secret_values.extend(login.secret());
+            self.secrets.extend(login.password.clone());
             self.login = login.or(of_server);
             options = others;
         }
-        self.secrets = Secrets::new(&self.secret_values);
         self.chosen = with_absolute_folders(self.spec.chosen(&options)?)?;
         self.chosen = self.options_in(0);
         Ok(())

@@ -68,8 +68,14 @@ pub struct Contents {
     pub project: Option<String>,
     /// The digest of each image that has been loaded, by the image's name.
     pub images: BTreeMap<String, String>,
-    /// The variables that the compose files used. The value of a secret is `***`.
-    pub variables: BTreeMap<String, String>,
-    /// The options, each as `KEY=VALUE`, that give the same target without the shell's variables. They hold no secret.
+    /// The names of the variables that the compose files used.
+    pub variables: Vec<String>,
+    /// The names of the variables whose values differ from those of the run that is repeated.
+    pub changed: Vec<String>,
+    /// The options, each as `KEY=VALUE`, with which a repetition asks for the variables. They hold none of the values.
     pub options: Vec<String>,
+    /// The names and values in the env files, which a run must not store.
+    pub env_files: Vec<(String, String)>,
+    /// The contents of the project's `secrets`, which a run must not store.
+    pub secrets: Vec<String>,
 }

@@ -71,18 +71,6 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_error_quotes_no_secret() {
-        let target = target(
-            "poke = { run = ['echo', 'denied for {password}'], contains = 'ok' }\n[options]\npassword = ''",
-        );
-        let options = crate::interface::TargetOptions::parse(["password=sword  fish"]).unwrap();
-        let target = target.unwrap().with_options(&options).unwrap();
-        let error = target.run("poke", &Node::new("n1", [127, 0, 0, 1])).await.unwrap_err();
-        assert_eq!(error.to_string(), "unexpected answer: denied for ***");
-        assert!(target.warnings()[0].ends_with("denied for ***."));
-    }
-
-    #[tokio::test]
     async fn only_operations_that_never_succeeded_get_a_warning() {
         let target = target(
             r#"named = { run = ['test', '{node} {run.name} {run.op-set}', '=', 'n1 r7 set'] }

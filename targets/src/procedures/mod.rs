@@ -28,8 +28,8 @@ use crate::interface::Gate;
 use crate::servers::Servers;
 use crate::spec::Spec;
 use crate::spec::procedures::Operation;
-use crate::step::limited;
 use crate::step::places::Places;
+use crate::step::{limited, quoted};
 
 /// The time limit of an operation that has none of its own.
 const DEFAULT_LIMIT: Duration = Duration::from_secs(30);
@@ -63,7 +63,7 @@ impl Operator {
     }
 
     /// Prepares an operation on a node, which runs when it is polled and yields the answer. `exec` runs beside a
-    /// process of the `services`. Errors quote no secret.
+    /// process of the `services`.
     fn job(
         &self,
         Operation { step, .. }: &Operation,
@@ -78,7 +78,7 @@ impl Operator {
         async move {
             let job = job?;
             let done = limited(limit, job.require(Some(limit))).await;
-            done.map_err(|error| anyhow!(job.site.secrets.quote(format!("{error:#}"))))
+            done.map_err(|error| anyhow!(quoted(&format!("{error:#}"))))
         }
     }
 }

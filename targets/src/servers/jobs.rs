@@ -50,11 +50,8 @@ impl Servers {
                 Place::Controller { folder: None, programs: deployment.program_folders() }
             }
         };
-        let (connections, secrets) = (self.connections.clone(), deployment.secrets.clone());
-        Ok(Job {
-            step,
-            site: Site { node: deployment.as_reached(node), place, env, purpose, connections, secrets },
-        })
+        let connections = self.connections.clone();
+        Ok(Job { step, site: Site { node: deployment.as_reached(node), place, env, purpose, connections } })
     }
 
     /// The node and the process beside which a step for `node` runs, unless it runs on the controller.

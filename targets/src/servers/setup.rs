@@ -53,9 +53,9 @@ impl Servers {
         let attempt = || async {
             job.require(Some(limit)).await.map(drop).map_err(|error| Failure::NotYet(error, limit))
         };
-        repeat(limit, step.is_idempotent(), attempt).await.map_err(|error| {
-            anyhow!(self.deployment.secrets.hidden(format!("the set-up step `{job}` failed: {error:#}")))
-        })
+        repeat(limit, step.is_idempotent(), attempt)
+            .await
+            .map_err(|error| anyhow!("the set-up step `{job}` failed: {error:#}"))
     }
 }
 

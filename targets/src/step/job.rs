@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow, ensure};
+use squall_history::text::one_line;
 use squall_history::{Op, Type};
 use squall_workloads::Node;
 use tokio::time::timeout;
@@ -19,7 +20,9 @@ use super::{Action, Answer, Message, Query, Step, Words};
 use crate::clients::drivers;
 use crate::clients::drivers::{Purpose, mongodb, resp};
 use crate::clients::timeouts::Timeouts;
-use crate::secrets::Secrets;
+
+/// The most characters of a server's answer that an error quotes.
+const QUOTE_MAX: usize = 200;
 
 /// The time limit of a request for which neither the step nor its role has one.
 const TIMEOUT: Duration = Duration::from_secs(1);
@@ -37,7 +40,6 @@ pub(crate) struct Site {
     /// The login, the host names and the options of built-in clients.
     pub(crate) purpose: Purpose,
     pub(crate) connections: Connections,
-    pub(crate) secrets: Secrets,
 }
 
 /// A step without placeholders, and its site. It borrows nothing, so that it can run beside other work.
@@ -94,7 +96,7 @@ impl Job {
 
     /// Describes an answer that is not the expected one.
     pub(crate) fn complaint(&self, answer: Answer) -> String {
-        format!("unexpected answer: {}", self.site.secrets.quote(answer.text))
+        format!("unexpected answer: {}", quoted(&answer.text))
     }
 
     /// Makes one attempt that may last long, and gives it up when `stop` completes. A command writes to the log, and
@@ -181,9 +183,14 @@ impl Job {
     }
 }
 
+/// The start of a server's answer as one line, without control characters.
+pub(crate) fn quoted(answer: &str) -> String {
+    one_line(&answer.replace(char::is_control, " "), QUOTE_MAX)
+}
+
 impl fmt::Display for Job {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.site.secrets.hidden(self.step.to_string()))
+        write!(f, "{}", self.step)
     }
 }
 

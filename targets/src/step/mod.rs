@@ -28,7 +28,7 @@ use squall_history::Unknown;
 pub(crate) use self::command::{COMMAND_MAX, Place};
 pub use self::command_line::command_line;
 pub(crate) use self::http::Connections;
-pub(crate) use self::job::{Job, Site, limited};
+pub(crate) use self::job::{Job, Site, limited, quoted};
 pub(crate) use self::keys::{Keys, beside};
 pub(crate) use self::logged::{Log, Outcome};
 

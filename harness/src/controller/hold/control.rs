@@ -11,7 +11,6 @@ use tokio::sync::watch;
 
 use super::faults::ManualFaults;
 use super::socket::{Connection, Listener, Reply, Request};
-use crate::controller::secrets::hidden;
 use crate::environment::Feature;
 use crate::exit::Exit;
 
@@ -98,7 +97,7 @@ impl Control {
             Request::Heal => faults.heal(true).await?,
             Request::HealOne(item) => match faults.heal_one(&item).await? {
                 Ok(receipt) => vec![receipt],
-                Err(why) => return Ok((vec![hidden(why)], Exit::Unknown)),
+                Err(why) => return Ok((vec![why], Exit::Unknown)),
             },
             Request::Port { node, port } => {
                 let replicas = cluster.replicas(&node, port)?;

@@ -13,7 +13,7 @@ use tokio::task::JoinSet;
 
 use super::Held;
 use crate::controller::points::{self, Points};
-use crate::controller::secrets;
+use crate::secrets;
 use crate::seed;
 
 pub(crate) struct ManualFaults<'a> {

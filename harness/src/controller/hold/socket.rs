@@ -15,8 +15,8 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::time::timeout;
 
-use crate::controller::secrets::hidden;
 use crate::exit::Exit;
+use crate::secrets::hidden;
 
 const NAME: &str = "control.sock";
 
@@ -64,7 +64,10 @@ pub(crate) struct Reply {
 impl Reply {
     pub(crate) fn of(cluster: &Cluster, done: Result<(Vec<String>, Exit)>) -> Reply {
         let code = done.as_ref().map_or(0, |(_, exit)| *exit as u8);
-        let done = done.map(|(lines, _)| lines).map_err(|error| hidden(format!("{error:#}")));
+        let done = match done {
+            Ok((lines, _)) => Ok(lines.into_iter().map(hidden).collect()),
+            Err(error) => Err(hidden(format!("{error:#}"))),
+        };
         Reply { nodes: cluster.names(), done, code }
     }
 }

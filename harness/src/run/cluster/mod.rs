@@ -16,10 +16,10 @@ use super::{Context, Record};
 use crate::controller::key_cleanup::{self, KeysFile};
 use crate::controller::readiness::RecoveryWait;
 use crate::controller::run_log::RunLog;
-use crate::controller::secrets::{self, LogWatch};
 use crate::environment::{Feature, supervised};
 use crate::event::{Event, Sink as _};
 use crate::output::progress::Display;
+use crate::secrets::{self, LogWatch};
 
 /// The nodes of a run, and every resource that must be released with them.
 pub(super) struct OpenCluster<'a> {
@@ -47,7 +47,7 @@ impl<'a> OpenCluster<'a> {
         let mut display = run.display();
         let [opening, starting, _] = environment.phases();
         display.event(Event::Phase(opening));
-        secrets::register(run.system.secrets());
+        secrets::register(run.system.secrets(&run.config, &run.folder)?);
         let log_watch = LogWatch::start(&logs);
         run.system.test.outside.prepare()?;
         let cluster = environment.start(run.folder.id(), &logs, &run.prepared).await?;
@@ -138,8 +138,6 @@ impl<'a> OpenCluster<'a> {
         self.display.event(Event::Phase(environment.phases()[2]));
         self.cluster.close().await;
         drop((self.stamps.take(), log_watch));
-        // Redact again: the data of ssh nodes is only fetched when the cluster closes.
-        secrets::hide_in_data(&self.run.logs(), secrets::all());
         self.display.finish();
         self.log = None;
     }

@@ -25,9 +25,9 @@ use tokio::time::timeout;
 
 use super::OpenCluster;
 use crate::controller::points;
-use crate::controller::secrets::{self, LogWatch};
 use crate::run::plan::plan_on;
 use crate::run::{Context, Plan, Record, System};
+use crate::secrets::{self, LogWatch};
 use crate::{Squall, TestSpec};
 
 /// The line with which a process says that its stack awaits another test.
@@ -126,7 +126,7 @@ impl Warm {
         let parked = home.unwrap_or_else(|| folder.dir().with_file_name(format!("{PARKED}{}", folder.id())));
         fs::rename(&logs, &parked).context("moving the logs")?;
         fill(&logs, &parked, Ownership::Dropped, None).context("copying the logs")?;
-        secrets::hide_in_logs(&logs, secrets::all());
+        secrets::hide_in_logs(&logs);
         let OpenCluster { cluster, program, logs, .. } = open;
         Ok(Warm { cluster, program, logs, log_watch: LogWatch::start(&parked), parked, past })
     }

@@ -5,6 +5,7 @@ mod applications;
 pub(crate) mod builder;
 mod builds;
 mod differential;
+mod leaks;
 mod life;
 mod limits;
 mod lookups;

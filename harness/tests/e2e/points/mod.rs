@@ -287,10 +287,10 @@ fn a_secret_in_a_file_name_is_hidden_and_its_point_can_still_be_awaited() {
     let target = target.replace(r#""{folder}/"#, r#""env", "PASSWORD={password}", "{folder}/"#);
     folder.write("store.toml", target + "options = { password = '' }");
     // The server writes `numbers-1.txt`, so this password appears in a file name and must be redacted there.
-    let test = format!("{STORE_TEST} -o password=numbers");
+    let test = format!("{STORE_TEST} -o password=numbers-");
     folder.squall(&format!("{test} --points")).code(0);
     let point = point_in(&points(&folder.run()), "write", "save_");
-    assert!(point.file == "***-N.txt" && point.key.starts_with("write:***-N.txt:"), "{point:?}");
+    assert!(point.file == "***N.txt" && point.key.starts_with("write:***N.txt:"), "{point:?}");
     std::fs::remove_dir_all(folder.path().join("results")).unwrap();
     folder.write("steps.toml", step(&point.key, "fault = \"kill\"; for = \"100ms\""));
     folder.squall_until(&format!("{test} --schedule steps.toml"), |_| !hits(&folder.run()).is_empty());

@@ -43,6 +43,7 @@ impl<'a> EnvReader<'a> {
             Some("raw") => self.parse_raw(&text),
             Some(other) => bail!("there is no format `{other}` of env files: the only one is `raw`"),
         };
+        self.variables.in_files.extend(self.found.clone());
         read.with_context(|| path.display().to_string())
     }
 

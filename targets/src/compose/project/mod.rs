@@ -31,7 +31,7 @@ use self::env_file::EnvReader;
 use self::files::{File, Loader};
 use self::values::{absolute, into_map, remove, texts};
 use self::variables::{Values, Variables};
-use crate::interface::{TargetOptions, VARIABLE};
+use crate::interface::{Contents, TargetOptions, VARIABLE};
 
 /// The option that marks a compose stack as already running. Only `x-squall` is read in that case.
 pub const IN_PLACE: &str = "in-place";
@@ -68,18 +68,14 @@ pub(super) struct Project {
     /// The other top-level keys. Of the volumes, networks, secrets and configs, it has those that `services` use.
     pub(super) top: Map<String, Value>,
     pub(super) warnings: Vec<String>,
-    /// The variables that the files used and that had a value.
-    variables: Values,
-    /// The names of the variables that the shell or an option sets.
-    of_shell: BTreeSet<String>,
-    /// The names of the variables that hold the content of a secret.
-    of_secrets: BTreeSet<String>,
+    /// The facts that a run records.
+    pub(super) contents: Contents,
 }
 
 impl Project {
     /// Whether an option is one of those that choose the files, the profiles and the variables.
     pub(super) fn takes(key: &str) -> bool {
-        [FILE, ENV_FILE, PROFILE].contains(&key) || key.starts_with(VARIABLE)
+        [FILE, ENV_FILE, PROFILE, record::RECORDED].contains(&key) || key.starts_with(VARIABLE)
     }
 
     /// Loads the project whose first file is `path`. Errors do not name that file unless it cannot be read.
@@ -99,15 +95,16 @@ impl Project {
         }
         let main = located(path)?;
         let folder = main.parent().unwrap_or(&main).to_owned();
-        let mut project = Project { folder, of_shell: shell.keys().cloned().collect(), ..Project::default() };
+        let mut project = Project { folder, ..Project::default() };
         let mut loader = Loader::new(main.clone(), Variables::new(shell));
         let loaded = project.read(&main, options, &mut loader);
-        let Variables { unset, used, of_secrets, .. } = loader.variables;
+        record::require_recorded(&loader.variables, options)?;
+        project.contents = project.record(&loader.variables, options);
+        let unset = loader.variables.unset;
         project.warnings = unset
             .iter()
             .map(|name| format!("the variable {name} is not set, and was read as empty"))
             .collect();
-        (project.variables, project.of_secrets) = (used, of_secrets);
         match loaded {
             Err(error) if !unset.is_empty() => {
                 Err(error.context(format!("with {} not set", text::list(&unset))))

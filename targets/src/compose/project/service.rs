@@ -106,6 +106,9 @@ fn fold_in(service: &mut Value, files: &str, key: &str, loader: &mut Loader) -> 
     for (name, value) in reader.found {
         if service[key].get(&name).is_none() {
             loader.budget.add(&json!({&name: value}))?;
+            if key == "environment" {
+                loader.variables.passed.push((name.clone(), value.clone()));
+            }
             service[key][name] = value.into();
         }
     }

@@ -25,8 +25,10 @@ fn as_json(project: &Project) -> Value {
     all["services"] = project.services.iter().cloned().collect();
     all["order"] = project.services.iter().map(|(name, _)| name.clone()).collect();
     all["name"] = json!(project.name);
-    all["variables"] = json!(project.contents().variables);
-    all["options"] = json!(project.contents().options);
+    all["variables"] = json!(project.contents.variables);
+    all["options"] = json!(project.contents.options);
+    all["changed"] = json!(project.contents.changed);
+    all["secrets to hide"] = json!(project.contents.secrets);
     all["builds"] = match project.builds() {
         Ok(builds) => {
             builds.iter().map(|(_, it)| json!([it.image, it.arguments.join(" "), it.env])).collect()
@@ -129,7 +131,8 @@ fn options_override_the_shell_which_overrides_env_files() {
         ("other.env", "B=other"),
     ];
     let project = load(&files, &[]).unwrap();
-    assert_eq!(project["variables"], json!({"A": "dot", "TAG": "7"}));
+    assert_eq!(project["services"]["a"]["image"], "i:7-dot-");
+    assert_eq!(project["variables"], json!(["A", "TAG"]));
     assert_eq!(project["warnings"], json!(["the variable B is not set, and was read as empty"]));
     let project = load(&files, &["env-file=/P/other.env", "var.TAG=8"]).unwrap();
     assert_eq!(project["services"]["a"]["image"], "i:8--other");
@@ -277,17 +280,34 @@ fn the_limits_apply_to_all_files_together() {
 }
 
 #[test]
-fn only_the_variables_of_the_shell_become_options_and_secrets_have_no_value() {
+fn variables_are_recorded_without_their_values() {
     let text = "
-      services: {a: {image: 'i$TAG$DOT', environment: [DB_PASSWORD, URL, HOME], secrets: [s]}}
-      secrets: {s: {environment: PLAIN}}";
-    let given = ["var.DB_PASSWORD=a", "var.URL=pg://u:a@db", "var.PLAIN=a", "var.HOME=/h"];
-    let project = load(&[("compose.yaml", text), (".env", "DOT=d")], &given).unwrap();
-    let variables =
-        json!({"DB_PASSWORD": "***", "DOT": "d", "HOME": "/h", "PLAIN": "***", "TAG": "7", "URL": "***"});
-    assert_eq!(project["variables"], variables);
-    let options = ["var.DB_PASSWORD=env:DB_PASSWORD", "var.PLAIN=env:PLAIN", "var.TAG=7", "var.URL=env:URL"];
-    assert_eq!(project["options"], json!(options));
+      services: {a: {image: 'i$TAG$DOT', environment: [DB_PASSWORD, BUG, HOME], secrets: [s, t]}}
+      secrets: {s: {environment: PLAIN}, t: {file: t}}";
+    let given = ["var.DB_PASSWORD=a", "var.BUG=b", "var.PLAIN=c", "var.HOME=/h"];
+    let project = load(&[("compose.yaml", text), (".env", "DOT=d"), ("t", "e")], &given).unwrap();
+    assert_eq!(project["variables"], json!(["BUG", "DB_PASSWORD", "DOT", "HOME", "PLAIN", "TAG"]));
+    let recorded = "variables=DB_PASSWORD:ca2,DOT:dab,PLAIN:782,TAG:96a";
+    assert_eq!(
+        project["options"],
+        json!(["var.DB_PASSWORD=env:DB_PASSWORD", "var.PLAIN=env:PLAIN", recorded])
+    );
+    assert_eq!(project["secrets to hide"], json!(["c", "e"]));
+}
+
+#[test]
+fn a_repetition_names_the_variables_that_are_missing_or_differ() {
+    let text = "services: {a: {image: 'i$TAG${DOT:-x}', env_file: own}}";
+    let with =
+        |dot, own, options: &[&str]| load(&[("compose.yaml", text), (".env", dot), ("own", own)], options);
+    let first = with("DOT=1", "OWN=1", &[]).unwrap();
+    let recorded = first["options"][0].as_str().unwrap();
+    assert_eq!(with("DOT=1", "OWN=1", &[recorded]).unwrap()["changed"], json!([]));
+    assert_eq!(with("DOT=2", "OWN=2", &[recorded]).unwrap()["changed"], json!(["DOT", "OWN"]));
+    assert_eq!(with("", "OWN=1", &[recorded, "var.DOT=1", "var.TAG=8"]).unwrap()["changed"], json!(["TAG"]));
+    assert!(with("", "OWN=1", &[recorded]).unwrap_err().to_string().starts_with("set the variable DOT,"));
+    // A variable that the files no longer use is not required.
+    assert!(with("", "", &["variables=GONE:000"]).is_ok());
 }
 
 #[test]

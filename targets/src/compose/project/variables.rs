@@ -16,6 +16,12 @@ pub(super) struct Variables {
     pub(super) unset: BTreeSet<String>,
     /// The variables that were used with a value.
     pub(super) used: Values,
+    /// The names that were used without a value, also those with a default.
+    pub(super) missed: BTreeSet<String>,
+    /// Every definition in an env file.
+    pub(super) in_files: Vec<(String, String)>,
+    /// The definitions that a service gets from its env files.
+    pub(super) passed: Vec<(String, String)>,
     /// The variables that hold the content of a secret.
     pub(super) of_secrets: BTreeSet<String>,
     /// The number of bytes that variables have been replaced with.
@@ -44,6 +50,9 @@ impl Variables {
         let own = self.values.get(name);
         self.used.extend(own.map(|value| (name.to_owned(), value.clone())));
         let value = own.or_else(|| fallbacks.iter().find_map(|values| values.get(name)));
+        if value.is_none() {
+            self.missed.insert(name.to_owned());
+        }
         self.inserted += value.map_or(0, String::len);
         ensure!(self.inserted <= TEXT_MAX, "variables expand to more than {} MiB, at {name}", TEXT_MAX >> 20);
         Ok(value.cloned())

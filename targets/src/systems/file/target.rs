@@ -178,7 +178,7 @@ impl Target for FileTarget {
     }
 
     fn secrets(&self) -> &[String] {
-        &self.deployment().secret_values
+        &self.deployment().secrets
     }
 
     fn log_events(&self) -> &[&str] {
