@@ -105,8 +105,11 @@ fn hide_secrets(squall: &Squall, run: &Run) -> Result<()> {
     let options = TargetOptions::parse(known)?;
     let spec = TestSpec::of_run(&config);
     let file = spec.as_ref().and_then(|spec| file_of(&spec.target));
-    let target = spec
-        .and_then(|spec| squall.make_target(&spec.target, &TargetOptions::parse(&spec.options).ok()?).ok());
+    let target = spec.and_then(|mut spec| {
+        // The env files still have their values if the shell lacks a variable.
+        spec.options.retain(|option| !option.starts_with("variables="));
+        squall.make_target(&spec.target, &TargetOptions::parse(&spec.options).ok()?).ok()
+    });
     let target = target.as_ref().map(|(_, target)| target.as_ref());
     let sources = Sources { options: &options, target, target_file: file.as_deref() };
     hide_in_run(run, &sources.secrets(&config, run.dir())?);

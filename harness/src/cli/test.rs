@@ -112,7 +112,7 @@ pub(super) fn test(squall: &Squall, spec: &TestSpec, store: &Store, mode: Mode) 
         )
         .map(Ended::Exit);
     }
-    plan.programs.try_out()?;
+    plan.programs.try_out().map_err(|error| plan.system.failed_early(error.into()))?;
     if let Some(code) = plan.enter(mode.run.shortcuts.shows_progress)? {
         return Ok(Ended::Code(code));
     }

@@ -23,14 +23,16 @@ pub(crate) fn fetch_to_plan(squall: &Squall, spec: &TestSpec) -> Result<()> {
     let may_depend =
         spec.workload.is_none() && squall_targets::systems::file::is_compose(spec.target.as_ref());
     // Planning reports the errors.
-    let Some(System { target, test, .. }) = may_depend.then(|| system(squall, spec).ok()).flatten() else {
-        return Ok(());
-    };
-    if test.program.is_some() || !test.declared.is_some_and(|declared| declared.depends_on_missing_images()) {
+    let Some(system) = may_depend.then(|| system(squall, spec).ok()).flatten() else { return Ok(()) };
+    let System { target, test, .. } = &system;
+    if test.program.is_some() || !test.declared.as_ref().is_some_and(|it| it.depends_on_missing_images()) {
         return Ok(());
     }
-    // Without a client, the advice on how to get one is the more useful error.
-    target.fetch().or_else(|error| if target.op_sets().is_empty() { Ok(()) } else { Err(error) })
+    match target.fetch() {
+        // Without a client, the advice on how to get one is the more useful error.
+        Err(error) if !target.op_sets().is_empty() => Err(system.failed_early(error)),
+        _ => Ok(()),
+    }
 }
 
 /// If the test runs commands, returns their workload. Its operations are known only once the target has started.

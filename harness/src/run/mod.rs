@@ -33,6 +33,8 @@ use squall_nemeses::Effects;
 use squall_results::{Run, RunConfig, RunData, Store};
 use squall_targets::Unavailable;
 use squall_targets::user_test::Ledger;
+use squall_targets::user_test::commands::COMMANDS;
+use squall_targets::user_test::program::ACTIONS;
 
 pub(crate) use self::actions::action_name;
 use self::cluster::OpenCluster;
@@ -48,6 +50,7 @@ use crate::controller::hold::Released;
 use crate::environment::supervised;
 use crate::exit::Exit;
 use crate::output::progress::Display;
+use crate::programs::Names;
 use crate::signals::{SecondSignal, Stop};
 use crate::spec::values::parse_duration;
 
@@ -258,6 +261,14 @@ impl Context {
     /// Whether a script outside of the run acts in place of its clients and its schedule.
     fn is_scenario(&self) -> bool {
         self.op_set == Origin::SCENARIO
+    }
+
+    /// Whether a checker or a model of the user's reads the values of the history.
+    fn has_own_checkers(&self) -> bool {
+        let is_built_in = self.is_scenario()
+            || [ACTIONS, COMMANDS].contains(&self.op_set.as_str())
+            || squall_workloads::workload::ALL.iter().any(|entry| entry.name == self.config.workload);
+        !is_built_in || Names::of_test(&self.system.spec).is_ok_and(|programs| !programs.is_empty())
     }
 
     fn display(&self) -> Display {

@@ -91,7 +91,7 @@ impl Plan {
     /// run. In the process that stays outside, returns the run's exit code.
     pub(crate) fn enter(&self, shows_progress: bool) -> Result<Option<u8>> {
         let System { environment, target, .. } = &self.system;
-        match environment.enter(Some(target.as_ref()))? {
+        match environment.enter(Some(target.as_ref())).map_err(|error| self.system.failed_early(error))? {
             None if self.system.spec.deterministic => supervised::supervise(
                 (&self.system.spec, &self.config),
                 self.schedule.recording(),

@@ -49,7 +49,7 @@ pub(super) async fn record(
     };
     let mut sinks = All(vec![&mut recorder, log, &mut open.display]);
     sinks.0.extend(live_check.as_mut().map(|live_check| live_check as &mut dyn Sink));
-    let mut sinks = Hiding(sinks);
+    let mut sinks = Hiding { sink: sinks, keeps_values: run.has_own_checkers() };
     let phases = async {
         let (mut driver, generators) = Driver::new(run, cluster, ready, &ending, &mut sinks, record).await?;
         let driven = match scenario {

@@ -9,7 +9,7 @@ use squall_checkers::Unknown;
 use squall_checkers::history::text::list;
 use squall_nemeses::{Effects, FaultSpec};
 use squall_refkv::catalog::BUGS;
-use squall_results::{Run, RunConfig, Tested};
+use squall_results::{RunConfig, Tested};
 use squall_targets::systems::file::{IN_PLACE, file_of, is_compose};
 use squall_targets::systems::maelstrom;
 use squall_targets::target::{Contents, TargetOptions};
@@ -23,7 +23,7 @@ use crate::controller::key_cleanup::OwnKeys;
 use crate::controller::rules::RETRY_MAX;
 use crate::environment::{Environment, Feature};
 use crate::exit::{BadArgument, NothingRan};
-use crate::secrets::{Secrets, Sources};
+use crate::secrets::{self, Sources};
 use crate::spec::TestSpec;
 
 /// The system of a test, and its nodes.
@@ -84,15 +84,21 @@ impl System {
         table
     }
 
-    /// The values that this run must neither store nor print.
-    pub(super) fn secrets(&self, config: &RunConfig, run: &Run) -> Result<Secrets> {
+    /// From now on, hides the system's secrets in all that this process stores or prints.
+    pub(super) fn hide_secrets(&self, config: &RunConfig, folder: &Path) -> Result<()> {
         let file = file_of(&self.spec.target);
         let sources = Sources {
             options: &self.options,
             target: Some(self.target.as_ref()),
             target_file: file.as_deref(),
         };
-        sources.secrets(config, run.dir())
+        sources.secrets(config, folder).map(secrets::register)
+    }
+
+    /// Prepares an error that ends this process before its run. The output of a failed build may quote its arguments.
+    pub(crate) fn failed_early(&self, error: Error) -> Error {
+        let config = RunConfig { argv: self.stored_spec().command_line(), ..RunConfig::default() };
+        self.hide_secrets(&config, Path::new("")).err().unwrap_or(error)
     }
 
     /// Refuses the parts of the user's test that a run of this workload would need and the environment lacks.

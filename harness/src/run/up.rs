@@ -58,7 +58,7 @@ impl Up<'_> {
         config.set_tested(&system.tested());
         config.set_zero(SystemTime::now());
         run.write_config(&config)?;
-        secrets::register(system.secrets(&config, run)?);
+        system.hide_secrets(&config, run.dir())?;
         system.test.outside.prepare()?;
         let log_watch = LogWatch::start(&self.logs());
         let cluster = system.environment.start(run.id(), &self.logs(), self.prepared).await?;

@@ -24,6 +24,8 @@ const PART_MIN: usize = 5;
 pub(super) enum Reach {
     /// Only in the login of a URL, and after a word such as `password`.
     AsPassword,
+    /// Only where no further digit stands beside it.
+    AsNumber,
     Anywhere,
 }
 
@@ -106,7 +108,15 @@ impl Secrets {
         let Some(spellings) = &self.spellings else { return Vec::new() };
         let mut found = Vec::new();
         for hit in spellings.find_overlapping_iter(text) {
-            if self.reaches[hit.pattern()] == Reach::Anywhere || stands_as_password(text, hit.range()) {
+            let counts = match self.reaches[hit.pattern()] {
+                Reach::AsPassword => stands_as_password(text, hit.range()),
+                Reach::AsNumber => {
+                    let beside = [text[..hit.start()].last(), text.get(hit.end())];
+                    !beside.into_iter().flatten().any(u8::is_ascii_digit)
+                }
+                Reach::Anywhere => true,
+            };
+            if counts {
                 found.push(hit.range());
             }
         }

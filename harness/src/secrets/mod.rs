@@ -17,7 +17,7 @@ use anyhow::Result;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use squall_checkers::Op;
+use squall_checkers::Process;
 use squall_results::RunConfig;
 use squall_targets::target::{Target, TargetOptions};
 
@@ -44,8 +44,10 @@ impl Sources<'_> {
         }
         let (_, options) = self.options.split(|option| self.target.is_some_and(|it| it.is_choice(option)));
         let mut passwords = options.secrets();
+        let mut public = self.public_texts(config, folder);
         if let Some(target) = self.target {
             let contents = target.facts().contents;
+            public.extend(contents.image_names.into_iter().chain(contents.project));
             passwords.extend(contents.secrets);
             passwords.extend_from_slice(target.secrets());
             for (name, value) in &contents.env_files {
@@ -55,11 +57,11 @@ impl Sources<'_> {
         for password in &passwords {
             values.add_password(password);
         }
-        values.secrets(&self.public_text(config, folder))
+        values.secrets(&public.join("\n"))
     }
 
-    /// The text that a run stores or prints in any case: its settings, its names and paths, and squall's vocabulary.
-    fn public_text(&self, config: &RunConfig, folder: &Path) -> String {
+    /// The texts that a run stores or prints in any case: its settings, its names and paths, and squall's vocabulary.
+    fn public_texts(&self, config: &RunConfig, folder: &Path) -> Vec<String> {
         let tested = config.tested();
         let mut texts = vec![config.again(), config.schedule.clone(), config.target_options.to_string()];
         texts.extend(config.nodes.iter().cloned());
@@ -71,7 +73,7 @@ impl Sources<'_> {
         }
         texts.extend(crate::explain::TEXTS.map(str::to_owned));
         texts.extend(squall_results::schemas().map(|(_, schema)| schema.to_owned()));
-        texts.join("\n")
+        texts
     }
 }
 
@@ -124,17 +126,24 @@ fn hidden_json(value: Value) -> Value {
 }
 
 /// Passes the events of a run to a sink, with the secrets in their values and errors hidden.
-pub(crate) struct Hiding<S>(pub(crate) S);
+pub(crate) struct Hiding<S> {
+    pub(crate) sink: S,
+    /// Whether the values of clients stay as they are, because hiding one could change the verdict.
+    pub(crate) keeps_values: bool,
+}
 
 impl<S: Sink> Sink for Hiding<S> {
     fn event(&mut self, event: Event<'_>) {
-        let Event::Op(op) = event else { return self.0.event(event) };
-        let mut op: Cow<'_, Op> = Cow::Borrowed(op);
-        if holds_secret(&op.value) || op.error.as_ref().is_some_and(|error| all().occur_in(error)) {
-            let op = op.to_mut();
-            op.value = hidden_json(op.value.take());
-            op.error = op.error.take().map(hidden);
+        let Event::Op(op) = event else { return self.sink.event(event) };
+        let mut op = Cow::Borrowed(op);
+        if (op.process == Process::Nemesis || !self.keeps_values) && holds_secret(&op.value) {
+            let value = &mut op.to_mut().value;
+            *value = hidden_json(value.take());
         }
-        self.0.event(Event::Op(&op));
+        if op.error.as_ref().is_some_and(|error| all().occur_in(error)) {
+            let error = &mut op.to_mut().error;
+            *error = error.take().map(hidden);
+        }
+        self.sink.event(Event::Op(&op));
     }
 }

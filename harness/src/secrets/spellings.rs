@@ -23,6 +23,9 @@ pub(super) fn of(value: &str) -> Vec<String> {
     all
 }
 
+/// Returns the bytes for which the start of a text stands, and the length of that escape.
+type ReadEscape = fn(&[u8]) -> Option<(Vec<u8>, usize)>;
+
 /// A text with its escapes resolved, which knows where its bytes came from.
 #[derive(Default)]
 pub(super) struct Decoded {
@@ -32,8 +35,7 @@ pub(super) struct Decoded {
 }
 
 impl Decoded {
-    /// `escape` returns the bytes for which the start of a text stands, and the length of that escape.
-    fn new(original: &[u8], mark: u8, escape: fn(&[u8]) -> Option<(Vec<u8>, usize)>) -> Decoded {
+    fn new(original: &[u8], mark: u8, escape: ReadEscape) -> Decoded {
         let mut decoded = Decoded::default();
         let mut done = 0;
         for at in memchr::memchr_iter(mark, original) {

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use anyhow::Result;
+use serde_json::Value;
 use squall_checkers::history::secrets::is_secret;
 
 use super::finder::{Reach, Secrets};
@@ -17,7 +18,7 @@ const PASSWORD_MIN: usize = 4;
 const VALUE_MIN: usize = 8;
 /// A value of letters alone is taken for a word up to this length.
 const WORD_MAX: usize = 12;
-/// A password of digits alone occurs as an ordinary number up to this length.
+/// A password of digits alone occurs as an ordinary number up to this length, or if it is round.
 const NUMBER_MAX: usize = 6;
 /// A long value is also sought in pieces of this length, since messages quote only a part of it.
 const PIECE: usize = 32;
@@ -26,11 +27,13 @@ const PIECE: usize = 32;
 const COMMON: &str = "postgresql mysql mariadb mongodb redis rabbitmq root administrator guest username password \
                       secret testing example default development local";
 
-/// The words by which a variable says that it names something, as `ORDERS_TOPIC` does.
-const NAMING: [&str; 12] = [
-    "topic", "queue", "stream", "group", "table", "schema", "db", "database", "bucket", "host", "name",
-    "user",
-];
+/// The endings with which the name of a variable says that its value names something, as `ORDERS_TOPIC` does.
+const NAMING: &str = "topic queue stream group table schema db database bucket host name user prefix field column \
+                      type class module format region zone tz lang locale version tag repository branch ref workflow \
+                      job partition_key sort_key routing_key primary_key";
+
+/// The words that mark a password anywhere in the name of a variable.
+const MARKS: [&str; 5] = ["password", "passwd", "secret", "salt", "pw"];
 
 /// The values that may be secrets.
 #[derive(Default)]
@@ -53,12 +56,14 @@ impl Values {
         if is_own || value.contains('/') && first_path.exists() {
             return;
         }
-        if is_secret(&name) || ["_key", "_pw", "_salt"].iter().any(|end| name.ends_with(end)) {
-            return self.add_password(value);
-        }
-        let is_words = value.chars().all(|c| c.is_ascii_lowercase() || "-_.".contains(c));
-        if is_words && name.split('_').any(|word| NAMING.contains(&word)) {
+        let says_name = NAMING.split(' ').any(|end| name == end || name.ends_with(&format!("_{end}")))
+            || name.contains("topic_");
+        if says_name && value.split(['-', '_', '.', '/', ' ']).all(is_plain) {
             return;
+        }
+        let is_marked = name.split('_').any(|word| MARKS.contains(&word)) && !is_word(value);
+        if is_secret(&name) || name.ends_with("_key") || name.ends_with("_pw") || is_marked {
+            return self.add_password(value);
         }
         // Only the parts of a path or of a bare address can be secrets.
         let is_address = value.split_once("://").is_some_and(|(_, rest)| !rest.contains(['/', '@', '?']));
@@ -75,8 +80,16 @@ impl Values {
             let chars = Vec::from_iter(value.chars());
             self.others.extend(chars.chunks_exact(PIECE).map(String::from_iter));
         }
-        if value.contains("://") || value.starts_with('/') {
+        if let Ok(Value::Object(fields)) = serde_json::from_str(value) {
+            for (name, field) in fields {
+                self.add_variable(&name, &field.as_str().map_or_else(|| field.to_string(), str::to_owned));
+            }
+        } else if value.contains("://") || value.starts_with('/') {
             self.others.extend(value.split(|c| "/:@?&=#.,;".contains(c)).map(str::to_owned));
+        } else {
+            // As in `Bearer TOKEN`, or in a list. Flags and words are no keys.
+            let items = value.split([' ', ',', ';']).filter(|item| !item.starts_with('-'));
+            self.others.extend(items.filter(|item| item.contains(char::is_numeric)).map(str::to_owned));
         }
         for part in value.split([' ', ',', ';', '&', '?']) {
             let address = part.rsplit("://").next().unwrap_or(part);
@@ -94,9 +107,16 @@ impl Values {
         let public = format!("{public}\n{COMMON}").to_ascii_lowercase();
         let mut secrets = Vec::new();
         for password in self.passwords.iter().filter(|password| password.len() >= PASSWORD_MIN) {
-            let is_number = password.len() <= NUMBER_MAX && !password.contains(char::is_alphabetic);
-            let is_ordinary = is_number || public.contains(&password.to_ascii_lowercase());
-            secrets.push((password.as_str(), if is_ordinary { Reach::AsPassword } else { Reach::Anywhere }));
+            let is_number = !password.contains(char::is_alphabetic);
+            let is_usual_number = is_number && (password.len() <= NUMBER_MAX || password.ends_with("000"));
+            let reach = if is_usual_number || public.contains(&password.to_ascii_lowercase()) {
+                Reach::AsPassword
+            } else if is_number {
+                Reach::AsNumber
+            } else {
+                Reach::Anywhere
+            };
+            secrets.push((password.as_str(), reach));
         }
         for value in self.others.iter().filter(|value| !is_plain(value)) {
             if !public.contains(&value.to_ascii_lowercase()) {
@@ -109,10 +129,13 @@ impl Values {
 
 /// Whether a value is short, one word, or a number, a version or an IP address.
 fn is_plain(value: &str) -> bool {
-    let mut after_first = value.chars().skip(1);
-    let is_word = value.starts_with(char::is_alphabetic)
-        && (after_first.clone().all(char::is_lowercase) || after_first.all(char::is_uppercase));
-    value.len() < VALUE_MIN || is_word && value.len() <= WORD_MAX || !value.contains(char::is_alphabetic)
+    value.len() < VALUE_MIN || is_word(value) || !value.contains(char::is_alphabetic)
+}
+
+fn is_word(value: &str) -> bool {
+    let mut rest = value.chars().skip(1);
+    let has_one_case = rest.clone().all(char::is_lowercase) || rest.all(char::is_uppercase);
+    value.starts_with(char::is_alphabetic) && has_one_case && value.len() <= WORD_MAX
 }
 
 #[cfg(test)]
@@ -133,6 +156,16 @@ mod tests {
         for (variable, text, expected) in [
             ("X=made-up-5", "key 'made-up-5'", "key '***'"),
             ("X=xKqpLmzw", "xKqpLmzw", "***"),
+            ("PASSWORD_PROD=Zq1abc", "Zq1abc", "***"),
+            ("DB_PASSWORD=48151623", "48151623 at 17948151623", "*** at 17948151623"),
+            ("AUTH=Bearer Zq1abcdef", "got Zq1abcdef", "got ***"),
+            ("KEYS=Zq1abcdef,Zq2abcdef", "got Zq2abcdef", "got ***"),
+            (
+                "GOOGLE={\"type\":\"service_account\",\"id\":\"Zq1abcdef\"}",
+                "service_account Zq1abcdef",
+                "service_account ***",
+            ),
+            ("DB_NAME=Zq1abcdef", "Zq1abcdef", "***"),
             ("DB_PASS=sesame", "open sesame", "open ***"),
             ("SENTRY_DSN=https://4f9a77c1@sentry.example/1", "key=4f9a77c1", "key=***"),
             ("HOOK=https://hooks.example/T0/b2c3d4e5", "POST /T0/b2c3d4e5", "POST /T0/***"),
@@ -155,6 +188,11 @@ mod tests {
             "TAG=build-4711",
             "KEY_PREFIX=orders",
             "ORDERS_TOPIC=order-events",
+            "PARTITION_KEY=order_id",
+            "GITHUB_REPOSITORY=acme/shop-backend",
+            "AWS_REGION=eu-central-1",
+            "TZ=Europe/Berlin",
+            "LANG=en_US.UTF-8",
             "PGDATA=/no/such/postgresql/data",
             "API=http://payments:8080",
             "KEY_FILE_KEY=src/secrets/values.rs",
@@ -167,7 +205,7 @@ mod tests {
     /// Regression: the password `postgres` turned `postgresql.conf` into `***ql.conf`.
     #[test]
     fn an_ordinary_password_is_hidden_only_where_it_stands_as_one() {
-        for password in ["postgres", "shop", "1", "4711"] {
+        for password in ["postgres", "shop", "1", "4711", "1000000"] {
             let text = format!("user {password} reads {password}ql.conf, {{\"token\":4711}}");
             assert_eq!(hidden(&format!("POSTGRES_PASSWORD={password}"), &text), text);
         }

@@ -71,6 +71,8 @@ impl Folder {
             command.env_remove(name);
         }
         command.env("PATH", squall_testkit::search_path()).env("SQUALL_RATE", RATE);
+        // Tests find the processes of a run by this variable.
+        command.env("SQUALL_PASS_ENV", crate::leftovers::MARKER);
         // No server can listen on port 0, so a missing image fails at once instead of being sought on Docker Hub.
         command.env("SQUALL_DOCKER_MIRROR", "127.0.0.1:0");
         command.current_dir(self.path()).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());

@@ -40,10 +40,13 @@ impl Tested {
         self.images.iter().map(short).collect()
     }
 
-    /// The variables as assignments of a shell.
+    /// The variables as a shell writes them: `NAME=VALUE`, or `$NAME` if the value is not stored.
     pub fn assignments(&self) -> String {
-        let value = |value: &str| if value == "***" { value.to_owned() } else { shell_quoted(value) };
-        Vec::from_iter(self.variables.iter().map(|(name, it)| format!("{name}={}", value(it)))).join(" ")
+        let shown = self.variables.iter().map(|(name, value)| match value.as_str() {
+            "***" => format!("${name}"),
+            value => format!("{name}={}", shell_quoted(value)),
+        });
+        Vec::from_iter(shown).join(" ")
     }
 
     /// The labels and texts for a report, with whole digests. A text may be empty.

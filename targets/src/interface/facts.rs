@@ -68,6 +68,8 @@ pub struct Contents {
     pub project: Option<String>,
     /// The digest of each image that has been loaded, by the image's name.
     pub images: BTreeMap<String, String>,
+    /// The names of the services' images, which a run shows even if they come from variables.
+    pub image_names: Vec<String>,
     /// The names of the variables that the compose files used.
     pub variables: Vec<String>,
     /// The names of the variables whose values differ from those of the run that is repeated.

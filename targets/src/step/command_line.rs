@@ -12,8 +12,9 @@ const INTERPRETERS: [(&str, &[&str]); 6] = [
     ("mjs", &["node"]),
     ("sh", &["sh"]),
     ("go", &["go", "run"]),
-    // The flag halves the start-up time.
-    ("java", &["java", "-XX:TieredStopAtLevel=1"]),
+    // The first flag halves the start-up time. Without the second, two JVMs with one pid in different runs share a file
+    // in `/tmp`, and one warns on its output.
+    ("java", &["java", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData"]),
 ];
 
 /// The words that start `program` in `folder`. A source file is run by its language's usual command, unless it is an

@@ -120,6 +120,7 @@ impl Stage {
     /// Sets the arguments, user, environment and pipes of a test's process.
     fn prepare(&self, mut command: Command, args: &[&str]) -> Command {
         command.args(args).env(TOKEN, self.token()).env("TMPDIR", self.path("tmp"));
+        command.env("SQUALL_PASS_ENV", TOKEN);
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
         if geteuid().is_root() && !self.root {
             command.uid(NOBODY).gid(NOBODY);

@@ -45,7 +45,8 @@ pub(in crate::cli) fn up(squall: &Squall, args: &UpArgs, store: &Store, json: bo
         Timestamp::now().compact(),
         std::process::id()
     ));
-    if let Some(code) = system.environment.enter(Some(system.target.as_ref()))? {
+    let entered = system.environment.enter(Some(system.target.as_ref()));
+    if let Some(code) = entered.map_err(|error| system.failed_early(error))? {
         return Ok(Ended::Code(code));
     }
     std::fs::create_dir_all(&folder).with_context(|| format!("cannot create {}", folder.display()))?;

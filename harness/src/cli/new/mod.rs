@@ -92,6 +92,9 @@ struct Template {
 /// A JVM flag that halves the start-up time.
 const QUICK: &str = "-XX:TieredStopAtLevel=1";
 
+/// Without this flag, two JVMs with one pid in different runs share a file in `/tmp`, and one warns on its output.
+const NO_FILE: &str = "-XX:-UsePerfData";
+
 const TARGET: &str = "system.toml";
 const TARGET_TEXT: &str = include_str!("../../../templates/system.toml");
 
@@ -147,7 +150,7 @@ impl Language {
                 file: "Client.java",
                 text: include_str!("../../../templates/Client.java"),
                 build: Some("javac -d classes Client.java"),
-                client: &["java", QUICK, "-cp", "classes", "Client"],
+                client: &["java", QUICK, NO_FILE, "-cp", "classes", "Client"],
                 toy: &["java", QUICK, "-cp", "{folder}/classes", "Client", "toy"],
             },
             Language::Javascript => Template {

@@ -19,7 +19,7 @@ use crate::controller::run_log::RunLog;
 use crate::environment::{Feature, supervised};
 use crate::event::{Event, Sink as _};
 use crate::output::progress::Display;
-use crate::secrets::{self, LogWatch};
+use crate::secrets::LogWatch;
 
 /// The nodes of a run, and every resource that must be released with them.
 pub(super) struct OpenCluster<'a> {
@@ -47,7 +47,7 @@ impl<'a> OpenCluster<'a> {
         let mut display = run.display();
         let [opening, starting, _] = environment.phases();
         display.event(Event::Phase(opening));
-        secrets::register(run.system.secrets(&run.config, &run.folder)?);
+        run.system.hide_secrets(&run.config, run.folder.dir())?;
         let log_watch = LogWatch::start(&logs);
         run.system.test.outside.prepare()?;
         let cluster = environment.start(run.folder.id(), &logs, &run.prepared).await?;

@@ -88,8 +88,8 @@ fn a_failed_build_shows_its_cause() {
     if !has_docker() {
         return;
     }
-    let error = Project::new("failed").test(&[("COPIED", "no-such-file")]).code(254).stderr;
-    let cause = error.lines().any(|line| line.contains("no-such-file") && line.contains("not found"));
+    let error = Project::new("failed").test(&[("COPIED", "absent")]).code(254).stderr;
+    let cause = error.lines().any(|line| line.contains("absent") && line.contains("not found"));
     assert!(error.contains("service app: `docker build` failed") && cause, "{error}");
 }
 

@@ -117,3 +117,32 @@ fn a_node_inherits_only_the_variables_that_are_named() {
         "{log}"
     );
 }
+
+const ACTION: &str = "
+import os
+from squall import action, run
+@action
+def get(t): return os.environ['TENANT']
+run()";
+
+const CHECKER: &str = r#"
+import json, sys
+for event in map(json.loads, sys.stdin):
+    if str(event["value"]).endswith("4711"):
+        print(json.dumps({"anomaly": "tenant", "message": "saw " + event["value"], "witness": [event["index"]]}))
+print(json.dumps({"checked": 1}))"#;
+
+/// Regression: a checker got stars in place of a value from the shell, and missed its violation.
+#[test]
+fn hiding_does_not_change_the_verdict_of_a_checker_program() {
+    if !squall_testkit::has(&["python3"]) {
+        return;
+    }
+    let folder = Folder::new();
+    folder.write("db.toml", "process = [{ name = 'db', argv = ['sleep', '600'] }]");
+    folder.write("get.py", ACTION);
+    folder.write("checker.py", CHECKER);
+    let test = "test -t db.toml --nodes 1 --test get.py --checker checker.py --time-limit 3s";
+    let said = ended(folder.command(SQUALL).env("TENANT", "tenant-4711").args(test.split(' '))).code(1);
+    assert!(said.stdout.contains("saw ***"), "{said:#?}");
+}

@@ -35,10 +35,7 @@ fn a_run_names_what_it_tested_and_repeats_with_the_variables_of_the_shell() {
 
     let digest = images.shell("grep -o 'Config[^,]*' sh.image/manifest.json | grep -o '[0-9a-f]\\{64\\}'");
     let digest = format!("sha256:{}", digest.trim());
-    assert!(
-        said.line("project").ends_with("shop, with DB_PASSWORD=*** IMAGE=./sh.tar URL=*** WORD=***"),
-        "{said:#?}"
-    );
+    assert!(said.line("project").ends_with("shop, with $DB_PASSWORD IMAGE=./sh.tar $URL $WORD"), "{said:#?}");
     assert!(said.line("image").ends_with(&format!("./sh.tar {}", &digest[..19])), "{said:#?}");
     let options = " -o variables=DB_PASSWORD:";
     assert!(said.line("again").contains(options), "{said:#?}");

@@ -83,7 +83,7 @@ impl<'a> EnvReader<'a> {
             return Ok(rest);
         };
         let rest = rest.trim_start_matches(|c: char| c.is_whitespace() && c != '\n');
-        let mut fill = |text: &str| self.variables.fill(text, &[self.environment, &self.found]);
+        let mut fill = |text: &str| self.variables.fill_value(name, text, &[self.environment, &self.found]);
         let (value, rest) = match rest.chars().next() {
             Some('\'') => quoted(&rest[1..], '\'')?,
             Some('"') => {
@@ -180,6 +180,7 @@ mod tests {
     fn an_error_names_the_line_but_not_the_value() {
         let error = |text| format!("{:#}", parse(text).unwrap_err());
         assert_eq!(error("A='1\n2'\nB=\"secret"), "line 3: a quote is not closed");
+        assert!(!error("A=pass${word").contains("word") && !error("A=${pass word}").contains("word"));
         assert_eq!(error("\nA B=1"), "line 2: the name of a variable cannot contain ' '");
     }
 

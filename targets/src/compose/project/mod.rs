@@ -100,11 +100,17 @@ impl Project {
         let loaded = project.read(&main, options, &mut loader);
         record::require_recorded(&loader.variables, options)?;
         project.contents = project.record(&loader.variables, options);
-        let unset = loader.variables.unset;
+        let Variables { unset, incomplete, .. } = loader.variables;
         project.warnings = unset
             .iter()
             .map(|name| format!("the variable {name} is not set, and was read as empty"))
             .collect();
+        for name in incomplete {
+            project.warnings.push(format!(
+                "the value of {name} in an env file has a `$` before a variable that is not set, which was read as \
+                 empty; single quotes keep the `$`"
+            ));
+        }
         match loaded {
             Err(error) if !unset.is_empty() => {
                 Err(error.context(format!("with {} not set", text::list(&unset))))

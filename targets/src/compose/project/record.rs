@@ -5,6 +5,7 @@ use std::fs;
 
 use anyhow::{Result, ensure};
 use ring::digest::{Context, SHA256};
+use serde_json::Value;
 use squall_history::text;
 
 use super::Project;
@@ -65,6 +66,9 @@ impl Project {
             env_files: variables.in_files.clone(),
             ..Contents::default()
         };
+        for (_, service) in &self.services {
+            contents.image_names.extend(service.get("image").and_then(Value::as_str).map(str::to_owned));
+        }
         let mut checksums = checksums(variables);
         for (name, checksum) in recorded(options) {
             if checksums.get(name).is_none_or(|now| now != checksum) {

@@ -138,6 +138,15 @@ fn options_override_the_shell_which_overrides_env_files() {
     assert_eq!(project["services"]["a"]["image"], "i:8--other");
 }
 
+/// Regression: the warning named the rest of a password after its `$` as a variable.
+#[test]
+fn a_warning_quotes_no_value_of_an_env_file() {
+    let project =
+        load(&[("compose.yaml", "services: {a: {image: i}}"), (".env", "PW=open$sesame")], &[]).unwrap();
+    let warning = project["warnings"][0].as_str().unwrap();
+    assert!(warning.starts_with("the value of PW") && !project["warnings"].to_string().contains("sesame"));
+}
+
 #[test]
 fn env_files_are_folded_into_the_environment() {
     let text = "services: {a: {image: i, environment: {OWN: o, HIDDEN: null},

@@ -1,12 +1,23 @@
 //! The variables of a compose project, and their interpolation.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Context as _, Result, anyhow, bail, ensure};
 
 use super::limits::{DEPTH_MAX, TEXT_MAX};
 
 pub(super) type Values = BTreeMap<String, String>;
+
+/// An error that quotes the text in which a `$` is wrong.
+#[derive(Debug)]
+struct Malformed(String);
+
+impl fmt::Display for Malformed {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
 
 /// The values of variables, and a record of their use.
 #[derive(Default)]
@@ -14,6 +25,8 @@ pub(super) struct Variables {
     pub(super) values: Values,
     /// The names that were used with neither a value nor a default.
     pub(super) unset: BTreeSet<String>,
+    /// The variables of env files whose values use such a name.
+    pub(super) incomplete: BTreeSet<String>,
     /// The variables that were used with a value.
     pub(super) used: Values,
     /// The names that were used without a value, also those with a default.
@@ -63,6 +76,21 @@ impl Variables {
         self.fill_within(text, fallbacks, 0)
     }
 
+    /// Like `fill`, for the value of `name` in an env file. It may be a password with a `$`, so no message quotes it.
+    pub(super) fn fill_value(&mut self, name: &str, text: &str, fallbacks: &[&Values]) -> Result<String> {
+        let earlier = std::mem::take(&mut self.unset);
+        let filled = self.fill(text, fallbacks);
+        if !std::mem::replace(&mut self.unset, earlier).is_empty() {
+            self.incomplete.insert(name.to_owned());
+        }
+        filled.map_err(|error| match error.is::<Malformed>() {
+            true => {
+                anyhow!("the value of {name} has a `${{` that is no variable; put the value in single quotes")
+            }
+            false => error,
+        })
+    }
+
     /// Like `fill`, for a text inside `depth` other expressions.
     fn fill_within(&mut self, text: &str, fallbacks: &[&Values], depth: usize) -> Result<String> {
         ensure!(depth <= DEPTH_MAX, "variables are nested more than {DEPTH_MAX} levels deep");
@@ -70,7 +98,8 @@ impl Variables {
         while let Some((before, after)) = rest.split_once('$') {
             filled.push_str(before);
             let length = if let Some(inner) = after.strip_prefix('{') {
-                let end = closing_brace(inner).with_context(|| format!("${{ is not closed in {text:?}"))?;
+                let end = closing_brace(inner)
+                    .with_context(|| Malformed(format!("${{ is not closed in {text:?}")))?;
                 filled.push_str(&self.expression(&inner[..end], fallbacks, depth)?);
                 end + 2
             } else if let length @ 1.. = name_length(after) {
@@ -101,7 +130,7 @@ impl Variables {
                 self.unset.extend(value.is_none().then(|| name.to_owned()));
                 Ok(value.unwrap_or_default())
             }
-            _ => bail!("${{{text}}} is not a variable; write $$ for a dollar sign"),
+            _ => bail!(Malformed(format!("${{{text}}} is not a variable; write $$ for a dollar sign"))),
         }
     }
 }

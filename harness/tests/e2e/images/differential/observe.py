@@ -50,7 +50,8 @@ def variables():
     # Python sets LC_CTYPE itself, and squall gives every process its node and its data folder.
     of_sdk = ("ANTITHESIS_OUTPUT_DIR", "ANTITHESIS_SDK_LOCAL_OUTPUT", "ANTITHESIS_STOP_FAULTS")
     left_out = ("HOSTNAME", "LC_CTYPE", "SQUALL_NODE", "SQUALL_DATA", *of_sdk)
-    return sorted((name, value) for name, value in os.environ.items() if name not in left_out)
+    # The values are reversed, because squall hides those of env files in the logs.
+    return sorted((name, value[::-1]) for name, value in os.environ.items() if name not in left_out)
 
 
 def user():
