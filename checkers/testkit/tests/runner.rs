@@ -8,7 +8,7 @@ use squall_testkit::{harness, has, skip, tries};
 /// If this environment variable is set, the binary offers the sample tests instead of its real ones.
 const SAMPLES: &str = "SQUALL_TEST_SAMPLES";
 
-const SAMPLE_TESTS: [(&str, fn()); 9] = [
+const SAMPLE_TESTS: [(&str, fn()); 10] = [
     ("passes", || assert!(has(&["sh"]))),
     ("passes_too", || println!("the word skipped in the output is no skip")),
     ("lacks_a_program", || assert!(!has(&["sh", "no-such-program"]))),
@@ -21,6 +21,7 @@ const SAMPLE_TESTS: [(&str, fn()); 9] = [
     }),
     ("needs_one_try", || assert!(tries(1..9, "never printed").any(|nth| nth == 1))),
     ("needs_three_tries", || assert!(tries(1..9, "no fault took effect").any(|nth| nth == 3))),
+    ("is_unreliable", || assert!(tries(1..9, "no fault took effect").any(|nth| nth == 7))),
     ("exits_early", || std::process::exit(0)),
     ("fails_after_a_skip", || {
         skip("a reason that must not hide the failure");
@@ -28,9 +29,10 @@ const SAMPLE_TESTS: [(&str, fn()); 9] = [
     }),
 ];
 
-const TESTS: [(&str, fn()); 5] = [
+const TESTS: [(&str, fn()); 6] = [
     ("a_skipped_test_is_listed_and_never_counted_as_passed", skipped_tests),
     ("a_test_that_needed_another_try_is_named_with_its_reasons", repeated_tests),
+    ("a_run_fails_above_its_budget_of_further_tries", too_many_tries),
     ("a_failure_is_shown_at_the_end_and_fails_the_run", a_failure),
     ("a_test_that_exits_before_its_end_has_failed", || assert_eq!(run_samples(&["exits_early"]).0, 1)),
     ("a_filter_that_matches_nothing_is_an_error", || assert_eq!(run_samples(&["no-such-test"]).0, 2)),
@@ -84,6 +86,11 @@ testkit/samples needs_three_tries
 
 2 passed, 0 failed, 0 skipped in ";
     assert!(code == 0 && output.contains(end) && output.ends_with("; 1 needed another try\n"), "{output}");
+}
+
+fn too_many_tries() {
+    let (code, output) = run_samples(&["is_unreliable"]);
+    assert!(code == 1 && output.contains("6 further tries exceed the budget of 5"), "{code}: {output}");
 }
 
 fn a_failure() {

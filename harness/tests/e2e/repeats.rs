@@ -1,12 +1,13 @@
 //! Repeats the runs in which too little has happened, as on a busy machine. Every further try is reported.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::panic::Location;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use squall_checkers::{History, Type, history};
+use squall_checkers::history::{Obligation, Subject};
+use squall_checkers::{History, Type, Valid, history};
 use squall_testkit::retry;
 
 use crate::squall::{Folder, HANG, RunDir, Said};
@@ -97,14 +98,7 @@ impl Folder {
             let new: Vec<RunDir> =
                 self.runs().into_iter().filter(|run| !before.contains(&run.id())).collect();
             // `rerun` deletes the runs that are not invalid.
-            let is_rerun = args.starts_with("rerun");
-            let says = |text: &str| {
-                is_rerun && said.stdout.contains(text)
-                    || new.iter().any(|run| run.holds("verdict.json", text))
-            };
-            let is_starved = says("too few to say anything")
-                || said.code == 2
-                    && [" was ok", "the run was too short", "never took effect"].into_iter().any(says);
+            let is_starved = args.starts_with("rerun") && said.code == 2 || new.iter().any(is_starved);
             let is_open = match said.code {
                 0 | 2 => true,
                 // A suite exits with 1 for an unknown verdict too.
@@ -164,6 +158,21 @@ impl Folder {
             .map(|entry| entry.unwrap().path())
             .collect()
     }
+}
+
+/// Whether a run is unknown because too little has happened in it: it lacks a fault, or successful operations.
+fn is_starved(run: &RunDir) -> bool {
+    let data = squall_results::Run::at(run.path("")).load().unwrap();
+    let Some(verdict) = data.verdict.filter(|verdict| verdict.valid == Valid::Unknown) else { return false };
+    let mut oks = BTreeMap::<&str, usize>::new();
+    for op in data.history.iter().filter(|op| op.is_client()) {
+        *oks.entry(op.f()).or_default() += usize::from(op.kind() == Type::Ok);
+    }
+    oks.values().sum::<usize>() < OKS_MIN
+        || oks.values().any(|&oks| oks == 0)
+        || [Subject::Fault, Subject::Action]
+            .into_iter()
+            .any(|subject| Obligation::is_lacking(&verdict, subject))
 }
 
 /// Whether a fault has taken effect after a successful write or, in a run without faults, enough has succeeded.

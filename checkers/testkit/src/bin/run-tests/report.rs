@@ -16,6 +16,10 @@ const LINES_SHOWN: usize = 80;
 const LINE_LENGTH: usize = 2000;
 const PANIC_LINES: usize = 6;
 
+/// A run may have one further try for this many tests, and a few in any case.
+const TESTS_PER_RETRY: usize = 100;
+const BUDGET_MIN: usize = 5;
+
 pub(crate) struct Report {
     began: Instant,
     passed: usize,
@@ -35,7 +39,16 @@ impl Report {
     }
 
     pub(crate) fn is_success(&self) -> bool {
-        self.failed.is_empty()
+        self.failed.is_empty() && self.retries() <= self.budget()
+    }
+
+    fn retries(&self) -> usize {
+        self.repeated.values().map(Vec::len).sum()
+    }
+
+    /// The most further tries of all tests together. More of them would hide a fault that has become unreliable.
+    fn budget(&self) -> usize {
+        BUDGET_MIN.max(self.passed / TESTS_PER_RETRY)
     }
 
     pub(crate) fn add(&mut self, ended: Ended) {
@@ -115,6 +128,9 @@ impl Report {
             for why in reasons {
                 println!("    {why}");
             }
+        }
+        if self.retries() > self.budget() {
+            println!("FAILED: {} further tries exceed the budget of {}", self.retries(), self.budget());
         }
         if !self.failed.is_empty() {
             println!("\n== failed tests");
