@@ -43,7 +43,6 @@
 #[cfg(test)]
 mod agreement;
 mod check;
-mod compat;
 pub mod domain;
 mod entry;
 mod errors;

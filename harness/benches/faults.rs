@@ -27,13 +27,18 @@ struct Args {
     bench: bool,
 }
 
+/// The nemeses that do nothing, or that need more than the reference KV as it is.
+const WITHOUT_FIGURES: [&str; 6] = ["none", "maintenance", "dns", "call", "upgrade", "restore"];
+
 fn main() -> ExitCode {
     let Args { nemeses: asked, squall, .. } = Args::parse();
     let mut all_well = true;
     println!("| nemesis | mechanism | receipt | healing | confirmed | to inject | to heal |");
     println!("|---|---|---|---|---|---|---|");
-    for entry in &registry::ALL {
-        if entry.name == "none" || !asked.is_empty() && !asked.iter().any(|name| name == entry.name) {
+    for entry in registry::BUILT_IN {
+        if WITHOUT_FIGURES.contains(&entry.name)
+            || !asked.is_empty() && !asked.iter().any(|name| name == entry.name)
+        {
             continue;
         }
         match measured(&squall, entry.name) {

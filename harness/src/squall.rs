@@ -45,7 +45,7 @@ impl Squall {
             workloads: workload::ALL.to_vec(),
             maelstrom: workload::MAELSTROM.to_vec(),
             variants: workload::VARIANTS.to_vec(),
-            nemeses: nemeses::built_in().copied().collect(),
+            nemeses: nemeses::BUILT_IN.to_vec(),
             checkers: checkers::all().copied().collect(),
         }
     }

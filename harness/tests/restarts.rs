@@ -212,7 +212,7 @@ fn main() -> ExitCode {
         Some("child" | squall_targets::agent::COMMAND) => return squall.main(),
         _ => {}
     }
-    let built_in = registry::built_in().map(|entry| (entry.name, entry.effects()));
+    let built_in = registry::BUILT_IN.iter().map(|entry| (entry.name, entry.effects()));
     let mut faults: Vec<_> = built_in.filter(|(_, effects)| effects.contains(Effects::RESTARTS)).collect();
     // These two need the procedures of a target file, so `e2e/operator` tests the writes that they lose.
     faults.retain(|(name, _)| !["upgrade", "restore"].contains(name));

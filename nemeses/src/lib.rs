@@ -4,7 +4,6 @@
 //! A [`Schedule`] comes from a list such as `-n partition,kill`, or from a file. It is composed into nemeses and
 //! generators. [`Chaos`] executes the operations of those generators and records them in a [`Journal`].
 
-mod compat;
 mod context;
 mod damage;
 mod entry;
@@ -31,9 +30,6 @@ mod testing;
 mod variants;
 mod words;
 
-#[doc(hidden)]
-#[expect(deprecated)]
-pub use compat::NodeSpec;
 pub use damage::{AWAITS_RESTART, awaiting_restart, damaged, excuse, forgotten};
 pub use entry::{Draw, Package, Setting};
 pub use grudge::{Grudge, Shape};

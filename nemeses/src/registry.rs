@@ -8,13 +8,8 @@ use crate::kinds::{
 };
 pub use crate::means::{MEANS, Means};
 
-/// Every built-in nemesis: those of [`ALL`], and the newer ones.
-pub fn built_in() -> impl Iterator<Item = &'static Entry> {
-    ALL.iter().chain([&maintenance::ENTRY, &dns::ENTRY, &call::ENTRY, &upgrade::ENTRY, &restore::ENTRY])
-}
-
-/// The nemeses of the first release. Adding one would change the array's type, so newer ones are only in [`built_in`].
-pub static ALL: [Entry; 21] = [
+/// Every built-in nemesis.
+pub const BUILT_IN: &[Entry] = &[
     none::ENTRY,
     partition::ENTRY,
     packets::ENTRY,
@@ -36,6 +31,11 @@ pub static ALL: [Entry; 21] = [
     leader::ENTRY,
     replace::ENTRY,
     membership::ENTRY,
+    maintenance::ENTRY,
+    dns::ENTRY,
+    call::ENTRY,
+    upgrade::ENTRY,
+    restore::ENTRY,
 ];
 
 #[cfg(test)]
@@ -47,7 +47,7 @@ mod tests {
     #[test]
     fn a_name_is_split_from_its_parameter() {
         let parsed = |text| {
-            FaultSpec::from(text).resolve(&ALL).map(|fault| (fault.entry.name, fault.parameter)).unwrap()
+            FaultSpec::from(text).resolve(BUILT_IN).map(|fault| (fault.entry.name, fault.parameter)).unwrap()
         };
         assert_eq!(parsed("partition:halves"), ("partition", Some("halves".into())));
         assert_eq!(parsed("kill"), ("kill", None));
@@ -56,7 +56,7 @@ mod tests {
 
     #[test]
     fn mistakes_are_explained() {
-        let error = |text| FaultSpec::from(text).resolve(&ALL).unwrap_err().to_string();
+        let error = |text| FaultSpec::from(text).resolve(BUILT_IN).unwrap_err().to_string();
         let typo = error("partiton");
         assert!(
             typo.starts_with(

@@ -110,10 +110,6 @@ fn properties(run: &Run, data: &RunData) -> Properties {
         ("fail", totals.fail),
         ("of them cas mismatches", mismatches),
         ("info", totals.info),
-        // Row names from earlier releases, kept for scripts that read the JSON. Terminal and HTML output omit them.
-        ("cas mismatches", mismatches),
-        ("refused", totals.fail.saturating_sub(mismatches)),
-        ("unknown", totals.info),
     ];
     all.extend(counts.map(|(name, n)| ("operations", name.into(), thousands(n))));
     let spans = [
@@ -232,10 +228,7 @@ mod tests {
         let rows = Comparison::of(runs.each_ref()).unwrap().rows;
         let value = |name: &str| rows.iter().find(|row| row.name == name).unwrap().values[0].as_str();
         assert_eq!(["worst recovery", "final recovery"].map(value), ["700 ns", "3 ns"]);
-        assert_eq!(
-            ["anomalies", "stale-read", "cas mismatches", "refused"].map(value),
-            ["26", "at least 1", "1", "0"]
-        );
+        assert_eq!(["anomalies", "stale-read"].map(value), ["26", "at least 1"]);
         assert_eq!(["ok", "fail", "of them cas mismatches", "info"].map(value), ["1", "1", "1", "0"]);
         let in_trend = || store.trends().unwrap()[0].tests[0].points[0].recovery_ns;
         assert_eq!(in_trend(), Some(700));

@@ -7,7 +7,6 @@
 mod anomalies;
 mod calls;
 mod comparison;
-mod compat;
 mod coverage;
 pub mod export;
 #[doc(hidden)]
@@ -25,9 +24,6 @@ mod trend;
 pub use anomalies::broken_evaluation;
 pub use calls::{CallFault, CallStory};
 pub use comparison::{Comparison, Row};
-#[doc(hidden)]
-#[expect(deprecated)]
-pub use compat::{RunSummary, Status};
 pub use coverage::{Coverage, Reach};
 #[doc(hidden)]
 pub use report::context::listing::{Around, Entry, Listing, Selection};
@@ -35,13 +31,13 @@ pub use report::context::listing::{Around, Entry, Listing, Selection};
 pub use report::context::reread::Reread;
 #[doc(hidden)]
 pub use report::rules::{one_line, table::standings};
-pub use report::{Availability, Losses, Outline, Report, halves};
+pub use report::{Availability, Losses, Outline, Report};
 pub use serve::{router, serve};
 pub use stats::activity::Activity;
 pub use stats::figures::Figures;
 pub use stats::totals::Totals;
 pub use store::clocks::ClockSample;
-pub use store::config::{RunConfig, client_node, seed_hex, shell_quoted};
+pub use store::config::{RunConfig, client_node, seed_hex};
 pub use store::data::{RunData, RunFile};
 pub use store::determinism::Determinism;
 #[doc(hidden)]
@@ -53,7 +49,7 @@ pub use store::leaders::{Leadership, RoleChange};
 pub use store::points::{CallRecord, CrashPoint, PointHit};
 pub use store::remarks::Remarks;
 pub use store::run::Run;
-pub use store::schemas::{SCHEMAS, schemas};
+pub use store::schemas::SCHEMAS;
 #[doc(hidden)]
 pub use store::standings::Standing;
 pub use store::suites::{ANY_ANOMALY, SuiteRecord, TestRecord};

@@ -23,6 +23,21 @@ pub struct Setup {
 }
 
 impl Setup {
+    /// Earlier hunts recorded the set-up of a run only in the command that repeats it.
+    pub(crate) fn of_old_command(again: &str) -> Setup {
+        let words = squall_base::shell::shell_words(again);
+        let values = |flag: &'static str| {
+            words.windows(2).filter(move |pair| pair[0] == flag).map(|pair| pair[1].as_str())
+        };
+        let options = values("-o").filter_map(|option| option.split_once('='));
+        Setup {
+            nodes: values("--nodes").find_map(|nodes| nodes.parse().ok()).unwrap_or_default(),
+            options: options.map(|(name, value)| (name.to_owned(), value.into())).collect(),
+            deterministic: words.iter().any(|word| word == "--deterministic"),
+            paused: values("--pauses").any(|item| item != squall_history::pauses::Choice::NONE),
+        }
+    }
+
     /// The set-up of the run with this configuration.
     pub fn of(config: &RunConfig) -> Setup {
         Setup {

@@ -1,8 +1,8 @@
 //! The `-o key=value` options of a target.
 
 use anyhow::{Result, anyhow, bail};
+use squall_base::secrets::is_secret;
 use squall_history::Unknown;
-use squall_history::secrets::is_secret;
 
 /// A secret with the value `env:NAME` is read from the environment variable `NAME`.
 const FROM_VARIABLE: &str = "env:";

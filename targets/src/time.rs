@@ -2,15 +2,14 @@
 
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Result, ensure};
 
 /// The longest time that a user may state.
 const TIME_MAX: Duration = Duration::from_secs(24 * 3600);
 
 /// Parses a duration such as `500ms`, `90s`, `2m` or `1h`.
 pub(crate) fn duration(text: &str) -> Result<Duration> {
-    let time = text.parse().map(Duration::from_secs).or_else(|_| humantime::parse_duration(text)).ok();
-    let time = time.with_context(|| format!("a time is written as 1h, 90s or 2m, not {text:?}"))?;
+    let time = text.parse().map(Duration::from_secs).or_else(|_| squall_base::units::time(text))?;
     ensure!(time <= TIME_MAX, "a time is at most 24h, not {text:?}");
     Ok(time)
 }

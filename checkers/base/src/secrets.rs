@@ -1,4 +1,4 @@
-//! The words by which secrets are recognized. Not a stable interface.
+//! The words by which secrets are recognized.
 
 use std::ops::Range;
 

@@ -26,7 +26,6 @@
 
 mod budget;
 pub mod checker;
-mod compat;
 mod excerpt;
 mod format;
 mod journal;
@@ -44,10 +43,7 @@ pub mod pauses;
 mod quantile;
 mod read;
 #[doc(hidden)]
-pub mod secrets;
-#[doc(hidden)]
 pub mod sentence;
-mod shell;
 mod store;
 mod syntax;
 #[doc(hidden)]
@@ -98,10 +94,6 @@ pub use quantile::quantile;
 pub use read::events::visit_events;
 pub use read::{Parsed, ReadOptions, read, read_file, read_from, read_in, read_with};
 pub use serde_json::Value;
-#[doc(hidden)]
-pub use shell::shell_quoted;
-#[doc(hidden)]
-pub use shell::shell_words;
 use store::about::About;
 pub use store::about::Origin;
 #[doc(hidden)]
@@ -122,8 +114,6 @@ pub use verdict::{Anomaly, Edge, Valid, Verdict};
 pub use verdict::{Quota, Relation};
 pub use write::edn::write_edn;
 pub use write::jsonl::{JsonlWriter, write_jsonl};
-#[expect(deprecated)]
-pub use {compat::Format, read::read_as};
 
 /// The sentinel index for an event without a counterpart.
 const NONE: u32 = u32::MAX;

@@ -195,14 +195,6 @@ impl Verdict {
     /// value lists some of their indices, separated by spaces.
     pub const ALSO_AT: &str = "also_at";
 
-    /// Renamed keys of `stats`, each with its spelling in the first release. [`Verdict::stat`] sets both spellings.
-    #[doc(hidden)]
-    pub const RENAMED: [(&str, &str); 3] = [
-        ("also_found", "also found"),
-        ("also_not", "also-not"),
-        ("anomalies_at_least", "anomalies, at least"),
-    ];
-
     /// A valid verdict.
     pub fn valid(checker: impl Into<String>, summary: impl Into<String>) -> Verdict {
         Verdict {
@@ -242,11 +234,7 @@ impl Verdict {
 
     /// Adds a statistic to the verdict.
     pub fn stat(mut self, name: impl Into<String>, value: impl Into<Value>) -> Verdict {
-        let (name, value) = (name.into(), value.into());
-        if let Some((_, old)) = Verdict::RENAMED.iter().find(|(new, _)| *new == name) {
-            self.stats.insert((*old).to_owned(), value.clone());
-        }
-        self.stats.insert(name, value);
+        self.stats.insert(name.into(), value.into());
         self
     }
 

@@ -58,7 +58,7 @@ mod tests {
     use super::*;
     use crate::registry::all;
     use crate::registry::{find_model, fitting};
-    use crate::{Budget, Op, Process, Type, Valid, Verdict};
+    use crate::{Op, Process, Type, Valid, Verdict};
 
     fn history(ops: &[(&'static str, Value)]) -> History {
         let events = ops.iter().flat_map(|(f, value)| [Type::Invoke, Type::Ok].map(|kind| (f, value, kind)));
@@ -194,15 +194,5 @@ mod tests {
         let mut text = Vec::new();
         crate::history::write_jsonl(&own.witness(&[2, 3]), &mut text).unwrap();
         assert_eq!(judge(&crate::history::read(&text, "witness.jsonl").unwrap().history).valid, Valid::True);
-    }
-
-    #[test]
-    #[expect(deprecated)]
-    fn the_former_functions_for_initial_values_still_work() {
-        let own = history(&[("read", json!(7))]);
-        let (facts, checkers) = (Facts::of(&own), [(all().next().unwrap().build)(&Facts::default())]);
-        crate::registry::mind_initial(&checkers, &facts).unwrap();
-        let begun = crate::registry::with_initial(&own, &facts, &checkers, &json!(7)).unwrap();
-        assert_eq!(begun.check(&own, "all", &checkers, &Budget::default()).valid, Valid::True);
     }
 }

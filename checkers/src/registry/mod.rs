@@ -6,9 +6,6 @@ mod model_name;
 mod models;
 mod workloads;
 
-#[doc(hidden)]
-#[expect(deprecated)]
-pub use crate::compat::{Begun, mind_initial, with_initial};
 pub use crate::entry::{CheckerEntry, Facts, Object, Order};
 pub use crate::models::{MODELS, ModelEntry, find_model};
 #[doc(hidden)]

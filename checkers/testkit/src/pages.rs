@@ -1,10 +1,10 @@
 //! The pages of the documentation, and the squall commands in them: lines of code blocks, and inline `code`, that begin
 //! with `squall`.
 
+use squall_base::shell::shell_words;
+
 use std::fs;
 use std::path::PathBuf;
-
-pub use squall_history::shell_words;
 
 /// A command in a page.
 #[derive(Clone, Debug)]

@@ -268,13 +268,8 @@ fn the_figures_of_a_verdict_have_plain_names() {
         let facts = Facts::of(&history);
         for entry in registry::all() {
             let verdict = (entry.build)(&facts).check(&history);
-            let is_new =
-                |name: &&String| squall_checkers::Verdict::RENAMED.iter().all(|(_, old)| old != name);
-            let odd = verdict
-                .stats
-                .keys()
-                .filter(is_new)
-                .find(|name| name.contains(|c: char| c != '_' && !c.is_alphanumeric()));
+            let odd =
+                verdict.stats.keys().find(|name| name.contains(|c: char| c != '_' && !c.is_alphanumeric()));
             assert_eq!(odd, None, "{}", entry.name);
         }
     }

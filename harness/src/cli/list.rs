@@ -7,7 +7,7 @@ use squall_checkers::Consistency;
 use squall_checkers::registry::{MODELS, ModelEntry, find_model};
 use squall_refkv::PARTS;
 use squall_refkv::catalog::{BUGS, DESIGNS};
-use squall_results::schemas;
+use squall_results::SCHEMAS;
 use squall_targets::systems::file::{missing, shipped};
 use squall_workloads::OpSet;
 
@@ -137,7 +137,7 @@ pub(super) fn explained(squall: &Squall, name: &str) -> Option<String> {
     if let Some(file) = shipped(name) {
         return Some(file.to_owned());
     }
-    if let Some((_, schema)) = schemas().find(|(file, _)| *file == name) {
+    if let Some((_, schema)) = SCHEMAS.iter().find(|(file, _)| *file == name) {
         return Some((*schema).to_owned());
     }
     let mut found = Vec::new();
@@ -190,7 +190,7 @@ fn names(squall: &Squall) -> Vec<&str> {
     names.extend(squall.targets.iter().map(|entry| entry.name));
     names.extend(MODELS.iter().map(|model| model.name));
     names.extend(Consistency::all().map(Consistency::name));
-    names.extend(schemas().map(|(file, _)| file));
+    names.extend(SCHEMAS.iter().map(|&(file, _)| file));
     names.sort_unstable();
     names.dedup();
     names

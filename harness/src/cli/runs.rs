@@ -17,9 +17,6 @@ use crate::output::table::{Table, paragraph};
 /// The number of recent results shown per test in the trend.
 const MARKS: usize = 20;
 
-/// Rows of a comparison that repeat `fail` and `info` under the names that older scripts read from the JSON.
-const OLD_ROWS: [&str; 3] = ["cas mismatches", "refused", "unknown"];
-
 /// `squall runs` with any of its commands.
 pub(super) fn runs(command: Option<RunsCommand>, store: &Store, json: bool) -> Result<Exit> {
     match command.unwrap_or(RunsCommand::List) {
@@ -122,9 +119,6 @@ fn diff(store: &Store, args: &DiffArgs, json: bool) -> Result<Exit> {
     let mut rows = vec![["", "before", "after"].map(str::to_owned)];
     let mut section = "";
     for row in comparison.rows.iter().filter(|row| args.all || row.differs) {
-        if row.section == "operations" && OLD_ROWS.contains(&row.name.as_str()) {
-            continue;
-        }
         if row.section != section {
             section = row.section;
             rows.push([section, "", ""].map(str::to_owned));

@@ -7,9 +7,10 @@ use anyhow::{Context as _, Result};
 use futures_util::future::join_all;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng as _;
+use squall_base::shell::shell_quoted;
 use squall_checkers::history::text::count;
 use squall_results::hunt::{Header, Hunt, Ordinary, Sought};
-use squall_results::{Reruns, Run, Store, Timestamp, seed_hex, shell_quoted};
+use squall_results::{Reruns, Run, Store, Timestamp, seed_hex};
 
 use super::args::{HuntArgs, RerunArgs, ShrinkArgs};
 use super::{BadArgument, Ended, create_results_dir, deterministic, known};

@@ -135,7 +135,7 @@ fn the_table_of_faults_is_current() {
     let mut table =
         "| nemesis | mechanism | receipt | healing | confirmed | to inject | to heal |\n".to_owned();
     table += "|---|---|---|---|---|---|---|\n";
-    for entry in squall_nemeses::registry::built_in().filter(|entry| entry.name != "none") {
+    for entry in squall_nemeses::registry::BUILT_IN.iter().filter(|entry| entry.name != "none") {
         let row = page.lines().find(|row| row.starts_with(&format!("| `{}` |", entry.name)));
         let measured = row.and_then(|row| row.splitn(6, '|').nth(5)).unwrap_or(" | | |");
         let _ = writeln!(table, "{}{measured}", entry.row());

@@ -27,7 +27,8 @@ const OPERATIONS_MIN: f64 = 25.0;
 /// The need that a fault meets. The effects of a user's nemesis are known only from a run.
 pub(super) fn need_of(fault: &FaultSpec) -> Need {
     let kind = fault.act().map_or(fault.kind(), |act| act.kind());
-    match squall_nemeses::registry::built_in()
+    match squall_nemeses::registry::BUILT_IN
+        .iter()
         .find(|entry| entry.name == kind)
         .and_then(|entry| entry.nemesis())
     {

@@ -5,10 +5,11 @@ use std::path::Path;
 
 use anyhow::Result;
 use serde_json::{Value, json};
+use squall_base::shell::shell_quoted;
 use squall_checkers::history::text::{count, markdown, printable, thousands};
 use squall_checkers::history::{RuleTotals, Standing};
 use squall_results::hunt::{Finding, Hunt, HuntRule, HuntRun, HuntWriter, Outcome, State, Status};
-use squall_results::{Run, Store, TestRecord, one_line, shell_quoted, standings};
+use squall_results::{Run, Store, TestRecord, one_line, standings};
 
 use crate::exit::Exit;
 use crate::output::{ci, summary};

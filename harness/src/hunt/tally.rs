@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::Result;
+use squall_base::shell::shell_quoted;
 use squall_checkers::Valid;
 use squall_checkers::history::{Obligation, Subject};
 use squall_nemeses::maintenance_errors;
 use squall_results::hunt::{Cause, Finding, Header, HuntRun, HuntWriter, Outcome, Setup, State, Status};
-use squall_results::{Run, RunData, Store, shell_quoted};
+use squall_results::{Run, RunData, Store};
 
 use super::behaviour::Behaviour;
 use crate::TestSpec;

@@ -10,8 +10,9 @@ mod session;
 use std::path::Path;
 
 use serde_json::json;
+use squall_base::shell::shell_quoted;
+use squall_checkers::history::Origin;
 use squall_checkers::history::text::{printable, shortened};
-use squall_checkers::history::{Origin, shell_quoted};
 use squall_checkers::registry::ModelName;
 use squall_checkers::{Budget, Checker, History, Judge, Op, Process, Stats, Type, Unknown, Verdict, from_fn};
 use squall_results::RunConfig;

@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use aho_corasick::AhoCorasick;
 use anyhow::Result;
-use squall_checkers::history::secrets::is_secret;
+use squall_base::secrets::is_secret;
 
 use super::spellings;
 

@@ -72,7 +72,7 @@ impl Sources<'_> {
             texts.extend(path.map(|path| path.display().to_string()));
         }
         texts.extend(crate::explain::TEXTS.map(str::to_owned));
-        texts.extend(squall_results::schemas().map(|(_, schema)| schema.to_owned()));
+        texts.extend(squall_results::SCHEMAS.iter().map(|&(_, schema)| schema.to_owned()));
         texts
     }
 }

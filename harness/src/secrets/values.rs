@@ -8,7 +8,7 @@ use std::path::Path;
 
 use anyhow::Result;
 use serde_json::Value;
-use squall_checkers::history::secrets::is_secret;
+use squall_base::secrets::is_secret;
 
 use super::finder::{Reach, Secrets};
 use super::spellings;

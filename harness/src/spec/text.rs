@@ -2,8 +2,9 @@
 
 use std::fmt;
 
+use squall_base::shell::shell_quoted;
 use squall_checkers::Unknown;
-use squall_results::{RunConfig, shell_quoted};
+use squall_results::RunConfig;
 use squall_targets::systems::file::is_compose;
 use squall_targets::target::TargetOptions;
 use toml::{Table, Value};

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use squall_base::units;
+
 pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
     let duration = parse_duration_or_zero(text)?;
     if duration.is_zero() { Err("must be greater than zero".to_owned()) } else { Ok(duration) }
@@ -12,7 +14,7 @@ pub(super) fn format_duration(time: Duration) -> String {
 }
 
 pub(crate) fn parse_duration_or_zero(text: &str) -> Result<Duration, String> {
-    humantime::parse_duration(text).map_err(|error| format!("{error}; write it as 500ms, 30s or 2m"))
+    units::time(text).map_err(|error| error.to_string())
 }
 
 /// Parses a duration, or a bare number of seconds as Maelstrom and Jepsen accept.
@@ -46,23 +48,9 @@ pub(crate) fn parse_rate(text: &str) -> Result<f64, String> {
 }
 
 pub(crate) fn parse_size(text: &str) -> Result<usize, String> {
-    const UNITS: [(&str, usize); 8] = [
-        ("B", 1),
-        ("KiB", 1 << 10),
-        ("MiB", 1 << 20),
-        ("GiB", 1 << 30),
-        ("TiB", 1 << 40),
-        ("kB", 1_000),
-        ("MB", 1_000_000),
-        ("GB", 1_000_000_000),
-    ];
-    let digits = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
-    let (number, unit) = (text[..digits].parse::<usize>().ok(), text[digits..].trim());
-    let factor = UNITS.iter().find(|(name, _)| name.eq_ignore_ascii_case(unit)).map(|(_, factor)| *factor);
-    match number.zip(factor).map(|(number, factor)| number.checked_mul(factor)) {
-        Some(None) => Err("the size is too large".to_owned()),
-        Some(Some(bytes)) if bytes > 0 => Ok(bytes),
-        _ => Err("a size is written as 512MiB, 2GiB or 1000000B".to_owned()),
+    match units::size(text).map_err(|error| error.to_string())? {
+        0 => Err("must be greater than zero, such as 512MiB".to_owned()),
+        bytes => Ok(bytes as usize),
     }
 }
 

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
 use serde::Deserialize;
+use squall_base::shell::shell_quoted;
 use squall_checkers::Unknown;
-use squall_results::shell_quoted;
 use squall_targets::systems::file::missing;
 
 use super::bug_hunts::{Bug, Hunts};

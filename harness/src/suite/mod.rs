@@ -22,8 +22,9 @@ use anyhow::{Context as _, Result};
 use futures_util::stream::{self, StreamExt as _};
 use rand::{RngCore as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
+use squall_base::shell::shell_quoted;
 use squall_results::hunt::Shard;
-use squall_results::{Run, Store, SuiteRecord, TestRecord, Timestamp, Trend, seed_hex, shell_quoted};
+use squall_results::{Run, Store, SuiteRecord, TestRecord, Timestamp, Trend, seed_hex};
 
 use self::case::Case;
 use self::log::{Before, Log};

@@ -8,7 +8,8 @@ use std::process::Command;
 use anyhow::{Context as _, Result, bail};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
-use squall_results::{TestRecord, shell_quoted};
+use squall_base::shell::shell_quoted;
+use squall_results::TestRecord;
 use squall_targets::systems::file::{missing, version_number};
 
 use super::case::Case;

@@ -4,9 +4,9 @@ use std::fs;
 use std::path::Path;
 
 use serde_json::{Value, json};
+use squall_base::shell::shell_words;
 use squall_checkers::history::faults;
 use squall_checkers::{Budget, Judge, Valid, Verdict};
-use squall_testkit::pages::shell_words;
 use squall_testkit::skip;
 
 use crate::squall::{Folder, SQUALL, Said, ended};

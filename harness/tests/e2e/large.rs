@@ -126,12 +126,17 @@ fn twenty_five_maelstrom_nodes_serve_through_a_partition() {
     }
 }
 
-/// Every nemesis and every shape of partition, in the syntax of `-n`.
+/// The nemeses that need a stack, a second version, or a target file that describes them.
+const NEED_MORE: [&str; 5] = ["maintenance", "dns", "call", "upgrade", "restore"];
+
+/// Every other nemesis and every shape of partition, in the syntax of `-n`.
 fn every_fault() -> Vec<String> {
-    let partition = registry::ALL.iter().find(|entry| entry.name == "partition").unwrap();
+    let partition = registry::BUILT_IN.iter().find(|entry| entry.name == "partition").unwrap();
     let shapes = partition.parameters.iter().map(|(shape, _)| format!("partition:{shape}"));
-    let names =
-        registry::ALL.iter().map(|entry| entry.name).filter(|name| !["none", "partition"].contains(name));
+    let names = registry::BUILT_IN
+        .iter()
+        .map(|entry| entry.name)
+        .filter(|name| !["none", "partition"].contains(name) && !NEED_MORE.contains(name));
     names.map(str::to_owned).chain(shapes).collect()
 }
 

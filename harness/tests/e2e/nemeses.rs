@@ -39,14 +39,14 @@ fn takes_effect_in_some_run(nemesis: &str) {
     assert!(confirmed.is_some(), "{nemesis} never took effect in {TRIES} runs");
 }
 
+/// The nemeses that need more than the reference KV as it is, and have the tests below; `dns` needs a stack, and
+/// is in `images/lookups.rs`. Any new one is tested by default.
+const APART: [&str; 7] = ["none", "power", "upgrade", "maintenance", "restore", "call", "dns"];
+
 #[test]
 fn every_nemesis_takes_effect_and_is_healed_and_the_store_stays_correct() {
-    let names: Vec<&str> = registry::ALL
-        .iter()
-        .map(|entry| entry.name)
-        .filter(|name| !["none", "power"].contains(name))
-        .collect();
-    assert_eq!(names.len(), 19);
+    let all = registry::BUILT_IN.iter().map(|entry| entry.name);
+    let names = Vec::from_iter(all.filter(|name| !APART.contains(name)));
     std::thread::scope(|scope| {
         for some in names.chunks(10) {
             scope.spawn(|| some.iter().copied().for_each(takes_effect_in_some_run));
@@ -58,6 +58,20 @@ fn every_nemesis_takes_effect_and_is_healed_and_the_store_stays_correct() {
 fn a_power_failure_takes_effect_and_is_healed_and_the_store_stays_correct() {
     if squall_testkit::has_fuse() {
         takes_effect_in_some_run("power");
+    }
+}
+
+#[test]
+fn an_upgrade_takes_effect_and_the_store_stays_correct() {
+    takes_effect_in_some_run("upgrade -o versions=1,2");
+}
+
+#[test]
+fn maintenance_restores_and_faults_at_calls_take_effect_and_etcd_stays_correct() {
+    if squall_testkit::has(&["etcd", "etcdctl"]) {
+        for nemesis in ["maintenance", "restore", "call"] {
+            takes_effect_in_some_run(&format!("{nemesis} -t etcd"));
+        }
     }
 }
 

@@ -113,8 +113,7 @@ impl<'a> Uses<'a> {
 
     /// The modules that `module` uses, apart from its own ancestors.
     fn of(&self, module: &Module) -> BTreeSet<&'a Module> {
-        // Ignore re-exports of deprecated names: they must stay at their released paths, wherever the items have moved.
-        let code = &self.modules[module].replace("pub use crate::compat::", "");
+        let code = &self.modules[module];
         let children = self
             .modules
             .keys()

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use squall_nemeses::registry::built_in;
+use squall_nemeses::registry::BUILT_IN;
 
 use crate::sources::{assert_none, statements};
 
@@ -48,7 +48,7 @@ const MESSAGES: [&str; 13] = [
 /// The places that may search a message, each with the text that it searches for.
 const SEARCHES: [(&str, &str); 8] = [
     // The frozen parser for the sentences and notes of old runs.
-    ("results::compat", ""),
+    ("results::report::plain_sentence", ""),
     // The table for old journals.
     ("::journal::fault_names", ""),
     // The errors of clients, which come from other systems and tools.
@@ -59,13 +59,13 @@ const SEARCHES: [(&str, &str); 8] = [
     // Markers that are part of the format of a history.
     ("", "CLIENT_MISTAKE"),
     ("", "Recovery::"),
-    // A hint that depends on the error of a `Model`, which the released trait returns as a `String`.
+    // A hint that depends on the error of a `Model`, which the trait returns as a `String`.
     ("::hints", "&format!(\"`{}`\""),
 ];
 
 /// The names of the built-in faults and of the operations that inject them, as string literals.
 fn names() -> Vec<String> {
-    let entries = built_in().filter(|entry| entry.nemesis().is_some());
+    let entries = BUILT_IN.iter().filter(|entry| entry.nemesis().is_some());
     let names = entries.flat_map(|entry| [entry.name, entry.ops.0]).chain(["hold"]);
     Vec::from_iter(names.map(|name| format!("{name:?}")).collect::<BTreeSet<_>>())
 }

@@ -10,21 +10,26 @@ use crate::sources::assert_none;
 /// Each package, and the workspace packages that it may depend on. `squall-refkv` is a black box: only the binary
 /// includes it, and it depends on no other workspace package.
 const ALLOWED: &[(&str, &[&str])] = &[
+    ("squall-base", &[]),
     ("squall-history", &[]),
     ("squall-checkers", &["squall-history"]),
-    ("squall-testkit", &["squall-history"]),
-    ("squall-workloads", &["squall-checkers"]),
+    ("squall-testkit", &["squall-base", "squall-history"]),
+    ("squall-workloads", &["squall-base", "squall-checkers"]),
     ("squall-refkv", &[]),
-    ("squall-wire", &["squall-history"]),
-    ("squall-node", &["squall-history", "squall-workloads", "squall-wire"]),
-    ("squall-targets", &["squall-history", "squall-workloads", "squall-node"]),
-    ("squall-faults", &["squall-history", "squall-node"]),
-    ("squall-nemeses", &["squall-history", "squall-workloads", "squall-targets", "squall-faults"]),
-    ("squall-results", &["squall-history"]),
+    ("squall-wire", &["squall-base", "squall-history"]),
+    ("squall-node", &["squall-base", "squall-history", "squall-wire"]),
+    ("squall-targets", &["squall-base", "squall-history", "squall-workloads", "squall-node"]),
+    ("squall-faults", &["squall-base", "squall-history", "squall-node"]),
+    (
+        "squall-nemeses",
+        &["squall-base", "squall-history", "squall-workloads", "squall-targets", "squall-faults"],
+    ),
+    ("squall-results", &["squall-base", "squall-history"]),
     ("squall-determinism", &["squall-history", "squall-node", "squall-faults"]),
     (
         "squall",
         &[
+            "squall-base",
             "squall-checkers",
             "squall-workloads",
             "squall-node",

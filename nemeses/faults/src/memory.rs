@@ -28,11 +28,8 @@ impl FromStr for Headroom {
     type Err = anyhow::Error;
 
     fn from_str(text: &str) -> Result<Headroom> {
-        let unit = UNITS.iter().find_map(|(unit, bytes)| Some((text.strip_suffix(*unit)?, bytes)));
-        let (number, unit_bytes) = unit.with_context(|| format!("{text} has no unit: K, M or G"))?;
-        let number: u64 = number.parse().with_context(|| format!("{number:?} is not an integer"))?;
-        ensure!(number <= 1 << 20, "{text} is too large");
-        Ok(Headroom { bytes: number * unit_bytes })
+        // The text of a headroom has whole KiB.
+        Ok(Headroom { bytes: squall_base::units::size(text)?.next_multiple_of(1 << 10) })
     }
 }
 
@@ -351,7 +348,9 @@ mod tests {
         for text in ["16M", "512K", "2G", "0K"] {
             assert_eq!(text.parse::<Headroom>().unwrap().to_string(), text);
         }
-        for (text, part) in [("16", "no unit"), ("xM", "not an integer"), ("9999999G", "too large")] {
+        for (text, part) in
+            [("16", "a size is written as"), ("xM", "a size is written as"), ("9999999T", "too large")]
+        {
             let error = format!("{:#}", text.parse::<Headroom>().unwrap_err());
             assert!(error.contains(part), "{text}: {error}");
         }

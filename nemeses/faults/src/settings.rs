@@ -53,8 +53,8 @@ pub fn quantity(text: &str, units: &[(&str, f64)]) -> Result<f64> {
 
 /// A time in nanoseconds, which may be negative.
 pub fn nanos(text: &str) -> Result<f64> {
-    // `s` must come after `ns`, `us` and `ms`, which end with it.
-    quantity(text, &[("ns", 1.0), ("us", 1e3), ("ms", 1e6), ("s", 1e9), ("m", 60e9), ("h", 3600e9)])
+    let (sign, length) = text.strip_prefix('-').map_or((1.0, text), |length| (-1.0, length));
+    Ok(sign * squall_base::units::time(length)?.as_nanos() as f64)
 }
 
 /// A time in milliseconds, above 0 and at most ten minutes.
@@ -100,7 +100,8 @@ mod tests {
         assert_eq!(share("0.1%").unwrap(), 0.001);
         assert_eq!(kbit("2mbit").unwrap(), 2000.0);
         assert!(nanos("-2s").unwrap() < 0.0 && millis("-2s").is_err());
-        assert_eq!(nanos("5").unwrap_err().to_string(), "5 has no unit: ns, us, ms, s, m, h");
-        assert_eq!(nanos("infs").unwrap_err().to_string(), "infs is not a number");
+        assert_eq!(nanos("-1m30s").unwrap(), -90e9);
+        assert_eq!(kbit("5").unwrap_err().to_string(), "5 has no unit: kbit, mbit, gbit");
+        assert_eq!(kbit("infkbit").unwrap_err().to_string(), "infkbit is not a number");
     }
 }

@@ -41,7 +41,7 @@ async fn plan_on(names: &[String], text: &str, known: &[Entry]) -> anyhow::Resul
 /// Like `plan`, on named nodes. A sixth node, `proxy`, is spared.
 async fn named_plan(text: &str) -> anyhow::Result<Plan> {
     let names = ["api-1", "api-2", "db", "all", "slow", "proxy"].map(str::to_owned);
-    NodeNames::new(names.to_vec()).scope_async(plan_on(&names[..5], text, &registry::ALL)).await
+    NodeNames::new(names.to_vec()).scope_async(plan_on(&names[..5], text, registry::BUILT_IN)).await
 }
 
 #[tokio::test]
@@ -150,10 +150,10 @@ async fn an_item_says_what_is_injected_and_where() {
         ("membership:n1", "n1"),
         ("replace@n1", "n1"),
     ] {
-        let plan = plan(text, &registry::ALL).await.unwrap_or_else(|error| panic!("{text}: {error:#}"));
+        let plan = plan(text, registry::BUILT_IN).await.unwrap_or_else(|error| panic!("{text}: {error:#}"));
         assert_eq!(plan.what, what, "{text}");
     }
-    assert!(plan("power:all", &registry::ALL).await.unwrap().what.starts_with("n1,n2,n3,n4,n5 ("));
+    assert!(plan("power:all", registry::BUILT_IN).await.unwrap().what.starts_with("n1,n2,n3,n4,n5 ("));
 }
 
 #[tokio::test]
@@ -164,7 +164,7 @@ async fn mistakes_in_an_item_are_explained() {
         ("kill:500ms@one", "there is no choice of nodes `500ms`"),
         ("kill@", "there is no choice of nodes ``"),
         ("kill@n9", "there is no node n9; the nodes are n1, n2, n3, n4, n5"),
-        ("term:5@one", "5: expected a time or nodes, as in 500ms@one: 5 has no unit"),
+        ("term:5@one", "5: expected a time or nodes, as in 500ms@one: a time is written as"),
         ("power:tron@all", "there is no power failure `tron`, did you mean `torn`?"),
         ("clock:hour@n1+n9", "there is no node n9"),
         ("clock:huor@one", "there is no skew `huor`, did you mean `hour`?"),
@@ -177,7 +177,7 @@ async fn mistakes_in_an_item_are_explained() {
         ("membership@all", "not all nodes can leave"),
         ("leader:kill", "expected transfer or ask, optionally with @n2, not kill"),
     ] {
-        let error = format!("{:#}", plan(text, &registry::ALL).await.expect_err(text));
+        let error = format!("{:#}", plan(text, registry::BUILT_IN).await.expect_err(text));
         assert!(error.contains(message), "{text}: {error}");
     }
 }
@@ -205,7 +205,7 @@ async fn every_nemesis_takes_nodes() {
     let own = Entry::new("own", "does nothing", |_, setting| {
         Ok(Some(Package::new(Own, setting.interval, Box::new(|_| Default::default()))))
     });
-    let known = [&registry::ALL[..], &[own]].concat();
+    let known = [registry::BUILT_IN, &[own]].concat();
     for entry in known.iter().filter(|entry| !["none", "regions"].contains(&entry.name)) {
         let plan = plan(&format!("{}@n2", entry.name), &known).await.unwrap();
         assert!(

@@ -133,8 +133,9 @@ fn repeated(fault: &str, at: Duration, lasts: Duration, every: Duration) -> Step
 
 /// The user's custom nemeses, with their weights.
 fn own(known: &[Entry]) -> impl Iterator<Item = (&'static str, u32)> {
-    let own =
-        known.iter().filter(|entry| crate::registry::built_in().all(|built_in| built_in.name != entry.name));
+    let own = known
+        .iter()
+        .filter(|entry| crate::registry::BUILT_IN.iter().all(|built_in| built_in.name != entry.name));
     own.map(|entry| (entry.name, 4))
 }
 
@@ -221,13 +222,13 @@ mod tests {
     use super::super::Schedule;
     use super::super::patterns::PATTERNS;
     use super::*;
-    use crate::registry::ALL;
+    use crate::registry::BUILT_IN;
 
     /// The text of a schedule. Asserts that it parses to the same value, and can be run.
     fn printed(spec: &ScheduleSpec, setting: &Setting) -> String {
         let text = spec.to_string();
         assert_eq!(&ScheduleSpec::parse("drawn.toml", &text).unwrap(), spec);
-        let schedule = Schedule::of_file("drawn.toml", &text, setting, &ALL);
+        let schedule = Schedule::of_file("drawn.toml", &text, setting, BUILT_IN);
         assert!(schedule.is_ok(), "{:#}\n{text}", schedule.err().unwrap());
         text
     }
@@ -240,7 +241,7 @@ mod tests {
             let setting =
                 Setting { primaries, ..Setting::of(None, nodes, Duration::from_millis(interval_ms)) };
             for seed in 0..300 {
-                printed(&ScheduleSpec::drawn(seed, &setting, &ALL, &["a \u{1b}[1mline"]), &setting);
+                printed(&ScheduleSpec::drawn(seed, &setting, BUILT_IN, &["a \u{1b}[1mline"]), &setting);
             }
         }
     }
@@ -249,7 +250,7 @@ mod tests {
     fn each_round_of_a_hunt_can_be_read_and_its_delays_follow_the_interval() {
         let round = |theme: Theme, seed, interval_ms| {
             let setting = Setting::of(None, theme.nodes().unwrap(), Duration::from_millis(interval_ms));
-            let round = theme.round(seed, &setting, &ALL, &["a \"line\""]).unwrap();
+            let round = theme.round(seed, &setting, BUILT_IN, &["a \"line\""]).unwrap();
             printed(&ScheduleSpec::of_phases(vec![round]), &setting)
         };
         let all = |interval_ms| -> String {
@@ -269,7 +270,7 @@ mod tests {
     fn each_pattern_is_drawn_on_the_cluster_that_it_is_made_for() {
         for (theme, pattern) in Theme::all().zip(PATTERNS) {
             let setting = Setting::of(None, pattern.nodes, Duration::from_secs(1));
-            let text = Schedule::drawn(theme.seed_near(1000), &setting, &ALL, &[]);
+            let text = Schedule::drawn(theme.seed_near(1000), &setting, BUILT_IN, &[]);
             assert!(text.contains(pattern.name), "{}\n{text}", pattern.name);
         }
     }

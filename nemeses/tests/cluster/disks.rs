@@ -66,7 +66,7 @@ pub(crate) async fn play(logs: &Path) -> Result<()> {
         flags: false,
         interval: Duration::from_secs(1),
     };
-    let schedule = Schedule::of_list("power,disk,files", &setting, &squall_nemeses::registry::ALL)?;
+    let schedule = Schedule::of_list("power,disk,files", &setting, squall_nemeses::registry::BUILT_IN)?;
     ensure!(schedule.preparations(1) == [DISK]);
     let cluster = LocalCluster::start(3, logs, &schedule.preparations(1)).await?;
     for node in &cluster.nodes {

@@ -117,7 +117,7 @@ fn controller() -> Result<()> {
             interval: Duration::from_secs(1),
         };
         let all = format!("partition,packets,regions,clock,kill,pause,{}", processes::NEMESES);
-        let schedule = Schedule::of_list(&all, &setting, &squall_nemeses::registry::ALL)?;
+        let schedule = Schedule::of_list(&all, &setting, squall_nemeses::registry::BUILT_IN)?;
         let cluster = LocalCluster::start(3, folder.path(), &schedule.preparations(1)).await?;
         for node in &cluster.nodes {
             Chatter.start(&cluster, node).await?;

@@ -5,6 +5,8 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, ensure};
 
+use squall_base::shell::shell_quoted;
+
 use super::{Header, Hunt, HuntRun, HuntWriter, Known, Shard, State};
 use crate::store::files;
 use crate::{Run, Store, Timestamp};
@@ -141,7 +143,7 @@ fn import_schedule(again: &str, part: &Hunt, merged: &Hunt) -> Result<String> {
     let to = merged.schedules_dir().join(format!("{}-{name}", part.id()));
     let copied = fs::create_dir_all(merged.schedules_dir()).and_then(|()| fs::copy(&from, &to));
     copied.with_context(|| format!("cannot copy {}", from.display()))?;
-    let path = crate::shell_quoted(&to.to_string_lossy());
+    let path = shell_quoted(&to.to_string_lossy());
     Ok(format!("{}{path}{}", &again[..flag], rest[name.len()..].trim_start_matches('\'')))
 }
 

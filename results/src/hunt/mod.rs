@@ -30,7 +30,7 @@ use std::fmt;
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
-use squall_history::shell_words;
+use squall_base::shell::shell_words;
 use squall_history::text::{count, list};
 
 pub use self::assessment::{Assessment, Conclusion};

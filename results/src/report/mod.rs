@@ -20,6 +20,7 @@ mod lost_data;
 mod meta;
 pub(crate) mod nodes;
 mod ops;
+mod plain_sentence;
 pub(crate) mod rules;
 mod score;
 mod sections;
@@ -34,7 +35,6 @@ use std::path::{Path, PathBuf};
 use serde::Serialize;
 use squall_history::{Evaluation, Fault, FinalRecovery, JournalEffects, RuleTotals, faults};
 
-pub use crate::compat::halves;
 use crate::store::files;
 use crate::{CallStory, Run, RunData};
 pub(crate) use anomaly::{counted as anomalies_counted, with_parts};

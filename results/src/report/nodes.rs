@@ -7,7 +7,7 @@ use squall_history::sentence::{Part, Sentences};
 use squall_history::text::list;
 use squall_history::{Anomaly, History, OpRef, Type, Value, Verdict, node_names};
 
-use crate::compat;
+use super::plain_sentence::parse_sentence;
 use crate::stats::operations::client_operations;
 use crate::{RunConfig, RunData};
 
@@ -38,7 +38,7 @@ impl RunData {
 
     fn name_nodes(&self, verdict: &mut Verdict, stored: &Sentences, named: &mut Sentences) {
         for text in verdict.texts_mut() {
-            let sentence = stored.get(text).cloned().unwrap_or_else(|| compat::parse_sentence(text));
+            let sentence = stored.get(text).cloned().unwrap_or_else(|| parse_sentence(text));
             *text = named.insert(sentence.with_nodes(|process| self.config.node_of(process)));
         }
         for anomaly in verdict.anomalies.iter_mut().filter(|_| !self.config.nodes.is_empty()) {

@@ -1,116 +1,7 @@
-//! Support for earlier releases: deprecated exhaustive types that forward to the current ones, and a parser for anomaly
-//! sentences that are stored as plain text, without structured parts.
-#![expect(deprecated, missing_docs)]
+//! Parses anomaly sentences that are stored as plain text, without structured parts.
 
-use std::fmt;
-
-use serde::{Deserialize, Serialize};
+use squall_history::Value;
 use squall_history::sentence::{Mark, Meaning, Part, Sentence};
-use squall_history::{Valid, Value};
-
-use crate::setup::Setup;
-use crate::{ListedRun, Run, RunConfig, RunStatus, Store, Totals};
-
-#[deprecated(note = "use `RunStatus`")]
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Status {
-    Valid,
-    Invalid,
-    Unknown,
-    Incomplete,
-}
-
-impl RunConfig {
-    /// Earlier versions recorded a cut-off only as one of these notes. The texts are part of their file format.
-    pub(crate) fn has_cut_off_note(&self) -> bool {
-        const STARTS: [&str; 2] = ["The run was interrupted", "The run was cut short"];
-        self.notes.iter().any(|note| STARTS.iter().any(|start| note.starts_with(start)))
-    }
-}
-
-impl Setup {
-    /// Earlier hunts recorded the set-up of a run only in the command that repeats it.
-    pub(crate) fn of_old_command(again: &str) -> Setup {
-        let words = squall_history::shell_words(again);
-        let values = |flag: &'static str| {
-            words.windows(2).filter(move |pair| pair[0] == flag).map(|pair| pair[1].as_str())
-        };
-        let options = values("-o").filter_map(|option| option.split_once('='));
-        Setup {
-            nodes: values("--nodes").find_map(|nodes| nodes.parse().ok()).unwrap_or_default(),
-            options: options.map(|(name, value)| (name.to_owned(), value.into())).collect(),
-            deterministic: words.iter().any(|word| word == "--deterministic"),
-            paused: values("--pauses").any(|item| item != squall_history::pauses::Choice::NONE),
-        }
-    }
-}
-
-fn status(status: RunStatus) -> Status {
-    match status {
-        RunStatus::Valid => Status::Valid,
-        RunStatus::Invalid => Status::Invalid,
-        RunStatus::Unknown => Status::Unknown,
-        _ => Status::Incomplete,
-    }
-}
-
-impl From<Valid> for Status {
-    fn from(valid: Valid) -> Status {
-        status(valid.into())
-    }
-}
-
-impl fmt::Display for Status {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(&format!("{self:?}").to_lowercase())
-    }
-}
-
-#[deprecated(note = "use `ListedRun`")]
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct RunSummary {
-    pub id: String,
-    pub status: Status,
-    pub summary: String,
-    pub started: String,
-    pub target: String,
-    pub workload: String,
-    pub nemeses: Vec<String>,
-    pub seed: String,
-    pub totals: Option<Totals>,
-    pub anomalies: Vec<String>,
-}
-
-fn summary(run: ListedRun) -> RunSummary {
-    let ListedRun { id, summary, started, target, workload, nemeses, seed, totals, anomalies, .. } = run;
-    RunSummary {
-        status: status(run.status),
-        id,
-        summary,
-        started,
-        target,
-        workload,
-        nemeses,
-        seed,
-        totals,
-        anomalies,
-    }
-}
-
-impl RunSummary {
-    pub fn read(run: &Run) -> RunSummary {
-        summary(ListedRun::read(run))
-    }
-}
-
-impl Store {
-    #[doc(hidden)]
-    #[deprecated(note = "use `listed`")]
-    pub fn list(&self) -> anyhow::Result<Vec<RunSummary>> {
-        Ok(self.listed()?.into_iter().map(summary).collect())
-    }
-}
 
 /// Parses a plain-text sentence into its parts, for verdicts from earlier versions and from other crates' checkers.
 ///
@@ -129,7 +20,7 @@ pub(crate) fn parse_sentence(text: &str) -> Sentence {
 /// Splits the sentence of an anomaly into what happened and how it was observed. The second half may be empty.
 ///
 /// Sentences read `what: how`, or `key 7: what: how`.
-pub fn halves(sentence: &str) -> (&str, &str) {
+fn halves(sentence: &str) -> (&str, &str) {
     let colon = |from: usize| {
         let mut quoted = false;
         let mut before = ' ';

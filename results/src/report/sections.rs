@@ -83,13 +83,9 @@ pub(crate) fn checkers(verdict: Option<&Verdict>) -> Markup {
 fn checker(verdict: &Verdict, depth: usize) -> Markup {
     let status = RunStatus::from(verdict.valid);
     let indent = 0.75 + 1.25 * depth.min(12) as f64;
-    let is_repeated = |name: &str| {
-        Verdict::RENAMED.iter().any(|(new, old)| *old == name && verdict.stats.contains_key(*new))
-    };
     let stats = || {
         verdict.stats.iter().filter(|(name, _)| {
             ![Verdict::ALSO_AT, Verdict::SENTENCES, RuleTotals::PART].contains(&name.as_str())
-                && !is_repeated(name)
         })
     };
     html! {

@@ -1,6 +1,7 @@
 //! The configuration of a run: `run.toml`.
 
 use serde::{Deserialize, Serialize};
+use squall_base::shell::shell_quoted;
 use squall_history::{Origin, Process, node_names};
 
 use super::traces::Suspect;
@@ -190,6 +191,12 @@ impl RunConfig {
         self
     }
 
+    /// Earlier versions recorded a cut-off only as one of these notes. The texts are part of their file format.
+    fn has_cut_off_note(&self) -> bool {
+        const STARTS: [&str; 2] = ["The run was interrupted", "The run was cut short"];
+        self.notes.iter().any(|note| STARTS.iter().any(|start| note.starts_with(start)))
+    }
+
     /// Why the run could not start; `None` unless it was refused.
     pub fn refused(&self) -> Option<&str> {
         self.extra.get(REFUSED).and_then(toml::Value::as_str)
@@ -347,11 +354,6 @@ pub(crate) fn slug(name: &str) -> String {
     let slug: String = name.chars().map(safe).take(64).collect();
     let slug = slug.trim_start_matches('.');
     if slug.is_empty() { "none".to_owned() } else { slug.to_owned() }
-}
-
-/// Quotes a word for a shell if necessary.
-pub fn shell_quoted(word: &str) -> String {
-    squall_history::shell_quoted(word)
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! The JSON schemas of the files that squall writes, by file name. The schema of a `.jsonl` file applies to each line.
 
 /// Name of a file, and its schema.
-pub const SCHEMAS: [(&str, &str); 9] = [
+pub const SCHEMAS: &[(&str, &str)] = &[
     ("run.toml", include_str!("../../schemas/run.toml.schema.json")),
     ("history.jsonl", include_str!("../../schemas/history.jsonl.schema.json")),
     ("faults.jsonl", include_str!("../../schemas/faults.jsonl.schema.json")),
@@ -11,10 +11,6 @@ pub const SCHEMAS: [(&str, &str); 9] = [
     ("suite.json", include_str!("../../schemas/suite.json.schema.json")),
     ("suite.jsonl", include_str!("../../schemas/suite.jsonl.schema.json")),
     ("index.json", include_str!("../../schemas/index.json.schema.json")),
-];
-
-/// The schemas added after [`SCHEMAS`] was released. That array cannot grow, because its length is part of its type.
-const LATER: &[(&str, &str)] = &[
     ("leaders.jsonl", include_str!("../../schemas/leaders.jsonl.schema.json")),
     ("roles.jsonl", include_str!("../../schemas/roles.jsonl.schema.json")),
     ("points.json", include_str!("../../schemas/points.json.schema.json")),
@@ -26,8 +22,3 @@ const LATER: &[(&str, &str)] = &[
     ("runs.jsonl", include_str!("../../schemas/runs.jsonl.schema.json")),
     ("squall-known.toml", include_str!("../../schemas/squall-known.toml.schema.json")),
 ];
-
-/// The name and the schema of every file, including those that [`SCHEMAS`] lacks.
-pub fn schemas() -> impl Iterator<Item = (&'static str, &'static str)> {
-    SCHEMAS.into_iter().chain(LATER.iter().copied())
-}

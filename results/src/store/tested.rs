@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use squall_history::shell_quoted;
+
+use squall_base::shell::shell_quoted;
 
 use super::config::RunConfig;
 

@@ -12,9 +12,9 @@ mod usual;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use anyhow::Result;
+use squall_base::secrets::secret_in;
 use squall_history::call_acts::CallError;
 use squall_history::exchanges::{Exchange, Exchanges, numbers_in};
-use squall_history::secrets::secret_in;
 use squall_history::text::shortened;
 use squall_history::{Anomaly, Evaluation, FaultEvent, History, RemoteCall, RuleKind, Verdict};
 

@@ -8,7 +8,6 @@
 //! is the data that they replicate, and the [`catalog`] describes each design and bug.
 
 pub mod catalog;
-mod compat;
 pub mod designs;
 pub mod error;
 pub mod parts;
@@ -17,13 +16,6 @@ pub mod runtime;
 mod scale;
 pub mod state;
 
-#[expect(deprecated)]
-pub use compat::{
-    bug::{self, BUGS, Bug, DESIGNS, Design},
-    raft,
-    runtime::*,
-    state::*,
-};
 pub use parts::{PARTS, Part};
-pub use runtime::args::{Args, Options};
+pub use runtime::args::Options;
 pub use runtime::server::run;

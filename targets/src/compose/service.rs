@@ -357,7 +357,7 @@ fn restart(short: Option<String>, policy: Value) -> Result<Restart> {
 }
 
 fn duration(value: &Value) -> Result<Option<Duration>> {
-    Ok(text(value).map(|it| humantime::parse_duration(&it)).transpose()?)
+    text(value).map(|text| squall_base::units::time(&text)).transpose()
 }
 
 fn health(check: &Value) -> Result<Health> {

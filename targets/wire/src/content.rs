@@ -1,6 +1,6 @@
 //! The values in a message as text, by which calls are related to each other. Headers and logins are never quoted.
 
-use squall_history::secrets::secret_in;
+use squall_base::secrets::secret_in;
 
 use crate::flow::Side;
 use crate::input::{Input, Parsed};

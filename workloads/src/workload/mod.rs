@@ -68,11 +68,11 @@ pub use transactions::multi_register::multi_register;
 pub use transactions::rw_register::rw_register;
 pub use transactions::write_skew::write_skew;
 
-use squall_checkers::registry::{self as checkers, Facts};
+use squall_checkers::registry as checkers;
 use squall_checkers::{Checker, Op};
 
+use crate::Generator;
 use crate::generator::Threads;
-use crate::{Generator, OpSet};
 
 /// The parameters of the run that a workload is built for.
 #[derive(Clone, Debug)]
@@ -166,20 +166,5 @@ impl Workload {
             checkers: checkers::of_workload(&self.name).expect("the table lists the workload"),
             ..self
         }
-    }
-
-    /// Adds the built-in checkers with these names (see `squall list checkers`). Set the op set before calling this.
-    ///
-    /// # Panics
-    /// If there is no checker with one of the names.
-    pub fn judged_by(mut self, names: &[&str]) -> Workload {
-        let keyed = OpSet::find(&self.op_set).is_some_and(|op_set| op_set.keyed);
-        let facts = Facts { keyed, real_time: true, ..Facts::default() };
-        for name in names {
-            let entry = checkers::all().find(|entry| entry.name == *name);
-            let entry = entry.unwrap_or_else(|| panic!("there is no checker {name}"));
-            self.checkers.push((entry.build)(&facts));
-        }
-        self
     }
 }

@@ -59,10 +59,6 @@ const XZ_KIB_MAX: u32 = 512 << 10;
 pub struct Parsed {
     /// The events.
     pub history: History,
-    #[doc(hidden)]
-    #[deprecated(note = "use `file_format`")]
-    #[expect(deprecated)]
-    pub format: super::Format,
     /// Warnings about the file, such as times that run backwards.
     pub warnings: Vec<String>,
     /// Whether the file ended in the middle of a record, as after a crash. The history has all complete records.
@@ -151,20 +147,7 @@ fn read_any(source: &mut dyn Read, name: &str, options: &ReadOptions) -> Result<
     loader.torn |= frames.torn();
     loader.finish();
     loader.history.about.format = Some(format);
-    #[expect(deprecated)]
-    Ok(Parsed {
-        history: loader.history,
-        format: super::Format::nearest(format),
-        warnings: loader.warnings,
-        torn: loader.torn,
-    })
-}
-
-#[doc(hidden)]
-#[deprecated(note = "use `read_in`")]
-#[expect(deprecated)]
-pub fn read_as(source: impl Read, name: &str, format: Option<super::Format>) -> Result<Parsed, ReadError> {
-    read_in(source, name, format.map(super::Format::today))
+    Ok(Parsed { history: loader.history, warnings: loader.warnings, torn: loader.torn })
 }
 
 fn stream(

@@ -39,7 +39,7 @@ pub(crate) struct OpsArgs {
 fn parse_around(text: &str) -> Result<Around, String> {
     let anomaly = text.trim_start_matches('#').strip_prefix("anomaly-").and_then(|nth| nth.parse().ok());
     let seconds = text.trim_end_matches('s').trim().parse::<f64>().ok().filter(|seconds| seconds.is_finite());
-    let seconds = seconds.or_else(|| Some(humantime::parse_duration(text).ok()?.as_secs_f64()));
+    let seconds = seconds.or_else(|| Some(squall_base::units::time(text).ok()?.as_secs_f64()));
     let time = seconds.map(|seconds| Around::Time((seconds * 1e9) as i64));
     anomaly
         .map(Around::Anomaly)

@@ -7,7 +7,8 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result};
-use squall_checkers::history::{shell_quoted, write_jsonl};
+use squall_base::shell::shell_quoted;
+use squall_checkers::history::write_jsonl;
 use squall_checkers::registry::ModelName;
 use squall_checkers::{Anomaly, Verdict};
 use squall_results::Store;

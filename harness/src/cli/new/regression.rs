@@ -5,9 +5,10 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, bail, ensure};
 use clap::Args;
+use squall_base::shell::shell_quoted;
 use squall_checkers::history::text::one_line;
 use squall_results::hunt::{Finding, Hunt, Status};
-use squall_results::{CallFault, Run, Store, shell_quoted};
+use squall_results::{CallFault, Run, Store};
 
 use crate::chance::clean_runs_needed;
 use crate::exit::{BadArgument, Exit};

@@ -7,9 +7,10 @@ pub(crate) mod socket;
 use std::sync::Arc;
 
 use anyhow::{Result, anyhow};
+use squall_base::shell::shell_quoted;
 use squall_nemeses::Chaos;
 use squall_nemeses::registry::Entry;
-use squall_results::{Run, shell_quoted};
+use squall_results::Run;
 use squall_targets::{Cluster, Target};
 use tokio::sync::watch;
 

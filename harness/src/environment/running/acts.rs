@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 
 use serde::Serialize;
 use squall_nemeses::Effects;
-use squall_nemeses::registry::built_in;
+use squall_nemeses::registry::BUILT_IN;
 use squall_targets::agent::Service;
 use squall_targets::cluster::ssh::Access;
 
@@ -66,8 +66,8 @@ const KILLED: &str = "kill -KILL $({pids}) and their children; {stop}";
 static ACTS: LazyLock<Vec<FaultMethod>> = LazyLock::new(|| {
     let faults = |(effects, brief, done, undone): Method| {
         let effects: Effects = effects.iter().copied().collect();
-        built_in().filter(move |entry| entry.effects() == effects && !entry.needs_stack()).map(move |entry| {
-            FaultMethod {
+        BUILT_IN.iter().filter(move |entry| entry.effects() == effects && !entry.needs_stack()).map(
+            move |entry| FaultMethod {
                 kind: entry.name,
                 brief,
                 on_processes: !effects.is_on_network(),
@@ -75,8 +75,8 @@ static ACTS: LazyLock<Vec<FaultMethod>> = LazyLock::new(|| {
                 by_mesh: effects.is_on_network() && !effects.contains(Effects::BACKGROUND),
                 done,
                 undone,
-            }
-        })
+            },
+        )
     };
     METHODS.into_iter().flat_map(faults).collect()
 });

@@ -356,7 +356,7 @@ fn mistakes_in_the_file_are_reported_with_its_name() {
 #[test]
 fn the_page_of_faults_says_what_the_registry_says() {
     let page = include_str!("../../../docs/reference/FAULTS.md");
-    for entry in squall_nemeses::registry::built_in().filter(|entry| entry.name != "none") {
+    for entry in squall_nemeses::registry::BUILT_IN.iter().filter(|entry| entry.name != "none") {
         assert!(
             page.contains(&entry.row()),
             "SQUALL_DOCS=write cargo test -p squall --lib explain::pages updates the page: {}",

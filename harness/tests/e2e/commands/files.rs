@@ -1,7 +1,7 @@
 //! Validates the files that squall writes against their schemas.
 
 use serde_json::Value;
-use squall_results::schemas;
+use squall_results::SCHEMAS;
 
 use crate::squall::{Folder, RunDir};
 
@@ -10,7 +10,7 @@ const OTHERS: [&str; 4] = ["report.html", "squall.log", "nodes", "schedule.toml"
 
 fn schema(file: &str) -> Value {
     let (_, text) =
-        schemas().find(|(name, _)| *name == file).unwrap_or_else(|| panic!("{file} has no schema"));
+        SCHEMAS.iter().find(|(name, _)| *name == file).unwrap_or_else(|| panic!("{file} has no schema"));
     serde_json::from_str(text).unwrap()
 }
 

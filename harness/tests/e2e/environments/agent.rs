@@ -6,7 +6,7 @@ use std::io::{BufRead as _, BufReader, Write as _};
 use std::process::Stdio;
 
 use serde_json::Value;
-use squall_targets::agent::{Message, Numbered, Reply, Request};
+use squall_targets::agent::{Numbered, Reply, Request};
 
 use crate::squall::{Folder, SQUALL};
 
@@ -24,16 +24,12 @@ fn kind(line: &str, tag: &str) -> String {
     value[tag].as_str().unwrap_or_else(|| panic!("no {tag}: {line}")).to_owned()
 }
 
-/// The name of each request. The match is exhaustive, so a new request must be named here, and then needs an example.
-fn name(message: &Message) -> &'static str {
-    let request = match message {
-        Message::Request(request) => request,
-        Message::Prepare(_) => return "prepare",
-        Message::WatchLogs { .. } => return "watch-logs",
-        Message::Crashes { .. } => return "crashes",
-        other => panic!("{other:?} has no name"),
-    };
+/// The name of each request that the page has an example of.
+fn name(request: &Request) -> &'static str {
     match request {
+        Request::Prepare(_) => "prepare",
+        Request::WatchLogs { .. } => "watch-logs",
+        Request::Crashes { .. } => "crashes",
         Request::Setup(_) => "setup",
         Request::Ping => "ping",
         Request::Spawn(_) => "spawn",
@@ -47,6 +43,7 @@ fn name(message: &Message) -> &'static str {
         Request::Observe { .. } => "observe",
         Request::Heal { .. } => "heal",
         Request::End => "end",
+        other => panic!("{other:?} has no name"),
     }
 }
 
@@ -74,7 +71,7 @@ fn every_request_has_an_example() {
     let requests = lines("> ");
     let shown: BTreeSet<&str> = requests
         .iter()
-        .map(|line| name(&serde_json::from_str::<Numbered<Message>>(line).unwrap().message))
+        .map(|line| name(&serde_json::from_str::<Numbered<Request>>(line).unwrap().message))
         .collect();
     assert_eq!(shown, BTreeSet::from(REQUESTS));
     for name in REQUESTS {
@@ -88,7 +85,7 @@ fn every_line_of_the_page_means_what_the_code_means() {
         for line in lines(mark) {
             let read: Value = serde_json::from_str(line).unwrap();
             let written = if tag == "do" {
-                serde_json::to_value(serde_json::from_str::<Numbered<Message>>(line).unwrap())
+                serde_json::to_value(serde_json::from_str::<Numbered<Request>>(line).unwrap())
             } else {
                 serde_json::to_value(serde_json::from_str::<Numbered<Reply>>(line).unwrap())
             };

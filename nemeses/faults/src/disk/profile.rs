@@ -78,9 +78,7 @@ fn slow(text: &str) -> Result<f64> {
 }
 
 fn room(text: &str) -> Result<f64> {
-    let mib = settings::quantity(text, &[("KiB", 1.0 / 1024.0), ("MiB", 1.0), ("GiB", 1024.0)])?;
-    ensure!(mib >= 0.0, "{text} is negative");
-    Ok(mib)
+    Ok(squall_base::units::size(text)? as f64 / f64::from(1 << 20))
 }
 
 impl FromStr for Profile {
@@ -130,7 +128,7 @@ mod tests {
         let error = |text: &str| format!("{:#}", text.parse::<Profile>().unwrap_err());
         for (text, part) in [
             ("rom=1MiB", "did you mean `room`?"),
-            ("room=5", "5 has no unit: KiB, MiB, GiB"),
+            ("room=5", "a size is written as"),
             ("eio-fsync", "eio-fsync: expected NAME=VALUE"),
             ("eio-fsync=5", "5 has no unit: %"),
             ("slow-fsync=6s", "a process cannot be killed"),

@@ -68,8 +68,7 @@ fn number(number: u64) -> Result<u64> {
 }
 
 fn size(text: &str) -> Result<u64> {
-    let units = [("KiB", 1024.0), ("MiB", 1_048_576.0), ("GiB", 1_073_741_824.0), ("B", 1.0)];
-    number(settings::quantity(text, &units)? as u64)
+    number(squall_base::units::size(text)?)
 }
 
 impl fmt::Display for Damage {

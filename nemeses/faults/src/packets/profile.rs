@@ -275,11 +275,11 @@ mod tests {
         for (text, part) in [
             ("delay", "expected NAME=VALUE"),
             ("dely=5ms", "did you mean `delay`?"),
-            ("delay=5", "5 has no unit: ns, us, ms, s, m, h"),
+            ("delay=5", "a time is written as"),
             ("loss=5", "5 has no unit: %"),
             ("loss=101%", "more than 100%"),
             ("loss=0%", "not above 0"),
-            ("delay=nanms", "nanms is not a number"),
+            ("delay=nanms", "a time is written as"),
             ("rate=5", "no unit: kbit, mbit, gbit"),
             ("burst=5%", "burst needs a loss"),
             ("delay=5ms+jitter=6ms", "needs a delay of at least as much"),

@@ -134,12 +134,10 @@ impl<'a> Table<'a> {
     /// A duration such as `1m 30s`. Zero is accepted only if `none_too` is set.
     pub(super) fn time(&self, key: &str, none_too: bool) -> Result<Option<Duration>> {
         let Some(At { value, span }) = self.text(key)? else { return Ok(None) };
-        match humantime::parse_duration(value) {
+        match squall_base::units::time(value) {
             Ok(time) if none_too || !time.is_zero() => Ok(Some(time)),
             Ok(_) => Err(self.source.error(span, format_args!("{key} must be longer than 0s"))),
-            Err(error) => {
-                Err(self.source.error(span, format_args!("{key}: {error}; write it as 500ms, 30s or 2m")))
-            }
+            Err(error) => Err(self.source.error(span, format_args!("{key}: {error}"))),
         }
     }
 

@@ -24,7 +24,7 @@ const SETTING: Setting = Setting {
 };
 
 fn read(text: &str) -> Result<Schedule, String> {
-    let schedule = Schedule::of_file("s.toml", text, &SETTING, &registry::ALL);
+    let schedule = Schedule::of_file("s.toml", text, &SETTING, registry::BUILT_IN);
     schedule.map_err(|error| format!("{error:#}"))
 }
 
@@ -211,7 +211,7 @@ fn mistakes_about_events_are_reported_with_their_position() {
     }
     let blind = Setting { primaries: false, ..SETTING };
     let error =
-        Schedule::of_file("s.toml", &step("when = \"leader\""), &blind, &registry::ALL).err().unwrap();
+        Schedule::of_file("s.toml", &step("when = \"leader\""), &blind, registry::BUILT_IN).err().unwrap();
     assert_eq!(error.to_string(), "s.toml:3:8: this target cannot tell which node leads");
 }
 
@@ -222,9 +222,9 @@ fn every_fault_that_takes_a_node_takes_that_of_an_event() {
         read(&format!("[[step]]\nwhen = \"recovered\"\nfault = \"{}@{nodes}\"", entry.name)).is_ok()
     };
     let taken: Vec<&str> =
-        registry::ALL.iter().filter(|entry| takes(entry, "n2")).map(|entry| entry.name).collect();
+        registry::BUILT_IN.iter().filter(|entry| takes(entry, "n2")).map(|entry| entry.name).collect();
     assert!(taken.len() > 10, "{taken:?}");
-    for entry in &registry::ALL {
+    for entry in registry::BUILT_IN {
         assert_eq!(takes(&entry, "event"), takes(&entry, "n2"), "{}", entry.name);
     }
 }
@@ -232,7 +232,7 @@ fn every_fault_that_takes_a_node_takes_that_of_an_event() {
 #[test]
 fn about_a_fifth_of_the_drawn_schedules_wait_for_an_event() {
     let lines = ["took a snapshot"];
-    let drawn = |seed, setting: &Setting| Schedule::drawn(seed, setting, &registry::ALL, &lines);
+    let drawn = |seed, setting: &Setting| Schedule::drawn(seed, setting, registry::BUILT_IN, &lines);
     let waits: Vec<String> =
         (0..600).map(|seed| drawn(seed, &SETTING)).filter(|text| text.contains("when = ")).collect();
     assert!((100..140).contains(&waits.len()), "{} of 600", waits.len());

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Component, Path, PathBuf};
 
-use squall_history::secrets::secret_in;
+use squall_base::secrets::secret_in;
 use yaml_rust2::{Yaml, YamlLoader};
 
 /// The extensions of source files, and of archives that an interpreter runs.

@@ -1,9 +1,7 @@
 // Two runs: charts with the same scales, then what differs.
 
 const { runs, activity } = data;
-// These rows repeat `fail` and `info` under the names that older scripts read.
-const OLD_ROWS = ["cas mismatches", "refused", "unknown"];
-const rows = data.rows.filter(row => row.section !== "operations" || !OLD_ROWS.includes(row.name));
+const rows = data.rows;
 const scale = scales(activity);
 const link = id => make("a", { href: reportPath(id), textContent: id });
 

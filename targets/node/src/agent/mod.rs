@@ -45,7 +45,7 @@ pub use helper::helper;
 pub use logs::{data::CopiedData, error_line::persistent_error, stamps::LogStamps};
 pub use network::Network;
 pub use process_table::target_pids;
-pub use protocol::{Message, Numbered, Prepare, Reply, Request, Setup, Spawn};
+pub use protocol::{Numbered, Prepare, Reply, Request, Setup, Spawn};
 pub use serve::run;
 pub use service::Service;
 pub use tracee::{Stop, Tracee};

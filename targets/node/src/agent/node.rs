@@ -25,7 +25,7 @@ use super::prepare::{SpawnSettings, check, output, prepare, save};
 use super::process_table;
 use super::protocol::DATA_DIR;
 use super::restarts::Restarts;
-use super::{CommandRequest, Message, NodeFault, Reply, Request, Service, Setup};
+use super::{CommandRequest, NodeFault, Reply, Request, Service, Setup};
 use crate::containers::{ManagedContainer, Prepared, Root, remove};
 use crate::isolation::rights::{MachineDevices, Rights};
 use crate::isolation::routes;
@@ -151,50 +151,47 @@ impl Node {
         })
     }
 
-    pub(super) fn perform(&mut self, message: Message) -> Result<Reply> {
+    pub(super) fn perform(&mut self, request: Request) -> Result<Reply> {
         // Skip reaping for the frequent polls for crashes, crash points and commands: the main loop has just reaped.
         if !matches!(
-            message,
-            Message::Crashes { .. } | Message::Points(_) | Message::Command(CommandRequest::Poll { .. })
+            request,
+            Request::Crashes { .. } | Request::Points(_) | Request::Command(CommandRequest::Poll { .. })
         ) {
             self.reap(Cause::Itself);
         }
-        let request = match message {
-            Message::Prepare(_)
-            | Message::KeepData { .. }
-            | Message::File { .. }
-            | Message::Request(Request::Wipe)
+        match request {
+            Request::Prepare(_) | Request::KeepData { .. } | Request::File { .. } | Request::Wipe
                 if adopted::is_there() =>
             {
                 bail!("squall did not start this system: its data stays as it is")
             }
-            Message::Prepare(wanted) => {
+            Request::Prepare(wanted) => {
                 prepare(self.manners.of(&wanted.name), &wanted, &self.data, &self.logs)?;
-                return Ok(Reply::Done);
+                Ok(Reply::Done)
             }
-            Message::Wire { wiring, number } => {
+            Request::Wire { wiring, number } => {
                 let routed = number.map(|number| routes::of_node(&wiring, number));
                 routed.transpose().context("setting up the networks")?;
                 wiring.install();
-                return Ok(Reply::Done);
+                Ok(Reply::Done)
             }
-            Message::Grant { name, rights } => {
+            Request::Grant { name, rights } => {
                 if let Some(devices) = &self.devices {
                     rights.devices.iter().try_for_each(|device| devices.share(device))?;
                     self.manners.of(&name).capabilities = Some(rights.capability_mask()?);
                 }
-                return Ok(Reply::Done);
+                Ok(Reply::Done)
             }
-            Message::Manage { container } => {
+            Request::Manage { container } => {
                 match &mut self.managed {
                     Some(managed) => managed.follow_restart()?,
                     None => {
                         self.managed = Some(ManagedContainer::new(container, log(&self.logs, "container")?)?)
                     }
                 }
-                return Ok(Reply::Done);
+                Ok(Reply::Done)
             }
-            Message::Container(mut container) => {
+            Request::Container(mut container) => {
                 let (name, data) = (container.name.clone(), self.data.to_string_lossy());
                 container.env.values_mut().for_each(|value| *value = value.replace(DATA_DIR, &data));
                 let earlier = self.manners.of(&name).root.as_ref();
@@ -203,28 +200,28 @@ impl Node {
                 self.points.iter().for_each(|points| points.add_volumes(&root.data_volumes));
                 let prepared = Prepared { stray: root.unprotected_file(), unmet: root.unmet.clone() };
                 self.manners.of(&name).root = Some(root);
-                return Ok(Reply::Observed { what: serde_json::to_value(prepared)? });
+                Ok(Reply::Observed { what: serde_json::to_value(prepared)? })
             }
-            Message::Resolve { names } => return names.serve().map(|()| Reply::Done),
-            Message::Exit { name } => {
-                return Ok(Reply::Observed { what: serde_json::to_value(self.crashes.exit_of(&name))? });
+            Request::Resolve { names } => names.serve().map(|()| Reply::Done),
+            Request::Exit { name } => {
+                Ok(Reply::Observed { what: serde_json::to_value(self.crashes.exit_of(&name))? })
             }
-            Message::Check { command, workdir, limit_ms } => {
+            Request::Check { command, workdir, limit_ms } => {
                 let manner =
                     self.manners.by_name.get(&command.name).context("the process was not prepared")?;
                 let failure = check(manner, &command, workdir.as_deref(), Duration::from_millis(limit_ms))?;
-                return Ok(Reply::Observed { what: failure.into() });
+                Ok(Reply::Observed { what: failure.into() })
             }
-            Message::Output { command, limit_ms } => {
+            Request::Output { command, limit_ms } => {
                 let (manner, limit) = (self.manners.of(&command.name), Duration::from_millis(limit_ms));
-                return Ok(Reply::Observed { what: output(manner, &command, &self.data, limit)?.into() });
+                Ok(Reply::Observed { what: output(manner, &command, &self.data, limit)?.into() })
             }
-            Message::WatchLogs { patterns, ignore, exit_messages } => {
+            Request::WatchLogs { patterns, ignore, exit_messages } => {
                 self.crashes.exit_messages = exit_messages;
                 (self.crashes.patterns, self.crashes.ignore) = (patterns, ignore);
-                return Ok(Reply::Done);
+                Ok(Reply::Done)
             }
-            Message::Crashes { last } => {
+            Request::Crashes { last } => {
                 let mut report = self.crashes.take(last, |name| self.restarts.policies.contains_key(name));
                 if self.has_spoilt_connection() {
                     let is_about_it = |line: &String| line.to_lowercase().contains("certificate");
@@ -233,17 +230,17 @@ impl Node {
                 for (_, crash) in report.crashes.iter_mut().chain(&mut report.exits) {
                     crash.after_io_error |= self.has_met_io_error();
                 }
-                return Ok(Reply::Observed { what: serde_json::to_value(report)? });
+                Ok(Reply::Observed { what: serde_json::to_value(report)? })
             }
-            Message::HasMetIoError => return Ok(Reply::Observed { what: self.has_met_io_error().into() }),
-            Message::Policy { name, restart } => {
+            Request::HasMetIoError => Ok(Reply::Observed { what: self.has_met_io_error().into() }),
+            Request::Policy { name, restart } => {
                 let is_new = self.restarts.policies.insert(name.clone(), restart).is_none();
                 if let Some(exit) = self.crashes.exit_of(&name).filter(|_| is_new) {
                     self.restarts.ended(&name, exit.exit_code == Some(0));
                 }
-                return Ok(Reply::Done);
+                Ok(Reply::Done)
             }
-            Message::Restarts { hurry } => {
+            Request::Restarts { hurry } => {
                 if hurry {
                     self.restarts.hurry();
                     self.restart_due();
@@ -251,62 +248,59 @@ impl Node {
                 // In this order, a process that exits meanwhile is either listed or waiting.
                 let pids = process_table::target_pids();
                 self.reap(Cause::Itself);
-                return Ok(Reply::Observed { what: serde_json::to_value((self.restarts.states(), pids))? });
+                Ok(Reply::Observed { what: serde_json::to_value((self.restarts.states(), pids))? })
             }
-            Message::AskToStop => {
-                return Ok(Reply::Observed { what: self.ask_to_stop(Duration::ZERO, None)?.into() });
+            Request::AskToStop => {
+                Ok(Reply::Observed { what: self.ask_to_stop(Duration::ZERO, None)?.into() })
             }
-            Message::Drain { signal } => {
-                return self.ask_to_stop(Duration::ZERO, Some(signal.try_into()?)).map(|_| Reply::Done);
+            Request::Drain { signal } => {
+                self.ask_to_stop(Duration::ZERO, Some(signal.try_into()?)).map(|_| Reply::Done)
             }
-            Message::SaveData => return save(&self.data).context("syncing the data").map(|()| Reply::Done),
-            Message::Time => return Ok(Reply::Observed { what: unix_ns().into() }),
-            Message::StampLogs { offset_ns } => {
+            Request::SaveData => save(&self.data).context("syncing the data").map(|()| Reply::Done),
+            Request::Time => Ok(Reply::Observed { what: unix_ns().into() }),
+            Request::StampLogs { offset_ns } => {
                 self.stamps = Some(LogStamps::start(vec![logs::path_of(&self.logs)], offset_ns)?);
-                return Ok(Reply::Done);
+                Ok(Reply::Done)
             }
-            Message::KeepData { bytes_max } => {
+            Request::KeepData { bytes_max } => {
                 let roots = self.manners.by_name.values().filter_map(|manner| manner.root.as_ref());
                 let originals = Originals::at(roots.flat_map(Root::sources), self.began);
                 let copied =
                     data::copy(&self.data, &logs::path_of(&self.logs).join("data"), bytes_max, originals);
-                return Ok(Reply::Observed { what: serde_json::to_value(copied)? });
+                Ok(Reply::Observed { what: serde_json::to_value(copied)? })
             }
-            Message::Points(request) => {
+            Request::Points(request) => {
                 let points = self.points.as_ref().context("this run does not record crash points")?;
-                return Ok(Reply::Observed { what: points.perform(request)? });
+                Ok(Reply::Observed { what: points.perform(request)? })
             }
-            Message::Command(request) => return Ok(Reply::Observed { what: self.command(request)? }),
-            Message::File { name, request } => {
+            Request::Command(request) => Ok(Reply::Observed { what: self.command(request)? }),
+            Request::File { name, request } => {
                 let what = super::prepare::files::perform(&self.data, &name, request).context(name)?;
-                return Ok(Reply::Observed { what });
+                Ok(Reply::Observed { what })
             }
-            Message::Library { file } => return sdk::install(&file).map(|()| Reply::Done),
-            Message::Adopt { setup, .. } => Request::Setup(setup),
-            Message::Request(request) => request,
-        };
-        if adopted::is_there() {
-            match &request {
-                Request::Spawn(_) => return Ok(Reply::Pid { pid: self.start_adopted()? }),
-                Request::Pids => return Ok(Reply::Pids { pids: adopted::pids() }),
-                Request::Probe { fault, .. } => adopted::probe(fault)?,
-                _ => {}
-            }
-        }
-        match request {
-            Request::Setup(_) => bail!("the agent is already set up"),
+            Request::Library { file } => sdk::install(&file).map(|()| Reply::Done),
+            Request::Setup(_) | Request::Adopt { .. } => bail!("the agent is already set up"),
             Request::Ping => Ok(Reply::Done),
+            Request::Spawn(_) if adopted::is_there() => Ok(Reply::Pid { pid: self.start_adopted()? }),
             Request::Spawn(spawn) => Ok(Reply::Pid { pid: self.spawn(&spawn, false)? }),
             Request::Kill => Ok(Reply::Receipt(self.kill()?)),
             Request::Terminate { grace_ms } => {
                 Ok(Reply::Receipt(self.terminate(Duration::from_millis(grace_ms))?))
             }
+            Request::Pids if adopted::is_there() => Ok(Reply::Pids { pids: adopted::pids() }),
             Request::Pids => Ok(Reply::Pids { pids: process_table::target_pids() }),
             Request::Commands => Ok(Reply::Commands { commands: process_table::target_commands() }),
             Request::Wipe => self.wipe().map(|()| Reply::Done),
-            // `kill` is not a `NodeFault`, but callers probe it like one to learn whether it is possible.
-            Request::Probe { fault, .. } if fault == "kill" => Ok(Reply::Done),
-            Request::Probe { fault, args } => self.fault(&fault)?.probe(&args).map(|()| Reply::Done),
+            Request::Probe { fault, args } => {
+                if adopted::is_there() {
+                    adopted::probe(&fault)?;
+                }
+                // `kill` is not a `NodeFault`, but callers probe it like one to learn whether it is possible.
+                if fault != "kill" {
+                    self.fault(&fault)?.probe(&args)?;
+                }
+                Ok(Reply::Done)
+            }
             Request::Inject { fault, args } => {
                 let pids = process_table::target_pids();
                 Ok(Reply::Receipt(self.fault(&fault)?.inject(&args, &pids)?))

@@ -161,13 +161,6 @@ pub enum Request {
     },
     /// Undo every fault and kill every process, as at end of input, so that the logs are complete. Reply: `Done`.
     End,
-}
-
-/// A message to an agent: a [`Request`], which every agent serves, or a message that only some targets need.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(tag = "do", rename_all = "kebab-case")]
-#[non_exhaustive]
-pub enum Message {
     /// Adopt a system that is already running. Sent instead of `Setup`. Afterwards every `spawn` restarts that system,
     /// regardless of its arguments, and nothing is prepared or wiped. Reply: `Done`.
     Adopt {
@@ -179,14 +172,12 @@ pub enum Message {
     },
     /// Declare that the adopted system is this container, so that the agent kills it through its engine and records its
     /// output. Sent again after the engine has restarted the container. Reply: `Done`.
-    #[doc(hidden)]
     Manage {
         /// The container's name.
         container: String,
     },
     /// Apply the addresses and routes of a local cluster to this node, which has this number. The switch has none.
     /// Reply: `Done`.
-    #[doc(hidden)]
     Wire {
         /// The layouts of all nodes.
         wiring: Wiring,
@@ -196,7 +187,6 @@ pub enum Message {
     /// Create the files and data that a process needs before it starts. Reply: `Done`.
     Prepare(Prepare),
     /// From now on, give the named process these rights on a local node. Reply: `Done`.
-    #[doc(hidden)]
     Grant {
         /// The name of the process.
         name: String,
@@ -204,23 +194,19 @@ pub enum Message {
         rights: Rights,
     },
     /// From now on, start the named process in this container image. Reply: `Observed`.
-    #[doc(hidden)]
     Container(Box<Container>),
     /// From now on, answer DNS queries on the node with these names. Reply: `Done`.
-    #[doc(hidden)]
     Resolve {
         /// The answers.
         names: Names,
     },
     /// How the named process has ended by itself since its last start. Reply: `Observed`, with a crash or null.
-    #[doc(hidden)]
     Exit {
         /// The name of the process.
         name: String,
     },
     /// Run a health check or a hook in the image of the process that has the command's name. Reply: `Observed`,
     /// with the reason for the failure, or null on success.
-    #[doc(hidden)]
     Check {
         /// The command.
         command: Spawn,
@@ -232,7 +218,6 @@ pub enum Message {
     },
     /// Run a short command with the folders, user and image of the process that has the command's name. Reply:
     /// `Observed`, with the command's output.
-    #[doc(hidden)]
     Output {
         /// The command.
         command: Spawn,
@@ -255,10 +240,8 @@ pub enum Message {
         last: bool,
     },
     /// Whether a fault has returned an I/O error to the target since it was last started. Reply: `Observed`.
-    #[doc(hidden)]
     HasMetIoError,
     /// Gives a process a restart policy, which also covers an exit since its last start.
-    #[doc(hidden)]
     Policy {
         /// The name of the process.
         name: String,
@@ -266,19 +249,18 @@ pub enum Message {
         restart: crate::restart::Restart,
     },
     /// Asks for the state of the processes that have a restart policy, and for the pids of all.
-    #[doc(hidden)]
     Restarts {
         /// Whether those that wait for their restart are started first.
         hurry: bool,
     },
     /// Begins a [`Request::Terminate`] without waiting, unless one has begun. Asks whether the processes have ended.
-    #[doc(hidden)]
     AskToStop,
     /// Begins a [`Request::Terminate`] with another signal than the usual one.
-    #[doc(hidden)]
-    Drain { signal: i32 },
+    Drain {
+        /// The number of the signal.
+        signal: i32,
+    },
     /// Makes the content of the data directory survive a power failure.
-    #[doc(hidden)]
     SaveData,
     /// The agent's wall time in nanoseconds since 1970. Reply: `Observed`.
     Time,
@@ -293,28 +275,21 @@ pub enum Message {
         bytes_max: u64,
     },
     /// Arm, claim or list crash points. Reply: `Observed`.
-    #[doc(hidden)]
     Points(PointsRequest),
     /// Start, poll, kill or list test commands. Reply: `Observed`.
-    #[doc(hidden)]
     Command(CommandRequest),
     /// From now on, show this file as the library of the SDKs to the processes that have no image. Reply: `Done`.
-    #[doc(hidden)]
     Library {
         /// The library.
         file: PathBuf,
     },
     /// Read or change a file in the data directory. Reply: `Observed`.
-    #[doc(hidden)]
     File {
         /// Its path in the data directory.
         name: String,
         /// The action.
         request: FileRequest,
     },
-    /// Any other request.
-    #[serde(untagged)]
-    Request(Request),
 }
 
 /// A request about commands.

@@ -16,7 +16,7 @@ use super::lines::Lines;
 use super::node::Node;
 use super::points::PointsRequest;
 use super::watchdog::Watchdog;
-use super::{Message, NodeFault, Numbered, Reply, Request, helper};
+use super::{NodeFault, Numbered, Reply, Request, helper};
 use crate::sys;
 use crate::unavailable::Unavailable;
 
@@ -67,8 +67,8 @@ fn settle(lines: &mut Lines, faults: Vec<Box<dyn NodeFault>>) -> Result<Option<S
     let first = early.remove(0);
     let Numbered { id, message } = parse(&first)?;
     let (setup, service) = match message {
-        Message::Request(Request::Setup(setup)) => (setup, None),
-        Message::Adopt { setup, service } => (setup, Some(service)),
+        Request::Setup(setup) => (setup, None),
+        Request::Adopt { setup, service } => (setup, Some(service)),
         _ => bail!("the first request must be setup or adopt, not {}", String::from_utf8_lossy(&first)),
     };
     let lease = setup.lease_ms.map(Duration::from_millis);
@@ -141,7 +141,7 @@ fn only_children(signals: &mut File) -> bool {
 
 fn answer(lines: &mut Lines, node: &mut Node, watchdog: &Watchdog, line: &[u8]) -> Result<()> {
     let Numbered { id, message } = parse(line)?;
-    if let (Message::Points(PointsRequest::Await), Some(points)) = (&message, &node.points) {
+    if let (Request::Points(PointsRequest::Await), Some(points)) = (&message, &node.points) {
         let (output, message) = (lines.output.clone(), Reply::Observed { what: serde_json::Value::Null });
         // The main loop notices a controller that is gone.
         points.listen(Box::new(move || _ = output.write(&Numbered { id, message })));
@@ -152,7 +152,7 @@ fn answer(lines: &mut Lines, node: &mut Node, watchdog: &Watchdog, line: &[u8]) 
     lines.output.write(&Numbered { id, message: reply }).context("answering the controller")
 }
 
-fn parse(line: &[u8]) -> Result<Numbered<Message>> {
+fn parse(line: &[u8]) -> Result<Numbered<Request>> {
     serde_json::from_slice(line)
         .with_context(|| format!("invalid request: {}", String::from_utf8_lossy(line)))
 }

@@ -8,7 +8,7 @@ use squall_history::Crash;
 use squall_history::parallel::Locked;
 
 use super::{ForcedStop, NodeHandle};
-use crate::agent::Message;
+use crate::agent::Request;
 use crate::agent::crashes::CrashReport;
 
 /// Substrings of the log lines with which runtimes report panics, failed assertions and sanitizer errors.
@@ -72,20 +72,20 @@ impl NodeHandle {
     pub async fn watch_logs(&self, rules: &CrashRules) -> Result<()> {
         let patterns = PATTERNS.map(str::to_owned).into_iter().chain(rules.patterns.clone()).collect();
         let CrashRules { ignore, exit_messages, .. } = rules.clone();
-        let message = Message::WatchLogs { patterns, ignore, exit_messages };
-        self.accepted(self.agent.send_message(message).await?).map(drop)
+        let message = Request::WatchLogs { patterns, ignore, exit_messages };
+        self.accepted(self.agent.call(message).await?).map(drop)
     }
 
     /// Whether a fault has returned an I/O error to the target since it was last started on this node.
     #[doc(hidden)]
     pub async fn has_met_io_error(&self) -> Result<bool> {
-        self.observed("has-met-io-error", Message::HasMetIoError).await
+        self.observed("has-met-io-error", Request::HasMetIoError).await
     }
 
     /// Fetches the crashes so far, so that their times are certain to lie before whatever happens next.
     #[doc(hidden)]
     pub async fn fetch_crashes(&self, last: bool) -> Result<()> {
-        let mut report: CrashReport = self.observed("crashes", Message::Crashes { last }).await?;
+        let mut report: CrashReport = self.observed("crashes", Request::Crashes { last }).await?;
         // Ignore set-up jobs, which had exited before the node was ready. They may fail when they are run again.
         report.exits.retain(|(_, exit)| {
             exit.restart.is_some() || self.wanted.locked().misses(&exit.process, exit.exit_code)

@@ -5,7 +5,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
 use super::NodeHandle;
-use crate::agent::Message;
+use crate::agent::Request;
 use crate::agent::protocol::{FileRequest, PART_BYTES};
 
 #[doc(hidden)]
@@ -37,6 +37,6 @@ impl NodeHandle {
     }
 
     async fn file<T: serde::de::DeserializeOwned>(&self, name: &str, request: FileRequest) -> Result<T> {
-        self.observed("file", Message::File { name: name.to_owned(), request }).await
+        self.observed("file", Request::File { name: name.to_owned(), request }).await
     }
 }

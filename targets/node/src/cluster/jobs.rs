@@ -5,13 +5,13 @@ use squall_history::Crash;
 use squall_history::parallel::Locked;
 
 use super::NodeHandle;
-use crate::agent::Message;
+use crate::agent::Request;
 
 impl NodeHandle {
     /// How the process of this name has ended by itself since its last start, with the log lines that give the cause.
     #[doc(hidden)]
     pub async fn exit_of(&self, name: &str) -> Result<Option<Crash>> {
-        self.observed("exit", Message::Exit { name: name.to_owned() }).await
+        self.observed("exit", Request::Exit { name: name.to_owned() }).await
     }
 
     /// Declares that the process of this name is a job.

@@ -6,7 +6,7 @@ use anyhow::{Result, bail};
 use squall_history::parallel::Locked as _;
 
 use super::NodeHandle;
-use crate::agent::Message;
+use crate::agent::Request;
 use crate::restart::{Restart, Tended};
 
 /// The interval between two looks at processes that are stopping or restarting.
@@ -18,9 +18,7 @@ impl NodeHandle {
     pub async fn set_policy(&self, name: &str, restart: Restart) -> Result<()> {
         if restart != Restart::Never {
             self.wanted.locked().may_restart = true;
-            self.accepted(
-                self.agent.send_message(Message::Policy { name: name.to_owned(), restart }).await?,
-            )?;
+            self.accepted(self.agent.call(Request::Policy { name: name.to_owned(), restart }).await?)?;
         }
         Ok(())
     }
@@ -30,7 +28,7 @@ impl NodeHandle {
         if !self.wanted.locked().may_restart {
             return Ok((Vec::new(), self.pids().await?));
         }
-        let (all, pids): (Vec<Tended>, _) = self.observed("restarts", Message::Restarts { hurry }).await?;
+        let (all, pids): (Vec<Tended>, _) = self.observed("restarts", Request::Restarts { hurry }).await?;
         self.wanted.locked().follow(&all);
         Ok((all, pids))
     }
@@ -103,7 +101,7 @@ impl NodeHandle {
     /// Asks the services to stop, and waits for that without keeping the agent busy.
     pub(super) async fn await_stop(&self, grace: Duration) -> Result<()> {
         let began = Instant::now();
-        while !self.observed::<bool>("ask-to-stop", Message::AskToStop).await?
+        while !self.observed::<bool>("ask-to-stop", Request::AskToStop).await?
             && began.elapsed() + POLL < grace
         {
             tokio::time::sleep(POLL).await;

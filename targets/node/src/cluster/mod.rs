@@ -21,9 +21,9 @@ use std::time::Duration;
 use anyhow::{Result, bail};
 use async_trait::async_trait;
 use serde_json::Value;
+use squall_base::Node;
 use squall_history::Receipt;
 use squall_history::parallel::Locked;
-use squall_workloads::Node;
 use tokio::task::JoinSet;
 
 pub use crate::unavailable::Unavailable;
@@ -35,7 +35,7 @@ use wanted::Wanted;
 
 use crate::agent::points::PointsRequest;
 pub use crate::agent::protocol::DATA_DIR;
-use crate::agent::{CommandRequest, Message, Prepare, Reply, Request, Spawn};
+use crate::agent::{CommandRequest, Prepare, Reply, Request, Spawn};
 use crate::containers::{Container, Prepared};
 use crate::resolver::Names;
 use crate::wiring::{NodeLayout, Wiring, numbered};
@@ -45,14 +45,6 @@ use crate::wiring::{NodeLayout, Wiring, numbered};
 pub trait AgentLink: Send + Sync {
     /// Sends a request and waits for its reply, with a timeout. Returns an error if the agent is gone.
     async fn call(&self, request: Request) -> Result<Reply>;
-
-    /// Like `call`, for any message. The default implementation supports only [`Request`]s.
-    async fn send_message(&self, message: Message) -> Result<Reply> {
-        match message {
-            Message::Request(request) => self.call(request).await,
-            other => bail!("the connection to this agent does not support {other:?}"),
-        }
-    }
 
     /// Copies the node's logs to the controller's log folder, unless they are already there.
     async fn fetch_logs(&self) -> Result<()> {
@@ -140,7 +132,7 @@ impl NodeHandle {
 
     /// Creates the files and data that a process needs before it starts.
     pub async fn prepare(&self, wanted: Prepare) -> Result<()> {
-        match self.accepted(self.agent.send_message(Message::Prepare(wanted)).await?)? {
+        match self.accepted(self.agent.call(Request::Prepare(wanted)).await?)? {
             Reply::Done => Ok(()),
             other => self.unexpected("prepare", &other),
         }
@@ -149,25 +141,25 @@ impl NodeHandle {
     /// Gives a process more rights than a local node has by default. Other nodes are not restricted.
     #[doc(hidden)]
     pub async fn grant(&self, name: String, rights: crate::Rights) -> Result<()> {
-        self.accepted(self.agent.send_message(Message::Grant { name, rights }).await?).map(drop)
+        self.accepted(self.agent.call(Request::Grant { name, rights }).await?).map(drop)
     }
 
     /// Makes a process run in a container image from now on.
     #[doc(hidden)]
     pub async fn prepare_container(&self, container: Container) -> Result<Prepared> {
-        self.observed("container", Message::Container(container.into())).await
+        self.observed("container", Request::Container(container.into())).await
     }
 
     /// Makes the node's resolver give these answers from now on.
     #[doc(hidden)]
     pub async fn resolve(&self, names: Names) -> Result<()> {
-        self.accepted(self.agent.send_message(Message::Resolve { names }).await?).map(drop)
+        self.accepted(self.agent.call(Request::Resolve { names }).await?).map(drop)
     }
 
     /// Tells the agent that the already running system that it has adopted is this container.
     #[doc(hidden)]
     pub async fn manage(&self, container: String) -> Result<()> {
-        self.accepted(self.agent.send_message(Message::Manage { container }).await?).map(drop)
+        self.accepted(self.agent.call(Request::Manage { container }).await?).map(drop)
     }
 
     /// Runs a health check or a hook in the image of a process. Returns why it failed, if it did.
@@ -178,14 +170,14 @@ impl NodeHandle {
         workdir: Option<PathBuf>,
         limit: Duration,
     ) -> Result<Option<String>> {
-        self.observed("check", Message::Check { command, workdir, limit_ms: limit.as_millis() as u64 }).await
+        self.observed("check", Request::Check { command, workdir, limit_ms: limit.as_millis() as u64 }).await
     }
 
     /// Runs a short command with the settings of the process that has the command's name. Returns
     /// its output on success.
     #[doc(hidden)]
     pub async fn output(&self, command: Spawn, limit: Duration) -> Result<String> {
-        self.observed("output", Message::Output { command, limit_ms: limit.as_millis() as u64 }).await
+        self.observed("output", Request::Output { command, limit_ms: limit.as_millis() as u64 }).await
     }
 
     /// Starts a process on the node; its output goes to the node's `<name>.log`. Returns its pid there.
@@ -271,7 +263,7 @@ impl NodeHandle {
     pub async fn end_processes_by(&self, signal: Option<i32>, grace: Duration) -> Result<Receipt> {
         self.wanted.locked().kills += 1;
         if let Some(signal) = signal {
-            self.accepted(self.agent.send_message(Message::Drain { signal }).await?)?;
+            self.accepted(self.agent.call(Request::Drain { signal }).await?)?;
         }
         if signal.is_some() || self.stop_grace().is_some() {
             self.await_stop(grace).await?;
@@ -282,11 +274,6 @@ impl NodeHandle {
     /// Kills every process of the node, and holds the target down until a process is spawned there explicitly.
     pub async fn kill(&self) -> Result<Receipt> {
         self.wanted.locked().hold(None);
-        self.kill_processes().await
-    }
-
-    /// [`kill_processes`](NodeHandle::kill_processes) under its old name.
-    pub async fn kill_to_restart(&self) -> Result<Receipt> {
         self.kill_processes().await
     }
 
@@ -332,7 +319,7 @@ impl NodeHandle {
     /// Makes the node's data survive a power failure.
     #[doc(hidden)]
     pub async fn save_data(&self) -> Result<()> {
-        self.accepted(self.agent.send_message(Message::SaveData).await?).map(drop)
+        self.accepted(self.agent.call(Request::SaveData).await?).map(drop)
     }
 
     /// Deletes the node's data.
@@ -375,24 +362,24 @@ impl NodeHandle {
     /// Sends a request about crash points, and parses the reply.
     #[doc(hidden)]
     pub async fn points<T: serde::de::DeserializeOwned>(&self, request: PointsRequest) -> Result<T> {
-        self.observed("points", Message::Points(request)).await
+        self.observed("points", Request::Points(request)).await
     }
 
     /// Sends a request about test commands, and parses the reply.
     #[doc(hidden)]
     pub async fn command<T: serde::de::DeserializeOwned>(&self, request: CommandRequest) -> Result<T> {
-        self.observed("command", Message::Command(request)).await
+        self.observed("command", Request::Command(request)).await
     }
 
     /// Shows this file as the library of the SDKs to the processes of a local node that have no image.
     #[doc(hidden)]
     pub async fn install_library(&self, file: PathBuf) -> Result<()> {
-        self.accepted(self.agent.send_message(Message::Library { file }).await?).map(drop)
+        self.accepted(self.agent.call(Request::Library { file }).await?).map(drop)
     }
 
     /// Sends a message whose reply is `Observed`, and parses the reply.
-    async fn observed<T: serde::de::DeserializeOwned>(&self, asked: &str, message: Message) -> Result<T> {
-        match self.accepted(self.agent.send_message(message).await?)? {
+    async fn observed<T: serde::de::DeserializeOwned>(&self, asked: &str, message: Request) -> Result<T> {
+        match self.accepted(self.agent.call(message).await?)? {
             Reply::Observed { what } => Ok(serde_json::from_value(what)?),
             other => self.unexpected(asked, &other),
         }

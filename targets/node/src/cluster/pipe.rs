@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::AgentLink;
 use crate::agent::points::PointsRequest;
-use crate::agent::{Message, Numbered, Reply, Request};
+use crate::agent::{Numbered, Reply, Request};
 
 /// How long an agent may take to answer. It allows for a kill request, which may wait 10 s for processes to exit.
 const CALL_TIMEOUT: Duration = Duration::from_secs(30);
@@ -146,20 +146,13 @@ async fn receive(output: impl AsyncBufRead + Unpin, waiting: Arc<Mutex<Option<Wa
 #[async_trait]
 impl AgentLink for PipeLink {
     async fn call(&self, request: Request) -> Result<Reply> {
-        self.send_message(Message::Request(request)).await
-    }
-
-    async fn send_message(&self, request: Message) -> Result<Reply> {
         self.ensure_responsive().await?;
         let id = self.next_id.fetch_add(1, Ordering::Relaxed);
         let mut line = serde_json::to_vec(&Numbered { id, message: &request })?;
         line.push(b'\n');
         let (caller, receiver) = oneshot::channel();
-        let is_patient = matches!(request, Message::Points(PointsRequest::Await));
-        let request = match request {
-            Message::Request(request) => format!("{request:?}"),
-            other => format!("{other:?}"),
-        };
+        let is_patient = matches!(request, Request::Points(PointsRequest::Await));
+        let request = format!("{request:?}");
         let sent = Sent { request, at: Instant::now(), is_patient, caller };
         self.waiting.locked().as_mut().ok_or_else(|| self.gone())?.insert(id, sent);
         let sent = self.lines.locked().as_ref().map(|lines| lines.send(line));

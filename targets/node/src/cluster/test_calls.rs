@@ -14,16 +14,16 @@ use std::sync::{Arc, LazyLock, Mutex};
 use anyhow::{Result, bail};
 use async_trait::async_trait;
 use serde_json::Value;
+use squall_base::Node;
 use squall_history::call_acts::TEST_NODE;
 use squall_history::parallel::Locked as _;
-use squall_workloads::Node;
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 
 use super::{AgentLink, NodeHandle};
 use crate::agent::calls::Calls;
 use crate::agent::points::{NOTHING_TO_MEND, Pattern, Points, PointsRequest, Recording};
-use crate::agent::{Message, Reply, Request};
+use crate::agent::{Reply, Request};
 use crate::wiring::CONTROLLER_IP;
 
 /// `None` unless the cluster in this cell watches calls.
@@ -84,12 +84,8 @@ struct InProcess;
 #[async_trait]
 impl AgentLink for InProcess {
     async fn call(&self, request: Request) -> Result<Reply> {
-        self.send_message(Message::Request(request)).await
-    }
-
-    async fn send_message(&self, message: Message) -> Result<Reply> {
         let points = WATCHED.locked().as_ref().map(|(points, _)| points.clone());
-        let (Message::Points(mut request), Some(points)) = (message, points) else {
+        let (Request::Points(mut request), Some(points)) = (request, points) else {
             bail!("faults act on the calls of the test, but not on its processes")
         };
         if request == PointsRequest::Await {

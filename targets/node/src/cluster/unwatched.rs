@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use anyhow::Result;
 use async_trait::async_trait;
-use squall_workloads::Node;
+use squall_base::Node;
 
 use super::{AgentLink, Cluster, NodeHandle, Unavailable};
 use crate::agent::{Reply, Request, UNWATCHED};

@@ -10,7 +10,8 @@ use std::time::SystemTime;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use serde::{Deserialize, Serialize};
-use squall_history::shell_quoted;
+
+use squall_base::shell::shell_quoted;
 
 use super::engine::Engine;
 use super::image::{self, Image};

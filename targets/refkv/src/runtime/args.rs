@@ -8,7 +8,7 @@ use std::path::PathBuf;
 
 /// Runs one node of the reference key-value store.
 #[derive(Debug, Clone, clap::Args)]
-pub struct Args {
+pub struct Options {
     /// The protocol to run
     #[arg(long, value_name = "NAME", default_value = "raft")]
     pub design: String,
@@ -54,36 +54,18 @@ pub struct Args {
     /// The seed for the election time-outs, combined with the node's id; random if not given
     #[arg(long)]
     pub seed: Option<u64>,
-}
-
-const REPLICAS: u64 = 3;
-const PLACES: u64 = 256;
-
-/// Runs one node of the reference key-value store, of any design.
-#[derive(Debug, Clone, clap::Args)]
-#[non_exhaustive]
-pub struct Options {
-    /// The settings that every design has.
-    #[command(flatten)]
-    pub node: Args,
     /// How many nodes hold each key, in designs that spread keys over the nodes
-    #[arg(long, value_name = "NODES", default_value_t = REPLICAS, value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, value_name = "NODES", default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..))]
     pub replicas: u64,
     /// How many requests may wait for one other node, in designs with a bulkhead
-    #[arg(long, value_name = "REQUESTS", default_value_t = PLACES, value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, value_name = "REQUESTS", default_value_t = 256, value_parser = clap::value_parser!(u64).range(1..))]
     pub places: u64,
     /// The format of the write-ahead log, which stands for the version of the server; 2 converts a log of format 1
     #[arg(long, value_name = "N", default_value = "1", hide_possible_values = true)]
     pub(crate) format: Format,
 }
 
-impl From<Args> for Options {
-    fn from(node: Args) -> Options {
-        Options { node, replicas: REPLICAS, places: PLACES, format: Format::default() }
-    }
-}
-
-impl Args {
+impl Options {
     /// The address list, with ports filled in.
     ///
     /// # Errors
@@ -176,16 +158,16 @@ mod tests {
     #[derive(Debug, Parser)]
     struct Cli {
         #[command(flatten)]
-        args: Args,
+        args: Options,
     }
 
-    fn args(line: &str) -> Args {
+    fn args(line: &str) -> Options {
         let common = "refkv --data d --id n1 --cluster n1=10.0.0.1,n2=10.0.0.2";
         Cli::try_parse_from(common.split(' ').chain(line.split_whitespace())).unwrap().args
     }
 
     fn cluster(list: &str) -> Result<Members> {
-        Args { cluster: list.to_owned(), ..args("") }.cluster()
+        Options { cluster: list.to_owned(), ..args("") }.cluster()
     }
 
     #[test]
@@ -207,9 +189,9 @@ mod tests {
 
     #[test]
     fn a_node_outside_the_member_list_needs_the_join_flag() {
-        let stranger = Args { id: "n9".into(), ..args("") };
+        let stranger = Options { id: "n9".into(), ..args("") };
         assert!(stranger.cluster().unwrap_err().to_string().contains("--join"));
-        assert!(Args { join: true, ..stranger }.cluster().is_ok());
+        assert!(Options { join: true, ..stranger }.cluster().is_ok());
     }
 
     #[test]

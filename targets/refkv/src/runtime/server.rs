@@ -37,19 +37,15 @@ const LAZY_WRITE: Duration = Duration::from_millis(500);
 /// # Errors
 ///
 /// Fails if the arguments are invalid, an address cannot be bound, the log cannot be recovered, or the disk fails.
-pub fn run(options: impl Into<Options>) -> Result<()> {
-    start(options.into())
-}
-
-fn start(options: Options) -> Result<()> {
-    let cluster = options.node.cluster()?;
-    let bugs = options.node.bug_set()?;
+pub fn run(options: Options) -> Result<()> {
+    let cluster = options.cluster()?;
+    let bugs = options.bug_set()?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     LocalSet::new().block_on(&runtime, serve(options, cluster, bugs))
 }
 
 async fn serve(options: Options, cluster: Members, bugs: Bugs) -> Result<()> {
-    let args = &options.node;
+    let args = &options;
     let own_addr = cluster.get(&args.id).cloned();
     let peers = bind(own_addr.as_deref(), None, args.peer_port).await?;
     let clients = bind(own_addr.as_deref(), Some(args.client_port), args.client_port).await?;
@@ -143,7 +139,7 @@ struct Driver {
 
 impl Driver {
     fn new(
-        Options { node: args, replicas, places, .. }: &Options,
+        args: &Options,
         cluster: Members,
         bugs: Bugs,
         hello: Hello,
@@ -166,8 +162,8 @@ impl Driver {
             request_timeout_ms: args.request_timeout_ms,
             seed: own_seed(args.seed.unwrap_or(boot ^ u64::from(std::process::id())), &args.id),
             boot,
-            replicas: *replicas as usize,
-            places: *places as usize,
+            replicas: args.replicas as usize,
+            places: args.places as usize,
             lease_drift_ppm: args.lease_drift_ppm,
             bugs,
         };

@@ -160,10 +160,6 @@ impl Target for FileTarget {
         self.deployment().make_client(op_set, "", None)
     }
 
-    fn client_with_logs(&self, op_set: &str, logs: &Path) -> Result<Box<dyn Client>> {
-        self.deployment().make_client(op_set, "", Some(logs))
-    }
-
     fn client_of_run(&self, op_set: &str, run: &str, logs: &Path) -> Result<Box<dyn Client>> {
         *self.deployment().workload.locked() = (op_set.to_owned(), run.to_owned());
         self.deployment().make_client(op_set, run, Some(logs))

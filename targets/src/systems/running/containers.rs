@@ -15,7 +15,7 @@ use squall_history::parallel::Locked;
 use squall_history::text::count;
 use squall_node::containers::Engine;
 
-use crate::agent::{Message, Reply, Request};
+use crate::agent::{Reply, Request};
 use crate::cluster::{AgentLink, Cluster};
 
 /// The kinds of fault that act in a container's network namespace and have IP addresses in their arguments.
@@ -179,7 +179,7 @@ impl Containers {
             .get(&at)
             .map(|it| (it.agent.clone(), it.name.clone()))
             .context("the node is not a container")?;
-        agent.send_message(Message::Manage { container }).await.map(drop)
+        agent.call(Request::Manage { container }).await.map(drop)
     }
 
     pub(super) fn warnings(&self) -> Vec<String> {
@@ -271,13 +271,6 @@ impl AgentLink for Link {
                 self.inner.call(request).await
             }
             request => self.inner.call(request).await,
-        }
-    }
-
-    async fn send_message(&self, message: Message) -> Result<Reply> {
-        match message {
-            Message::Request(request) => self.call(request).await,
-            message => self.inner.send_message(message).await,
         }
     }
 

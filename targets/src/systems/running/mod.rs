@@ -279,10 +279,6 @@ impl Target for Running {
         Ok(self.following(self.target.client(op_set)?))
     }
 
-    fn client_with_logs(&self, op_set: &str, logs: &Path) -> Result<Box<dyn Client>> {
-        Ok(self.following(self.target.client_with_logs(op_set, logs)?))
-    }
-
     fn client_of_run(&self, op_set: &str, run: &str, logs: &Path) -> Result<Box<dyn Client>> {
         Ok(self.following(self.target.client_of_run(op_set, run, logs)?))
     }

@@ -99,7 +99,7 @@ fn two_hundred_runs_have_every_kind_of_fault_and_of_run() {
     let dealt =
         |name: &&str| !["none", "regions", "maintenance", "dns", "call", "upgrade", "restore"].contains(name);
     let all: BTreeSet<&str> =
-        squall_nemeses::registry::built_in().map(|entry| entry.name).filter(dealt).collect();
+        squall_nemeses::registry::BUILT_IN.iter().map(|entry| entry.name).filter(dealt).collect();
     assert_eq!(kinds(&runs), all);
     assert!(runs.iter().any(|run| run.spec.environment.node_count() == 1 && !run.faults.is_empty()));
     assert!(

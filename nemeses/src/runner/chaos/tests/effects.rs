@@ -3,13 +3,13 @@
 use squall_history::{History, JournalEffects, Process};
 
 use super::*;
-use crate::registry::built_in;
+use crate::registry::BUILT_IN;
 
 #[test]
 fn the_table_for_old_runs_agrees_with_the_nemeses() {
     let nemeses: Vec<_> =
-        built_in().filter_map(|entry| entry.nemesis()).chain([Box::new(Hold) as _]).collect();
-    assert_eq!(nemeses.len(), built_in().count(), "only `none` has no nemesis, and `hold` no entry");
+        BUILT_IN.iter().filter_map(|entry| entry.nemesis()).chain([Box::new(Hold) as _]).collect();
+    assert_eq!(nemeses.len(), BUILT_IN.len(), "only `none` has no nemesis, and `hold` no entry");
     for nemesis in nemeses {
         let (fault, effects) = (nemesis.fault(), nemesis.effects());
         assert!(effects == Effects::of_name(fault) && !effects.contains(Effects::UNDECLARED), "{fault}");
@@ -79,7 +79,7 @@ async fn a_setting_and_its_journal_agree_on_whether_it_only_delays() {
         ("packets", "start-packets", "slow", false),
         ("packets", "start-packets", "reorder", false),
     ] {
-        let nemesis = built_in().find(|entry| entry.name == kind).unwrap().nemesis().unwrap();
+        let nemesis = BUILT_IN.iter().find(|entry| entry.name == kind).unwrap().nemesis().unwrap();
         assert_eq!((nemesis.only_delays(settings), nemesis.only_delays("")), (expected, false), "{settings}");
         let stage = stage(3, true, vec![nemesis]);
         stage.op(start, settings).await;

@@ -30,7 +30,7 @@ pub use ports::Port;
 pub use probe::{Probe, probe};
 pub use start::{BRIDGE, LocalCluster};
 #[doc(hidden)]
-pub use visit::{run_in_node, visit};
+pub use visit::visit;
 
 /// `PATH` plus the system folders, because `nft` and similar tools may not be on an ordinary user's path.
 pub(crate) fn path_with_sbin() -> String {

@@ -7,14 +7,14 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, LazyLock, Mutex};
 
 use anyhow::{Context, Result, bail, ensure};
+use squall_base::Node;
 use squall_history::parallel::Locked;
-use squall_workloads::Node;
 use tokio::process::Command;
 use tokio::task::JoinSet;
 
 use super::LocalNode;
 use crate::agent::points::Recording;
-use crate::agent::{self, Message, Reply, Request, Setup};
+use crate::agent::{self, Reply, Request, Setup};
 use crate::cluster::{AgentLink, Cluster, NodeHandle, PipeLink, test_calls};
 use crate::containers;
 use crate::isolation::node::no_virtual_network;
@@ -179,9 +179,9 @@ async fn start_agent(node: Node, number: Option<u8>, setup: Setup) -> Result<Nod
     let (link, wiring) = (PipeLink::start(&node.name, &mut command)?, Wiring::current());
     // A process that exits because the relay has spoilt its connection is restarted.
     let may_restart = watches_calls(&setup.prepare);
-    let wire = wiring.has_networks().then(|| Message::Wire { wiring: (*wiring).clone(), number });
-    for message in [Message::Request(Request::Setup(setup))].into_iter().chain(wire) {
-        match link.send_message(message).await? {
+    let wire = wiring.has_networks().then(|| Request::Wire { wiring: (*wiring).clone(), number });
+    for message in [Request::Setup(setup)].into_iter().chain(wire) {
+        match link.call(message).await? {
             Reply::Done => {}
             Reply::Unavailable(what) => {
                 return Err(anyhow::Error::from(what).context(format!("{} cannot start", node.name)));

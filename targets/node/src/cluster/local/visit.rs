@@ -77,14 +77,6 @@ pub fn visit(controller: i32, node: &str, words: &[OsString], host_tools: bool) 
     Ok(status.code().unwrap_or_else(|| 128 + status.signal().unwrap_or_default()))
 }
 
-/// Like [`visit`] with `host_tools`, for a program and its arguments.
-///
-/// # Errors
-/// See [`visit`].
-pub fn run_in_node(controller: i32, node: &str, program: &OsString, arguments: &[OsString]) -> Result<i32> {
-    visit(controller, node, &[std::slice::from_ref(program), arguments].concat(), true)
-}
-
 /// A command that runs a program, or else a shell, in an image. `None` if the image lacks it.
 fn command_in(root: &Root, program: Option<&OsString>) -> Result<Option<Command>> {
     let wanted = program.map_or(Vec::from(SHELLS.map(OsString::from)), |program| vec![program.clone()]);

@@ -2,7 +2,7 @@
 
 use std::env::consts::ARCH;
 
-use squall_history::shell_quoted;
+use squall_base::shell::shell_quoted;
 
 use super::SshAddress;
 use crate::cluster::Unavailable;

@@ -5,8 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Result, bail};
-use squall_history::shell_quoted;
 use tokio::task::JoinSet;
+
+use squall_base::shell::shell_quoted;
 
 use super::remote::Remote;
 use super::{Access, SshOptions, diagnosis};

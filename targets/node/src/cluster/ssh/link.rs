@@ -10,7 +10,7 @@ use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
 use super::machine::Machine;
-use crate::agent::{Message, Reply, Request};
+use crate::agent::{Reply, Request};
 use crate::cluster::{AgentLink, PipeLink};
 
 /// After this long without a request, the agent considers its controller lost, heals its faults and exits.
@@ -48,10 +48,6 @@ async fn ping(link: Weak<PipeLink>) {
 impl AgentLink for SshLink {
     async fn call(&self, request: Request) -> Result<Reply> {
         self.link.call(request).await
-    }
-
-    async fn send_message(&self, message: Message) -> Result<Reply> {
-        self.link.send_message(message).await
     }
 
     async fn fetch_logs(&self) -> Result<()> {

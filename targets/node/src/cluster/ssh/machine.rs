@@ -6,8 +6,9 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
-use squall_history::shell_quoted;
 use tokio::process::Command;
+
+use squall_base::shell::shell_quoted;
 
 use super::diagnosis;
 use super::remote::{Binary, Remote, Running};

@@ -22,7 +22,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
-use squall_workloads::Node;
+use squall_base::Node;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -36,7 +36,7 @@ use remote::{Binary, Remote};
 pub use via::Via;
 
 use super::{AgentLink as _, Cluster, NodeHandle, PipeLink, Unavailable};
-use crate::agent::{Guard, Message, Reply, Request, Service, Setup};
+use crate::agent::{Guard, Reply, Request, Service, Setup};
 
 /// The greatest number of nodes.
 pub const NODES_MAX: usize = 99;
@@ -305,10 +305,10 @@ async fn start_agent(
     let exit_reason = move || format!("ssh: {}", last.last());
     let link = PipeLink::over(node.name.clone(), running.child, running.output, exit_reason);
     let first = match service {
-        Some(service) => Message::Adopt { setup, service },
-        None => Message::Request(Request::Setup(setup)),
+        Some(service) => Request::Adopt { setup, service },
+        None => Request::Setup(setup),
     };
-    match link.send_message(first).await {
+    match link.call(first).await {
         Ok(Reply::Done) => {}
         Ok(Reply::Unavailable(what)) => {
             return Err(anyhow::Error::from(what).context(format!("{} cannot start", node.name)));

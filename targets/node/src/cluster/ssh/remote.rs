@@ -7,11 +7,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
-use squall_history::shell_quoted;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader};
 use tokio::process::{Child, ChildStdout, Command};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
+
+use squall_base::shell::shell_quoted;
 
 use super::said::StderrTail;
 use super::{Access, SshAddress, SshOptions, diagnosis};

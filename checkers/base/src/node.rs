@@ -1,0 +1,26 @@
+//! A node as clients and other nodes see it.
+
+use std::net::IpAddr;
+
+/// A node's name and address.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Node {
+    /// The node's name in the cluster, such as `n1`.
+    pub name: String,
+    /// The address at which clients and other nodes reach the node.
+    pub ip: IpAddr,
+    /// Additional addresses at which other nodes may reach the node.
+    pub other_ips: Vec<IpAddr>,
+}
+
+impl Node {
+    /// A node with one address.
+    pub fn new(name: impl Into<String>, ip: impl Into<IpAddr>) -> Node {
+        Node { name: name.into(), ip: ip.into(), other_ips: Vec::new() }
+    }
+
+    /// All its addresses.
+    pub fn ips(&self) -> impl Iterator<Item = IpAddr> + '_ {
+        std::iter::once(self.ip).chain(self.other_ips.iter().copied())
+    }
+}
