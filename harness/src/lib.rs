@@ -72,6 +72,7 @@ mod chance;
 mod cli;
 mod compare;
 mod controller;
+mod debug_log;
 mod environment;
 pub mod event;
 mod exit;

@@ -130,6 +130,7 @@ fn try_client(squall: &Squall, args: &client::ClientArgs, results: &Path, json: 
 }
 
 fn dispatch(squall: &Squall, cli: Cli) -> Result<Ended> {
+    crate::debug_log::start()?;
     let store = Store::open(&cli.results);
     let exit = match cli.command {
         Command::Demo(args) => return test::demo(squall, &args, &store, cli.json, cli.quiet),

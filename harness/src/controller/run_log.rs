@@ -29,6 +29,7 @@ impl RunLog {
     }
 
     fn line(&mut self, text: &str) {
+        tracing::debug!("{text}");
         // A log that cannot be written must not stop a run.
         let _ = writeln!(self.file, "{:>10.3} s  {text}", self.time_ns as f64 / 1e9);
     }

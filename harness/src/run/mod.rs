@@ -35,6 +35,7 @@ use squall_targets::Unavailable;
 use squall_targets::user_test::Ledger;
 use squall_targets::user_test::commands::COMMANDS;
 use squall_targets::user_test::program::ACTIONS;
+use tracing::{Instrument as _, debug, debug_span};
 
 pub(crate) use self::actions::action_name;
 use self::cluster::OpenCluster;
@@ -81,7 +82,9 @@ pub(crate) async fn run(
         plan.config.set_tested(&plan.system.tested());
         let past = warm.as_ref().map(|warm| warm.past.clone()).unwrap_or_default();
         let (mut run, record) = Context::new(&plan, options, results, stop, ledger.clone(), past)?;
-        let ended = perform(squall, &run, plan, &mut warm, record, print).await?;
+        let span = debug_span!("run", id = run.folder.id());
+        debug!(parent: &span, again = run.config.again(), is_warm = warm.is_some(), "planned");
+        let ended = perform(squall, &run, plan, &mut warm, record, print).instrument(span).await?;
         let Some(stack) = warm else { return Ok(ended) };
         run.running = None;
         ledger.renew();
@@ -109,6 +112,7 @@ async fn perform(
         Err(error) => return run.abandon(error),
     };
     let verdict = judge::judge(run, &mut cluster, &mut record).await?;
+    debug!(valid = verdict.valid.word(), summary = verdict.summary, notes = ?record.notes, "judged");
     if run.system.spec.has_pauses() {
         supervised::store_pauses(&run.folder, verdict.valid == Valid::False).unwrap_or_else(warn);
     }
@@ -298,6 +302,7 @@ impl Context {
             return Ok(Ended::Released);
         }
         let why = format!("{error:#}");
+        debug!(why, "abandoned");
         if let Some(exit) = signal {
             return Ok(Ended::Stopped { id: self.folder.id().to_owned(), why, exit });
         }

@@ -156,6 +156,7 @@ impl<'a> Runner<'a> {
             anyhow::Ok(ChildRun::new(spec.clone(), self.store, ended))
         };
         let warm = self.warm.borrow_mut().extract_if(.., |(other, _)| Some(&*other) == kind.as_ref()).next();
+        tracing::debug!(flags = ?spec.redacted(|_| false).flags(), ?limit, is_warm = warm.is_some(), "starting a run");
         let mut doubtful = None;
         if let Some((_, mut process)) = warm
             && process.send(&spec.flags()).await.is_ok()

@@ -282,3 +282,22 @@ fn systems_are_measured_under_the_same_faults() {
     }
     refused(&folder, "compare rafd", &["did you mean `raft`"]);
 }
+
+#[test]
+fn the_debug_log_has_the_decisions_of_a_hunt_and_its_runs_but_no_secret() {
+    let folder = Folder::new();
+    let target = r#"options.password = ""
+        process = [{ name = "db", argv = ["sh", "-c", "exec sleep 600", "{password}"] }]
+        client = { op-sets = ["register"], argv = ["sed", "-u", 's/.*/{"type":"ok","value":99}/'] }"#;
+    folder.write("db.toml", target);
+    let hunt = "hunt -t db.toml -o password=hunter2 -n none --nodes 1 --time-limit 1s -j 1 --trials 0";
+    let mut squall = folder.command(crate::squall::SQUALL);
+    crate::squall::ended(
+        squall.env("SQUALL_DEBUG_LOG", "debug.log").args(hunt.split(' ')).args(["--for", "6s"]),
+    );
+    let log = std::fs::read_to_string(folder.path().join("debug.log")).unwrap();
+    for event in ["starting a run", "planned", "request Spawn", "\"***\"", "reply Ok(Pid"] {
+        assert!(log.contains(event), "no {event} in {log}");
+    }
+    assert!(!log.contains("hunter2"), "{log}");
+}

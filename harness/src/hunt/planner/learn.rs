@@ -8,6 +8,7 @@ use squall_checkers::history::{FaultSummary, Obligation, RuleTotals, Subject, fa
 use squall_nemeses::Aim;
 use squall_results::hunt::Cause;
 use squall_results::{Coverage, Run, RunData};
+use tracing::debug;
 
 use super::Planner;
 use crate::hunt::space::cards::{Card, pair};
@@ -27,15 +28,20 @@ impl Planner<'_> {
     pub(crate) fn learn(&mut self, child: &ChildRun, causes: &[Cause], took: Duration) -> bool {
         let Some(drawn) = child.spec.seed.and_then(|seed| self.active.remove(&seed)) else { return true };
         let is_invalid = child.verdict(Valid::False).is_some();
-        let counts = match &child.outcome {
-            Err(RunError::Stopped) => true,
-            _ if self.is_impossible(child, &drawn) || self.is_unfair(child, &drawn) => false,
-            _ => {
+        let mut counts = true;
+        if !matches!(child.outcome, Err(RunError::Stopped)) {
+            if self.exclude_impossible(child, &drawn) {
+                debug!(strategy = drawn.strategy, "a choice is impossible here, and is left out from now on");
+                counts = false;
+            } else if self.adjust_load(child, &drawn) {
+                debug!(strategy = drawn.strategy, "the load was unfair, and is changed from now on");
+                counts = false;
+            } else {
+                debug!(strategy = drawn.strategy, is_invalid, causes = causes.len(), ?took, "a run counts");
                 self.measure(child, causes, &drawn, took);
                 self.extra_turns.learn(drawn.strategy, causes);
-                true
             }
-        };
+        }
         // Keep the schedule file if a reported command for repeating the run refers to it.
         let is_told = match &child.outcome {
             Ok(_) => is_invalid || child.test_error().is_some() || self.keeps_schedules,
@@ -49,8 +55,8 @@ impl Planner<'_> {
         counts
     }
 
-    /// Whether a run failed because of a choice that the hunt made and can avoid from now on.
-    fn is_impossible(&mut self, child: &ChildRun, drawn: &Drawn) -> bool {
+    /// If a run failed because of a choice that the hunt made, avoids that choice from now on and returns `true`.
+    fn exclude_impossible(&mut self, child: &ChildRun, drawn: &Drawn) -> bool {
         if drawn.outline.measures == Some(Measurement::OneNode) {
             let works = child.has_worked();
             self.space.single_node = if works { SingleNode::Works } else { SingleNode::Never };
@@ -86,7 +92,7 @@ impl Planner<'_> {
 
     /// Learns from the actions of a run. Returns whether it may have failed only because the hunt chose too high a
     /// load or too few actions, which it will not do again.
-    fn is_unfair(&mut self, child: &ChildRun, drawn: &Drawn) -> bool {
+    fn adjust_load(&mut self, child: &ChildRun, drawn: &Drawn) -> bool {
         let space = &mut self.space;
         let judged = child.run.as_ref().filter(|_| space.has_actions() && child.test_error().is_none());
         let (Some(Ok(data)), Ok(outcome)) = (judged.map(Run::load), &child.outcome) else { return false };

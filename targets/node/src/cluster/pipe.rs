@@ -9,6 +9,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, anyhow, bail};
 use async_trait::async_trait;
 use squall_history::parallel::Locked;
+use squall_history::text::shortened;
 use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::process::{Child, ChildStdin, Command};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
@@ -18,6 +19,9 @@ use tokio::time::{Instant, sleep, timeout};
 use super::AgentLink;
 use crate::agent::points::PointsRequest;
 use crate::agent::{Numbered, Reply, Request};
+
+/// The most characters of a request or a reply in the debug log.
+const LOGGED_MAX: usize = 500;
 
 /// How long an agent may take to answer. It allows for a kill request, which may wait 10 s for processes to exit.
 const CALL_TIMEOUT: Duration = Duration::from_secs(30);
@@ -153,12 +157,21 @@ impl AgentLink for PipeLink {
         let (caller, receiver) = oneshot::channel();
         let is_patient = matches!(request, Request::Points(PointsRequest::Await));
         let request = format!("{request:?}");
+        tracing::debug!(node = self.node, id, "request {}", shortened(&request, LOGGED_MAX));
         let sent = Sent { request, at: Instant::now(), is_patient, caller };
         self.waiting.locked().as_mut().ok_or_else(|| self.gone())?.insert(id, sent);
         let sent = self.lines.locked().as_ref().map(|lines| lines.send(line));
         sent.ok_or_else(|| anyhow!("{}: its agent was ended", self.node))?.map_err(|_| self.gone())?;
         match timeout(CALL_TIMEOUT, receiver).await {
-            Ok(reply) => reply.map_err(|_| self.gone()),
+            Ok(reply) => {
+                tracing::debug!(
+                    node = self.node,
+                    id,
+                    "reply {}",
+                    shortened(&format!("{reply:?}"), LOGGED_MAX)
+                );
+                reply.map_err(|_| self.gone())
+            }
             Err(_) => {
                 let sent = self.waiting.locked();
                 let request = sent.as_ref().and_then(|waiting| Some(waiting.get(&id)?.request.clone()));
