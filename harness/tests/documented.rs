@@ -27,7 +27,8 @@ mod names {
 fn members<N: squall_nemeses::Nemesis, T: squall_targets::Target, C: squall_checkers::Checker>(
     workload: squall_workloads::workload::Workload,
 ) {
-    let _ = (squall::TestSpec::from_flags(["-t", "etcd"]), squall::TestSpec::from_toml, squall::Squall::run);
+    let _ = (squall::TestSpec::from_flags(["-t", "etcd"]), squall::TestSpec::from_toml);
+    let _ = squall::Squall::new().run(["-t", "etcd"]);
     let _ = (N::effects, squall_nemeses::Effects::RESTARTS, T::eventually_within, C::properties);
     let _ = (squall_results::Run::points, squall_checkers::history::Properties::default);
     let _ = squall_checkers::Linearizable::new("register", squall_checkers::model::Register::default())

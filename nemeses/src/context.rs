@@ -53,7 +53,7 @@ impl NodeNames {
     }
 
     /// Like `scope`, for a future.
-    pub async fn scope_async<T>(&self, future: impl Future<Output = T>) -> T {
+    pub(crate) async fn scope_async<T>(&self, future: impl Future<Output = T>) -> T {
         self.context().scope(future).await
     }
 

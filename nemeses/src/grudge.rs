@@ -51,7 +51,7 @@ impl Grudge {
     }
 
     /// Cuts the directions from each of the senders to each of the receivers.
-    pub fn deafen<'a>(
+    pub(crate) fn deafen<'a>(
         &mut self,
         receivers: impl IntoIterator<Item = &'a String>,
         senders: impl IntoIterator<Item = &'a String> + Clone,

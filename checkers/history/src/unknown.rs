@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use strsim::levenshtein;
+
 /// The error for an unknown name. Its message suggests the closest known name and lists the valid ones.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Unknown {
@@ -25,7 +27,8 @@ impl Unknown {
         if let Some(known) = self.known.iter().find(begins) {
             return Some(known);
         }
-        let (distance, name) = self.known.iter().map(|known| (distance(&self.name, known), known)).min()?;
+        let (distance, name) =
+            self.known.iter().map(|known| (levenshtein(&self.name, known), known)).min()?;
         (distance <= 1 + name.len() / 3).then_some(name)
     }
 
@@ -33,7 +36,7 @@ impl Unknown {
     #[doc(hidden)]
     pub fn closest(&self, most: usize) -> Vec<&str> {
         let mut known: Vec<&str> = self.known.iter().map(String::as_str).collect();
-        known.sort_by_cached_key(|known| (!known.starts_with(&self.name), distance(&self.name, known)));
+        known.sort_by_cached_key(|known| (!known.starts_with(&self.name), levenshtein(&self.name, known)));
         known.truncate(most);
         known
     }
@@ -62,22 +65,6 @@ const LISTED_MAX: usize = 12;
 const NEAREST: usize = 3;
 
 impl std::error::Error for Unknown {}
-
-/// Levenshtein distance: insertions, deletions and substitutions of characters.
-fn distance(a: &str, b: &str) -> usize {
-    let b: Vec<char> = b.chars().collect();
-    let mut row: Vec<usize> = (0..=b.len()).collect();
-    for (i, x) in a.chars().enumerate() {
-        let mut diagonal = row[0];
-        row[0] = i + 1;
-        for (j, y) in b.iter().enumerate() {
-            let substituted = diagonal + usize::from(x != *y);
-            diagonal = row[j + 1];
-            row[j + 1] = substituted.min(row[j] + 1).min(diagonal + 1);
-        }
-    }
-    row[b.len()]
-}
 
 #[cfg(test)]
 mod tests {

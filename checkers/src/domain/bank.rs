@@ -78,7 +78,7 @@ impl Bank {
     }
 
     /// Allows negative balances.
-    pub fn negative_balances(self) -> Bank {
+    pub(crate) fn negative_balances(self) -> Bank {
         Bank { negative_balances: true, ..self }
     }
 

@@ -220,12 +220,12 @@ impl Facts {
     }
 
     /// Whether all operations are single reads and writes of registers.
-    pub fn single_registers(&self) -> bool {
+    pub(crate) fn single_registers(&self) -> bool {
         !self.fs.is_empty() && self.fs.iter().all(|f| Kind::of(f).is_some_and(|kind| kind != Kind::Delete))
     }
 
     /// Whether the operations fit this data type.
-    pub fn are_of(&self, object: Object) -> bool {
+    pub(crate) fn are_of(&self, object: Object) -> bool {
         match object {
             Object::Logs => self.logs,
             _ if self.logs => false,

@@ -13,7 +13,7 @@ pub struct PriorityQueue {
 
 impl PriorityQueue {
     /// A priority queue that returns the greatest value first.
-    pub fn greatest_first() -> PriorityQueue {
+    pub(crate) fn greatest_first() -> PriorityQueue {
         PriorityQueue { greatest_first: true }
     }
 }

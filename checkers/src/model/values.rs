@@ -11,7 +11,7 @@ pub struct Symbol(pub u32);
 
 impl Symbol {
     /// The symbol of the initial value, which is JSON's `null` by default.
-    pub const NIL: Symbol = Symbol(0);
+    pub(crate) const NIL: Symbol = Symbol(0);
 }
 
 /// An interner for the values in the calls of a history.

@@ -42,7 +42,7 @@ pub fn each(
 }
 
 /// Parses a number with one of `units`, and converts it to the unit whose factor is 1.
-pub fn quantity(text: &str, units: &[(&str, f64)]) -> Result<f64> {
+pub(crate) fn quantity(text: &str, units: &[(&str, f64)]) -> Result<f64> {
     let unit = units.iter().find_map(|(unit, factor)| Some((text.strip_suffix(unit)?, factor)));
     let names = || units.iter().map(|(unit, _)| *unit).collect::<Vec<_>>().join(", ");
     let (number, factor) = unit.with_context(|| format!("{text} has no unit: {}", names()))?;
@@ -72,7 +72,7 @@ pub fn share(text: &str) -> Result<f64> {
 }
 
 /// A rate in kilobits a second, above 0.
-pub fn kbit(text: &str) -> Result<f64> {
+pub(crate) fn kbit(text: &str) -> Result<f64> {
     positive(quantity(text, &[("kbit", 1.0), ("mbit", 1_000.0), ("gbit", 1_000_000.0)])?, text)
 }
 

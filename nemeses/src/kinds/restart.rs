@@ -120,7 +120,7 @@ impl Restart {
     }
 
     /// Each node repeatedly.
-    pub fn crash_loop() -> Restart {
+    pub(crate) fn crash_loop() -> Restart {
         Restart::new(RestartMode::CrashLoop)
     }
 

@@ -1,7 +1,6 @@
 //! Tests of the export formats.
 
 use std::collections::{BTreeMap, HashSet};
-use std::io::Read as _;
 
 use serde_json::json;
 use squall_checkers::{check, check_model};
@@ -249,19 +248,11 @@ fn a_zip_file_holds_the_folder_of_the_run() {
     std::os::unix::fs::symlink(dir.path().join("secret"), run.dir().join("link")).unwrap();
     let mut zip = Vec::new();
     write_zip(&run, &mut zip).unwrap();
-    let number = |at: usize, bytes: usize| {
-        zip[at..at + bytes].iter().rev().fold(0, |number, byte| number << 8 | usize::from(*byte))
-    };
+    let mut archive = ::zip::ZipArchive::new(std::io::Cursor::new(zip)).unwrap();
     let mut files = BTreeMap::new();
-    let mut at = number(zip.len() - 6, 4);
-    for _ in 0..number(zip.len() - 12, 2) {
-        let (packed, name, local) = (number(at + 20, 4), number(at + 28, 2), number(at + 42, 4));
-        let data = local + 30 + name;
-        let mut text = String::new();
-        flate2::read::DeflateDecoder::new(&zip[data..data + packed]).read_to_string(&mut text).unwrap();
-        assert_eq!(text.len(), number(at + 24, 4));
-        files.insert(String::from_utf8(zip[at + 46..at + 46 + name].to_vec()).unwrap(), text);
-        at += 46 + name;
+    for at in 0..archive.len() {
+        let file = archive.by_index(at).unwrap();
+        files.insert(file.name().unwrap().to_string(), std::io::read_to_string(file).unwrap());
     }
     let id = run.id();
     assert_eq!(

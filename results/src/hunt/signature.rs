@@ -63,7 +63,7 @@ impl Signature {
 
     /// This signature without its crash point.
     #[must_use]
-    pub fn without_point(&self) -> Signature {
+    pub(crate) fn without_point(&self) -> Signature {
         Signature { point: String::new(), ..self.clone() }
     }
 

@@ -223,7 +223,7 @@ impl RunConfig {
     }
 
     /// The directory's name: `<YYYYMMDD-HHMMSS>-<target>-<workload>-<first 4 digits of the seed>`.
-    pub fn run_id(&self) -> String {
+    pub(crate) fn run_id(&self) -> String {
         let seed = &seed_hex(self.seed)[..4];
         format!("{}-{}-{}-{seed}", self.started.compact(), slug(&self.target), slug(&self.workload))
     }

@@ -35,7 +35,7 @@ impl RunConfig {
     }
 
     /// The versions of the members at a time: `3.4 on n1 and n2, 3.5 on n3`. `None` if the run had only one.
-    pub fn versions_at(&self, time_ns: u64) -> Option<String> {
+    pub(crate) fn versions_at(&self, time_ns: u64) -> Option<String> {
         let (all, mut groups) = (self.standings(), Vec::<(&String, Vec<&String>)>::new());
         for node in &self.nodes {
             let last = all.iter().rfind(|it| it.node == *node && it.time_ns <= time_ns);

@@ -41,7 +41,7 @@ impl Timestamp {
     }
 
     /// `YYYY-MM-DD HH:MM:SS UTC`, for display.
-    pub fn human(self) -> String {
+    pub(crate) fn human(self) -> String {
         self.to_string()[..SECONDS].replace('T', " ") + " UTC"
     }
 }

@@ -17,12 +17,12 @@ pub(crate) mod shape;
 pub(crate) mod spans;
 pub(crate) mod synonyms;
 mod times;
-pub(crate) mod utf16;
 
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
+use encoding_rs::{Encoding, UTF_8};
 use flate2::read::MultiGzDecoder;
 use lzma_rust2::XzReader;
 
@@ -45,8 +45,6 @@ pub use options::ReadOptions;
 /// The number of leading bytes used to detect the format.
 const HEAD_BYTES: usize = 4096;
 
-/// Some editors write this at the start of a UTF-8 file.
-const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 /// The magic bytes of gzip and xz.
 const GZIP: &[u8] = b"\x1f\x8b";
 const XZ: &[u8] = b"\xfd7zXZ\0";
@@ -114,12 +112,14 @@ fn read_any(source: &mut dyn Read, name: &str, options: &ReadOptions) -> Result<
     let mut frames = Frames::new(source).map_err(|e| unreadable(name, &e))?;
     let mut head = Vec::new();
     (&mut frames).take(HEAD_BYTES as u64).read_to_end(&mut head).map_err(|e| unreadable(name, &e))?;
-    if head.starts_with(BYTE_ORDER_MARK) {
-        head.drain(..BYTE_ORDER_MARK.len());
-    }
-    if let Some(big_endian) = utf16::byte_order(&head) {
-        frames.read_to_end(&mut head).map_err(|e| unreadable(name, &e))?;
-        head = utf16::to_utf8(&head, big_endian);
+    match Encoding::for_bom(&head) {
+        Some((encoding, mark)) if encoding == UTF_8 => drop(head.drain(..mark)),
+        // PowerShell saves the output of commands in UTF-16.
+        Some((encoding, _)) => {
+            frames.read_to_end(&mut head).map_err(|e| unreadable(name, &e))?;
+            head = encoding.decode_with_bom_removal(&head).0.into_owned().into_bytes();
+        }
+        None => {}
     }
     if format.is_none() {
         detect::blank_preamble(&mut head);

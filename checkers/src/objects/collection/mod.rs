@@ -151,7 +151,7 @@ impl Collection {
     }
 
     /// A checker for a [`PriorityQueue`](crate::model::PriorityQueue) that returns the greatest value first.
-    pub fn max_priority_queue() -> Collection {
+    pub(crate) fn max_priority_queue() -> Collection {
         Collection::new("linearizable-max-priority-queue", Kind::PriorityQueue { greatest_first: true })
     }
 

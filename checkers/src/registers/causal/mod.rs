@@ -139,7 +139,8 @@ impl Causal {
 
     /// Limits the search for CM, PRAM or the shortest cycle to this many steps. For CM and PRAM, sessions are decided
     /// in order until their total work would exceed the limit.
-    pub fn work_cap(mut self, steps: u64) -> Causal {
+    #[cfg(test)]
+    pub(crate) fn work_cap(mut self, steps: u64) -> Causal {
         self.work_cap = steps;
         self
     }

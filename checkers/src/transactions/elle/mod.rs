@@ -136,11 +136,6 @@ impl Append {
         Append { sessions: true, name, ..Append::new(Consistency::CausalCerone) }
     }
 
-    /// Limits each search for a shorter cycle to about this many edges.
-    pub fn work_cap(self, edges: u64) -> Append {
-        Append { work_cap: edges, ..self }
-    }
-
     fn judge(&self, txns: &Txns, budget: &Budget) -> Result<Verdict, Spent> {
         let _lease = budget.lease(txns.elements.len() * 4 + txns.keys.len() * 16 + txns.list.len() * 40)?;
         let mut orders = Orders::derive(txns, budget)?;
@@ -255,11 +250,6 @@ impl RwRegister {
     pub fn new(model: Consistency) -> RwRegister {
         let name = entries::name("rw-register", model);
         RwRegister { model, name, work_cap: WORK_CAP, assumptions: Assumptions::default() }
-    }
-
-    /// Limits each search for a shorter cycle to about this many edges.
-    pub fn work_cap(self, edges: u64) -> RwRegister {
-        RwRegister { work_cap: edges, ..self }
     }
 
     /// Assumes that each key by itself is sequentially consistent, so that versions follow the order of processes.

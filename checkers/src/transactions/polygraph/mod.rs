@@ -172,13 +172,14 @@ impl Polygraph {
     }
 
     /// The same checker, which answers `unknown` after this many steps of search.
-    pub fn work_cap(mut self, steps: u64) -> Polygraph {
+    #[cfg(test)]
+    pub(crate) fn work_cap(mut self, steps: u64) -> Polygraph {
         self.work_cap = steps;
         self
     }
 
     /// Ignores the order of transactions within a process, except as far as real time implies it.
-    pub fn without_sessions(mut self) -> Polygraph {
+    pub(crate) fn without_sessions(mut self) -> Polygraph {
         self.sessions = false;
         self
     }

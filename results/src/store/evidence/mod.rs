@@ -95,7 +95,7 @@ impl Reruns {
 
 impl Evidence {
     /// The conclusion of the reads after healing, if they were made for this anomaly.
-    pub fn after_healing_of(&self, anomaly: &Anomaly) -> Option<&AfterHealing> {
+    pub(crate) fn after_healing_of(&self, anomaly: &Anomaly) -> Option<&AfterHealing> {
         self.after_healing.as_ref().filter(|after| after.witness == anomaly.witness)
     }
 }

@@ -110,7 +110,7 @@ impl Tracee {
     }
 
     /// Resumes the thread, and delivers `signal` unless it is 0.
-    pub fn go_on(&self, signal: i32) -> io::Result<()> {
+    pub(crate) fn go_on(&self, signal: i32) -> io::Result<()> {
         gone_is_fine(sys::resume(self.0.as_raw(), Resume::Run, signal))
     }
 

@@ -29,7 +29,7 @@ impl Detector {
     }
 
     /// The suspicion level φ: -log10 of the probability that a live node stays silent this long.
-    pub fn phi(&self, now_ms: u64) -> f64 {
+    pub(crate) fn phi(&self, now_ms: u64) -> f64 {
         now_ms.saturating_sub(self.last_ms) as f64 / self.mean_ms * std::f64::consts::LOG10_E
     }
 }

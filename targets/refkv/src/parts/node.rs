@@ -142,7 +142,7 @@ impl Core {
     }
 
     /// Sends a message to all nodes but this one.
-    pub fn send_to_others(&mut self, message: &impl Serialize) {
+    pub(crate) fn send_to_others(&mut self, message: &impl Serialize) {
         let json = json(&(self.me(), message));
         let others = self.nodes.iter().filter(|id| **id != self.setup.id);
         self.out.messages.extend(others.map(|id| (id.clone(), json.clone())));
@@ -158,7 +158,7 @@ impl Core {
     }
 
     /// Persists these values, and discards all others.
-    pub fn keep_only(&mut self, values: &impl Serialize) {
+    pub(crate) fn keep_only(&mut self, values: &impl Serialize) {
         self.to_keep.clear();
         self.out.records.push(Record { json: json(values), replaces_all: true });
         self.out.sync = true;
@@ -170,7 +170,7 @@ impl Core {
     }
 
     /// Answers a client, and includes `seen` as its causal token.
-    pub fn answer_seen(&mut self, ticket: u64, reply: Reply, seen: &impl Serialize) {
+    pub(crate) fn answer_seen(&mut self, ticket: u64, reply: Reply, seen: &impl Serialize) {
         let token = serde_json::to_value(seen).expect("JSON of a token");
         self.out.answers.push((ticket, Answer::Seen(reply, token)));
     }

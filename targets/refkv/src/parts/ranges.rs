@@ -29,7 +29,7 @@ impl Ranges {
     }
 
     /// Broken: like `home`, but treats lower bounds as exclusive, so a boundary key goes to the previous range.
-    pub fn home_before_border(&self, key: &str) -> &NodeId {
+    pub(crate) fn home_before_border(&self, key: &str) -> &NodeId {
         let row = row(key);
         &self.0[self.0.partition_point(|(begin, _)| begin.as_str() < row).max(1) - 1].1
     }

@@ -112,7 +112,7 @@ impl Options {
     /// # Errors
     ///
     /// When there is no bug of that name in the design.
-    pub fn bug_set(&self) -> Result<Bugs> {
+    pub(crate) fn bug_set(&self) -> Result<Bugs> {
         let mut set = Bugs::default();
         for name in &self.bugs {
             let known = || BUGS.iter().filter(|bug| bug.design == self.design);

@@ -21,7 +21,7 @@ pub struct View {
 
 impl View {
     /// The view in Prometheus' text format.
-    pub fn prometheus(&self) -> String {
+    pub(crate) fn prometheus(&self) -> String {
         let wal = &self.wal;
         let common = [
             ("healthy", f64::from(u8::from(self.status.healthy))),

@@ -172,7 +172,7 @@ async fn feed(
 /// # Errors
 ///
 /// When the connection breaks or carries something that is not a frame, or `message` fails.
-pub async fn read_frames(
+pub(crate) async fn read_frames(
     stream: TcpStream,
     mut hello: impl AsyncFnMut(Hello),
     mut message: impl AsyncFnMut(Vec<u8>) -> io::Result<()>,

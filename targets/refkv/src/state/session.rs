@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// At most this many sessions are remembered; the least recently used one goes first.
-pub const SESSIONS_MAX: usize = 10_000;
+pub(crate) const SESSIONS_MAX: usize = 10_000;
 
 /// Uniquely identifies one write.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

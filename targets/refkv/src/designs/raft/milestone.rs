@@ -56,7 +56,7 @@ pub enum Milestone {
 
 impl Milestone {
     /// The kind by which this event's log lines are rate-limited; `None` unless normal load can cause many per second.
-    pub fn kind_if_frequent(&self) -> Option<&'static str> {
+    pub(crate) fn kind_if_frequent(&self) -> Option<&'static str> {
         match self {
             Milestone::TookSnapshot { .. } => Some("took-snapshot"),
             Milestone::SendsSnapshot { .. } => Some("sends-snapshot"),
