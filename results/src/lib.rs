@@ -12,6 +12,7 @@ pub mod export;
 #[doc(hidden)]
 pub mod hunt;
 mod layout;
+mod old_formats;
 pub mod report;
 mod serve;
 mod setup;

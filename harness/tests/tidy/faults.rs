@@ -48,7 +48,7 @@ const MESSAGES: [&str; 13] = [
 /// The places that may search a message, each with the text that it searches for.
 const SEARCHES: [(&str, &str); 8] = [
     // The frozen parser for the sentences and notes of old runs.
-    ("results::report::plain_sentence", ""),
+    ("results::old_formats", ""),
     // The table for old journals.
     ("::journal::fault_names", ""),
     // The errors of clients, which come from other systems and tools.

@@ -168,7 +168,7 @@ async fn mistakes_in_an_item_are_explained() {
         ("power:tron@all", "there is no power failure `tron`, did you mean `torn`?"),
         ("clock:hour@n1+n9", "there is no node n9"),
         ("clock:huor@one", "there is no skew `huor`, did you mean `hour`?"),
-        ("packets:delay=100", "unit"),
+        ("packets:delay=100", "a time is written as"),
         ("packets:loss@n1>n1", "no packets travel from n1 to n1"),
         ("partition:halves@one", "halves cannot be applied to n"),
         ("partition:bridge@n1+n2", "bridge cannot be applied to n1+n2"),
@@ -206,7 +206,9 @@ async fn every_nemesis_takes_nodes() {
         Ok(Some(Package::new(Own, setting.interval, Box::new(|_| Default::default()))))
     });
     let known = [registry::BUILT_IN, &[own]].concat();
-    for entry in known.iter().filter(|entry| !["none", "regions"].contains(&entry.name)) {
+    // The last three need a target that describes them, and `call` takes a pattern of calls.
+    let others = ["none", "regions", "call", "maintenance", "upgrade", "restore"];
+    for entry in known.iter().filter(|entry| !others.contains(&entry.name)) {
         let plan = plan(&format!("{}@n2", entry.name), &known).await.unwrap();
         assert!(
             plan.nodes.contains(&"n2".to_owned()) && plan.what.contains("n2"),

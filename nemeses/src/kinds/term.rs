@@ -129,7 +129,9 @@ mod tests {
         assert_eq!(both("one").unwrap(), (None, Some("one".into())));
         assert_eq!(both("500ms").unwrap(), (half_a_second, None));
         assert_eq!(both("500ms@n1+n2").unwrap(), (half_a_second, Some("n1+n2".into())));
-        for (text, part) in [("5@one", "no unit"), ("xs@one", "not a number"), ("11s@one", "at most 10 s")] {
+        for (text, part) in
+            [("5@one", "a time is written as"), ("xs@one", "not \"xs\""), ("11s@one", "at most 10 s")]
+        {
             let error = format!("{:#}", parse(text).unwrap_err());
             assert!(error.contains(part), "{text}: {error}");
         }

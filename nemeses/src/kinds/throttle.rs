@@ -240,6 +240,6 @@ mod tests {
             error(Lack::Time, "halt"),
             "there is no amount `halt`, did you mean `half`? There are: half, slow, crawl, or 15%"
         );
-        assert!(error(Lack::Memory, "8").contains("no unit"), "{}", error(Lack::Memory, "8"));
+        assert!(error(Lack::Memory, "8").contains("a size is written as"), "{}", error(Lack::Memory, "8"));
     }
 }

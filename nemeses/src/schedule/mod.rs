@@ -162,7 +162,7 @@ impl fmt::Display for CannotRun {
 
 impl Schedule {
     /// Parses a list such as `partition:halves,kill,pause:one`. `known` holds the nemeses of
-    /// [`registry::BUILT_IN`](crate::registry::BUILT_IN) and any custom ones. Each fault is injected and healed indefinitely, at
+    /// [`BUILT_IN`](crate::registry::BUILT_IN) and any custom ones. Each fault is injected and healed indefinitely, at
     /// random intervals. `none` means no fault, and `swarm` a subset of all faults that the seed chooses.
     ///
     /// # Errors

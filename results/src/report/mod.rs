@@ -20,7 +20,6 @@ mod lost_data;
 mod meta;
 pub(crate) mod nodes;
 mod ops;
-mod plain_sentence;
 pub(crate) mod rules;
 mod score;
 mod sections;

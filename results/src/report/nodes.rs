@@ -7,7 +7,7 @@ use squall_history::sentence::{Part, Sentences};
 use squall_history::text::list;
 use squall_history::{Anomaly, History, OpRef, Type, Value, Verdict, node_names};
 
-use super::plain_sentence::parse_sentence;
+use crate::old_formats::parse_sentence;
 use crate::stats::operations::client_operations;
 use crate::{RunConfig, RunData};
 

@@ -304,7 +304,7 @@ mod tests {
         let ops = Ops::of(&history);
         let anomaly = &Anomaly::new("G2", sentence, []);
         let mut sentences = Sentences::default();
-        sentences.insert(crate::report::plain_sentence::parse_sentence(sentence));
+        sentences.insert(crate::old_formats::parse_sentence(sentence));
         let sentences = &sentences;
         let found = Found {
             calls: crate::CallStory::default(),

@@ -191,12 +191,6 @@ impl RunConfig {
         self
     }
 
-    /// Earlier versions recorded a cut-off only as one of these notes. The texts are part of their file format.
-    fn has_cut_off_note(&self) -> bool {
-        const STARTS: [&str; 2] = ["The run was interrupted", "The run was cut short"];
-        self.notes.iter().any(|note| STARTS.iter().any(|start| note.starts_with(start)))
-    }
-
     /// Why the run could not start; `None` unless it was refused.
     pub fn refused(&self) -> Option<&str> {
         self.extra.get(REFUSED).and_then(toml::Value::as_str)

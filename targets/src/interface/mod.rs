@@ -178,8 +178,9 @@ pub trait Target: Send + Sync {
     /// An unconnected client prototype for one of the [`op_sets`](Target::op_sets).
     fn client(&self, op_set: &str) -> anyhow::Result<Box<dyn Client>>;
 
-    /// Like `client`, for the run of this name. On a cluster that outlives runs, clients include the name in their keys,
-    /// so that a run does not read the data of an earlier one. A client may write `<logs>/<node>/client-<number>.log`.
+    /// Like `client`, for the run of this name. On a cluster that outlives runs, clients include the name in their
+    /// keys, so that a run does not read the data of an earlier one. A client may write its own log, as
+    /// `<logs>/<node>/client-<number>.log`.
     fn client_of_run(&self, op_set: &str, _run: &str, _logs: &Path) -> anyhow::Result<Box<dyn Client>> {
         self.client(op_set)
     }

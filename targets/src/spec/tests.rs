@@ -37,7 +37,7 @@ fn mistakes_are_reported_with_their_position() {
     assert!(driver("\"etc\"").contains("did you mean `etcd`?"));
     assert!(driver("\"etcd\"\nargv = [\"a\"]").contains("no argv"));
     assert!(error(&format!("options = {{ ip = \"a\" }}\n{process}")).contains("{ip} is taken"));
-    assert!(error(&format!("{process}[ready]\ntcp = 1\nwithin = \"soon\"")).contains("90s or 2m"));
+    assert!(error(&format!("{process}[ready]\ntcp = 1\nwithin = \"soon\"")).contains("30s or 1m30s"));
     assert!(error(&format!("{process}[settled]\nprimaries = 1")).contains("needs [primaries]"));
     assert!(error(&format!("{process}[files]\na.conf = \"x\"")).contains("in quotes"));
     for table in ["promises.m", "promises.set.m"] {

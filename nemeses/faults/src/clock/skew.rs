@@ -212,7 +212,7 @@ mod tests {
         for (text, part) in [
             ("offset", "expected NAME=VALUE"),
             ("ofset=5s", "did you mean `offset`?"),
-            ("offset=5", "no unit: ns, us, ms, s, m, h"),
+            ("offset=5", "a time is written as"),
             ("offset=0s", "changes nothing"),
             ("offset=999999h", ""),
             ("offset=9999999h", "more than 200 years"),

@@ -118,7 +118,7 @@ mod tests {
         for (text, part) in [
             ("prot=5", "did you mean `port`?"),
             ("port=70000", "70000 is not a valid port"),
-            ("flap=5", "no unit"),
+            ("flap=5", "a time is written as"),
             ("flap=1ms", "shorter than 10 ms"),
         ] {
             let error = format!("{:#}", text.parse::<CutOptions>().unwrap_err());

@@ -1,7 +1,17 @@
-//! Parses anomaly sentences that are stored as plain text, without structured parts.
+//! Reads the facts that older runs and hunts hold only as text: the parts of sentences, and the note of a cut-off.
 
 use squall_history::Value;
 use squall_history::sentence::{Mark, Meaning, Part, Sentence};
+
+use crate::RunConfig;
+
+impl RunConfig {
+    /// Earlier versions recorded a cut-off only as one of these notes. The texts are part of their file format.
+    pub(crate) fn has_cut_off_note(&self) -> bool {
+        const STARTS: [&str; 2] = ["The run was interrupted", "The run was cut short"];
+        self.notes.iter().any(|note| STARTS.iter().any(|start| note.starts_with(start)))
+    }
+}
 
 /// Parses a plain-text sentence into its parts, for verdicts from earlier versions and from other crates' checkers.
 ///
@@ -96,7 +106,6 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::RunConfig;
 
     fn config() -> RunConfig {
         let nodes = ["n1", "n2", "n3"].map(String::from).into();
