@@ -6,7 +6,7 @@ use std::panic::Location;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use squall_checkers::history::{Obligation, Subject};
+use squall_checkers::history::{Obligation, RuleTotals, Subject};
 use squall_checkers::{History, Type, Valid, history};
 use squall_testkit::retry;
 
@@ -109,7 +109,7 @@ impl Folder {
                 break;
             }
             let why =
-                if is_starved { Some("too few operations for a verdict".to_owned()) } else { lack(&said) };
+                if is_starved { Some("too little happened for a verdict".to_owned()) } else { lack(&said) };
             let Some(why) = why else { break };
             retry(format_args!("{why} (exit code {} at {})", said.code, Location::caller()));
             println!("this run is repeated: {said:#?}");
@@ -168,11 +168,16 @@ fn is_starved(run: &RunDir) -> bool {
     for op in data.history.iter().filter(|op| op.is_client()) {
         *oks.entry(op.f()).or_default() += usize::from(op.kind() == Type::Ok);
     }
-    oks.values().sum::<usize>() < OKS_MIN
+    // A run that rules judge needs no operations.
+    let has_too_few = oks.values().sum::<usize>() < OKS_MIN && RuleTotals::in_verdict(&verdict).is_empty();
+    // More time does not bring an event that the system never has. Such a test says itself what it waits for.
+    let schedule: toml::Table = data.config.schedule.parse().unwrap_or_default();
+    let mut steps = schedule.get("step").and_then(toml::Value::as_array).into_iter().flatten();
+    let awaits_event = steps.any(|step| step.get("when").is_some());
+    has_too_few
         || oks.values().any(|&oks| oks == 0)
-        || [Subject::Fault, Subject::Action]
-            .into_iter()
-            .any(|subject| Obligation::is_lacking(&verdict, subject))
+        || Obligation::is_lacking(&verdict, Subject::Action)
+        || Obligation::is_lacking(&verdict, Subject::Fault) && !awaits_event
 }
 
 /// Whether a fault has taken effect after a successful write or, in a run without faults, enough has succeeded.
