@@ -1,6 +1,6 @@
 //! Finds secrets in a text, in all their spellings.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::ops::Range;
 
 use aho_corasick::AhoCorasick;
@@ -37,6 +37,8 @@ pub(crate) struct Secrets {
     reaches: Vec<Reach>,
     /// The values that are hidden anywhere.
     values: Vec<String>,
+    /// Their shortest parts. Logs have many ellipses, and few of them stand beside such a part.
+    parts: HashSet<[u8; PART_MIN]>,
 }
 
 impl Secrets {
@@ -49,7 +51,9 @@ impl Secrets {
             }
         }
         let anywhere = values.iter().filter(|(_, reach)| *reach == Reach::Anywhere);
+        let windows = anywhere.clone().flat_map(|(value, _)| value.as_bytes().windows(PART_MIN));
         Ok(Secrets {
+            parts: windows.filter_map(<[u8]>::first_chunk).copied().collect(),
             spellings: Some(AhoCorasick::new(reaches.keys())?),
             reaches: reaches.into_values().collect(),
             values: anywhere.map(|(value, _)| (*value).to_owned()).collect(),
@@ -131,6 +135,13 @@ impl Secrets {
     /// Finds the start of a secret before the mark of a cut, and the end of one after it.
     fn find_parts(&self, text: &[u8], mark: Range<usize>, found: &mut Vec<Range<usize>>) {
         let (before, after) = (&text[..mark.start], &text[mark.end..]);
+        if ![before.last_chunk(), after.first_chunk()]
+            .into_iter()
+            .flatten()
+            .any(|part| self.parts.contains(part))
+        {
+            return;
+        }
         for value in self.values.iter().map(String::as_bytes) {
             let lengths = (PART_MIN..value.len()).rev();
             let head = lengths.clone().find(|&length| before.ends_with(&value[..length]));
