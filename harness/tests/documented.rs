@@ -31,8 +31,7 @@ fn members<N: squall_nemeses::Nemesis, T: squall_targets::Target, C: squall_chec
     let _ = squall::Squall::new().run(["-t", "etcd"]);
     let _ = (N::effects, squall_nemeses::Effects::RESTARTS, T::eventually_within, C::properties);
     let _ = (squall_results::Run::points, squall_checkers::history::Properties::default);
-    let _ = squall_checkers::Linearizable::new("register", squall_checkers::model::Register::default())
-        .independent();
+    let _ = squall_checkers::Linearizable::new("register", squall_checkers::model::Register).independent();
     let _ = workload.repeating(|| squall_workloads::generator::forever(squall_checkers::Op::new("read")));
 }
 

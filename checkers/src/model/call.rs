@@ -46,7 +46,7 @@ impl RawCall<'_> {
     }
 
     /// Converts to an owned [`Call`].
-    pub(crate) fn to_call(&self) -> Call {
+    pub(crate) fn to_call(self) -> Call {
         let outcome = match self.outcome {
             Outcome::Ok(value) => Outcome::Ok(value.to_value()),
             Outcome::Fail(error) => Outcome::Fail(error.map(str::to_owned)),

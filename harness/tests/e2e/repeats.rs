@@ -174,10 +174,10 @@ fn is_starved(run: &RunDir) -> bool {
     let schedule: toml::Table = data.config.schedule.parse().unwrap_or_default();
     let mut steps = schedule.get("step").and_then(toml::Value::as_array).into_iter().flatten();
     let awaits_event = steps.any(|step| step.get("when").is_some());
-    has_too_few
-        || oks.values().any(|&oks| oks == 0)
-        || Obligation::is_lacking(&verdict, Subject::Action)
-        || Obligation::is_lacking(&verdict, Subject::Fault) && !awaits_event
+    if Obligation::is_lacking(&verdict, Subject::Fault) {
+        return !awaits_event;
+    }
+    has_too_few || oks.values().any(|&oks| oks == 0) || Obligation::is_lacking(&verdict, Subject::Action)
 }
 
 /// Whether a fault has taken effect after a successful write or, in a run without faults, enough has succeeded.
