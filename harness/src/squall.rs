@@ -8,7 +8,7 @@ use squall_checkers::registry as checkers;
 pub use squall_checkers::registry::CheckerEntry;
 use squall_nemeses::registry as nemeses;
 pub use squall_nemeses::registry::Entry as NemesisEntry;
-use squall_nemeses::{NodeNames, Schedule, Setting};
+use squall_nemeses::{Schedule, Setting};
 use squall_results::RunConfig;
 use squall_targets::Target;
 use squall_targets::systems::file::{FileTarget, file_of};
@@ -149,9 +149,8 @@ impl Squall {
 
     /// Whether the schedule of a stored run aims faults at whichever node leads.
     pub(crate) fn follows_leader(&self, run: &RunConfig) -> bool {
-        let setting = Setting::of(None, run.nodes.len(), Duration::from_secs(1));
-        let schedule =
-            NodeNames::new(run.nodes.clone()).scope(|| self.schedule_of_file("", &run.schedule, &setting));
+        let setting = Setting::named(None, run.nodes.clone(), Duration::from_secs(1));
+        let schedule = self.schedule_of_file("", &run.schedule, &setting);
         schedule.is_ok_and(|schedule| schedule.follows_leader())
     }
 

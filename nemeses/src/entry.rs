@@ -4,17 +4,23 @@ use std::time::Duration;
 
 use anyhow::Result;
 use rand_chacha::ChaCha8Rng;
-use serde_json::Value;
+
 use squall_history::Effects;
 use squall_targets::Target;
 
 pub use crate::faults::settings::Named;
-use crate::injection::{Injection, nothing};
+use crate::injection::Injection;
 use crate::nemesis::Nemesis;
-use crate::nodes::NodeChoice;
+use crate::nodes::{Exchange, NodeChoice, NodeNames};
 
-/// Chooses the value of an injecting operation, which holds the fault's settings and nodes.
-pub type Draw = Box<dyn Fn(&mut ChaCha8Rng) -> Value + Send + Sync>;
+/// Chooses the settings and the nodes of an injection.
+pub type Draw = Box<dyn Fn(&mut ChaCha8Rng) -> Injection + Send + Sync>;
+
+/// Builds a package for the settings and the nodes of a fault. Returns `None` if no fault is to be injected.
+pub(crate) type Build = fn(&Injection, &Setting) -> Result<Option<Package>>;
+
+/// The injection of a fault whose settings name nodes, with two nodes swapped.
+pub(crate) type Exchanged = Box<dyn Fn(&Exchange) -> Injection + Send + Sync>;
 
 /// A nemesis that can be selected with `-n`.
 #[derive(Clone, Copy, Debug)]
@@ -33,36 +39,45 @@ pub struct Entry {
     pub mechanism: &'static str,
     /// How the fault is healed.
     pub heals: &'static str,
-    /// Builds the package from the text after the colon. Returns `None` if no fault is to be injected.
-    pub build: fn(Option<&str>, &Setting) -> Result<Option<Package>>,
+    /// Builds its package.
+    pub build: Build,
 }
 
 impl Entry {
     /// A custom nemesis that takes no parameter.
-    pub const fn new(
-        name: &'static str,
-        about: &'static str,
-        build: fn(Option<&str>, &Setting) -> Result<Option<Package>>,
-    ) -> Entry {
-        let (receipt, mechanism, heals) = ("what it measures", "its own", "its own way");
-        Entry { name, about, ops: ("", ""), parameters: &[], receipt, mechanism, heals, build }
+    pub const fn new(name: &'static str, about: &'static str, build: Build) -> Entry {
+        Entry {
+            name,
+            about,
+            ops: ("", ""),
+            parameters: &[],
+            receipt: "what it measures",
+            mechanism: "its own",
+            heals: "its own way",
+            build,
+        }
     }
 
-    /// Builds the package from the text after the name. A nemesis without parameters still accepts a choice of nodes,
-    /// which becomes the value of its injections.
-    pub(crate) fn package(&self, parameter: Option<&str>, setting: &Setting) -> Result<Option<Package>> {
-        let Some(nodes) = parameter.filter(|_| self.parameters.is_empty()) else {
-            return (self.build)(parameter, setting);
-        };
-        let package = (self.build)(None, setting)?;
-        let draw = self::nodes(Some(nodes), &[], setting)?;
+    /// Builds the package for a fault. A nemesis without parameters still accepts a choice of nodes.
+    pub(crate) fn package(&self, asked: &Injection, setting: &Setting) -> Result<Option<Package>> {
+        if asked.is_open() || !self.parameters.is_empty() {
+            return (self.build)(asked, setting);
+        }
+        let package = (self.build)(&Injection::default(), setting)?;
+        let draw = nodes(asked, &[], setting)?;
         Ok(package.map(|package| Package { draw, ..package }))
+    }
+
+    /// The package that chooses all settings and nodes itself. `None` if it injects no fault, or does not suit the
+    /// setting.
+    pub(crate) fn open_package(&self, setting: &Setting) -> Option<Package> {
+        (self.build)(&Injection::default(), setting).ok()?
     }
 
     /// The nemesis without settings, as built for a target that has every capability. `None` if it injects no fault.
     #[doc(hidden)]
     pub fn nemesis(&self) -> Option<Box<dyn Nemesis>> {
-        Some((self.build)(None, &Setting::of(None, 5, Duration::from_secs(1))).ok()??.nemesis)
+        Some(self.open_package(&Setting::of(None, 5, Duration::from_secs(1)))?.nemesis)
     }
 
     /// The effects that the nemesis declares.
@@ -74,7 +89,7 @@ impl Entry {
     #[doc(hidden)]
     pub fn needs_stack(&self) -> bool {
         let variants = self.nemesis().map(|nemesis| nemesis.variants());
-        variants.is_some_and(|it| it.settings.is_empty() && !it.stack_settings.is_empty())
+        variants.is_some_and(|variants| variants.settings.is_empty() && !variants.stack_settings.is_empty())
     }
 
     /// The entry's row in a Markdown table of faults, without a trailing newline: name, mechanism, receipt, healing.
@@ -91,20 +106,24 @@ pub struct Package {
     pub nemesis: Box<dyn Nemesis>,
     /// The mean time between two operations of the nemesis, if the schedule gives no times.
     pub interval: Duration,
-    /// Draws the value of an injection. The value carries the whole parameter, because a run has only one nemesis per
-    /// kind of fault, even if the schedule uses that kind with several parameters.
+    /// Draws an injection. It carries all settings, because a run has only one nemesis per kind of fault, even if the
+    /// schedule uses that kind with several settings.
     pub draw: Draw,
     /// Whether the fault lasts for the whole run, if the schedule gives no times.
     pub lasts: bool,
     /// The kinds of node faults that must be prepared on the nodes before the target starts.
     pub prepare: &'static [&'static str],
+    /// Takes the place of `draw` where two nodes are swapped. Only settings that name nodes need it.
+    pub(crate) exchanged: Option<Exchanged>,
 }
 
-/// The cluster size and the target's capabilities, for which packages are built.
-#[derive(Clone, Copy, Debug)]
+/// The cluster and the target's capabilities, for which packages are built.
+#[derive(Clone, Debug)]
 pub struct Setting {
-    /// How many nodes there are.
+    /// The number of nodes on which faults act.
     pub nodes: usize,
+    /// The names of all nodes, in order, including the spared ones. Without any, the nodes are `n1`, `n2` and so on.
+    pub names: Vec<String>,
     /// Whether the target can report its leaders.
     pub primaries: bool,
     /// Whether the target's nodes can be removed and added.
@@ -120,57 +139,65 @@ pub struct Setting {
 impl Setting {
     /// The capabilities of `target` on `nodes` nodes. Without a target, every capability is assumed.
     pub fn of(target: Option<&dyn Target>, nodes: usize, interval: Duration) -> Setting {
-        let can = |able: fn(&dyn Target) -> bool| target.is_none_or(able);
         Setting {
             nodes: nodes.saturating_sub(target.map_or(0, Target::spared_nodes)),
-            primaries: can(|target| target.primaries().is_some()),
-            membership: can(|target| target.membership().is_some() || target.roster().is_some()),
-            transfer: can(|target| target.transfer().is_some()),
-            flags: can(|target| target.flags().is_some()),
+            names: Vec::new(),
+            primaries: target.is_none_or(|target| target.primaries().is_some()),
+            membership: target
+                .is_none_or(|target| target.membership().is_some() || target.roster().is_some()),
+            transfer: target.is_none_or(|target| target.transfer().is_some()),
+            flags: target.is_none_or(|target| target.flags().is_some()),
             interval,
         }
+    }
+
+    /// Like `of`, on the nodes with these names.
+    pub fn named(target: Option<&dyn Target>, names: Vec<String>, interval: Duration) -> Setting {
+        let setting = Setting::of(target, names.len(), interval);
+        Setting { names, ..setting }
+    }
+
+    pub(crate) fn node_names(&self) -> NodeNames {
+        NodeNames::new(self.names.clone(), self.nodes)
     }
 }
 
 impl Package {
-    /// A package that alternates between injecting a value from `draw` and healing.
+    /// A package that alternates between an injection from `draw` and healing.
     pub fn new(nemesis: impl Nemesis + 'static, interval: Duration, draw: Draw) -> Package {
         let name = nemesis.fault().to_owned();
-        Package { name, nemesis: Box::new(nemesis), interval, draw, lasts: false, prepare: &[] }
+        Package {
+            name,
+            nemesis: Box::new(nemesis),
+            interval,
+            draw,
+            lasts: false,
+            prepare: &[],
+            exchanged: None,
+        }
     }
 }
 
-/// A [`Draw`] that always returns `value`. Null lets the nemesis choose.
-pub(crate) fn constant(value: impl Into<Value>) -> Draw {
-    let value = value.into();
-    Box::new(move |_| value.clone())
+/// A [`Draw`] that always returns this injection.
+pub(crate) fn constant(injection: Injection) -> Draw {
+    Box::new(move |_| injection.clone())
 }
 
-/// Always draws `given` if it is set, and a random value otherwise.
-pub(crate) fn given_or<T: ToString + 'static>(
-    given: Option<impl ToString>,
+/// Always draws `given`, or else, if that leaves everything open, random settings.
+pub(crate) fn given_or<T: Into<String> + 'static>(
+    given: Injection,
     random: impl Fn(&mut ChaCha8Rng) -> T + Send + Sync + 'static,
 ) -> Draw {
-    match given {
-        Some(given) => constant(given.to_string()),
-        None => Box::new(move |rng| Value::from(random(rng).to_string())),
-    }
+    if given.is_open() { Box::new(move |rng| Injection::with_settings(random(rng))) } else { constant(given) }
 }
 
-/// Draws the nodes for a nemesis that has no other parameter: the nodes that `text` selects, or else a random choice
-/// from `among`.
-pub(crate) fn nodes(text: Option<&str>, among: &'static [NodeChoice], setting: &Setting) -> Result<Draw> {
+/// Draws the nodes for a nemesis that has no settings: those that were `asked` for, or else a random choice from
+/// `among`.
+pub(crate) fn nodes(asked: &Injection, among: &'static [NodeChoice], setting: &Setting) -> Result<Draw> {
     let Setting { nodes, primaries, .. } = *setting;
-    let given = Injection::checked(text, nodes, nothing)?.nodes;
-    Ok(given_or(given, move |rng| NodeChoice::random(among, nodes, primaries, rng)))
-}
-
-/// Splits `partition:{n1|n2,n3},kill` into items. Commas within braces list a partition's nodes and do not split.
-pub fn items(list: &str) -> impl Iterator<Item = &str> {
-    let mut depth = 0;
-    let outside = move |c: char| {
-        depth += i32::from(c == '{') - i32::from(c == '}');
-        c == ',' && depth == 0
-    };
-    list.split(outside).map(str::trim)
+    let given = asked.parse_nodes(&setting.node_names())?.injection;
+    Ok(match given.nodes() {
+        Some(given) => constant(Injection::of_nodes(given.clone())),
+        None => Box::new(move |rng| Injection::of_nodes(NodeChoice::random(among, nodes, primaries, rng))),
+    })
 }

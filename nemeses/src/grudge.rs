@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::str::FromStr;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use rand::seq::IndexedRandom as _;
@@ -12,8 +11,8 @@ use serde::{Deserialize, Serialize};
 use squall_history::node_names::{FEW, order};
 
 use crate::nodes::{
-    NodeChoice, expanded, known, live_or_any, majority, name_of, names, others, parse_list, random_minority,
-    sample, shuffled, unknown, with_remark,
+    Exchange, NodeChoice, NodeNames, known, live_or_any, majority, name_of, others, random_minority, sample,
+    shuffled, with_remark,
 };
 use crate::words;
 
@@ -42,7 +41,7 @@ impl Grudge {
         let mut grudge = Grudge::default();
         for (i, a) in nodes.iter().enumerate() {
             for (j, b) in nodes.iter().enumerate() {
-                if i != j && !links.contains(&(i.min(j), i.max(j))) {
+                if i != j && !links.contains(&link(i, j)) {
                     grudge.deafen([a], [b]);
                 }
             }
@@ -106,40 +105,70 @@ impl Grudge {
                 None => groups.push(vec![node]),
             }
         }
-        let placed =
-            || groups.iter().enumerate().flat_map(|(at, group)| group.iter().map(move |node| (at, node)));
-        let splits = placed().all(|(here, a)| placed().all(|(there, b)| self.cuts(a, b) == (here != there)));
+        for (here, group) in groups.iter().enumerate() {
+            for (there, other) in groups.iter().enumerate() {
+                if !group.iter().all(|a| other.iter().all(|b| self.cuts(a, b) == (here != there))) {
+                    return None;
+                }
+            }
+        }
         groups.sort_by_key(|group| (group.len(), order(group[0])));
-        splits.then_some(groups)
+        Some(groups)
     }
-}
 
-impl FromStr for Grudge {
-    type Err = anyhow::Error;
+    /// The receivers that drop the packets of each set of senders.
+    fn by_senders(&self) -> BTreeMap<&BTreeSet<String>, Vec<&str>> {
+        let mut receivers: BTreeMap<_, Vec<&str>> = BTreeMap::new();
+        for (to, froms) in &self.0 {
+            receivers.entry(froms).or_default().push(to);
+        }
+        receivers
+    }
 
-    fn from_str(text: &str) -> Result<Grudge> {
+    /// The grudge with two nodes swapped.
+    pub(crate) fn exchanged(&self, exchange: &Exchange) -> Grudge {
+        let mut grudge = Grudge::default();
+        for (to, froms) in &self.0 {
+            grudge.deafen([&exchange.node(to)], &exchange.nodes(froms));
+        }
+        grudge
+    }
+
+    /// The text from which [`parse`](Grudge::parse) makes this grudge.
+    pub(crate) fn written(&self) -> String {
+        if let Some(groups) = self.groups() {
+            let groups: Vec<String> = groups.iter().map(|group| group.join(",")).collect();
+            return format!("{{{}}}", groups.join("|"));
+        }
+        let mut directions = Vec::new();
+        for (senders, receivers) in self.by_senders() {
+            let senders: Vec<&str> = senders.iter().map(String::as_str).collect();
+            directions.push(format!("{}>{}", senders.join(","), receivers.join(",")));
+        }
+        format!("{{{}}}", directions.join(";"))
+    }
+
+    fn parse(text: &str, names: &NodeNames) -> Result<Grudge> {
         let inner = text.strip_prefix('{').and_then(|text| text.strip_suffix('}'));
         let inner = inner.with_context(|| format!("{text}: expected {{n1|n2,n3}} or {{n1>n2}}"))?;
-        let names = |list: &str| -> Result<Vec<String>> {
-            let names: Vec<String> = list.split([',', '+']).flat_map(|name| expanded(name.trim())).collect();
-            ensure!(names.iter().all(|name| !name.is_empty()), "{text}: a node without a name");
-            Ok(names)
-        };
         if !inner.contains('>') {
-            return Ok(Grudge::split(&inner.split('|').map(names).collect::<Result<Vec<_>>>()?));
+            let groups = inner.split('|').map(|group| listed(group, text, names));
+            return Ok(Grudge::split(&groups.collect::<Result<Vec<_>>>()?));
         }
         let mut grudge = Grudge::default();
         for direction in inner.split(';') {
             let (senders, receivers, both) = match (direction.split_once("<>"), direction.split_once('>')) {
-                (Some((a, b)), _) => (names(a)?, names(b)?, true),
-                (None, Some((from, to))) => (names(from)?, names(to)?, false),
+                (Some((a, b)), _) => (a, b, true),
+                (None, Some((from, to))) => (from, to, false),
                 (None, None) => bail!("{direction}: expected n1>n2 or n1<>n2"),
             };
+            let senders = listed(senders, text, names)?;
+            let receivers = listed(receivers, text, names)?;
             if senders == receivers && senders.len() > 1 {
                 // `api<>api` cuts the replicas off from each other.
-                senders
-                    .iter()
-                    .for_each(|node| grudge.deafen([node], &others(std::slice::from_ref(node), &senders)));
+                for node in &senders {
+                    grudge.deafen([node], &others(std::slice::from_ref(node), &senders));
+                }
                 continue;
             }
             grudge.deafen(&receivers, &senders);
@@ -149,6 +178,13 @@ impl FromStr for Grudge {
         }
         Ok(grudge)
     }
+}
+
+/// The nodes of one list in the text of a grudge.
+fn listed(list: &str, grudge: &str, names: &NodeNames) -> Result<Vec<String>> {
+    let nodes: Vec<String> = list.split([',', '+']).flat_map(|word| names.expanded(word.trim())).collect();
+    ensure!(nodes.iter().all(|name| !name.is_empty()), "{grudge}: a node without a name");
+    Ok(nodes)
 }
 
 impl fmt::Display for Grudge {
@@ -161,11 +197,8 @@ impl fmt::Display for Grudge {
             return f.write_str(&first_of(groups, "groups").join(" | "));
         }
         // Receivers that drop the packets of the same senders are listed together.
-        let mut phrases: BTreeMap<&BTreeSet<String>, Vec<&str>> = BTreeMap::new();
-        for (to, froms) in &self.0 {
-            phrases.entry(froms).or_default().push(to);
-        }
-        let mut phrases: Vec<String> = phrases
+        let mut phrases: Vec<String> = self
+            .by_senders()
             .into_iter()
             .map(|(froms, tos)| format!("{} cannot hear {}", words::set(tos), words::set(froms)))
             .collect();
@@ -238,6 +271,24 @@ const NAMED: [Shape; 8] = [
 ];
 
 impl Shape {
+    pub(crate) fn parse(text: &str, names: &NodeNames) -> Result<Shape> {
+        if let Some(index) = SHAPES.iter().position(|(name, _)| *name == text) {
+            return Ok(NAMED[index].clone());
+        }
+        if text.starts_with('{') {
+            return Ok(Shape::Given { text: text.to_owned(), grudge: Grudge::parse(text, names)? });
+        }
+        if text.contains(['>', '|']) {
+            let grudge = Grudge::parse(&format!("{{{text}}}"), names)?;
+            return Ok(Shape::Given { text: text.to_owned(), grudge });
+        }
+        let list = NodeChoice::from(text);
+        match list.expanded(names) {
+            NodeChoice::Nodes(nodes) if list.may_be_in(names) => Ok(Shape::Nodes(nodes)),
+            _ => Err(names.unknown("shape of a partition", text, &SHAPES)),
+        }
+    }
+
     /// Draws a grudge of this shape, and returns it with a description.
     ///
     /// # Errors
@@ -260,14 +311,15 @@ impl Shape {
         primaries: &[String],
         rng: &mut ChaCha8Rng,
     ) -> Result<(Grudge, String)> {
-        let (n, least) = (names.len(), self.nodes_min());
+        let n = names.len();
+        let least = self.nodes_min();
         ensure!(n >= least, "{self} needs {least} nodes, and there are {n}");
         let (live, none_live) = live_or_any(live, names);
-        let split = |side: &[String]| Grudge::split(&[side.to_vec(), others(side, names)]);
+
         let (grudge, remark) = match self {
-            Shape::Halves => (split(&sample(names, n / 2, rng)), None),
-            Shape::One => (split(&sample(live, 1, rng)), none_live),
-            Shape::Minority => (split(&sample(live, random_minority(n, rng), rng)), none_live),
+            Shape::Halves => (apart(&sample(names, n / 2, rng), names), None),
+            Shape::One => (apart(&sample(live, 1, rng), names), none_live),
+            Shape::Minority => (apart(&sample(live, random_minority(n, rng), rng), names), none_live),
             Shape::Isolate => (alone(names, names), None),
             Shape::MajoritiesRing => return Ok(majorities_ring(&shuffled(names, rng))),
             Shape::Bridge | Shape::OneWay => {
@@ -281,10 +333,10 @@ impl Shape {
                 return Ok(one_way(part, rest, rng));
             }
             Shape::Primaries if primaries.is_empty() => {
-                (split(&sample(live, 1, rng)), none_live.or(Some("no primary known, a random node")))
+                (apart(&sample(live, 1, rng), names), none_live.or(Some("no primary known, a random node")))
             }
             Shape::Primaries => (alone(primaries, names), None),
-            Shape::Nodes(nodes) => (split(&known(nodes, names)?), None),
+            Shape::Nodes(nodes) => (apart(&known(nodes, names)?, names), None),
             Shape::Given { grudge, .. } => {
                 let grudge = grudge.resolved(names)?;
                 ensure!(grudge.pairs().all(|(from, to)| from != to), "{self} cuts a node off from itself");
@@ -322,14 +374,19 @@ impl Shape {
         Ok((grudge, what))
     }
 
-    /// Checks that a partition cuts at least one link in a cluster of `n` nodes.
-    pub(crate) fn check(shape: Option<&Shape>, around: Option<&NodeChoice>, n: usize) -> Result<()> {
-        let (names, rng) = (names(n), &mut ChaCha8Rng::seed_from_u64(0));
+    /// Checks that a partition cuts at least one link in this cluster.
+    pub(crate) fn check(shape: Option<&Shape>, around: Option<&NodeChoice>, names: &NodeNames) -> Result<()> {
+        let named = match shape {
+            Some(Shape::Nodes(nodes)) => nodes.clone(),
+            Some(Shape::Given { grudge, .. }) => grudge.nodes().into_iter().map(str::to_owned).collect(),
+            _ => Vec::new(),
+        };
+        let rng = &mut ChaCha8Rng::seed_from_u64(0);
+        names.known(&named)?;
+        let names = names.exposed();
         match (shape, around) {
-            (_, Some(nodes)) => {
-                Shape::around(shape, &nodes.choose(&names, &[], rng)?.0, &names, rng).map(drop)
-            }
-            (Some(shape), None) => shape.draw(&names, &[], rng).map(drop),
+            (_, Some(nodes)) => Shape::around(shape, &nodes.choose(names, &[], rng)?.0, names, rng).map(drop),
+            (Some(shape), None) => shape.draw(names, &[], rng).map(drop),
             (None, None) => Ok(()),
         }
     }
@@ -363,15 +420,15 @@ fn majorities_ring(nodes: &[String]) -> (Grudge, String) {
     let n = nodes.len();
     let degree = majority(n) - 1;
     let mut links = BTreeSet::new();
-    let mut link = |a: usize, b: usize| links.insert((a.min(b % n), a.max(b % n)));
+
     for i in 0..n {
         for distance in 1..=degree / 2 {
-            link(i, i + distance);
+            links.insert(link(i, (i + distance) % n));
         }
     }
     if degree % 2 == 1 {
         for i in 0..n.div_ceil(2) {
-            link(i, i + n / 2);
+            links.insert(link(i, (i + n / 2) % n));
         }
     }
     let sees = majority(n);
@@ -382,6 +439,11 @@ fn majorities_ring(nodes: &[String]) -> (Grudge, String) {
     };
     let what = format!("majorities ring {ring}, each sees {sees} of {n}");
     (Grudge::linked(nodes, &links), what)
+}
+
+/// The link between the nodes with these indices.
+fn link(a: usize, b: usize) -> (usize, usize) {
+    (a.min(b), a.max(b))
 }
 
 /// Splits `rest` into two halves, which both stay connected to `middle`.
@@ -402,31 +464,16 @@ fn one_way(part: &[String], rest: &[String], rng: &mut ChaCha8Rng) -> (Grudge, S
     (grudge, what)
 }
 
+/// Cuts `side` off from the other nodes.
+fn apart(side: &[String], names: &[String]) -> Grudge {
+    Grudge::split(&[side.to_vec(), others(side, names)])
+}
+
 /// Isolates each of `nodes`. The other nodes stay connected to each other.
 fn alone(nodes: &[String], names: &[String]) -> Grudge {
     let mut groups: Vec<Vec<String>> = nodes.iter().map(|name| vec![name.clone()]).collect();
     groups.push(others(nodes, names));
     Grudge::split(&groups)
-}
-
-impl FromStr for Shape {
-    type Err = anyhow::Error;
-
-    fn from_str(text: &str) -> Result<Shape> {
-        if let Some(at) = SHAPES.iter().position(|(name, _)| *name == text) {
-            return Ok(NAMED[at].clone());
-        }
-        if text.starts_with('{') {
-            return Ok(Shape::Given { text: text.to_owned(), grudge: text.parse()? });
-        }
-        if text.contains(['>', '|']) {
-            return Ok(Shape::Given { text: text.to_owned(), grudge: format!("{{{text}}}").parse()? });
-        }
-        match parse_list(text) {
-            Some(nodes) => Ok(Shape::Nodes(nodes)),
-            None => Err(unknown("shape of a partition", text, &SHAPES)),
-        }
-    }
 }
 
 impl fmt::Display for Shape {
@@ -443,8 +490,14 @@ impl fmt::Display for Shape {
 mod tests {
     use super::*;
 
-    fn names(n: usize) -> Vec<String> {
-        (1..=n).map(|i| format!("n{i}")).collect()
+    use crate::testing::names;
+
+    fn parse(text: &str) -> Result<Shape> {
+        Shape::parse(text, &NodeNames::default())
+    }
+
+    fn check(text: &str) -> Result<()> {
+        Shape::check(Some(&parse(text)?), None, &NodeNames::new(Vec::new(), 3))
     }
 
     /// A hundred random grudges of a shape for each cluster size from `least` to 9, as (nodes, grudge, description).
@@ -519,7 +572,7 @@ mod tests {
 
     #[test]
     fn no_node_is_cut_off_from_itself() {
-        for shape in SHAPES.map(|(name, _)| name.parse::<Shape>().unwrap()) {
+        for shape in SHAPES.map(|(name, _)| parse(name).unwrap()) {
             for (_, grudge, what) in drawn(&shape, 3) {
                 assert!(grudge.pairs().all(|(from, to)| from != to), "{what}");
                 assert!(grudge.pairs().count() > 0, "{shape}: {what}");
@@ -530,7 +583,7 @@ mod tests {
     #[test]
     fn one_node_cannot_be_partitioned() {
         let mut rng = ChaCha8Rng::seed_from_u64(1);
-        for shape in SHAPES.map(|(name, _)| name.parse::<Shape>().unwrap()) {
+        for shape in SHAPES.map(|(name, _)| parse(name).unwrap()) {
             assert!(shape.draw(&names(1), &[], &mut rng).is_err(), "{shape}");
         }
         let error = Shape::Bridge.draw(&names(2), &[], &mut rng).unwrap_err();
@@ -541,10 +594,6 @@ mod tests {
 
     #[test]
     fn mistakes_in_a_grudge_are_explained() {
-        let error = |text: &str| match text.parse::<Shape>() {
-            Ok(shape) => format!("{:#}", Shape::check(Some(&shape), None, 3).unwrap_err()),
-            Err(error) => format!("{error:#}"),
-        };
         for (text, part) in [
             ("{n1|n2", "expected {n1|n2,n3} or {n1>n2}"),
             ("{n1,|n2}", "a node without a name"),
@@ -553,20 +602,27 @@ mod tests {
             ("{n1>n1}", "cuts a node off from itself"),
             ("{n1,n2,n3}", "cuts nothing"),
         ] {
-            assert!(error(text).contains(part), "{text}: {}", error(text));
+            let error = format!("{:#}", check(text).unwrap_err());
+            assert!(error.contains(part), "{text}: {error}");
         }
-        let fine: Shape = "{n1,n2|n3}".parse().unwrap();
-        assert_eq!(
-            (Shape::check(Some(&fine), None, 3).is_ok(), fine.to_string().as_str()),
-            (true, "{n1,n2|n3}")
-        );
+        check("{n1,n2|n3}").unwrap();
+    }
+
+    #[test]
+    fn a_written_grudge_reads_back() {
+        for shape in SHAPES.map(|(name, _)| parse(name).unwrap()) {
+            for (names, grudge, what) in drawn(&shape, 3) {
+                let names = NodeNames::new(names, 0);
+                assert_eq!(Grudge::parse(&grudge.written(), &names).unwrap(), grudge, "{what}");
+            }
+        }
     }
 
     #[test]
     fn grudges_read_as_words() {
         let say = |shape: &str, n, primaries: &[&str]| {
             let primaries: Vec<String> = primaries.iter().map(|name| name.to_string()).collect();
-            let shape: Shape = shape.parse().unwrap();
+            let shape = parse(shape).unwrap();
             shape.draw(&names(n), &primaries, &mut ChaCha8Rng::seed_from_u64(3)).unwrap().1
         };
         assert_eq!(say("n1", 3, &[]), "{n1} | {n2,n3}");

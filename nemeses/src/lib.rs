@@ -4,7 +4,6 @@
 //! A [`Schedule`] comes from a list such as `-n partition,kill`, or from a file. It is composed into nemeses and
 //! generators. [`Chaos`] executes the operations of those generators and records them in a [`Journal`].
 
-mod context;
 mod damage;
 mod entry;
 mod grudge;
@@ -66,8 +65,8 @@ pub use squall_faults as faults;
 pub use squall_history::{Effects, FaultEvent, Phase, Receipt};
 #[doc(hidden)]
 pub use {
-    context::NodeNames,
-    kinds::call::CallAct,
+    injection::{Injection, Place},
+    kinds::call::{ANY_CALL, CallAct},
     kinds::maintenance::maintenance_errors,
     schedule::{
         CannotRun, Injections, Length, ManualFault, Mention, PhaseSpec, Repeat, ScheduleSpec, StepSpec,

@@ -4,20 +4,13 @@ use std::fmt;
 use std::time::Duration;
 
 use anyhow::{Result, anyhow};
-use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use crate::context::Context;
 use crate::nemesis::Scene;
 
 /// How long a procedure is tried while another fault is in force.
 const BRIEF: Duration = Duration::from_secs(3);
 const POLL: Duration = Duration::from_millis(200);
-
-/// Whether no other fault is in force.
-pub(crate) fn is_calm() -> bool {
-    !Context::current().is_disturbed
-}
 
 /// An error of a plan: the injection would be pointless or unfair now, for this reason. It is left out of the journal.
 #[derive(Debug)]
@@ -54,15 +47,15 @@ impl Patience {
     where
         F: Future<Output = Result<()>>,
     {
-        let Context { is_disturbed, stop, .. } = Context::current();
+        let is_disturbed = !on.is_calm();
         let is_brief = is_disturbed || self.is_spent;
         let deadline = Instant::now() + if is_brief { BRIEF } else { on.target.ready_within() / 2 };
-        let mut stop = stop.unwrap_or_else(|| watch::channel(false).1);
+
         let mut error = anyhow!("it got no answer");
         loop {
             tokio::select! {
                 biased;
-                Ok(_) = stop.wait_for(|&stop| stop) => return Err(anyhow!("the run was told to stop")),
+                () = on.stopped() => return Err(anyhow!("the run was told to stop")),
                 outcome = attempt() => match outcome {
                     Ok(()) => {
                         self.is_spent = false;

@@ -3,7 +3,7 @@
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng as _;
 
-use crate::context::NodeNames;
+use crate::nodes::NodeNames;
 
 /// The random stream with this name in a run with this seed.
 pub(crate) fn stream(seed: u64, name: &str) -> ChaCha8Rng {
@@ -15,8 +15,8 @@ pub(crate) fn stream(seed: u64, name: &str) -> ChaCha8Rng {
 
 /// Derives a node's seed from a fault's seed, so that nodes do not all fail in the same way. It depends on the
 /// node's number, so that a journal has the same effect whatever the nodes are called.
-pub(crate) fn seed_of(node: &str, seed: u64) -> u64 {
-    seed ^ hash(&NodeNames::current().alias(node))
+pub(crate) fn seed_of(node: &str, names: &NodeNames, seed: u64) -> u64 {
+    seed ^ hash(&names.number_of(node))
 }
 
 /// FNV-1a.

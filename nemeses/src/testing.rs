@@ -184,9 +184,14 @@ impl Membership for FakeTarget {
     }
 }
 
+/// The names of `n` numbered nodes.
+pub(crate) fn names(n: usize) -> Vec<String> {
+    (0..n).map(squall_history::node_names::numbered).collect()
+}
+
 /// A cluster of `n` running nodes, with a switch or without.
 pub(crate) fn cluster(n: u8, switch: bool) -> (Cluster, Arc<FakeTarget>, Calls) {
-    cluster_of(&crate::nodes::names(n.into()), switch)
+    cluster_of(&names(n.into()), switch)
 }
 
 /// Like `cluster`, for nodes with these names.

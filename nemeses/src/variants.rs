@@ -1,5 +1,8 @@
 //! The settings and targets with which a hunt tries a kind of fault.
 
+use crate::injection::Place;
+use crate::nodes::NodeChoice;
+
 /// The nodes at which a hunt aims a fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Aim {
@@ -31,14 +34,15 @@ impl Aim {
         format!("{self:?}").to_lowercase()
     }
 
-    /// The nodes in the syntax of a schedule in which `n1` is the leader. A follower, or any one node, is always the
-    /// last node.
-    pub fn text(self, nodes: usize) -> String {
+    /// The nodes in a schedule in which `n1` is the leader. A follower, or any one node, is always the last node.
+    pub fn place(self, nodes: usize) -> Option<Place> {
         match self {
-            Aim::Default => String::new(),
-            Aim::Leader => "@n1".to_owned(),
-            Aim::Follower | Aim::One => format!("@n{nodes}"),
-            Aim::Minority | Aim::Majority | Aim::All => format!("@{}", self.name()),
+            Aim::Default => None,
+            Aim::Leader => Some(Place::numbered(0)),
+            Aim::Follower | Aim::One => Some(Place::numbered(nodes - 1)),
+            Aim::Minority => Some(NodeChoice::Minority.into()),
+            Aim::Majority => Some(NodeChoice::Majority.into()),
+            Aim::All => Some(NodeChoice::All.into()),
         }
     }
 }

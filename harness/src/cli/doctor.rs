@@ -13,7 +13,7 @@ use serde::Serialize;
 use serde_json::Value;
 use squall_checkers::history::text::count;
 use squall_nemeses::registry::{MEANS, Means};
-use squall_nemeses::{NodeNames, Scene, Schedule, Setting, journal};
+use squall_nemeses::{Scene, Schedule, Setting, journal};
 use squall_results::Store;
 use squall_targets::cluster::local;
 use squall_targets::cluster::ssh::Access;
@@ -195,8 +195,8 @@ impl<'a> Asked<'a> {
     /// Builds the schedule for a list of nemeses.
     fn schedule(&self, nemeses: &str) -> Result<Schedule> {
         let target = self.target.as_ref().map(|(_, target)| target.as_ref());
-        let setting = Setting::of(target, self.nodes.len(), Duration::from_secs(1));
-        NodeNames::new(self.nodes.clone()).scope(|| self.squall.schedule_of_list(nemeses, &setting))
+        let setting = Setting::named(target, self.nodes.clone(), Duration::from_secs(1));
+        self.squall.schedule_of_list(nemeses, &setting)
     }
 
     /// The nemeses to try (the requested ones, or else all), each with whether it is required to work.
@@ -250,7 +250,7 @@ impl<'a> Asked<'a> {
         let mut schedule = self.schedule(name).ok().filter(|schedule| !schedule.kinds(SEED).is_empty())?;
         let target =
             self.target.as_ref().map(|(_, target)| target.clone()).unwrap_or_else(|| Arc::new(Nothing));
-        let scene = Scene { cluster, target: target.as_ref() };
+        let scene = Scene::new(cluster, target.as_ref());
         let tried = schedule.probe(SEED, &scene).await.map(|left_out| match left_out.is_empty() {
             true => "can act".to_owned(),
             false => left_out.join(" "),
@@ -351,7 +351,7 @@ impl<'a> Asked<'a> {
 async fn try_means(means: &Means, cluster: &Cluster, on: &str) -> Check {
     let (fault, what) = means.probe;
     let args = if what.is_empty() { Value::Null } else { what.into() };
-    let tried = Scene { cluster, target: &Nothing }.probe(fault, &args).await;
+    let tried = Scene::new(cluster, &Nothing).probe(fault, &args).await;
     Check::of(on, means.name, means.lost, tried.map(|()| "works".to_owned()), false)
 }
 

@@ -97,7 +97,7 @@ impl Candidate {
         let (mut copy, mut indices) = (self.clone(), 0..);
         let change = |mention: Mention| change(indices.next()?, &mention);
         let Some(schedule) = &mut copy.schedule else {
-            let mentions = self.faults().into_iter().map(|fault| Mention::of(fault.into()));
+            let mentions = self.specs().into_iter().map(Mention::of);
             let faults: Vec<String> = mentions.filter_map(change).map(|fault| fault.to_string()).collect();
             return Candidate { spec: copy.spec.nemesis(listed(&faults)), ..copy };
         };
@@ -184,15 +184,19 @@ impl Candidate {
         copy
     }
 
-    /// The faults as they were written. For a schedule, a fault appears once for each list that contains it.
-    pub(crate) fn faults(&self) -> Vec<String> {
-        match &self.schedule {
-            Some(schedule) => schedule.faults().map(FaultSpec::to_string).collect(),
-            None => {
-                let items = squall_nemeses::registry::items(self.spec.faults.list().unwrap_or("none"));
-                items.filter(|&item| item != "none").map(str::to_owned).collect()
-            }
+    /// The faults. For a schedule, a fault appears once for each list that contains it.
+    fn specs(&self) -> Vec<FaultSpec> {
+        if let Some(schedule) = &self.schedule {
+            return schedule.faults().cloned().collect();
         }
+        let mut faults = self.spec.faults.list().map(FaultSpec::list).unwrap_or_default();
+        faults.retain(|fault| !fault.is("none"));
+        faults
+    }
+
+    /// The faults as they were written.
+    pub(crate) fn faults(&self) -> Vec<String> {
+        self.specs().iter().map(FaultSpec::to_string).collect()
     }
 
     pub(crate) fn nodes(&self) -> usize {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::Result;
 use squall_checkers::Judge;
 use squall_checkers::history::Origin;
-use squall_nemeses::{Forecast, NodeNames, Remainder, Schedule, Setting, journal};
+use squall_nemeses::{Forecast, Remainder, Schedule, Setting, journal};
 use squall_refkv::catalog::BUGS;
 use squall_results::{Run, RunConfig, Store};
 use squall_targets::agent::points::Recording;
@@ -204,7 +204,7 @@ fn remainder(
         return None;
     }
     let spec = TestSpec::of_run(&config)?;
-    let setting = &Setting { interval: spec.interval, ..*setting };
+    let setting = &Setting { interval: spec.interval, ..setting.clone() };
     let original = match config.schedule.as_str() {
         "" => schedule(squall, &spec, system, setting, store, config.seed).ok()?.0,
         text => squall.schedule_of_file(run.id(), text, setting).ok()?,
@@ -268,9 +268,8 @@ pub(super) fn plan_on(
     let judge = programs.names.judge(checkers, promise.as_deref(), programs.checkers());
     let judge = Arc::new(judge.map_err(BadArgument::of)?);
     require_op_set(squall, &system, &workload)?;
-    let setting = Setting::of(Some(target.as_ref()), nodes.len(), spec.interval);
-    let (mut schedule, schedule_text) = NodeNames::new(nodes.clone())
-        .scope(|| schedule(squall, &system.spec, &system, &setting, store, seed))?;
+    let setting = Setting::named(Some(target.as_ref()), nodes.clone(), spec.interval);
+    let (mut schedule, schedule_text) = schedule(squall, &system.spec, &system, &setting, store, seed)?;
     if spec.fuse {
         system.environment.require(Feature::DataFaults)?;
         schedule.prepare_disks();
@@ -282,7 +281,7 @@ pub(super) fn plan_on(
         system.environment.require(Feature::CrashPoints)?;
     }
     system.environment.admit_faults(&schedule.effects(seed))?;
-    schedule.check(target.as_ref(), nodes.len()).map_err(BadArgument::of)?;
+    schedule.check(target.as_ref()).map_err(BadArgument::of)?;
     super::procedures::check(&system, &schedule.effects(seed), &workload.op_set)?;
     let mut extra = system.environment.table();
     extra.extend(promise.map(|promise| (RunConfig::MODEL.to_owned(), promise.into())));

@@ -98,7 +98,7 @@ pub(super) async fn start<'a>(
             hold::prepare(&open.cluster, &run.system.environment).await;
         }
         let exposed = open.cluster.without_last(target.spared_nodes());
-        record.notes.extend(schedule.probe(config.seed, &Scene { cluster: &exposed, target }).await?);
+        record.notes.extend(schedule.probe(config.seed, &Scene::new(&exposed, target)).await?);
         record.notes.extend(open.start_recording().await?);
         if !is_warm {
             open.program =

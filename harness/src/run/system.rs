@@ -281,7 +281,7 @@ fn target_options(spec: &TestSpec, environment: &Environment) -> Result<TargetOp
         if options.last("design").is_none() {
             options.push("design", bug.design);
         }
-        if Effects::of_name(FaultSpec::kind_of(bug.nemesis)).contains(Effects::UPGRADES) {
+        if Effects::of_name(FaultSpec::from(bug.nemesis).kind()).contains(Effects::UPGRADES) {
             options.push("versions", "1,2");
         }
         bug.args.iter().for_each(|arg| options.push("flag", *arg));

@@ -9,11 +9,12 @@ use squall_history::Receipt;
 
 use crate::entry::{Entry, Package, Setting};
 use crate::nemesis::{Nemesis, Plan, Scene};
-use crate::testing::cluster_of;
-use crate::{NodeNames, registry};
+use crate::testing::{cluster_of, names};
+use crate::{FaultSpec, registry};
 
 const SETTING: Setting = Setting {
     nodes: 5,
+    names: Vec::new(),
     primaries: true,
     membership: true,
     transfer: true,
@@ -23,25 +24,28 @@ const SETTING: Setting = Setting {
 
 /// The plan for an item of a `-n` list, on five nodes with n4 as the leader.
 async fn plan(text: &str, known: &[Entry]) -> anyhow::Result<Plan> {
-    plan_on(&crate::nodes::names(5), text, known).await
+    plan_on(&names(5), text, known).await
 }
 
-/// The plan on five nodes with these names, of which the fourth leads.
+/// The plan on nodes with these names, of which the fourth leads. Faults act on the first five.
 async fn plan_on(names: &[String], text: &str, known: &[Entry]) -> anyhow::Result<Plan> {
-    let (cluster, target, _) = cluster_of(names, true);
+    let (cluster, target, _) = cluster_of(&names[..5], true);
     *target.leaders.lock().unwrap() = vec![names[3].clone()];
-    let on = Scene { cluster: &cluster, target: target.as_ref() };
-    let crate::KnownFault { entry, parameter, .. } = crate::FaultSpec::from(text).resolve(known)?;
-    let parameter = parameter.as_deref();
-    let Package { mut nemesis, draw, .. } = entry.package(parameter, &SETTING)?.expect("a fault");
+    let on = Scene::new(&cluster, target.as_ref());
+    let fault = FaultSpec::from(text);
+    let setting = Setting { names: names.to_vec(), ..SETTING };
+    let package = fault.entry(known)?.package(fault.injection(), &setting)?;
+    let Package { mut nemesis, draw, .. } = package.expect("a fault");
     let rng = &mut ChaCha8Rng::seed_from_u64(1);
-    nemesis.plan(&draw(rng), &on, rng).await
+    // The injection reaches the nemesis as the value of an operation.
+    let injection = serde_json::from_value(serde_json::json!(draw(rng)))?;
+    nemesis.plan(&injection, &on, rng).await
 }
 
 /// Like `plan`, on named nodes. A sixth node, `proxy`, is spared.
 async fn named_plan(text: &str) -> anyhow::Result<Plan> {
     let names = ["api-1", "api-2", "db", "all", "slow", "proxy"].map(str::to_owned);
-    NodeNames::new(names.to_vec()).scope_async(plan_on(&names[..5], text, registry::BUILT_IN)).await
+    plan_on(&names, text, registry::BUILT_IN).await
 }
 
 #[tokio::test]

@@ -10,18 +10,20 @@ use std::str::FromStr;
 use anyhow::{Context as _, Error, Result, ensure};
 use async_trait::async_trait;
 use rand_chacha::ChaCha8Rng;
-use serde_json::Value;
 use squall_history::call_acts::{Act, CallError, Deed, Edit, STATUS, TEST, acts};
 use squall_history::{Effects, FaultEvent, Receipt, RemoteCall, Unknown, node_names};
 use squall_targets::agent::points::{Break, Pattern, PointsRequest};
 
-use crate::context::NodeNames;
 use crate::entry::{Entry, Named, Package, Setting, constant};
+use crate::injection::Injection;
 use crate::nemesis::{Nemesis, Plan, Scene};
-use crate::runner::at_point::Hit;
+use crate::runner::at_point::{Hit, at_held_call};
 use crate::variants::Variants;
 
 const NAME: &str = "call";
+
+/// The pattern of a fault that names none.
+pub const ANY_CALL: &str = "*>*";
 
 /// The entry in the registry.
 pub(crate) const ENTRY: Entry = Entry {
@@ -70,8 +72,9 @@ impl CallAct {
     /// The act that a line of a journal records, if the line says that a fault was injected at a call.
     pub fn of(event: &FaultEvent, journal: &[FaultEvent]) -> Option<CallAct> {
         let point = Hit::of(event)?.point;
-        let is_meant = |act: &CallAct| act.kind() == event.fault && act.is_at_reply == point.is_reply();
-        let act = CallAct::all().find(is_meant).filter(|_| point.remote.is_some())?;
+        point.remote.as_ref()?;
+        let act =
+            CallAct::all().find(|act| act.kind() == event.fault && act.is_at_reply == point.is_reply())?;
         let intent = journal.iter().find(|line| line.id == event.id)?;
         if act.is_on_caller() { Some(act) } else { intent.args.as_str()?.parse().ok() }
     }
@@ -93,12 +96,12 @@ impl CallAct {
 
     /// The forms of this act that suit a call: one for each error, and otherwise at most one.
     pub fn for_call(self, call: &RemoteCall) -> Vec<CallAct> {
-        let chosen =
-            |&error| CallAct { error: Some(error).filter(|&it| it != CallError::Status(STATUS)), ..self };
         let mut forms = match self.deed {
             // The other statuses say that the call was refused.
-            Deed::Error if self.is_at_reply => call.errors.iter().take(1).map(chosen).collect(),
-            Deed::Error => call.errors.iter().map(chosen).collect(),
+            Deed::Error if self.is_at_reply => {
+                call.errors.iter().take(1).map(|&error| self.with_error(error)).collect()
+            }
+            Deed::Error => call.errors.iter().map(|&error| self.with_error(error)).collect(),
             Deed::Repeat if call.is_read_only => Vec::new(),
             _ => vec![self],
         };
@@ -107,6 +110,12 @@ impl CallAct {
                 && act.edit().is_none_or(|edit| call.resolve(edit, act.is_at_reply).is_some())
         });
         forms
+    }
+
+    /// The act with this error. The default error is left unnamed.
+    fn with_error(self, error: CallError) -> CallAct {
+        let is_default = error == CallError::Status(STATUS);
+        CallAct { error: if is_default { None } else { Some(error) }, ..self }
     }
 
     fn edit(self) -> Option<Edit> {
@@ -141,11 +150,6 @@ impl CallAct {
             Deed::Repeat => Some(Break::Edit(Edit::Repeat)),
             Deed::Kill | Deed::Pause => None,
         }
-    }
-
-    /// The fault with this act at the calls of a pattern, as lists and schedules write it.
-    pub fn at(self, pattern: &str) -> String {
-        format!("{NAME}:{self}@{pattern}")
     }
 }
 
@@ -184,45 +188,47 @@ pub(crate) struct AtCall {
     pub(crate) point: Pattern,
 }
 
-impl FromStr for AtCall {
-    type Err = Error;
-
-    fn from_str(text: &str) -> Result<AtCall> {
-        let (act, calls) = text.split_once('@').unwrap_or((text, "*>*"));
-        let (act, point): (CallAct, _) =
-            (act.parse()?, calls.contains('>').then(|| calls.parse::<Pattern>()));
-        let wrong = || format!("`{calls}` is no call: write FROM>TO NAME, as in {}", act.at("api>db COMMIT"));
-        let mut point = point.transpose()?.with_context(wrong)?;
-        let pattern = point.remote_mut().with_context(wrong)?;
+impl AtCall {
+    /// Parses a fault at a call, in a cluster whose nodes have these names.
+    pub(crate) fn of(asked: &Injection, names: &[String]) -> Result<AtCall> {
+        let act: CallAct = asked.settings().unwrap_or_default().parse()?;
+        let calls = asked.nodes().map_or_else(|| ANY_CALL.to_owned(), ToString::to_string);
+        let no_call = format!("`{calls}` is no call: write FROM>TO NAME, as in {NAME}:{act}@api>db COMMIT");
+        ensure!(calls.contains('>'), no_call);
+        let mut point: Pattern = calls.parse()?;
+        let pattern = point.remote_mut().context(no_call)?;
         ensure!(act.is_at_reply || !pattern.is_reply, "{act} happens before the reply: leave out reply:");
-        (pattern.is_reply, pattern.edit) = (act.is_at_reply, act.edit().or(pattern.edit));
+        pattern.is_reply = act.is_at_reply;
+        pattern.edit = act.edit().or(pattern.edit);
         // With no hint of a protocol, an error is one of HTTP/1.
         pattern.is_http |= act.edit() == Some(Edit::Error(None)) && pattern.is_broad();
-        let is_test =
-            |word| word == TEST && !node_names::with_groups(NodeNames::current().all()).contains(&TEST);
+        let names_test =
+            pattern.nodes().any(|word| word == TEST) && !node_names::with_groups(names).contains(&TEST);
         ensure!(
-            !act.is_on_caller() || !pattern.nodes().any(is_test),
+            !act.is_on_caller() || !names_test,
             "{act} would hit the test itself: use lose-request, lose-reply or delay-reply"
         );
-        check_names(&point)?;
+        check_names(&point, names)?;
         Ok(AtCall { act, point })
     }
 }
 
-/// Checks that the caller and the callee in a pattern exist.
-pub(crate) fn check_names(point: &Pattern) -> Result<()> {
-    let names = NodeNames::current();
-    let named = point.remote().into_iter().flat_map(|pattern| pattern.nodes());
-    for word in named.filter(|word| *word != TEST && !names.all().is_empty()) {
-        let known = node_names::with_groups(names.all());
-        ensure!(known.contains(&word), Unknown::new("service", word, known));
+/// Checks that the caller and the callee in a pattern exist, if the nodes' names are known.
+pub(crate) fn check_names(point: &Pattern, names: &[String]) -> Result<()> {
+    if names.is_empty() {
+        return Ok(());
+    }
+    let known = node_names::with_groups(names);
+    for word in point.remote().into_iter().flat_map(|pattern| pattern.nodes()) {
+        ensure!(word == TEST || known.contains(&word), Unknown::new("service", word, known));
     }
     Ok(())
 }
 
-fn build(text: Option<&str>, setting: &Setting) -> Result<Option<Package>> {
-    let AtCall { act, .. } = text.unwrap_or_default().parse()?;
-    Ok(Some(Package::new(Call::default(), setting.interval, constant(act.to_string()))))
+fn build(asked: &Injection, setting: &Setting) -> Result<Option<Package>> {
+    let AtCall { act, .. } = AtCall::of(asked, &setting.names)?;
+    let draw = constant(Injection::with_settings(act.to_string()));
+    Ok(Some(Package::new(Call::default(), setting.interval, draw)))
 }
 
 /// Breaks the call that a node holds at a crash point.
@@ -251,18 +257,19 @@ impl Nemesis for Call {
         true
     }
 
-    /// The value gives the act and the node that holds the call, as in `lose-reply@api-2`.
-    async fn plan(&mut self, value: &Value, _: &Scene<'_>, _: &mut ChaCha8Rng) -> Result<Plan> {
-        let parts = value.as_str().and_then(|text| text.split_once('@'));
-        let (act, node) = parts.context("a call can be broken only by a step that waits for it")?;
-        Ok(Plan { what: format!("{act} on {node}"), nodes: vec![node.to_owned()], args: act.into() })
+    /// The injection has the act and the node that holds the call, as in `lose-reply@api-2`.
+    async fn plan(&mut self, asked: &Injection, on: &Scene<'_>, _: &mut ChaCha8Rng) -> Result<Plan> {
+        let (act, node) = at_held_call(asked, on)?;
+        Ok(Plan { what: format!("{act} on {node}"), nodes: vec![node], args: act.into() })
     }
 
     async fn inject(&mut self, plan: &Plan, on: &Scene<'_>) -> Result<Receipt> {
         let act: CallAct = plan.args.as_str().unwrap_or_default().parse()?;
         let how =
             act.on_connection().with_context(|| format!("{act} is a fault of the kind {}", act.kind()))?;
-        self.broken.extend(plan.nodes.iter().filter(|_| act.takes_time()).cloned());
+        if act.takes_time() {
+            self.broken.extend(plan.nodes.iter().cloned());
+        }
         on.each(&plan.nodes, |node| node.points(PointsRequest::Break { how })).await
     }
 
@@ -281,13 +288,15 @@ impl Nemesis for Call {
 mod tests {
     use super::*;
 
-    #[test]
-    fn a_short_form_expands_to_a_point_and_a_fault() {
-        let names = NodeNames::new(["api-1", "api-2", "db"].map(str::to_owned).into());
-        let meaning = |text: &str| match names.scope(|| text.parse()) {
+    fn meaning(text: &str) -> String {
+        match AtCall::of(&text.into(), &["api-1", "api-2", "db"].map(str::to_owned)) {
             Ok(AtCall { act, point }) => format!("{act}: {} at {point}", act.kind()),
             Err(error) => error.to_string(),
-        };
+        }
+    }
+
+    #[test]
+    fn a_short_form_expands_to_a_point_and_a_fault() {
         for (text, expected) in [
             ("", "lose-reply: call at reply:*>*"),
             ("lose-request@api>db COMMIT#3", "lose-request: call at api>db COMMIT#3"),

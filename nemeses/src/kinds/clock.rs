@@ -9,7 +9,7 @@ use squall_history::{Effects, Receipt};
 
 use crate::entry::{Entry, Package, Setting, given_or};
 use crate::faults::{CLOCK, MACHINE_CLOCK, MachineClockArgs, Skew};
-use crate::injection::Injection;
+use crate::injection::{Injection, Parsed};
 use crate::nemesis::{Nemesis, Plan, Scene};
 use crate::nodes::CHOICES;
 use crate::presets::Presets;
@@ -34,10 +34,10 @@ pub(crate) const ENTRY: Entry = Entry {
     build,
 };
 
-fn build(text: Option<&str>, setting: &Setting) -> Result<Option<Package>> {
-    let asked = Injection::checked(text, setting.nodes, |skew| PRESETS.parse::<Skew>(skew))?;
-    let machines = asked.settings.is_some_and(|skew| skew.machine);
-    let draw = given_or(text, |rng| PRESETS.random(rng));
+fn build(asked: &Injection, setting: &Setting) -> Result<Option<Package>> {
+    let given = asked.parse(&setting.node_names(), |skew| PRESETS.parse::<Skew>(skew))?;
+    let machines = given.settings.is_some_and(|skew| skew.machine);
+    let draw = given_or(given.injection, |rng| PRESETS.random(rng));
     let package = Package::new(Clock::of_machines(machines), setting.interval, draw);
     let prepare: &[&str] = if machines { &[] } else { &[CLOCK] };
     Ok(Some(Package { prepare, ..package }))
@@ -101,8 +101,8 @@ impl Nemesis for Clock {
         on.probe(CLOCK, &Value::Null).await
     }
 
-    async fn plan(&mut self, value: &Value, on: &Scene<'_>, rng: &mut ChaCha8Rng) -> Result<Plan> {
-        let Injection { settings, nodes } = Injection::of(value, |skew| PRESETS.parse::<Skew>(skew))?;
+    async fn plan(&mut self, asked: &Injection, on: &Scene<'_>, rng: &mut ChaCha8Rng) -> Result<Plan> {
+        let Parsed { settings, nodes, .. } = asked.parse(&on.names(), |skew| PRESETS.parse::<Skew>(skew))?;
         let skew = settings.map_or_else(|| PRESETS.parse(PRESETS.random(rng)), Ok)?;
         let plan = on.choose(nodes, &CHOICES, rng).await?;
         Ok(Plan { what: format!("{skew} on {}", plan.what), args: serde_json::to_value(skew)?, ..plan })
@@ -145,8 +145,9 @@ mod tests {
     #[tokio::test]
     async fn the_clock_of_a_machine_is_a_fault_of_its_own() {
         let (cluster, target, calls) = cluster(2, true);
-        let on = Scene { cluster: &cluster, target: target.as_ref() };
-        let (mut clock, mut rng) = (Clock::default(), ChaCha8Rng::seed_from_u64(1));
+        let on = Scene::new(&cluster, target.as_ref());
+        let mut clock = Clock::default();
+        let mut rng = ChaCha8Rng::seed_from_u64(1);
         for (value, what, injected, healed) in [
             ("hour@n1", "offset=3600s on n1", "n1: inject clock", &["n1: heal clock"][..]),
             (

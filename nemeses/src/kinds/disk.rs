@@ -11,7 +11,7 @@ use squall_history::{Effects, Receipt};
 
 use crate::entry::{Entry, Package, Setting, given_or};
 use crate::faults::{self, DiskArgs, DiskProfile};
-use crate::injection::Injection;
+use crate::injection::{Injection, Parsed};
 use crate::nemesis::{Nemesis, Plan, Scene, on_any};
 use crate::nodes::CHOICES;
 use crate::presets::Presets;
@@ -34,9 +34,10 @@ pub(crate) const ENTRY: Entry = Entry {
     build,
 };
 
-fn build(text: Option<&str>, setting: &Setting) -> Result<Option<Package>> {
-    let asked = Injection::checked(text, setting.nodes, |profile| PRESETS.parse(profile))?.settings;
-    let package = Package::new(Disk::asked(asked), setting.interval, given_or(text, random));
+fn build(asked: &Injection, setting: &Setting) -> Result<Option<Package>> {
+    let given = asked.parse(&setting.node_names(), |profile| PRESETS.parse(profile))?;
+    let package =
+        Package::new(Disk::asked(given.settings), setting.interval, given_or(given.injection, random));
     Ok(Some(Package { prepare: &[faults::DISK], ..package }))
 }
 
@@ -129,8 +130,8 @@ impl Nemesis for Disk {
         Ok(())
     }
 
-    async fn plan(&mut self, value: &Value, on: &Scene<'_>, rng: &mut ChaCha8Rng) -> Result<Plan> {
-        let Injection { settings, nodes } = Injection::of(value, |profile| PRESETS.parse(profile))?;
+    async fn plan(&mut self, asked: &Injection, on: &Scene<'_>, rng: &mut ChaCha8Rng) -> Result<Plan> {
+        let Parsed { settings, nodes, .. } = asked.parse(&on.names(), |profile| PRESETS.parse(profile))?;
         let mut profile: DiskProfile = settings.map_or_else(|| PRESETS.parse(random(rng)), Ok)?;
         // The probe rejects an explicitly requested profile that cannot work, so this one was random: draw another.
         if self.fsyncs_only && !profile.is_of_fsyncs() {
@@ -148,8 +149,12 @@ impl Nemesis for Disk {
     async fn inject(&mut self, plan: &Plan, on: &Scene<'_>) -> Result<Receipt> {
         let Planned { profile, seed } = Planned::deserialize(&plan.args)?;
         self.faulty.clone_from(&plan.nodes);
-        let args = |name: &str| json!(DiskArgs::Fail { profile, seed: seed_of(name, seed) });
-        on.receipts(&plan.nodes, |node| node.inject(faults::DISK, args(node.name()))).await.map(on_any)
+        let names = on.names();
+        let receipts = on.receipts(&plan.nodes, |node| {
+            let seed = seed_of(node.name(), &names, seed);
+            node.inject(faults::DISK, json!(DiskArgs::Fail { profile, seed }))
+        });
+        Ok(on_any(receipts.await?))
     }
 
     async fn heal(&mut self, on: &Scene<'_>) -> Result<Receipt> {
@@ -172,7 +177,7 @@ mod tests {
     #[tokio::test]
     async fn only_fsync_faults_are_planned_where_only_fsyncs_can_fail() {
         let (cluster, target, _) = cluster(3, true);
-        let on = Scene { cluster: &cluster, target: target.as_ref() };
+        let on = Scene::new(&cluster, target.as_ref());
         let mut rng = ChaCha8Rng::seed_from_u64(1);
         let mut disk = Disk { fsyncs_only: true, ..Disk::default() };
         let mut seen = BTreeSet::new();
@@ -192,7 +197,7 @@ mod tests {
     #[tokio::test]
     async fn only_nodes_that_exited_on_a_disk_fault_are_restarted() {
         let (cluster, target, calls) = cluster(4, true);
-        let on = Scene { cluster: &cluster, target: target.as_ref() };
+        let on = Scene::new(&cluster, target.as_ref());
         let mut rng = ChaCha8Rng::seed_from_u64(1);
         let mut disk = Disk::default();
         cluster.nodes[2].kill().await.unwrap();

@@ -4,13 +4,13 @@ use anyhow::Result;
 use async_trait::async_trait;
 use rand::seq::IndexedRandom as _;
 use rand_chacha::ChaCha8Rng;
-use serde_json::{Value, json};
+use serde_json::json;
 use squall_history::{Effects, Receipt};
 use squall_targets::Unavailable;
 
 use crate::entry::{Entry, Named, Package, Setting, constant};
 use crate::faults::{DNS, DnsArgs};
-use crate::injection::Injection;
+use crate::injection::{Injection, Parsed};
 use crate::nemesis::{Nemesis, Plan, Scene, on_any};
 use crate::nodes::NodeChoice;
 use crate::variants::Variants;
@@ -34,9 +34,9 @@ const FAILURES: [Named; 3] = [
     ("stale", "the answer has an old address, which no node has"),
 ];
 
-fn build(text: Option<&str>, setting: &Setting) -> Result<Option<Package>> {
-    Injection::checked(text, setting.nodes, str::parse::<DnsArgs>)?;
-    Ok(Some(Package::new(Dns::default(), setting.interval, constant(text))))
+fn build(asked: &Injection, setting: &Setting) -> Result<Option<Package>> {
+    let given = asked.parse(&setting.node_names(), str::parse::<DnsArgs>)?;
+    Ok(Some(Package::new(Dns::default(), setting.interval, constant(given.injection))))
 }
 
 /// Makes the lookups of some nodes fail. `start-dns` takes [`DnsArgs`] as text, optionally with a [`NodeChoice`]. The
@@ -70,8 +70,8 @@ impl Nemesis for Dns {
         Err(Unavailable::new(what, "test a compose file with -t, or leave out this fault").into())
     }
 
-    async fn plan(&mut self, value: &Value, on: &Scene<'_>, rng: &mut ChaCha8Rng) -> Result<Plan> {
-        let Injection { settings, nodes } = Injection::of(value, str::parse::<DnsArgs>)?;
+    async fn plan(&mut self, asked: &Injection, on: &Scene<'_>, rng: &mut ChaCha8Rng) -> Result<Plan> {
+        let Parsed { settings, nodes, .. } = asked.parse(&on.names(), str::parse::<DnsArgs>)?;
         let args = settings.map_or_else(|| FAILURES.choose(rng).expect("not empty").0.parse(), Ok)?;
         let plan = on.choose(nodes.or(Some(NodeChoice::All)), &[], rng).await?;
         Ok(Plan { what: format!("{args} on {}", plan.what), args: json!(args), ..plan })

@@ -8,12 +8,12 @@ use rand::Rng as _;
 use rand::seq::IndexedRandom as _;
 use rand_chacha::ChaCha8Rng;
 use serde::Deserialize as _;
-use serde_json::{Value, json};
+use serde_json::json;
 use squall_history::{Effects, Receipt};
 
 use crate::entry::{Entry, Package, Setting, given_or};
 use crate::faults::{Damage, FILES, FilesArgs};
-use crate::injection::Injection;
+use crate::injection::{Injection, Parsed};
 use crate::nemesis::{Nemesis, Plan, Scene, on_any};
 use crate::nodes::{NodeChoice, known, minority, random_minority, sample};
 use crate::presets::Presets;
@@ -36,9 +36,9 @@ pub(crate) const ENTRY: Entry = Entry {
     build,
 };
 
-fn build(text: Option<&str>, setting: &Setting) -> Result<Option<Package>> {
-    Injection::checked(text, setting.nodes, |damage| PRESETS.parse::<Damage>(damage))?;
-    let draw = given_or(text, random);
+fn build(asked: &Injection, setting: &Setting) -> Result<Option<Package>> {
+    let given = asked.parse(&setting.node_names(), |damage| PRESETS.parse::<Damage>(damage))?;
+    let draw = given_or(given.injection, random);
     Ok(Some(Package::new(Files::default(), setting.interval, draw)))
 }
 
@@ -98,12 +98,13 @@ impl Files {
             _ => random_minority(names.len(), rng),
         };
         ensure!(count > 0, "fewer than a third of {} nodes selects no node", names.len());
-        let damaged =
-            |victims: &BTreeSet<String>| members.iter().filter(|name| victims.contains(*name)).count();
-        while self.victims.len() < count && damaged(&self.victims) < minority(members.len()) {
-            let others: Vec<String> =
+        while self.victims.len() < count {
+            let sound: Vec<String> =
                 members.iter().filter(|name| !self.victims.contains(*name)).cloned().collect();
-            self.victims.extend(sample(&others, 1, rng));
+            if members.len() - sound.len() >= minority(members.len()) {
+                break;
+            }
+            self.victims.extend(sample(&sound, 1, rng));
         }
         let victims: Vec<String> = self.victims.iter().cloned().collect();
         ensure!(!victims.is_empty(), "{} members have no minority", members.len());
@@ -125,8 +126,9 @@ impl Nemesis for Files {
         Variants { nodes_min: 3, ..Variants::new(detectable(), &[Aim::One]) }
     }
 
-    async fn plan(&mut self, value: &Value, on: &Scene<'_>, rng: &mut ChaCha8Rng) -> Result<Plan> {
-        let Injection { settings, nodes } = Injection::of(value, |damage| PRESETS.parse::<Damage>(damage))?;
+    async fn plan(&mut self, asked: &Injection, on: &Scene<'_>, rng: &mut ChaCha8Rng) -> Result<Plan> {
+        let Parsed { settings, nodes, .. } =
+            asked.parse(&on.names(), |damage| PRESETS.parse::<Damage>(damage))?;
         let damage = settings.map_or_else(|| PRESETS.parse(random(rng)), Ok)?;
         let plan = match nodes {
             None | Some(NodeChoice::One | NodeChoice::Minority | NodeChoice::MinorityThird) => {
@@ -146,8 +148,12 @@ impl Nemesis for Files {
     async fn inject(&mut self, plan: &Plan, on: &Scene<'_>) -> Result<Receipt> {
         let FilesArgs { damage, seed } = FilesArgs::deserialize(&plan.args)?;
         self.damaged.clone_from(&plan.nodes);
-        let args = |name: &str| json!(FilesArgs { damage: damage.clone(), seed: seed_of(name, seed) });
-        on.receipts(&plan.nodes, |node| node.inject(FILES, args(node.name()))).await.map(on_any)
+        let names = on.names();
+        let receipts = on.receipts(&plan.nodes, |node| {
+            let seed = seed_of(node.name(), &names, seed);
+            node.inject(FILES, json!(FilesArgs { damage: damage.clone(), seed }))
+        });
+        Ok(on_any(receipts.await?))
     }
 
     async fn heal(&mut self, on: &Scene<'_>) -> Result<Receipt> {
@@ -168,7 +174,7 @@ mod tests {
     #[tokio::test]
     async fn damage_spares_a_majority_of_the_current_members_and_of_all_nodes() {
         let (five, target, _) = cluster(5, true);
-        let on = Scene { cluster: &five, target: target.as_ref() };
+        let on = Scene::new(&five, target.as_ref());
         let everybody = target.members.lock().unwrap().clone();
         for seed in 0..20 {
             let (mut rng, mut files) = (ChaCha8Rng::seed_from_u64(seed), Files::default());
@@ -192,13 +198,14 @@ mod tests {
     #[tokio::test]
     async fn a_majority_stays_sound_unless_more_is_asked_for() {
         let (five, target, _) = cluster(5, true);
-        let on = Scene { cluster: &five, target: target.as_ref() };
+        let on = Scene::new(&five, target.as_ref());
         for spec in ["", "@one", "@minority", "@minority-third"] {
             let mut rng = ChaCha8Rng::seed_from_u64(1);
             let mut files = Files::default();
             let mut damaged = BTreeSet::new();
             for _ in 0..40 {
-                let plan = files.plan(&format!("bitflip{spec}").into(), &on, &mut rng).await.unwrap();
+                let plan =
+                    files.plan(&format!("bitflip{spec}").as_str().into(), &on, &mut rng).await.unwrap();
                 damaged.extend(plan.nodes);
             }
             assert!((1..=2).contains(&damaged.len()), "{spec}: {damaged:?}");
@@ -208,7 +215,7 @@ mod tests {
         assert_eq!((plan.nodes.len(), plan.what.as_str()), (5, "copy=4096B on n1,n2,n3,n4,n5"));
 
         let (two, target, _) = cluster(2, true);
-        let on = Scene { cluster: &two, target: target.as_ref() };
+        let on = Scene::new(&two, target.as_ref());
         let error = Files::default().plan(&"bitflip".into(), &on, &mut rng).await.unwrap_err().to_string();
         assert_eq!(error, "2 nodes have no minority: name the nodes to damage, such as @all");
     }

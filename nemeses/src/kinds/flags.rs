@@ -7,13 +7,13 @@ use anyhow::{Context as _, Result, bail, ensure};
 use async_trait::async_trait;
 use rand::seq::IndexedRandom as _;
 use rand_chacha::ChaCha8Rng;
-use serde_json::{Value, json};
+use serde_json::json;
 use squall_history::{Effects, Receipt};
 use squall_targets::{NodeHandle, Target, Unavailable};
 use tokio::time::timeout;
 
 use crate::entry::{Entry, Package, Setting, constant};
-use crate::injection::Injection;
+use crate::injection::{Injection, Parsed};
 use crate::nemesis::{Nemesis, Plan, Scene};
 use crate::nodes::NodeChoice;
 use crate::start::{answers, held_down_by};
@@ -39,10 +39,11 @@ pub(crate) const ENTRY: Entry = Entry {
 /// How long a node may take to reload its settings. Other nemeses wait meanwhile.
 const RELOAD_MAX: Duration = Duration::from_secs(5);
 
-fn build(text: Option<&str>, setting: &Setting) -> Result<Option<Package>> {
+fn build(asked: &Injection, setting: &Setting) -> Result<Option<Package>> {
     ensure!(setting.flags, "this target cannot be started with other flags: see [flags] in a target file");
-    let given = Injection::checked(text, setting.nodes, flags)?.settings.unwrap_or_default();
-    Ok(Some(Package::new(Flags { given, ..Flags::default() }, setting.interval, constant(text))))
+    let given = asked.parse(&setting.node_names(), flags)?;
+    let nemesis = Flags { given: given.settings.unwrap_or_default(), ..Flags::default() };
+    Ok(Some(Package::new(nemesis, setting.interval, constant(given.injection))))
 }
 
 /// Restarts some nodes with different flags, if the target supports that: `--heartbeat-ms=350@one`, with `+` between
@@ -81,7 +82,7 @@ impl Nemesis for Flags {
         Effects::RESTARTS | Effects::MAY_EXIT
     }
 
-    fn check(&self, target: &dyn Target, _nodes: usize) -> Result<()> {
+    fn check(&self, target: &dyn Target) -> Result<()> {
         let Some(able) = target.flags() else { return Ok(()) };
         if self.given.is_empty() && able.choices().is_empty() {
             bail!(Unavailable::new(
@@ -92,8 +93,8 @@ impl Nemesis for Flags {
         self.given.iter().try_for_each(|flag| able.check(flag))
     }
 
-    async fn plan(&mut self, value: &Value, on: &Scene<'_>, rng: &mut ChaCha8Rng) -> Result<Plan> {
-        let Injection { settings, nodes } = Injection::of(value, flags)?;
+    async fn plan(&mut self, asked: &Injection, on: &Scene<'_>, rng: &mut ChaCha8Rng) -> Result<Plan> {
+        let Parsed { settings, nodes, .. } = asked.parse(&on.names(), flags)?;
         let flags = match settings {
             Some(flags) => flags,
             None => {
@@ -111,7 +112,8 @@ impl Nemesis for Flags {
 
     async fn inject(&mut self, plan: &Plan, on: &Scene<'_>) -> Result<Receipt> {
         let flags: Vec<String> = serde_json::from_value(plan.args.clone())?;
-        let (able, on, flags) = (capability(on)?, *on, &flags);
+        let flags = &flags;
+        let able = capability(on)?;
         on.each_live(&plan.nodes, &mut self.changed, |node| async move {
             let reloads = able.reloads(flags) && node.flags().is_empty();
             node.set_flags(flags);
@@ -122,7 +124,7 @@ impl Nemesis for Flags {
             }
             node.kill_processes().await?;
             on.bring_up(node).await?;
-            let (says, _) = answers(node, on).await;
+            let (says, _) = answers(node, *on).await;
             has_flags(node, flags, true, &says).await
         })
         .await
@@ -166,9 +168,9 @@ async fn reload(able: &dyn squall_targets::Flags, node: &NodeHandle) -> Result<R
 /// /proc. `wanted` is false when healing, where `flags` is empty and any process will do.
 async fn has_flags(node: &NodeHandle, flags: &[String], wanted: bool, says: &str) -> Result<Receipt> {
     let commands = node.commands().await?;
-    let arguments = || flags.iter().filter(|flag| flag.starts_with('-'));
-    let found = commands.iter().find(|(_, command)| arguments().all(|flag| command.contains(flag)));
-    let place = if arguments().count() == flags.len() { " on its command line" } else { "" };
+    let arguments: Vec<&String> = flags.iter().filter(|flag| flag.starts_with('-')).collect();
+    let found = commands.iter().find(|(_, command)| arguments.iter().all(|flag| command.contains(flag)));
+    let place = if arguments.len() == flags.len() { " on its command line" } else { "" };
     let evidence = match (found, wanted) {
         (Some(_), true) => {
             format!("runs with {}{place}, {says} after its start", flags.join(" "))

@@ -7,6 +7,7 @@ use async_trait::async_trait;
 use squall_history::{Effects, Receipt};
 
 use crate::entry::{self, Entry, Package, Setting};
+use crate::injection::Injection;
 use crate::nemesis::{Nemesis, Ops, Plan, Scene};
 use crate::nodes::{self, CHOICES};
 use crate::start::{hold_down, start_again};
@@ -24,8 +25,8 @@ pub(crate) const ENTRY: Entry = Entry {
     build,
 };
 
-fn build(text: Option<&str>, setting: &Setting) -> Result<Option<Package>> {
-    let draw = entry::nodes(text, &CHOICES, setting)?;
+fn build(asked: &Injection, setting: &Setting) -> Result<Option<Package>> {
+    let draw = entry::nodes(asked, &CHOICES, setting)?;
     Ok(Some(Package::new(Kill::default(), setting.interval, draw)))
 }
 

@@ -6,15 +6,16 @@ use anyhow::{Context as _, Result, ensure};
 use async_trait::async_trait;
 use rand::seq::IndexedRandom as _;
 use rand_chacha::ChaCha8Rng;
-use serde_json::{Value, json};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
 use squall_history::{Effects, Receipt};
 use squall_targets::Cluster;
 use tokio::time::{Instant, sleep};
 
 use crate::entry::{Entry, Named, Package, Setting, constant};
-use crate::injection::Injection;
+use crate::injection::{Injection, Parsed};
 use crate::nemesis::{Nemesis, Ops, Plan, Scene};
-use crate::nodes::{NodeChoice, live_or_any, others, with_remark};
+use crate::nodes::{live_or_any, others, with_remark};
 use crate::variants::{Aim, Variants};
 
 /// The entry in the registry.
@@ -29,14 +30,15 @@ pub(crate) const ENTRY: Entry = Entry {
     build,
 };
 
-fn build(text: Option<&str>, setting: &Setting) -> Result<Option<Package>> {
+fn build(asked: &Injection, setting: &Setting) -> Result<Option<Package>> {
     ensure!(
         setting.transfer,
         "this target cannot hand leadership over: see members.move-leader in a target file"
     );
     ensure!(setting.nodes > 1, "there is no other node to lead");
-    Injection::checked(text, setting.nodes, transfer)?;
-    Ok(Some(Package::new(Leader, setting.interval, constant(text.unwrap_or("transfer")))))
+    let given = asked.parse(&setting.node_names(), transfer)?.injection;
+    let injection = if given.is_open() { Injection::with_settings("transfer") } else { given };
+    Ok(Some(Package::new(Leader, setting.interval, constant(injection))))
 }
 
 /// How long the successor may take to become leader.
@@ -64,6 +66,16 @@ pub(crate) static ACTS: [Named; 2] = [
 #[derive(Clone, Debug, Default)]
 pub struct Leader;
 
+/// The arguments in the plan of a transfer.
+#[derive(Serialize, Deserialize)]
+struct Planned {
+    /// Empty if no leader is known.
+    from: String,
+    to: String,
+    /// Whether to wait until the successor leads. A journal without it waits.
+    waits: Option<bool>,
+}
+
 /// Parses the parameter. Returns whether to wait until the successor is leader.
 fn transfer(text: &str) -> Result<bool> {
     ensure!(matches!(text, "transfer" | "ask"), "expected transfer or ask, optionally with @n2, not {text}");
@@ -88,9 +100,8 @@ impl Nemesis for Leader {
         Ops::new("transfer-leader", "await-leader")
     }
 
-    async fn plan(&mut self, value: &Value, on: &Scene<'_>, rng: &mut ChaCha8Rng) -> Result<Plan> {
-        let Injection { nodes: to, settings: waits }: Injection<bool, NodeChoice> =
-            Injection::of(value, transfer)?;
+    async fn plan(&mut self, asked: &Injection, on: &Scene<'_>, rng: &mut ChaCha8Rng) -> Result<Plan> {
+        let Parsed { nodes: to, settings: waits, .. } = asked.parse(&on.names(), transfer)?;
         let leaders = on.primaries().await;
         // If several nodes claim to be leader, pick any. A stale leader refuses the transfer, and the receipt says so.
         let from = leaders.choose(rng).cloned().unwrap_or_default();
@@ -99,8 +110,8 @@ impl Nemesis for Leader {
             Some(to) => on.pick(Some(to), &[], rng).await?,
             None => {
                 let from = std::slice::from_ref(&from);
-                let (live, all) =
-                    (others(from, &on.faultable().await), others(from, &on.cluster.members().names()));
+                let live = others(from, &on.faultable().await);
+                let all = others(from, &on.cluster.members().names());
                 let (to, remark) = live_or_any(&live, &all);
                 (to.to_vec(), remark)
             }
@@ -113,16 +124,17 @@ impl Nemesis for Leader {
         };
         let what = with_remark(what, remark);
         let nodes = names.iter().filter(|name| **name == from || *name == to).cloned().collect();
-        Ok(Plan { what, nodes, args: json!({"from": from, "to": to, "waits": waits.unwrap_or(true)}) })
+        Ok(Plan { what, nodes, args: json!(Planned { from, to: to.clone(), waits: waits.or(Some(true)) }) })
     }
 
     async fn inject(&mut self, plan: &Plan, on: &Scene<'_>) -> Result<Receipt> {
         let capability = on.target.transfer().context("this target cannot hand leadership over")?;
-        let name = |key: &str| plan.args[key].as_str().unwrap_or_default();
-        let Some(from) = on.cluster.node(name("from")) else {
+        let Planned { from, to, waits } =
+            Planned::deserialize(&plan.args).context("a leadership transfer")?;
+        let Some(from) = on.cluster.node(&from) else {
             return Ok(Receipt::unconfirmed("no leader was known"));
         };
-        let to = on.cluster.node(name("to")).context("a node to hand over to")?;
+        let to = on.cluster.node(&to).context("a node to hand over to")?;
         if from.name() == to.name() {
             return Ok(Receipt::unconfirmed(format!("{} is already the leader", to.name())));
         }
@@ -130,7 +142,7 @@ impl Nemesis for Leader {
         if let Err(error) = capability.transfer(from, to).await {
             return Ok(Receipt::unconfirmed(format!("{error:#}")));
         }
-        if plan.args["waits"] == false {
+        if waits == Some(false) {
             return Ok(Receipt::confirmed(format!("{} agreed to hand over", from.name())));
         }
         // Polling all nodes of a large cluster would slow the election down.
@@ -139,8 +151,11 @@ impl Nemesis for Leader {
         let alone = if on.is_large() && is_named { Scene { cluster: &only, ..*on } } else { *on };
         let limit = on.scaled(if is_named { TAKES_OVER } else { IS_ELECTED });
         while began.elapsed() < limit {
-            let is_new = |leader: &String| if is_named { leader == to.name() } else { leader != from.name() };
-            if let Some(leader) = alone.primaries().await.into_iter().find(is_new) {
+            let leaders = alone.primaries().await;
+            let successor = leaders
+                .iter()
+                .find(|leader| if is_named { *leader == to.name() } else { *leader != from.name() });
+            if let Some(leader) = successor {
                 let took = began.elapsed();
                 let evidence = format!("{leader} leads after {} ms", took.as_millis());
                 return Ok(Receipt::confirmed(evidence).with("took_ms", took.as_millis() as u64));
@@ -164,16 +179,19 @@ impl Nemesis for Leader {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::nodes::{NodeChoice, NodeNames};
+
+    fn successor(text: &str) -> Result<Option<NodeChoice>> {
+        Ok(Injection::from(text).parse(&NodeNames::new(Vec::new(), 3), transfer)?.nodes)
+    }
 
     #[test]
     fn leader_transfers_are_parsed() {
-        let to = |text| Injection::parse(text, transfer).unwrap().nodes.map(|to: NodeChoice| to.to_string());
-        assert_eq!(
-            [to("transfer"), to("transfer@n2"), to("@n2")],
-            [None, Some("n2".into()), Some("n2".into())]
-        );
-        let error = |text| Injection::<bool, NodeChoice>::parse(text, transfer).unwrap_err().to_string();
-        assert_eq!(error("kill"), "expected transfer or ask, optionally with @n2, not kill");
-        assert!(error("transfer@").contains("no choice of nodes"));
+        assert_eq!(successor("transfer").unwrap(), None);
+        assert_eq!(successor("transfer@n2").unwrap(), Some("n2".into()));
+        assert_eq!(successor("@n2").unwrap(), Some("n2".into()));
+        let error = successor("kill").unwrap_err().to_string();
+        assert_eq!(error, "expected transfer or ask, optionally with @n2, not kill");
+        assert!(successor("transfer@").unwrap_err().to_string().contains("no choice of nodes"));
     }
 }

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Context as _, Result, ensure};
 use async_trait::async_trait;
 use rand::seq::IndexedRandom as _;
 use rand_chacha::ChaCha8Rng;
-use serde_json::{Value, json};
+use serde_json::json;
 use squall_history::{Effects, FaultEvent, Receipt, Unknown};
 use squall_targets::Target;
 use squall_targets::target::Maintenance;
@@ -15,9 +15,9 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout_at};
 
 use crate::entry::{Entry, Package, Setting, constant};
-use crate::injection::Injection;
+use crate::injection::{Injection, Parsed};
 use crate::nemesis::{Nemesis, Plan, Scene};
-use crate::nodes::{NodeChoice, is_list, is_spec};
+use crate::nodes::{NodeChoice, NodeNames};
 use crate::variants::Variants;
 
 const NAME: &str = "maintenance";
@@ -53,18 +53,23 @@ pub fn maintenance_errors(journal: &[FaultEvent]) -> BTreeMap<String, String> {
     last.and_then(|errors| serde_json::from_value(errors.clone()).ok()).unwrap_or_default()
 }
 
-/// Builds the package. The target is not known yet, so [`check`] validates the name of the operation later.
-fn build(text: Option<&str>, setting: &Setting) -> Result<Option<Package>> {
-    Injection::checked(text, setting.nodes, operation)?;
-    let nemesis = Operator { text: text.unwrap_or_default().to_owned(), ..Operator::default() };
-    Ok(Some(Package::new(nemesis, setting.interval, constant(text))))
+/// Builds the package. The target is not known yet, so [`Nemesis::check`] validates the name of the operation later.
+fn build(asked: &Injection, setting: &Setting) -> Result<Option<Package>> {
+    let names = setting.node_names();
+    let given = asked.parse(&names, operation)?;
+    let nemesis =
+        Operator { asked: given.settings, has_nodes: given.nodes.is_some(), names, ..Operator::default() };
+    Ok(Some(Package::new(nemesis, setting.interval, constant(given.injection))))
 }
 
 /// Parses the name of an operation.
 fn operation(text: &str) -> Result<String> {
     ensure!(!text.is_empty(), "the name of a maintenance operation is missing");
     // An operation may have the name of a node, which then needs an `@`.
-    ensure!(!is_spec(text) && !is_list(text), "{text} is a choice of nodes, not a maintenance operation");
+    ensure!(
+        !NodeChoice::from(text).is_unmistakable(),
+        "{text} is a choice of nodes, not a maintenance operation"
+    );
     Ok(text.to_owned())
 }
 
@@ -74,27 +79,8 @@ fn capability(target: &dyn Target) -> Result<&dyn Maintenance> {
 }
 
 /// The nodes on which an operation runs unless the schedule names others.
-fn default_nodes(maintenance: &dyn Maintenance, name: &str) -> Result<NodeChoice> {
-    let nodes = maintenance.default_nodes(name).map_or(Ok(NodeChoice::One), str::parse);
-    nodes.with_context(|| format!("the nodes of the maintenance operation {name}"))
-}
-
-/// Checks that the target can run what the text after `maintenance:` asks for, on a cluster of this size.
-fn check(text: &str, target: &dyn Target, nodes: usize) -> Result<()> {
-    let maintenance = capability(target)?;
-    let known = maintenance.operations();
-    let asked = Injection::checked(Some(text).filter(|text| !text.is_empty()), nodes, operation)?;
-    if let Some(name) = asked.settings.as_ref().filter(|name| !known.contains(name)) {
-        bail!(Unknown::new("maintenance operation", name, known.iter().map(String::as_str)));
-    }
-    for name in known.iter().filter(|name| asked.settings.as_ref().is_none_or(|asked| asked == *name)) {
-        operation(name)?;
-        let default = default_nodes(maintenance, name)?;
-        if asked.nodes.is_none() {
-            default.checked(nodes).with_context(|| format!("the maintenance operation {name}"))?;
-        }
-    }
-    Ok(())
+fn default_nodes(maintenance: &dyn Maintenance, name: &str) -> NodeChoice {
+    maintenance.default_nodes(name).map_or(NodeChoice::One, NodeChoice::from)
 }
 
 /// An operation that runs on one node in the background. Dropping it cancels the operation.
@@ -116,8 +102,12 @@ impl Drop for Job {
 /// other faults can interrupt them.
 #[derive(Default)]
 struct Operator {
-    /// The text after `maintenance:`.
-    text: String,
+    /// The operation with which the fault was named, if any.
+    asked: Option<String>,
+    /// Whether it was named with nodes.
+    has_nodes: bool,
+    /// The cluster for which it was built.
+    names: NodeNames,
     /// The operations started since the last healing.
     started: Vec<Job>,
     /// The operations that were still running when healing stopped waiting for them.
@@ -160,16 +150,34 @@ impl Nemesis for Operator {
         true
     }
 
-    fn check(&self, target: &dyn Target, nodes: usize) -> Result<()> {
-        check(&self.text, target, nodes)
+    fn check(&self, target: &dyn Target) -> Result<()> {
+        let maintenance = capability(target)?;
+        let mut operations = maintenance.operations().to_vec();
+        if let Some(asked) = &self.asked {
+            let known = operations.iter().map(String::as_str);
+            ensure!(operations.contains(asked), Unknown::new("maintenance operation", asked, known));
+            operations = vec![asked.clone()];
+        }
+        for name in &operations {
+            operation(name)?;
+            let default = default_nodes(maintenance, name);
+            if !default.may_be_in(&self.names) {
+                default
+                    .resolved(&self.names)
+                    .with_context(|| format!("the nodes of the maintenance operation {name}"))?;
+            } else if !self.has_nodes {
+                default.resolved(&self.names).with_context(|| format!("the maintenance operation {name}"))?;
+            }
+        }
+        Ok(())
     }
 
-    async fn plan(&mut self, value: &Value, on: &Scene<'_>, rng: &mut ChaCha8Rng) -> Result<Plan> {
+    async fn plan(&mut self, asked: &Injection, on: &Scene<'_>, rng: &mut ChaCha8Rng) -> Result<Plan> {
         let maintenance = capability(on.target)?;
-        let Injection { settings, nodes } = Injection::of(value, operation)?;
+        let Parsed { settings, nodes, .. } = asked.parse(&on.names(), operation)?;
         let name = settings.or_else(|| maintenance.operations().choose(rng).cloned());
         let name = name.context("this target has no maintenance operations")?;
-        let nodes = nodes.map_or_else(|| default_nodes(maintenance, &name), Ok)?;
+        let nodes = nodes.unwrap_or_else(|| default_nodes(maintenance, &name));
         let plan = on.choose(Some(nodes), &[], rng).await?;
         Ok(Plan {
             what: format!("{name} on {}", plan.what),
@@ -187,7 +195,8 @@ impl Nemesis for Operator {
         let name = plan.args["operation"].as_str().context("the plan names no operation")?;
         for node in &plan.nodes {
             let handle = on.cluster.node(node).with_context(|| format!("there is no node {node}"))?;
-            let (job, began) = (maintenance.run(name, &handle.node), Instant::now());
+            let job = maintenance.run(name, &handle.node);
+            let began = Instant::now();
             let task = tokio::spawn(async move { job.await.map(|()| began.elapsed()) });
             self.started.push(Job { operation: name.to_owned(), label: format!("{name} on {node}"), task });
         }

@@ -7,7 +7,6 @@ use anyhow::{Context as _, Result, bail, ensure};
 use async_trait::async_trait;
 use futures_util::future::join_all;
 use rand_chacha::ChaCha8Rng;
-use serde_json::Value;
 use squall_history::{Effects, Receipt, node_names};
 use squall_targets::target::Change;
 use squall_targets::{self as targets, NodeHandle};
@@ -15,8 +14,8 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::operator::members::ByProcedure;
 use crate::entry::{self, Draw, Entry, Named, Package, Setting};
-use crate::injection::{Injection, nothing};
-use crate::nemesis::{Nemesis, Ops, Plan, Scene, joined, nodes_of};
+use crate::injection::Injection;
+use crate::nemesis::{Nemesis, Ops, Plan, Scene, joined};
 use crate::nodes::{self, NodeChoice};
 use crate::start::start_ended;
 use crate::variants::{Aim, Variants};
@@ -38,22 +37,22 @@ pub(crate) const ENTRY: Entry = Entry {
 /// The node choices that can leave the cluster. Choices that may select every node are excluded.
 pub(crate) const LEAVERS: &[Named] = nodes::SPECS.split_at(6).0;
 
-fn build(text: Option<&str>, setting: &Setting) -> Result<Option<Package>> {
-    let draw = draw_leaving(text, &CHOICES, setting)?;
+fn build(asked: &Injection, setting: &Setting) -> Result<Option<Package>> {
+    let draw = draw_leaving(asked, &CHOICES, setting)?;
     Ok(Some(Package::new(ByProcedure::new(Change::Leave, Membership::default()), setting.interval, draw)))
 }
 
 /// Draws the nodes that leave. Rejects a choice of all nodes.
 pub(crate) fn draw_leaving(
-    text: Option<&str>,
+    asked: &Injection,
     among: &'static [NodeChoice],
     setting: &Setting,
 ) -> Result<Draw> {
-    let leaving = Injection::checked(text, setting.nodes, nothing)?.nodes;
+    let leaving = asked.parse_nodes(&setting.node_names())?.nodes;
     ensure!(!matches!(leaving, Some(NodeChoice::All | NodeChoice::Live)), "not all nodes can leave");
     ensure!(setting.membership, "this target cannot add and remove nodes: see [members] in a target file");
     ensure!(setting.nodes > 2, "removing one of {} nodes leaves no majority", setting.nodes);
-    entry::nodes(text, among, setting)
+    entry::nodes(asked, among, setting)
 }
 
 /// The time-out of a membership change. Other nemeses wait meanwhile, and one of their faults may be blocking the
@@ -97,8 +96,8 @@ impl Nemesis for Membership {
         true
     }
 
-    async fn plan(&mut self, value: &Value, on: &Scene<'_>, rng: &mut ChaCha8Rng) -> Result<Plan> {
-        leaving(value, &CHOICES, on, rng).await
+    async fn plan(&mut self, asked: &Injection, on: &Scene<'_>, rng: &mut ChaCha8Rng) -> Result<Plan> {
+        leaving(asked, &CHOICES, on, rng).await
     }
 
     async fn inject(&mut self, plan: &Plan, on: &Scene<'_>) -> Result<Receipt> {
@@ -197,13 +196,13 @@ impl Nemesis for Membership {
 
 /// Chooses the nodes that leave. Fails if that would be all nodes.
 pub(crate) async fn leaving(
-    value: &Value,
+    asked: &Injection,
     choices: &[NodeChoice],
     on: &Scene<'_>,
     rng: &mut ChaCha8Rng,
 ) -> Result<Plan> {
     capability(on)?;
-    let plan = nodes_of(value, choices, on, rng).await?;
+    let plan = on.choose_as_asked(asked, choices, rng).await?;
     if plan.nodes.len() == on.cluster.nodes.len() {
         bail!("not all nodes can leave");
     }

@@ -7,6 +7,7 @@ use serde_json::Value;
 use squall_history::{Effects, Receipt};
 
 use crate::entry::Entry;
+use crate::injection::Injection;
 use crate::nemesis::{Nemesis, Plan, Scene};
 
 /// The entry in the registry.
@@ -35,7 +36,7 @@ impl Nemesis for Noop {
         Effects::empty()
     }
 
-    async fn plan(&mut self, _: &Value, _: &Scene<'_>, _: &mut ChaCha8Rng) -> Result<Plan> {
+    async fn plan(&mut self, _: &Injection, _: &Scene<'_>, _: &mut ChaCha8Rng) -> Result<Plan> {
         Ok(Plan { what: "nothing".to_owned(), nodes: Vec::new(), args: Value::Null })
     }
 

@@ -12,14 +12,14 @@ use squall_history::text::count;
 use squall_history::{Effects, Receipt};
 use squall_targets::{Cluster, NodeHandle};
 
-use crate::entry::{Entry, Package, Setting, constant, given_or};
+use crate::entry::{Draw, Entry, Exchanged, Package, Setting, constant};
 use crate::faults::{At, CutArgs, CutOptions, LOST};
 use crate::grudge::{Grudge, SHAPES, Shape};
-use crate::injection::Injection;
+use crate::injection::{Injection, Parsed};
 use crate::nemesis::{Nemesis, Plan, Scene, joined};
 use crate::network;
 use crate::network::clients::{self, CLIENTS, Clients};
-use crate::nodes::with_remark;
+use crate::nodes::{Exchange, NodeChoice, NodeNames, with_remark};
 use crate::variants::{Aim, Variants};
 
 /// The entry in the registry.
@@ -41,23 +41,44 @@ pub(crate) const ENTRY: Entry = Entry {
     build,
 };
 
-fn build(text: Option<&str>, setting: &Setting) -> Result<Option<Package>> {
+fn build(asked: &Injection, setting: &Setting) -> Result<Option<Package>> {
     let Setting { nodes: n, primaries, interval, .. } = *setting;
-    let asked = Injection::checked(text, n, Settings::parse);
-    if let Ok(Injection { settings: Some(Settings { clients: Some(_), .. }), .. }) = asked {
+    let names = setting.node_names();
+    let parsed = asked.parse(&names, |text| Settings::parse(text, &names));
+    if let Ok(Parsed { settings: Some(Settings { clients: Some(_), .. }), injection, .. }) = parsed {
         let nemesis = Partition { needs_clients: true, ..Partition::default() };
-        return Ok(Some(Package::new(nemesis, interval, constant(text))));
+        return Ok(Some(Package::new(nemesis, interval, constant(injection))));
     }
     ensure!(n > 1, "{n} node cannot be partitioned");
-    let Injection { settings, nodes } = asked?;
-    let shape = settings.and_then(|settings| settings.shape);
-    Shape::check(shape.as_ref(), nodes.as_ref(), n)?;
-    let (is_chosen, how) = (shape.is_some() || nodes.is_some(), text.map(|how| format!("+{how}")));
-    let random = move |rng: &mut ChaCha8Rng| {
-        Shape::random(n, primaries, rng).to_string() + how.as_deref().unwrap_or_default()
+    let Parsed { settings, nodes, injection } = parsed?;
+    let Settings { shape, how, .. } = settings.unwrap_or_default();
+    Shape::check(shape.as_ref(), nodes.as_ref(), &names)?;
+    let draw: Draw = match (&shape, nodes) {
+        (None, None) => Box::new(move |rng| {
+            let mut items = vec![Shape::random(n, primaries, rng).to_string()];
+            items.extend(injection.settings().map(str::to_owned));
+            Injection::with_settings(items.join("+"))
+        }),
+        _ => constant(injection),
     };
-    let draw = given_or(text.filter(|_| is_chosen), random);
-    Ok(Some(Package::new(Partition::default(), interval, draw)))
+    let exchanged = shape.and_then(|shape| exchanged(shape, how, names));
+    Ok(Some(Package { exchanged, ..Package::new(Partition::default(), interval, draw) }))
+}
+
+/// The partition with two nodes swapped, if its shape names nodes.
+fn exchanged(shape: Shape, how: CutOptions, names: NodeNames) -> Option<Exchanged> {
+    let options = if how.is_plain() { String::new() } else { how.to_string() };
+    match shape {
+        Shape::Nodes(nodes) => Some(Box::new(move |exchange: &Exchange| {
+            let nodes = NodeChoice::exactly(exchange.nodes(&nodes), &names);
+            Injection::with_settings(&options).on(nodes).shortened()
+        })),
+        Shape::Given { grudge, .. } => Some(Box::new(move |exchange: &Exchange| {
+            let grudge = grudge.exchanged(exchange).written();
+            Injection::with_settings(if options.is_empty() { grudge } else { format!("{grudge}+{options}") })
+        })),
+        _ => None,
+    }
 }
 
 /// The text of a partition before the `@`.
@@ -70,7 +91,7 @@ struct Settings {
 
 impl Settings {
     /// Parses `halves` or `clients`, `port=2380+reset`, or both with a `+` between them.
-    fn parse(text: &str) -> Result<Settings> {
+    fn parse(text: &str, names: &NodeNames) -> Result<Settings> {
         let (rest, clients) = Clients::split(text)?;
         let (shape, how) = CutOptions::split(&rest)?;
         ensure!(!shape.is_empty() || clients.is_some() || !how.is_plain(), "an empty partition");
@@ -79,16 +100,17 @@ impl Settings {
             "a partition from the clients has no shape such as {shape}: name its nodes after an @, and write \
              from-clients or to-clients for one direction"
         );
-        Ok(Settings { shape: if shape.is_empty() { None } else { Some(shape.parse()?) }, clients, how })
+        let shape = if shape.is_empty() { None } else { Some(Shape::parse(&shape, names)?) };
+        Ok(Settings { shape, clients, how })
     }
 }
 
 /// Cuts nodes off from each other: on the switch if there is one, else on each receiver. With netfilter, resets are
 /// always made on the receivers.
 ///
-/// `start-partition` takes a [`Shape`] and [`CutOptions`] as text, such as `halves+port=2380+reset`, or a [`Grudge`] as
-/// an object. The default is a random shape. Traffic from clients and the controller is cut only if `clients`,
-/// `from-clients` or `to-clients` takes the place of the shape.
+/// `start-partition` takes a [`Shape`] and [`CutOptions`] as text, such as `halves+port=2380+reset`. The default is a
+/// random shape. Traffic from clients and the controller is cut only if `clients`, `from-clients` or `to-clients` takes
+/// the place of the shape.
 ///
 /// The fault is confirmed if every direction was cut both at injection and at healing, and at least one dropped
 /// packets or had a connection reset. An idle direction has nothing to drop, but would not have let anything pass.
@@ -151,34 +173,28 @@ impl Nemesis for Partition {
         }
     }
 
-    async fn plan(&mut self, value: &Value, on: &Scene<'_>, rng: &mut ChaCha8Rng) -> Result<Plan> {
+    async fn plan(&mut self, asked: &Injection, on: &Scene<'_>, rng: &mut ChaCha8Rng) -> Result<Plan> {
         let names = on.cluster.names();
-        let (grudge, what, how) = if value.is_object() {
-            let grudge = Grudge::deserialize(value).context("a grudge: {\"n1\": [\"n2\"]}")?;
-            let grudge = grudge.resolved(&names)?;
-            (grudge.clone(), grudge.to_string(), CutOptions::default())
-        } else {
-            let Injection { settings, nodes } = Injection::of(value, Settings::parse)?;
-            let Settings { shape, clients, how } = settings.unwrap_or_default();
-            if let Some(clients) = clients {
-                let Plan { what, nodes, .. } = clients.plan(nodes, on, rng).await?;
-                let what = with_options(what, &how);
-                return Ok(Plan { what, nodes, args: json!(PlannedForClients { clients, how }) });
+        let cluster = on.names();
+        let Parsed { settings, nodes, .. } = asked.parse(&cluster, |text| Settings::parse(text, &cluster))?;
+        let Settings { shape, clients, how } = settings.unwrap_or_default();
+        if let Some(clients) = clients {
+            let Plan { what, nodes, .. } = clients.plan(nodes, on, rng).await?;
+            let what = with_options(what, &how);
+            return Ok(Plan { what, nodes, args: json!(PlannedForClients { clients, how }) });
+        }
+        let (grudge, what) = match nodes {
+            Some(nodes) => {
+                let (nodes, remark) = on.pick(Some(nodes), &[], rng).await?;
+                let (grudge, what) = Shape::around(shape.as_ref(), &nodes, &names, rng)?;
+                (grudge, with_remark(what, remark))
             }
-            let (grudge, what) = match nodes {
-                Some(nodes) => {
-                    let (nodes, remark) = on.pick(Some(nodes), &[], rng).await?;
-                    let (grudge, what) = Shape::around(shape.as_ref(), &nodes, &names, rng)?;
-                    (grudge, with_remark(what, remark))
-                }
-                None => {
-                    let knows = on.target.primaries().is_some();
-                    let shape = shape.unwrap_or_else(|| Shape::random(names.len(), knows, rng));
-                    let primaries = if shape == Shape::Primaries { on.primaries().await } else { Vec::new() };
-                    shape.draw_live(&on.faultable().await, &names, &primaries, rng)?
-                }
-            };
-            (grudge, what, how)
+            None => {
+                let knows = on.target.primaries().is_some();
+                let shape = shape.unwrap_or_else(|| Shape::random(names.len(), knows, rng));
+                let primaries = if shape == Shape::Primaries { on.primaries().await } else { Vec::new() };
+                shape.draw_live(&on.faultable().await, &names, &primaries, rng)?
+            }
         };
         let touched = grudge.nodes();
         Ok(Plan {
@@ -236,14 +252,10 @@ impl Partition {
             return switch.inject("cut", cut(At::Switch, pairs, &how)).await;
         }
         self.on_nodes = true;
-        let received = |node: &NodeHandle| -> Vec<(IpAddr, IpAddr)> {
-            pairs.iter().filter(|(_, to)| node.node.ips().any(|ip| ip == *to)).copied().collect()
-        };
-        let receives = |node: &&NodeHandle| !received(node).is_empty();
-        let receivers: Vec<String> =
-            on.cluster.nodes.iter().filter(receives).map(|node| node.name().to_owned()).collect();
-        let receipts =
-            on.receipts(&receivers, |node| node.inject("cut", cut(At::Node, received(node), &how))).await?;
+        let receivers = on.cluster.only(|node| !received_by(node, &pairs).is_empty()).names();
+        let receipts = on
+            .receipts(&receivers, |node| node.inject("cut", cut(At::Node, received_by(node, &pairs), &how)))
+            .await?;
         let directions = sum(&receipts, "directions");
         let reset = sum(&receipts, "connections_reset");
         let mut receipt = joined(receipts);
@@ -260,7 +272,9 @@ impl Partition {
 
     async fn restore(&mut self, on: &Scene<'_>) -> Result<Receipt> {
         let switch = on.cluster.switch.as_ref();
-        if let Some(switch) = switch.filter(|_| !self.on_nodes) {
+        if let Some(switch) = switch
+            && !self.on_nodes
+        {
             return switch.heal("cut").await;
         }
         // Heal everywhere, because a failed injection may have reached any node.
@@ -291,12 +305,17 @@ fn cut(at: At, pairs: Vec<(IpAddr, IpAddr)>, how: &CutOptions) -> Value {
     json!(CutArgs { at, pairs, how: how.clone() })
 }
 
+/// The directions that end at this node.
+fn received_by(node: &NodeHandle, pairs: &[(IpAddr, IpAddr)]) -> Vec<(IpAddr, IpAddr)> {
+    pairs.iter().filter(|(_, to)| node.node.ips().any(|ip| ip == *to)).copied().collect()
+}
+
 /// The directions to cut, for each address that the nodes have.
 fn addresses(grudge: &Grudge, cluster: &Cluster) -> Result<Vec<(IpAddr, IpAddr)>> {
     let mut pairs = Vec::new();
     for (from, to) in grudge.pairs() {
-        let node = |name: &str| cluster.node(name).with_context(|| format!("there is no node {name}"));
-        let (from, to) = (&node(from)?.node, &node(to)?.node);
+        let from = &cluster.node(from).with_context(|| format!("there is no node {from}"))?.node;
+        let to = &cluster.node(to).with_context(|| format!("there is no node {to}"))?.node;
         for to in to.ips() {
             pairs.extend(from.ips().filter(|from| from.is_ipv4() == to.is_ipv4()).map(|from| (from, to)));
         }

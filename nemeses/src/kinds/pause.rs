@@ -8,6 +8,7 @@ use serde_json::Value;
 use squall_history::{Effects, Receipt};
 
 use crate::entry::{self, Entry, Package, Setting};
+use crate::injection::Injection;
 use crate::nemesis::{Nemesis, Ops, Plan, Scene};
 use crate::nodes::{self, CHOICES};
 use crate::variants::{Aim, Variants};
@@ -24,8 +25,8 @@ pub(crate) const ENTRY: Entry = Entry {
     build,
 };
 
-fn build(text: Option<&str>, setting: &Setting) -> Result<Option<Package>> {
-    let draw = entry::nodes(text, &CHOICES, setting)?;
+fn build(asked: &Injection, setting: &Setting) -> Result<Option<Package>> {
+    let draw = entry::nodes(asked, &CHOICES, setting)?;
     Ok(Some(Package::new(Pause::default(), setting.interval, draw)))
 }
 

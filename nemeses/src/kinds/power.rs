@@ -7,14 +7,14 @@ use async_trait::async_trait;
 use rand::Rng as _;
 use rand_chacha::ChaCha8Rng;
 use serde::Deserialize as _;
-use serde_json::{Value, json};
+use serde_json::json;
 use squall_history::{Effects, Receipt};
 
-use crate::entry::{Entry, Named, Package, Setting, given_or};
+use crate::entry::{Draw, Entry, Named, Package, Setting, constant};
 use crate::faults::{ANNOUNCE_POWER_FAILURE, DISK, DiskArgs, FUSE};
-use crate::injection::{self, Injection};
+use crate::injection::{Injection, Parsed};
 use crate::nemesis::{Nemesis, Ops, Plan, Scene, joined};
-use crate::nodes::{self, CHOICES, NodeChoice, unknown};
+use crate::nodes::{self, CHOICES, NodeChoice, NodeNames};
 use crate::start::{hold_down, start_again};
 use crate::variants::{Aim, Variants};
 
@@ -33,14 +33,16 @@ pub(crate) const ENTRY: Entry = Entry {
     build,
 };
 
-fn build(text: Option<&str>, setting: &Setting) -> Result<Option<Package>> {
+fn build(asked: &Injection, setting: &Setting) -> Result<Option<Package>> {
     let Setting { nodes, primaries, interval, .. } = *setting;
-    let are_chosen = Injection::checked(text, nodes, is_torn)?.nodes.is_some();
-    let how = text.unwrap_or_default().to_owned();
-    let random = move |rng: &mut ChaCha8Rng| {
-        injection::text(&how, &NodeChoice::random(&CHOICES, nodes, primaries, rng).to_string())
+    let names = setting.node_names();
+    let given = asked.parse(&names, |text| is_torn(text, &names))?.injection;
+    let draw: Draw = match given.nodes() {
+        Some(_) => constant(given),
+        None => {
+            Box::new(move |rng| given.on(NodeChoice::random(&CHOICES, nodes, primaries, rng)).shortened())
+        }
     };
-    let draw = given_or(text.filter(|_| are_chosen), random);
     Ok(Some(Package { prepare: &[DISK], ..Package::new(Power::default(), interval, draw) }))
 }
 
@@ -66,11 +68,11 @@ pub struct Power {
 }
 
 /// Parses `torn` (some unsaved data survives) or `lost`.
-fn is_torn(text: &str) -> Result<bool> {
+fn is_torn(text: &str, names: &NodeNames) -> Result<bool> {
     match text {
         "torn" => Ok(true),
         "lost" => Ok(false),
-        _ => Err(unknown("power failure", text, &POWER)),
+        _ => Err(names.unknown("power failure", text, &POWER)),
     }
 }
 
@@ -100,8 +102,9 @@ impl Nemesis for Power {
         on.probe(DISK, &FUSE.into()).await
     }
 
-    async fn plan(&mut self, value: &Value, on: &Scene<'_>, rng: &mut ChaCha8Rng) -> Result<Plan> {
-        let Injection { settings: torn, nodes } = Injection::of(value, is_torn)?;
+    async fn plan(&mut self, asked: &Injection, on: &Scene<'_>, rng: &mut ChaCha8Rng) -> Result<Plan> {
+        let names = on.names();
+        let Parsed { settings: torn, nodes, .. } = asked.parse(&names, |text| is_torn(text, &names))?;
         let plan = on.choose(nodes, &CHOICES, rng).await?;
         let tearing = torn.unwrap_or_else(|| rng.random()).then(|| rng.random());
         let how = if tearing.is_some() { "torn" } else { "lost" };
@@ -117,10 +120,12 @@ impl Nemesis for Power {
         hold_down("power", &plan.nodes, &mut self.off, on);
         on.receipts(&plan.nodes, |node| node.inject(DISK, ANNOUNCE_POWER_FAILURE.into())).await?;
         let killed = on.live_receipts(&plan.nodes, &mut self.off, |node| node.kill_processes()).await?;
-        let args =
-            |at: usize| json!(DiskArgs::Lose { tearing: tearing.map(|seed| seed.wrapping_add(at as u64)) });
-        let at = |name: &str| plan.nodes.iter().position(|node| node == name).unwrap_or_default();
-        let lost = on.receipts(&plan.nodes, |node| node.inject(DISK, args(at(node.name())))).await?;
+        let lost = on.receipts(&plan.nodes, |node| {
+            let index = plan.nodes.iter().position(|name| name == node.name()).unwrap_or_default();
+            let tearing = tearing.map(|seed| seed.wrapping_add(index as u64));
+            node.inject(DISK, json!(DiskArgs::Lose { tearing }))
+        });
+        let lost = lost.await?;
         let both = killed.into_iter().zip(lost).map(|((name, killed), (_, mut lost))| {
             lost.confirmed &= killed.confirmed;
             lost.evidence = format!("{}, {}", killed.evidence, lost.evidence);
@@ -145,7 +150,7 @@ mod tests {
     #[tokio::test]
     async fn all_nodes_are_killed_before_any_data_is_discarded() {
         let (cluster, target, calls) = cluster(3, true);
-        let on = Scene { cluster: &cluster, target: target.as_ref() };
+        let on = Scene::new(&cluster, target.as_ref());
         let mut rng = ChaCha8Rng::seed_from_u64(1);
         let mut power = Power::default();
         let plan = power.plan(&"lost@n1+n3".into(), &on, &mut rng).await.unwrap();

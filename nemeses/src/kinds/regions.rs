@@ -2,9 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet, btree_map};
 use std::fmt;
-use std::str::FromStr;
 
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Context as _, Result, ensure};
 use async_trait::async_trait;
 use rand_chacha::ChaCha8Rng;
 use serde_json::Value;
@@ -12,10 +11,11 @@ use squall_history::{Effects, Receipt, Unknown};
 
 use super::packets;
 use super::packets::Flows;
-use crate::entry::{Entry, Named, Package, Setting, constant};
+use crate::entry::{Entry, Exchanged, Named, Package, Setting, constant};
 use crate::faults::{Profile, settings};
+use crate::injection::Injection;
 use crate::nemesis::{Nemesis, Plan, Scene};
-use crate::nodes::{expanded, known, names};
+use crate::nodes::{Exchange, NodeNames, known};
 use crate::variants::Variants;
 use crate::{network, words};
 
@@ -34,15 +34,13 @@ pub(crate) const ENTRY: Entry = Entry {
     build,
 };
 
-fn build(map: Option<&str>, setting: &Setting) -> Result<Option<Package>> {
-    ensure!(
-        !map.is_some_and(|map| map.contains('@')),
-        "regions apply to all nodes: instead of @, place nodes as in us=n1"
-    );
-    let map: Map = map.unwrap_or(DEFAULT).parse()?;
-    map.checked(setting.nodes)?;
-    let package = Package::new(Regions::default(), setting.interval, constant(map.to_string()));
-    Ok(Some(Package { lasts: true, ..package }))
+fn build(asked: &Injection, setting: &Setting) -> Result<Option<Package>> {
+    let names = setting.node_names();
+    let map = Map::of(asked, &names)?;
+    map.check(&names)?;
+    let package = Package::new(Regions::default(), setting.interval, constant(map.injection()));
+    let exchanged: Exchanged = Box::new(move |exchange| map.exchanged(exchange).injection());
+    Ok(Some(Package { lasts: true, exchanged: Some(exchanged), ..package }))
 }
 
 /// Example region maps.
@@ -112,17 +110,16 @@ fn ordered(a: &str, b: &str) -> (String, String) {
 
 /// The round-trip time between two known regions.
 fn real_ms(a: &str, b: &str) -> Option<f64> {
-    let at = |name: &str| REGIONS.iter().position(|(known, _)| *known == name);
-    let (a, b) = (at(a)?, at(b)?);
+    let a = REGIONS.iter().position(|(known, _)| *known == a)?;
+    let b = REGIONS.iter().position(|(known, _)| *known == b)?;
     Some(f64::from(*ROUND_TRIPS_MS.get(a.max(b).checked_sub(1)?)?.get(a.min(b))?))
 }
 
-impl FromStr for Map {
-    type Err = anyhow::Error;
-
-    fn from_str(text: &str) -> Result<Map> {
+impl Map {
+    fn of(asked: &Injection, nodes: &NodeNames) -> Result<Map> {
+        ensure!(asked.nodes().is_none(), "regions apply to all nodes: instead of @, place nodes as in us=n1");
         let mut map = Map::default();
-        for item in text.split('+') {
+        for item in asked.settings().unwrap_or(DEFAULT).split('+') {
             let (name, value) = item.split_once('=').unwrap_or((item, ""));
             match (name.split_once('-'), value) {
                 (Some((a, b)), time) => {
@@ -139,9 +136,9 @@ impl FromStr for Map {
                     ensure!(exists, Unknown::new("region", name, names));
                     map.name(name)?;
                 }
-                (None, nodes) => {
+                (None, placed) => {
                     map.name(name)?;
-                    for node in nodes.split('/').flat_map(expanded) {
+                    for node in placed.split('/').flat_map(|word| nodes.expanded(word)) {
                         let before = map.placed.insert(node.clone(), name.to_owned());
                         ensure!(before.is_none(), "{node} is in two regions");
                     }
@@ -150,9 +147,17 @@ impl FromStr for Map {
         }
         map.complete()
     }
-}
 
-impl Map {
+    fn injection(&self) -> Injection {
+        Injection::with_settings(self.to_string())
+    }
+
+    /// The map with two nodes swapped.
+    fn exchanged(&self, exchange: &Exchange) -> Map {
+        let placed = self.placed.iter().map(|(node, region)| (exchange.node(node), region.clone()));
+        Map { placed: placed.collect(), ..self.clone() }
+    }
+
     fn name(&mut self, name: &str) -> Result<()> {
         ensure!(!name.is_empty(), "a region without a name");
         if !self.names.iter().any(|known| known == name) {
@@ -176,12 +181,11 @@ impl Map {
         Ok(self)
     }
 
-    /// Checks that the map fits a cluster of `n` nodes.
-    pub(crate) fn checked(&self, n: usize) -> Result<()> {
-        ensure!(
-            self.flows(&names(n))?.0.values().any(|from| !from.is_empty()),
-            "regions need 2 or more nodes, not {n}"
-        );
+    /// Checks that the map fits a cluster.
+    fn check(&self, names: &NodeNames) -> Result<()> {
+        names.known(&Vec::from_iter(self.placed.keys().cloned()))?;
+        let nodes = names.exposed().len();
+        ensure!(nodes > 1, "regions need 2 or more nodes, not {nodes}");
         Ok(())
     }
 
@@ -189,8 +193,8 @@ impl Map {
     fn places(&self, nodes: &[String]) -> Result<Vec<String>> {
         known(&self.placed.keys().cloned().collect::<Vec<_>>(), nodes)?;
         let mut turn = self.names.iter().cycle();
-        let place = |node| self.placed.get(node).or_else(|| turn.next()).cloned();
-        nodes.iter().map(place).collect::<Option<_>>().context("no regions")
+        let places = nodes.iter().map(|node| self.placed.get(node).or_else(|| turn.next()).cloned());
+        places.collect::<Option<_>>().context("no regions")
     }
 
     /// The flows between all pairs of nodes, and a description of the placement.
@@ -205,11 +209,11 @@ impl Map {
             }
         }
         let inhabited: BTreeSet<&String> = places.iter().collect();
-        let of = |region: &String| -> Vec<&String> {
-            nodes.iter().zip(&places).filter(|(_, place)| *place == region).map(|(node, _)| node).collect()
-        };
-        let said = self.names.iter().filter(|name| inhabited.contains(name));
-        let said: Vec<String> = said.map(|name| format!("{name} {}", words::set(of(name)))).collect();
+        let mut said = Vec::new();
+        for region in self.names.iter().filter(|name| inhabited.contains(name)) {
+            let inhabitants = nodes.iter().zip(&places).filter(|(_, place)| *place == region);
+            said.push(format!("{region} {}", words::set(inhabitants.map(|(node, _)| node))));
+        }
         let times = self.times_ms.iter().filter(|((a, b), _)| inhabited.contains(a) && inhabited.contains(b));
         let times: Vec<String> = times.map(|((a, b), ms)| format!("{a}-{b} {ms} ms")).collect();
         Ok((flows, format!("{}; {}", said.join(", "), times.join(", "))))
@@ -254,12 +258,8 @@ impl Nemesis for Regions {
         }
     }
 
-    async fn plan(&mut self, value: &Value, on: &Scene<'_>, rng: &mut ChaCha8Rng) -> Result<Plan> {
-        let map: Map = match value {
-            Value::Null => DEFAULT.parse()?,
-            Value::String(text) => text.parse()?,
-            other => bail!("regions must be a string, such as {DEFAULT}, not {other}"),
-        };
+    async fn plan(&mut self, asked: &Injection, on: &Scene<'_>, rng: &mut ChaCha8Rng) -> Result<Plan> {
+        let map = Map::of(asked, &on.names())?;
         let (flows, what) = map.flows(&on.cluster.names())?;
         packets::planned(flows, Vec::new(), what, on, rng)
     }
@@ -277,13 +277,19 @@ impl Nemesis for Regions {
 mod tests {
     use super::*;
 
-    fn nodes(n: usize) -> Vec<String> {
-        (1..=n).map(|i| format!("n{i}")).collect()
+    use crate::testing::names;
+
+    fn parse(text: &str) -> Result<Map> {
+        Map::of(&text.into(), &NodeNames::default())
+    }
+
+    fn check(text: &str, nodes: usize) -> Result<()> {
+        parse(text)?.check(&NodeNames::new(Vec::new(), nodes))
     }
 
     #[test]
     fn nodes_go_into_regions_in_turn() {
-        let (flows, what) = "us+eu+asia".parse::<Map>().unwrap().flows(&nodes(5)).unwrap();
+        let (flows, what) = parse("us+eu+asia").unwrap().flows(&names(5)).unwrap();
         assert_eq!(what, "us {n1,n4}, eu {n2,n5}, asia {n3}; asia-eu 160 ms, asia-us 220 ms, eu-us 90 ms");
         assert_eq!((flows["n1"]["n2"].delay_ms, flows["n2"]["n1"].delay_ms), (45.0, 45.0));
         assert_eq!((flows["n3"]["n1"].delay_ms, flows["n1"]["n4"].delay_ms), (110.0, 0.5));
@@ -292,13 +298,13 @@ mod tests {
     #[test]
     fn custom_maps_set_latencies_and_assign_nodes_to_regions() {
         let text = "a-b=80ms+a-c=150ms+b-c=200ms+a-a=4ms+c=n1+a=n3";
-        let map: Map = text.parse().unwrap();
+        let map = parse(text).unwrap();
         assert_eq!(map.to_string(), text);
-        let (flows, what) = map.flows(&nodes(4)).unwrap();
+        let (flows, what) = map.flows(&names(4)).unwrap();
         assert_eq!(what, "a {n2,n3}, b {n4}, c {n1}; a-a 4 ms, a-b 80 ms, a-c 150 ms, b-c 200 ms");
         assert_eq!((flows["n2"]["n3"].delay_ms, flows["n4"]["n1"].delay_ms), (2.0, 100.0));
-        let known: Map = DEFAULT.parse().unwrap();
-        assert_eq!(known.to_string().parse::<Map>().unwrap(), known);
+        let known = parse(DEFAULT).unwrap();
+        assert_eq!(parse(&known.to_string()).unwrap(), known);
     }
 
     #[test]
@@ -321,12 +327,12 @@ mod tests {
             ("us=n1..n4+eu=n4..n6", "n4 is in two regions"),
             ("a-b=1ms+b-a=2ms", "b-a is given twice"),
         ] {
-            let error = format!("{:#}", text.parse::<Map>().unwrap_err());
+            let error = format!("{:#}", parse(text).unwrap_err());
             assert!(error.contains(part), "{text}: {error}");
         }
-        assert!("us+eu=n9".parse::<Map>().unwrap().checked(3).is_err());
-        let backwards = "us+eu=n3..n1".parse::<Map>().unwrap().checked(3).unwrap_err();
+        assert!(check("us+eu=n9", 3).is_err());
+        let backwards = check("us+eu=n3..n1", 3).unwrap_err();
         assert!(backwards.to_string().contains("lowest node first"), "{backwards}");
-        assert!("us+eu".parse::<Map>().unwrap().checked(1).is_err());
+        assert!(check("us+eu", 1).is_err());
     }
 }

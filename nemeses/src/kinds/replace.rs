@@ -6,7 +6,6 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use async_trait::async_trait;
 use rand_chacha::ChaCha8Rng;
-use serde_json::Value;
 use squall_history::{Effects, Receipt};
 use squall_targets::target::Change;
 use squall_targets::{BroughtUp, NodeHandle};
@@ -15,6 +14,7 @@ use tokio::time::{Instant, sleep};
 use super::membership::{LEAVERS, SETTLE, capability, draw_leaving, leaving, list, others, settled};
 use super::operator::members::ByProcedure;
 use crate::entry::{Entry, Package, Setting};
+use crate::injection::Injection;
 use crate::nemesis::{Nemesis, Ops, Plan, Scene, joined};
 use crate::nodes::NodeChoice;
 use crate::start::held_down_by;
@@ -34,8 +34,8 @@ pub(crate) const ENTRY: Entry = Entry {
     build,
 };
 
-fn build(text: Option<&str>, setting: &Setting) -> Result<Option<Package>> {
-    let draw = draw_leaving(text, &CHOICES, setting)?;
+fn build(asked: &Injection, setting: &Setting) -> Result<Option<Package>> {
+    let draw = draw_leaving(asked, &CHOICES, setting)?;
     Ok(Some(Package::new(ByProcedure::new(Change::Replace, Replace::default()), setting.interval, draw)))
 }
 
@@ -79,8 +79,8 @@ impl Nemesis for Replace {
         true
     }
 
-    async fn plan(&mut self, value: &Value, on: &Scene<'_>, rng: &mut ChaCha8Rng) -> Result<Plan> {
-        leaving(value, &CHOICES, on, rng).await
+    async fn plan(&mut self, asked: &Injection, on: &Scene<'_>, rng: &mut ChaCha8Rng) -> Result<Plan> {
+        leaving(asked, &CHOICES, on, rng).await
     }
 
     async fn inject(&mut self, plan: &Plan, on: &Scene<'_>) -> Result<Receipt> {

@@ -12,7 +12,8 @@ use squall_targets::NodeHandle;
 use tokio::time::sleep;
 
 use crate::entry::{self, Entry, Package, Setting};
-use crate::nemesis::{NO_PROCESS, Nemesis, Ops, Plan, Scene, joined, nodes_of};
+use crate::injection::Injection;
+use crate::nemesis::{NO_PROCESS, Nemesis, Ops, Plan, Scene, joined};
 use crate::nodes::{self, CHOICES, NodeChoice};
 use crate::start::{answers, start_again};
 use crate::variants::{Aim, Variants};
@@ -29,8 +30,8 @@ pub(crate) const RESTART: Entry = Entry {
     build: at_once,
 };
 
-fn at_once(text: Option<&str>, setting: &Setting) -> Result<Option<Package>> {
-    Ok(Some(Package::new(Restart::at_once(), setting.interval, entry::nodes(text, &CHOICES, setting)?)))
+fn at_once(asked: &Injection, setting: &Setting) -> Result<Option<Package>> {
+    Ok(Some(Package::new(Restart::at_once(), setting.interval, entry::nodes(asked, &CHOICES, setting)?)))
 }
 
 /// The registry entry of `rolling`.
@@ -46,8 +47,9 @@ pub(crate) const ROLLING: Entry = Entry {
     build: rolling,
 };
 
-fn rolling(text: Option<&str>, setting: &Setting) -> Result<Option<Package>> {
-    let draw = entry::nodes(text.or(Some("all")), &CHOICES, setting)?;
+fn rolling(asked: &Injection, setting: &Setting) -> Result<Option<Package>> {
+    let all = Injection::of_nodes(NodeChoice::All);
+    let draw = entry::nodes(if asked.is_open() { &all } else { asked }, &CHOICES, setting)?;
     Ok(Some(Package::new(Restart::rolling(), setting.interval, draw)))
 }
 
@@ -63,8 +65,8 @@ pub(crate) const CRASH_LOOP: Entry = Entry {
     build: crash_loop,
 };
 
-fn crash_loop(text: Option<&str>, setting: &Setting) -> Result<Option<Package>> {
-    Ok(Some(Package::new(Restart::crash_loop(), setting.interval, entry::nodes(text, &CHOICES, setting)?)))
+fn crash_loop(asked: &Injection, setting: &Setting) -> Result<Option<Package>> {
+    Ok(Some(Package::new(Restart::crash_loop(), setting.interval, entry::nodes(asked, &CHOICES, setting)?)))
 }
 
 /// The key in `measured` for the time until a restarted node answered.
@@ -178,10 +180,10 @@ impl Nemesis for Restart {
         true
     }
 
-    async fn plan(&mut self, value: &Value, on: &Scene<'_>, rng: &mut ChaCha8Rng) -> Result<Plan> {
+    async fn plan(&mut self, asked: &Injection, on: &Scene<'_>, rng: &mut ChaCha8Rng) -> Result<Plan> {
         let choices: &[NodeChoice] =
             if self.manner == RestartMode::Rolling { &[NodeChoice::All] } else { &CHOICES };
-        nodes_of(value, choices, on, rng).await
+        on.choose_as_asked(asked, choices, rng).await
     }
 
     async fn inject(&mut self, plan: &Plan, on: &Scene<'_>) -> Result<Receipt> {

@@ -6,15 +6,12 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use async_trait::async_trait;
 use rand_chacha::ChaCha8Rng;
-use serde_json::Value;
 use squall_history::{Effects, Receipt};
 use squall_targets::NodeHandle;
-use tokio::sync::watch;
 
-use crate::context::Context;
 use crate::entry::{Entry, Package, Setting, constant};
 use crate::faults::settings;
-use crate::injection::Injection;
+use crate::injection::{Injection, Parsed};
 use crate::nemesis::{Nemesis, Ops, Plan, Scene};
 use crate::nodes::{self, CHOICES};
 use crate::start::{hold_down, start_again};
@@ -35,9 +32,9 @@ pub(crate) const ENTRY: Entry = Entry {
     build,
 };
 
-fn build(text: Option<&str>, setting: &Setting) -> Result<Option<Package>> {
-    Injection::checked(text, setting.nodes, grace)?;
-    Ok(Some(Package::new(Term::default(), setting.interval, constant(text))))
+fn build(asked: &Injection, setting: &Setting) -> Result<Option<Package>> {
+    let given = asked.parse(&setting.node_names(), grace)?;
+    Ok(Some(Package::new(Term::default(), setting.interval, constant(given.injection))))
 }
 
 /// The default grace period.
@@ -62,14 +59,14 @@ fn grace(text: &str) -> Result<Duration> {
 }
 
 /// Stops a node, within this period or else its own.
-async fn end(node: &NodeHandle, grace: Option<Duration>, mut stop: watch::Receiver<bool>) -> Result<Receipt> {
+async fn end(node: &NodeHandle, grace: Option<Duration>, on: &Scene<'_>) -> Result<Receipt> {
     let Some(own) = node.stop_grace() else { return node.end_processes(grace.unwrap_or(GRACE)).await };
     // A service's period may be minutes, which a run that is told to stop does not wait for.
-    let is_stopped = async { stop.wait_for(|&stop| stop).await.is_ok() };
+
     tokio::select! {
         biased;
         ended = node.end_processes(grace.unwrap_or(own)) => ended,
-        true = is_stopped => node.kill_processes().await,
+        () = on.stopped() => node.kill_processes().await,
     }
 }
 
@@ -95,8 +92,8 @@ impl Nemesis for Term {
         true
     }
 
-    async fn plan(&mut self, value: &Value, on: &Scene<'_>, rng: &mut ChaCha8Rng) -> Result<Plan> {
-        let Injection { settings, nodes } = Injection::of(value, grace)?;
+    async fn plan(&mut self, asked: &Injection, on: &Scene<'_>, rng: &mut ChaCha8Rng) -> Result<Plan> {
+        let Parsed { settings, nodes, .. } = asked.parse(&on.names(), grace)?;
         // Without a period in the plan, each service gets its own.
         let has_services = on.cluster.nodes.iter().any(|node| node.stop_grace().is_some());
         let grace = settings.or((!has_services).then_some(GRACE));
@@ -107,8 +104,8 @@ impl Nemesis for Term {
     async fn inject(&mut self, plan: &Plan, on: &Scene<'_>) -> Result<Receipt> {
         let grace = plan.args.as_u64().map(Duration::from_millis);
         hold_down("term", &plan.nodes, &mut self.ended, on);
-        let stop = &Context::current().stop.unwrap_or_else(|| watch::channel(false).1);
-        on.each_live(&plan.nodes, &mut self.ended, |node| end(node, grace, stop.clone())).await
+
+        on.each_live(&plan.nodes, &mut self.ended, |node| end(node, grace, on)).await
     }
 
     async fn heal(&mut self, on: &Scene<'_>) -> Result<Receipt> {
@@ -120,15 +117,17 @@ impl Nemesis for Term {
 mod tests {
     use super::*;
 
+    fn parse(text: &str) -> Result<(Option<Duration>, Option<String>)> {
+        let parsed = Injection::from(text).parse(&nodes::NodeNames::new(Vec::new(), 3), grace)?;
+        Ok((parsed.settings, parsed.nodes.map(|nodes| nodes.to_string())))
+    }
+
     #[test]
     fn a_grace_time_may_precede_the_nodes() {
-        let parse = |text| Injection::<Duration>::parse(text, grace);
-        let both =
-            |text| parse(text).map(|parsed| (parsed.settings, parsed.nodes.map(|nodes| nodes.to_string())));
         let half_a_second = Some(Duration::from_millis(500));
-        assert_eq!(both("one").unwrap(), (None, Some("one".into())));
-        assert_eq!(both("500ms").unwrap(), (half_a_second, None));
-        assert_eq!(both("500ms@n1+n2").unwrap(), (half_a_second, Some("n1+n2".into())));
+        assert_eq!(parse("one").unwrap(), (None, Some("one".into())));
+        assert_eq!(parse("500ms").unwrap(), (half_a_second, None));
+        assert_eq!(parse("500ms@n1+n2").unwrap(), (half_a_second, Some("n1+n2".into())));
         for (text, part) in
             [("5@one", "a time is written as"), ("xs@one", "not \"xs\""), ("11s@one", "at most 10 s")]
         {

@@ -12,7 +12,7 @@ use squall_history::{Effects, Receipt, Unknown};
 
 use crate::entry::{Entry, Named, Package, Setting, given_or};
 use crate::faults::{Headroom, Share};
-use crate::injection::Injection;
+use crate::injection::{Injection, Parsed};
 use crate::nemesis::{Nemesis, Plan, Scene, on_any};
 use crate::nodes::CHOICES;
 use crate::start::{start_ended, with_started};
@@ -32,8 +32,8 @@ pub(crate) const SLOW: Entry = Entry {
     build: slow,
 };
 
-fn slow(amount: Option<&str>, setting: &Setting) -> Result<Option<Package>> {
-    throttle(Lack::Time, amount, setting)
+fn slow(asked: &Injection, setting: &Setting) -> Result<Option<Package>> {
+    throttle(Lack::Time, asked, setting)
 }
 
 /// The registry entry of `cpu`.
@@ -50,8 +50,8 @@ pub(crate) const CPU: Entry = Entry {
     build: cpu,
 };
 
-fn cpu(amount: Option<&str>, setting: &Setting) -> Result<Option<Package>> {
-    throttle(Lack::Processor, amount, setting)
+fn cpu(asked: &Injection, setting: &Setting) -> Result<Option<Package>> {
+    throttle(Lack::Processor, asked, setting)
 }
 
 /// The registry entry of `memory`.
@@ -69,14 +69,14 @@ pub(crate) const MEMORY: Entry = Entry {
     build: memory,
 };
 
-fn memory(amount: Option<&str>, setting: &Setting) -> Result<Option<Package>> {
-    throttle(Lack::Memory, amount, setting)
+fn memory(asked: &Injection, setting: &Setting) -> Result<Option<Package>> {
+    throttle(Lack::Memory, asked, setting)
 }
 
-fn throttle(lack: Lack, text: Option<&str>, setting: &Setting) -> Result<Option<Package>> {
-    Injection::checked(text, setting.nodes, |amount| lack.amount(amount))?;
+fn throttle(lack: Lack, asked: &Injection, setting: &Setting) -> Result<Option<Package>> {
+    let given = asked.parse(&setting.node_names(), |amount| lack.amount(amount))?;
     let nodes = setting.nodes;
-    let draw = given_or(text, move |rng| lack.random_for(nodes, rng));
+    let draw = given_or(given.injection, move |rng| lack.random_for(nodes, rng));
     Ok(Some(Package::new(Throttle::new(lack), setting.interval, draw)))
 }
 
@@ -196,8 +196,8 @@ impl Nemesis for Throttle {
         on.probe(self.lack.fault(), &Value::Null).await
     }
 
-    async fn plan(&mut self, value: &Value, on: &Scene<'_>, rng: &mut ChaCha8Rng) -> Result<Plan> {
-        let Injection { settings, nodes } = Injection::of(value, |amount| self.lack.amount(amount))?;
+    async fn plan(&mut self, asked: &Injection, on: &Scene<'_>, rng: &mut ChaCha8Rng) -> Result<Plan> {
+        let Parsed { settings, nodes, .. } = asked.parse(&on.names(), |amount| self.lack.amount(amount))?;
         let size = on.cluster.nodes.len();
         let (args, amount) =
             settings.map_or_else(|| self.lack.amount(&self.lack.random_for(size, rng)), Ok)?;
@@ -206,7 +206,8 @@ impl Nemesis for Throttle {
     }
 
     async fn inject(&mut self, plan: &Plan, on: &Scene<'_>) -> Result<Receipt> {
-        let (fault, mut args) = (self.lack.fault(), plan.args.clone());
+        let fault = self.lack.fault();
+        let mut args = plan.args.clone();
         if self.lack == Lack::Processor && on.is_large() && args.is_object() {
             // Agents compete with the nodes for CPU, so limit them to about 5,000 samples a second in total.
             args["look_ms"] = plan.nodes.len().div_ceil(5).max(2).into();

@@ -1,6 +1,6 @@
 //! Faults at a crash point: a chosen system call of the target, which the agent holds while the faults are injected.
 
-use anyhow::Result;
+use anyhow::{Result, bail};
 use async_trait::async_trait;
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use squall_history::{Effects, FaultEvent, Receipt};
 use squall_targets::agent::points::Point;
 
+use crate::injection::Injection;
 use crate::nemesis::{Nemesis, Plan, Scene};
 
 /// The operation that [`Chaos`](crate::Chaos) answers by injecting faults and then releasing a held call.
@@ -60,6 +61,16 @@ impl Hit {
     }
 }
 
+/// The settings of a fault at a held call, and the node that holds the call. That may be the test itself.
+pub(crate) fn at_held_call<'a>(asked: &'a Injection, on: &Scene<'_>) -> Result<(&'a str, String)> {
+    let (Some(settings), Some(place)) = (asked.settings(), asked.nodes()) else {
+        bail!("a call can be broken only by a step that waits for it");
+    };
+    let word = place.to_string();
+    let node = on.names().resolve(&word).and_then(|mut nodes| nodes.pop());
+    Ok((settings, node.unwrap_or(word)))
+}
+
 /// A pseudo-fault that records in the journal the delay of a step with `hold` and no fault. [`Chaos`](crate::Chaos)
 /// itself keeps the system call held and releases it.
 pub(crate) struct Hold;
@@ -82,10 +93,10 @@ impl Nemesis for Hold {
         true
     }
 
-    /// The value gives the delay and the node, as in `200ms@n1`.
-    async fn plan(&mut self, value: &Value, _: &Scene<'_>, _: &mut ChaCha8Rng) -> Result<Plan> {
-        let (time, node) = value.as_str().and_then(|text| text.split_once('@')).unwrap_or_default();
-        Ok(Plan { what: format!("{node} for {time}"), nodes: vec![node.to_owned()], args: json!(time) })
+    /// The injection has the delay and the node, as in `200ms@n1`.
+    async fn plan(&mut self, asked: &Injection, on: &Scene<'_>, _: &mut ChaCha8Rng) -> Result<Plan> {
+        let (time, node) = at_held_call(asked, on)?;
+        Ok(Plan { what: format!("{node} for {time}"), nodes: vec![node], args: json!(time) })
     }
 
     async fn inject(&mut self, _: &Plan, _: &Scene<'_>) -> Result<Receipt> {

@@ -5,9 +5,9 @@ use std::time::Duration;
 use anyhow::{Result, anyhow, bail, ensure};
 use async_trait::async_trait;
 use rand_chacha::ChaCha8Rng;
-use serde_json::Value;
 use squall_history::Receipt;
 
+use crate::injection::Injection;
 use crate::nemesis::{Nemesis, Plan, Scene, describe_as_inner};
 
 /// Times out a step that takes too long, so that a hanging nemesis produces an error.
@@ -24,8 +24,8 @@ impl<N: Nemesis> Timeout<N> {
 }
 
 async fn within<T>(limit: Duration, step: &str, future: impl Future<Output = Result<T>>) -> Result<T> {
-    let late = || anyhow!("{step} did not end within {} s", limit.as_secs_f64());
-    tokio::time::timeout(limit, future).await.map_err(|_| late())?
+    let ended = tokio::time::timeout(limit, future).await;
+    ended.map_err(|_| anyhow!("{step} did not end within {} s", limit.as_secs_f64()))?
 }
 
 #[async_trait]
@@ -36,8 +36,8 @@ impl<N: Nemesis> Nemesis for Timeout<N> {
         within(self.limit, "probing", self.inner.probe(on)).await
     }
 
-    async fn plan(&mut self, value: &Value, on: &Scene<'_>, rng: &mut ChaCha8Rng) -> Result<Plan> {
-        within(self.limit, "choosing", self.inner.plan(value, on, rng)).await
+    async fn plan(&mut self, asked: &Injection, on: &Scene<'_>, rng: &mut ChaCha8Rng) -> Result<Plan> {
+        within(self.limit, "choosing", self.inner.plan(asked, on, rng)).await
     }
 
     async fn inject(&mut self, plan: &Plan, on: &Scene<'_>) -> Result<Receipt> {
@@ -60,8 +60,8 @@ impl<N: Nemesis> Nemesis for Validate<N> {
         self.0.probe(on).await
     }
 
-    async fn plan(&mut self, value: &Value, on: &Scene<'_>, rng: &mut ChaCha8Rng) -> Result<Plan> {
-        let plan = self.0.plan(value, on, rng).await?;
+    async fn plan(&mut self, asked: &Injection, on: &Scene<'_>, rng: &mut ChaCha8Rng) -> Result<Plan> {
+        let plan = self.0.plan(asked, on, rng).await?;
         let name = self.0.fault();
         ensure!(!plan.what.is_empty(), "the nemesis {name} does not say what it is about to do");
         let unknown = plan.nodes.iter().find(|node| on.cluster.node(node).is_none());
@@ -106,7 +106,7 @@ mod tests {
             "clumsy"
         }
 
-        async fn plan(&mut self, _: &Value, _: &Scene<'_>, _: &mut ChaCha8Rng) -> Result<Plan> {
+        async fn plan(&mut self, _: &Injection, _: &Scene<'_>, _: &mut ChaCha8Rng) -> Result<Plan> {
             Ok(Plan::on(vec!["n9".into()]))
         }
 
@@ -122,10 +122,10 @@ mod tests {
     #[tokio::test]
     async fn mistakes_of_a_nemesis_become_messages() {
         let (cluster, target, _) = cluster(2, true);
-        let on = Scene { cluster: &cluster, target: target.as_ref() };
+        let on = Scene::new(&cluster, target.as_ref());
         let mut rng = ChaCha8Rng::seed_from_u64(1);
         let mut nemesis = Validate(Timeout::new(Clumsy, Duration::from_millis(20)));
-        let error = nemesis.plan(&Value::Null, &on, &mut rng).await.unwrap_err();
+        let error = nemesis.plan(&Injection::default(), &on, &mut rng).await.unwrap_err();
         assert_eq!(error.to_string(), "the nemesis clumsy chose n9, which is not a node of the cluster");
         let error = nemesis.inject(&Plan::on(vec![]), &on).await.unwrap_err();
         assert_eq!(error.to_string(), "injecting did not end within 0.02 s");

@@ -9,6 +9,7 @@
 //!   has just acknowledged, or that its predecessor had not.
 //! - Some repeat a random sequence on nodes that are chosen once. In half of these, the last fault waits for an event.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use rand::Rng as _;
@@ -20,7 +21,9 @@ use super::spec::{Injections, ScheduleSpec, StepSpec};
 use super::theme::{Style, Theme};
 use super::trigger::Trigger;
 use crate::entry::{Entry, Setting};
-use crate::spec::{self, FaultSpec};
+use crate::injection::{Injection, Place};
+use crate::nodes::NodeChoice;
+use crate::spec::FaultSpec;
 use crate::streams::stream;
 
 /// The main faults, with their weights. Every schedule has one of them.
@@ -82,21 +85,16 @@ impl ScheduleSpec {
     /// The schedule that `-n swarm` stands for in a run with this seed.
     pub fn drawn(seed: u64, setting: &Setting, known: &[Entry], log_events: &[&str]) -> ScheduleSpec {
         let rng = &mut stream(seed, "swarm");
-        let suits = |text: &str| spec::suits(text, setting, known);
-        let draw = |among: &[(&'static str, u32)], rng: &mut ChaCha8Rng| {
-            let able: Vec<_> = among.iter().filter(|(text, _)| suits(text)).collect();
-            able.choose_weighted(rng, |(_, weight)| *weight).map(|(text, _)| FaultSpec::from(*text)).ok()
-        };
-        let mut mix: Vec<FaultSpec> = draw(&MAIN, rng).into_iter().collect();
+        let mut mix = Vec::from_iter(weighted(MAIN, &[], setting, known, rng));
         for _ in 0..rng.random_range(0..=2) {
-            let others = own(known).chain(BESIDE);
-            let others: Vec<_> = others
-                .filter(|(text, _)| mix.iter().all(|fault| fault.kind() != FaultSpec::kind_of(text)))
-                .collect();
-            mix.extend(draw(&others, rng));
+            mix.extend(weighted(own(known).chain(BESIDE), &mix, setting, known, rng));
         }
-        if rng.random_bool(0.6) && mix.iter().all(|fault| fault.kind() != "partition") && suits("partition") {
-            mix.push("partition".into());
+        let partition = FaultSpec::from("partition");
+        if rng.random_bool(0.6)
+            && mix.iter().all(|fault| fault.kind() != partition.kind())
+            && partition.suits(setting, known)
+        {
+            mix.push(partition);
         }
         let top = Injections { interval: Some(intervals(setting.interval, 1.0)), ..Injections::default() };
         let style = if setting.nodes > 2 { Theme::of(seed).style() } else { Style::Mix };
@@ -110,9 +108,9 @@ impl ScheduleSpec {
                 // Keep only one other fault, or the sequence would never run to completion.
                 mix.truncate(1);
                 let event = Event::draw(seed, setting, log_events);
-                sequence(setting, rng, event.as_ref(), &suits)
+                sequence(setting, rng, event.as_ref(), known)
             }
-            Style::Pattern(pattern) => match pattern.schedule(setting, rng, &suits) {
+            Style::Pattern(pattern) => match pattern.schedule(setting, rng, known) {
                 Some(schedule) => return ScheduleSpec { top, ..schedule },
                 None => Vec::new(),
             },
@@ -126,9 +124,33 @@ impl ScheduleSpec {
     }
 }
 
+/// Draws one of the faults that suit the setting, and that are of another kind than those in `mix`.
+fn weighted(
+    among: impl IntoIterator<Item = (&'static str, u32)>,
+    mix: &[FaultSpec],
+    setting: &Setting,
+    known: &[Entry],
+    rng: &mut ChaCha8Rng,
+) -> Option<FaultSpec> {
+    let mut able = Vec::new();
+    for (text, weight) in among {
+        let fault = FaultSpec::from(text);
+        if mix.iter().all(|other| other.kind() != fault.kind()) && fault.suits(setting, known) {
+            able.push((fault, weight));
+        }
+    }
+    let (fault, _) = able.choose_weighted(rng, |(_, weight)| *weight).ok()?;
+    Some(fault.clone())
+}
+
+/// A random time in this range of mean intervals.
+fn time(setting: &Setting, range: Range<f64>, rng: &mut ChaCha8Rng) -> Duration {
+    intervals(setting.interval, rng.random_range(range))
+}
+
 /// A step that injects one fault again and again.
-fn repeated(fault: &str, at: Duration, lasts: Duration, every: Duration) -> StepSpec {
-    StepSpec { at, faults: vec![fault.into()], lasts: Some(lasts), every: Some(every), ..StepSpec::default() }
+fn repeated(fault: FaultSpec, at: Duration, lasts: Duration, every: Duration) -> StepSpec {
+    StepSpec { at, faults: vec![fault], lasts: Some(lasts), every: Some(every), ..StepSpec::default() }
 }
 
 /// The user's custom nemeses, with their weights.
@@ -154,9 +176,11 @@ impl Event {
         let mut events = vec![Trigger::Recovered];
         events.extend(setting.primaries.then_some(Trigger::Leader));
         events.extend(log_events.iter().map(|&line| Trigger::Log(line.to_owned())));
-        let (when, fault) = (events.choose(rng)?.clone(), AT_EVENT.choose(rng).copied());
-        let (waits, is_injected_there) = (rng.random::<bool>(), rng.random::<bool>());
-        waits.then_some(Event { when, fault: fault.filter(|_| is_injected_there) })
+        let when = events.choose(rng)?.clone();
+        let fault = AT_EVENT.choose(rng).copied();
+        let waits: bool = rng.random();
+        let is_injected_there: bool = rng.random();
+        waits.then_some(Event { when, fault: if is_injected_there { fault } else { None } })
     }
 }
 
@@ -165,32 +189,34 @@ fn sequence(
     setting: &Setting,
     rng: &mut ChaCha8Rng,
     event: Option<&Event>,
-    suits: &dyn Fn(&str) -> bool,
+    known: &[Entry],
 ) -> Vec<StepSpec> {
-    let mut node = format!("n{}", rng.random_range(1..=setting.nodes));
+    let mut node = Place::numbered(rng.random_range(0..setting.nodes));
     if event.is_some_and(|event| event.when == Trigger::Leader) {
         // Aim the fault at the leader: a new leader is elected only if the old one is lost.
-        node = "primaries".to_owned();
+        node = NodeChoice::Primaries.into();
     }
     let apart = *APART.choose(rng).expect("not empty");
-    let factor = |rng: &mut ChaCha8Rng, range| intervals(setting.interval, rng.random_range(range));
-    let length = factor(rng, 0.8..2.0);
-    let mut steps = vec![(Duration::ZERO, length, format!("{apart}:{node}"))];
-    let mut at = length.saturating_sub(factor(rng, 0.0..0.6)) + factor(rng, 0.0..0.6);
-    let then: Vec<&str> = THEN.into_iter().filter(|text| suits(text)).collect();
+
+    let length = time(setting, 0.8..2.0, rng);
+    let mut steps = vec![(Duration::ZERO, length, FaultSpec::of(apart, Injection::of_nodes(node)))];
+    let mut at = length.saturating_sub(time(setting, 0.0..0.6, rng)) + time(setting, 0.0..0.6, rng);
+    let mut then = THEN.map(FaultSpec::from).to_vec();
+    then.retain(|fault| fault.suits(setting, known));
     for _ in 0..rng.random_range(1..=2) {
         let Some(fault) = then.choose(rng) else { break };
-        let lasts = factor(rng, 0.4..1.2);
-        steps.push((at, lasts, (*fault).to_owned()));
-        at += factor(rng, 0.1..1.2);
+        let lasts = time(setting, 0.4..1.2, rng);
+        steps.push((at, lasts, fault.clone()));
+        at += time(setting, 0.1..1.2, rng);
     }
-    let every = at + factor(rng, 1.0..2.0) + length;
-    let begin = factor(rng, 0.2..1.0);
+    let every = at + time(setting, 1.0..2.0, rng) + length;
+    let begin = time(setting, 0.2..1.0, rng);
     let mut steps: Vec<StepSpec> =
-        steps.into_iter().map(|(at, lasts, fault)| repeated(&fault, begin + at, lasts, every)).collect();
+        steps.into_iter().map(|(at, lasts, fault)| repeated(fault, begin + at, lasts, every)).collect();
     if let (Some(event), [_, .., last]) = (event, &mut steps[..]) {
         // The event may occur while the node is still out.
-        (last.at, last.when) = (begin, Some(event.when.clone()));
+        last.at = begin;
+        last.when = Some(event.when.clone());
         if let Some(fault) = event.fault {
             last.faults = vec![fault.into()];
         }
@@ -203,13 +229,13 @@ fn succession(setting: &Setting, rng: &mut ChaCha8Rng) -> Vec<StepSpec> {
     const FIRST: [(&str, u32); 3] =
         [("partition:primaries", 4), ("kill:primaries", 1), ("pause:primaries", 1)];
     const NEXT: [(&str, u32); 3] = [("partition@event", 4), ("kill@event", 1), ("pause@event", 1)];
-    let draw = |among: &[(&'static str, u32)], rng: &mut ChaCha8Rng| {
-        among.choose_weighted(rng, |(_, weight)| *weight).expect("not empty").0
-    };
-    let factor = |rng: &mut ChaCha8Rng, range| intervals(setting.interval, rng.random_range(range));
-    let (first, next) = (draw(&FIRST, rng), draw(&NEXT, rng));
-    let (begin, length) = (factor(rng, 0.2..1.0), factor(rng, 2.0..4.0));
-    let (every, again) = (length + factor(rng, 0.5..1.5), factor(rng, 0.4..1.4));
+    let [first, next] = [FIRST, NEXT].map(|among| {
+        FaultSpec::from(among.choose_weighted(rng, |(_, weight)| *weight).expect("not empty").0)
+    });
+    let begin = time(setting, 0.2..1.0, rng);
+    let length = time(setting, 2.0..4.0, rng);
+    let every = length + time(setting, 0.5..1.5, rng);
+    let again = time(setting, 0.4..1.4, rng);
     let lasts = Duration::from_millis(again.as_millis() as u64 * 4 / 5);
     vec![
         repeated(first, begin, length, every),

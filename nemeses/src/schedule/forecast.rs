@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
-use serde::Serialize;
+use serde::{Deserialize as _, Serialize};
 use serde_json::Value;
 use squall_history::text::count;
 use squall_history::{FaultSummary, Op, Process, Type};
@@ -13,9 +13,8 @@ use squall_workloads::generator::{GeneratorExt as _, Reply, Simulation};
 use super::player::Player;
 use crate::nemesis::Ops;
 use crate::recovery::RECOVER;
-use crate::runner::after::After;
 use crate::runner::roles::FIND_LEADER;
-use crate::runner::together::{TOGETHER, Together};
+use crate::runner::values::{InjectValue, TOGETHER, Together};
 
 /// Everything that a schedule will do, found by playing it without a cluster.
 #[derive(Clone, Debug, Serialize)]
@@ -60,15 +59,10 @@ pub enum ActKind {
 
 impl Forecast {
     pub(super) fn of(player: Player, limit: Duration, never: Vec<String>) -> Forecast {
-        let instant = |op: &Op, _: &mut _| match op.f == RECOVER {
-            // Time must advance even if a schedule does nothing but wait for recovery.
-            true => Reply { after: Duration::from_millis(1), ..Reply::info() },
-            false => Reply { after: Duration::ZERO, ..Reply::info() },
-        };
         let ops: Vec<Ops> = player.plot().kinds.iter().map(|kind| kind.ops.clone()).collect();
         // The operations that heal event-triggered faults.
         let mut heals_later: Vec<&str> = Vec::new();
-        let played = Simulation::new(1).run_with(player.time_limit(limit), instant);
+        let played = Simulation::new(1).run_with(player.time_limit(limit), |op, _| reply(op));
         let mut acts: Vec<Foreseen> = Vec::new();
         let mut has_waited = false;
         for op in played.expect("a player keeps the rules of generators").events {
@@ -97,19 +91,24 @@ impl Forecast {
     /// A short summary: the phases, the number of faults of each kind, and the time of the first fault.
     pub fn brief(&self) -> Vec<String> {
         const LOGGED: usize = 4;
-        let log = || self.acts.iter().filter(|act| act.act == ActKind::Phase);
-        let mut lines: Vec<String> =
-            log().take(LOGGED).map(|act| format!("{}: {}", act.when().trim_start(), act.what())).collect();
-        if log().count() > LOGGED {
-            lines.push(format!("and {}", count((log().count() - LOGGED) as u64, "more phase")));
+        let phases: Vec<&Foreseen> = self.acts.iter().filter(|act| act.act == ActKind::Phase).collect();
+        let mut lines: Vec<String> = phases
+            .iter()
+            .take(LOGGED)
+            .map(|act| format!("{}: {}", act.when().trim_start(), act.what()))
+            .collect();
+        if phases.len() > LOGGED {
+            lines.push(format!("and {}", count((phases.len() - LOGGED) as u64, "more phase")));
         }
-        let injections = || self.acts.iter().filter(|act| act.act == ActKind::Inject);
-        let Some(first) = injections().next() else {
+        let injections: Vec<&Foreseen> = self.acts.iter().filter(|act| act.act == ActKind::Inject).collect();
+        let Some(first) = injections.first() else {
             lines.push(format!("no fault within {} s", self.until_s));
             return lines;
         };
         let mut counts: BTreeMap<&str, u64> = BTreeMap::new();
-        injections().for_each(|act| *counts.entry(act.kind()).or_default() += 1);
+        for act in &injections {
+            *counts.entry(act.kind()).or_default() += 1;
+        }
         let counts: Vec<String> =
             counts.into_iter().map(|(fault, count)| FaultSummary::counted(fault, count)).collect();
         let least = if first.at_least { "after" } else { "at" };
@@ -152,27 +151,37 @@ impl Foreseen {
                 if self.value["settled"] == true { "the cluster has settled" } else { "every node answers" };
             return format!("wait until {end}, at most {within} s");
         }
-        if let Ok(After { after, inject }) = serde_json::from_value(self.value.clone()) {
-            let what = Foreseen { value: inject, ..self.clone() }.what();
-            return format!("{what}, after {after}");
-        }
-        if let (true, Ok(Together { nodes, faults, after })) =
-            (self.f == TOGETHER, serde_json::from_value(self.value.clone()))
+        if self.f == TOGETHER
+            && let Ok(Together { nodes, faults, after }) = Together::deserialize(&self.value)
         {
-            let told = |(kind, value): &(String, Value)| {
-                Foreseen { f: kind.clone(), value: value.clone(), ..self.clone() }.what()
-            };
-            let faults: Vec<String> = faults.iter().map(told).collect();
+            let faults: Vec<String> = faults.iter().map(|(kind, value)| described(kind, value)).collect();
             let after = after.map_or_else(String::new, |after| format!(", after {after}"));
             let on = nodes.map_or_else(String::new, |nodes| format!(" on {nodes}"));
             return format!("together{on}: {}{after}", faults.join(", "));
         }
-        match self.value["again"].get("what").unwrap_or(&self.value) {
-            Value::Null => self.f.clone(),
-            Value::String(text) => format!("{} {text}", self.f).trim_end().to_owned(),
-            other => format!("{} {other}", self.f),
+        match InjectValue::deserialize(&self.value) {
+            Ok(value) => described(&self.f, &value),
+            Err(_) => format!("{} {}", self.f, self.value),
         }
     }
+}
+
+/// An injection in words, beginning with the name of its operation or its kind.
+fn described(name: &str, value: &InjectValue) -> String {
+    let what = match value {
+        InjectValue::New(inject) | InjectValue::After { inject, .. } => format!("{name} {inject}"),
+        InjectValue::Again { again } => format!("{name} {}", again.what),
+    };
+    match value.after() {
+        Some(after) => format!("{}, after {after}", what.trim_end()),
+        None => what.trim_end().to_owned(),
+    }
+}
+
+/// The completion of an operation in a forecast. Time must advance even if a schedule only waits for recovery.
+fn reply(op: &Op) -> Reply {
+    let after = if op.f == RECOVER { Duration::from_millis(1) } else { Duration::ZERO };
+    Reply { after, ..Reply::info() }
 }
 
 /// One line per operation, with its time.

@@ -14,9 +14,7 @@ use super::trigger::Trigger;
 use super::{Remainder, Schedule, Step};
 use crate::entry::{Entry, Setting};
 use crate::nemesis::Plan;
-use crate::nodes::names;
 use crate::runner::at_point::Hit;
-use crate::runner::rename;
 
 impl Schedule {
     /// A schedule that replays a journal exactly: the same faults at the same times, on the same nodes, with the same
@@ -41,7 +39,8 @@ impl Schedule {
         setting: &Setting,
         known: &[Entry],
     ) -> Result<Schedule> {
-        let (mut injected_ns, mut over_ns) = (BTreeMap::new(), BTreeMap::new());
+        let mut injected_ns = BTreeMap::new();
+        let mut over_ns = BTreeMap::new();
         for event in events {
             let (times, time_ns) = match event.phase {
                 Phase::Intent => continue,
@@ -50,24 +49,22 @@ impl Schedule {
             };
             times.insert(event.id, time_ns);
         }
-        // The journal may have the numbers of nodes that have names now.
-        let names = names(setting.nodes);
-        let name_now = |word: &str| {
-            let at = node_names::resolve(word, &names)?[0];
-            (names[at] == word || node_names::numbered(at) == word).then(|| names[at].clone())
-        };
+        let cluster = setting.node_names();
+        let names = cluster.exposed();
         let mut hits: BTreeMap<u64, Hit> =
-            events.iter().filter_map(|it| Some((it.id, Hit::of(it)?))).collect();
+            events.iter().filter_map(|event| Some((event.id, Hit::of(event)?))).collect();
         for Hit { call, .. } in hits.values_mut() {
-            call.node = name_now(&call.node).unwrap_or_else(|| call.node.clone());
+            call.node = name_now(&call.node, names).unwrap_or_else(|| call.node.clone());
         }
         let mut builder = Builder::new(setting, known);
         let mut steps: Vec<ReplayStep> = Vec::new();
         for event in events.iter().filter(|event| event.phase == Phase::Intent) {
             let FaultEvent { what, nodes, args, .. } = event.clone();
-            if let Some(node) = nodes.iter().find(|node| *node != TEST_NODE && name_now(node).is_none()) {
+            if let Some(node) =
+                nodes.iter().find(|node| *node != TEST_NODE && name_now(node, names).is_none())
+            {
                 if node_names::order(node).0 != "n" {
-                    let nodes = node_names::brief(&names, ", ");
+                    let nodes = node_names::brief(names, ", ");
                     bail!("the journal has a {} at {node}, and the nodes are {nodes}", event.fault);
                 }
                 bail!(
@@ -76,8 +73,8 @@ impl Schedule {
                     count(setting.nodes as u64, "node")
                 );
             }
-            let fault =
-                builder.fault_again(&event.fault, &rename::plan(Plan { what, nodes, args }, &name_now))?;
+            let plan = Plan { what, nodes, args }.renamed(&|word| name_now(word, names));
+            let fault = builder.fault_again(&event.fault, plan)?;
             let injected_ns = injected_ns.get(&event.id).copied().unwrap_or(event.time_ns);
             let over_ns = over_ns.get(&event.id).copied();
             match steps.last_mut().filter(|step| event.time_ns < step.first_injected_ns) {
@@ -99,6 +96,12 @@ impl Schedule {
         let phase = super::Phase { steps, ..Default::default() };
         Ok(builder.finish(vec![phase], Some(1)))
     }
+}
+
+/// The name of the node that a word of a journal stands for. A journal may have the numbers of nodes that have names now.
+fn name_now(word: &str, names: &[String]) -> Option<String> {
+    let index = node_names::resolve(word, names)?[0];
+    (names[index] == word || node_names::numbered(index) == word).then(|| names[index].clone())
 }
 
 /// Faults that were injected together: all of them were planned before any was in force.

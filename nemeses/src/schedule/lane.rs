@@ -5,11 +5,13 @@ use std::time::Duration;
 
 use rand::Rng as _;
 use rand_chacha::ChaCha8Rng;
-use serde_json::Value;
 
+use super::fault::Occasion;
 use super::trigger::Seen;
 use super::{ScheduleData, Step};
-use crate::spec::EVENT;
+use crate::injection::Place;
+use crate::nodes::Exchange;
+use crate::runner::values::InjectValue;
 
 /// One sequence of operations within a phase. Values are drawn lazily from the lane's own random stream, so they depend
 /// only on the seed.
@@ -24,12 +26,12 @@ pub(super) enum Lane {
 #[derive(Debug, PartialEq)]
 pub(super) enum Act {
     /// Injects a fault with this value.
-    Inject(usize, Value),
+    Inject(usize, InjectValue),
     /// Injects faults at the same moment.
     Together {
         /// The shared nodes, if any. In that case the values in `faults` are only the settings.
-        nodes: Option<String>,
-        faults: Vec<(usize, Value)>,
+        nodes: Option<Place>,
+        faults: Vec<(usize, InjectValue)>,
         /// The event that triggered the faults, if they share nodes.
         after: Option<String>,
     },
@@ -72,12 +74,20 @@ impl Lane {
     }
 
     /// The lane of the step with this index.
-    pub(super) fn step(step: usize, it: &Step, rng: ChaCha8Rng) -> Lane {
-        let at_ns = nanos(it.at);
-        let waits_ns = it.when.map(|_| at_ns);
+    pub(super) fn step(index: usize, step: &Step, rng: ChaCha8Rng) -> Lane {
+        let at_ns = nanos(step.at);
+        let waits_ns = step.when.is_some().then_some(at_ns);
         let due_ns = if waits_ns.is_some() { u64::MAX } else { at_ns };
-        let (began_ns, open) = (due_ns, Vec::new());
-        Lane::Step(Stepping { step, due_ns, began_ns, injections: 0, open, waits_ns, seen: None, rng })
+        Lane::Step(Stepping {
+            step: index,
+            due_ns,
+            began_ns: due_ns,
+            injections: 0,
+            open: Vec::new(),
+            waits_ns,
+            seen: None,
+            rng,
+        })
     }
 
     /// The time of the next operation, from the start of the phase. `u64::MAX` means never, or unknown until the
@@ -102,11 +112,11 @@ impl Lane {
         }
     }
 
-    /// Returns the operation that is due, and advances the lane.
-    pub(super) fn act(&mut self, plot: &ScheduleData, steps: &[Step]) -> Act {
+    /// Returns the operation that is due, and advances the lane. `exchange` swaps the leader with its alias.
+    pub(super) fn act(&mut self, plot: &ScheduleData, steps: &[Step], exchange: Option<&Exchange>) -> Act {
         match self {
-            Lane::Mix(mix) => mix.act(plot),
-            Lane::Step(stepping) => stepping.act(plot, &steps[stepping.step]),
+            Lane::Mix(mix) => mix.act(plot, exchange),
+            Lane::Step(stepping) => stepping.act(plot, &steps[stepping.step], exchange),
         }
     }
 }
@@ -121,9 +131,10 @@ impl Mix {
         Duration::from_nanos(self.interval_ns)
     }
 
-    fn act(&mut self, plot: &ScheduleData) -> Act {
+    fn act(&mut self, plot: &ScheduleData, exchange: Option<&Exchange>) -> Act {
+        let occasion = Occasion { seen: None, exchange, names: &plot.names };
         let act = match self.healthy {
-            true => Act::Inject(self.fault, (plot.faults[self.fault].draw)(&mut self.rng)),
+            true => Act::Inject(self.fault, plot.faults[self.fault].value(occasion, &mut self.rng)),
             false => Act::Heal(vec![self.fault]),
         };
         self.healthy = !self.healthy;
@@ -145,7 +156,7 @@ impl Stepping {
 
     /// The event that triggered the step, while the step's faults are in force.
     pub(super) fn cause(&self) -> Option<&Seen> {
-        self.seen.as_deref().filter(|_| !self.open.is_empty())
+        if self.open.is_empty() { None } else { self.seen.as_deref() }
     }
 
     /// Cancels an injection that missed its crash point (the call was no longer held), and waits for the event again.
@@ -161,24 +172,31 @@ impl Stepping {
         if self.waits_ns.is_none_or(|from_ns| at_ns < from_ns) {
             return false;
         }
-        (self.due_ns, self.seen, self.waits_ns) = (at_ns, Some(seen), None);
+        self.due_ns = at_ns;
+        self.seen = Some(seen);
+        self.waits_ns = None;
         true
     }
 
     fn completed(&mut self, now_ns: u64, step: &Step) {
-        if let (false, Some(lasts)) = (self.open.is_empty(), step.lasts) {
+        if !self.open.is_empty()
+            && let Some(lasts) = step.lasts
+        {
             let injected_ns = now_ns.max(self.began_ns.saturating_add(nanos(step.took)));
             self.due_ns = injected_ns.saturating_add(nanos(lasts));
         }
     }
 
-    fn act(&mut self, plot: &ScheduleData, step: &Step) -> Act {
+    fn act(&mut self, plot: &ScheduleData, step: &Step, exchange: Option<&Exchange>) -> Act {
         if !self.open.is_empty() {
-            let again = step.every.filter(|_| step.times.is_none_or(|times| self.injections < times));
-            let again_ns = again.map(|every| self.began_ns.saturating_add(nanos(every)));
-            match step.when {
-                Some(_) => (self.due_ns, self.waits_ns) = (u64::MAX, again_ns),
-                None => self.due_ns = again_ns.unwrap_or(u64::MAX),
+            let is_done = step.times.is_some_and(|times| self.injections >= times);
+            let every = if is_done { None } else { step.every };
+            let again_ns = every.map(|every| self.began_ns.saturating_add(nanos(every)));
+            if step.when.is_some() {
+                self.due_ns = u64::MAX;
+                self.waits_ns = again_ns;
+            } else {
+                self.due_ns = again_ns.unwrap_or(u64::MAX);
             }
             return Act::Heal(std::mem::take(&mut self.open));
         }
@@ -189,18 +207,20 @@ impl Stepping {
         let mut picked: Vec<usize> = picked.into_iter().map(|at| step.faults[at]).collect();
         picked.sort_unstable();
         self.open.clone_from(&picked);
-        let seen = self.seen.as_deref();
-        if let (Some(nodes), 2..) = (&step.nodes, picked.len()) {
-            let at_event = seen.filter(|_| nodes == EVENT).map(|seen| plot.names.alias(&seen.node));
-            let settings = |fault: usize| (fault, Value::from(plot.faults[fault].settings.clone()));
-            return Act::Together {
-                nodes: Some(at_event.unwrap_or_else(|| nodes.clone())),
-                faults: picked.into_iter().map(settings).collect(),
-                after: seen.map(|seen| seen.what.clone()),
-            };
+        let occasion = Occasion { seen: self.seen.as_deref(), exchange, names: &plot.names };
+        let mut faults = Vec::new();
+        if let Some(nodes) = &step.nodes
+            && picked.len() > 1
+        {
+            for fault in picked {
+                let settings = plot.faults[fault].spec.injection().settings().unwrap_or_default();
+                faults.push((fault, InjectValue::New(settings.into())));
+            }
+            return Act::Together { nodes: Some(occasion.place(nodes)), faults, after: occasion.after() };
         }
-        let draw = |fault: usize| (fault, plot.faults[fault].value(seen, &plot.names, &mut self.rng));
-        let mut faults: Vec<(usize, Value)> = picked.into_iter().map(draw).collect();
+        for fault in picked {
+            faults.push((fault, plot.faults[fault].value(occasion, &mut self.rng)));
+        }
         match faults.len() {
             1 => {
                 let (fault, value) = faults.remove(0);

@@ -7,11 +7,13 @@ use serde_json::{Value, json};
 use squall_history::{Fault, Op, faults};
 use squall_targets::agent::points::Recording;
 
+use super::fault::Occasion;
 use super::trigger::{Armed, Seen};
 use super::{Schedule, ScheduleData, Triggers};
 use crate::nemesis::{Nemesis, Scene};
 use crate::runner::at_point::{AT_POINT, AtPoint, HeldCall, MISSED};
 use crate::runner::chaos::{Chaos, heal_only};
+use crate::spec::FaultSpec;
 use crate::streams::stream;
 
 /// One fault in the syntax of `-n`. A fault at a call waits for the next such call, and hits only that one.
@@ -36,19 +38,21 @@ impl ManualFault {
     ) -> Result<(ManualFault, Box<dyn Nemesis>)> {
         let [fault] = &list.plot.faults[..] else { bail!("name one fault, such as kill:n1") };
         let recorded = Recording::among(prepared);
-        let (text, is_prepared) = (&fault.text, |kind: &&str| prepared.iter().any(|it| it == kind));
+        let is_prepared =
+            list.plot.kind_of(0).prepare.iter().all(|kind| prepared.iter().any(|other| other == kind));
+        let spec = &fault.spec;
         ensure!(
-            list.recording() <= recorded && list.plot.kind_of(0).prepare.iter().all(is_prepared),
-            "{text} must be prepared before the target starts: start the cluster again with -n {}",
-            if list.recording() == Some(Recording::Calls) { "call" } else { text }
+            list.recording() <= recorded && is_prepared,
+            "{spec} must be prepared before the target starts: start the cluster again with -n {}",
+            if list.recording() == Some(Recording::Calls) { "call".to_owned() } else { spec.to_string() }
         );
         list.probe(seed, on).await?;
         Ok((ManualFault { plot: list.plot, seed, armed: None, injected: None }, list.nemeses.remove(0)))
     }
 
     /// The fault as it was written.
-    pub fn text(&self) -> &str {
-        &self.plot.faults[0].text
+    pub fn spec(&self) -> &FaultSpec {
+        &self.plot.faults[0].spec
     }
 
     /// The name of its nemesis.
@@ -68,10 +72,10 @@ impl ManualFault {
     pub async fn begin(&mut self, chaos: &Chaos, triggers: &Triggers, now_ns: u64) -> Result<String> {
         if let Some(point) = &self.plot.faults[0].point {
             self.armed = Some(triggers.arm_manually(point, now_ns));
-            return Ok(format!("armed {}", self.text()));
+            return Ok(format!("armed {}", self.spec()));
         }
         let done = perform(chaos, &self.injection(None)).await?;
-        ensure!(done.is_object(), "{} was not injected: {}", self.text(), done.as_str().unwrap_or_default());
+        ensure!(done.is_object(), "{} was not injected: {}", self.spec(), done.as_str().unwrap_or_default());
         let [what, receipt] =
             ["what", "receipt"].map(|field| done[field].as_str().unwrap_or_default().to_owned());
         self.injected = Some(done);
@@ -83,11 +87,8 @@ impl ManualFault {
     /// # Errors
     /// The injection has failed.
     pub async fn advance(&mut self, chaos: &Chaos, triggers: &Triggers, now_ns: u64) -> Result<()> {
-        let Some((armed, (pattern, seen))) =
-            self.armed.and_then(|it| Some((it, triggers.held_manually(it)?)))
-        else {
-            return Ok(());
-        };
+        let Some(armed) = self.armed else { return Ok(()) };
+        let Some((pattern, seen)) = triggers.held_manually(armed) else { return Ok(()) };
         let call = HeldCall {
             node: seen.node.clone(),
             arm: armed.id,
@@ -108,7 +109,9 @@ impl ManualFault {
 
     /// Ends the wait for its call.
     pub fn disarm(&mut self, triggers: &Triggers) {
-        self.armed.take().inspect(|armed| triggers.disarm_manually(*armed));
+        if let Some(armed) = self.armed.take() {
+            triggers.disarm_manually(armed);
+        }
     }
 
     /// Heals the fault. Most kinds are healed as a whole, so with others of its kind in force, it may last until they
@@ -133,8 +136,9 @@ impl ManualFault {
     }
 
     fn injection(&self, seen: Option<&Seen>) -> Op {
-        let value = self.plot.faults[0].value(seen, &self.plot.names, &mut stream(self.seed, self.text()));
-        Op::new(self.plot.kind_of(0).ops.inject.clone()).value(value)
+        let occasion = Occasion { seen, exchange: None, names: &self.plot.names };
+        let value = self.plot.faults[0].value(occasion, &mut stream(self.seed, &self.spec().to_string()));
+        Op::new(self.plot.kind_of(0).ops.inject.clone()).value(json!(value))
     }
 }
 

@@ -5,6 +5,7 @@
 
 mod builder;
 mod drawn;
+mod fault;
 mod file;
 mod forecast;
 mod journal;
@@ -34,7 +35,8 @@ use squall_targets::{Target, Unavailable};
 use squall_workloads::Generator;
 use squall_workloads::generator::{nemesis, ops};
 
-use self::builder::{Builder, Fault};
+use self::builder::Builder;
+use self::fault::Fault;
 pub use self::forecast::{ActKind, Forecast, Foreseen};
 pub use self::load::{Load, Symptom};
 pub use self::manual::ManualFault;
@@ -44,10 +46,11 @@ pub use self::spec::{Injections, Length, Mention, PhaseSpec, Repeat, ScheduleSpe
 use self::swarm::Swarm;
 pub use self::theme::Theme;
 pub use self::trigger::{Trigger, Triggers};
-use crate::context::NodeNames;
-use crate::entry::{self, Entry, Setting};
+use crate::entry::{Entry, Setting};
+use crate::injection::{Injection, Place};
 use crate::nemesis::{Nemesis, Ops, Scene};
-use crate::nodes::NodeChoice;
+use crate::nodes::NodeNames;
+use crate::spec::FaultSpec;
 
 /// The timing of faults, and the nemeses that inject them.
 pub struct Schedule {
@@ -120,7 +123,7 @@ struct Step {
     /// How many of the faults are injected each time.
     pick: usize,
     /// The choice of nodes that the faults share.
-    nodes: Option<String>,
+    nodes: Option<Place>,
     /// The index of the event that the step waits for, if any.
     when: Option<usize>,
     /// How long the system call at the step's crash point stays held after the faults are in force.
@@ -130,9 +133,18 @@ struct Step {
 impl Step {
     /// A fault from the beginning of its phase to the end.
     fn to_the_end(fault: usize) -> Step {
-        let (lasts, every, times) = (None, None, None);
-        let [at, took, hold] = [Duration::ZERO; 3];
-        Step { at, lasts, took, every, times, faults: vec![fault], pick: 1, nodes: None, when: None, hold }
+        Step {
+            at: Duration::ZERO,
+            lasts: None,
+            took: Duration::ZERO,
+            every: None,
+            times: None,
+            faults: vec![fault],
+            pick: 1,
+            nodes: None,
+            when: None,
+            hold: Duration::ZERO,
+        }
     }
 }
 
@@ -151,12 +163,12 @@ pub struct Composition {
 pub struct CannotRun {
     /// The kind of the fault.
     pub kind: String,
-    text: String,
+    spec: FaultSpec,
 }
 
 impl fmt::Display for CannotRun {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "the nemesis {} cannot run here", self.text)
+        write!(f, "the nemesis {} cannot run here", self.spec)
     }
 }
 
@@ -168,20 +180,25 @@ impl Schedule {
     /// # Errors
     /// Fails if a name or a parameter is unknown (the error lists the valid ones), or if the cluster is too small.
     pub fn of_list(text: &str, setting: &Setting, known: &[Entry]) -> Result<Schedule> {
-        let mut builder = Builder::new(setting, known);
-        if text == "swarm" {
-            let swarm = Some(Swarm::new(builder.all(setting.interval), true));
-            let phase = Phase { swarm, ..Phase::default() };
-            return Ok(builder.finish(vec![phase], Some(1)));
+        if text != "swarm" {
+            return Schedule::of_faults(&FaultSpec::list(text), setting, known);
         }
+        let mut builder = Builder::new(setting, known);
+        let swarm = Some(Swarm::new(builder.all(setting.interval), true));
+        Ok(builder.finish(vec![Phase { swarm, ..Phase::default() }], Some(1)))
+    }
+
+    /// Like [`of_list`](Schedule::of_list), for the items of a list.
+    pub fn of_faults(items: &[FaultSpec], setting: &Setting, known: &[Entry]) -> Result<Schedule> {
+        let mut builder = Builder::new(setting, known);
         let mut faults: Vec<usize> = Vec::new();
-        for item in entry::items(text) {
-            if item == "swarm" {
+        for item in items {
+            if item.is("swarm") {
                 bail!(
                     "swarm cannot be combined in a list: use a schedule file (swarm = \"all\", mix = [\"kill\"])"
                 );
             }
-            let Some(fault) = builder.fault(&item.into(), None, setting.interval)? else { continue };
+            let Some(fault) = builder.fault(item, None, setting.interval)? else { continue };
             if builder.is_repeated(fault, &faults) {
                 bail!("{} is given twice", builder.kind(fault));
             }
@@ -205,14 +222,16 @@ impl Schedule {
     /// is only checked for mistakes.
     ///
     /// # Errors
-    /// The first fault that the target cannot have on this many nodes.
+    /// The first fault that the target cannot have.
     #[doc(hidden)]
-    pub fn check(&self, target: &dyn Target, nodes: usize) -> Result<()> {
-        let check = |fault: usize| match self.nemeses[fault].check(target, nodes) {
-            Err(error) if error.is::<Unavailable>() && !self.plot.is_named(fault) => Ok(()),
-            checked => checked,
-        };
-        self.plot.names.scope(|| (0..self.nemeses.len()).try_for_each(check))
+    pub fn check(&self, target: &dyn Target) -> Result<()> {
+        for (fault, nemesis) in self.nemeses.iter().enumerate() {
+            match nemesis.check(target) {
+                Err(error) if error.is::<Unavailable>() && !self.plot.is_named(fault) => {}
+                checked => checked?,
+            }
+        }
+        Ok(())
     }
 
     /// The kinds of fault in a run with this seed. The seed may leave out some faults of a `swarm` list.
@@ -248,9 +267,9 @@ impl Schedule {
     #[doc(hidden)]
     pub fn aims_at_primaries(&self) -> bool {
         let shared = self.plot.phases.iter().flat_map(|phase| &phase.steps).flat_map(|step| &step.nodes);
-        let parameters = self.plot.faults.iter().map(|fault| &fault.settings).chain(shared);
-        let mut words = parameters.flat_map(|parameter| parameter.split(['@', '+', '<', '>']));
-        words.any(|word| matches!(word.parse(), Ok(NodeChoice::Primaries)))
+        let mut shared = shared.cloned().map(Injection::of_nodes);
+        shared.any(|nodes| nodes.names_primaries())
+            || self.plot.faults.iter().any(|fault| fault.spec.injection().names_primaries())
     }
 
     /// Whether a phase has an alias for the leader, or a step waits for a new leader.
@@ -312,23 +331,23 @@ impl Schedule {
     /// [`Unavailable`] for the first unavailable fault that cannot be left out.
     pub async fn probe(&mut self, seed: u64, on: &Scene<'_>) -> Result<Vec<String>> {
         let mut left_out = Vec::new();
-        let mut can: BTreeSet<String> = BTreeSet::new();
+        let mut available: Vec<FaultSpec> = Vec::new();
         for fault in self.plot.used_faults(seed) {
-            let text = self.plot.faults[fault].text.clone();
-            if can.contains(&text) {
+            let spec = self.plot.faults[fault].spec.clone();
+            if available.contains(&spec) {
                 continue;
             }
             let nemesis = &mut self.nemeses[fault];
             let probed = async {
-                nemesis.check(on.target, on.cluster.nodes.len())?;
+                nemesis.check(on.target)?;
                 nemesis.probe(on).await
             };
-            let Err(error) = self.plot.names.scope_async(probed).await else {
-                can.insert(text);
+            let Err(error) = probed.await else {
+                available.push(spec);
                 continue;
             };
             let kind = self.plot.kind_of(fault).name.clone();
-            let error = error.context(CannotRun { kind, text });
+            let error = error.context(CannotRun { kind, spec });
             // `get_mut` fails while a `Player` shares the plot, and then no fault can be left out.
             let plot = Arc::get_mut(&mut self.plot).filter(|plot| !plot.is_named(fault));
             match plot {
@@ -393,19 +412,20 @@ impl ScheduleData {
         if self.skips {
             return false;
         }
-        let steps =
-            |phase: &Phase| phase.steps.iter().flat_map(|step| &step.faults).copied().collect::<Vec<_>>();
-        let named = self.phases.iter().flat_map(|phase| phase.mix.iter().copied().chain(steps(phase)));
-        named.into_iter().any(|named| named == fault)
+        self.phases.iter().any(|phase| {
+            phase.mix.contains(&fault) || phase.steps.iter().any(|step| step.faults.contains(&fault))
+        })
     }
 
     /// Leaves a fault out.
     fn leave_out(&mut self, fault: usize) {
         for phase in &mut self.phases {
             phase.mix.retain(|&of| of != fault);
-            phase.steps.iter_mut().for_each(|step| step.faults.retain(|&of| of != fault));
+            for step in &mut phase.steps {
+                step.faults.retain(|&of| of != fault);
+                step.pick = step.pick.min(step.faults.len());
+            }
             phase.steps.retain(|step| !step.faults.is_empty());
-            phase.steps.iter_mut().for_each(|step| step.pick = step.pick.min(step.faults.len()));
         }
         for swarm in self.phases.iter_mut().filter_map(|phase| phase.swarm.as_mut()) {
             swarm.cannot.extend(swarm.of.iter().filter(|&&of| of == fault));

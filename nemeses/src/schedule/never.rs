@@ -93,7 +93,8 @@ impl ScheduleData {
     /// The first injection of a step that falls after the end of this phase. Repetitions count only if the step has a
     /// fixed number of them and waits for no event.
     fn misses(&self, step: &Step, begun: &Begun) -> Option<Missed> {
-        let faults: Vec<&str> = step.faults.iter().map(|&fault| self.faults[fault].text.as_str()).collect();
+        let faults: Vec<String> =
+            step.faults.iter().map(|&fault| self.faults[fault].spec.to_string()).collect();
         let what = faults.join(", ");
         let first = begun.at.saturating_add(step.at);
         let over = begun.over;
@@ -122,7 +123,7 @@ impl ScheduleData {
             mixed.entry(key).or_insert_with(|| {
                 let interval = Duration::from_millis(mix.interval().as_millis() as u64);
                 let interval = humantime::format_duration(interval);
-                let what = format!("{} (interval {interval})", self.faults[mix.fault()].text);
+                let what = format!("{} (interval {interval})", self.faults[mix.fault()].spec);
                 Some(Missed { what, at, over: begun.over })
             });
         }

@@ -10,7 +10,7 @@ use squall_history::node_names::numbered;
 use super::load::{Load, Symptom};
 use super::spec::{Length, PhaseSpec, ScheduleSpec, StepSpec};
 use super::trigger::Trigger;
-use crate::entry::Setting;
+use crate::entry::{Entry, Setting};
 use crate::spec::FaultSpec;
 
 /// A range of times, in multiples of the mean interval.
@@ -64,9 +64,9 @@ impl Pattern {
         &self,
         setting: &Setting,
         rng: &mut ChaCha8Rng,
-        suits: &dyn Fn(&str) -> bool,
+        known: &[Entry],
     ) -> Option<ScheduleSpec> {
-        let round = self.round(setting, 1.0, &[], rng, suits)?;
+        let round = self.round(setting, 1.0, &[], rng, known)?;
         let recovery = Length::Recovered { within: intervals(setting.interval, RECOVERY), settled: false };
         Some(ScheduleSpec::of_rounds(vec![round], recovery))
     }
@@ -79,13 +79,14 @@ impl Pattern {
         stretch: f64,
         log_events: &[&str],
         rng: &mut ChaCha8Rng,
-        suits: &dyn Fn(&str) -> bool,
+        known: &[Entry],
     ) -> Option<PhaseSpec> {
-        let draw = |(least, most): Span, rng: &mut ChaCha8Rng| rng.random_range(least..=most);
-        let time = |factor| intervals(setting.interval, factor);
-        let (mut steps, mut begin, mut end, mut last) = (Vec::new(), 0.0, 0.0, 0.0_f64);
+        let mut steps = Vec::new();
+        let mut begin = 0.0;
+        let mut end = 0.0;
+        let mut last = 0.0_f64;
         for beat in self.beats {
-            let faults = beat.able(setting, stretch, suits).choose(rng)?.clone();
+            let faults = beat.able(setting, stretch, known).choose(rng)?.clone();
             let events = match beat.from {
                 From::Begin(span) => {
                     begin += draw(span, rng);
@@ -104,39 +105,59 @@ impl Pattern {
                 }
             };
             let lasts = beat.lasts.map(|span| draw(span, rng));
-            let every = beat.again.map(|span| time(draw(span, rng)));
-            let step =
-                StepSpec { at: time(begin), faults, lasts: lasts.map(time), every, ..StepSpec::default() };
+            let every = beat.again.map(|span| intervals(setting.interval, draw(span, rng)));
+            let step = StepSpec {
+                at: intervals(setting.interval, begin),
+                faults,
+                lasts: lasts.map(|lasts| intervals(setting.interval, lasts)),
+                every,
+                ..StepSpec::default()
+            };
             steps.extend(events.into_iter().map(|when| StepSpec { when, ..step.clone() }));
             let wait = if matches!(beat.from, From::Elected | From::Logged) { EVENT } else { 0.0 };
             end = begin + wait + lasts.unwrap_or(0.0);
             last = last.max(end);
         }
-        let length = Length::For(time(last + draw((0.2, 0.5), rng)));
+        let length = Length::For(intervals(setting.interval, last + draw((0.2, 0.5), rng)));
         Some(PhaseSpec::round(self.name, length, setting.primaries, steps))
     }
 }
 
 impl ScenarioStep {
     /// The alternatives that suit the setting, each a list of faults.
-    fn able(&self, setting: &Setting, stretch: f64, suits: &dyn Fn(&str) -> bool) -> Vec<Vec<FaultSpec>> {
-        let rest: Vec<_> = (1..setting.nodes).map(numbered).collect();
-        let named = |fault: &str| {
-            let rest = rest.join(if fault.contains('{') { "," } else { "+" });
-            FaultSpec::from(stretched(fault, stretch).replace("rest>", &(rest + ">")))
-        };
-        let all = self.faults.iter().map(|faults| faults.split(" & ").map(named).collect::<Vec<_>>());
-        all.filter(|faults| faults.iter().all(|fault| suits(fault.as_str()))).collect()
+    fn able(&self, setting: &Setting, stretch: f64, known: &[Entry]) -> Vec<Vec<FaultSpec>> {
+        let mut able = Vec::new();
+        for alternative in self.faults {
+            let faults = alternative.split(" & ").map(|text| filled_in(text, setting.nodes, stretch));
+            let faults: Vec<FaultSpec> = faults.collect();
+            if faults.iter().all(|fault| fault.suits(setting, known)) {
+                able.push(faults);
+            }
+        }
+        able
     }
 }
 
-/// The fault with its packet delay, if it has one, multiplied by `factor`.
-fn stretched(fault: &str, factor: f64) -> String {
-    let delayed = || {
-        let (ms, nodes) = fault.strip_prefix("packets:delay=")?.split_once("ms")?;
-        Some(format!("packets:delay={}ms{nodes}", (ms.parse::<f64>().ok()? * factor).ceil()))
-    };
-    delayed().unwrap_or_else(|| fault.to_owned())
+fn draw((least, most): Span, rng: &mut ChaCha8Rng) -> f64 {
+    rng.random_range(least..=most)
+}
+
+/// The fault for a text of a scenario on this many nodes. Its packet delay, if it has one, is multiplied by `stretch`.
+fn filled_in(text: &str, nodes: usize, stretch: f64) -> FaultSpec {
+    let rest: Vec<String> = (1..nodes).map(numbered).collect();
+    let rest = rest.join(if text.contains('{') { "," } else { "+" });
+    let fault = FaultSpec::from(text.replace("rest>", &format!("{rest}>")).as_str());
+    let Some(ms) = delay_ms(&fault) else { return fault };
+    let delayed = FaultSpec::new(fault.kind(), format!("delay={}ms", (ms * stretch).ceil()));
+    match fault.nodes() {
+        Some(nodes) => delayed.on(nodes),
+        None => delayed,
+    }
+}
+
+/// The delay of a fault that only delays packets.
+fn delay_ms(fault: &FaultSpec) -> Option<f64> {
+    fault.settings().strip_prefix("delay=")?.strip_suffix("ms")?.parse().ok()
 }
 
 /// `factor` mean intervals in whole milliseconds. An interval counts as at least 100 ms, so that distinct times stay

@@ -12,11 +12,12 @@ use super::lane::{Act, Lane, nanos};
 use super::swarm::Drawn;
 use super::trigger::Seen;
 use super::{Length, Phase, ScheduleData};
+use crate::nodes::Exchange;
 use crate::recovery::RECOVER;
 use crate::runner::at_point::{AT_POINT, AtPoint, HeldCall, MISSED};
 use crate::runner::chaos::heal_only;
-use crate::runner::roles::{Exchange, FIND_LEADER};
-use crate::runner::together::{TOGETHER, Together};
+use crate::runner::roles::FIND_LEADER;
+use crate::runner::values::{TOGETHER, Together};
 use crate::streams::stream;
 
 /// How often the player is polled while it waits for an event, and how often if each event has it polled anyway.
@@ -77,7 +78,9 @@ impl Player {
     pub(super) fn new(plot: Arc<ScheduleData>, seed: u64) -> Player {
         let first = plot.phases.first().filter(|phase| phase.leader.is_none());
         let steps = first.iter().flat_map(|phase| &phase.steps).filter(|step| step.at.is_zero());
-        steps.filter_map(|step| step.when).for_each(|when| plot.triggers.arm(when, 0));
+        for when in steps.filter_map(|step| step.when) {
+            plot.triggers.arm(when, 0);
+        }
         let player = Player::unarmed(plot, seed);
         player.watch_next_phases();
         player
@@ -88,7 +91,7 @@ impl Player {
     fn watch_next_phases(&self) {
         if !self.foresees {
             let next = self.plot.phases.iter().cycle().skip(self.next_phase).take(2);
-            self.plot.triggers.turn_to(next.flat_map(|it| &it.steps).filter_map(|step| step.when));
+            self.plot.triggers.turn_to(next.flat_map(|phase| &phase.steps).filter_map(|step| step.when));
         }
     }
 
@@ -132,45 +135,41 @@ impl Player {
         if plot.rounds.is_some_and(|rounds| self.round >= rounds) {
             return;
         }
-        let phase = self.next_phase;
+        let index = self.next_phase;
         self.next_phase += 1;
-        let it = &plot.phases[phase];
-        let swarm = it.swarm.as_ref();
-        let drawn = swarm.map(|swarm| swarm.draw(&plot.faults, self.seed, self.round, phase));
-        self.announce(it, drawn.as_ref());
-        if let Length::Recovered { within, settled } = it.length {
+        let phase = &plot.phases[index];
+        let drawn = phase.swarm.as_ref().map(|swarm| swarm.draw(&plot.faults, self.seed, self.round, index));
+        self.announce(phase, drawn.as_ref());
+        if let Length::Recovered { within, settled } = phase.length {
             let mut value = json!({ "within_s": within.as_secs_f64() });
             if settled {
                 value["settled"] = true.into();
             }
             self.push(Op::new(RECOVER).value(value));
         }
-        let lanes = plot.lanes(self.seed, self.round, phase, &drawn.unwrap_or_default());
-        if let Some(leader) = &it.leader {
+        let lanes = plot.lanes(self.seed, self.round, index, &drawn.unwrap_or_default());
+        if let Some(leader) = &phase.leader {
             self.push(Op::new(FIND_LEADER).value(json!(leader)));
         }
-        self.current = Some(Current { phase, begun_ns, lanes, awaited: it.leader.clone(), exchange: None });
-        self.await_events(it);
+        let awaited = phase.leader.clone();
+        self.current = Some(Current { phase: index, begun_ns, lanes, awaited, exchange: None });
+        self.await_events(phase);
     }
 
     /// Makes the steps of a new phase wait for their events.
     fn await_events(&mut self, phase: &Phase) {
         self.heeded = None;
-        for when in phase.steps.iter().filter_map(|step| step.when).filter(|_| !self.foresees) {
-            self.plot.triggers.begin(when);
-        }
-        let Some(Current { begun_ns, lanes, .. }) = self.current.as_mut().filter(|_| self.foresees) else {
-            return;
-        };
+        let Some(Current { begun_ns, lanes, .. }) = &mut self.current else { return };
         for lane in lanes {
             let Lane::Step(stepping) = lane else { continue };
             let step = &phase.steps[stepping.place()];
-            if let Some(when) = step.when {
+            let Some(when) = step.when else { continue };
+            if self.foresees {
                 let time_ns = begun_ns.saturating_add(nanos(step.at));
-                stepping.offer_event(
-                    Arc::new(Seen::foreseen(self.plot.triggers.trigger(when), time_ns)),
-                    *begun_ns,
-                );
+                let seen = Seen::foreseen(self.plot.triggers.trigger(when), time_ns);
+                stepping.offer_event(Arc::new(seen), *begun_ns);
+            } else {
+                self.plot.triggers.begin(when);
             }
         }
     }
@@ -182,19 +181,15 @@ impl Player {
         if std::mem::replace(&mut self.heeded, events) == events {
             return;
         }
-        let Some(Current { phase, begun_ns, lanes, awaited: None, exchange }) = &mut self.current else {
+        let Some(Current { phase, begun_ns, lanes, awaited: None, .. }) = &mut self.current else {
             return;
-        };
-        // Lanes use the phase's aliases for nodes.
-        let renamed = |seen: Arc<Seen>| match &exchange {
-            Some(it) => Arc::new(Seen { node: it.node(&seen.node), what: seen.what.clone(), ..*seen }),
-            None => seen,
         };
         for lane in lanes {
             let Lane::Step(stepping) = lane else { continue };
             let step = &self.plot.phases[*phase].steps[stepping.place()];
             let Some(when) = step.when else { continue };
-            if triggers.last(when).is_some_and(|seen| stepping.offer_event(renamed(seen), *begun_ns)) {
+            let Some(seen) = triggers.last(when) else { continue };
+            if stepping.offer_event(seen, *begun_ns) {
                 // A crash point counts as reached only once the agent confirms that it still holds the call.
                 if !triggers.is_point(when) {
                     triggers.meet(when);
@@ -224,18 +219,21 @@ impl Player {
     /// If a lane has just queued an injection at a crash point, wraps it in an `at-point` operation, which first checks
     /// that the system call is still held.
     fn inject_at_point(&mut self, lane: usize) -> Option<()> {
-        let Current { phase, lanes, exchange, .. } = self.current.as_ref()?;
+        let Current { phase, lanes, .. } = self.current.as_ref()?;
         let Lane::Step(stepping) = &lanes[lane] else { return None };
-        let (step, seen) = (&self.plot.phases[*phase].steps[stepping.place()], stepping.cause()?);
-        let (when, armed) = (step.when?, seen.held?);
+        let step = &self.plot.phases[*phase].steps[stepping.place()];
+        let when = step.when?;
+        let seen = stepping.cause()?;
+        let armed = seen.held?;
         let call = HeldCall {
-            node: exchange.as_ref().map_or_else(|| seen.node.clone(), |it| it.node(&seen.node)),
+            node: seen.node.clone(),
             arm: armed.id,
             pattern: self.plot.triggers.pattern(when)?.to_string(),
             armed_ns: armed.since_ns,
             hold_ms: nanos(step.hold).div_ceil(1_000_000),
         };
-        let ((op, _), once_per_action) = (self.queue.back_mut()?, self.plot.once_per_action);
+        let once_per_action = self.plot.once_per_action;
+        let (op, _) = self.queue.back_mut()?;
         *op = Op::new(AT_POINT).value(json!(AtPoint {
             call,
             f: op.f.to_string(),
@@ -326,9 +324,9 @@ impl Player {
             self.idle_until_ns = if due_ns.min(end_ns) < u64::MAX { due_ns.min(end_ns) } else { 0 };
             return Some(due_ns.min(end_ns)).filter(|&until| until < u64::MAX);
         }
-        match first.filter(|_| due_ns < end_ns) {
-            Some((at, lane)) => {
-                let act = lane.act(&plot, &phase.steps);
+        match first {
+            Some((at, lane)) if due_ns < end_ns => {
+                let act = lane.act(&plot, &phase.steps, current.exchange.as_ref());
                 self.heeded = None;
                 self.carry_out(act, at);
                 self.inject_at_point(at);
@@ -338,15 +336,12 @@ impl Player {
                     None => self.completed(at, due_ns),
                 }
             }
-            None => self.end(end_ns),
+            _ => self.end(end_ns),
         }
         Some(now_ns)
     }
 
-    fn push(&mut self, mut op: Op) {
-        if let Some(Current { exchange: Some(exchange), .. }) = &self.current {
-            exchange.apply(&mut op.value);
-        }
+    fn push(&mut self, op: Op) {
         self.queue.push_back((op, None));
     }
 
@@ -360,24 +355,27 @@ impl Player {
     fn carry_out(&mut self, act: Act, lane: usize) {
         let injected = self.injected.remove(&lane).unwrap_or_default();
         let plot = self.plot.clone();
-        let kind = |fault: usize| plot.faults[fault].kind;
         match act {
             Act::Inject(fault, value) => {
-                self.open[kind(fault)] += 1;
-                self.push(Op::new(plot.kinds[kind(fault)].ops.inject.clone()).value(value));
+                self.open[plot.faults[fault].kind] += 1;
+                self.push(Op::new(plot.kind_of(fault).ops.inject.clone()).value(json!(value)));
             }
             Act::Together { nodes, faults, after } => {
-                faults.iter().for_each(|&(fault, _)| self.open[kind(fault)] += 1);
-                let named = |(fault, value)| (plot.kinds[kind(fault)].name.clone(), value);
-                let together = Together { nodes, faults: faults.into_iter().map(named).collect(), after };
-                self.push(Op::new(TOGETHER).value(json!(together)));
+                let mut named = Vec::new();
+                for (fault, value) in faults {
+                    self.open[plot.faults[fault].kind] += 1;
+                    named.push((plot.kind_of(fault).name.clone(), value));
+                }
+                self.push(Op::new(TOGETHER).value(json!(Together { nodes, faults: named, after })));
             }
             Act::Heal(faults) => {
                 for (at, &fault) in faults.iter().enumerate() {
-                    let open = &mut self.open[kind(fault)];
+                    let kind = plot.faults[fault].kind;
+                    let open = &mut self.open[kind];
                     *open = open.saturating_sub(1);
                     let heal = Op::new(plot.kind_of(fault).ops.heal.clone());
-                    let is_last_of_kind = faults[at + 1..].iter().all(|&later| kind(later) != kind(fault));
+                    let is_last_of_kind =
+                        faults[at + 1..].iter().all(|&later| plot.faults[later].kind != kind);
                     // Healing affects all faults of most kinds, so wait for the last of them.
                     if *open == 0 {
                         self.push(heal);
@@ -411,15 +409,18 @@ impl Player {
 impl ScheduleData {
     /// The lanes of a phase, including those for the faults that a swarm has drawn.
     pub(super) fn lanes(&self, seed: u64, round: u32, at: usize, drawn: &Drawn) -> Vec<Lane> {
-        let (phase, faults) = (&self.phases[at], &self.faults);
-        let rng = |name: &str| stream(seed, &format!("schedule/{round}/{at}/{name}"));
-        let mix =
-            phase.mix.iter().map(|&fault| Lane::mix(fault, faults[fault].interval, rng(&faults[fault].text)));
-        let swarm = drawn.iter();
-        let swarm = swarm.map(|&(fault, interval)| Lane::mix(fault, interval, rng(&faults[fault].text)));
-        let steps = phase.steps.iter().enumerate();
-        let steps = steps.map(|(step, it)| Lane::step(step, it, rng(&format!("step {step}"))));
-        mix.chain(swarm).chain(steps).collect()
+        let phase = &self.phases[at];
+        let prefix = format!("schedule/{round}/{at}");
+        let mix = phase.mix.iter().map(|&fault| (fault, self.faults[fault].interval));
+        let mut lanes = Vec::new();
+        for (fault, interval) in mix.chain(drawn.iter().copied()) {
+            let rng = stream(seed, &format!("{prefix}/{}", self.faults[fault].spec));
+            lanes.push(Lane::mix(fault, interval, rng));
+        }
+        for (index, step) in phase.steps.iter().enumerate() {
+            lanes.push(Lane::step(index, step, stream(seed, &format!("{prefix}/step {index}"))));
+        }
+        lanes
     }
 }
 
@@ -459,12 +460,11 @@ impl Generator for Player {
         }
         if event.f == RECOVER {
             self.end(event.time_ns);
-        } else if let Some(current) = self.current.as_mut().filter(|_| event.f == FIND_LEADER) {
+        } else if event.f == FIND_LEADER
+            && let Some(current) = &mut self.current
+        {
             let names = current.awaited.take().zip(event.value.as_str());
-            current.exchange = names.map(|(role, leader)| Exchange {
-                nodes: [role, leader.to_owned()],
-                names: self.plot.names.clone(),
-            });
+            current.exchange = names.map(|(role, leader)| Exchange([role, leader.to_owned()]));
             current.begun_ns = event.time_ns;
         } else if let Some(lane) = self.acting.take() {
             self.injected.insert(lane, event.value.clone());

@@ -4,19 +4,20 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::Result;
-use serde_json::Value;
+use serde::Deserialize as _;
 
 use super::builder::Builder;
 use super::{ActKind, Schedule, Step};
-use crate::runner::together::{TOGETHER, Together};
+use crate::injection::Place;
+use crate::runner::values::{InjectValue, TOGETHER, Together};
 
 /// An injection that the original schedule planned.
 struct Planned {
     at: Duration,
     /// The nodes that its faults share.
-    nodes: Option<String>,
+    nodes: Option<Place>,
     /// Each kind of fault with the value of its injection.
-    faults: Vec<(String, Value)>,
+    faults: Vec<(String, InjectValue)>,
     /// The duration; `None` means until the end of the run.
     lasts: Option<Duration>,
     waits_for_event: bool,
@@ -29,22 +30,23 @@ pub struct Remainder(Vec<Planned>);
 impl Remainder {
     /// The plan of a run with this schedule, seed and time limit.
     pub fn of(schedule: &Schedule, seed: u64, limit: Duration) -> Remainder {
-        let (kinds, acts) = (&schedule.plot.kinds, schedule.forecast(seed, limit).acts);
+        let kinds = &schedule.plot.kinds;
+        let acts = schedule.forecast(seed, limit).acts;
         let injections = acts.iter().enumerate().filter(|(_, act)| act.act == ActKind::Inject);
         let planned = injections.filter_map(|(place, act)| {
-            let Together { nodes, faults, .. } = if act.f == TOGETHER {
-                serde_json::from_value(act.value.clone()).ok()?
+            let Together { nodes, faults, after } = if act.f == TOGETHER {
+                Together::deserialize(&act.value).ok()?
             } else {
                 let kind = kinds.iter().find(|kind| kind.ops.inject == act.f)?;
-                Together { nodes: None, faults: vec![(kind.name.clone(), act.value.clone())], after: None }
+                let value = InjectValue::deserialize(&act.value).ok()?;
+                Together { nodes: None, faults: vec![(kind.name.clone(), value)], after: None }
             };
             let kind = kinds.iter().find(|kind| faults.iter().any(|(name, _)| *name == kind.name))?;
             let healing = acts[place..].iter().find(|later| later.f == kind.ops.heal);
             Some(Planned {
                 at: Duration::from_secs_f64(act.at_s),
                 lasts: healing.map(|healing| Duration::from_secs_f64(healing.at_s - act.at_s)),
-                waits_for_event: act.value.get("after").is_some()
-                    || faults.iter().any(|(_, value)| value.get("after").is_some()),
+                waits_for_event: after.is_some() || faults.iter().any(|(_, value)| value.after().is_some()),
                 nodes,
                 faults,
             })
@@ -59,16 +61,19 @@ impl Remainder {
     pub(super) fn complete(&self, steps: &mut Vec<Step>, builder: &mut Builder<'_>) -> Result<()> {
         let mut recorded: BTreeMap<String, Vec<usize>> = BTreeMap::new();
         for (place, step) in steps.iter().enumerate().rev() {
-            step.faults
-                .iter()
-                .for_each(|&it| recorded.entry(builder.kind(it).to_owned()).or_default().push(place));
+            for &fault in &step.faults {
+                recorded.entry(builder.kind(fault).to_owned()).or_default().push(place);
+            }
         }
         let last_start = steps.iter().map(|step| step.at).max().unwrap_or_default();
-        let (mut delay, mut missing) = (Duration::ZERO, Vec::new());
+        let mut delay = Duration::ZERO;
+        let mut missing = Vec::new();
         for planned in &self.0 {
             let places = planned.faults.iter().filter_map(|(kind, _)| recorded.get_mut(kind)?.pop());
             let Some(step) = places.min().map(|place| &mut steps[place]) else {
-                missing.extend((!planned.waits_for_event).then_some(planned));
+                if !planned.waits_for_event {
+                    missing.push(planned);
+                }
                 continue;
             };
             delay = step.at.saturating_sub(planned.at);
@@ -83,8 +88,14 @@ impl Remainder {
             let faults = planned.faults.iter().map(|(kind, value)| builder.fault_with_value(kind, value));
             let faults = faults.collect::<Result<Vec<_>>>()?;
             let Some(&first) = faults.first() else { continue };
-            let (at, lasts, nodes) = (planned.at + delay, planned.lasts, planned.nodes.clone());
-            steps.push(Step { at, lasts, nodes, pick: faults.len(), faults, ..Step::to_the_end(first) });
+            steps.push(Step {
+                at: planned.at + delay,
+                lasts: planned.lasts,
+                nodes: planned.nodes.clone(),
+                pick: faults.len(),
+                faults,
+                ..Step::to_the_end(first)
+            });
         }
         Ok(())
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use rand::Rng as _;
 
-use super::builder::Fault;
+use super::fault::Fault;
 use crate::streams::stream;
 
 /// A list of faults from which the seed chooses a subset, and the frequency of each.
@@ -45,9 +45,15 @@ impl Swarm {
         if on.is_empty() && !self.of.is_empty() {
             on.push(self.of[rng.random_range(0..self.of.len())]);
         }
-        let interval = |fault: usize, factor: f64| faults[fault].interval.mul_f64(factor.exp2());
-        let drawn = on.into_iter().map(|fault| (fault, interval(fault, rng.random_range(-1.0..1.0))));
-        drawn.filter(|(fault, _)| !self.cannot.contains(fault)).collect()
+        let mut drawn = Vec::new();
+        for fault in on {
+            // Draw even for an unavailable fault, so that the others keep their intervals.
+            let exponent: f64 = rng.random_range(-1.0..1.0);
+            if !self.cannot.contains(&fault) {
+                drawn.push((fault, faults[fault].interval.mul_f64(exponent.exp2())));
+            }
+        }
+        drawn
     }
 
     /// The choice in words: `swarm of kill (mean 3.2 s), pause (mean 8.0 s); without partition`.
@@ -55,14 +61,14 @@ impl Swarm {
         let on: Vec<String> = drawn
             .iter()
             .map(|(fault, interval)| {
-                format!("{} (mean {:.1} s)", faults[*fault].text, interval.as_secs_f64())
+                format!("{} (mean {:.1} s)", faults[*fault].spec, interval.as_secs_f64())
             })
             .collect();
-        let off: Vec<&str> = self
+        let off: Vec<String> = self
             .of
             .iter()
             .filter(|fault| drawn.iter().all(|(on, _)| on != *fault))
-            .map(|&fault| faults[fault].text.as_str())
+            .map(|&fault| faults[fault].spec.to_string())
             .collect();
         let without = if off.is_empty() { String::new() } else { format!("; without {}", off.join(", ")) };
         format!("swarm of {}{without}", on.join(", "))

@@ -6,7 +6,6 @@ use super::pattern::Pattern;
 use super::patterns::{FOR_HUNTS, PATTERNS};
 use super::spec::PhaseSpec;
 use crate::entry::{Entry, Setting};
-use crate::spec::suits;
 use crate::streams::stream;
 
 /// The packet delays of scenarios assume an interval of one second. They scale with the interval up to this factor.
@@ -58,9 +57,7 @@ impl Theme {
         log_events: &[&str],
     ) -> Option<PhaseSpec> {
         let stretch = setting.interval.as_secs_f64().min(STRETCH_MAX);
-        self.pattern()?.round(setting, stretch, log_events, &mut stream(seed, "round"), &|fault| {
-            suits(fault, setting, known)
-        })
+        self.pattern()?.round(setting, stretch, log_events, &mut stream(seed, "round"), known)
     }
 
     /// The kind of schedule for a run with this seed.

@@ -60,6 +60,7 @@ impl Target for Writer {
 pub(crate) async fn play(logs: &Path) -> Result<()> {
     let setting = Setting {
         nodes: 3,
+        names: Vec::new(),
         primaries: false,
         membership: false,
         transfer: false,

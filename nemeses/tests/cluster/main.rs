@@ -109,7 +109,8 @@ fn controller() -> Result<()> {
             return disks::play(folder.path()).await;
         }
         let setting = Setting {
-            nodes: 3,
+nodes: 3,
+names: Vec::new(),
             primaries: false,
             membership: false,
             transfer: false,

@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use anyhow::{Context as _, Result, bail, ensure};
 use squall_checkers::history::node_names;
 use squall_checkers::history::text::shortened;
-use squall_nemeses::{NodeNames, Setting};
+use squall_nemeses::{FaultSpec, Setting};
 use squall_results::{Run, Store, Timestamp};
 use squall_targets::Unavailable;
 use squall_targets::cluster::local::{self};
@@ -33,9 +33,8 @@ pub(in crate::cli) fn up(squall: &Squall, args: &UpArgs, store: &Store, json: bo
     );
     let spec = &TestSpec { test: args.test.clone(), ..args.flags.spec.clone() }.nemesis(&args.nemesis);
     let system = run::system(squall, spec)?;
-    let setting = Setting::of(Some(system.target.as_ref()), system.environment.names().len(), spec.interval);
-    let schedule =
-        NodeNames::new(system.environment.names()).scope(|| squall.schedule_of_list(&args.nemesis, &setting));
+    let setting = Setting::named(Some(system.target.as_ref()), system.environment.names(), spec.interval);
+    let schedule = squall.schedule_of_list(&args.nemesis, &setting);
     let prepared = schedule.map_err(BadArgument::of)?.preparations(0);
     let ports = if args.publish { listen(system.target.facts().ports)? } else { Vec::new() };
     create_results_dir(store)?;
@@ -167,14 +166,15 @@ pub(in crate::cli) fn fault(args: &FaultArgs, store: &Store, json: bool) -> Resu
         let failed = args.failed.as_ref().map(|message| shortened(message, FAILURE_CHARS));
         return tell(&args.held, store, &Request::End { failed, json });
     }
-    let items = args.faults.iter().flat_map(|list| squall_nemeses::registry::items(list));
-    let request = |item: &str| match item.strip_prefix("heal:") {
-        Some(fault) => Request::HealOne(fault.to_owned()),
-        None if item == "heal" => Request::Heal,
-        None => Request::Inject(item.to_owned()),
-    };
-    let mut requests =
-        Vec::from_iter(args.begin.clone().map(Request::Begin).into_iter().chain(items.map(request)));
+    let mut requests = Vec::from_iter(args.begin.clone().map(Request::Begin));
+    for item in args.faults.iter().flat_map(|list| FaultSpec::list(list)) {
+        let item = item.to_string();
+        requests.push(match item.strip_prefix("heal:") {
+            Some(fault) => Request::HealOne(fault.to_owned()),
+            None if item == "heal" => Request::Heal,
+            None => Request::Inject(item),
+        });
+    }
     requests.extend(requests.is_empty().then_some(Request::Describe));
     let (mut all, mut worst) = (Vec::new(), 0);
     for request in requests {

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant, UNIX_EPOCH};
 use anyhow::{Context as _, Result, bail};
 use squall_checkers::Op;
 use squall_nemeses::{
-    Chaos, Effects, Journal, ManualFault, NodeNames, Scene, Schedule, Setting, Triggers, recovery,
+    ANY_CALL, Chaos, Effects, FaultSpec, Journal, ManualFault, Scene, Schedule, Setting, Triggers, recovery,
 };
 use tokio::task::JoinSet;
 
@@ -71,28 +71,29 @@ impl<'a> ManualFaults<'a> {
                 chaos.in_force().await.iter().map(|intent| format!("{} {}", intent.fault, intent.what)),
             );
         }
-        faults.extend(
-            self.open.iter().filter(|(it, _)| it.is_armed()).map(|(it, _)| format!("{} (armed)", it.text())),
-        );
+        let armed = self.open.iter().filter(|(fault, _)| fault.is_armed());
+        faults.extend(armed.map(|(fault, _)| format!("{} (armed)", fault.spec())));
         faults
     }
 
     /// Injects a fault given in the syntax of `-n` and returns its receipt, or arms it if it waits for a call.
     pub(super) async fn inject(&mut self, item: &str) -> Result<String> {
         let Held { cluster, target, nemeses, prepared, of_run, .. } = *self.held;
-        let setting = Setting::of(Some(target.as_ref()), cluster.nodes.len(), Duration::from_secs(1));
-        let list = NodeNames::new(cluster.names()).scope(|| Schedule::of_list(item, &setting, nemeses))?;
-        let (exposed, seed) = (&cluster.without_last(target.spared_nodes()), seed::fresh());
+        let setting = Setting::named(Some(target.as_ref()), cluster.names(), Duration::from_secs(1));
+        let list = Schedule::of_list(item, &setting, nemeses)?;
+        let exposed = &cluster.without_last(target.spared_nodes());
+        let seed = seed::fresh();
         let (mut fault, nemesis) =
-            ManualFault::new(list, prepared, &Scene { cluster: exposed, target: target.as_ref() }, seed)
-                .await?;
+            ManualFault::new(list, prepared, &Scene::new(exposed, target.as_ref()), seed).await?;
         if self.of_scenario.is_some()
             && !nemesis.stacks()
             && let Some((other, _)) = self.open.iter().find(|(other, _)| other.kind() == fault.kind())
         {
-            bail!("{item} would replace {}: heal that first", other.text());
+            bail!("{item} would replace {}: heal that first", other.spec());
         }
-        if let Some(of_run) = of_run.filter(|_| !nemesis.stacks()) {
+        if let Some(of_run) = of_run
+            && !nemesis.stacks()
+        {
             // The new fault replaces the run's fault of the same kind. Ignore the result: the run may have no such
             // nemesis.
             of_run.perform(&Op::new(nemesis.ops().heal)).await;
@@ -119,7 +120,7 @@ impl<'a> ManualFaults<'a> {
                 let names = [kind.to_owned()].into_iter().chain((2..).map(|nth| format!("{kind}-{nth}")));
                 let path = names
                     .map(|name| journals.join(name + ".jsonl"))
-                    .find(|it| !it.exists())
+                    .find(|path| !path.exists())
                     .unwrap_or_default();
                 Chaos::new(
                     Vec::new(),
@@ -138,7 +139,8 @@ impl<'a> ManualFaults<'a> {
     /// Injects the armed faults whose calls are being held.
     pub(super) async fn advance(&mut self) {
         for (fault, failure) in &mut self.open {
-            let (chaos, now_ns) = (&self.kinds[fault.kind()], self.start.elapsed().as_nanos() as u64);
+            let chaos = &self.kinds[fault.kind()];
+            let now_ns = self.start.elapsed().as_nanos() as u64;
             if let Err(error) = fault.advance(chaos, &self.triggers, now_ns).await {
                 *failure = Some(format!("{error:#}"));
             }
@@ -147,27 +149,30 @@ impl<'a> ManualFaults<'a> {
 
     /// The faults that have not been healed, as they were written.
     pub(crate) fn unhealed(&self) -> Vec<String> {
-        self.open.iter().map(|(fault, _)| fault.text().to_owned()).collect()
+        self.open.iter().map(|(fault, _)| fault.spec().to_string()).collect()
     }
 
     /// Waits until the nodes answer that no remaining fault may hinder. One that stays silent is left to the verdict.
     async fn await_nodes(&self, healed: &[String]) {
-        let (Held { cluster, target, of_run, .. }, mut others) = (self.held, Vec::new());
+        let Held { cluster, target, of_run, .. } = self.held;
+        let mut others = Vec::new();
         for chaos in self.all_nemeses().chain(*of_run) {
-            others.extend(
-                chaos.in_force().await.into_iter().filter(|it| !it.effects().contains(Effects::DELAYS_CALL)),
-            );
+            others.extend(chaos.in_force().await);
         }
-        let is_free =
-            |name: &String| healed.contains(name) && others.iter().all(|it| !it.nodes.contains(name));
-        let awaited = cluster.only(|handle| others.is_empty() || is_free(&handle.node.name));
+        others.retain(|other| !other.effects().contains(Effects::DELAYS_CALL));
+        let awaited = cluster.only(|handle| {
+            let name = &handle.node.name;
+            others.is_empty()
+                || (healed.contains(name) && others.iter().all(|other| !other.nodes.contains(name)))
+        });
         recovery(target.as_ref(), &awaited, target.ready_within() / 2).await;
     }
 
     /// Heals one fault, and waits until the nodes answer. Returns its receipt, or else a sentence that
     /// says why it never took effect.
     pub(crate) async fn heal_one(&mut self, item: &str) -> Result<Result<String, String>> {
-        let at = self.open.iter().rposition(|(fault, _)| fault.text() == item);
+        let spec = FaultSpec::from(item);
+        let at = self.open.iter().rposition(|(fault, _)| *fault.spec() == spec);
         let (mut fault, failure) = self.open.remove(at.with_context(|| format!("{item} was not injected"))?);
         let chaos = &self.kinds[fault.kind()];
         fault.disarm(&self.triggers);
@@ -175,17 +180,17 @@ impl<'a> ManualFaults<'a> {
             .heal(chaos, self.open.iter().all(|(other, _)| other.kind() != fault.kind() || other.is_armed()))
             .await?;
         let journaled = fault.journaled(chaos).await;
-        self.await_nodes(journaled.as_ref().map_or(&[], |it| &it.nodes)).await;
+        self.await_nodes(journaled.as_ref().map_or(&[], |fault| &fault.nodes)).await;
         let why = match (journaled, &self.points) {
-            (Some(it), _) if !it.healed && (it.confirmed || it.pending) => {
+            (Some(fault), _) if !fault.healed && (fault.confirmed || fault.pending) => {
                 return Ok(Ok(format!("{item} lasts until the last of its kind is healed")));
             }
-            (Some(it), _) if it.confirmed => {
-                return Ok(Ok(format!("healed {item} (receipt: {})", it.evidence())));
+            (Some(fault), _) if fault.confirmed => {
+                return Ok(Ok(format!("healed {item} (receipt: {})", fault.evidence())));
             }
-            (Some(it), _) => it.evidence(),
+            (Some(fault), _) => fault.evidence(),
             (None, Some(points)) if failure.is_none() => {
-                let call = item.split_once('@').map_or("*>*", |(_, call)| call);
+                let call = spec.calls().unwrap_or(ANY_CALL);
                 format!("its call was not made{}", points::nearest_of("calls", call, &points.keys().await))
             }
             (None, _) => failure.unwrap_or_default(),
@@ -198,7 +203,7 @@ impl<'a> ManualFaults<'a> {
         let (mut healed, mut errors) = (Vec::new(), Vec::new());
         for (mut fault, _) in self.open.drain(..).filter(|(fault, _)| fault.is_armed()) {
             fault.disarm(&self.triggers);
-            healed.push(format!("disarmed {}, whose call was not made", fault.text()));
+            healed.push(format!("disarmed {}, whose call was not made", fault.spec()));
         }
         for chaos in self.all_nemeses().chain(self.held.of_run.filter(|_| also_of_run)) {
             for (fault, receipt) in chaos.heal_all().await {

@@ -44,13 +44,13 @@ impl Planner<'_> {
         if space.target.versions().is_some()
             && !space.is_given("nemesis")
             && additions.upgrade.is_some_and(|chance| rng.random_bool(chance))
-            && space.allows(outline.nodes, NEXT_UPGRADE)
+            && space.allows(outline.nodes, &NEXT_UPGRADE.into())
         {
             outline.mix_in(NEXT_UPGRADE, outline.interval / 2);
         }
         if space.has_maintenance
             && rng.random_bool(additions.maintenance)
-            && space.allows(outline.nodes, "maintenance")
+            && space.allows(outline.nodes, &"maintenance".into())
         {
             let usual = (outline.interval / 4).max(MAINTENANCE_INTERVAL_MIN);
             outline

@@ -80,8 +80,11 @@ impl Planner<'_> {
                 // A setting for stacks, such as `clients`, may need programs that the rest of its kind does not.
                 let for_stack =
                     drawn.outline.cards.iter().filter(|card| card.kind == kind && card.aim == Aim::Default);
-                let refused = for_stack.filter(|card| card.effects.is_on_network()).find_map(Card::setting);
-                self.space.exclusions.add(refused.as_ref().unwrap_or(kind), "not available here");
+                let mut on_network = for_stack.filter(|card| card.effects.is_on_network());
+                let refused = on_network.find(|card| card.setting().is_some()).map(Card::unaimed);
+                self.space
+                    .exclusions
+                    .add(refused.unwrap_or_else(|| kind.as_str().into()), "not available here");
                 self.space.shuffle_cards();
             }
             None if drawn.outline.measures == Some(Measurement::Survey) => self.end_survey(),

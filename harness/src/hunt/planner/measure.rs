@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use squall_nemeses::Load;
+use squall_nemeses::{FaultSpec, Load, NodeChoice, Place};
 
 use crate::hunt::space::outline::{Faults, Measurement, Outline, RUN_MIN};
 use crate::hunt::space::script::{Script, Step};
@@ -53,14 +53,18 @@ pub(super) fn next(turn: &mut Turn<'_>, is_urgent: bool) -> Option<Outline> {
 
 /// A run that takes the leader away for `cut` seconds.
 fn failover(turn: &mut Turn<'_>, cut: f64) -> Option<Outline> {
-    let (space, nodes) = (turn.space, turn.space.usual_size());
+    let space = turn.space;
+    let nodes = space.usual_size();
     let fault = space.fault_for_failover()?;
-    let targets = match space.has_leader().then_some("primaries").or(space.calibration.needed_node()) {
-        Some(target) => vec![target.to_owned()],
-        None => (1..=nodes.min(STOPPED_MAX)).map(|node| format!("n{node}")).collect(),
+    let targets = match space.calibration.needed_node() {
+        _ if space.has_leader() => vec![NodeChoice::Primaries.into()],
+        Some(node) => vec![Place::named(node)],
+        None => (0..nodes.min(STOPPED_MAX)).map(Place::numbered).collect(),
     };
-    let step = |(nth, target)| Step::new(1.0 + nth as f64 * (cut + 1.0), cut, format!("{fault}@{target}"));
-    let steps: Vec<Step> = targets.iter().enumerate().map(step).collect();
+    let mut steps = Vec::new();
+    for (nth, target) in targets.into_iter().enumerate() {
+        steps.push(Step::new(1.0 + nth as f64 * (cut + 1.0), cut, FaultSpec::plain(fault, target)));
+    }
     let time_limit = Duration::from_secs_f64(steps.last()?.end() + 1.0);
     let script = Script { name: "failover".to_owned(), steps, ..Script::default() };
     let faults = Faults::Written(script.schedule());

@@ -3,10 +3,11 @@
 
 use rand_chacha::ChaCha8Rng;
 use squall_nemeses::registry::Entry;
-use squall_nemeses::{Aim, Effects, FaultSpec};
+use squall_nemeses::{Aim, Effects, FaultSpec, Place};
 use squall_results::Coverage;
 
 use super::dealer::Dealer;
+use super::script::Allowed;
 
 /// The effects that may destroy one replica of the data. Two of them in one run may destroy the last replica.
 const LOSING_A_COPY: Effects = LATENT.union(Effects::WIPES).union(Effects::CHANGES_MEMBERS);
@@ -26,22 +27,35 @@ pub(crate) struct Card {
 impl Card {
     /// The fault's key in [`Coverage::SETTINGS`], if it has a setting.
     pub(crate) fn setting(&self) -> Option<String> {
-        (!self.setting.is_empty()).then(|| format!("{}:{}", self.kind, self.setting))
+        (!self.setting.is_empty()).then(|| self.unaimed().to_string())
     }
 
     /// The fault's key in [`Coverage::TARGETS`], if it has a target.
     pub(crate) fn target(&self) -> Option<String> {
-        (self.aim != Aim::Default).then(|| format!("{}@{}", self.kind, self.aim.name()))
+        (self.aim != Aim::Default)
+            .then(|| FaultSpec::plain(self.kind, Place::named(&self.aim.name())).to_string())
     }
 
-    /// The fault in the syntax of a schedule.
-    pub(crate) fn text(&self, nodes: usize) -> String {
-        self.text_on(&self.aim.text(nodes))
+    /// The fault in a cluster of this size.
+    pub(crate) fn fault(&self, nodes: usize) -> FaultSpec {
+        self.aimed(self.unaimed(), nodes)
     }
 
-    /// Like `text`, with other nodes, such as `@event`.
-    pub(crate) fn text_on(&self, nodes: &str) -> String {
-        self.setting().unwrap_or_else(|| self.kind.to_owned()) + nodes
+    /// Any fault on the target of this card, in a cluster of this size.
+    pub(crate) fn aimed(&self, fault: FaultSpec, nodes: usize) -> FaultSpec {
+        match self.aim.place(nodes) {
+            Some(place) => fault.on(place),
+            None => fault,
+        }
+    }
+
+    /// The fault with its setting, but without its target.
+    pub(crate) fn unaimed(&self) -> FaultSpec {
+        FaultSpec::new(self.kind, self.setting)
+    }
+
+    fn may_lose_a_copy(&self) -> bool {
+        self.effects.intersects(LOSING_A_COPY)
     }
 
     pub(crate) fn causes_latent_damage(&self) -> bool {
@@ -65,8 +79,8 @@ impl Card {
 
     /// Whether the fault may join a run with these others. Only one kind in a run may destroy a replica.
     pub(crate) fn goes_with(&self, others: &[Card]) -> bool {
-        let loses = |card: &Card| card.effects.intersects(LOSING_A_COPY);
-        !loses(self) || others.iter().all(|other| other.kind == self.kind || !loses(other))
+        !self.may_lose_a_copy()
+            || others.iter().all(|other| other.kind == self.kind || !other.may_lose_a_copy())
     }
 
     /// The weight of the fault as the companion of another. Most bugs need a partition or a crash, whatever else they
@@ -95,15 +109,12 @@ pub(crate) struct Cards {
 
 impl Cards {
     /// Collects the `allowed` variants of the `known` nemeses, for a compose stack or another target.
-    pub(crate) fn new(
-        nodes: usize,
-        is_stack: bool,
-        known: &[Entry],
-        allowed: &dyn Fn(&str) -> bool,
-    ) -> Cards {
-        let (mut cards, mut unpaired) = (Vec::new(), Vec::new());
+    pub(crate) fn new(nodes: usize, is_stack: bool, known: &[Entry], allowed: Allowed<'_>) -> Cards {
+        let mut cards = Vec::new();
+        let mut unpaired = Vec::new();
         for (kind, nemesis) in known.iter().filter_map(|entry| Some((entry.name, entry.nemesis()?))) {
-            let (effects, variants) = (nemesis.effects(), nemesis.variants());
+            let effects = nemesis.effects();
+            let variants = nemesis.variants();
             let aims: &[Aim] = match variants.aims {
                 _ if nodes < variants.nodes_min => &[],
                 [first, ..] if nodes == 1 && *first != Aim::Default => &[Aim::All],
@@ -111,14 +122,18 @@ impl Cards {
             };
             for setting in variants.settings {
                 cards.extend(aims.iter().map(|&aim| Card { kind, effects, setting, aim }));
-                let is_unpaired = effects.is_procedure() && variants.aims.is_empty();
-                unpaired.extend(is_unpaired.then_some(Card { kind, effects, setting, aim: Aim::Default }));
+                if effects.is_procedure() && variants.aims.is_empty() {
+                    unpaired.push(Card { kind, effects, setting, aim: Aim::Default });
+                }
             }
-            let on_stack = variants.stack_settings.iter().filter(|_| is_stack);
-            cards.extend(on_stack.map(|&setting| Card { kind, effects, setting, aim: Aim::Default }));
+            if is_stack {
+                for &setting in variants.stack_settings {
+                    cards.push(Card { kind, effects, setting, aim: Aim::Default });
+                }
+            }
         }
-        cards.retain(|card| allowed(&card.text(nodes)));
-        unpaired.retain(|card| allowed(&card.text(nodes)));
+        cards.retain(|card| allowed(&card.fault(nodes)));
+        unpaired.retain(|card| allowed(&card.fault(nodes)));
         Cards { nodes, cards, unpaired }
     }
 
@@ -136,8 +151,8 @@ impl Cards {
     }
 
     /// The effects of a fault of one of these kinds.
-    pub(crate) fn effects_of(&self, fault: &str) -> Effects {
-        self.kinds().filter(|card| card.kind == FaultSpec::kind_of(fault)).map(|card| card.effects).collect()
+    pub(crate) fn effects_of(&self, fault: &FaultSpec) -> Effects {
+        self.kinds().filter(|card| card.kind == fault.kind()).map(|card| card.effects).collect()
     }
 
     /// The first kind of fault that damages files.
@@ -157,7 +172,9 @@ impl Cards {
     pub(crate) fn expect(&self, coverage: &mut Coverage) {
         for card in self.cards.iter().chain(&self.unpaired) {
             coverage.expect(Coverage::FAULTS, card.kind);
-            card.setting().map(|setting| coverage.expect(Coverage::SETTINGS, &setting));
+            if let Some(setting) = card.setting() {
+                coverage.expect(Coverage::SETTINGS, &setting);
+            }
         }
         for first in self.kinds() {
             for partner in self.partners(first).filter(|partner| partner.kind != first.kind) {
@@ -192,16 +209,32 @@ impl Cards {
         dealer: &mut Dealer,
         rng: &mut ChaCha8Rng,
     ) -> Option<Card> {
-        let all = || self.cards.iter().filter(|card| card.kind == kind);
-        let of_kind = || all().filter(|card| fits(card));
-        let name = |name: Option<String>| (name.unwrap_or_else(|| kind.to_owned()), 1.0);
-        dealer.begin_in_order(
-            Coverage::SETTINGS,
-            &all().map(|card| name(card.setting()).0).collect::<Vec<_>>(),
+        let mut cards: Vec<&Card> = self.cards.iter().filter(|card| card.kind == kind).collect();
+        let settings: Vec<String> = cards.iter().map(|card| card.unaimed().to_string()).collect();
+        dealer.begin_in_order(Coverage::SETTINGS, &settings);
+        cards.retain(|card| fits(card));
+        let setting =
+            dealer.deal(Coverage::SETTINGS, &cards, |card| (card.unaimed().to_string(), 1.0), rng)?.setting;
+        cards.retain(|card| card.setting == setting);
+        let card = dealer.deal(
+            Coverage::TARGETS,
+            cards,
+            |card| (card.target().unwrap_or_else(|| kind.to_owned()), 1.0),
+            rng,
         );
-        let setting = dealer.deal(Coverage::SETTINGS, of_kind(), |card| name(card.setting()), rng)?.setting;
-        let with_setting = of_kind().filter(|card| card.setting == setting);
-        dealer.deal(Coverage::TARGETS, with_setting, |card| name(card.target()), rng).cloned()
+        card.cloned()
+    }
+
+    /// The weight of a fault as the first of a round. Disk and clock faults are chosen more often: each has several
+    /// settings that do very different things.
+    fn weight(&self, card: &Card) -> f64 {
+        match card.effects {
+            // A single node has nothing but its files.
+            effects if self.nodes == 1 && effects.contains(Effects::FAILS_DISK) => 8.0,
+            effects if effects.intersects(Effects::FAILS_DISK | Effects::SKEWS_CLOCKS) => 2.0,
+            _ if card.is_kill() && self.nodes == 1 => 3.0,
+            _ => 1.0,
+        }
     }
 
     /// Chooses the next one or two faults for a run whose `earlier` rounds have these.
@@ -211,25 +244,17 @@ impl Cards {
         dealer: &mut Dealer,
         rng: &mut ChaCha8Rng,
     ) -> Option<Vec<Card>> {
-        // Choose disk and clock faults more often: each has several settings that do very different things.
-        let weight = |card: &Card| match card.effects {
-            // A single node has nothing but its files.
-            effects if self.nodes == 1 && effects.contains(Effects::FAILS_DISK) => 8.0,
-            effects if effects.intersects(Effects::FAILS_DISK | Effects::SKEWS_CLOCKS) => 2.0,
-            _ if card.is_kill() && self.nodes == 1 => 3.0,
-            _ => 1.0,
-        };
         let group = if self.nodes == 1 { "faults of a single node" } else { Coverage::FAULTS };
-        let fits = |card: &&Card| card.goes_with(earlier);
+
         let first = dealer.deal(
             group,
-            self.kinds().filter(fits),
-            |card| (card.kind.to_owned(), weight(card)),
+            self.kinds().filter(|card| card.goes_with(earlier)),
+            |card| (card.kind.to_owned(), self.weight(card)),
             rng,
         )?;
         let second = dealer.deal(
             Coverage::PAIRS,
-            self.partners(first).filter(fits),
+            self.partners(first).filter(|card| card.goes_with(earlier)),
             |card| (pair(first.kind, card.kind), card.weight_as_partner()),
             rng,
         );

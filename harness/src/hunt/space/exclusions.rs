@@ -5,22 +5,23 @@ use std::time::Duration;
 
 use anyhow::Result;
 use squall_checkers::Unknown;
-use squall_nemeses::registry::Entry;
-use squall_nemeses::{Effects, FaultSpec, KnownFault, NodeNames, Setting};
+
+use squall_nemeses::{Effects, FaultSpec, KnownFault, Schedule, Setting};
 use squall_targets::target::HuntHints;
 
+use super::script::name_of;
 use crate::Squall;
 use crate::exit::BadArgument;
 
 /// The faults and workloads that a hunt leaves out.
 pub(crate) struct Exclusions<'a> {
-    nemeses: &'a [Entry],
-    /// The names by which entries may choose nodes.
-    pub(super) nodes: NodeNames,
+    squall: &'a Squall,
+    /// A cluster that has every capability, and the names by which entries may choose nodes.
+    anything: Setting,
     /// Faults and workloads, each with the reason.
-    without: Vec<(String, &'static str)>,
+    without: Vec<(FaultSpec, &'static str)>,
     /// The only faults that are allowed, if the target lists them.
-    survives: Option<Vec<String>>,
+    survives: Option<Vec<FaultSpec>>,
 }
 
 impl<'a> Exclusions<'a> {
@@ -33,51 +34,60 @@ impl<'a> Exclusions<'a> {
         nodes: Vec<String>,
     ) -> Result<Exclusions<'a>> {
         let anything = Setting::of(None, nodes.len().max(5), Duration::from_secs(1));
-        let nodes = NodeNames::new(nodes);
-        let nemeses = || squall.nemeses.iter().map(|entry| entry.name).filter(|name| *name != "none");
-        let check = |place: &str, fault: &str| {
-            let kind = FaultSpec::kind_of(fault);
-            let why = if squall.find_workload(fault).is_ok() {
-                return Ok(());
-            } else if nemeses().all(|name| name != kind) {
-                let names = nemeses().chain(squall.workloads.iter().map(|entry| entry.name));
-                Unknown::new("nemesis or workload", kind, names).to_string()
-            } else if let Some(error) =
-                nodes.scope(|| squall.schedule_of_list(fault, &anything)).err().filter(|_| kind != fault)
-            {
-                format!("{error:#}")
-            } else {
-                return Ok(());
-            };
-            Err(BadArgument(format!("{place} {fault}: {why}")))
-        };
         let mut exclusions = Exclusions {
-            nemeses: &squall.nemeses,
-            nodes: nodes.clone(),
+            squall,
+            anything: Setting { names: nodes, ..anything },
             without: Vec::new(),
-            survives: hints.survives.clone(),
+            survives: None,
         };
-        for fault in without {
-            check("--without", fault)?;
-            exclusions.add(fault, "--without");
+        for text in without {
+            exclusions.add(exclusions.parse("--without", text)?, "--without");
         }
-        for fault in &hints.without {
-            check("[hunt] without:", fault)?;
-            exclusions.add(fault, "not promised");
+        for text in &hints.without {
+            exclusions.add(exclusions.parse("[hunt] without:", text)?, "not promised");
         }
-        hints.survives.iter().flatten().try_for_each(|fault| check("[hunt] survives:", fault))?;
+        if let Some(texts) = &hints.survives {
+            let faults = texts.iter().map(|text| exclusions.parse("[hunt] survives:", text));
+            exclusions.survives = Some(faults.collect::<Result<_, _>>()?);
+        }
         Ok(exclusions)
     }
 
-    pub(crate) fn add(&mut self, fault: &str, why: &'static str) {
-        if !self.names(fault) {
-            self.without.push((fault.to_owned(), why));
+    /// Parses an entry from this `source`. A workload becomes a fault of that name, which no nemesis has.
+    fn parse(&self, source: &str, text: &str) -> Result<FaultSpec, BadArgument> {
+        let fault = FaultSpec::from(text);
+        if self.squall.find_workload(text).is_ok() {
+            return Ok(fault);
+        }
+        let mut names: Vec<&str> = self.squall.nemeses.iter().map(|entry| entry.name).collect();
+        names.retain(|name| *name != "none");
+        if !names.contains(&fault.kind()) {
+            names.extend(self.squall.workloads.iter().map(|entry| entry.name));
+            let unknown = Unknown::new("nemesis or workload", fault.kind(), names);
+            return Err(BadArgument(format!("{source} {text}: {unknown}")));
+        }
+        if !fault.is(fault.kind())
+            && let Err(error) = Schedule::of_list(text, &self.anything, &self.squall.nemeses)
+        {
+            return Err(BadArgument(format!("{source} {text}: {error:#}")));
+        }
+        Ok(fault)
+    }
+
+    /// The names of the nodes on which faults act.
+    pub(super) fn nodes(&self) -> &[String] {
+        &self.anything.names
+    }
+
+    pub(crate) fn add(&mut self, fault: FaultSpec, why: &'static str) {
+        if self.without.iter().all(|(known, _)| *known != fault) {
+            self.without.push((fault, why));
         }
     }
 
-    /// Whether an entry equals this name, such as that of a workload.
+    /// Whether an entry is this name, such as that of a workload.
     pub(crate) fn names(&self, name: &str) -> bool {
-        self.without.iter().any(|(known, _)| known == name)
+        self.without.iter().any(|(known, _)| known.is(name))
     }
 
     /// Each entry with its reason: `power (--without)`.
@@ -85,21 +95,29 @@ impl<'a> Exclusions<'a> {
         let others = self
             .survives
             .iter()
-            .map(|faults| format!("faults other than {} (not promised)", faults.join(", ")));
+            .map(|faults| format!("faults other than {} (not promised)", name_of(faults)));
         self.without.iter().map(|(fault, why)| format!("{fault} ({why})")).chain(others)
     }
 
     /// Whether a fault may be injected into a cluster of this size.
-    pub(crate) fn allow(&self, fault: &KnownFault, size: usize) -> bool {
-        // The entries that are no faults are workloads.
-        let parse =
-            |text: &String| self.nodes.scope(|| FaultSpec::from(text.as_str()).resolve(self.nemeses)).ok();
-        let is_survived = |survived: &Vec<String>| {
-            fault.effects() == Effects::MAINTAINS
-                || survived.iter().filter_map(parse).any(|other| fault.is_within(&other, size))
-        };
-        let mut excluded = self.without.iter().filter_map(|(text, _)| parse(text));
-        self.survives.as_ref().is_none_or(is_survived) && !excluded.any(|other| fault.could_be(&other, size))
+    pub(crate) fn allow(&self, fault: &FaultSpec, size: usize) -> bool {
+        let Some(fault) = self.resolve(fault) else { return false };
+        if let Some(survived) = &self.survives
+            && fault.effects() != Effects::MAINTAINS
+            && !survived
+                .iter()
+                .filter_map(|other| self.resolve(other))
+                .any(|other| fault.is_within(&other, size))
+        {
+            return false;
+        }
+        let mut excluded = self.without.iter().filter_map(|(other, _)| self.resolve(other));
+        !excluded.any(|other| fault.could_be(&other, size))
+    }
+
+    /// `None` for a workload.
+    fn resolve(&self, fault: &FaultSpec) -> Option<KnownFault> {
+        fault.resolve(&self.squall.nemeses, &self.anything).ok()
     }
 }
 
@@ -117,9 +135,13 @@ mod tests {
         let squall = Squall::new();
         let exclusions =
             Exclusions::new(&owned(without), &hints, &squall, (0..size).map(numbered).collect()).unwrap();
-        let parse = |fault| FaultSpec::from(fault).resolve(&squall.nemeses).unwrap();
+
         let faults = "kill kill@n1 restart:n1..n2 power:torn@one disk:eio-fsync=5%@all disk:full";
-        faults.split(' ').filter(|fault| exclusions.allow(&parse(*fault), size)).collect::<Vec<_>>().join(" ")
+        faults
+            .split(' ')
+            .filter(|fault| exclusions.allow(&(*fault).into(), size))
+            .collect::<Vec<_>>()
+            .join(" ")
     }
 
     #[test]

@@ -27,8 +27,8 @@ use rand_chacha::ChaCha8Rng;
 use squall_checkers::History;
 use squall_checkers::history::node_names::FEW;
 use squall_checkers::history::text::list;
-use squall_nemeses::registry::items;
-use squall_nemeses::{CallAct, Effects, FaultSpec, Setting, Theme};
+
+use squall_nemeses::{ANY_CALL, CallAct, Effects, FaultSpec, NodeChoice, Place, Schedule, Setting, Theme};
 use squall_results::{Coverage, Store};
 use squall_targets::Target;
 use squall_targets::target::HuntHints;
@@ -234,7 +234,7 @@ impl<'a> Space<'a> {
         if self.base.deterministic {
             let real = self.squall.nemeses.iter().filter(|entry| entry.effects().needs_real_resources());
             for entry in real {
-                self.exclusions.add(entry.name, "--deterministic");
+                self.exclusions.add(entry.name.into(), "--deterministic");
             }
         }
         if self.has_given_faults() || self.is_given("nemesis") {
@@ -244,7 +244,8 @@ impl<'a> Space<'a> {
         } else {
             self.awaits_speed = self.calibration.lacks_speed();
             let nodes = self.usual_size();
-            self.has_maintenance = !self.hints.maintenance.is_empty() && self.allows(nodes, "maintenance");
+            self.has_maintenance =
+                !self.hints.maintenance.is_empty() && self.allows(nodes, &"maintenance".into());
             self.shuffle_cards();
         }
         if self.has_commands() {
@@ -276,7 +277,7 @@ impl<'a> Space<'a> {
             // A list of the faults that the system survives asks for them.
             if self.services.has_third_party() && self.hints.survives.is_none() {
                 for entry in self.squall.nemeses.iter().filter(|entry| entry.effects().intersects(ON_FILES)) {
-                    self.exclusions.add(entry.name, "third-party database");
+                    self.exclusions.add(entry.name.into(), "third-party database");
                 }
             }
             self.coverage.forget_untried();
@@ -299,10 +300,13 @@ impl<'a> Space<'a> {
     pub(super) fn shuffle_cards(&mut self) {
         let single = (self.single_node != SingleNode::Never).then_some(1);
         let is_stack = self.target.facts().is_stack;
-        let cards = |nodes| {
-            (nodes, Cards::new(nodes, is_stack, &self.squall.nemeses, &|fault| self.allows(nodes, fault)))
-        };
-        self.cards = self.sizes.iter().copied().chain(single).map(cards).collect();
+        let mut cards = BTreeMap::new();
+        for nodes in self.sizes.iter().copied().chain(single) {
+            cards.entry(nodes).or_insert_with(|| {
+                Cards::new(nodes, is_stack, &self.squall.nemeses, &|fault| self.allows(nodes, fault))
+            });
+        }
+        self.cards = cards;
         for cards in self.cards.values() {
             cards.expect(&mut self.coverage);
         }
@@ -316,13 +320,14 @@ impl<'a> Space<'a> {
 
     /// Whether all nodes of a service may be killed.
     pub(super) fn may_kill(&self, service: &str) -> bool {
-        self.exclusions.nodes.scope(|| self.allows(self.usual_size(), &format!("kill@{service}")))
+        self.allows(self.usual_size(), &FaultSpec::plain("kill", Place::named(service)))
     }
 
     fn allows_act(&self, act: CallAct) -> bool {
         let nodes = self.usual_size();
-        let of_caller = !act.is_on_caller() || self.allows(nodes, &format!("{}@one", act.kind()));
-        of_caller && self.allows(nodes, &act.at("*>*"))
+        let of_caller =
+            !act.is_on_caller() || self.allows(nodes, &FaultSpec::plain(act.kind(), NodeChoice::One));
+        of_caller && self.allows(nodes, &FaultSpec::at_call(act, ANY_CALL))
     }
 
     /// The name of the target.
@@ -376,28 +381,28 @@ impl<'a> Space<'a> {
     }
 
     pub(super) fn setting(&self, nodes: usize, interval: Duration) -> Setting {
-        Setting::of(Some(self.target.as_ref()), nodes + self.target.spared_nodes(), interval)
+        let setting = Setting::of(Some(self.target.as_ref()), nodes + self.target.spared_nodes(), interval);
+        Setting { names: self.exclusions.nodes().to_vec(), ..setting }
     }
 
     /// Whether a fault may be injected into a cluster of this size.
-    pub(super) fn allows(&self, nodes: usize, fault: &str) -> bool {
-        let fault = FaultSpec::from(fault).with_event_on("n1");
-        let Ok(parsed) = fault.resolve(&self.squall.nemeses) else { return false };
-        if !self.exclusions.allow(&parsed, nodes) {
-            false
-        } else if self.is_running
-            || (parsed.effects().contains(Effects::RESTORES) && self.target.backups().is_some())
-        {
-            let mut spec = self.base.clone().nemesis(fault.as_str());
+    pub(super) fn allows(&self, nodes: usize, fault: &FaultSpec) -> bool {
+        let fault = fault.with_event_on_first_node();
+        if !self.exclusions.allow(&fault, nodes) {
+            return false;
+        }
+        let entry = self.squall.nemeses.iter().find(|entry| entry.name == fault.kind());
+        let is_restore = entry.is_some_and(|entry| entry.effects().contains(Effects::RESTORES));
+        if self.is_running || (is_restore && self.target.backups().is_some()) {
+            let mut spec = self.base.clone().nemesis(fault.to_string());
             if !self.is_given("nodes") {
                 spec = spec.nodes(nodes);
             }
-            plan(self.squall, &spec, self.store, 0).is_ok()
-        } else {
-            let schedule =
-                self.squall.schedule_of_list(fault.as_str(), &self.setting(nodes, Duration::from_secs(1)));
-            schedule.is_ok_and(|schedule| schedule.check(self.target.as_ref(), nodes).is_ok())
+            return plan(self.squall, &spec, self.store, 0).is_ok();
         }
+        let setting = self.setting(nodes, Duration::from_secs(1));
+        let schedule = Schedule::of_faults(&[fault], &setting, &self.squall.nemeses);
+        schedule.is_ok_and(|schedule| schedule.check(self.target.as_ref()).is_ok())
     }
 
     /// The kind of fault with which a failover is measured. Where the faults are given, it is one of those.
@@ -406,15 +411,20 @@ impl<'a> Space<'a> {
         // An isolated leader may keep accepting writes, so a partition works only if the target reports its leader.
         let suitable =
             self.target.primaries().map(|_| Effects::CUTS_NETWORK).into_iter().chain(failovers::STOPS);
-        let with = |effects| self.squall.nemeses.iter().filter(move |entry| entry.effects() == effects);
-        suitable.flat_map(with).map(|entry| entry.name).find(|&wanted| match self.has_given_faults() {
-            true => self
-                .base
-                .faults
-                .list()
-                .is_some_and(|list| items(list).any(|fault| FaultSpec::kind_of(fault) == wanted)),
-            false => self.allows(nodes, &format!("{wanted}@n1")),
-        })
+        let given = self.base.faults.list().map(FaultSpec::list).unwrap_or_default();
+        for effects in suitable {
+            for entry in self.squall.nemeses.iter().filter(|entry| entry.effects() == effects) {
+                let is_usable = if self.has_given_faults() {
+                    given.iter().any(|fault| fault.kind() == entry.name)
+                } else {
+                    self.allows(nodes, &FaultSpec::plain(entry.name, Place::numbered(0)))
+                };
+                if is_usable {
+                    return Some(entry.name);
+                }
+            }
+        }
+        None
     }
 
     /// Whether the system is known to be an application.

@@ -4,10 +4,10 @@
 use rand::Rng as _;
 use rand::seq::IndexedRandom as _;
 use rand_chacha::ChaCha8Rng;
-use squall_nemeses::{Aim, Effects};
+use squall_nemeses::{Aim, Effects, FaultSpec, NodeChoice, Place};
 
 use super::cards::{Card, Cards};
-use super::script::{Script, Step};
+use super::script::{Allowed, Script, Step, name_of};
 
 /// The effects under which a node may be unable to vote.
 const STOPPING: Effects = Effects::RESTARTS.union(Effects::PAUSES).union(Effects::LIMITS_MEMORY);
@@ -21,7 +21,7 @@ impl Cards {
         &self,
         cards: &[Card],
         interval: f64,
-        allowed: &dyn Fn(&str) -> bool,
+        allowed: Allowed<'_>,
         rng: &mut ChaCha8Rng,
     ) -> Script {
         let mut steps: Vec<Step> = Vec::new();
@@ -41,7 +41,7 @@ impl Cards {
                 }
                 Some(first) => first.end() + interval.min(1.0) * rng.random_range(0.0..0.3),
             };
-            steps.push(Step::new(at, lasts, card.text(self.nodes)));
+            steps.push(Step::new(at, lasts, card.fault(self.nodes)));
         }
         for (card, step) in cards.iter().zip(steps.clone()) {
             steps.extend(self.reveal(card, &step, interval, allowed, rng));
@@ -49,9 +49,9 @@ impl Cards {
         self.leave_time_for_failover(cards, &mut steps, interval);
         let end = steps.iter().map(Step::end).fold(0.0, f64::max);
         steps.extend(self.widen_races(cards, allowed, rng).map(|fault| Step::new(0.0, end, fault)));
-        let names: Vec<String> = cards.iter().map(|card| card.text(self.nodes)).collect();
+        let faults: Vec<FaultSpec> = cards.iter().map(|card| card.fault(self.nodes)).collect();
         Script {
-            name: names.join(", "),
+            name: name_of(&faults),
             steps,
             length: Some(end + 0.1),
             recovery: 3.0 * interval,
@@ -63,8 +63,10 @@ impl Cards {
 
     /// Keeps the leader isolated for one more interval after any overlapping faults that may prevent an election.
     fn leave_time_for_failover(&self, cards: &[Card], steps: &mut [Step], interval: f64) {
-        let isolates = |card: &Card| card.effects.contains(Effects::CUTS_NETWORK) && card.aim == Aim::Leader;
-        let Some(at) = cards.iter().position(isolates) else { return };
+        let isolating = cards
+            .iter()
+            .position(|card| card.effects.contains(Effects::CUTS_NETWORK) && card.aim == Aim::Leader);
+        let Some(at) = isolating else { return };
         let cut = steps[at].clone();
         let others = steps.iter().enumerate().filter(|(other, step)| *other != at && step.at < cut.end());
         let outages = others.filter(|(_, step)| self.effects_of(&step.faults[0]).intersects(STOPPING));
@@ -74,25 +76,20 @@ impl Cards {
 
     /// Sometimes chooses a fault that slows fsyncs or messages for the whole round. On one machine they take
     /// microseconds, so a crash or a partition would seldom interrupt one.
-    fn widen_races(
-        &self,
-        cards: &[Card],
-        allowed: &dyn Fn(&str) -> bool,
-        rng: &mut ChaCha8Rng,
-    ) -> Option<String> {
-        let has = |effect| cards.iter().any(|card| card.effects.contains(effect));
+    fn widen_races(&self, cards: &[Card], allowed: Allowed<'_>, rng: &mut ChaCha8Rng) -> Option<FaultSpec> {
+        let effects: Effects = cards.iter().map(|card| card.effects).collect();
         let milliseconds = *[10, 20, 50].choose(rng)?;
         let fault = if cards.iter().any(Card::is_crash)
-            && !has(Effects::FAILS_DISK)
+            && !effects.contains(Effects::FAILS_DISK)
             && rng.random_bool(if self.nodes == 1 { 0.7 } else { 0.3 })
         {
-            format!("disk:slow-fsync={milliseconds}ms@all")
-        } else if self.nodes > 1 && !has(Effects::DEGRADES_NETWORK) && rng.random_bool(0.2) {
-            format!("packets:delay={milliseconds}ms@all")
+            FaultSpec::new("disk", format!("slow-fsync={milliseconds}ms"))
+        } else if self.nodes > 1 && !effects.contains(Effects::DEGRADES_NETWORK) && rng.random_bool(0.2) {
+            FaultSpec::new("packets", format!("delay={milliseconds}ms"))
         } else {
             return None;
         };
-        allowed(&fault).then_some(fault)
+        Some(fault.on(NodeChoice::All)).filter(allowed)
     }
 
     /// The duration of a fault. No failover is possible when a majority is affected, and a crash often ends before one
@@ -118,38 +115,39 @@ impl Cards {
         card: &Card,
         planted: &Step,
         interval: f64,
-        allowed: &dyn Fn(&str) -> bool,
+        allowed: Allowed<'_>,
         rng: &mut ChaCha8Rng,
     ) -> Vec<Step> {
-        let nodes = card.aim.text(self.nodes);
-        let first_allowed = |kinds: &[&str], nodes: &str| {
-            kinds.iter().map(|kind| format!("{kind}{nodes}")).find(|fault| allowed(fault))
-        };
+        let [kill, power] = ["kill", "power"].map(|kind| card.aimed(kind.into(), self.nodes));
         let mut steps = Vec::new();
         match card.effects {
             // Restart the node so that it reads the damaged files. They do harm once it leads, so also force an
             // election.
             effects if effects.contains(Effects::DAMAGES_FILES) => {
-                let (at, lasts) = (planted.at - 0.05, planted.lasts.unwrap_or(0.0) + 0.1);
-                let at_once = if rng.random_bool(0.6) { first_allowed(&["kill"], "@all") } else { None };
-                let is_elected = at_once.is_some();
-                let restart = at_once.or_else(|| first_allowed(&["kill"], &nodes));
+                let at = planted.at - 0.05;
+                let lasts = planted.lasts.unwrap_or(0.0) + 0.1;
+                let kill_all = FaultSpec::plain("kill", NodeChoice::All);
+                let is_at_once = rng.random_bool(0.6) && allowed(&kill_all);
+                let restart = if is_at_once { Some(kill_all) } else { Some(kill).filter(allowed) };
                 steps.extend(restart.map(|fault| Step::new(at, lasts, fault)));
                 // Repeat the damage, because each injection hits only one of several files.
                 steps.extend([0.01, 0.02].map(|later| Step { at: planted.at + later, ..planted.clone() }));
                 let at = planted.end() + interval.min(2.0) * rng.random_range(0.1..1.0);
-                let other = *["@n1", "@n2"].choose(rng).expect("not empty");
-                let election = first_allowed(&["kill", "partition"], other).filter(|_| !is_elected);
-                steps.extend(election.map(|fault| Step::new(at, interval, fault)));
+                let node = *[0, 1].choose(rng).expect("not empty");
+                if !is_at_once {
+                    let faults =
+                        ["kill", "partition"].map(|kind| FaultSpec::plain(kind, Place::numbered(node)));
+                    steps
+                        .extend(faults.into_iter().find(allowed).map(|fault| Step::new(at, interval, fault)));
+                }
             }
             // Cut the power, which loses data that was acknowledged but not synced. The node restarts after the disk is
             // healed.
             effects if effects.contains(Effects::FAILS_DISK) => {
                 let at = planted.at + planted.lasts.unwrap_or(0.0) * rng.random_range(0.7..1.0);
                 let lasts = planted.end() - at + 0.05;
-                steps.extend(
-                    first_allowed(&["power", "kill"], &nodes).map(|fault| Step::new(at, lasts, fault)),
-                );
+                steps
+                    .extend([power, kill].into_iter().find(allowed).map(|fault| Step::new(at, lasts, fault)));
             }
             _ => {}
         }
@@ -167,7 +165,10 @@ mod tests {
             let deck = Cards::new(3, false, &crate::Squall::new().nemeses, &|_| true);
             let card = |kind| deck.kinds().find(|card| card.kind == kind).unwrap().clone();
             let cards = [card("partition"), card(other)];
-            let mut steps = [Step::new(1.0, 4.0, "partition@n1"), Step::new(2.0, 2.5, format!("{other}@n2"))];
+            let mut steps = [
+                Step::new(1.0, 4.0, "partition@n1".into()),
+                Step::new(2.0, 2.5, FaultSpec::plain(other, "n2")),
+            ];
             deck.leave_time_for_failover(&cards, &mut steps, 4.0);
             steps[0].lasts
         };

@@ -16,6 +16,14 @@ pub(crate) fn has_room(used: f64, rounds: usize, room: f64) -> bool {
     rounds < ROUNDS_MAX && used + used / rounds.max(1) as f64 <= room
 }
 
+/// Whether a fault may be injected into the cluster of a run.
+pub(crate) type Allowed<'a> = &'a dyn Fn(&FaultSpec) -> bool;
+
+/// The name of a round with these faults.
+pub(crate) fn name_of<'a>(faults: impl IntoIterator<Item = &'a FaultSpec>) -> String {
+    faults.into_iter().map(FaultSpec::to_string).collect::<Vec<_>>().join(", ")
+}
+
 /// Faults that start together in a round. Times are in seconds.
 #[derive(Clone, Default)]
 pub(crate) struct Step {
@@ -28,12 +36,12 @@ pub(crate) struct Step {
     pub(crate) hold: Option<f64>,
     /// The interval at which the step repeats, and how often it comes at most.
     pub(crate) repeats: Option<(f64, u32)>,
-    pub(crate) faults: Vec<String>,
+    pub(crate) faults: Vec<FaultSpec>,
 }
 
 impl Step {
-    pub(crate) fn new(at: f64, lasts: f64, fault: impl Into<String>) -> Step {
-        Step { at, lasts: Some(lasts), faults: vec![fault.into()], ..Step::default() }
+    pub(crate) fn new(at: f64, lasts: f64, fault: FaultSpec) -> Step {
+        Step { at, lasts: Some(lasts), faults: vec![fault], ..Step::default() }
     }
 
     pub(crate) fn end(&self) -> f64 {
@@ -45,7 +53,7 @@ impl Step {
         StepSpec {
             at: time(self.at),
             when: self.when.clone(),
-            faults: self.faults.iter().cloned().map(FaultSpec::from).collect(),
+            faults: self.faults.clone(),
             lasts: self.lasts.map(time),
             hold: self.hold.map(time),
             every: every.map(time),

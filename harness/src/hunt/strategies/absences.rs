@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use rand::Rng as _;
 use rand_chacha::ChaCha8Rng;
-use squall_nemeses::{FaultSpec, Symptom};
+use squall_nemeses::{FaultSpec, NodeChoice, Place, Symptom};
 
 use super::{Strategy, Turn};
 use crate::hunt::space::Space;
 use crate::hunt::space::dealer::Dealer;
 use crate::hunt::space::outline::{Faults, Outline, RUN_MIN};
-use crate::hunt::space::script::{Script, Step};
+use crate::hunt::space::script::{Allowed, Script, Step, name_of};
 
 /// The faults that keep the node away, with their weights.
 const AWAY: [(&str, f64); 3] = [("partition", 3.0), ("kill", 1.0), ("pause", 1.0)];
@@ -36,13 +36,18 @@ impl Strategy for Absences {
     fn draw(&mut self, turn: &mut Turn<'_>) -> Option<Outline> {
         let nodes = *turn.space.sizes.first()?;
         let outline = turn.outline(nodes);
-        let allowed = |fault: &str| turn.space.allows(nodes, fault);
-        let script = script(nodes, outline.interval.as_secs_f64(), &allowed, turn.dealer, turn.rng);
+        let script = script(
+            nodes,
+            outline.interval.as_secs_f64(),
+            &|fault| turn.space.allows(nodes, fault),
+            turn.dealer,
+            turn.rng,
+        );
         let script = Script { follows_leader: turn.space.has_leader(), ..script? };
         // Allow two rounds, so that the second starts from the terms and logs that the first has left behind.
         let time_limit = Duration::from_secs_f64(2.0 * script.length.unwrap_or_default() + 1.0).max(RUN_MIN);
-        let (faults, symptom) = (Faults::Written(script.schedule()), Some(Symptom::LostWrite));
-        Some(Outline { faults, time_limit, symptom, ..outline })
+        let faults = Faults::Written(script.schedule());
+        Some(Outline { faults, time_limit, symptom: Some(Symptom::LostWrite), ..outline })
     }
 
     fn is_ready(&self, turn: &Turn<'_>) -> bool {
@@ -54,35 +59,26 @@ impl Strategy for Absences {
 fn script(
     nodes: usize,
     interval: f64,
-    allowed: &dyn Fn(&str) -> bool,
+    allowed: Allowed<'_>,
     dealer: &mut Dealer,
     rng: &mut ChaCha8Rng,
 ) -> Option<Script> {
-    let mut deal = |group: &str, kinds: &[(&str, f64)], target: &str, rng: &mut ChaCha8Rng| {
-        let text = |kind: &str| if kind.is_empty() { String::new() } else { format!("{kind}@{target}") };
-        let faults = kinds.iter().map(|(kind, weight)| (text(kind), *weight));
-        let faults = faults.filter(|(fault, _)| fault.is_empty() || allowed(fault));
-        dealer.deal(group, faults, Clone::clone, rng).map(|(fault, _)| fault)
-    };
-    let away = deal("absences", &AWAY, &format!("n{nodes}"), rng)?;
-    let meanwhile = deal("during an absence", &MEANWHILE, &format!("n1..n{}", nodes - 1), rng)?;
+    let away = deal("absences", options(&AWAY, &Place::numbered(nodes - 1), allowed), dealer, rng)??;
+    let others = Place::named(&format!("n1..n{}", nodes - 1));
+    let meanwhile = deal("during an absence", options(&MEANWHILE, &others, allowed), dealer, rng)?;
     // Two faults of one kind that overlap would be healed together.
-    let others: Vec<_> =
-        ELECTION.into_iter().filter(|(other, _)| *other != FaultSpec::kind_of(&away)).collect();
-    let election = deal("after an absence", &others, "primaries", rng)?;
+    let kinds: Vec<_> = ELECTION.into_iter().filter(|(kind, _)| *kind != away.kind()).collect();
+    let election =
+        deal("after an absence", options(&kinds, &NodeChoice::Primaries.into(), allowed), dealer, rng)?;
     let pace = interval.min(1.0);
-    let (leaves, lasts) = (pace * rng.random_range(0.3..0.8), interval * rng.random_range(1.2..1.7));
-    let returns = leaves + lasts;
-    let steps = [
-        Step::new(leaves, lasts, away),
-        Step::new(leaves + pace * rng.random_range(0.02..0.3), 0.05, meanwhile),
-        Step::new(
-            returns - pace * rng.random_range(0.05..0.3),
-            interval * rng.random_range(0.8..1.2),
-            election,
-        ),
-    ];
-    let steps: Vec<Step> = steps.into_iter().filter(|step| !step.faults[0].is_empty()).collect();
+    let leaves = pace * rng.random_range(0.3..0.8);
+    let lasts = interval * rng.random_range(1.2..1.7);
+    let mut steps = vec![Step::new(leaves, lasts, away)];
+    let at = leaves + pace * rng.random_range(0.02..0.3);
+    steps.extend(meanwhile.map(|fault| Step::new(at, 0.05, fault)));
+    let at = leaves + lasts - pace * rng.random_range(0.05..0.3);
+    let lasts = interval * rng.random_range(0.8..1.2);
+    steps.extend(election.map(|fault| Step::new(at, lasts, fault)));
     Some(Script {
         name: "a node is away, and returns into an election".to_owned(),
         length: Some(steps.iter().map(Step::end).fold(0.0, f64::max) + 0.1),
@@ -90,4 +86,29 @@ fn script(
         recovery: 3.0 * interval,
         ..Script::default()
     })
+}
+
+/// A fault, or none, with its weight.
+type Weighted = (Option<FaultSpec>, f64);
+
+/// The allowed faults of these kinds on these nodes.
+fn options(kinds: &[(&str, f64)], nodes: &Place, allowed: Allowed<'_>) -> Vec<Weighted> {
+    let mut options = Vec::new();
+    for &(kind, weight) in kinds {
+        let fault = (!kind.is_empty()).then(|| FaultSpec::plain(kind, nodes.clone()));
+        if fault.as_ref().is_none_or(allowed) {
+            options.push((fault, weight));
+        }
+    }
+    options
+}
+
+fn deal(
+    group: &str,
+    options: Vec<Weighted>,
+    dealer: &mut Dealer,
+    rng: &mut ChaCha8Rng,
+) -> Option<Option<FaultSpec>> {
+    let (fault, _) = dealer.deal(group, options, |(fault, weight)| (name_of(fault), *weight), rng)?;
+    Some(fault)
 }

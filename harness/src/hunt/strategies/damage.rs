@@ -7,13 +7,13 @@ use std::time::Duration;
 
 use rand::Rng as _;
 use rand_chacha::ChaCha8Rng;
-use squall_nemeses::{Load, Symptom};
+use squall_nemeses::{FaultSpec, Load, Place, Symptom};
 
 use super::pairs::Rounds;
 use super::{Strategy, Turn};
 use crate::hunt::space::Space;
 use crate::hunt::space::outline::{Faults, Outline};
-use crate::hunt::space::script::{Script, Step};
+use crate::hunt::space::script::{Allowed, Script, Step};
 
 /// How often the damage is injected: each injection hits one file, and a node has several.
 const DAMAGES: usize = 8;
@@ -58,7 +58,7 @@ fn restarted_node(turn: &mut Turn<'_>, nodes: usize) -> Option<Outline> {
 fn damaged_leader(turn: &mut Turn<'_>, nodes: usize) -> Option<Outline> {
     let deck = turn.space.cards.get(&nodes)?;
     let card = deck.card(deck.damage()?, turn.dealer, turn.rng)?;
-    let script = script(&card.setting()?, &|fault| turn.space.allows(nodes, fault), turn.rng)?;
+    let script = script(&card.unaimed(), &|fault| turn.space.allows(nodes, fault), turn.rng)?;
     Some(Outline {
         time_limit: Duration::from_secs_f64(script.steps.last()?.end() + 1.0),
         faults: Faults::Written(script.schedule()),
@@ -71,12 +71,12 @@ fn damaged_leader(turn: &mut Turn<'_>, nodes: usize) -> Option<Outline> {
 
 /// One round with this damage, such as `files:bitflip`. The round is not repeated, because another node may be the
 /// leader by then, and a majority must stay undamaged.
-fn script(damage: &str, allowed: &dyn Fn(&str) -> bool, rng: &mut ChaCha8Rng) -> Option<Script> {
-    let fault = Some(format!("{damage}@n1")).filter(|fault| allowed(fault))?;
+fn script(damage: &FaultSpec, allowed: Allowed<'_>, rng: &mut ChaCha8Rng) -> Option<Script> {
+    let fault = Some(damage.on(Place::numbered(0))).filter(allowed)?;
     let apart = rng.random_range(0.2..0.5);
     let mut steps: Vec<Step> =
-        (0..DAMAGES).map(|nth| Step::new(WRITING_S + nth as f64 * apart, 0.02, &fault)).collect();
+        (0..DAMAGES).map(|nth| Step::new(WRITING_S + nth as f64 * apart, 0.02, fault.clone())).collect();
     let at = steps.last()?.end() + READING_S;
-    steps.extend(Some("kill@n1").filter(|kill| allowed(kill)).map(|kill| Step::new(at, 0.05, kill)));
+    steps.extend(Some(fault.with_kind("kill")).filter(allowed).map(|kill| Step::new(at, 0.05, kill)));
     Some(Script { name: format!("{fault} while it leads"), steps, follows_leader: true, ..Script::default() })
 }

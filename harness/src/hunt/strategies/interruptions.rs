@@ -8,14 +8,14 @@ use std::time::Duration;
 use rand::Rng as _;
 use rand::seq::IndexedRandom as _;
 use rand_chacha::ChaCha8Rng;
-use squall_nemeses::{Aim, Effects, Trigger};
+use squall_nemeses::{Aim, Effects, FaultSpec, NodeChoice, Place, Trigger};
 
 use super::{Strategy, Turn};
 use crate::hunt::space::Space;
 use crate::hunt::space::cards::{Card, Cards};
 use crate::hunt::space::dealer::Dealer;
 use crate::hunt::space::outline::{Faults, Outline};
-use crate::hunt::space::script::{SETTLING, Script, Step, has_room, settling};
+use crate::hunt::space::script::{Allowed, SETTLING, Script, Step, has_room, name_of, settling};
 
 /// The effects with which a node is away for exactly as long as the fault lasts.
 const AWAY: Effects = Effects::CUTS_NETWORK.union(Effects::PAUSES).union(Effects::KEEPS_DOWN);
@@ -43,7 +43,7 @@ impl Strategy for Interruptions {
         let mut events: Vec<_> =
             turn.space.log_events().iter().map(|&line| Trigger::Log(line.to_owned())).collect();
         events.extend(has_leader.then_some(Trigger::Leader));
-        let allowed = &|fault: &str| turn.space.allows(nodes, fault);
+        let allowed = &|fault: &FaultSpec| turn.space.allows(nodes, fault);
         let mut drawn =
             Rounds { deck, interval, events, allowed, dealer: turn.dealer, rng: turn.rng, cards: Vec::new() };
         let (mut rounds, mut used) = (Vec::new(), 0.0);
@@ -136,7 +136,7 @@ struct Rounds<'a> {
     interval: f64,
     /// The events that a step can wait for.
     events: Vec<Trigger>,
-    allowed: &'a dyn Fn(&str) -> bool,
+    allowed: Allowed<'a>,
     dealer: &'a mut Dealer,
     rng: &'a mut ChaCha8Rng,
     /// The faults of the rounds so far.
@@ -175,7 +175,7 @@ impl Rounds<'_> {
         )?;
         let cause = self.card(&format!("{change:?}"), |card| change.begins_with(card))?;
         let lasts = if change == Change::DiskError { self.short(0.5, 1.5) } else { self.intervals(1.0, 1.5) };
-        let mut first = Step::new(self.short(0.3, 0.6), lasts, cause.text(deck.nodes));
+        let mut first = Step::new(self.short(0.3, 0.6), lasts, cause.fault(deck.nodes));
         let (mut steps, mut is_typical) = (Vec::new(), change != Change::DiskError);
         let mut kinds = vec![cause.kind];
         for _ in 0..usize::from(is_typical) + usize::from(self.rng.random_bool(0.5)) {
@@ -204,7 +204,7 @@ impl Rounds<'_> {
             let end = |step: &Step| step.end() + if step.when.is_some() { 0.7 * interval } else { 0.0 };
             steps.iter().map(end).fold(0.0, f64::max)
         };
-        let name = steps.iter().map(|step| &*step.faults[0]).collect::<Vec<_>>().join(", ");
+        let name = name_of(steps.iter().flat_map(|step| &step.faults));
         steps.extend(self.last_crash(end(&steps, self.interval)));
         let length = end(&steps, self.interval) + self.short(0.1, 0.3);
         steps.extend(self.slowness(change).map(|fault| Step::new(0.0, length, fault)));
@@ -214,22 +214,23 @@ impl Rounds<'_> {
     }
 
     fn interruption(&mut self, card: &Card, moment: Moment, (change, cause): (Change, &Step)) -> Step {
-        let mut fault = card.text(self.deck.nodes);
+        let mut fault = card.fault(self.deck.nodes);
         if card.aim == Aim::Follower && self.rng.random() {
-            fault = Some(card.text_on("@n2")).filter(|other| (self.allowed)(other)).unwrap_or(fault);
+            fault = Some(fault.on(Place::numbered(1))).filter(self.allowed).unwrap_or(fault);
         }
         let is_outage = matches!(card.aim, Aim::Majority | Aim::All);
         let is_brief = is_outage || self.rng.random_bool(if card.is_crash() { 0.7 } else { 0.3 });
         let lasts = if is_brief { self.short(0.02, 0.2) } else { self.intervals(0.7, 1.2) };
-        let step = Step::new(cause.at, lasts, &fault);
+        let step = Step::new(cause.at, lasts, fault.clone());
         match (moment, self.events.choose(self.rng).cloned()) {
             (Moment::Before, _) => {
                 let earlier = self.short(0.01, 0.25);
                 Step::new(cause.at - earlier, lasts + earlier, fault)
             }
             (Moment::Event, Some(event)) => {
-                let there = card.aim != Aim::Default && !is_outage && (self.allowed)(&card.text_on("@n1"));
-                let faults = vec![if there { card.text_on("@event") } else { fault }];
+                let there =
+                    card.aim != Aim::Default && !is_outage && (self.allowed)(&fault.on(Place::numbered(0)));
+                let faults = vec![if there { fault.on(Place::Event) } else { fault }];
                 let at = if change == Change::Return { cause.end() } else { cause.at };
                 Step { at, when: Some(event), faults, ..step }
             }
@@ -258,28 +259,31 @@ impl Rounds<'_> {
             .card("crashes", |card| crash(card) && card.effects.contains(Effects::LOSES_UNSYNCED) == loses);
         let card = card.or_else(|| self.card("crashes", crash))?;
         let at = errors.end() + self.short(-0.3, 0.4);
-        Some(Step::new(at, (errors.end() - at).max(0.0) + 0.02, card.text(self.deck.nodes)))
+        Some(Step::new(at, (errors.end() - at).max(0.0) + 0.02, card.fault(self.deck.nodes)))
     }
 
     /// Sometimes a crash of all nodes at the end, which shows whether the outcome of the change was saved.
     fn last_crash(&mut self, after: f64) -> Option<Step> {
         let is_due = self.rng.random_bool(0.3);
         let card = self.card("crashes", |card| is_due && card.is_kill() && card.aim == Aim::All)?;
-        Some(Step::new(after + self.short(0.05, 0.6), 0.02, card.text(self.deck.nodes)))
+        Some(Step::new(after + self.short(0.05, 0.6), 0.02, card.fault(self.deck.nodes)))
     }
 
     /// Usually a delay for the whole round, which makes each step of the change long enough to be interrupted.
-    fn slowness(&mut self, change: Change) -> Option<String> {
+    fn slowness(&mut self, change: Change) -> Option<FaultSpec> {
         let share = self.rng.random_range(0.15_f64..0.65).powi(2);
         let milliseconds = (1e3 * self.interval.min(3.0) * share).ceil();
         let last = self.deck.nodes;
         let links =
             ["all", "all", "all", "n1", "n2", "n1>n2", &format!("n1>n{last}"), &format!("n{last}>n1")]
+                .map(Place::from)
                 .choose(self.rng)?
-                .to_string();
+                .clone();
         let fault = match self.rng.random_range(0..10) {
-            0..6 => format!("packets:delay={milliseconds}ms@{links}"),
-            6 if change != Change::DiskError => format!("disk:slow-fsync={}ms@all", milliseconds.min(50.0)),
+            0..6 => FaultSpec::new("packets", format!("delay={milliseconds}ms")).on(links),
+            6 if change != Change::DiskError => {
+                FaultSpec::new("disk", format!("slow-fsync={}ms", milliseconds.min(50.0))).on(NodeChoice::All)
+            }
             _ => return None,
         };
         (self.allowed)(&fault).then_some(fault)

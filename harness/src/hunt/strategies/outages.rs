@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use rand::Rng as _;
-use squall_nemeses::{Effects, Load};
+use squall_nemeses::{Effects, FaultSpec, Load, Place};
 
 use super::{Strategy, Turn};
 use crate::hunt::space::Space;
@@ -41,9 +41,10 @@ impl Strategy for Outages {
 
     fn draw(&mut self, turn: &mut Turn<'_>) -> Option<Outline> {
         let nodes = turn.space.usual_size();
-        let (all, mut steps) = (faults(turn.space, nodes), Vec::new());
+        let all = faults(turn.space, nodes);
+        let mut steps = Vec::new();
         for nth in 0..OUTAGES_IN_RUN {
-            let fault = turn.dealer.deal_evenly(self.name(), &all, turn.rng)?;
+            let fault = turn.dealer.deal_evenly(self.name(), &all, turn.rng)?.clone();
             steps.push(Step::new(FIRST_S + nth as f64 * EVERY_S, turn.rng.random_range(LASTS_S), fault));
         }
         let time_limit = Duration::from_secs_f64(steps.last()?.end() + TAIL_S);
@@ -54,17 +55,17 @@ impl Strategy for Outages {
 }
 
 /// The outages that are allowed.
-fn faults(space: &Space<'_>, nodes: usize) -> Vec<String> {
+fn faults(space: &Space<'_>, nodes: usize) -> Vec<FaultSpec> {
     let mut faults = Vec::new();
     for entry in &space.squall.nemeses {
         if OUTAGES.contains(&entry.effects()) {
-            faults.extend((1..=nodes).map(|node| format!("{}@n{node}", entry.name)));
+            faults.extend((0..nodes).map(|node| FaultSpec::plain(entry.name, Place::numbered(node))));
         }
         if space.target.facts().is_stack
             && let Some(nemesis) = entry.nemesis()
         {
             let settings = nemesis.variants().stack_settings;
-            faults.extend(settings.iter().map(|setting| format!("{}:{setting}", entry.name)));
+            faults.extend(settings.iter().map(|&setting| FaultSpec::new(entry.name, setting)));
         }
     }
     faults.retain(|fault| space.allows(nodes, fault));

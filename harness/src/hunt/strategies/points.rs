@@ -7,14 +7,14 @@ use rand::Rng as _;
 use rand::seq::IndexedRandom as _;
 use rand_chacha::ChaCha8Rng;
 use squall_checkers::history::node_names::service;
-use squall_nemeses::{Load, Trigger};
+use squall_nemeses::{FaultSpec, Load, Place, Trigger};
 use squall_results::{Coverage, CrashPoint};
 use squall_targets::agent::points::Recording;
 
 use super::{Observed, Strategy, Turn};
 use crate::hunt::space::dealer::Dealer;
 use crate::hunt::space::outline::{Additions, Faults, Outline};
-use crate::hunt::space::script::{Script, Step};
+use crate::hunt::space::script::{Allowed, Script, Step};
 use crate::hunt::space::{Shape, SingleNode, Space};
 use crate::runner::ChildRun;
 
@@ -136,13 +136,13 @@ impl Strategy for Points {
         }
         let outline = turn.outline(nodes);
         let interval = outline.interval.as_secs_f64();
-        let allowed = |fault: &str| turn.space.allows(nodes, fault);
+        let allowed: Allowed<'_> = &|fault| turn.space.allows(nodes, fault);
         let dealt = (!turn.rng.random_bool(DISCOVERS))
-            .then(|| self.deal(nodes, interval, &allowed, turn.dealer, turn.rng));
+            .then(|| self.deal(nodes, interval, allowed, turn.dealer, turn.rng));
         let (options, steps) = dealt.flatten().unzip();
         let length = steps.as_deref().map_or(4.0, |steps| length(steps, interval));
         Some(Outline {
-            faults: Faults::Written(script(steps.unwrap_or_default(), length, &allowed).schedule()),
+            faults: Faults::Written(script(steps.unwrap_or_default(), length, allowed).schedule()),
             options,
             time_limit: Duration::from_secs_f64(length),
             // Each call at a crash point costs a round trip to the agent.
@@ -182,8 +182,8 @@ impl Strategy for Points {
 
 impl Points {
     pub(super) fn new(space: &Space<'_>) -> Points {
-        let is_available =
-            !space.is_running && (!space.has_commands() || space.allows(space.usual_size(), "kill@n1"));
+        let is_available = !space.is_running
+            && (!space.has_commands() || space.allows(space.usual_size(), &"kill@n1".into()));
         Points { is_available, ..Points::default() }
     }
 
@@ -230,7 +230,7 @@ impl Points {
         &self,
         nodes: usize,
         interval: f64,
-        allowed: &dyn Fn(&str) -> bool,
+        allowed: Allowed<'_>,
         dealer: &mut Dealer,
         rng: &mut ChaCha8Rng,
     ) -> Option<(Vec<String>, Vec<Step>)> {
@@ -262,7 +262,10 @@ impl Points {
             let can = |(act, _): &&(&str, f64)| match *act {
                 "" => true,
                 PARTITION if has_partition => false,
-                act => allowed(act) && (nodes > 1 || act.contains('@')),
+                act => {
+                    let fault = FaultSpec::from(act);
+                    allowed(&fault) && (nodes > 1 || fault.nodes() == Some(Place::Event))
+                }
             };
             let acts: Vec<_> = ACTS.iter().filter(can).collect();
             let (act, _) = **acts.choose_weighted(rng, |(_, weight)| *weight).ok()?;
@@ -272,8 +275,8 @@ impl Points {
             let step = Step { at: rng.random_range(0.3..3.0), when, ..Step::default() };
             steps.push(match act {
                 "" => Step { hold: Some(interval * rng.random_range(0.05..1.2)), ..step },
-                PARTITION => Step { lasts: Some(interval * 1.2), faults: vec![act.to_owned()], ..step },
-                _ => Step { lasts: Some(0.05), faults: vec![act.to_owned()], ..step },
+                PARTITION => Step { lasts: Some(interval * 1.2), faults: vec![act.into()], ..step },
+                _ => Step { lasts: Some(0.05), faults: vec![act.into()], ..step },
             });
         }
         Some((options?, steps))
@@ -281,7 +284,7 @@ impl Points {
 }
 
 fn partition_lasts(steps: &[Step]) -> Option<f64> {
-    steps.iter().find(|step| step.faults == [PARTITION])?.lasts
+    steps.iter().find(|step| step.faults == [PARTITION.into()])?.lasts
 }
 
 /// The length in seconds of a run with these steps: time to reach the points, and for a failover after them.
@@ -291,9 +294,11 @@ fn length(steps: &[Step], interval: f64) -> f64 {
 
 /// A script with these steps that records its crash points. It includes a restart, so that recovery code is reached
 /// too, unless the restart could stop the election that a partition causes.
-fn script(mut steps: Vec<Step>, length: f64, allowed: &dyn Fn(&str) -> bool) -> Script {
-    let restart = ["kill@one", "term@one"].into_iter().find(|fault| allowed(fault));
-    if let Some(fault) = restart.filter(|_| partition_lasts(&steps).is_none()) {
+fn script(mut steps: Vec<Step>, length: f64, allowed: Allowed<'_>) -> Script {
+    let restart = ["kill@one", "term@one"].map(FaultSpec::from).into_iter().find(allowed);
+    if let Some(fault) = restart
+        && partition_lasts(&steps).is_none()
+    {
         steps.push(Step::new(length * 0.6, 0.05, fault));
     }
     Script { name: "crash points".to_owned(), steps, points: Some(Recording::All), ..Script::default() }
@@ -342,15 +347,15 @@ mod tests {
         let (mut dealer, mut rng) = (Dealer::default(), ChaCha8Rng::seed_from_u64(1));
         let partitions = |_| {
             let (_, steps) =
-                points.deal(3, 4.0, &|fault| fault.starts_with("partition"), &mut dealer, &mut rng)?;
-            Some(steps.iter().filter(|step| step.faults == [PARTITION]).count())
+                points.deal(3, 4.0, &|fault| fault.kind() == "partition", &mut dealer, &mut rng)?;
+            Some(steps.iter().filter(|step| step.faults == [PARTITION.into()]).count())
         };
         assert_eq!((0..20).filter_map(partitions).max(), Some(1));
     }
 
     #[test]
     fn a_partition_at_a_point_leaves_time_and_nodes_for_a_failover() {
-        let steps = |fault: &str| vec![Step::new(1.0, 30.0, fault)];
+        let steps = |fault: &str| vec![Step::new(1.0, 30.0, fault.into())];
         assert_eq!([PARTITION, "kill@event"].map(|fault| length(&steps(fault), 25.0)), [35.0, 15.0]);
         assert_eq!(
             [PARTITION, "kill@event"].map(|fault| script(steps(fault), 9.0, &|_| true).steps.len()),

@@ -50,24 +50,27 @@ impl Strategy for Procedures {
         let card = turn.dealer.deal(
             "procedures",
             procedures(turn.space),
-            |card| (card.text(nodes), weight(card)),
+            |card| (card.fault(nodes).to_string(), weight(card)),
             turn.rng,
         )?;
         let mut run = Outline { cards: vec![card.clone()], ..turn.outline(nodes) };
         run.additions.upgrade = None;
-        let (interval, mut fault) = (run.interval.as_secs_f64(), card.text(nodes));
+        let interval = run.interval.as_secs_f64();
+        let mut fault = card.fault(nodes);
         let is_leave =
             card.effects.contains(Effects::CHANGES_MEMBERS) && !card.effects.contains(Effects::WIPES);
         if is_leave && turn.rng.random_bool(GROWS) && can_grow(turn.space, nodes, card.kind) {
-            (run.newcomers, fault) = (1, card.kind.to_owned());
+            run.newcomers = 1;
+            fault = card.kind.into();
         }
         let mut rounds = Vec::new();
         if turn.rng.random_bool(0.4) {
             rounds.extend(round_beside(turn, &mut run));
         }
-        let mut steps = vec![Step::new(1.0, interval, &fault)];
+        let mut steps = vec![Step::new(1.0, interval, fault.clone())];
         steps.extend(hindrance(turn, &mut run, &card));
-        let script = Script { name: fault, steps, length: Some(1.1 + interval), ..Script::default() };
+        let script =
+            Script { name: fault.to_string(), steps, length: Some(1.1 + interval), ..Script::default() };
         let each_node = turn.space.calibration.shortest_run().as_secs_f64() / 2.0 + SETTLING * interval;
         rounds.push((script.round(), 1.1 + interval + nodes as f64 * each_node));
         rounds.extend((0..2).filter_map(|_| round_beside(turn, &mut run)));
@@ -114,7 +117,7 @@ fn hindrance(turn: &mut Turn<'_>, run: &mut Outline, card: &Card) -> Option<Step
     let is_due = !card.effects.contains(Effects::RESTORES) && turn.rng.random_bool(0.3);
     let fits = |other: &Card| is_due && other.effects.hinders_until_healed() && !other.causes_latent_damage();
     let other = turn.space.cards.get(&run.nodes)?.any("hindrances", &fits, turn.dealer, turn.rng)?;
-    let step = Step::new(turn.rng.random_range(0.5..1.0), run.interval.as_secs_f64(), other.text(run.nodes));
+    let step = Step::new(turn.rng.random_range(0.5..1.0), run.interval.as_secs_f64(), other.fault(run.nodes));
     run.cards.push(other);
     Some(step)
 }

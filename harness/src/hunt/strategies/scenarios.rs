@@ -108,7 +108,7 @@ fn round_of(turn: &mut Turn<'_>, theme: Theme, run: &Outline) -> Option<PhaseSpe
     (0..TRIES).find_map(|_| {
         let round =
             theme.round(turn.rng.random(), &setting, &turn.space.squall.nemeses, &turn.space.log_events())?;
-        let is_allowed = round.injections.faults().all(|fault| turn.space.allows(run.nodes, fault.as_str()));
+        let is_allowed = round.injections.faults().all(|fault| turn.space.allows(run.nodes, fault));
         is_allowed.then_some(round)
     })
 }

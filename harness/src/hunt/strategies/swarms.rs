@@ -36,7 +36,7 @@ impl Strategy for Swarms {
                     (turn.space.seed(theme, turn.rng), turn.space.setting(nodes, outline.interval));
                 let schedule =
                     ScheduleSpec::drawn(seed, &setting, &turn.space.squall.nemeses, &turn.space.log_events());
-                if schedule.faults().all(|fault| turn.space.allows(nodes, fault.as_str())) {
+                if schedule.faults().all(|fault| turn.space.allows(nodes, fault)) {
                     // `-n swarm` supports only the log events defined in the target's code, and is rejected on a
                     // running cluster.
                     let is_swarm = turn.space.hints.log_events.is_empty() && !turn.space.is_running;

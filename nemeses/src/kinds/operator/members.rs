@@ -5,16 +5,15 @@ use std::collections::BTreeSet;
 use anyhow::{Context as _, Result, bail};
 use async_trait::async_trait;
 use rand_chacha::ChaCha8Rng;
-use serde_json::Value;
 use squall_history::{Effects, Receipt};
 use squall_targets::target::{Change, Roster};
 use squall_targets::{Cluster, NodeHandle, Target, Unavailable};
 use tokio::time::Instant;
 
-use crate::injection::{Injection, nothing};
+use crate::injection::Injection;
 use crate::nemesis::{Nemesis, Ops, Plan, Scene, joined};
-use crate::nodes::{NodeChoice, known};
-use crate::patience::{Patience, Skip, is_calm};
+use crate::nodes::NodeChoice;
+use crate::patience::{Patience, Skip};
 use crate::variants::Variants;
 use crate::words;
 
@@ -47,24 +46,25 @@ impl<N> ByProcedure<N> {
         } else if !node.is_member() && !self.adds(node) {
             Some(format!("{name} is no member"))
         } else {
-            roster.objection(node, self.change, is_calm()).await
+            roster.objection(node, self.change, on.is_calm()).await
         }
     }
 
     async fn choose(
         &self,
         roster: &dyn Roster,
-        value: &Value,
+        asked: &Injection,
         on: &Scene<'_>,
         rng: &mut ChaCha8Rng,
     ) -> Result<Plan> {
-        let (all, choice) = (candidates(roster, on), Injection::of(value, nothing)?.nodes);
+        let all = candidates(roster, on);
+        let choice = asked.parse_nodes(&on.names())?.nodes;
         let members = all.members();
         let plan = match (choice, all.nodes.iter().find(|node| self.adds(node))) {
-            (Some(NodeChoice::Nodes(words)), _) => Plan::on(known(&words, &on.cluster.names())?),
+            (Some(NodeChoice::Nodes(nodes)), _) => Plan::on(nodes),
             (_, Some(newcomer)) => Plan::on(vec![newcomer.name().to_owned()]),
             (choice, None) => {
-                let choice = choice.filter(|choice| choice.clone().checked(members.nodes.len()).is_ok());
+                let choice = choice.filter(|choice| choice.check(&members.names()).is_ok());
                 Scene { cluster: &members, ..*on }.choose(choice, &[NodeChoice::One], rng).await?
             }
         };
@@ -79,9 +79,12 @@ impl<N> ByProcedure<N> {
         if let Some(objection) = self.objection(roster, node, on).await {
             return Receipt::unconfirmed(objection);
         }
-        let (change, is_new, began) = (self.change, self.adds(node), Instant::now());
+        let change = self.change;
+        let is_new = self.adds(node);
+        let began = Instant::now();
         self.away.insert(node.name().to_owned());
-        if !is_new && let Err(error) = self.patience.retry(on, || roster.leave(node, change, is_calm())).await
+        if !is_new
+            && let Err(error) = self.patience.retry(on, || roster.leave(node, change, on.is_calm())).await
         {
             return Receipt::pending(format!("has not left yet: {error:#}"));
         }
@@ -100,7 +103,7 @@ impl<N> ByProcedure<N> {
 
     async fn join(&mut self, roster: &dyn Roster, node: &NodeHandle, on: &Scene<'_>) -> Result<String> {
         let began = Instant::now();
-        self.patience.retry(on, || roster.join(node, is_calm())).await?;
+        self.patience.retry(on, || roster.join(node, on.is_calm())).await?;
         self.away.remove(node.name());
         Ok(format!("is a member and answers after {} ms", began.elapsed().as_millis()))
     }
@@ -135,17 +138,17 @@ impl<N: Nemesis + Sync> Nemesis for ByProcedure<N> {
         true
     }
 
-    fn check(&self, target: &dyn Target, _nodes: usize) -> Result<()> {
+    fn check(&self, target: &dyn Target) -> Result<()> {
         if target.roster().is_some_and(|roster| !roster.supports(self.change)) {
             bail!(Unavailable::new("the nodes of this target cannot leave", "give members.list in its file"));
         }
         Ok(())
     }
 
-    async fn plan(&mut self, value: &Value, on: &Scene<'_>, rng: &mut ChaCha8Rng) -> Result<Plan> {
+    async fn plan(&mut self, asked: &Injection, on: &Scene<'_>, rng: &mut ChaCha8Rng) -> Result<Plan> {
         match on.target.roster() {
-            Some(roster) => self.choose(roster, value, on, rng).await,
-            None => self.otherwise.plan(value, on, rng).await,
+            Some(roster) => self.choose(roster, asked, on, rng).await,
+            None => self.otherwise.plan(asked, on, rng).await,
         }
     }
 

@@ -11,7 +11,6 @@ use futures_util::future::try_join_all;
 use tokio::time::timeout;
 
 use crate::nemesis::Scene;
-use crate::patience::is_calm;
 
 /// How long a member may take to show that it is ready, and how long while a fault waits to be healed.
 const ANSWER_MAX: Duration = Duration::from_secs(5);
@@ -20,11 +19,9 @@ const HURRIED_MAX: Duration = Duration::from_millis(300);
 /// Checks what an operator would before the next step: that all members answer, and that the cluster has settled.
 async fn all_is_well(on: &Scene<'_>) -> Result<()> {
     let members = on.cluster.members();
+    let limit = if on.is_calm() { ANSWER_MAX } else { HURRIED_MAX };
     let ready = members.nodes.iter().map(async |node| {
-        let late = |_| anyhow!("{} does not answer", node.name());
-        timeout(if is_calm() { ANSWER_MAX } else { HURRIED_MAX }, on.target.ready(node))
-            .await
-            .map_err(late)?
+        timeout(limit, on.target.ready(node)).await.map_err(|_| anyhow!("{} does not answer", node.name()))?
     });
     try_join_all(ready).await?;
     match on.target.settling() {

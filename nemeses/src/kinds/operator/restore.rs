@@ -3,7 +3,6 @@
 use anyhow::{Result, bail, ensure};
 use async_trait::async_trait;
 use rand_chacha::ChaCha8Rng;
-use serde_json::Value;
 use squall_history::text::count;
 use squall_history::{Effects, Receipt};
 use squall_targets::target::Backups;
@@ -12,8 +11,10 @@ use tokio::time::Instant;
 
 use super::all_is_well;
 use crate::entry::{Entry, Package, Setting, constant};
+use crate::injection::Injection;
 use crate::nemesis::{Nemesis, Ops, Plan, Scene};
-use crate::patience::{Skip, is_calm};
+use crate::nodes::NodeChoice;
+use crate::patience::Skip;
 use crate::variants::Variants;
 
 /// The entry in the registry.
@@ -29,23 +30,22 @@ pub(crate) const ENTRY: Entry = Entry {
     build,
 };
 
-fn build(_: Option<&str>, setting: &Setting) -> Result<Option<Package>> {
-    Ok(Some(Package::new(Restore, setting.interval, constant(Value::Null))))
+fn build(_: &Injection, setting: &Setting) -> Result<Option<Package>> {
+    Ok(Some(Package::new(Restore, setting.interval, constant(Injection::default()))))
 }
 
 struct Restore;
 
 fn capability(target: &dyn Target) -> Result<&dyn Backups> {
-    let lacks =
-        || Unavailable::new("this target has no backups", "describe them under [backup] in its target file");
-    Ok(target.backups().ok_or_else(lacks)?)
+    let remedy = "describe them under [backup] in its target file";
+    Ok(target.backups().ok_or_else(|| Unavailable::new("this target has no backups", remedy))?)
 }
 
 /// The nodes to restore, if a backup is fair now. A node that is cut off or lags behind may rightly make an old one.
 async fn fit_nodes(on: &Scene<'_>) -> Result<Cluster> {
     let backups = capability(on.target)?;
     let nodes = on.cluster.members().only(|node| backups.restores(node));
-    ensure!(is_calm(), "another fault is in force");
+    ensure!(on.is_calm(), "another fault is in force");
     ensure!(nodes.nodes.windows(2).all(|two| two[0].version() == two[1].version()), "the versions are mixed");
     all_is_well(on).await.map(|()| nodes)
 }
@@ -69,12 +69,13 @@ impl Nemesis for Restore {
         Ops::new(ENTRY.ops.0, ENTRY.ops.1)
     }
 
-    fn check(&self, target: &dyn Target, _nodes: usize) -> Result<()> {
+    fn check(&self, target: &dyn Target) -> Result<()> {
         capability(target).map(drop)
     }
 
-    async fn plan(&mut self, value: &Value, on: &Scene<'_>, _rng: &mut ChaCha8Rng) -> Result<Plan> {
-        ensure!(value.is_null() || value == "all", "a restore takes no choice of nodes");
+    async fn plan(&mut self, asked: &Injection, on: &Scene<'_>, _rng: &mut ChaCha8Rng) -> Result<Plan> {
+        let nodes = asked.parse_nodes(&on.names())?.nodes;
+        ensure!(matches!(nodes, None | Some(NodeChoice::All)), "a restore takes no choice of nodes");
         match fit_nodes(on).await {
             Ok(nodes) => Ok(Plan::on(nodes.names())),
             Err(error) => bail!(Skip(format!("{error:#}"))),

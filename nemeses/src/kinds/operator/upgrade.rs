@@ -19,10 +19,10 @@ use tokio::time::sleep;
 
 use super::all_is_well;
 use crate::entry::{Entry, Named, Package, Setting, constant};
-use crate::injection::Injection;
+use crate::injection::{Injection, Parsed};
 use crate::nemesis::{Nemesis, Ops, Plan, Scene};
-use crate::nodes::{NodeChoice, sample};
-use crate::patience::{Hopeless, Patience, Skip, is_calm};
+use crate::nodes::sample;
+use crate::patience::{Hopeless, Patience, Skip};
 use crate::variants::Variants;
 use crate::words;
 
@@ -75,9 +75,10 @@ fn manner(text: &str) -> Result<Manner> {
     Ok(Manner::deserialize(json!(text)).map_err(|_| unknown())?)
 }
 
-fn build(text: Option<&str>, setting: &Setting) -> Result<Option<Package>> {
-    let goes_back = Injection::checked(text, setting.nodes, manner)?.settings == Some(Manner::Back);
-    Ok(Some(Package::new(Upgrade { goes_back, ..Upgrade::default() }, setting.interval, constant(text))))
+fn build(asked: &Injection, setting: &Setting) -> Result<Option<Package>> {
+    let given = asked.parse(&setting.node_names(), manner)?;
+    let nemesis = Upgrade { goes_back: given.settings == Some(Manner::Back), ..Upgrade::default() };
+    Ok(Some(Package::new(nemesis, setting.interval, constant(given.injection))))
 }
 
 #[derive(Default)]
@@ -183,7 +184,7 @@ impl Upgrade {
             return Ok(());
         }
         self.await_started(on).await?;
-        if is_calm() {
+        if on.is_calm() {
             self.patience.retry(on, || all_is_well(on)).await?;
         }
         // Many systems can only upgrade the data of a node that has shut down cleanly.
@@ -288,7 +289,7 @@ impl Nemesis for Upgrade {
         true
     }
 
-    fn check(&self, target: &dyn Target, _nodes: usize) -> Result<()> {
+    fn check(&self, target: &dyn Target) -> Result<()> {
         if capability(target)?.way_back() == WayBack::Never && self.goes_back {
             let remedy = "if the system supports that, set upgrade.back in its target file";
             bail!(Unavailable::new("this target cannot go back to an earlier version", remedy));
@@ -296,8 +297,8 @@ impl Nemesis for Upgrade {
         Ok(())
     }
 
-    async fn plan(&mut self, value: &Value, on: &Scene<'_>, rng: &mut ChaCha8Rng) -> Result<Plan> {
-        let Injection { settings, nodes } = Injection::<_, NodeChoice>::of(value, manner)?;
+    async fn plan(&mut self, asked: &Injection, on: &Scene<'_>, rng: &mut ChaCha8Rng) -> Result<Plan> {
+        let Parsed { settings, nodes, .. } = asked.parse(&on.names(), manner)?;
         let (manner, all, labels) =
             (settings.unwrap_or_default(), upgradable(on)?, capability(on.target)?.labels());
         let Some([from, to]) = labels.get(self.base..self.base + 2) else {
@@ -345,8 +346,9 @@ impl Nemesis for Upgrade {
     }
 
     async fn heal(&mut self, on: &Scene<'_>) -> Result<Receipt> {
-        let Some(names) = self.unfinished.clone().filter(|_| is_calm()) else {
-            return Ok(Receipt::confirmed(describe(on)?));
+        let names = match &self.unfinished {
+            Some(names) if on.is_calm() => names.clone(),
+            _ => return Ok(Receipt::confirmed(describe(on)?)),
         };
         self.inject(
             &Plan { what: String::new(), nodes: names, args: json!({ "manner": Manner::Rolling }) },

@@ -2,9 +2,8 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::str::FromStr;
 
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Context as _, Result, ensure};
 use async_trait::async_trait;
 use rand::Rng as _;
 use rand_chacha::ChaCha8Rng;
@@ -14,10 +13,10 @@ use squall_history::{Effects, Receipt, node_names};
 
 use crate::entry::{Entry, Package, Setting, given_or};
 use crate::faults::{CORRUPT, CutOptions, Flow, PORTS, PacketArgs, Profile, SwitchPackets};
-use crate::injection::Injection;
+use crate::injection::{Injection, Place};
 use crate::nemesis::{Nemesis, Plan, Scene, joined, joined_with};
 use crate::network::clients::{self, CLIENTS, Clients};
-use crate::nodes::{CHOICES, NodeChoice, known, others};
+use crate::nodes::{CHOICES, NodeChoice, NodeNames, others};
 use crate::presets::Presets;
 use crate::variants::{Aim, Variants};
 use crate::{network, words};
@@ -41,18 +40,18 @@ pub(crate) const ENTRY: Entry = Entry {
     build,
 };
 
-fn build(text: Option<&str>, setting: &Setting) -> Result<Option<Package>> {
-    let Injection { settings, nodes } = Injection::<_, Between>::of(&text.into(), Settings::parse)?;
+fn build(asked: &Injection, setting: &Setting) -> Result<Option<Package>> {
+    let names = setting.node_names();
+    let (settings, injection) = asked.decide(&names, Settings::parse)?;
     let Settings { profile, clients, ports } = settings.unwrap_or_default();
     let needs_clients = clients.is_some();
     ensure!(setting.nodes > 1 || needs_clients, "packet faults need at least 2 nodes, not {}", setting.nodes);
-    if let Some(between) = nodes {
-        if needs_clients {
-            between.clone().around()?;
-        }
-        between.check(setting.nodes)?;
+    match injection.nodes() {
+        Some(place) if needs_clients => drop(nodes_for_clients(place, &names)?),
+        Some(place) => drop(Between::of(place, &names)?),
+        None => {}
     }
-    let draw = given_or(text, |rng| PRESETS.random(rng));
+    let draw = given_or(injection, |rng| PRESETS.random(rng));
     let needs_queue = !ports.is_empty() || profile.is_some_and(|profile| profile.corrupt > 0.0);
     Ok(Some(Package::new(
         Packets { needs_queue, needs_clients, ..Packets::default() },
@@ -82,9 +81,8 @@ pub(crate) const PRESETS: Presets = Presets {
 /// from clients and the controller is affected only with the setting `clients`, `from-clients` or `to-clients`.
 ///
 /// `start-packets` takes a preset or a [`Profile`] as text, optionally with a [`NodeChoice`](crate::NodeChoice), as in
-/// `loss=5%@one`. `loss=5%@n1>n2+n3` selects one direction between two choices of nodes, and `@one<>rest` both. It also
-/// takes an object keyed by receiver and sender: `{"flows": {"n2": {"n1": "delay=80ms"}}}`. The defaults are a random
-/// preset and random nodes.
+/// `loss=5%@one`. `loss=5%@n1>n2+n3` selects one direction between two choices of nodes, and `@one<>rest` both. The
+/// defaults are a random preset and random nodes.
 ///
 /// The fault is confirmed if it affected the incoming packets of every chosen node or, for explicit directions, of
 /// every receiver. Several injections add up.
@@ -156,14 +154,14 @@ impl Settings {
         let (rest, clients) = Clients::split(text)?;
         let (ports, rest): (Vec<&str>, Vec<&str>) =
             rest.split('+').partition(|item| item.starts_with("port="));
-        let (CutOptions { ports, .. }, rest) = (ports.join("+").parse()?, rest.join("+"));
+        let CutOptions { ports, .. } = ports.join("+").parse()?;
+        let rest = rest.join("+");
         let is_open = rest.is_empty() && (clients.is_some() || !ports.is_empty());
         Ok(Settings { profile: (!is_open).then(|| PRESETS.parse(&rest)).transpose()?, clients, ports })
     }
 }
 
-/// The packets that a fault applies to. As text: `one`, `n1>n2+n3`, `one<>rest`.
-#[derive(Clone, Debug, PartialEq)]
+/// The packets that a fault applies to.
 enum Between {
     /// Packets between these nodes and all others, in both directions.
     Around(NodeChoice),
@@ -171,48 +169,51 @@ enum Between {
     Two { from: Option<NodeChoice>, to: Option<NodeChoice>, both: bool },
 }
 
-impl FromStr for Between {
-    type Err = anyhow::Error;
-
-    fn from_str(text: &str) -> Result<Between> {
-        let (from, to, both) = match (text.split_once("<>"), text.split_once('>')) {
-            (Some((from, to)), _) => (from, to, true),
-            (None, Some((from, to))) => (from, to, false),
-            (None, None) => return Ok(Between::Around(text.parse()?)),
-        };
+impl Between {
+    /// The packets of a place, which must select some in this cluster.
+    fn of(place: &Place, names: &NodeNames) -> Result<Between> {
+        let Place::Links { from, to, both } = place else { return Ok(Between::Around(place.choice(names)?)) };
         ensure!(
-            (from, to) != ("rest", "rest"),
+            from.is_some() || to.is_some(),
             "`rest` is all nodes but those of the other side, so only one side can be `rest`"
         );
-        let side = |text: &str| (text != "rest").then(|| text.parse()).transpose();
-        Ok(Between::Two { from: side(from)?, to: side(to)?, both })
+        let from = from.as_ref().map(|side| side.resolved(names)).transpose()?;
+        let to = to.as_ref().map(|side| side.resolved(names)).transpose()?;
+        if let (Some(NodeChoice::Nodes(from)), Some(NodeChoice::Nodes(to))) = (&from, &to) {
+            let has_link = from.iter().any(|from| to.iter().any(|to| from != to));
+            ensure!(has_link, "no packets travel from {} to {}", from.join("+"), to.join("+"));
+        }
+        Ok(Between::Two { from, to, both: *both })
     }
 }
 
-impl Between {
-    /// The nodes whose links to the clients a fault acts on.
-    fn around(self) -> Result<NodeChoice> {
-        let Between::Around(nodes) = self else {
-            bail!(
-                "a fault on the packets of clients takes nodes, not directions: write from-clients or to-clients"
-            );
-        };
-        Ok(nodes)
-    }
+/// The nodes whose links to the clients a fault acts on.
+fn nodes_for_clients(place: &Place, names: &NodeNames) -> Result<NodeChoice> {
+    ensure!(
+        !matches!(place, Place::Links { .. }),
+        "a fault on the packets of clients takes nodes, not directions: write from-clients or to-clients"
+    );
+    place.choice(names)
+}
 
-    /// Checks that the choice selects some packets in a cluster of `n` nodes.
-    fn check(self, n: usize) -> Result<()> {
-        let checked = |side: Option<NodeChoice>| side.map(|side| side.checked(n)).transpose();
-        let (from, to) = match self {
-            Between::Around(nodes) => (checked(Some(nodes))?, None),
-            Between::Two { from, to, .. } => (checked(from)?, checked(to)?),
-        };
-        if let (Some(NodeChoice::Nodes(from)), Some(NodeChoice::Nodes(to))) = (from, to) {
-            let between = from.iter().any(|from| to.iter().any(|to| from != to));
-            ensure!(between, "no packets travel from {} to {}", from.join("+"), to.join("+"));
+/// Plans a fault on these packets, or else around a random choice of nodes.
+async fn among_nodes(
+    profile: Profile,
+    between: Option<Between>,
+    on: &Scene<'_>,
+    rng: &mut ChaCha8Rng,
+) -> Result<Plan> {
+    let choice = match between {
+        Some(Between::Two { from, to, both }) => {
+            let (flows, what) = directed(profile, (from, to, both), on, rng).await?;
+            return planned(flows, Vec::new(), what, on, rng);
         }
-        Ok(())
-    }
+        Some(Between::Around(choice)) => Some(choice),
+        None => None,
+    };
+    let Plan { what, nodes, .. } = on.choose(choice, &CHOICES, rng).await?;
+    let flows = around(&nodes, &on.cluster.names(), profile);
+    planned(flows, nodes, format!("{profile} around {what}"), on, rng)
 }
 
 /// The flows of a profile from some nodes to others, with a description.
@@ -222,11 +223,16 @@ async fn directed(
     on: &Scene<'_>,
     rng: &mut ChaCha8Rng,
 ) -> Result<(Flows, String)> {
-    let (names, live, primaries) = (on.cluster.names(), on.faultable().await, on.primaries().await);
-    let mut choose = |side: Option<NodeChoice>| {
-        side.map(|side| anyhow::Ok(side.choose_live(&live, &names, &primaries, rng)?.0)).transpose()
-    };
-    let (senders, receivers) = (choose(from)?, choose(to)?);
+    let names = on.cluster.names();
+    let live = on.faultable().await;
+    let primaries = on.primaries().await;
+    let mut sides = [None, None];
+    for (nodes, side) in sides.iter_mut().zip([from, to]) {
+        if let Some(side) = side {
+            *nodes = Some(side.choose_live(&live, &names, &primaries, rng)?.0);
+        }
+    }
+    let [senders, receivers] = sides;
     let senders = senders.unwrap_or_else(|| others(receivers.as_deref().unwrap_or_default(), &names));
     let receivers = receivers.unwrap_or_else(|| others(&senders, &names));
     let mut flows = Flows::new();
@@ -241,13 +247,6 @@ async fn directed(
     }
     let sign = if both { "<>" } else { ">" };
     Ok((flows, format!("{profile}, {}{sign}{}", words::set(&senders), words::set(&receivers))))
-}
-
-/// The object form of an injection's value.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Matrix {
-    flows: BTreeMap<String, BTreeMap<String, String>>,
 }
 
 /// The arguments in the plan of a packet fault.
@@ -363,37 +362,23 @@ impl Nemesis for Packets {
         if self.needs_queue { corrupts } else { Ok(()) }
     }
 
-    async fn plan(&mut self, value: &Value, on: &Scene<'_>, rng: &mut ChaCha8Rng) -> Result<Plan> {
-        if value.is_object() {
-            let asked = Matrix::deserialize(value).context("a packet fault")?;
-            let what = "flows by receiver and sender".to_owned();
-            return planned(named(&asked.flows, on)?, Vec::new(), what, on, rng);
-        }
-        let Injection { settings, nodes } = Injection::of(value, Settings::parse)?;
+    async fn plan(&mut self, asked: &Injection, on: &Scene<'_>, rng: &mut ChaCha8Rng) -> Result<Plan> {
+        let names = on.names();
+        let (settings, injection) = asked.decide(&names, Settings::parse)?;
         let Settings { profile, clients, ports } = settings.unwrap_or_default();
         let mut profile = profile.map_or_else(|| PRESETS.parse(PRESETS.random(rng)), Ok)?;
         // The probe rejects an explicitly requested profile that cannot work, so this one was random: draw another.
         while self.never_corrupts && profile.corrupt > 0.0 {
             profile = PRESETS.parse(PRESETS.random(rng))?;
         }
-        let mut plan = match (clients, nodes) {
-            (Some(clients), nodes) => {
-                let Plan { what, nodes, .. } =
-                    clients.plan(nodes.map(Between::around).transpose()?, on, rng).await?;
-                let args =
-                    json!(PlannedForClients { seed: rng.random(), clients, profile, ports: Vec::new() });
-                Plan { what: format!("{profile}, {what}"), nodes, args }
-            }
-            (None, Some(Between::Two { from, to, both })) => {
-                let (flows, what) = directed(profile, (from, to, both), on, rng).await?;
-                planned(flows, Vec::new(), what, on, rng)?
-            }
-            (None, nodes) => {
-                let nodes = nodes.map(Between::around).transpose()?;
-                let Plan { what, nodes, .. } = on.choose(nodes, &CHOICES, rng).await?;
-                let flows = around(&nodes, &on.cluster.names(), profile);
-                planned(flows, nodes, format!("{profile} around {what}"), on, rng)?
-            }
+        let mut plan = if let Some(clients) = clients {
+            let nodes = injection.nodes().map(|place| nodes_for_clients(place, &names)).transpose()?;
+            let Plan { what, nodes, .. } = clients.plan(nodes, on, rng).await?;
+            let args = json!(PlannedForClients { seed: rng.random(), clients, profile, ports: Vec::new() });
+            Plan { what: format!("{profile}, {what}"), nodes, args }
+        } else {
+            let between = injection.nodes().map(|place| Between::of(place, &names)).transpose()?;
+            among_nodes(profile, between, on, rng).await?
         };
         if !ports.is_empty() {
             plan.args[PORTS] = json!(ports);
@@ -442,9 +427,8 @@ pub(crate) fn planned(
     rng: &mut ChaCha8Rng,
 ) -> Result<Plan> {
     ensure!(!flows.is_empty(), "no packets go between these nodes");
-    let touches =
-        |name: &String| flows.contains_key(name) || flows.values().any(|from| from.contains_key(name));
-    let nodes = on.cluster.names().into_iter().filter(touches).collect();
+    let mut nodes = on.cluster.names();
+    nodes.retain(|name| flows.contains_key(name) || flows.values().any(|from| from.contains_key(name)));
     Ok(Plan {
         what,
         nodes,
@@ -515,25 +499,10 @@ pub(crate) async fn heal(kind: &str, asked: &mut Vec<String>, on: &Scene<'_>) ->
         None => on.receipts(&names, |node| node.heal(kind)).await?,
     };
     let asked = std::mem::take(asked);
-    let decides = |(name, _): &(String, Receipt)| asked.is_empty() || asked.contains(name);
-    let (deciding, others): (Vec<_>, Vec<_>) = healed.into_iter().partition(decides);
-    Ok(joined_with(deciding, others.into_iter().filter(|(_, other)| !other.measured.is_empty()).collect()))
-}
 
-fn named(asked: &BTreeMap<String, BTreeMap<String, String>>, on: &Scene<'_>) -> Result<Flows> {
-    let mut flows = Flows::new();
-    for (to, senders) in asked {
-        for (from, text) in senders {
-            let nodes = |word: &String| known(std::slice::from_ref(word), &on.cluster.names());
-            let (receivers, senders, profile) = (nodes(to)?, nodes(from)?, PRESETS.parse(text)?);
-            for to in receivers {
-                let senders = others(std::slice::from_ref(&to), &senders);
-                ensure!(!senders.is_empty(), "{from} does not send to itself");
-                flows.entry(to).or_default().extend(senders.into_iter().map(|from| (from, profile)));
-            }
-        }
-    }
-    Ok(flows)
+    let (deciding, others): (Vec<_>, Vec<_>) =
+        healed.into_iter().partition(|(name, _)| asked.is_empty() || asked.contains(name));
+    Ok(joined_with(deciding, others.into_iter().filter(|(_, other)| !other.measured.is_empty()).collect()))
 }
 
 /// The addresses of a node.

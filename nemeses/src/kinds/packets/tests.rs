@@ -9,7 +9,7 @@ use super::*;
 #[tokio::test]
 async fn flows_go_from_some_nodes_to_others_one_way_or_both() {
     let (cluster, target, _) = crate::testing::cluster(3, true);
-    let on = Scene { cluster: &cluster, target: target.as_ref() };
+    let on = Scene::new(&cluster, target.as_ref());
     let mut rng = ChaCha8Rng::seed_from_u64(1);
     let setting = Setting::of(None, 3, Duration::from_secs(1));
     for (text, expected, what) in [
@@ -18,7 +18,7 @@ async fn flows_go_from_some_nodes_to_others_one_way_or_both() {
         ("loss=5%@rest>n1", vec!["n2>n1", "n3>n1"], "loss=5%, {n2,n3}>{n1}"),
         ("loss=5%@n2>all", vec!["n2>n1", "n2>n3"], "loss=5%, {n2}>{n1,n2,n3}"),
     ] {
-        build(Some(text), &setting).unwrap();
+        build(&text.into(), &setting).unwrap();
         let plan = Packets::default().plan(&text.into(), &on, &mut rng).await.unwrap();
         let Planned { flows, .. } = Planned::deserialize(&plan.args).unwrap();
         let pairs: Vec<String> =
@@ -29,20 +29,20 @@ async fn flows_go_from_some_nodes_to_others_one_way_or_both() {
         );
     }
     for text in ["loss=5%@n1>nobody", "loss=5%@n1>n9", "loss=5%@rest>n9", "loss=5%@rest>rest"] {
-        assert!(build(Some(text), &setting).is_err(), "{text}");
+        assert!(build(&text.into(), &setting).is_err(), "{text}");
     }
 }
 
 #[tokio::test]
 async fn where_no_bit_can_be_flipped_another_fault_is_drawn() {
     let (cluster, target, _) = crate::testing::cluster(3, true);
-    let on = Scene { cluster: &cluster, target: target.as_ref() };
+    let on = Scene::new(&cluster, target.as_ref());
     let mut rng = ChaCha8Rng::seed_from_u64(1);
     for never_corrupts in [false, true] {
         let mut packets = Packets { never_corrupts, ..Packets::default() };
         let mut corrupts = 0;
         for _ in 0..100 {
-            let plan = packets.plan(&Value::Null, &on, &mut rng).await.unwrap();
+            let plan = packets.plan(&Injection::default(), &on, &mut rng).await.unwrap();
             corrupts += usize::from(plan.what.contains("corrupt"));
         }
         assert_eq!(corrupts == 0, never_corrupts, "{corrupts}");
@@ -53,19 +53,19 @@ async fn where_no_bit_can_be_flipped_another_fault_is_drawn() {
 #[tokio::test]
 async fn a_packet_fault_is_confirmed_only_if_it_affects_every_requested_node() {
     let (cluster, target, _) = crate::testing::cluster(4, true);
-    let on = Scene { cluster: &cluster, target: target.as_ref() };
+    let on = Scene::new(&cluster, target.as_ref());
     let mut rng = ChaCha8Rng::seed_from_u64(1);
     target.end("n3");
     for (text, confirmed) in
         [("n1", true), ("n3", false), ("n1+n3", false), ("n3+n1>n2", true), ("n1>n2+n3", false)]
     {
         let mut packets = Packets::default();
-        let plan = packets.plan(&format!("loss@{text}").into(), &on, &mut rng).await.unwrap();
+        let plan = packets.plan(&format!("loss@{text}").as_str().into(), &on, &mut rng).await.unwrap();
         packets.inject(&plan, &on).await.unwrap();
         let receipt = packets.heal(&on).await.unwrap();
         assert_eq!(receipt.confirmed, confirmed, "{text}: {receipt:?}");
         assert_eq!(
-            receipt.measured.values().filter(|it| it.is_object()).count(),
+            receipt.measured.values().filter(|value| value.is_object()).count(),
             4,
             "the others are told too: {receipt:?}"
         );

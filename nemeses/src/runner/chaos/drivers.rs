@@ -26,7 +26,8 @@ impl State {
             ensure!(taken.is_none(), "{name} and {fault} both handle {}", taken.expect("some"));
         }
         // Scale the time-out with the cluster, because some faults handle the nodes one by one.
-        let (grace, nodes) = (self.target.facts().stop_grace, self.names.all().len());
+        let (grace, nodes) =
+            (self.target.facts().stop_grace, self.cluster.nodes.len() + self.target.spared_nodes());
         let step_max = grace + STEP_MAX * nodes.div_ceil(node_names::FEW).max(1) as u32;
         let (rng, effects) = (stream(seed, &fault), nemesis.effects());
         // A procedure waits for each node, and may do so twice.

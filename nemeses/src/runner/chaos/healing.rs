@@ -51,10 +51,11 @@ impl State {
 
     /// Like [`heal`](Self::heal), but puts the faults that are not meant to end in force again.
     async fn heal_those(&mut self, at: usize, ends: impl Fn(&Open) -> bool) -> Result<Receipt> {
-        let on = Scene { cluster: &self.cluster, target: self.target.as_ref() };
+        let on = Scene { cluster: &self.cluster, target: self.target.as_ref(), context: &self.context };
         let paused = self.paused(Some(at));
         let driver = &mut self.drivers[at];
-        let (began_ns, kills_before) = (self.journal.now_ns(), kills(on.cluster));
+        let began_ns = self.journal.now_ns();
+        let kills_before = kills(on.cluster);
         if driver.nemesis.fault() == Hold::KIND {
             // Release the held system calls now, because a phase may end before their delay does.
             for (node, arm) in std::mem::take(&mut self.delayed) {

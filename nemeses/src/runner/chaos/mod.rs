@@ -12,7 +12,7 @@ use async_trait::async_trait;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use rand_chacha::ChaCha8Rng;
-use serde::{Deserialize as _, Serialize};
+use serde::Deserialize as _;
 use serde_json::{Map, Value, json};
 use squall_history::call_acts::TEST_NODE;
 use squall_history::faults;
@@ -23,15 +23,12 @@ use squall_workloads::{Client, Completion, Node};
 use tokio::sync::{Mutex, watch};
 
 pub(crate) use self::healing::heal_only;
-use super::after::After;
-use super::at_point::{AT_POINT, AtPoint, Hit, Hold, MISSED};
+use super::at_point::{AT_POINT, AtPoint, HeldCall, Hit, Hold, MISSED};
 use super::roles::{FIND_LEADER, find_leader};
-use super::together::{TOGETHER, Together};
-use crate::context::{Context, NodeNames};
-use crate::injection;
+use super::values::{InjectValue, TOGETHER, Together};
 use crate::journal::Journal;
-use crate::nemesis::{Nemesis, Ops, Plan, Scene};
-use crate::nodes::{CHOICES, known, with_remark};
+use crate::nemesis::{Context, Nemesis, Ops, Plan, Scene};
+use crate::nodes::{CHOICES, NodeChoice, known, with_remark};
 use crate::patience::Skip;
 use crate::streams::stream;
 
@@ -47,8 +44,7 @@ struct State {
     /// Chooses the nodes for faults that are injected together on the same nodes.
     rng: ChaCha8Rng,
     journal: Journal,
-    /// The names of all nodes, including the spared ones.
-    names: NodeNames,
+
     cluster: Cluster,
     target: Arc<dyn Target>,
     /// The crash point at which the current operation injects its faults.
@@ -65,8 +61,8 @@ struct State {
     quiet_until: Option<Instant>,
     /// No fault is injected from this time of the run on.
     calm_from_ns: u64,
-    /// Turns true when the run is told to stop.
-    stop: Option<watch::Receiver<bool>>,
+    /// The state in which the current operation has begun.
+    context: Context,
 }
 
 /// A nemesis, its random number generator, and its unhealed faults.
@@ -141,7 +137,7 @@ impl Chaos {
             drivers: Vec::new(),
             rng: stream(seed, TOGETHER),
             journal,
-            names: NodeNames::new(cluster.names()),
+
             cluster: cluster.without_last(target.spared_nodes()),
             target,
             hit: None,
@@ -151,7 +147,7 @@ impl Chaos {
             hide: std::convert::identity,
             quiet_until: None,
             calm_from_ns: u64::MAX,
-            stop: None,
+            context: Context::default(),
         };
         nemeses.into_iter().try_for_each(|nemesis| state.add(nemesis, seed))?;
         Ok(Chaos(Arc::new(Mutex::new(state))))
@@ -174,7 +170,7 @@ impl Chaos {
     /// Makes procedures give up when `stop` turns true.
     #[doc(hidden)]
     pub async fn hurry_at(&self, stop: watch::Receiver<bool>) {
-        self.0.lock().await.stop = Some(stop);
+        self.0.lock().await.context.stop = Some(stop);
     }
 
     /// Skips the injections from this time of the run on. The faults in force are healed as planned.
@@ -186,8 +182,8 @@ impl Chaos {
     /// Executes an operation. The completion is always `info`, with the outcome in its value or its error.
     pub async fn perform(&self, op: &Op) -> Completion {
         let mut state = self.0.lock().await;
-        let context = state.context([TOGETHER, AT_POINT].contains(&&*op.f));
-        let (value, error) = match context.scope(state.perform(op)).await {
+        state.update_context(op.f == TOGETHER || op.f == AT_POINT);
+        let (value, error) = match state.perform(op).await {
             Err(error) if error.is::<Skip>() => (Some(error.to_string().into()), None),
             Ok(value) => {
                 let error = failures(&value);
@@ -205,7 +201,8 @@ impl Chaos {
         let mut healed = Vec::new();
         for at in 0..state.drivers.len() {
             if !state.drivers[at].open.is_empty() {
-                let receipt = state.context(false).scope(state.heal(at)).await;
+                state.update_context(false);
+                let receipt = state.heal(at).await;
                 healed.push((state.drivers[at].nemesis.fault().to_owned(), receipt));
             }
         }
@@ -228,8 +225,8 @@ impl Chaos {
     /// The nemeses that never injected a fault because a machine lacks a feature, each with the missing feature.
     pub async fn lacking(&self) -> Vec<(String, Unavailable)> {
         let state = self.0.lock().await;
-        let lacks = |driver: &Driver| Some((driver.nemesis.fault().to_owned(), driver.lacks.clone()?));
-        state.drivers.iter().filter(|driver| !driver.injected).filter_map(lacks).collect()
+        let idle = state.drivers.iter().filter(|driver| !driver.injected);
+        idle.filter_map(|driver| Some((driver.nemesis.fault().to_owned(), driver.lacks.clone()?))).collect()
     }
 
     /// The attempts of each kind of fault.
@@ -268,7 +265,8 @@ impl Client for Chaos {
 
 impl State {
     async fn perform(&mut self, op: &Op) -> Result<Value> {
-        (self.hit, self.injected) = (None, Effects::empty());
+        self.hit = None;
+        self.injected = Effects::empty();
         let kills_before = kills(&self.cluster);
         let mut done =
             if op.f == AT_POINT { self.at_point(&op.value).await } else { self.dispatch(op).await };
@@ -287,15 +285,22 @@ impl State {
             AtPoint::deserialize(value).context("faults at a crash point")?;
         let node =
             self.cluster.node(&call.node).with_context(|| format!("there is no node {}", call.node))?;
-        let (node, arm, after_ms) = (node.clone(), call.arm, call.hold_ms);
+        let node = node.clone();
+        let HeldCall { arm, hold_ms: after_ms, .. } = call;
         let spared = self.hit_actions.clone();
         let Some(mut point) = node.points::<Option<Point>>(PointsRequest::Claim { arm, spared }).await?
         else {
             return Ok(json!({ MISSED: "the call had continued, so the step waits for its point again" }));
         };
-        self.hit_actions.extend(point.actions.drain(..).filter(|_| once_per_action));
-        (point.key, point.file) = ((self.hide)(point.key), (self.hide)(point.file));
-        point.remote.iter_mut().for_each(|call| call.name = (self.hide)(std::mem::take(&mut call.name)));
+        let actions = std::mem::take(&mut point.actions);
+        if once_per_action {
+            self.hit_actions.extend(actions);
+        }
+        point.key = (self.hide)(point.key);
+        point.file = (self.hide)(point.file);
+        if let Some(call) = &mut point.remote {
+            call.name = (self.hide)(std::mem::take(&mut call.name));
+        }
         self.hit = Some(Hit { point, call });
         if f == Hold.ops().inject {
             self.delayed.push((node.clone(), arm));
@@ -314,9 +319,7 @@ impl State {
             return self.together(&op.value).await;
         }
         if op.f == FIND_LEADER {
-            return Ok(find_leader(&Scene { cluster: &self.cluster, target: self.target.as_ref() })
-                .await
-                .into());
+            return Ok(find_leader(&self.scene()).await.into());
         }
         let answers =
             self.drivers.iter().position(|driver| op.f == driver.ops.inject || op.f == driver.ops.heal);
@@ -330,19 +333,21 @@ impl State {
             ));
         };
         if op.f == self.drivers[at].ops.inject {
-            return self.inject(at, &op.value).await;
+            return self.inject(at, &InjectValue::deserialize(&op.value)?).await;
         }
         self.heal_as_asked(at, &op.value).await
     }
 
-    fn context(&self, injects_others: bool) -> Context {
-        let hinders = |driver: &Driver| !driver.open.is_empty() && driver.effects.hinders_until_healed();
-        Context {
-            names: self.names.clone(),
-            paused: self.paused(None),
-            is_disturbed: injects_others || self.drivers.iter().any(hinders),
-            stop: self.stop.clone(),
-        }
+    fn scene(&self) -> Scene<'_> {
+        Scene { cluster: &self.cluster, target: self.target.as_ref(), context: &self.context }
+    }
+
+    /// Notes which faults are in force as an operation begins.
+    fn update_context(&mut self, injects_others: bool) {
+        let mut in_force = self.drivers.iter().filter(|driver| !driver.open.is_empty());
+        self.context.is_disturbed =
+            injects_others || in_force.any(|driver| driver.effects.hinders_until_healed());
+        self.context.paused = self.paused(None);
     }
 
     /// The nodes that are paused by a fault, ignoring the faults of the driver with the index `healed`.
@@ -355,13 +360,13 @@ impl State {
         open.flat_map(|open| open.intent.nodes.iter().cloned()).collect()
     }
 
-    async fn inject(&mut self, at: usize, value: &Value) -> Result<Value> {
+    async fn inject(&mut self, at: usize, value: &InjectValue) -> Result<Value> {
         let fault = self.prepare(at, value).await?;
         self.inject_prepared(&[fault]).await.pop().expect("one outcome for each fault")
     }
 
     /// Plans an injection and journals its intent.
-    async fn prepare(&mut self, at: usize, value: &Value) -> Result<PreparedFault> {
+    async fn prepare(&mut self, at: usize, value: &InjectValue) -> Result<PreparedFault> {
         let is_alone =
             self.drivers.iter().enumerate().all(|(other, driver)| other == at || driver.open.is_empty());
         let prepared = self.plan_and_journal(at, value).await;
@@ -370,20 +375,25 @@ impl State {
         prepared.inspect_err(|error| attempts.obstacle = Some(format!("{error:#}")))
     }
 
-    async fn plan_and_journal(&mut self, at: usize, value: &Value) -> Result<PreparedFault> {
+    async fn plan_and_journal(&mut self, at: usize, value: &InjectValue) -> Result<PreparedFault> {
         if !self.drivers[at].nemesis.stacks() {
             self.replace(at).await?;
         }
-        let on = Scene { cluster: &self.cluster, target: self.target.as_ref() };
+        let on = Scene { cluster: &self.cluster, target: self.target.as_ref(), context: &self.context };
         let paused = self.paused(None);
         let driver = &mut self.drivers[at];
-        let event = After::deserialize(value).ok();
-        let value = event.as_ref().map_or(value, |event| &event.inject);
-        let mut plan = match value.get("again") {
-            Some(plan) => again(plan, &on)?,
-            None => driver.nemesis.plan(value, &on, &mut driver.rng).await?,
+        let mut plan = match value {
+            InjectValue::New(inject) | InjectValue::After { inject, .. } => {
+                driver.nemesis.plan(inject, &on, &mut driver.rng).await?
+            }
+            InjectValue::Again { again } => {
+                if again.nodes != [TEST_NODE] {
+                    known(&again.nodes, &on.cluster.names())?;
+                }
+                again.clone()
+            }
         };
-        if let Some(After { after, .. }) = &event {
+        if let Some(after) = value.after() {
             plan.what = with_remark(plan.what, Some(&format!("after {after}")));
         }
         // Record the nodes that are already down, to tell a broken nemesis from a broken target. Skip this at a crash
@@ -408,11 +418,12 @@ impl State {
     /// Injects the prepared faults concurrently, because some take seconds and the cluster's state would change in
     /// between. Each must be of a different kind. Returns the outcomes in the order of `prepared`.
     async fn inject_prepared(&mut self, prepared: &[PreparedFault]) -> Vec<Result<Value>> {
-        let on = Scene { cluster: &self.cluster, target: self.target.as_ref() };
+        let on = Scene { cluster: &self.cluster, target: self.target.as_ref(), context: &self.context };
         self.injected.extend(prepared.iter().map(|fault| self.drivers[fault.at].effects));
         // Kills say nothing about a nemesis that is injected together with a declared restart.
-        let restarts = |fault: &PreparedFault| self.drivers[fault.at].effects.contains(Effects::RESTARTS);
-        let kills_before = (!prepared.iter().any(restarts)).then(|| kills(on.cluster));
+        let has_restart =
+            prepared.iter().any(|fault| self.drivers[fault.at].effects.contains(Effects::RESTARTS));
+        let kills_before = (!has_restart).then(|| kills(on.cluster));
         let mut under_way: FuturesUnordered<_> = (self.drivers.iter_mut().enumerate())
             .filter_map(|(at, driver)| Some((prepared.iter().position(|fault| fault.at == at)?, driver)))
             .map(|(place, driver)| async move {
@@ -471,33 +482,27 @@ impl State {
     /// sequence. A fault that fails does not prevent the others.
     async fn together(&mut self, value: &Value) -> Result<Value> {
         let Together { nodes, faults, after } = Together::deserialize(value).context("faults together")?;
-        let on = Scene { cluster: &self.cluster, target: self.target.as_ref() };
+        let on = Scene { cluster: &self.cluster, target: self.target.as_ref(), context: &self.context };
         let chosen = match nodes {
-            Some(nodes) => Some(on.choose(Some(nodes.parse()?), &CHOICES, &mut self.rng).await?),
+            Some(nodes) => Some(on.choose(Some(nodes.choice(&on.names())?), &CHOICES, &mut self.rng).await?),
             None => None,
         };
         let mut left = VecDeque::new();
         for (place, (kind, value)) in faults.iter().enumerate() {
-            let named = |driver: &Driver| driver.nemesis.fault() == kind;
-            let at = self.drivers.iter().position(named);
+            let at = self.drivers.iter().position(|driver| driver.nemesis.fault() == kind);
             let at = at.with_context(|| format!("no nemesis is called {kind}"))?;
-            let value = match &chosen {
-                Some(chosen) => {
-                    let settings = value.as_str().unwrap_or_default();
-                    let nodes = Vec::from_iter(chosen.nodes.iter().map(|node| self.names.alias(node)));
-                    Value::from(injection::text(settings, &nodes.join("+")))
+            let value = match (value, &chosen) {
+                (InjectValue::New(settings), Some(chosen)) => {
+                    InjectValue::new(settings.on(NodeChoice::Nodes(chosen.nodes.clone())), after.clone())
                 }
-                None => value.clone(),
-            };
-            let value = match after.clone() {
-                Some(after) => json!(After { after, inject: value }),
-                None => value,
+                _ => value.clone(),
             };
             left.push_back((place, at, value));
         }
         let mut done = vec![Value::Null; faults.len()];
         while !left.is_empty() {
-            let (mut prepared, mut places) = (Vec::<PreparedFault>::new(), Vec::new());
+            let mut prepared: Vec<PreparedFault> = Vec::new();
+            let mut places = Vec::new();
             for (place, at, value) in std::mem::take(&mut left) {
                 if prepared.iter().any(|fault| fault.at == at) {
                     left.push_back((place, at, value));
@@ -525,24 +530,6 @@ impl State {
 /// How often processes were killed or terminated in the cluster so far.
 fn kills(cluster: &Cluster) -> u64 {
     cluster.nodes.iter().map(NodeHandle::kills).sum()
-}
-
-/// The value of an injection that repeats an earlier plan exactly.
-pub(crate) fn do_again(plan: &Plan) -> Value {
-    #[derive(Serialize)]
-    struct ReplayArgs<'a> {
-        again: &'a Plan,
-    }
-    json!(ReplayArgs { again: plan })
-}
-
-/// Parses a plan that is to be repeated, and checks that its nodes exist.
-fn again(plan: &Value, on: &Scene<'_>) -> Result<Plan> {
-    let plan = Plan::deserialize(plan).context("parsing the recorded fault to replay")?;
-    if plan.nodes != [TEST_NODE] {
-        known(&plan.nodes, &on.cluster.names())?;
-    }
-    Ok(plan)
 }
 
 fn failed(kind: &str, error: &anyhow::Error) -> Value {

@@ -25,7 +25,7 @@ pub struct Mention {
 impl Mention {
     /// The mention of a fault in a list.
     pub fn of(fault: FaultSpec) -> Mention {
-        let call = fault.nodes().filter(|_| fault.is_at_call()).map(str::to_owned);
+        let call = fault.calls().map(str::to_owned);
         Mention { waits: fault.is_at_call(), phase: 0, call, fault }
     }
 }

@@ -15,8 +15,9 @@ use std::time::Duration;
 use squall_targets::agent::points::Recording;
 
 pub use self::edit::Mention;
-pub(super) use self::parse::{Mistake, Place};
+pub(super) use self::parse::{Mistake, Position};
 use super::trigger::Trigger;
+use crate::injection::Place;
 use crate::spec::FaultSpec;
 
 /// The contents of a schedule file: see `harness/docs/reference/SCHEDULE-FILE.md`.
@@ -108,7 +109,7 @@ pub struct StepSpec {
     /// How many of the faults are injected each time; `None` means all.
     pub pick: Option<u32>,
     /// The choice of nodes that the faults share.
-    pub nodes: Option<String>,
+    pub nodes: Option<Place>,
     /// `None` means until the phase ends.
     pub lasts: Option<Duration>,
     /// How long the call at the step's crash point is held.

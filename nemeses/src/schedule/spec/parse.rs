@@ -123,7 +123,7 @@ fn step(table: &Table<'_>) -> Result<StepSpec> {
         when: table.text("when")?.map(event).transpose()?,
         faults: faults(table, "faults")?,
         pick: table.count("pick")?,
-        nodes: table.string("nodes")?,
+        nodes: table.string("nodes")?.map(Into::into),
         lasts: table.time("for", false)?,
         hold: table.time("hold", false)?,
         every: table.time("every", false)?,
@@ -147,46 +147,46 @@ fn step(table: &Table<'_>) -> Result<StepSpec> {
 
 /// A part of a schedule: its top level, a phase or a step, or a value in one of these.
 #[derive(Clone, Copy, Default)]
-pub(crate) struct Place {
+pub(crate) struct Position {
     phase: Option<usize>,
     step: Option<usize>,
     key: Option<&'static str>,
     item: Option<usize>,
 }
 
-impl Place {
-    pub(crate) fn phase(self, index: usize) -> Place {
-        Place { phase: Some(index), ..self }
+impl Position {
+    pub(crate) fn phase(self, index: usize) -> Position {
+        Position { phase: Some(index), ..self }
     }
 
-    pub(crate) fn step(self, index: usize) -> Place {
-        Place { step: Some(index), ..self }
+    pub(crate) fn step(self, index: usize) -> Position {
+        Position { step: Some(index), ..self }
     }
 
-    pub(crate) fn key(self, key: &'static str) -> Place {
-        Place { key: Some(key), ..self }
+    pub(crate) fn key(self, key: &'static str) -> Position {
+        Position { key: Some(key), ..self }
     }
 
-    /// An item of the list of faults at this place.
-    pub(crate) fn item(self, index: usize) -> Place {
-        Place { item: Some(index), ..self }
+    /// An item of the list of faults at this position.
+    pub(crate) fn item(self, index: usize) -> Position {
+        Position { item: Some(index), ..self }
     }
 
     pub(crate) fn mistake(self, what: impl Display) -> Mistake {
-        Mistake { place: self, what: format!("{what:#}") }
+        Mistake { position: self, what: format!("{what:#}") }
     }
 }
 
 /// A reason why a well-formed schedule cannot be run.
 pub(crate) struct Mistake {
-    place: Place,
+    position: Position,
     what: String,
 }
 
 impl Mistake {
     /// The error, with its position in the file from which the schedule was parsed.
     pub(crate) fn in_file(self, name: &str, text: &str) -> Error {
-        let (source, Place { phase, step, key, item }) = (Source::new(name, text), self.place);
+        let (source, Position { phase, step, key, item }) = (Source::new(name, text), self.position);
         let span = || {
             let parsed = source.parse().ok()?;
             let mut table = source.table(&parsed);

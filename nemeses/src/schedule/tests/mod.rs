@@ -13,6 +13,7 @@ use crate::registry;
 
 const SETTING: Setting = Setting {
     nodes: 5,
+    names: Vec::new(),
     primaries: true,
     membership: true,
     transfer: true,
@@ -118,7 +119,7 @@ fn mistakes_in_a_list_are_explained() {
 #[test]
 fn the_registry_and_the_nemeses_agree() {
     for entry in registry::BUILT_IN {
-        let package = (entry.build)(None, &SETTING).unwrap();
+        let package = (entry.build)(&Injection::default(), &SETTING).unwrap();
         assert_eq!(package.is_none(), entry.name == "none");
         if let Some(package) = package {
             let ops = package.nemesis.ops();
@@ -324,7 +325,7 @@ fn a_list_called_swarm_is_a_swarm_of_all_that_suits() {
 #[tokio::test]
 async fn an_unavailable_fault_is_left_out_of_a_swarm_and_nothing_else_changes() {
     let (cluster, target, _) = crate::testing::cluster(3, true);
-    let on = Scene { cluster: &cluster, target: target.as_ref() };
+    let on = Scene::new(&cluster, target.as_ref());
     let text = r#"swarm = ["partition", "kill", "clock"]"#;
     let injected = |schedule: &Schedule, seed| -> Vec<(String, String)> {
         let acts = schedule.forecast(seed, Duration::from_secs(100)).acts.into_iter();

@@ -123,7 +123,7 @@ fn replayed_faults_are_prepared_with_their_recorded_settings() {
     for (text, prepared) in [("offset=3600s+machine", &["disk"][..]), ("offset=3600s", &["clock", "disk"])] {
         let journal = [disk.clone(), event(2, "clock", skew(text))];
         let schedule = Schedule::of_journal(&journal, &SETTING, registry::BUILT_IN).unwrap();
-        let texts: Vec<&str> = schedule.plot.faults.iter().map(|fault| fault.text.as_str()).collect();
+        let texts: Vec<String> = schedule.plot.faults.iter().map(|fault| fault.spec.to_string()).collect();
         assert_eq!(texts, ["disk:room=0MiB".to_owned(), format!("clock:{text}")]);
         assert_eq!(schedule.preparations(1), prepared);
     }
@@ -140,10 +140,10 @@ fn a_journal_with_numbers_is_replayed_on_named_nodes() {
         args: json!({"grudge": {a: [b]}, "how": {}}),
         ..FaultEvent::default()
     };
-    let names = NodeNames::new(["db", "api-1", "api-2", "n4", "n5"].map(str::to_owned).into());
+    let setting =
+        Setting { names: ["db", "api-1", "api-2", "n4", "n5"].map(str::to_owned).into(), ..SETTING };
     let replayed = |nodes| {
-        let schedule =
-            names.scope(|| Schedule::of_journal(&[partition(nodes)], &SETTING, registry::BUILT_IN))?;
+        let schedule = Schedule::of_journal(&[partition(nodes)], &setting, registry::BUILT_IN)?;
         anyhow::Ok(schedule.forecast(1, Duration::from_secs(1)).acts.remove(0).value)
     };
     let plan = replayed(["n1", "n3"]).unwrap();

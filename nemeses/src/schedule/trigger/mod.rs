@@ -15,7 +15,7 @@ use squall_targets::agent::points::Pattern;
 use tokio::sync::watch;
 
 pub(super) use self::points::Armed;
-use crate::spec::EVENT;
+use crate::nodes::EVENT;
 
 /// Longer log lines are cut when they are quoted.
 const QUOTED_MAX: usize = 160;

@@ -26,7 +26,7 @@ const QUICK_OPTIONS: usize = 3;
 /// A drawn run with the faults that its schedule names.
 struct Planned {
     spec: TestSpec,
-    faults: Vec<String>,
+    faults: Vec<FaultSpec>,
     schedule: String,
     parsed: ScheduleSpec,
 }
@@ -64,7 +64,7 @@ fn runs_after(
         let text = planned.unwrap_or_else(|error| panic!("{error:#}: {spec:?}")).config.schedule;
         let parsed = ScheduleSpec::parse("drawn", &text).unwrap();
         assert_eq!(parsed.to_string(), text);
-        Planned { faults: parsed.faults().map(FaultSpec::to_string).collect(), parsed, spec, schedule: text }
+        Planned { faults: parsed.faults().cloned().collect(), parsed, spec, schedule: text }
     };
     (0..count).map(&mut draw).collect()
 }
@@ -76,13 +76,14 @@ fn calibrate(space: &mut Space<'_>) {
 }
 
 fn kinds(runs: &[Planned]) -> BTreeSet<&str> {
-    runs.iter().flat_map(|run| &run.faults).map(|fault| FaultSpec::kind_of(fault)).collect()
+    runs.iter().flat_map(|run| &run.faults).map(FaultSpec::kind).collect()
 }
 
 #[test]
 fn a_hunt_with_versions_upgrades_in_most_runs_and_uses_every_procedure() {
     let runs = runs_after(calibrate, "-t etcd --versions a,b", &["target"], &[], 0, 100);
-    let has = |run: &Planned, fault: &str| run.faults.iter().any(|it| it.starts_with(fault));
+    let has =
+        |run: &Planned, fault: &str| run.faults.iter().any(|other| other.to_string().starts_with(fault));
     assert!(runs.iter().filter(|run| has(run, "upgrade")).count() > 50);
     for fault in
         "upgrade:rolling upgrade:at-once upgrade:half upgrade:back restore replace leader flags".split(' ')
@@ -120,16 +121,11 @@ fn damage_is_followed_by_a_crash_of_the_same_nodes() {
     let planted = runs.iter().filter(|run| matches!(run.spec.faults, Faults::File(_)));
     let mut seen = 0;
     for run in planted {
-        let damages = |fault: &&String| {
-            ["files", "disk"].contains(&FaultSpec::kind_of(fault)) && !fault.contains("slow")
-        };
-        for fault in run.faults.iter().filter(damages) {
-            let nodes = fault.split_once('@').unwrap().1;
-            let is_crash = |other: &String| {
-                ["kill", "power"].contains(&FaultSpec::kind_of(other))
-                    && other.split_once('@').is_some_and(|(_, hit)| [nodes, "all"].contains(&hit))
-            };
-            assert!(run.faults.iter().any(is_crash), "{}", run.schedule);
+        let damages = run.faults.iter().filter(|fault| ["files", "disk"].contains(&fault.kind()));
+        for fault in damages.filter(|fault| !fault.settings().contains("slow")) {
+            let hit = [fault.nodes().unwrap(), "all".into()].map(Some);
+            let mut crashes = run.faults.iter().filter(|other| ["kill", "power"].contains(&other.kind()));
+            assert!(crashes.any(|crash| hit.contains(&crash.nodes())), "{}", run.schedule);
             seen += 1;
         }
     }
@@ -148,7 +144,10 @@ fn twenty_runs_of_a_system_that_starts_slowly_have_the_most_fruitful_settings() 
         let runs = runs_after(calibrate, "-t etcd", &["target"], &[], shard, 20);
         let faults: Vec<_> = runs.iter().flat_map(|run| &run.faults).collect();
         for setting in ["partition:reset", "disk:full", "power:torn"] {
-            assert!(faults.iter().any(|fault| fault.starts_with(setting)), "{setting}: {faults:?}");
+            assert!(
+                faults.iter().any(|fault| fault.to_string().starts_with(setting)),
+                "{setting}: {faults:?}"
+            );
         }
     }
 }
@@ -176,7 +175,7 @@ fn the_setting_of_a_round_that_was_not_reached_is_untried_and_comes_again() {
 fn no_run_has_two_kinds_of_fault_that_may_destroy_a_replica() {
     let runs = runs("", &[], &[], 0, 200);
     for run in runs.iter().filter(|run| matches!(run.spec.faults, Faults::File(_))) {
-        let kinds = run.faults.iter().filter(|it| !it.contains("slow")).map(|it| FaultSpec::kind_of(it));
+        let kinds = run.faults.iter().filter(|fault| !fault.settings().contains("slow")).map(FaultSpec::kind);
         let losing = kinds.filter(|kind| ["files", "disk", "replace", "membership"].contains(kind));
         assert!(losing.collect::<BTreeSet<_>>().len() <= 1, "{}", run.schedule);
     }
@@ -254,7 +253,7 @@ fn the_first_runs_on_a_quick_system_play_every_pattern() {
 #[test]
 fn the_first_runs_on_a_cluster_have_maintenance_under_every_op_set() {
     let runs = runs_after(calibrate, "-t etcd", &["target"], &[], 0, 10);
-    let maintained = runs.iter().filter(|run| run.faults == ["maintenance"]);
+    let maintained = runs.iter().filter(|run| run.faults == ["maintenance".into()]);
     let workloads = BTreeSet::from_iter(maintained.filter_map(|run| run.spec.workload.as_deref()));
     assert!(workloads.is_superset(&["append", "register", "set", "watch"].into()), "{workloads:?}");
 }
@@ -411,7 +410,7 @@ fn a_hunt_stops_drawing_only_the_faults_that_were_refused_in_a_run() {
         let counts = planner.learn(&child, &[], Duration::ZERO);
         let has_points =
             planner.shares().iter().any(|&(at, _)| planner.strategies[at].name() == "crash points");
-        (counts, planner.space.allows(3, "power"), has_points)
+        (counts, planner.space.allows(3, &"power".into()), has_points)
     };
     assert_eq!(counts("pairs of faults", None), (true, true, true), "the message decides nothing");
     assert_eq!(counts("crash points", Some("clock")), (true, true, true));

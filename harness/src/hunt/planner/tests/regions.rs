@@ -31,7 +31,8 @@ fn rounds(run: &Planned) -> Vec<Vec<Timed>> {
             let at = intervals(step.at);
             let end = at + step.lasts.map_or(f64::INFINITY, intervals);
             for fault in &step.faults {
-                let effects = fault.resolve(&squall.nemeses).unwrap().effects();
+                let effects =
+                    squall.nemeses.iter().find(|entry| entry.name == fault.kind()).unwrap().effects();
                 round.push(Timed { text: fault.to_string(), effects, at, end });
             }
         }

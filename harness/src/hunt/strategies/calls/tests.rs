@@ -68,8 +68,9 @@ fn brief_faults_at_changes_come_first_and_a_transaction_fails_only_at_its_commit
         steps.extend(table.steps);
     }
     assert!(runs[0].0.len() == 2 + 4 + 2 && runs[0].1 < 4.0 && runs.len() <= 14, "{runs:#?}");
-    let lasts =
-        |fault: &str| steps.iter().find(|step| step.faults[0].contains(fault)).and_then(|step| step.lasts);
+    let lasts = |fault: &str| {
+        steps.iter().find(|step| step.faults[0].to_string().contains(fault)).and_then(|step| step.lasts)
+    };
     assert!(lasts("pause-after@job") > Some(7.0) && lasts("kill@db").is_some());
     assert_eq!(
         ["INSERT", "kill-after@job>cache GET", "delay-reply@job>cache GET"].map(lasts),

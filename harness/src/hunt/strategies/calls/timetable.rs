@@ -4,6 +4,8 @@ use std::collections::HashMap;
 
 use squall_checkers::history::call_acts::Deed;
 
+use squall_nemeses::{FaultSpec, Place};
+
 use super::faults::{Act, Fault, Rank, Sweep};
 use crate::hunt::space::script::Step;
 
@@ -106,10 +108,10 @@ impl<'a> Timetable<'a> {
         for place in if is_first_choice { 0..places } else { tried % places..tried % places + 1 } {
             let counted = if place == 0 { pattern.clone() } else { format!("{pattern}#{}", place + 1) };
             let mut step = match act {
-                Act::AtCall(act) => Step::new(end, lasts, act.at(&counted)),
+                Act::AtCall(act) => Step::new(end, lasts, FaultSpec::at_call(act, &counted)),
                 Act::KillCallee => {
                     let when = format!("point:reply:{pattern}").parse().ok();
-                    Step { when, ..Step::new(end, lasts, format!("kill@{}", call.to)) }
+                    Step { when, ..Step::new(end, lasts, FaultSpec::plain("kill", Place::named(&call.to))) }
                 }
             };
             step.repeats = (times > 1).then_some((slot, times as u32));

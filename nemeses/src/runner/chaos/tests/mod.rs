@@ -109,7 +109,7 @@ impl Nemesis for Scripted {
         "scripted"
     }
 
-    async fn plan(&mut self, _: &Value, on: &Scene<'_>, _: &mut ChaCha8Rng) -> Result<Plan> {
+    async fn plan(&mut self, _: &crate::Injection, on: &Scene<'_>, _: &mut ChaCha8Rng) -> Result<Plan> {
         Ok(Plan::on(on.cluster.names()))
     }
 
@@ -204,7 +204,7 @@ async fn a_partition_is_cut_on_the_switch_and_the_next_one_replaces_it() {
     let stage = everything(3, true);
     let value = stage.ok("start-partition", "n1").await;
     assert!(value.contains(r#""what":"{n1} | {n2,n3}""#), "{value}");
-    stage.ok("start-partition", json!({"n1": ["n2"]})).await;
+    stage.ok("start-partition", "n2>n1").await;
     stage.ok("stop-partition", Value::Null).await;
     assert_eq!(stage.ok("stop-partition", Value::Null).await, "\"nothing was in force\"");
     let [first, heal, second, last] = take(&stage.calls).try_into().unwrap();
@@ -217,7 +217,7 @@ async fn a_partition_is_cut_on_the_switch_and_the_next_one_replaces_it() {
 #[tokio::test]
 async fn without_a_switch_the_receiving_nodes_drop_the_packets() {
     let stage = everything(3, false);
-    stage.ok("start-partition", json!({"n1": ["n2"], "n3": ["n2"]})).await;
+    stage.ok("start-partition", "n2>n1+n3").await;
     assert_eq!(
         take(&stage.calls),
         [
@@ -437,7 +437,7 @@ async fn a_plan_of_a_journal_is_carried_out_again_as_it_was() {
     let again = everything(3, true);
     for (event, f) in intents.iter().zip(["start-partition", "kill"]) {
         let FaultEvent { what, nodes, args, .. } = (*event).clone();
-        again.ok(f, do_again(&Plan { what, nodes, args })).await;
+        again.ok(f, json!({"again": Plan { what, nodes, args }})).await;
     }
     let (first, second) = (take(&stage.calls), take(&again.calls));
     assert_eq!(first, second);
@@ -448,7 +448,7 @@ async fn a_plan_of_a_journal_is_carried_out_again_as_it_was() {
             (&two.fault, &two.what, &two.nodes, &two.args)
         );
     }
-    let gone = do_again(&Plan::on(vec!["n9".into()]));
+    let gone = json!({"again": Plan::on(vec!["n9".into()])});
     assert_eq!(stage.op("kill", gone).await.error.unwrap(), "there is no node n9; the nodes are n1, n2, n3");
 
     stage.ok("start", Value::Null).await;

@@ -1,21 +1,28 @@
 //! Chooses the nodes that a fault affects.
 
-use std::collections::BTreeSet;
-use std::fmt;
-use std::str::FromStr;
+mod exchange;
+mod names;
 
-use anyhow::{Error, Result, anyhow, ensure};
+use std::fmt;
+
+use anyhow::{Result, ensure};
 use rand::Rng as _;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng as _;
-use squall_history::{Unknown, node_names};
 
-use crate::context::NodeNames;
+pub(crate) use self::exchange::Exchange;
+pub(crate) use self::names::{NodeNames, known};
+
+/// The word for the node that a step's event came from: `kill@event`.
+pub(crate) const EVENT: &str = "event";
+
+/// The word for all nodes but those on the other side of a link: `packets@n1>rest`.
+pub(crate) const REST: &str = "rest";
 
 /// A choice of nodes, after Jepsen's node specs.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
+
 pub enum NodeChoice {
     /// A random node.
     One,
@@ -70,11 +77,6 @@ pub(crate) fn name_of<'a, T: PartialEq>(value: &T, values: &[T], names: &[(&'a s
     values.iter().position(|known| known == value).map_or("", |at| names[at].0)
 }
 
-/// The names that the nodes of a cluster of `n` have.
-pub(crate) fn names(n: usize) -> Vec<String> {
-    NodeNames::current().first(n)
-}
-
 /// The `names` that are not in `nodes`.
 pub(crate) fn others(nodes: &[String], names: &[String]) -> Vec<String> {
     names.iter().filter(|name| !nodes.contains(name)).cloned().collect()
@@ -91,11 +93,65 @@ pub(crate) fn minority(n: usize) -> usize {
 }
 
 impl NodeChoice {
+    /// These nodes, in words that read back as these nodes: one whose name is a keyword gets its number.
+    pub(crate) fn exactly(nodes: Vec<String>, names: &NodeNames) -> NodeChoice {
+        match &nodes[..] {
+            [name] if is_spec(name) || name == EVENT || name == REST => {
+                NodeChoice::Nodes(vec![names.number_of(name)])
+            }
+            _ => NodeChoice::Nodes(nodes),
+        }
+    }
+
+    /// Whether its text can only be a choice of nodes, whatever their names are.
+    pub(crate) fn is_unmistakable(&self) -> bool {
+        let NodeChoice::Nodes(words) = self else { return true };
+        words.len() > 1 || words.iter().any(|word| word.ends_with(|last: char| last.is_ascii_digit()))
+    }
+
+    /// Whether its text is meant as a choice among these nodes, even if some of its words are wrong.
+    pub(crate) fn may_be_in(&self, names: &NodeNames) -> bool {
+        let NodeChoice::Nodes(words) = self else { return true };
+        let is_meant = self.is_unmistakable() || words.iter().all(|word| names.resolve(word).is_some());
+        is_meant && !words.iter().any(String::is_empty)
+    }
+
+    /// The choice with the names of nodes in place of numbers, groups and ranges.
+    pub(crate) fn expanded(&self, names: &NodeNames) -> NodeChoice {
+        let NodeChoice::Nodes(words) = self else { return self.clone() };
+        NodeChoice::Nodes(words.iter().flat_map(|word| names.expanded(word)).collect())
+    }
+
+    /// Like `expanded`, but the choice must select at least one node, and only nodes on which faults act.
+    pub(crate) fn resolved(&self, names: &NodeNames) -> Result<NodeChoice> {
+        ensure!(self.may_be_in(names), names.unknown("choice of nodes", &self.to_string(), &SPECS));
+        match self.expanded(names) {
+            NodeChoice::Nodes(nodes) => Ok(NodeChoice::Nodes(names.known(&nodes)?)),
+            keyword => {
+                keyword.check(names.exposed())?;
+                Ok(keyword)
+            }
+        }
+    }
+
+    /// The choice with two nodes swapped, however it names them: also by number, as part of a group or within a range.
+    pub(crate) fn exchanged(&self, exchange: &Exchange, names: &NodeNames) -> NodeChoice {
+        let NodeChoice::Nodes(words) = self else { return self.clone() };
+        let mut exchanged = Vec::new();
+        for word in words {
+            match names.resolve(word) {
+                Some(nodes) if exchange.changes(&nodes) => exchanged.extend(exchange.nodes(&nodes)),
+                _ => exchanged.push(word.clone()),
+            }
+        }
+        NodeChoice::exactly(exchanged, names)
+    }
+
     /// Returns the chosen nodes in cluster order, and a remark if a fallback was used.
     ///
     /// # Errors
     /// Fails if the choice is empty (such as a minority of two nodes), or names a node that does not exist.
-    pub fn choose(
+    pub(crate) fn choose(
         &self,
         names: &[String],
         primaries: &[String],
@@ -136,10 +192,10 @@ impl NodeChoice {
         Ok((chosen, remark))
     }
 
-    /// Returns `self` if it selects at least one node in a cluster of `n` nodes.
-    pub(crate) fn checked(self, n: usize) -> Result<NodeChoice> {
-        self.choose(&names(n), &[], &mut ChaCha8Rng::seed_from_u64(0))?;
-        Ok(self)
+    /// Checks that the choice selects at least one of these nodes.
+    pub(crate) fn check(&self, names: &[String]) -> Result<()> {
+        self.choose(names, &[], &mut ChaCha8Rng::seed_from_u64(0))?;
+        Ok(())
     }
 
     /// A random choice from `among` that is not empty in a cluster of `n`. Picks `Primaries` only if they can be known.
@@ -178,33 +234,6 @@ pub(crate) fn live_or_any<'a>(
     if live.is_empty() { (names, Some("no node is live, so chosen from all")) } else { (live, None) }
 }
 
-/// The nodes that these words stand for, in the cluster's order, if all exist.
-pub(crate) fn known(words: &[String], names: &[String]) -> Result<Vec<String>> {
-    let mut chosen = BTreeSet::new();
-    for word in words {
-        chosen.extend(node_names::resolve(word, names).ok_or_else(|| no_node(word, names))?);
-    }
-    Ok(chosen.into_iter().map(|at| names[at].clone()).collect())
-}
-
-/// The error for a word that stands for none of the nodes on which faults act.
-fn no_node(word: &str, names: &[String]) -> Error {
-    let (nodes, cluster) = (node_names::brief(names, ", "), NodeNames::current());
-    if cluster.resolve(word).is_some() {
-        return anyhow!("{word} is spared from faults, which act only on {nodes}");
-    }
-    if word.contains("..") {
-        return anyhow!(
-            "there is no node {word} (a range is of existing nodes, the lowest node first); the nodes are {nodes}"
-        );
-    }
-    let unknown = Unknown::new("node", word, node_names::with_groups(names));
-    match unknown.nearest().filter(|_| node_names::are_named(names)) {
-        Some(nearest) => anyhow!("there is no node {word}, did you mean {nearest}? The nodes are {nodes}"),
-        None => anyhow!("there is no node {word}; the nodes are {nodes}"),
-    }
-}
-
 /// Picks `count` random nodes, keeping their order in `names`.
 pub(crate) fn sample(names: &[String], count: usize, rng: &mut ChaCha8Rng) -> Vec<String> {
     let mut picked: Vec<usize> =
@@ -228,56 +257,16 @@ pub(crate) fn random_minority(n: usize, rng: &mut ChaCha8Rng) -> usize {
     }
 }
 
-/// The names that one item of a list stands for: a node, a group of replicas, or a range such as `n1..n50`. An unknown
-/// name is kept, for [`known`] to report.
-pub(crate) fn expanded(item: &str) -> Vec<String> {
-    let names = NodeNames::current();
-    names.resolve(item).or_else(|| node_names::expand(item)).unwrap_or_else(|| vec![item.to_owned()])
-}
-
 /// Whether a word is the name of a node spec. It then never means a node of that name.
-pub(crate) fn is_spec(word: &str) -> bool {
+fn is_spec(word: &str) -> bool {
     SPECS.iter().any(|(name, _)| *name == word)
 }
 
-/// Whether a text can only be a list of nodes, whatever their names are.
-pub(crate) fn is_list(text: &str) -> bool {
-    text.contains('+') || text.ends_with(|last: char| last.is_ascii_digit())
-}
-
-/// Parses a list of nodes such as `n1+n3..n5`. A single word counts only if it names nodes or ends in a digit.
-pub(crate) fn parse_list(text: &str) -> Option<Vec<String>> {
-    let listed = is_list(text) || NodeNames::current().resolve(text).is_some();
-    (listed && text.split('+').all(|name| !name.is_empty()))
-        .then(|| text.split('+').flat_map(expanded).collect())
-}
-
-/// An error about a word that is neither one of these keywords nor a list of nodes.
-pub(crate) fn unknown(kind: &'static str, word: &str, keywords: &[(&'static str, &str)]) -> Error {
-    let (keywords, names) = (keywords.iter().map(|(name, _)| *name), NodeNames::current());
-    if !node_names::are_named(names.all()) {
-        return Unknown::new(kind, word, keywords.chain(["or nodes such as n1+n3"])).into();
-    }
-    let unknown =
-        Unknown::new(kind, word, node_names::with_groups(names.all()).into_iter().chain(keywords.clone()));
-    anyhow!(
-        "there is no node or {kind} `{word}`{} The nodes are {}; there are also: {}",
-        unknown.nearest().map_or(".".to_owned(), |nearest| format!(", did you mean `{nearest}`?")),
-        node_names::brief(names.all(), ", "),
-        Vec::from_iter(keywords).join(", ")
-    )
-}
-
-impl FromStr for NodeChoice {
-    type Err = anyhow::Error;
-
-    fn from_str(text: &str) -> Result<NodeChoice> {
-        if let Some(at) = SPECS.iter().position(|(name, _)| *name == text) {
-            return Ok(NAMED[at].clone());
-        }
-        match parse_list(text) {
-            Some(nodes) => Ok(NodeChoice::Nodes(nodes)),
-            None => Err(unknown("choice of nodes", text, &SPECS)),
+impl From<&str> for NodeChoice {
+    fn from(text: &str) -> NodeChoice {
+        match SPECS.iter().position(|(name, _)| *name == text) {
+            Some(index) => NAMED[index].clone(),
+            None => NodeChoice::Nodes(text.split('+').map(str::to_owned).collect()),
         }
     }
 }
@@ -285,10 +274,7 @@ impl FromStr for NodeChoice {
 impl fmt::Display for NodeChoice {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            NodeChoice::Nodes(nodes) => match nodes.join("+") {
-                name if is_spec(&name) => f.write_str(&NodeNames::current().alias(&name)),
-                list => f.write_str(&list),
-            },
+            NodeChoice::Nodes(words) => f.write_str(&words.join("+")),
             named => f.write_str(name_of(named, &NAMED, &SPECS)),
         }
     }
@@ -298,24 +284,22 @@ impl fmt::Display for NodeChoice {
 mod tests {
     use super::*;
 
-    fn names(n: usize) -> Vec<String> {
-        (1..=n).map(|i| format!("n{i}")).collect()
+    use crate::testing::names;
+
+    /// The number of nodes that a choice selects in clusters of 1 to 9 nodes.
+    fn sizes(spec: NodeChoice) -> Vec<usize> {
+        let mut rng = ChaCha8Rng::seed_from_u64(1);
+        (1..=9).map(|n| spec.choose(&names(n), &[], &mut rng).map_or(0, |(nodes, _)| nodes.len())).collect()
     }
 
     #[test]
     fn sizes_are_jepsens() {
-        let mut rng = ChaCha8Rng::seed_from_u64(1);
-        let mut size =
-            |spec: NodeChoice, n| spec.choose(&names(n), &[], &mut rng).map_or(0, |(nodes, _)| nodes.len());
-        let sizes = |spec: NodeChoice, size: &mut dyn FnMut(NodeChoice, usize) -> usize| {
-            (1..=9).map(|n| size(spec.clone(), n)).collect::<Vec<_>>()
-        };
-        assert_eq!(sizes(NodeChoice::One, &mut size), [1; 9]);
-        assert_eq!(sizes(NodeChoice::Minority, &mut size), [0, 0, 1, 1, 2, 2, 3, 3, 4]);
-        assert_eq!(sizes(NodeChoice::Majority, &mut size), [1, 2, 2, 3, 3, 4, 4, 5, 5]);
-        assert_eq!(sizes(NodeChoice::MinorityThird, &mut size), [0, 0, 0, 1, 1, 1, 2, 2, 2]);
-        assert_eq!(sizes(NodeChoice::Followers, &mut size), [0, 1, 2, 3, 4, 5, 6, 7, 8]);
-        assert_eq!(sizes(NodeChoice::All, &mut size), [1, 2, 3, 4, 5, 6, 7, 8, 9]);
+        assert_eq!(sizes(NodeChoice::One), [1; 9]);
+        assert_eq!(sizes(NodeChoice::Minority), [0, 0, 1, 1, 2, 2, 3, 3, 4]);
+        assert_eq!(sizes(NodeChoice::Majority), [1, 2, 2, 3, 3, 4, 4, 5, 5]);
+        assert_eq!(sizes(NodeChoice::MinorityThird), [0, 0, 0, 1, 1, 1, 2, 2, 2]);
+        assert_eq!(sizes(NodeChoice::Followers), [0, 1, 2, 3, 4, 5, 6, 7, 8]);
+        assert_eq!(sizes(NodeChoice::All), [1, 2, 3, 4, 5, 6, 7, 8, 9]);
     }
 
     #[test]
@@ -330,11 +314,11 @@ mod tests {
     #[test]
     fn names_round_trip_and_mistakes_are_explained() {
         for (name, _) in SPECS {
-            assert_eq!(name.parse::<NodeChoice>().unwrap().to_string(), name);
+            assert_eq!(NodeChoice::from(name).to_string(), name);
         }
-        assert_eq!("n3+n1".parse::<NodeChoice>().unwrap().to_string(), "n3+n1");
+        assert_eq!(NodeChoice::from("n3+n1").to_string(), "n3+n1");
         assert_eq!(
-            "majorty".parse::<NodeChoice>().unwrap_err().to_string(),
+            NodeChoice::from("majorty").resolved(&NodeNames::new(names(3), 3)).unwrap_err().to_string(),
             "there is no choice of nodes `majorty`, did you mean `majority`? There are: one, minority, majority, \
              minority-third, primaries, followers, all, live, or nodes such as n1+n3"
         );
