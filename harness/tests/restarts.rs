@@ -142,7 +142,7 @@ enum Own {
 
 impl Own {
     fn package(self, setting: &Setting) -> Result<Option<Package>> {
-        Ok(Some(Package::new(self, setting.interval, Box::new(|_| Value::Null))))
+        Ok(Some(Package::new(self, setting.interval, Box::new(|_| Default::default()))))
     }
 }
 

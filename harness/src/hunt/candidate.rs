@@ -43,13 +43,12 @@ pub(super) fn is_seen_as(Mention { fault, call, .. }: &Mention, seen: &CallFault
         Some(act) => seen.act.parse().ok() == Some(act) && !seen.is_on_others(),
         None => fault.kind() == seen.kind && seen.is_on_others(),
     };
-    let has_call = |call: &String| {
-        let (call, nth) =
-            call.split_once('#').map_or((&**call, None), |(call, nth)| (call, nth.parse().ok()));
-        nth.unwrap_or(1) == seen.nth.unwrap_or(1)
-            && (seen.call.starts_with(call) || covers(&call.replacen(" =", " ", 1), &seen.call))
-    };
-    has_act && call.as_ref().is_some_and(has_call)
+    let Some(pattern) = call else { return false };
+    let (call, nth) =
+        pattern.split_once('#').map_or((&**pattern, None), |(call, nth)| (call, nth.parse().ok()));
+    has_act
+        && nth.unwrap_or(1) == seen.nth.unwrap_or(1)
+        && (seen.call.starts_with(call) || covers(&call.replacen(" =", " ", 1), &seen.call))
 }
 
 /// The specification of a run, with its parsed schedule.
@@ -94,14 +93,16 @@ impl Candidate {
         &self,
         mut change: impl FnMut(usize, &Mention) -> Option<FaultSpec>,
     ) -> Candidate {
-        let (mut copy, mut indices) = (self.clone(), 0..);
-        let change = |mention: Mention| change(indices.next()?, &mention);
+        let mut copy = self.clone();
+
         let Some(schedule) = &mut copy.schedule else {
             let mentions = self.specs().into_iter().map(Mention::of);
-            let faults: Vec<String> = mentions.filter_map(change).map(|fault| fault.to_string()).collect();
+            let kept = mentions.enumerate().filter_map(|(index, mention)| change(index, &mention));
+            let faults: Vec<String> = kept.map(|fault| fault.to_string()).collect();
             return Candidate { spec: copy.spec.nemesis(listed(&faults)), ..copy };
         };
-        schedule.edit(change);
+        let mut indices = 0..;
+        schedule.edit(|mention| change(indices.next()?, &mention));
         if schedule.is_empty() {
             Candidate { spec: copy.spec.nemesis(listed(&[])), schedule: None }
         } else {
@@ -115,10 +116,12 @@ impl Candidate {
         let mut copy = self.clone();
         let [phase] = &mut copy.schedule.as_mut()?.phases[..] else { return None };
         let [step] = &mut phase.injections.steps[..] else { return None };
-        let (waited, lasts) = (met.checked_sub(step.at)?, step.lasts?);
+        let waited = met.checked_sub(step.at)?;
+        let lasts = step.lasts?;
         step.at = step.at.min(HASTENED);
         if lasts < REPEATS.1 / 2 && step.every.is_none() {
-            (step.times, step.every) = (Some(REPEATS.0), Some(REPEATS.1));
+            step.times = Some(REPEATS.0);
+            step.every = Some(REPEATS.1);
         }
         let for_operations =
             self.spec.rate.filter(|&rate| rate > 0.0).map_or(0.0, |rate| OPERATIONS_MIN / rate);
@@ -132,9 +135,10 @@ impl Candidate {
     pub(crate) fn requiring(&self, injected: &[CallFault]) -> Candidate {
         let mut copy = self.clone();
         if let Some(schedule) = copy.schedule.as_mut().filter(|schedule| schedule.skips_unavailable) {
-            let was_met =
-                |entry: &Mention| entry.call.is_none() || injected.iter().any(|seen| is_seen_as(entry, seen));
-            schedule.edit(|entry| was_met(&entry).then_some(entry.fault));
+            schedule.edit(|entry| {
+                let was_met = entry.call.is_none() || injected.iter().any(|seen| is_seen_as(&entry, seen));
+                was_met.then_some(entry.fault)
+            });
             schedule.skips_unavailable = false;
         }
         if copy.schedule.take_if(|schedule| schedule.is_empty()).is_some() {
@@ -162,8 +166,8 @@ impl Candidate {
     /// A copy without those counted repetitions of steps, and those phases that only let time pass, which `keep`
     /// rejects. It is given the number of each, and the range of the [`entries`](Self::entries) that it affects.
     pub(super) fn with_timings(&self, mut keep: impl FnMut(usize, Range<usize>) -> bool) -> Candidate {
-        let (mut copy, mut numbers) = (self.clone(), 0..);
-        let mut keep = |entries| numbers.next().is_some_and(|nth| keep(nth, entries));
+        let mut copy = self.clone();
+        let mut nth = 0;
         let Some(ScheduleSpec { top, phases, .. }) = &mut copy.schedule else { return copy };
         let mut end = 0;
         for injections in [top].into_iter().chain(phases.iter_mut().map(|phase| &mut phase.injections)) {
@@ -171,15 +175,21 @@ impl Candidate {
                 // A step without faults has one entry, for the call that it holds.
                 let entries = end..end + step.faults.len().max(1);
                 end = entries.end;
-                if step.times.is_some() && !keep(entries) {
-                    (step.every, step.times) = (None, None);
+                if step.times.is_some() {
+                    if !keep(nth, entries) {
+                        step.every = None;
+                        step.times = None;
+                    }
+                    nth += 1;
                 }
             }
             end += injections.mix.len() + injections.swarm.len();
         }
         phases.retain(|phase| {
             let is_idle = matches!(phase.length, Length::For(_)) && phase.injections == Injections::default();
-            !is_idle || keep(0..end)
+            let is_kept = !is_idle || keep(nth, 0..end);
+            nth += usize::from(is_idle);
+            is_kept
         });
         copy
     }

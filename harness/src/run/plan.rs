@@ -250,7 +250,8 @@ pub(super) fn plan_on(
         None => super::commands::workload(&mut system)?,
         of_actions => of_actions,
     };
-    let (target, nodes) = (system.target.clone(), system.environment.names());
+    let target = system.target.clone();
+    let nodes = system.environment.names();
     let usual = || usual_workload(squall, &spec.bugs, target.op_sets());
     let wanted = system.spec.workload.get_or_insert_with(usual).clone();
     let concurrency = parse_concurrency(&spec.concurrency, nodes.len()).map_err(BadArgument)?;
@@ -324,7 +325,8 @@ fn workload(
         entry = squall.find_workload(name).map_err(BadArgument::of)?;
     }
     let mut workload = (entry.build)(options);
-    let (target, op_set) = (system.target.clone(), workload.op_set.clone());
+    let target = system.target.clone();
+    let op_set = workload.op_set.clone();
     workload.generator = Box::new(workload.generator.filter(move |op| !target.lacks(&op_set, op)));
     let promise = promised(&workload.op_set);
     Ok((workload, promise))

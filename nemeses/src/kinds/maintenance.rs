@@ -210,7 +210,8 @@ impl Nemesis for Operator {
             self.collect(job, Instant::now()).await;
         }
         let deadline = Instant::now() + COLLECT_MAX;
-        let (mut results, mut succeeded) = (Vec::new(), 0_u64);
+        let mut results = Vec::new();
+        let mut succeeded = 0_u64;
         for job in std::mem::take(&mut self.started) {
             let label = job.label.clone();
             results.push(match self.collect(job, deadline).await {

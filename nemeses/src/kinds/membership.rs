@@ -122,16 +122,17 @@ impl Nemesis for Membership {
         })
         .await;
         // A refusal may be legitimate: some protocols allow only one membership change at a time.
-        let told = |(node, outcome): (&NodeHandle, Result<()>)| {
+        let mut receipts = Vec::new();
+        for (node, outcome) in outcomes {
             let receipt = match (&seen, outcome) {
                 (Ok(seen), _) if !seen.iter().any(|name| name == node.name()) => Receipt::confirmed("left"),
                 (_, Err(error)) => Receipt::unconfirmed(format!("not removed: {error:#}")),
                 (Ok(_), Ok(())) => Receipt::unconfirmed("is still a member"),
                 (Err(error), Ok(())) => Receipt::unconfirmed(format!("cannot list the members: {error:#}")),
             };
-            (node.name().to_owned(), receipt)
-        };
-        Ok(joined(outcomes.into_iter().map(told).collect()))
+            receipts.push((node.name().to_owned(), receipt));
+        }
+        Ok(joined(receipts))
     }
 
     async fn heal(&mut self, on: &Scene<'_>) -> Result<Receipt> {
@@ -143,7 +144,8 @@ impl Nemesis for Membership {
         let mut via = others(on, &asked);
         let limit = on.scaled(SETTLE);
         let mut deadline = Instant::now() + limit;
-        let (mut refused, mut fewest_missing) = (None, usize::MAX);
+        let mut refused = None;
+        let mut fewest_missing = usize::MAX;
         loop {
             // Use the most common member list: a node that was cut off may wrongly believe that another was removed.
             let seen = match most_see(members, on).await {
@@ -169,7 +171,8 @@ impl Nemesis for Membership {
                 )));
             }
             if on.is_large() && missing.len() < fewest_missing {
-                (deadline, fewest_missing) = (Instant::now() + limit, missing.len());
+                deadline = Instant::now() + limit;
+                fewest_missing = missing.len();
             }
             if Instant::now() > deadline {
                 let names: Vec<&str> = missing.iter().map(|node| node.name()).collect();
@@ -215,8 +218,8 @@ pub(crate) fn capability<'a>(on: &Scene<'a>) -> Result<&'a dyn targets::Membersh
 
 /// The nodes that stay, or all nodes if none stays: some nodes that were asked to leave may still be members.
 pub(crate) fn others<'a>(on: &Scene<'a>, leaving: &[&NodeHandle]) -> Vec<&'a NodeHandle> {
-    let stays = |node: &&NodeHandle| leaving.iter().all(|other| other.name() != node.name());
-    let staying: Vec<&NodeHandle> = on.cluster.nodes.iter().filter(stays).collect();
+    let mut staying: Vec<&NodeHandle> = on.cluster.nodes.iter().collect();
+    staying.retain(|node| leaving.iter().all(|other| other.name() != node.name()));
     if staying.is_empty() { on.cluster.nodes.iter().collect() } else { staying }
 }
 

@@ -96,7 +96,8 @@ impl Nemesis for Replace {
         if self.out.is_empty() {
             return Ok(Receipt::confirmed("every replacement is a member"));
         }
-        let (mut phrases, mut down) = (Vec::new(), Vec::new());
+        let mut phrases = Vec::new();
+        let mut down = Vec::new();
         for (name, is_new) in self.out.clone() {
             let node = on.cluster.node(&name).with_context(|| format!("there is no node {name}"))?;
             if let BroughtUp::HeldDown(by) = on.bring_up(node).await? {
@@ -117,7 +118,8 @@ impl Replace {
         let members = capability(on)?;
         let via = others(on, &[node]);
         self.out.insert(node.node.name.clone(), false);
-        let (began, mut refused) = (Instant::now(), Some(anyhow::anyhow!("no node is left to ask")));
+        let began = Instant::now();
+        let mut refused = Some(anyhow::anyhow!("no node is left to ask"));
         for asked in &via {
             refused = members.remove(asked, node).await.err();
             // If this node is dead or cut off, try the next, but not for long: other nemeses are waiting.
@@ -129,8 +131,9 @@ impl Replace {
             // The removal may have taken effect anyway. `rejoin` checks that.
             return Ok(Receipt::unconfirmed(format!("not removed: {error:#}")));
         }
-        let listed = |seen: &[String]| seen.iter().any(|name| name == node.name());
-        if settled(members, &via, |seen| !listed(seen)).await.map_or(true, |seen| listed(&seen)) {
+        let name = &node.node.name;
+        let seen = settled(members, &via, |seen| !seen.contains(name)).await;
+        if !seen.is_ok_and(|seen| !seen.contains(name)) {
             return Ok(Receipt::unconfirmed("still a member, so it was not wiped"));
         }
         let killed = node.kill_processes().await?;

@@ -130,7 +130,8 @@ impl Restart {
     async fn roll(&mut self, names: &[String], on: Scene<'_>) -> Result<Receipt> {
         let live = on.live(names).await?;
         self.touched.extend(live.iter().cloned());
-        let (mut receipts, mut silent) = (Vec::new(), None);
+        let mut receipts = Vec::new();
+        let mut silent = None;
         for name in names {
             let node = on.cluster.node(name).with_context(|| format!("there is no node {name}"))?;
             let receipt = match silent {
@@ -237,9 +238,9 @@ async fn crash(node: &NodeHandle, on: Scene<'_>) -> Result<Receipt> {
         on.bring_up(node).await?;
     }
     let pids = node.pids().await?;
-    let list = |pids: &[i64]| pids.iter().map(i64::to_string).collect::<Vec<_>>().join(", ");
+    let listed: Vec<String> = gone.iter().map(i64::to_string).collect();
     let evidence =
-        format!("pids {} gone one after the other (SIGKILL), started {CRASHES} times", list(&gone));
+        format!("pids {} gone one after the other (SIGKILL), started {CRASHES} times", listed.join(", "));
     Ok(Receipt { confirmed: gone.len() >= CRASHES && !pids.is_empty(), ..Receipt::confirmed(evidence) }
         .with("crashes", gone.len())
         .with("pids", gone)

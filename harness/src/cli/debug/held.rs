@@ -176,7 +176,8 @@ pub(in crate::cli) fn fault(args: &FaultArgs, store: &Store, json: bool) -> Resu
         });
     }
     requests.extend(requests.is_empty().then_some(Request::Describe));
-    let (mut all, mut worst) = (Vec::new(), 0);
+    let mut all = Vec::new();
+    let mut worst = 0;
     for request in requests {
         let Reply { done, code, .. } = ask(&args.held, store, &request)?.0;
         let lines = done.map_err(BadArgument)?;

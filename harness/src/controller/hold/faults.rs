@@ -60,7 +60,11 @@ impl<'a> ManualFaults<'a> {
     }
 
     fn all_nemeses(&self) -> impl Iterator<Item = &Chaos> {
-        self.of_scenario.iter().chain(self.kinds.values().filter(|_| self.of_scenario.is_none()))
+        match &self.of_scenario {
+            Some(chaos) => vec![chaos],
+            None => self.kinds.values().collect(),
+        }
+        .into_iter()
     }
 
     /// The active and the armed faults, including those of the run.
@@ -200,12 +204,14 @@ impl<'a> ManualFaults<'a> {
 
     /// Heals the manual faults and, with `also_of_run`, the run's faults. Returns the receipts.
     pub(super) async fn heal(&mut self, also_of_run: bool) -> Result<Vec<String>> {
-        let (mut healed, mut errors) = (Vec::new(), Vec::new());
+        let mut healed = Vec::new();
+        let mut errors = Vec::new();
         for (mut fault, _) in self.open.drain(..).filter(|(fault, _)| fault.is_armed()) {
             fault.disarm(&self.triggers);
             healed.push(format!("disarmed {}, whose call was not made", fault.spec()));
         }
-        for chaos in self.all_nemeses().chain(self.held.of_run.filter(|_| also_of_run)) {
+        let of_run = if also_of_run { self.held.of_run } else { None };
+        for chaos in self.all_nemeses().chain(of_run) {
             for (fault, receipt) in chaos.heal_all().await {
                 match receipt {
                     Ok(receipt) => healed.push(format!("healed {fault} (receipt: {})", receipt.evidence)),

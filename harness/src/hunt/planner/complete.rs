@@ -40,7 +40,8 @@ const MAINTENANCE_INTERVAL_MIN: Duration = Duration::from_millis(300);
 impl Planner<'_> {
     /// Adds upgrades and maintenance operations to some runs.
     fn add_operations(&self, outline: &mut Outline, rng: &mut ChaCha8Rng) {
-        let (space, additions) = (&self.space, outline.additions);
+        let space = &self.space;
+        let additions = outline.additions;
         if space.target.versions().is_some()
             && !space.is_given("nemesis")
             && additions.upgrade.is_some_and(|chance| rng.random_bool(chance))
@@ -120,7 +121,9 @@ impl Planner<'_> {
                 self.dealer.deal_evenly(group, choices.iter().copied(), rng).unwrap_or(spec.ops_per_key);
         }
         self.choose_clients(&mut spec, &outline, rng);
-        self.strategies.iter().filter(|it| it.name() == strategy).for_each(|it| it.adjust(&mut spec));
+        if let Some(chosen) = self.strategies.iter().find(|other| other.name() == strategy) {
+            chosen.adjust(&mut spec);
+        }
         let mut schedule = None;
         spec = match &outline.faults {
             Faults::Given => spec,
@@ -142,7 +145,8 @@ impl Planner<'_> {
     fn choose_clients(&self, spec: &mut TestSpec, outline: &Outline, rng: &mut ChaCha8Rng) {
         let (space, &Outline { nodes, load, .. }) = (&self.space, outline);
         let workload = spec.workload.clone().unwrap_or_default();
-        let (calibration, are_processes) = (&space.calibration, space.hints.clients_are_processes);
+        let calibration = &space.calibration;
+        let are_processes = space.hints.clients_are_processes;
         let fit = Conditions {
             calibration,
             workload: &workload,
@@ -164,10 +168,8 @@ impl Planner<'_> {
             spec.concurrency = if are_many { most.to_string() } else { clients.concurrency };
         }
         if !space.is_given("rate") {
-            let (rate, most) = (
-                clients.rate.min(outline.rate_max),
-                space.pace.rate_max(spec.time_limit, outline.measures == Some(Measurement::Speed)),
-            );
+            let rate = clients.rate.min(outline.rate_max);
+            let most = space.pace.rate_max(spec.time_limit, outline.measures == Some(Measurement::Speed));
             spec.rate = Some(most.filter(|&most| rate == 0.0 || most < rate).unwrap_or(rate));
         }
         // `overload` treats a time-out at the end of the run as a violation. Only the user knows how long an action

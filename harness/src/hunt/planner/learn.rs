@@ -48,7 +48,7 @@ impl Planner<'_> {
             Err(why) => *why != RunError::Stopped,
         };
         let is_named = counts && is_told;
-        if let Some(schedule) = drawn.schedule.filter(|_| !is_named) {
+        if !is_named && let Some(schedule) = drawn.schedule {
             // A leftover file is harmless.
             let _ = std::fs::remove_file(schedule);
         }
@@ -97,8 +97,11 @@ impl Planner<'_> {
     /// load or too few actions, which it will not do again.
     fn adjust_load(&mut self, child: &ChildRun, drawn: &Drawn) -> bool {
         let space = &mut self.space;
-        let judged = child.run.as_ref().filter(|_| space.has_actions() && child.test_error().is_none());
-        let (Some(Ok(data)), Ok(outcome)) = (judged.map(Run::load), &child.outcome) else { return false };
+        if !space.has_actions() || child.test_error().is_some() {
+            return false;
+        }
+        let Ok(outcome) = &child.outcome else { return false };
+        let Some(Ok(data)) = child.run.as_ref().map(Run::load) else { return false };
         let anomalies = outcome.verdict.all_anomalies();
         let lacks_action = outcome.verdict.valid == Valid::Unknown
             && Obligation::is_lacking(&outcome.verdict, Subject::Action);
@@ -131,7 +134,7 @@ impl Planner<'_> {
         for option in &drawn.options {
             self.space.coverage.add(Coverage::OPTIONS, option, is_decided);
         }
-        let judged = child.run.as_ref().filter(|_| child.outcome.is_ok());
+        let judged = if child.outcome.is_ok() { child.run.as_ref() } else { None };
         let judged = judged.and_then(|run| Some((run, run.load_without_history().ok()?)));
         // Points that cannot be read are found again by a later run.
         let points = judged.as_ref().and_then(|(run, _)| run.points().ok()).unwrap_or_default();

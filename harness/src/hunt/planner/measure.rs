@@ -20,27 +20,34 @@ const STOPPED_MAX: usize = 3;
 
 /// The next such run, if one is due. The test of a single node waits while a strategy `is_urgent`.
 pub(super) fn next(turn: &mut Turn<'_>, is_urgent: bool) -> Option<Outline> {
-    let (space, active, nodes) = (turn.space, turn.active, turn.space.usual_size());
-    let is_idle = |measurement| active.values().all(|run| run.outline.measures != Some(measurement));
+    let space = turn.space;
+    let nodes = space.usual_size();
+    let under_way: Vec<Measurement> = turn.active.values().filter_map(|run| run.outline.measures).collect();
+    let is_surveyed = under_way.contains(&Measurement::Survey);
     let (measurement, outline) = if space.shape == Shape::Unknown && space.has_actions() {
-        let (rate_max, time_limit) =
-            is_idle(Measurement::Survey).then(|| (space.pace.survey_rate(), SPEED_TIME))?;
+        if is_surveyed {
+            return None;
+        }
+        let survey = turn.outline(nodes).at_calls(Vec::new(), SPEED_TIME, false);
         (
             Measurement::Survey,
-            Outline { rate_max, time_limit, ..turn.outline(nodes).at_calls(Vec::new(), time_limit, false) },
+            Outline { rate_max: space.pace.survey_rate(), time_limit: SPEED_TIME, ..survey },
         )
-    } else if space.awaits_speed && is_idle(Measurement::Speed) {
+    } else if space.awaits_speed && !under_way.contains(&Measurement::Speed) {
         (Measurement::Speed, Outline { load: None, time_limit: SPEED_TIME, ..turn.outline(nodes) })
     } else if space.shape == Shape::Unknown {
-        (
-            Measurement::Survey,
-            is_idle(Measurement::Survey).then(|| turn.outline(nodes).at_calls(Vec::new(), RUN_MIN, false))?,
-        )
+        if is_surveyed {
+            return None;
+        }
+        (Measurement::Survey, turn.outline(nodes).at_calls(Vec::new(), RUN_MIN, false))
     } else if let Some(cut) = space.calibration.next_cut()
-        && is_idle(Measurement::Failover)
+        && !under_way.contains(&Measurement::Failover)
     {
         (Measurement::Failover, failover(turn, cut.as_secs_f64())?)
-    } else if space.single_node == SingleNode::Untried && !is_urgent && is_idle(Measurement::OneNode) {
+    } else if space.single_node == SingleNode::Untried
+        && !is_urgent
+        && !under_way.contains(&Measurement::OneNode)
+    {
         (
             Measurement::OneNode,
             Outline { load: Some(Load::Light), time_limit: ONE_NODE_TIME, ..turn.outline(1) },

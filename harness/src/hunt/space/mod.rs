@@ -138,18 +138,14 @@ impl<'a> Space<'a> {
     ) -> Result<Space<'a>> {
         let is_running = Environment::of(&base)?.running().is_some();
         let is_swarm = base.faults.list() == Some(SWARM);
-        let tried = |spec: &TestSpec| match is_swarm {
-            true => plan(squall, &spec.clone().nemesis("none"), store, 0),
-            false => plan(squall, spec, store, 0),
-        };
-        let mut first = tried(&base)?;
+        let mut first = try_out(squall, &base, store)?;
         let variations =
             Variations::new(first.system.target.as_ref(), &first.system.target.hunt_hints(), &base.options);
-        let is_given = |flag: &str| given.iter().any(|given| given == flag);
+
         let quick = options::quick(&first.system.target.hunt_hints(), &base.options);
-        if may_shorten_timeouts(&first, is_swarm, is_given) && !quick.is_empty() {
+        if may_shorten_timeouts(&first, is_swarm, &given) && !quick.is_empty() {
             base.options.extend(quick);
-            first = tried(&base)?;
+            first = try_out(squall, &base, store)?;
         }
         // With actions of their own, users want those tested, and not the servers behind their application.
         base.actions = base.actions.or((first.workload.op_set == ACTIONS).then(|| SWARM.to_owned()));
@@ -157,7 +153,9 @@ impl<'a> Space<'a> {
         let names = first.actions.iter().map(|action| action_name(action).to_owned());
         let pace = Pace::new(names.collect(), first.system.shortest_within());
         let has_one_workload = has_one_workload(&first);
-        let (target, name, nodes) = (first.system.target, first.config.target, first.config.nodes.len());
+        let target = first.system.target;
+        let name = first.config.target;
+        let nodes = first.config.nodes.len();
         // From here on, `nodes` counts only those on which faults act.
         let nodes = nodes - target.spared_nodes();
         base.workload = Some(first.config.workload);
@@ -165,9 +163,10 @@ impl<'a> Space<'a> {
         base.environment = first.system.spec.environment;
         // Keep the cluster size if the user gave the faults: they may name nodes that a smaller cluster lacks.
         let has_members = base.options.iter().any(|option| option.split('=').next() == Some(MEMBERS));
-        let has_given_size = is_running || is_given("nodes") || is_given("env") || has_members;
-        let has_fixed_size =
-            has_given_size || target.nodes().is_some() || tried(&base.clone().nodes(3)).is_err();
+        let has_given_size = is_running || has_any(&given, &["nodes", "env"]) || has_members;
+        let has_fixed_size = has_given_size
+            || target.nodes().is_some()
+            || try_out(squall, &base.clone().nodes(3), store).is_err();
         let (sizes, single_node) = cluster_sizes(has_fixed_size.then_some(nodes));
         given.extend(has_fixed_size.then(|| "nodes".to_owned()));
         given.extend((target.serves_one_workload() || has_one_workload).then(|| "workload".to_owned()));
@@ -357,7 +356,7 @@ impl<'a> Space<'a> {
 
     /// Whether the user has given the flag with this id.
     pub(super) fn is_given(&self, flag: &str) -> bool {
-        self.given.iter().any(|given| given == flag)
+        has_any(&self.given, &[flag])
     }
 
     /// Whether the runs have test commands or loads in place of clients.
@@ -488,10 +487,24 @@ impl<'a> Space<'a> {
     }
 }
 
+/// Plans a run with these flags. A swarm is left out, since the hunt draws its own.
+fn try_out(squall: &Squall, spec: &TestSpec, store: &Store) -> Result<Plan> {
+    if spec.faults.list() == Some(SWARM) {
+        return plan(squall, &spec.clone().nemesis("none"), store, 0);
+    }
+    plan(squall, spec, store, 0)
+}
+
+/// Whether one of these flags is among the `given` ones.
+fn has_any(given: &[String], flags: &[&str]) -> bool {
+    given.iter().any(|flag| flags.contains(&flag.as_str()))
+}
+
 /// Whether the target's time-outs may be shortened. The user's own faults are timed for the default time-outs. Over a
 /// real network, or among many nodes on one machine, short time-outs would expire without any fault.
-fn may_shorten_timeouts(plan: &Plan, is_swarm: bool, is_given: impl Fn(&str) -> bool) -> bool {
-    let has_own_times = is_given("interval") || (!is_swarm && (is_given("nemesis") || is_given("schedule")));
+fn may_shorten_timeouts(plan: &Plan, is_swarm: bool, given: &[String]) -> bool {
+    let has_own_times =
+        has_any(given, &["interval"]) || (!is_swarm && has_any(given, &["nemesis", "schedule"]));
     plan.system.environment.is_local() && plan.config.nodes.len() <= FEW && !has_own_times
 }
 
@@ -533,14 +546,15 @@ fn served_workloads(
     base: &TestSpec,
     exclusions: &Exclusions<'_>,
 ) -> Workloads {
-    let serves = |workload: &&crate::WorkloadEntry| {
+    let mut served = Vec::new();
+    for workload in &squall.workloads {
         // Skip `staleness` if the target promises only a weaker model, since those put no bound on the age of reads.
         let promise = base.model.as_deref().or(target.promises(workload.op_set));
-        target.op_sets().contains(&workload.op_set)
-            && !exclusions.names(workload.name)
-            && !(workload.name == "staleness" && promise.is_some_and(squall_checkers::Judge::is_weaker))
-    };
-    Workloads::new(
-        squall.workloads.iter().filter(serves).map(|workload| (workload.name, workload.op_set)).collect(),
-    )
+        let is_unbounded =
+            workload.name == "staleness" && promise.is_some_and(squall_checkers::Judge::is_weaker);
+        if target.op_sets().contains(&workload.op_set) && !exclusions.names(workload.name) && !is_unbounded {
+            served.push((workload.name, workload.op_set));
+        }
+    }
+    Workloads::new(served)
 }

@@ -37,16 +37,25 @@ impl Strategy for Interruptions {
     fn draw(&mut self, turn: &mut Turn<'_>) -> Option<Outline> {
         let nodes = turn.nodes;
         let outline = turn.outline(nodes);
-        let (interval, room) =
-            (outline.interval.as_secs_f64(), turn.space.room(outline.time_limit).as_secs_f64());
-        let (deck, has_leader) = (turn.space.cards.get(&nodes)?, turn.space.has_leader());
+        let interval = outline.interval.as_secs_f64();
+        let room = turn.space.room(outline.time_limit).as_secs_f64();
+        let deck = turn.space.cards.get(&nodes)?;
+        let has_leader = turn.space.has_leader();
         let mut events: Vec<_> =
             turn.space.log_events().iter().map(|&line| Trigger::Log(line.to_owned())).collect();
         events.extend(has_leader.then_some(Trigger::Leader));
-        let allowed = &|fault: &FaultSpec| turn.space.allows(nodes, fault);
-        let mut drawn =
-            Rounds { deck, interval, events, allowed, dealer: turn.dealer, rng: turn.rng, cards: Vec::new() };
-        let (mut rounds, mut used) = (Vec::new(), 0.0);
+
+        let mut drawn = Rounds {
+            deck,
+            interval,
+            events,
+            allowed: &|fault| turn.space.allows(nodes, fault),
+            dealer: turn.dealer,
+            rng: turn.rng,
+            cards: Vec::new(),
+        };
+        let mut rounds = Vec::new();
+        let mut used = 0.0;
         while has_room(used, rounds.len(), room + 1.0)
             && let Some(mut script) = drawn.next()
         {
@@ -130,6 +139,21 @@ fn are_possible(space: &Space<'_>) -> bool {
     nodes > 2 && space.cards.get(&nodes).is_some_and(|deck| deck.has(|card| card.effects.intersects(AWAY)))
 }
 
+fn restarts_voters(card: &Card) -> bool {
+    card.effects.contains(Effects::KEEPS_DOWN) && card.aim != Aim::Leader
+}
+
+fn interrupts(card: &Card) -> bool {
+    card.effects.intersects(AWAY | REQUESTS) && !card.effects.contains(Effects::WIPES)
+}
+
+/// Whether the fault crashes the nodes on which `cause` has failed the disks.
+fn crashes_after(cause: &Card, card: &Card) -> bool {
+    // Two random majorities would differ.
+    let aim = if cause.aim == Aim::Majority { Aim::All } else { cause.aim };
+    cause.is_disk_error() && card.is_kill() && card.aim == aim
+}
+
 /// Draws the rounds of one run. Times are in seconds.
 struct Rounds<'a> {
     deck: &'a Cards,
@@ -145,8 +169,8 @@ struct Rounds<'a> {
 
 impl Rounds<'_> {
     fn card(&mut self, group: &str, fits: impl Fn(&Card) -> bool) -> Option<Card> {
-        let fits = |card: &Card| fits(card) && card.goes_with(&self.cards);
-        let card = self.deck.any(group, &fits, self.dealer, self.rng)?;
+        let card =
+            self.deck.any(group, &|card| fits(card) && card.goes_with(&self.cards), self.dealer, self.rng)?;
         self.cards.push(card.clone());
         Some(card)
     }
@@ -161,12 +185,19 @@ impl Rounds<'_> {
         self.interval.min(1.0) * self.rng.random_range(least..most)
     }
 
+    /// The time at which these steps are over, with an allowance for the events that they wait for.
+    fn end(&self, steps: &[Step]) -> f64 {
+        let ends =
+            steps.iter().map(|step| step.end() + if step.when.is_some() { 0.7 * self.interval } else { 0.0 });
+        ends.fold(0.0, f64::max)
+    }
+
     fn next(&mut self) -> Option<Script> {
-        let (deck, earlier) = (self.deck, &self.cards);
-        let can_begin = |(change, _): &(Change, f64)| {
-            deck.has(|card| change.begins_with(card) && card.goes_with(earlier))
-        };
-        let changes = CHANGES.into_iter().filter(can_begin);
+        let deck = self.deck;
+        let earlier = &self.cards;
+        let changes = CHANGES
+            .into_iter()
+            .filter(|(change, _)| deck.has(|card| change.begins_with(card) && card.goes_with(earlier)));
         let (change, _) = self.dealer.deal(
             "changes",
             changes,
@@ -176,16 +207,14 @@ impl Rounds<'_> {
         let cause = self.card(&format!("{change:?}"), |card| change.begins_with(card))?;
         let lasts = if change == Change::DiskError { self.short(0.5, 1.5) } else { self.intervals(1.0, 1.5) };
         let mut first = Step::new(self.short(0.3, 0.6), lasts, cause.fault(deck.nodes));
-        let (mut steps, mut is_typical) = (Vec::new(), change != Change::DiskError);
+        let mut steps = Vec::new();
+        let mut is_typical = change != Change::DiskError;
         let mut kinds = vec![cause.kind];
         for _ in 0..usize::from(is_typical) + usize::from(self.rng.random_bool(0.5)) {
             let moment = *if is_typical { change.moments() } else { &MOMENTS }.choose(self.rng)?;
             // In an election it matters most what the voters forget.
             let is_restart = is_typical && change == Change::Election && self.rng.random_bool(0.75);
-            let fits = |card: &Card| match is_restart {
-                true => card.effects.contains(Effects::KEEPS_DOWN) && card.aim != Aim::Leader,
-                false => card.effects.intersects(AWAY | REQUESTS) && !card.effects.contains(Effects::WIPES),
-            };
+            let fits = if is_restart { restarts_voters } else { interrupts };
             // Faults of one kind would be healed together.
             let card = self.card("interruptions", |card| fits(card) && !kinds.contains(&card.kind));
             kinds.extend(card.as_ref().map(|card| card.kind));
@@ -200,13 +229,9 @@ impl Rounds<'_> {
         }
         steps.extend(self.crash_after_error(&cause, &first));
         steps.insert(0, first);
-        let end = |steps: &[Step], interval: f64| {
-            let end = |step: &Step| step.end() + if step.when.is_some() { 0.7 * interval } else { 0.0 };
-            steps.iter().map(end).fold(0.0, f64::max)
-        };
         let name = name_of(steps.iter().flat_map(|step| &step.faults));
-        steps.extend(self.last_crash(end(&steps, self.interval)));
-        let length = end(&steps, self.interval) + self.short(0.1, 0.3);
+        steps.extend(self.last_crash(self.end(&steps)));
+        let length = self.end(&steps) + self.short(0.1, 0.3);
         steps.extend(self.slowness(change).map(|fault| Step::new(0.0, length, fault)));
         // A disk error may do lasting damage, so it must hit the same node in every round.
         let follows_leader = change != Change::DiskError;
@@ -251,13 +276,11 @@ impl Rounds<'_> {
 
     /// A crash of the nodes whose disks have failed, either during the errors or after the nodes have carried on.
     fn crash_after_error(&mut self, cause: &Card, errors: &Step) -> Option<Step> {
-        // Two random majorities would differ.
-        let aim = if cause.aim == Aim::Majority { Aim::All } else { cause.aim };
-        let crash = |card: &Card| cause.is_disk_error() && card.is_kill() && card.aim == aim;
         let loses = self.rng.random_bool(0.7);
-        let card = self
-            .card("crashes", |card| crash(card) && card.effects.contains(Effects::LOSES_UNSYNCED) == loses);
-        let card = card.or_else(|| self.card("crashes", crash))?;
+        let card = self.card("crashes", |card| {
+            crashes_after(cause, card) && card.effects.contains(Effects::LOSES_UNSYNCED) == loses
+        });
+        let card = card.or_else(|| self.card("crashes", |card| crashes_after(cause, card)))?;
         let at = errors.end() + self.short(-0.3, 0.4);
         Some(Step::new(at, (errors.end() - at).max(0.0) + 0.02, card.fault(self.deck.nodes)))
     }

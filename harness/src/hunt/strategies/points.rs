@@ -153,10 +153,12 @@ impl Strategy for Points {
     }
 
     fn learn(&mut self, run: &Observed<'_>, space: &mut Space<'_>) {
-        let (mut points, nodes) = (run.points.to_vec(), run.drawn.outline.nodes);
-        let is_own = |node: &String| !space.services.is_third_party(service(node));
+        let mut points = run.points.to_vec();
+        let nodes = run.drawn.outline.nodes;
+
         points.retain(|point| {
-            point.remote.is_none() && (space.shape != Shape::Application || point.calls.keys().any(is_own))
+            let is_own = point.calls.keys().any(|node| !space.services.is_third_party(service(node)));
+            point.remote.is_none() && (space.shape != Shape::Application || is_own)
         });
         self.add(nodes, &run.drawn.options, &points);
         for point in
@@ -249,7 +251,8 @@ impl Points {
             let weight = if seen.is_hit { weight } else { weight * UNTIL_HIT };
             (format!("{nodes} {key}"), if seen.calls > 200 { weight / 2.0 } else { weight })
         };
-        let (mut options, mut steps) = (None, Vec::new());
+        let mut options = None;
+        let mut steps = Vec::new();
         while steps.len() < ARMED_MAX
             && let Some(&(key, seen)) = dealer.deal("points", &left, card, rng)
         {
@@ -259,16 +262,15 @@ impl Points {
             });
             // A second partition would end the first before the cluster has failed over.
             let has_partition = partition_lasts(&steps).is_some();
-            let can = |(act, _): &&(&str, f64)| match *act {
-                "" => true,
-                PARTITION if has_partition => false,
-                act => {
-                    let fault = FaultSpec::from(act);
-                    allowed(&fault) && (nodes > 1 || fault.nodes() == Some(Place::Event))
+            let mut acts = Vec::new();
+            for (act, weight) in ACTS {
+                let fault = FaultSpec::from(act);
+                let has_nodes = nodes > 1 || fault.nodes() == Some(Place::Event);
+                if act.is_empty() || (has_nodes && allowed(&fault) && !(act == PARTITION && has_partition)) {
+                    acts.push((act, weight));
                 }
-            };
-            let acts: Vec<_> = ACTS.iter().filter(can).collect();
-            let (act, _) = **acts.choose_weighted(rng, |(_, weight)| *weight).ok()?;
+            }
+            let (act, _) = *acts.choose_weighted(rng, |(_, weight)| *weight).ok()?;
             let nth = if seen.calls > 20 { rng.random_range(1..=10) } else { 1 };
             let Ok(point) = format!("{key}#{nth}").parse() else { continue };
             let when = Some(Trigger::Point(point));

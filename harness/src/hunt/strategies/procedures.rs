@@ -10,7 +10,7 @@ use rand::Rng as _;
 use squall_nemeses::{Effects, PhaseSpec};
 
 use super::{Strategy, Turn, pairs};
-use crate::hunt::space::cards::{Card, Cards};
+use crate::hunt::space::cards::Card;
 use crate::hunt::space::outline::{Faults, Outline};
 use crate::hunt::space::script::{SETTLING, Script, Step, recovering};
 use crate::hunt::space::{MEMBERS, Space};
@@ -46,7 +46,7 @@ impl Strategy for Procedures {
 
     fn draw(&mut self, turn: &mut Turn<'_>) -> Option<Outline> {
         let nodes = turn.space.usual_size();
-        let weight = |card: &Card| if card.effects.contains(Effects::UPGRADES) { 3.0 } else { 1.0 };
+
         let card = turn.dealer.deal(
             "procedures",
             procedures(turn.space),
@@ -85,18 +85,18 @@ impl Strategy for Procedures {
     }
 }
 
+fn weight(card: &Card) -> f64 {
+    if card.effects.contains(Effects::UPGRADES) { 3.0 } else { 1.0 }
+}
+
 /// The procedures on a cluster of the usual size. Those of refkv's members are as quick as any other fault.
 fn procedures(space: &Space<'_>) -> Vec<Card> {
-    let is_slow =
-        |card: &&Card| space.target.roster().is_some() || !card.effects.contains(Effects::CHANGES_MEMBERS);
-    space
-        .cards
-        .get(&space.usual_size())
-        .into_iter()
-        .flat_map(Cards::procedures)
-        .filter(is_slow)
-        .cloned()
-        .collect()
+    let Some(cards) = space.cards.get(&space.usual_size()) else { return Vec::new() };
+    let mut procedures: Vec<Card> = cards.procedures().cloned().collect();
+    if space.target.roster().is_none() {
+        procedures.retain(|card| !card.effects.contains(Effects::CHANGES_MEMBERS));
+    }
+    procedures
 }
 
 /// Whether a node can be added to a cluster of this size.
@@ -114,10 +114,15 @@ fn round_beside(turn: &mut Turn<'_>, run: &mut Outline) -> Option<(PhaseSpec, f6
 
 /// A fault that is in force when the procedure begins. A backup is taken only without any.
 fn hindrance(turn: &mut Turn<'_>, run: &mut Outline, card: &Card) -> Option<Step> {
-    let is_due = !card.effects.contains(Effects::RESTORES) && turn.rng.random_bool(0.3);
-    let fits = |other: &Card| is_due && other.effects.hinders_until_healed() && !other.causes_latent_damage();
-    let other = turn.space.cards.get(&run.nodes)?.any("hindrances", &fits, turn.dealer, turn.rng)?;
+    if card.effects.contains(Effects::RESTORES) || !turn.rng.random_bool(0.3) {
+        return None;
+    }
+    let other = turn.space.cards.get(&run.nodes)?.any("hindrances", &hinders, turn.dealer, turn.rng)?;
     let step = Step::new(turn.rng.random_range(0.5..1.0), run.interval.as_secs_f64(), other.fault(run.nodes));
     run.cards.push(other);
     Some(step)
+}
+
+fn hinders(card: &Card) -> bool {
+    card.effects.hinders_until_healed() && !card.causes_latent_damage()
 }

@@ -90,7 +90,8 @@ impl Nemesis for Restore {
         };
         Ok(match restored.await {
             Ok(bytes) => {
-                let (size, took_ms) = (count(bytes, "byte"), began.elapsed().as_millis());
+                let size = count(bytes, "byte");
+                let took_ms = began.elapsed().as_millis();
                 Receipt::confirmed(format!("wiped, and restored from a backup of {size} after {took_ms} ms"))
             }
             Err(error) => Receipt::unconfirmed(format!("{error:#}")),

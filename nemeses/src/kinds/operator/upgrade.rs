@@ -71,8 +71,8 @@ enum Manner {
 }
 
 fn manner(text: &str) -> Result<Manner> {
-    let unknown = || Unknown::new("kind of upgrade", text, MANNERS.map(|(name, _)| name));
-    Ok(Manner::deserialize(json!(text)).map_err(|_| unknown())?)
+    let manner = Manner::deserialize(json!(text));
+    Ok(manner.map_err(|_| Unknown::new("kind of upgrade", text, MANNERS.map(|(name, _)| name)))?)
 }
 
 fn build(asked: &Injection, setting: &Setting) -> Result<Option<Package>> {
@@ -109,9 +109,10 @@ fn upgradable(on: &Scene<'_>) -> Result<Cluster> {
 
 /// Says which nodes run which version: `n1,n2 on 3.4; n3 on 3.5`.
 fn describe(on: &Scene<'_>) -> Result<String> {
-    let (all, labels) = (upgradable(on)?, capability(on.target)?.labels());
+    let all = upgradable(on)?;
+    let labels = capability(on.target)?.labels();
     let groups =
-        labels.iter().enumerate().map(|(at, label)| (all.only(|it| it.version() == at).names(), label));
+        labels.iter().enumerate().map(|(at, label)| (all.only(|node| node.version() == at).names(), label));
     let groups = groups.filter(|(nodes, _)| !nodes.is_empty());
     Ok(Vec::from_iter(groups.map(|(nodes, label)| format!("{} on {label}", words::nodes(&nodes)))).join("; "))
 }
@@ -125,7 +126,8 @@ async fn answers(node: &NodeHandle, on: &Scene<'_>) -> Result<()> {
 
 /// Stops a node, and returns whether it had to be killed.
 async fn shut_down(node: &NodeHandle, versions: &dyn Versions) -> Result<bool> {
-    let (signal, own) = (versions.drain_signal(), node.stop_grace());
+    let signal = versions.drain_signal();
+    let own = node.stop_grace();
     let grace = if signal.is_some() { DRAINING.max(own.unwrap_or_default()) } else { own.unwrap_or(GRACE) };
     let receipt = node.end_processes_by(signal, grace).await?;
     let is_killed = receipt.measured.get("timed_out") == Some(&Value::Bool(true));
@@ -140,9 +142,10 @@ async fn shut_down(node: &NodeHandle, versions: &dyn Versions) -> Result<bool> {
 impl Upgrade {
     /// The nodes that an injection changes, in any order.
     async fn choose(&self, manner: Manner, on: &Scene<'_>, rng: &mut ChaCha8Rng) -> Result<Vec<String>> {
-        let (all, way_back) = (upgradable(on)?, capability(on.target)?.way_back());
+        let all = upgradable(on)?;
+        let way_back = capability(on.target)?.way_back();
         let [old, new] =
-            [false, true].map(|is_new| all.only(|it| (it.version() > self.base) == is_new).names());
+            [false, true].map(|is_new| all.only(|node| (node.version() > self.base) == is_new).names());
         let stays_mixed = manner == Manner::Half || way_back == WayBack::WhileMixed;
         let most = old.len().saturating_sub(stays_mixed.into());
         let why = match manner {
@@ -177,9 +180,9 @@ impl Upgrade {
 
     /// Shuts these nodes down together, and starts them on a version.
     async fn restart(&mut self, names: &[String], version: usize, on: &Scene<'_>) -> Result<()> {
-        let is_due =
-            |node: &NodeHandle| node.version() != version && names.iter().any(|name| name == node.name());
-        let (nodes, versions) = (upgradable(on)?.only(is_due).nodes, capability(on.target)?);
+        let mut nodes = upgradable(on)?.nodes;
+        nodes.retain(|node| node.version() != version && names.contains(&node.node.name));
+        let versions = capability(on.target)?;
         if nodes.is_empty() {
             return Ok(());
         }
@@ -210,11 +213,12 @@ impl Upgrade {
 
     /// Finishes the upgrade, if all nodes run the new version.
     async fn finish(&mut self, on: &Scene<'_>) -> Result<()> {
-        let (all, versions) = (upgradable(on)?, capability(on.target)?);
-        let Some(first) = all.nodes.first().filter(|_| all.nodes.iter().all(|it| it.version() > self.base))
-        else {
+        let all = upgradable(on)?;
+        let versions = capability(on.target)?;
+        let Some(first) = all.nodes.first() else { return Ok(()) };
+        if all.nodes.iter().any(|node| node.version() <= self.base) {
             return Ok(());
-        };
+        }
         self.await_started(on).await?;
         self.patience.retry(on, || versions.act(Moment::Finish, first)).await?;
         self.base += 1;
@@ -222,7 +226,8 @@ impl Upgrade {
     }
 
     async fn perform(&mut self, manner: Manner, names: &[String], on: &Scene<'_>) -> Result<()> {
-        let (next, versions) = (self.base + 1, capability(on.target)?);
+        let next = self.base + 1;
+        let versions = capability(on.target)?;
         ensure!(next < versions.labels().len(), "all nodes run the last version");
         self.unfinished = None;
         match manner {
@@ -243,10 +248,9 @@ impl Upgrade {
             }
             Manner::Back => {
                 let all = upgradable(on)?;
-                let stays =
-                    |node: &NodeHandle| node.version() < next && !names.iter().any(|it| it == node.name());
-                let is_supported =
-                    versions.way_back() == WayBack::UntilFinished || all.nodes.iter().any(stays);
+                let one_stays =
+                    all.nodes.iter().any(|node| node.version() < next && !names.contains(&node.node.name));
+                let is_supported = versions.way_back() == WayBack::UntilFinished || one_stays;
                 ensure!(
                     is_supported,
                     "the target can go back only while some node runs the previous version"
@@ -299,8 +303,9 @@ impl Nemesis for Upgrade {
 
     async fn plan(&mut self, asked: &Injection, on: &Scene<'_>, rng: &mut ChaCha8Rng) -> Result<Plan> {
         let Parsed { settings, nodes, .. } = asked.parse(&on.names(), manner)?;
-        let (manner, all, labels) =
-            (settings.unwrap_or_default(), upgradable(on)?, capability(on.target)?.labels());
+        let manner = settings.unwrap_or_default();
+        let all = upgradable(on)?;
+        let labels = capability(on.target)?.labels();
         let Some([from, to]) = labels.get(self.base..self.base + 2) else {
             bail!(Skip("all nodes run the last version".to_owned()));
         };
@@ -311,7 +316,8 @@ impl Nemesis for Upgrade {
         let leaders = on.primaries().await;
         nodes.sort_by_key(|node| leaders.contains(node));
         nodes.truncate(if manner == Manner::Next { 1 } else { usize::MAX });
-        let (args, names) = (json!({ "manner": manner }), nodes.join(","));
+        let args = json!({ "manner": manner });
+        let names = nodes.join(",");
         let what = match manner {
             _ if nodes.is_empty() => {
                 return Ok(Plan { what: format!("finishing {to}"), nodes: all.names(), args });

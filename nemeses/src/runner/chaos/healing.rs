@@ -18,18 +18,24 @@ pub(crate) fn heal_only(injected: &Value) -> Value {
     json!({ ONLY: faults.filter_map(|fault| fault["fault"].as_u64()).collect::<Vec<_>>() })
 }
 
+impl Open {
+    /// Whether the fault has one of these ids. `None` stands for all.
+    fn is_among(&self, ids: Option<&[u64]>) -> bool {
+        ids.is_none_or(|ids| ids.contains(&self.intent.id))
+    }
+}
+
 impl State {
     /// Performs the healing operation of one kind, and returns the value of its completion.
     pub(super) async fn heal_as_asked(&mut self, at: usize, value: &Value) -> Result<Value> {
-        let ends =
-            |open: &Open| value[ONLY].as_array().is_none_or(|ids| ids.contains(&open.intent.id.into()));
-        let ending = self.drivers[at].open.iter().filter(|open| ends(open));
+        let only: Option<Vec<u64>> = serde_json::from_value(value[ONLY].clone())?;
+        let ending = self.drivers[at].open.iter().filter(|open| open.is_among(only.as_deref()));
         let (ids, what): (Vec<_>, Vec<_>) =
             ending.map(|open| (open.intent.id, open.intent.what.clone())).unzip();
         if ids.is_empty() {
             return Ok(json!("nothing was in force"));
         }
-        let receipt = self.heal_those(at, ends).await?;
+        let receipt = self.heal_those(at, only.as_deref()).await?;
         Ok(json!({
             "healed": ids, "what": what.join("; "), "receipt": receipt.evidence, "confirmed": receipt.confirmed
         }))
@@ -46,11 +52,11 @@ impl State {
 
     /// Heals all faults of one kind and closes their intents. If healing fails, the intents stay open.
     pub(super) async fn heal(&mut self, at: usize) -> Result<Receipt> {
-        self.heal_those(at, |_| true).await
+        self.heal_those(at, None).await
     }
 
     /// Like [`heal`](Self::heal), but puts the faults that are not meant to end in force again.
-    async fn heal_those(&mut self, at: usize, ends: impl Fn(&Open) -> bool) -> Result<Receipt> {
+    async fn heal_those(&mut self, at: usize, only: Option<&[u64]>) -> Result<Receipt> {
         let on = Scene { cluster: &self.cluster, target: self.target.as_ref(), context: &self.context };
         let paused = self.paused(Some(at));
         let driver = &mut self.drivers[at];
@@ -67,7 +73,7 @@ impl State {
         if kills(on.cluster) > kills_before {
             driver.note_restart();
         }
-        for Open { plan, earlier, .. } in driver.open.iter_mut().filter(|open| !ends(open)) {
+        for Open { plan, earlier, .. } in driver.open.iter_mut().filter(|open| !open.is_among(only)) {
             driver.nemesis.inject(plan, &on).await.context("keeping another fault in force")?;
             if receipt.confirmed {
                 *earlier = Some(receipt.clone());
@@ -76,10 +82,14 @@ impl State {
         // A fault at one call takes no node down, and the probe would delay the faults at the next calls.
         let is_at_call = driver.effects.contains(Effects::DELAYS_CALL);
         let down = if is_at_call { Map::new() } else { on.down(&paused).await };
-        let earlier = driver.open.iter().filter(|open| ends(open)).find_map(|open| open.earlier.clone());
-        let receipt =
-            noting(earlier.filter(|_| !receipt.confirmed).unwrap_or(receipt), Receipt::DOWN_AFTER, down);
-        let ended: Vec<Open> = driver.open.extract_if(.., |open| ends(open)).collect();
+        let earlier =
+            driver.open.iter().filter(|open| open.is_among(only)).find_map(|open| open.earlier.clone());
+        let receipt = noting(
+            if receipt.confirmed { receipt } else { earlier.unwrap_or(receipt) },
+            Receipt::DOWN_AFTER,
+            down,
+        );
+        let ended: Vec<Open> = driver.open.extract_if(.., |open| open.is_among(only)).collect();
         for Open { intent, failed, down, .. } in ended {
             let (phase, receipt) = match failed {
                 None => (Phase::Healed, receipt.clone()),

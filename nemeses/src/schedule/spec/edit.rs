@@ -72,32 +72,33 @@ impl ScheduleSpec {
 
 impl Injections {
     fn edit(&mut self, phase: usize, change: &mut Change<'_>) {
-        let mut change = |mention| change(Mention { phase, ..mention });
-        self.steps.retain_mut(|step| step.edit(&mut change));
+        self.steps.retain_mut(|step| step.edit(phase, change));
         for faults in [&mut self.mix, &mut self.swarm] {
-            *faults = faults.drain(..).map(Mention::of).filter_map(&mut change).collect();
+            let mentions = faults.drain(..).map(|fault| Mention { phase, ..Mention::of(fault) });
+            *faults = mentions.filter_map(&mut *change).collect();
         }
     }
 }
 
 impl StepSpec {
     /// Returns whether anything is left of the step.
-    fn edit(&mut self, change: &mut Change<'_>) -> bool {
-        let point = if let Some(Trigger::Point(pattern)) = &self.when { Some(pattern) } else { None };
-        let call = point.and_then(|it| it.remote()).map(|it| it.to_string().replacen("reply:", "", 1));
-        let mut change = |fault| {
-            let mention = Mention::of(fault);
-            change(Mention {
-                waits: mention.waits || point.is_some(),
-                call: mention.call.or(call.clone()),
-                ..mention
-            })
-        };
+    fn edit(&mut self, phase: usize, change: &mut Change<'_>) -> bool {
         if self.faults.is_empty() {
-            return change(Hold::KIND.into()).is_some();
+            return change(self.mention(Hold::KIND.into(), phase)).is_some();
         }
-        self.faults = self.faults.drain(..).filter_map(change).collect();
+        let faults = std::mem::take(&mut self.faults);
+        self.faults = faults.into_iter().filter_map(|fault| change(self.mention(fault, phase))).collect();
         self.pick = self.pick.map(|pick| pick.min(self.faults.len() as u32));
         !self.faults.is_empty()
+    }
+
+    fn mention(&self, fault: FaultSpec, phase: usize) -> Mention {
+        let mut mention = Mention { phase, ..Mention::of(fault) };
+        if let Some(Trigger::Point(point)) = &self.when {
+            mention.waits = true;
+            let awaited = point.remote().map(|call| call.to_string().replacen("reply:", "", 1));
+            mention.call = mention.call.or(awaited);
+        }
+        mention
     }
 }

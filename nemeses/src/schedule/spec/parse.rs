@@ -1,6 +1,7 @@
 //! Reads a schedule from TOML, and finds the line and column of a mistake.
 
 use std::fmt::Display;
+use std::ops::Range;
 use std::time::Duration;
 
 use anyhow::{Error, Result};
@@ -117,10 +118,13 @@ fn faults(table: &Table<'_>, key: &str) -> Result<Vec<FaultSpec>> {
 
 fn step(table: &Table<'_>) -> Result<StepSpec> {
     table.only(&["at", "for", "every", "times", "fault", "faults", "pick", "nodes", "when", "hold"])?;
-    let event = |text: At<&str>| text.value.parse().map_err(|error| table.error_at(text.span, error));
+    let when = match table.text("when")? {
+        Some(At { value, span }) => Some(value.parse().map_err(|error| table.error_at(span, error))?),
+        None => None,
+    };
     let step = StepSpec {
         at: table.time("at", true)?.unwrap_or_default(),
-        when: table.text("when")?.map(event).transpose()?,
+        when,
         faults: faults(table, "faults")?,
         pick: table.count("pick")?,
         nodes: table.string("nodes")?.map(Into::into),
@@ -172,6 +176,20 @@ impl Position {
         Position { item: Some(index), ..self }
     }
 
+    fn span_in(self, source: &Source<'_>) -> Option<Range<usize>> {
+        let parsed = source.parse().ok()?;
+        let mut table = source.table(&parsed);
+        for (list, index) in [("phase", self.phase), ("step", self.step)] {
+            if let Some(index) = index {
+                table = table.tables(list).ok()?.into_iter().nth(index)?;
+            }
+        }
+        match self.key.zip(self.item) {
+            Some((key, item)) => Some(items(&table, key).ok()?.get(item)?.span.clone()),
+            None => Some(table.span_of(self.key)),
+        }
+    }
+
     pub(crate) fn mistake(self, what: impl Display) -> Mistake {
         Mistake { position: self, what: format!("{what:#}") }
     }
@@ -186,20 +204,7 @@ pub(crate) struct Mistake {
 impl Mistake {
     /// The error, with its position in the file from which the schedule was parsed.
     pub(crate) fn in_file(self, name: &str, text: &str) -> Error {
-        let (source, Position { phase, step, key, item }) = (Source::new(name, text), self.position);
-        let span = || {
-            let parsed = source.parse().ok()?;
-            let mut table = source.table(&parsed);
-            for (list, index) in [("phase", phase), ("step", step)] {
-                if let Some(index) = index {
-                    table = table.tables(list).ok()?.into_iter().nth(index)?;
-                }
-            }
-            match key.zip(item) {
-                Some((key, item)) => Some(items(&table, key).ok()?.get(item)?.span.clone()),
-                None => Some(table.span_of(key)),
-            }
-        };
-        source.error(span().unwrap_or_default(), self.what)
+        let source = Source::new(name, text);
+        source.error(self.position.span_in(&source).unwrap_or_default(), self.what)
     }
 }

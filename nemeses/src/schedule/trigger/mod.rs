@@ -216,7 +216,8 @@ impl Triggers {
         let steps = self.0.steps.locked();
         let unmet = steps.iter().enumerate().filter(|(_, step)| step.begun && !step.met);
         let told = |(at, _)| {
-            let (trigger, faults) = (&self.0.triggers[at], &self.0.faults[at]);
+            let trigger = &self.0.triggers[at];
+            let faults = &self.0.faults[at];
             format!("The event `{trigger}` never occurred: {faults} was not injected.")
         };
         unmet.map(told).collect()

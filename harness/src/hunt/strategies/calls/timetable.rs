@@ -76,10 +76,16 @@ impl<'a> Timetable<'a> {
         let (kind, deed) =
             if let Act::AtCall(act) = act { (act.kind(), act.deed()) } else { ("kill", Deed::Kill) };
         let is_brief = matches!(deed, Deed::Reset | Deed::Error | Deed::Repeat);
-        let busy = self.callers.get(caller).into_iter().chain(self.kinds.get(kind).filter(|_| !is_brief));
+        let mut busy = Vec::from_iter(self.callers.get(caller));
+        if !is_brief {
+            busy.extend(self.kinds.get(kind));
+        }
         // The death of a database affects everybody, and others must be well to take over from a paused caller.
         let is_alone = act == Act::KillCallee || deed == Deed::Pause && fault.rank == Rank::Abrupt;
-        let at = busy.chain(self.callers.values().filter(|_| is_alone)).copied().fold(self.free, f64::max);
+        if is_alone {
+            busy.extend(self.callers.values());
+        }
+        let at = busy.into_iter().copied().fold(self.free, f64::max);
         if at + TAIL_S > room && !self.steps.is_empty() {
             return false;
         }
@@ -104,7 +110,8 @@ impl<'a> Timetable<'a> {
         } else {
             (uses.per_operation.round() as u64).clamp(1, PLACES_MAX)
         };
-        let (pattern, mut end) = (self.sweep.services.pattern(key), at);
+        let pattern = self.sweep.services.pattern(key);
+        let mut end = at;
         for place in if is_first_choice { 0..places } else { tried % places..tried % places + 1 } {
             let counted = if place == 0 { pattern.clone() } else { format!("{pattern}#{}", place + 1) };
             let mut step = match act {
@@ -118,15 +125,18 @@ impl<'a> Timetable<'a> {
             end += slot * times as f64;
             if uses.per_operation == 0.0 && is_brief {
                 // Any other fault of the run may bring its call about.
-                (step.at, end) = (FIRST_S, at + APART_S);
-            } else if let Some(last) = self.steps.last().filter(|_| follows) {
+                step.at = FIRST_S;
+                end = at + APART_S;
+            } else if follows && let Some(last) = self.steps.last() {
                 step.at = last.at + APART_S;
             }
             self.steps.push(step);
         }
         self.has_sequels |= follows || uses.per_operation == 0.0;
         self.callers.insert(caller, end);
-        self.kinds.extend((!is_brief).then_some((kind, end)));
+        if !is_brief {
+            self.kinds.insert(kind, end);
+        }
         self.free = if is_alone { end } else { self.free + APART_S };
         true
     }
