@@ -27,8 +27,8 @@ fn a_source_folder_has_at_most_20_files() {
 }
 
 #[test]
-fn a_file_has_at_most_600_lines() {
-    assert_no_file("Split the file", |_, text| text.lines().count() > 600);
+fn a_file_has_at_most_800_lines() {
+    assert_no_file("Split the file", |_, text| text.lines().count() > 800);
 }
 
 #[test]

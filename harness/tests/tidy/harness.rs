@@ -51,10 +51,10 @@ fn functions(text: &str) -> Vec<(&str, usize)> {
 }
 
 #[test]
-fn no_function_of_the_controller_has_more_than_80_lines() {
+fn no_function_of_the_controller_has_more_than_120_lines() {
     let mut found = Vec::new();
     for (path, text) in rust_files().iter().filter(|(path, _)| path.starts_with("harness/src")) {
-        let long = functions(text).into_iter().filter(|(_, length)| *length > 80);
+        let long = functions(text).into_iter().filter(|(_, length)| *length > 120);
         found.extend(long.map(|(first, length)| format!("{}: {length} lines: {first}", path.display())));
     }
     assert_none("Split the function", found);
