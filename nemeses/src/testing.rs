@@ -203,10 +203,10 @@ pub(crate) fn cluster_of(nodes: &[String], switch: bool) -> (Cluster, Arc<FakeTa
         let link = FakeAgent { name: name.to_owned(), calls: calls.clone(), runs: runs.clone() };
         NodeHandle::new(Node::new(name, [192, 0, 2, last]), Arc::new(link))
     };
-    let cluster = Cluster {
-        nodes: nodes.iter().zip(1..).map(|(name, i)| agent(name, i)).collect(),
-        switch: switch.then(|| agent("switch", 254)),
-    };
+    let cluster = Cluster::new(
+        nodes.iter().zip(1..).map(|(name, i)| agent(name, i)).collect(),
+        switch.then(|| agent("switch", 254)),
+    );
     let target = FakeTarget {
         calls: calls.clone(),
         runs: runs.clone(),

@@ -36,8 +36,8 @@ pub mod target {
         Backups, Change, Contents, Facts, FailedStep, Gate, Moment, Published, Roster, Versions, WayBack,
     };
     pub use crate::interface::{
-        BroughtUp, Flags, HuntHints, Maintenance, MaintenanceJob, Membership, Primaries, Settling, Target,
-        TargetOptions, Transfer, bring_up,
+        BroughtUp, Endpoint, Flags, HuntHints, Maintenance, MaintenanceJob, Membership, Primaries,
+        RunContext, Settling, Target, TargetOptions, Transfer, bring_up,
     };
     pub use crate::registry::{ALL, Entry, find};
 }

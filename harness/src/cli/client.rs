@@ -14,6 +14,7 @@ use squall_targets::Target;
 use squall_targets::cluster::local::LocalCluster;
 use squall_targets::systems::file::file_of;
 use squall_targets::systems::running::{Spec, somebody_accepts};
+use squall_targets::target::{Endpoint, RunContext};
 use squall_workloads::client::{AtomClient, TimeoutClient, ValidatedClient};
 use squall_workloads::{Client, Completion, Node};
 
@@ -115,36 +116,36 @@ pub(super) async fn run(
     logs: &Path,
     json: bool,
 ) -> Result<Exit> {
-    let running = args.running.as_deref().map(resolved).transpose()?;
-    let cluster = match running {
-        Some(address) => {
-            let accepted = somebody_accepts(&[address]).await;
-            accepted.map_err(|error| NothingRan(format!("{error:#}")))?;
-            target.runs_at(&[(Node::new("n1", address.ip()), address)])?;
-            let host = args.running.as_ref().and_then(|running| Some(running.rsplit_once(':')?.0));
-            target.named(&[("n1".to_owned(), host.unwrap_or_default().to_owned())]);
-            None
+    // Use fresh keys, so that the client reads nothing left by an earlier invocation.
+    let name = format!("client-{}", squall_results::Timestamp::now());
+    let mut context = RunContext {
+        name: name.clone(),
+        op_set: op_set.to_owned(),
+        logs: Some(logs.to_owned()),
+        ..RunContext::default()
+    };
+    let (node, cluster) = match &args.running {
+        Some(running) => {
+            let address = resolved(running)?;
+            somebody_accepts(&[address]).await.map_err(|error| NothingRan(format!("{error:#}")))?;
+            let node = Node::new("n1", address.ip());
+            let host = running.rsplit_once(':').map_or("", |(host, _)| host);
+            context.endpoints.push(Endpoint { node: node.clone(), address, host: host.to_owned() });
+            target.configure(&context)?;
+            (node, None)
         }
         None => {
+            target.configure(&context)?;
             let cluster = match target.facts().layout {
                 Some(layout) => LocalCluster::start_as(&layout, logs, &[]).await?,
                 None => LocalCluster::start(target.nodes().unwrap_or(1), logs, &[]).await?,
             };
             start_target(target, &cluster, logs).await?;
-            Some(cluster)
-        }
-    };
-    let node = match (running, &cluster) {
-        (Some(address), _) => Node::new("n1", address.ip()),
-        (None, Some(cluster)) => {
             let serving = (0..cluster.nodes.len()).find(|at| target.serves_clients(*at));
-            cluster.nodes[serving.unwrap_or(0)].node.clone()
+            (cluster.nodes[serving.unwrap_or(0)].node.clone(), Some(cluster))
         }
-        (None, None) => unreachable!("there is a node or a cluster"),
     };
-    // Use fresh keys, so that the client reads nothing left by an earlier invocation.
-    let name = format!("client-{}", squall_results::Timestamp::now());
-    let client = ValidatedClient::of(target.client_of_run(op_set, &name, logs)?, op_set);
+    let client = ValidatedClient::of(target.client(op_set)?, op_set);
     let mut client = TimeoutClient::new(Box::new(client), OP_TIMEOUT).open(&node).await?;
     let mut trial = Trial {
         op_set,
@@ -165,7 +166,7 @@ pub(super) async fn run(
     let tried = tried.await;
     client.close().await;
     if has_written {
-        let client = target.client_of_run(op_set, &name, logs)?;
+        let client = target.client(op_set)?;
         let removed = key_cleanup::remove(client.as_ref(), std::iter::once(&node)).await;
         if !removed.as_ref().is_ok_and(|&removed| removed) {
             let why = removed

@@ -8,7 +8,6 @@ use squall_checkers::history::text::count;
 use squall_nemeses::journal;
 use squall_results::{Run, RunConfig, Store};
 use squall_targets::cluster::ssh::Access;
-use squall_targets::systems::file::file_of;
 use squall_targets::target::TargetOptions;
 
 use super::{BadArgument, runtime};
@@ -104,14 +103,14 @@ fn hide_secrets(squall: &Squall, run: &Run) -> Result<()> {
     let known = items.filter(|item| item.contains("=env:") && TargetOptions::parse([item]).is_ok());
     let options = TargetOptions::parse(known)?;
     let spec = TestSpec::of_run(&config);
-    let file = spec.as_ref().and_then(|spec| file_of(&spec.target));
+    let target_name = spec.as_ref().map(|spec| spec.target.clone()).unwrap_or_default();
     let target = spec.and_then(|mut spec| {
         // The env files still have their values if the shell lacks a variable.
         spec.options.retain(|option| !option.starts_with("variables="));
         squall.make_target(&spec.target, &TargetOptions::parse(&spec.options).ok()?).ok()
     });
     let target = target.as_ref().map(|(_, target)| target.as_ref());
-    let sources = Sources { options: &options, target, target_file: file.as_deref() };
+    let sources = Sources { options: &options, target, target_name: &target_name };
     hide_in_run(run, &sources.secrets(&config, run.dir())?);
     Ok(())
 }

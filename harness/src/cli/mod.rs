@@ -121,8 +121,7 @@ fn try_client(squall: &Squall, args: &client::ClientArgs, results: &Path, json: 
         return Ok(Ended::Code(code));
     }
     let logs = results.join("client");
-    let file = squall_targets::systems::file::file_of(&args.target);
-    let sources = Sources { options: &options, target: Some(target.as_ref()), target_file: file.as_deref() };
+    let sources = Sources { options: &options, target: Some(target.as_ref()), target_name: &args.target };
     secrets::register(sources.secrets(&squall_results::RunConfig::default(), &logs)?);
     let _watch = LogWatch::start(&logs);
     let tried = client::run(target.as_ref(), op_set, args, &logs, json);

@@ -14,6 +14,7 @@ use squall_results::{Run, Store};
 use squall_targets::Target;
 use squall_targets::systems::file::file_of;
 use squall_targets::systems::running::Containers;
+use squall_targets::target::{Endpoint, RunContext};
 use squall_workloads::{Client, Node};
 use tokio::time::timeout;
 
@@ -133,15 +134,21 @@ impl OwnKeys {
         for (address, container) in clients.iter_mut().zip(&self.containers) {
             address.set_ip(Containers::first_address(container)?);
         }
-        let numbered = clients.iter().enumerate();
-        let nodes: Vec<(Node, SocketAddr)> = numbered
-            .map(|(at, address)| (Node::new(format!("n{}", at + 1), address.ip()), *address))
-            .collect();
-        target.runs_at(&nodes)?;
-        let named = nodes.iter().zip(&self.hosts).map(|((node, _), host)| (node.name.clone(), host.clone()));
-        target.named(&named.collect::<Vec<_>>());
-        let client = target.client_of_run(&self.op_set, run, logs)?;
-        remove(client.as_ref(), nodes.iter().map(|(node, _)| node)).await
+        let mut endpoints = Vec::new();
+        for (at, address) in clients.into_iter().enumerate() {
+            let node = Node::new(format!("n{}", at + 1), address.ip());
+            endpoints.push(Endpoint { node, address, host: self.hosts.get(at).cloned().unwrap_or_default() });
+        }
+        let context = RunContext {
+            name: run.to_owned(),
+            op_set: self.op_set.clone(),
+            logs: Some(logs.to_owned()),
+            endpoints,
+            ..RunContext::default()
+        };
+        target.configure(&context)?;
+        let client = target.client(&self.op_set)?;
+        remove(client.as_ref(), context.endpoints.iter().map(|endpoint| &endpoint.node)).await
     }
 }
 

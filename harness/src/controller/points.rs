@@ -15,7 +15,7 @@ use squall_node::outside;
 use squall_results::{CallRecord, CrashPoint, PointHit, Run};
 use squall_targets::agent::logs::stamps::unix_ns;
 use squall_targets::agent::points::{Arm, Peer, Peers, Point, PointCount, PointsRequest, Recording, Status};
-use squall_targets::cluster::test_calls;
+use squall_targets::cluster::TestCalls;
 use squall_targets::{Cluster, NodeHandle, Target};
 use squall_workloads::Node;
 use tokio::sync::watch;
@@ -49,19 +49,24 @@ pub(crate) struct Points {
 
 /// Makes the agents accept armed points again. Returns whether they were `prepared` for any.
 pub(crate) async fn renew(cluster: &Cluster, prepared: &[String]) -> Result<bool> {
-    let are_prepared = Recording::among(prepared).is_some();
-    for node in cluster.nodes.iter().chain(test_calls::node()).filter(|_| are_prepared) {
+    if Recording::among(prepared).is_none() {
+        return Ok(false);
+    }
+    for node in cluster.nodes.iter().chain(cluster.test_calls().map(TestCalls::node)) {
         node.points::<()>(PointsRequest::Renew).await?;
     }
-    Ok(are_prepared)
+    Ok(true)
 }
 
 impl Points {
     pub(crate) fn new(triggers: Triggers, target: &Arc<dyn Target>, cluster: &Cluster) -> Points {
         let (exposed, spared) =
             cluster.nodes.split_at(cluster.without_last(target.spared_nodes()).nodes.len());
-        let test = test_calls::node().inspect(|_| test_calls::include(spared));
-        let callers = exposed.iter().chain(test).cloned().collect();
+        let mut callers = exposed.to_vec();
+        if let Some(test_calls) = cluster.test_calls() {
+            test_calls.include(spared);
+            callers.push(test_calls.node().clone());
+        }
         Points { triggers, counts_per_action: false, target: target.clone(), callers, start: Instant::now() }
     }
 

@@ -82,7 +82,7 @@ impl Watcher {
         let Some(primaries) = self.target.primaries().filter(|_| is_awaited || self.leaders.is_some()) else {
             return;
         };
-        let alone = Cluster { nodes: vec![node.clone()], switch: None };
+        let alone = self.cluster.with_nodes(vec![node.clone()]);
         let (mut has_led, mut patience) = (false, Patience::new(ROLE_TIMEOUT));
         loop {
             let began = Instant::now();

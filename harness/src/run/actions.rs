@@ -81,7 +81,5 @@ pub(super) fn workload(system: &mut System, seed: u64) -> Result<Option<Workload
         None => {}
     }
     spec.workload = Some(ACTIONS.to_owned());
-    // The target's own client is not used, so the start need not wait for it.
-    system.target.without_workload();
     Ok(Some(Workload { checkers: of_workload(ACTIONS).unwrap_or_default(), ..mix.workload() }))
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Error, Result, bail};
 use squall_nemeses::{Scene, Schedule};
 use squall_results::RunConfig;
+use squall_targets::target::RunContext;
 use squall_targets::user_test::commands::{COMMANDS, Session};
 use squall_targets::user_test::program::{self, ACTIONS};
 use squall_targets::{Cluster, Unavailable};
@@ -72,6 +73,18 @@ impl Connected {
     }
 }
 
+fn context_for_target(run: &Context) -> RunContext {
+    RunContext {
+        name: supervised::name_for_keys(&run.folder, &run.config),
+        op_set: run.op_set.clone(),
+        needs_clients: !run.is_scenario() && ![ACTIONS, COMMANDS].contains(&run.op_set.as_str()),
+        seed: run.config.seed,
+        op_timeout: run.system.spec.op_timeout,
+        logs: Some(run.logs()),
+        endpoints: Vec::new(),
+    }
+}
+
 /// Starts everything that the workload needs. After an error, nothing is left running.
 pub(super) async fn start<'a>(
     run: &'a Context,
@@ -84,14 +97,11 @@ pub(super) async fn start<'a>(
     allow_open_files(&config)?;
     crate::sys::return_large_blocks();
     supervised::record(&run.folder)?;
+    target.configure(&context_for_target(run))?;
     let is_warm = warm.is_some();
     let mut open = if let Some(warm) = warm { warm.open(run).await } else { OpenCluster::start(run).await }?;
-    target.seed(config.seed);
     if let Some(sdk) = run.system.test.sdk() {
         sdk.report_to(&run.ledger);
-    }
-    if run.op_set == COMMANDS {
-        target.without_workload();
     }
     let started = async {
         if run.options.hold {

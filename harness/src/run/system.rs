@@ -23,7 +23,7 @@ use crate::controller::key_cleanup::OwnKeys;
 use crate::controller::rules::RETRY_MAX;
 use crate::environment::{Environment, Feature};
 use crate::exit::{BadArgument, NothingRan};
-use crate::secrets::{self, Sources};
+use crate::secrets::{self, Secrets, Sources};
 use crate::spec::TestSpec;
 
 /// The system of a test, and its nodes.
@@ -84,21 +84,24 @@ impl System {
         table
     }
 
+    fn secret_sources(&self) -> Sources<'_> {
+        Sources { options: &self.options, target: Some(self.target.as_ref()), target_name: &self.spec.target }
+    }
+
     /// From now on, hides the system's secrets in all that this process stores or prints.
     pub(super) fn hide_secrets(&self, config: &RunConfig, folder: &Path) -> Result<()> {
-        let file = file_of(&self.spec.target);
-        let sources = Sources {
-            options: &self.options,
-            target: Some(self.target.as_ref()),
-            target_file: file.as_deref(),
-        };
-        sources.secrets(config, folder).map(secrets::register)
+        self.secret_sources().secrets(config, folder).map(secrets::register)
     }
 
     /// Prepares an error that ends this process before its run. The output of a failed build may quote its arguments.
     pub(crate) fn failed_early(&self, error: Error) -> Error {
-        let config = RunConfig { argv: self.stored_spec().command_line(), ..RunConfig::default() };
-        self.hide_secrets(&config, Path::new("")).err().unwrap_or(error)
+        match secrets_before_run(&self.secret_sources(), &self.stored_spec()) {
+            Ok(found) => {
+                secrets::register(found);
+                error
+            }
+            Err(other) => other,
+        }
     }
 
     /// Refuses the parts of the user's test that a run of this workload would need and the environment lacks.
@@ -148,7 +151,7 @@ impl System {
         let Some(program) = &self.test.program else { return Ok(None) };
         let running = self.environment.running().cloned();
         let locate = move |node: &Node| running.as_ref().map_or(node.ip, |running| running.client_ip(node));
-        program.start((&cluster.nodes, first), locate, seed, self.spec.op_timeout, logs, ledger).map(Some)
+        program.start((cluster, first), locate, seed, self.spec.op_timeout, logs, ledger).map(Some)
     }
 
     /// Starts the stand-ins for outside services. Returns the test program, if it had to start for them.
@@ -181,8 +184,8 @@ impl System {
 
     /// The longest that the evaluation of the user's rules may take after the recovery.
     pub(super) fn rules_max(&self) -> Duration {
-        let (timings, nodes) = (self.test.rule_timings().into_iter(), self.environment.names().len() as u32);
-        let waits = timings.map(|timing| {
+        let nodes = self.environment.names().len() as u32;
+        let waits = self.test.rule_timings().into_iter().map(|timing| {
             timing.within.unwrap_or(self.eventually_within()) + 4 * nodes * timing.timeout + RETRY_MAX
         });
         waits.max().unwrap_or_default()
@@ -206,16 +209,20 @@ impl System {
 
     /// The target file and the program of a Maelstrom node, of which a run keeps copies.
     pub(super) fn input_files(&self) -> [Option<PathBuf>; 2] {
-        let program = self.options.last("bin").filter(|_| self.spec.target == maelstrom::NAME);
+        let program = if self.spec.target == maelstrom::NAME { self.options.last("bin") } else { None };
         [file_of(&self.spec.target), program.map(Into::into)]
     }
 
     /// Where the keys of a run are, if the cluster outlives the run.
     pub(super) fn own_keys(&self, op_set: &str) -> Option<OwnKeys> {
-        let running = self.environment.running().filter(|_| ![ACTIONS, COMMANDS].contains(&op_set))?;
+        if [ACTIONS, COMMANDS].contains(&op_set) {
+            return None;
+        }
+        let running = self.environment.running()?;
         let mut options = self.stored_spec().options;
         options.extend(self.options.last(IN_PLACE).map(|value| format!("{IN_PLACE}={value}")));
-        let (addresses, hosts) = (self.of_serving(running.addresses()), self.of_serving(&running.hosts()));
+        let addresses = self.of_serving(running.addresses());
+        let hosts = self.of_serving(&running.hosts());
         let keys = OwnKeys::new(&self.spec.target, &options, op_set, (&addresses, hosts));
         Some(OwnKeys { containers: self.of_serving(running.stack()), ..keys })
     }
@@ -233,7 +240,8 @@ impl System {
 /// The target, its options or its nodes are invalid.
 pub(crate) fn system(squall: &Squall, spec: &TestSpec) -> Result<System> {
     // Report errors in the environment first.
-    let (environment, mut spec) = (Environment::of(spec)?, spec.clone());
+    let environment = Environment::of(spec)?;
+    let mut spec = spec.clone();
     if let Some(running) = environment.running() {
         spec.target = running.target_of(&spec.target, spec.test.is_some())?;
     }
@@ -247,7 +255,6 @@ pub(crate) fn system(squall: &Squall, spec: &TestSpec) -> Result<System> {
     let (name, target) = made.map_err(|error| BadArgument(without_secrets(&error, &spec, &options, None)))?;
     let declared = target.declared_test();
     let (environment, target) = environment.with_target(target, &mut spec.environment)?;
-    target.set_op_timeout(spec.op_timeout);
     let test = UserTest::new(declared, spec.test.as_deref())
         .map_err(|error| NothingRan(without_secrets(&error, &spec, &options, Some(target.as_ref()))))?;
     if !test.outside.is_empty() {
@@ -257,6 +264,12 @@ pub(crate) fn system(squall: &Squall, spec: &TestSpec) -> Result<System> {
     Ok(System { name, target, environment, options, test, spec })
 }
 
+/// The secrets of a test that has no run yet. `redacted` is the test without them, whose command line is public.
+fn secrets_before_run(sources: &Sources<'_>, redacted: &TestSpec) -> Result<Secrets> {
+    let config = RunConfig { argv: redacted.command_line(), ..RunConfig::default() };
+    sources.secrets(&config, Path::new(""))
+}
+
 /// The text of an error that comes before any run has registered its secrets.
 fn without_secrets(
     error: &Error,
@@ -264,9 +277,8 @@ fn without_secrets(
     options: &TargetOptions,
     target: Option<&dyn Target>,
 ) -> String {
-    let file = file_of(&spec.target);
-    let config = RunConfig { argv: spec.redacted(|_| false).command_line(), ..RunConfig::default() };
-    match (Sources { options, target, target_file: file.as_deref() }).secrets(&config, Path::new("")) {
+    let sources = Sources { options, target, target_name: &spec.target };
+    match secrets_before_run(&sources, &spec.redacted(|_| false)) {
         Ok(secrets) => secrets.hidden(format!("{error:#}")),
         Err(other) => format!("{other:#}"),
     }

@@ -11,7 +11,7 @@ use serde_json::json;
 use squall_results::{Evidence, Run, RunConfig, RunData, Store, Timestamp};
 use squall_targets::Cluster;
 use squall_targets::agent::LogStamps;
-use squall_targets::target::Published;
+use squall_targets::target::{Published, RunContext};
 use squall_targets::user_test::Ledger;
 
 use super::cluster::warm::{self, Past, Warm};
@@ -81,10 +81,13 @@ impl Up<'_> {
     async fn start(&self, cluster: &Cluster, log_watch: LogWatch, ledger: &Ledger) -> Result<Warm> {
         let (target, logs) = (self.system.target.as_ref(), warm::hold(&self.logs()).ok());
         let lasting = logs.as_ref().map_or_else(|| self.logs(), warm::path_of);
-        squall_targets::cluster::test_calls::exclude_programs();
+        if let Some(test_calls) = cluster.test_calls() {
+            test_calls.exclude_programs();
+        }
         let program = self.system.start_stand_ins(cluster, seed::fresh(), &lasting, ledger)?;
         let warm = Warm::new(cluster.clone(), program, logs, self.logs(), log_watch);
-        target.without_workload();
+        let op_timeout = self.system.spec.op_timeout;
+        target.configure(&RunContext { needs_clients: false, op_timeout, ..RunContext::default() })?;
         crashes::watch_logs(cluster, &target.crash_rules()).await;
         start_target(target, cluster, &self.logs()).await?;
         Ok(warm)
@@ -139,21 +142,26 @@ impl Up<'_> {
         control: &mut Control,
         ports: Vec<(Published, TcpListener)>,
     ) -> Result<()> {
-        let publish =
-            |(it, listener): (Published, _)| Ok((control.publish(listener, it.replicas(held.cluster))?, it));
-        let (ports, nodes) =
-            (ports.into_iter().map(publish).collect::<Result<Vec<_>>>()?, &held.cluster.nodes);
+        let mut published = Vec::new();
+        for (port, listener) in ports {
+            let address = control.publish(listener, port.replicas(held.cluster), held.cluster)?;
+            published.push((address, port));
+        }
+        let nodes = &held.cluster.nodes;
         if self.json {
             let nodes = Vec::from_iter(nodes.iter().map(|it| json!({ "name": it.name(), "ip": it.node.ip })));
-            let ports =
-                ports.iter().map(|(at, it)| json!({ "service": it.service, "port": it.port, "address": at }));
+            let ports = published
+                .iter()
+                .map(|(at, it)| json!({ "service": it.service, "port": it.port, "address": at }));
             let folder = std::path::absolute(self.folder.dir())?.display().to_string();
             // One line, because the reader cannot wait for the end of the output.
             println!("{}", json!({ "folder": folder, "nodes": nodes, "ports": Vec::from_iter(ports) }));
         } else {
             let width = nodes.iter().map(|handle| handle.name().len()).fold(8, usize::max);
             nodes.iter().for_each(|handle| println!("{:<width$} {}", handle.name(), handle.node.ip));
-            ports.iter().for_each(|(at, it)| println!("port     {at} leads to {}:{}", it.service, it.port));
+            published
+                .iter()
+                .for_each(|(at, it)| println!("port     {at} leads to {}:{}", it.service, it.port));
             println!("folder   {}", self.folder.dir().display());
         }
         held.introduce(&[]);

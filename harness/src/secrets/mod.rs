@@ -19,6 +19,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use squall_checkers::Process;
 use squall_results::RunConfig;
+use squall_targets::systems::file::file_of;
 use squall_targets::target::{Target, TargetOptions};
 
 pub(crate) use self::files::{LogWatch, hide_in_logs, hide_in_run};
@@ -32,7 +33,8 @@ static SECRETS: OnceLock<Secrets> = OnceLock::new();
 pub(crate) struct Sources<'a> {
     pub(crate) options: &'a TargetOptions,
     pub(crate) target: Option<&'a dyn Target>,
-    pub(crate) target_file: Option<&'a Path>,
+    /// The name or the path by which the user has chosen the target.
+    pub(crate) target_name: &'a str,
 }
 
 impl Sources<'_> {
@@ -67,7 +69,7 @@ impl Sources<'_> {
         texts.extend(config.nodes.iter().cloned());
         texts.extend(tested.short_images());
         texts.extend(tested.project);
-        texts.extend(self.target_file.and_then(|file| std::fs::read_to_string(file).ok()));
+        texts.extend(file_of(self.target_name).and_then(|file| std::fs::read_to_string(file).ok()));
         for path in [Some(folder.to_owned()), std::env::current_dir().ok(), std::env::home_dir()] {
             texts.extend(path.map(|path| path.display().to_string()));
         }

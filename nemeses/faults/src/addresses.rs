@@ -11,8 +11,8 @@ pub(super) fn has_port(listed: &[u16], ports: Option<[u16; 2]>) -> bool {
 }
 
 /// The number of nodes that these addresses stand for, given that a node may appear once for each IP version.
-pub(super) fn count_nodes<'a>(addresses: impl IntoIterator<Item = &'a IpAddr>) -> usize {
-    let (mut counts, wiring) = ([0, 0], Wiring::current());
+pub(super) fn count_nodes<'a>(wiring: &Wiring, addresses: impl IntoIterator<Item = &'a IpAddr>) -> usize {
+    let mut counts = [0, 0];
     addresses.into_iter().for_each(|address| counts[usize::from(address.is_ipv6())] += 1);
     // A node with several IPv4 addresses still has one IPv6 address.
     if wiring.has_networks() {

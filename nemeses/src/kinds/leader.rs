@@ -9,7 +9,6 @@ use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use squall_history::{Effects, Receipt};
-use squall_targets::Cluster;
 use tokio::time::{Instant, sleep};
 
 use crate::entry::{Entry, Named, Package, Setting, constant};
@@ -146,7 +145,7 @@ impl Nemesis for Leader {
             return Ok(Receipt::confirmed(format!("{} agreed to hand over", from.name())));
         }
         // Polling all nodes of a large cluster would slow the election down.
-        let only = Cluster { nodes: vec![to.clone()], switch: None };
+        let only = on.cluster.with_nodes(vec![to.clone()]);
         let is_named = capability.names_successor();
         let alone = if on.is_large() && is_named { Scene { cluster: &only, ..*on } } else { *on };
         let limit = on.scaled(if is_named { TAKES_OVER } else { IS_ELECTED });

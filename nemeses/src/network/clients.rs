@@ -112,5 +112,8 @@ pub(crate) fn as_node(cluster: &Cluster) -> Result<Cluster> {
         return Err(Unavailable::new(what, "use --env local, or leave out the setting `clients`").into());
     };
     (clients.node.name, clients.node.other_ips) = (NAME.to_owned(), vec![CONTROLLER_IP6.into()]);
-    Ok(Cluster { nodes: cluster.nodes.iter().cloned().chain([clients]).collect(), switch: None })
+    let mut with_clients = cluster.clone();
+    with_clients.nodes.push(clients);
+    with_clients.switch = None;
+    Ok(with_clients)
 }

@@ -9,6 +9,7 @@ pub mod cluster;
 pub mod containers;
 mod inherited;
 mod isolation;
+pub mod lines;
 #[doc(hidden)]
 pub mod outside;
 #[doc(hidden)]

@@ -1,12 +1,12 @@
 //! The names and addresses of the nodes of a local cluster, and which of them cannot reach each other.
 //!
-//! A cell holds one cluster at a time, so each of its processes keeps one [`Wiring`]: the controller makes it, and
-//! sends it to the agents and to the supervisor of a deterministic run.
+//! The controller makes the [`Wiring`] of a cluster, and sends it to the agents and to the supervisor of a
+//! deterministic run.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::ops::RangeInclusive;
-use std::sync::{Arc, LazyLock, Mutex};
+use std::sync::Mutex;
 
 use serde::{Deserialize, Serialize};
 use squall_history::node_names;
@@ -105,21 +105,13 @@ impl NodeLayout {
     }
 }
 
-/// The layouts of all nodes of a local cluster.
+/// The layouts of all nodes of a local cluster. It is empty for any other cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Wiring(pub(crate) Vec<NodeLayout>);
 
-static CURRENT: LazyLock<Mutex<Arc<Wiring>>> = LazyLock::new(Mutex::default);
-
 impl Wiring {
-    /// The wiring that this process knows. It is empty if the nodes have only the addresses of their numbers.
-    pub fn current() -> Arc<Wiring> {
-        CURRENT.locked().clone()
-    }
-
-    /// Makes this the wiring that this process knows.
-    pub fn install(self) {
-        *CURRENT.locked() = Arc::new(self);
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
     }
 
     /// Whether any node has further addresses, or cannot reach another.
@@ -129,6 +121,11 @@ impl Wiring {
 
     pub(crate) fn node(&self, number: u8) -> Option<&NodeLayout> {
         self.0.iter().find(|node| node.number == number)
+    }
+
+    /// The node that is called `n1`, `n2` and so on by its number.
+    pub(crate) fn node_numbered(&self, name: &str) -> Option<&NodeLayout> {
+        self.0.iter().find(|node| numbered(node.number) == name)
     }
 
     /// The name of the node with this number.

@@ -6,6 +6,17 @@ use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
 
 use squall_workloads::Node;
 
+/// The place at which clients reach a node of a cluster that is already running.
+#[derive(Clone, Debug)]
+pub struct Endpoint {
+    /// The node, with the address of its agent if it has one.
+    pub node: Node,
+    /// The address at which it serves clients.
+    pub address: SocketAddr,
+    /// The host as the user gave it, or empty. The node's TLS certificate must be valid for it.
+    pub host: String,
+}
+
 /// Client addresses by node name. A node without an entry is reached at its own IP address and the default port. Clones
 /// share the same table.
 #[derive(Clone, Debug, Default)]
@@ -23,16 +34,16 @@ impl Endpoints {
         self.0.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(crate) fn set(&self, nodes: &[(Node, SocketAddr)]) {
-        let all = nodes.iter().map(|(node, address)| (node.name.clone(), *address)).collect();
-        self.0.write().unwrap_or_else(PoisonError::into_inner).addresses = all;
-    }
-
-    /// Sets the nodes' host names, against which their certificates are verified.
-    pub(crate) fn name(&self, hosts: &[(String, String)]) {
-        let bare = hosts.iter().map(|(node, host)| (node.clone(), host.trim_matches(['[', ']']).to_owned()));
-        self.0.write().unwrap_or_else(PoisonError::into_inner).hosts =
-            bare.filter(|(_, host)| !host.is_empty()).collect();
+    pub(crate) fn set(&self, endpoints: &[Endpoint]) {
+        let mut places = Places::default();
+        for Endpoint { node, address, host } in endpoints {
+            places.addresses.insert(node.name.clone(), *address);
+            let host = host.trim_matches(['[', ']']);
+            if !host.is_empty() {
+                places.hosts.insert(node.name.clone(), host.to_owned());
+            }
+        }
+        *self.0.write().unwrap_or_else(PoisonError::into_inner) = places;
     }
 
     /// Whether addresses were given, which means that the cluster is already running.
@@ -60,9 +71,8 @@ impl Endpoints {
 
     /// A table with the host name of a node but not its address, for a connection to another of its ports.
     pub(crate) fn only_host_of(&self, node: &Node) -> Endpoints {
-        let named = Endpoints::default();
-        named.name(&[(node.name.clone(), self.host(node))]);
-        named
+        let hosts = BTreeMap::from([(node.name.clone(), self.host(node))]);
+        Endpoints(Arc::new(RwLock::new(Places { addresses: BTreeMap::new(), hosts })))
     }
 
     /// The `Host` header for a node that the user gave by name. It omits the default port of the scheme.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 /// The operation time-out of a client that belongs to no run, which is also the default of a run.
-const USUAL: Duration = Duration::from_secs(5);
+pub(crate) const USUAL: Duration = Duration::from_secs(5);
 
 /// A client gives up this long before the run does, so that it can record a read without a response as `fail`.
 const MARGIN: Duration = Duration::from_millis(50);

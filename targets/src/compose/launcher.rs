@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
@@ -16,7 +15,6 @@ use tokio::runtime::Handle;
 
 use super::{Composition, Containers, argv, registry, service, volumes};
 use crate::agent::Spawn;
-use crate::cluster::local::LocalCluster;
 use crate::cluster::{Cluster, NodeHandle, Unavailable};
 use crate::deployment::Deployment;
 use crate::spec::process::{Process, includes, signal_number};
@@ -120,9 +118,12 @@ impl Launcher<'_> {
     /// Tells the resolvers of a stack which replicas exist by now.
     pub(crate) async fn publish_names(&self) -> Result<()> {
         let Some(stack) = &self.containers.stack else { return Ok(()) };
-        // A failure was noted when the stack came up.
-        let _ = LocalCluster::resolve(self.names_for(stack, ""));
-        for node in self.deployment.cluster().members().nodes {
+        let cluster = self.deployment.cluster();
+        if let Some(local) = cluster.local() {
+            // A failure was noted when the stack came up.
+            let _ = local.resolve(self.names_for(stack, ""));
+        }
+        for node in cluster.members().nodes {
             if !self.serves_names(&node)? {
                 node.resolve(self.names_for(stack, node.name())).await?;
             }
@@ -176,7 +177,7 @@ impl Launcher<'_> {
     /// Whether clients will connect. Without a workload, a client that squall has only guessed does not count.
     pub(crate) fn has_clients(&self) -> bool {
         self.deployment.spec.operating_client().is_some()
-            && !(self.containers.is_guessed() && self.containers.is_idle.load(Ordering::Relaxed))
+            && (self.deployment.run().needs_clients || !self.containers.is_guessed())
     }
 
     /// Whether clients connect to the node at this position.

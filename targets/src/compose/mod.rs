@@ -13,7 +13,6 @@ mod volumes;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
 use anyhow::Result;
@@ -51,8 +50,6 @@ pub(crate) struct Containers {
     /// Once the stack is up, the numbers of the nodes that get clients.
     serving: Mutex<Option<BTreeSet<usize>>>,
     handles: Mutex<Vec<NodeHandle>>,
-    /// Whether no workload runs.
-    is_idle: AtomicBool,
     /// For each process, why disk faults may miss its data.
     unprotected: Mutex<BTreeMap<String, String>>,
     unmet: Mutex<Unmet>,
@@ -155,10 +152,6 @@ impl Containers {
             let mut values = keys.iter().filter_map(|key| service.get(*key));
             values.any(|value| value.to_string().to_lowercase().contains("antithesis"))
         })
-    }
-
-    pub(crate) fn set_idle(&self) {
-        self.is_idle.store(true, Ordering::Relaxed);
     }
 
     /// Whether the node with this number gets clients, if the start of a stack has decided that.

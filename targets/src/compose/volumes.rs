@@ -104,7 +104,7 @@ fn uses_of(users: &[User<'_>], user: usize) -> Vec<Use> {
 ///
 /// The volume of one user is in its node's data directory. So is a volume that jobs prepare for one user, which gets a
 /// copy when they have finished. Any other volume of several users stays in the cell.
-pub(super) fn create(users: &[User<'_>]) -> Result<Vec<Vec<Volume>>> {
+pub(super) fn create(users: &[User<'_>], cluster: &LocalCluster) -> Result<Vec<Vec<Volume>>> {
     let mut uses = Vec::from_iter((0..users.len()).flat_map(|user| uses_of(users, user)));
     uses.sort_by(|one, other| one.key.cmp(&other.key));
     let (mut volumes, mut rest) = (vec![Vec::new(); users.len()], &uses[..]);
@@ -114,7 +114,7 @@ pub(super) fn create(users: &[User<'_>]) -> Result<Vec<Vec<Volume>>> {
         rest = later;
         let target = outermost.mount.target.display();
         let context = || format!("making the volume {target} of {}", users[outermost.user].service.name);
-        let is_staged = stage(group, users, &place).with_context(context)?;
+        let is_staged = stage(group, users, &place, cluster).with_context(context)?;
         for Use { user, mount, key } in group {
             let inside = key.strip_prefix(&outermost.key)?;
             let source = place.components().chain(inside.components()).collect::<PathBuf>();
@@ -142,10 +142,10 @@ pub(super) fn create(users: &[User<'_>]) -> Result<Vec<Vec<Volume>>> {
 
 /// Creates the first content of overlapping mounts at `place`, unless a node can take it from its image. Returns
 /// whether it did.
-fn stage(group: &[Use], users: &[User<'_>], place: &Path) -> Result<bool> {
+fn stage(group: &[Use], users: &[User<'_>], place: &Path, cluster: &LocalCluster) -> Result<bool> {
     let is_filled = |it: &&Use| !matches!(it.mount.source, Source::Named { is_filled: false, .. });
     match (&group[0].mount.source, group) {
-        (Source::Bind(path), _) => LocalCluster::copy_in(path, place)?,
+        (Source::Bind(path), _) => cluster.copy_in(path, place)?,
         (Source::Text { text, mode }, _) => {
             fs::write(place, text)?;
             fs::set_permissions(place, Permissions::from_mode(*mode))?;

@@ -199,10 +199,7 @@ impl Client for Adapter {
 
     async fn close(&mut self) {
         if let Some(Served::Alone(program)) = self.program.take() {
-            let Program { mut child, .. } = *program;
-            // The program's input is already closed, which asks it to exit. Kill it in case it does not.
-            let _ = child.start_kill();
-            let _ = child.wait().await;
+            program.close().await;
         }
     }
 }

@@ -4,18 +4,18 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use anyhow::Result;
+use squall_history::parallel::Locked as _;
 use squall_node::containers::{Container, Storage, Volume};
 use squall_node::sdk::LIBRARY;
 
 use super::Deployment;
 use crate::cluster::NodeHandle;
-use crate::cluster::local::LocalCluster;
 use crate::spec::process::Process;
 
 impl Deployment {
     /// Whether the nodes are in the controller's cell.
-    pub(crate) fn is_local(&self) -> bool {
-        !LocalCluster::log_dir().as_os_str().is_empty()
+    fn is_local(&self) -> bool {
+        self.cluster.locked().local().is_some()
     }
 
     /// Lets a process without an image report its assertions. Returns its variables.

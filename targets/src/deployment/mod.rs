@@ -27,8 +27,8 @@ use crate::clients::drivers::Purpose;
 use crate::clients::endpoints::Endpoints;
 use crate::clients::login::Login;
 use crate::clients::timeouts::Timeouts;
-use crate::cluster::{NodeHandle, Unavailable};
-use crate::interface::{READY_MAX, TargetOptions};
+use crate::cluster::{Cluster, Unavailable};
+use crate::interface::{READY_MAX, RunContext, TargetOptions};
 use crate::spec::Spec;
 use crate::spec::process::{Process, includes};
 use crate::step::places::Places;
@@ -50,14 +50,12 @@ pub(crate) struct Deployment {
     pub(crate) endpoints: Endpoints,
     /// The nodes on which the target was last started.
     pub(crate) nodes: Mutex<Vec<Node>>,
-    /// The op set and the name of the current run, by which maintenance operations find the workload's data.
-    pub(crate) workload: Mutex<(String, String)>,
-    pub(crate) timeouts: Mutex<Timeouts>,
     /// The password of the clients.
     pub(crate) secrets: Vec<String>,
     pub(crate) sdk: Sdk,
+    run: Mutex<RunContext>,
     /// All nodes, once the target has been started.
-    handles: Mutex<Vec<NodeHandle>>,
+    cluster: Mutex<Cluster>,
     lives: Mutex<BTreeMap<String, Life>>,
     /// The names that the versions gave themselves.
     labels: Mutex<Vec<String>>,
@@ -71,6 +69,20 @@ impl Deployment {
         let log_events = spec.hunt.log_events.iter().map(|text| &*String::leak(text.clone())).collect();
         let chosen = spec.chosen(&TargetOptions::default())?;
         Ok(Deployment { spec, chosen, op_sets, log_events, folder, ..Deployment::default() })
+    }
+
+    pub(crate) fn configure(&self, run: &RunContext) {
+        self.endpoints.set(&run.endpoints);
+        // `start` never shows the nodes of a cluster that is already running to this target.
+        if !run.endpoints.is_empty() {
+            *self.nodes.locked() = run.endpoints.iter().map(|endpoint| endpoint.node.clone()).collect();
+        }
+        *self.run.locked() = run.clone();
+    }
+
+    /// The run in which the target takes part.
+    pub(crate) fn run(&self) -> RunContext {
+        self.run.locked().clone()
     }
 
     pub(crate) fn ready_within(&self) -> Duration {
@@ -210,7 +222,7 @@ impl Deployment {
             options: self.chosen.clone(),
             endpoints: self.endpoints.clone(),
             login: self.login.clone(),
-            timeouts: *self.timeouts.locked(),
+            timeouts: Timeouts::of_run(self.run.locked().op_timeout),
             declared: self.spec.client.as_ref().map(|client| client.declared()).unwrap_or_default().into(),
         }
     }

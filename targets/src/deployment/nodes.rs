@@ -29,20 +29,20 @@ pub(crate) struct Life {
 impl Deployment {
     /// Notes the nodes on which the target is started. Faults pass only a part of them.
     pub(crate) fn meet(&self, cluster: &Cluster) {
-        let mut handles = self.handles.locked();
-        if cluster.nodes.len() >= handles.len() {
-            handles.clone_from(&cluster.nodes);
+        let mut known = self.cluster.locked();
+        if cluster.nodes.len() >= known.nodes.len() {
+            *known = cluster.clone();
             *self.nodes.locked() = cluster.nodes.iter().map(|handle| handle.node.clone()).collect();
         }
     }
 
     /// All nodes, also those that are no members.
     pub(crate) fn cluster(&self) -> Cluster {
-        Cluster { nodes: self.handles.locked().clone(), switch: None }
+        self.cluster.locked().clone()
     }
 
     pub(crate) fn handle(&self, node: &Node) -> Option<NodeHandle> {
-        self.handles.locked().iter().find(|handle| handle.name() == node.name).cloned()
+        self.cluster.locked().nodes.iter().find(|handle| handle.name() == node.name).cloned()
     }
 
     pub(crate) fn life(&self, node: &Node) -> Life {

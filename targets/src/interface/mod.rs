@@ -5,16 +5,16 @@ mod facts;
 mod gate;
 mod hunt_hints;
 mod procedures;
+mod run_context;
 mod sample;
 
-use std::net::SocketAddr;
-use std::path::Path;
 use std::pin::Pin;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use squall_workloads::{Client, Node, Op};
 
+pub use crate::clients::endpoints::Endpoint;
 pub use crate::options::TargetOptions;
 pub(crate) use crate::options::VARIABLE;
 pub use bring_up::{BroughtUp, StartTimeout, bring_up};
@@ -27,6 +27,7 @@ pub(crate) use gate::Passage;
 pub use hunt_hints::HuntHints;
 #[doc(hidden)]
 pub use procedures::{Backups, Change, FailedStep, Moment, Roster, Versions, WayBack};
+pub use run_context::RunContext;
 
 use crate::cluster::{Cluster, CrashRules, NodeHandle};
 use crate::user_test::Declared;
@@ -73,12 +74,14 @@ pub trait Target: Send + Sync {
         None
     }
 
-    /// Receives the run's seed for the target's own random choices. Called before the target is started.
-    fn seed(&self, _seed: u64) {}
-
-    /// Receives the run's operation time-out, so that clients with time-outs of their own do not give up earlier.
-    /// Called before any client is made.
-    fn set_op_timeout(&self, _op_timeout: Duration) {}
+    /// Receives the run before the target is started and before any client is made. Called again for each further run
+    /// on the same nodes, and whenever the address of a running node may have changed.
+    ///
+    /// # Errors
+    /// The target's clients cannot be pointed at the run's [`endpoints`](RunContext::endpoints).
+    fn configure(&self, run: &RunContext) -> anyhow::Result<()> {
+        run.refuse_endpoints()
+    }
 
     /// Starts the target on a node, with fresh or existing data. Returns once the process is spawned.
     async fn start(&self, cluster: &Cluster, node: &NodeHandle) -> anyhow::Result<()>;
@@ -114,18 +117,6 @@ pub trait Target: Send + Sync {
     async fn occupied(&self, _node: &NodeHandle) -> Option<String> {
         None
     }
-
-    /// Sets the client addresses of the nodes of a cluster that is already running. Called before any other query.
-    ///
-    /// # Errors
-    /// If the target's clients cannot be pointed at these addresses.
-    fn runs_at(&self, _nodes: &[(Node, SocketAddr)]) -> anyhow::Result<()> {
-        anyhow::bail!("this target can only be tested where squall starts it: its `runs_at` is missing")
-    }
-
-    /// Tells the target that no workload will run. Called before the target is started.
-    #[doc(hidden)]
-    fn without_workload(&self) {}
 
     /// Whether clients connect to the node at this zero-based position. This must be true for at least one node. It is
     /// asked again after the target has started.
@@ -171,19 +162,8 @@ pub trait Target: Send + Sync {
         None
     }
 
-    /// Receives each node's name with its host name as the user gave it. TLS certificates are issued for the host
-    /// names.
-    fn named(&self, _hosts: &[(String, String)]) {}
-
     /// An unconnected client prototype for one of the [`op_sets`](Target::op_sets).
     fn client(&self, op_set: &str) -> anyhow::Result<Box<dyn Client>>;
-
-    /// Like `client`, for the run of this name. On a cluster that outlives runs, clients include the name in their
-    /// keys, so that a run does not read the data of an earlier one. A client may write its own log, as
-    /// `<logs>/<node>/client-<number>.log`.
-    fn client_of_run(&self, op_set: &str, _run: &str, _logs: &Path) -> anyhow::Result<Box<dyn Client>> {
-        self.client(op_set)
-    }
 
     /// Sets of options (`KEY=VALUE`) that change the target's behaviour but not its guarantees. A hunt picks one set
     /// per run.

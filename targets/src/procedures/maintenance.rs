@@ -37,7 +37,7 @@ mod tests {
     use anyhow::Result;
 
     use super::*;
-    use crate::interface::Target as _;
+    use crate::interface::{RunContext, Target as _};
     use crate::spec::procedures::Operation;
     use crate::systems::file::FileTarget;
 
@@ -78,7 +78,8 @@ mod tests {
                slow = { run = ['sleep', '3600'], within = '10ms' }"#,
         )
         .unwrap();
-        target.client_of_run("set", "r7", &PathBuf::new()).unwrap();
+        let context = RunContext { name: "r7".to_owned(), op_set: "set".to_owned(), ..RunContext::default() };
+        target.configure(&context).unwrap();
         let run = async |name, node: &str| target.run(name, &Node::new(node, [127, 0, 0, 1])).await.is_ok();
         assert!(run("named", "n1").await && !run("named", "n2").await);
         assert!(!run("noisy", "n1").await && !run("slow", "n1").await);

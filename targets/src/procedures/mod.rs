@@ -17,7 +17,6 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use anyhow::{Result, anyhow};
-use squall_history::parallel::Locked as _;
 use squall_workloads::Node;
 
 use self::changes::Stage;
@@ -71,9 +70,9 @@ impl Operator {
         places: Places,
         services: &[String],
     ) -> impl Future<Output = Result<String>> + Send + use<> {
-        let (op_set, run) = self.deployment().workload.locked().clone();
-        let job =
-            self.servers.job(step, node, &places.with("run.name", run).with("run.op-set", op_set), services);
+        let run = self.deployment().run();
+        let places = places.with("run.name", run.name).with("run.op-set", run.op_set);
+        let job = self.servers.job(step, node, &places, services);
         let limit = step.timeout.or(step.within).unwrap_or(DEFAULT_LIMIT);
         async move {
             let job = job?;

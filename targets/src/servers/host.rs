@@ -62,7 +62,10 @@ impl Host for Servers {
 
     fn containers_on(&self, cluster: &Cluster) -> Vec<TestContainer> {
         let mut containers = Vec::new();
-        for node in cluster.nodes.iter().filter(|_| self.deployment.is_local()) {
+        if cluster.local().is_none() {
+            return containers;
+        }
+        for node in &cluster.nodes {
             for process in self.deployment.processes(&node.node).filter(|process| process.image.is_some()) {
                 containers.push(TestContainer {
                     node: node.clone(),

@@ -35,8 +35,8 @@ impl Servers {
         let purpose = match &mut step.action {
             Action::Query(query) => self.aim(query, node)?,
             _ => {
-                let (op_set, run) = deployment.workload.locked().clone();
-                deployment.purpose(&op_set, &run)
+                let run = deployment.run();
+                deployment.purpose(&run.op_set, &run.name)
             }
         };
         let mut env = if step.runs().is_some() { self.addresses(node) } else { BTreeMap::new() };
@@ -50,8 +50,15 @@ impl Servers {
                 Place::Controller { folder: None, programs: deployment.program_folders() }
             }
         };
-        let connections = self.connections.clone();
-        Ok(Job { step, site: Site { node: deployment.as_reached(node), place, env, purpose, connections } })
+        let site = Site {
+            node: deployment.as_reached(node),
+            place,
+            env,
+            purpose,
+            connections: self.connections.clone(),
+            test_calls: deployment.cluster().test_calls().cloned(),
+        };
+        Ok(Job { step, site })
     }
 
     /// The node and the process beside which a step for `node` runs, unless it runs on the controller.

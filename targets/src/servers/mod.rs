@@ -119,7 +119,7 @@ impl Servers {
     }
 
     pub(crate) async fn unite(&self, cluster: &Cluster) -> Result<()> {
-        if self.deployment.is_local() {
+        if cluster.local().is_some() {
             self.publish_ports(cluster);
         }
         if let Some(stack) = &self.containers.stack {

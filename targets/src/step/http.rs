@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, anyhow, bail};
+use anyhow::{Context as _, Result, anyhow};
 use reqwest::header::{CONTENT_LENGTH, HOST, HeaderMap};
 use reqwest::{Method, StatusCode, Url};
 use squall_workloads::Node;
@@ -12,6 +12,7 @@ use crate::clients::drivers::Purpose;
 use crate::clients::drivers::declared::header;
 use crate::clients::host;
 use crate::clients::http::Http;
+use crate::clients::timeouts::Timeouts;
 
 /// The connections that steps keep open. Clones share them.
 #[derive(Clone)]
@@ -31,25 +32,27 @@ impl Connections {
         purpose: &Purpose,
         limit: Duration,
     ) -> Result<(StatusCode, String)> {
-        let (Request { method, body, .. }, Purpose { endpoints, login, .. }) = (request, purpose);
+        let Request { method, body, .. } = request;
+        let Purpose { endpoints, login, .. } = purpose;
         let url = Url::parse(&request.url)?;
-        let port = url.port_or_known_default().filter(|_| url.host_str() == Some(&host(node.ip)));
+        let is_at_node = url.host_str() == Some(&host(node.ip));
+        let port = if is_at_node { url.port_or_known_default() } else { None };
         let mut headers: HeaderMap =
             request.headers.iter().map(|(name, value)| header(name, value)).collect::<Result<_>>()?;
-        let mut over_tls = port.filter(|_| login.tls.is_some()).map(|port| {
-            let (headers, url) = (headers.clone(), &url);
-            async move {
-                let http = Http::new(port, limit)?.at(endpoints.only_host_of(node)).over(login.tls.clone());
-                let path = url
-                    .query()
-                    .map_or_else(|| url.path().to_owned(), |query| format!("{}?{query}", url.path()));
-                let answer = http.exchange(method.clone(), node, &path, headers, body.clone()).await;
-                let (status, text) = answer.map_err(|failure| anyhow!("{failure}"))?;
-                anyhow::Ok((status.try_into()?, String::from_utf8_lossy(&text).into_owned()))
-            }
-        });
-        if let Some(over_tls) = over_tls.take_if(|_| url.scheme() == "https") {
-            return over_tls.await;
+        if let Some(port) = port
+            && login.tls.is_some()
+        {
+            let http =
+                Http::new(port, Timeouts { answer: limit, connect: limit })?.at(endpoints.only_host_of(node));
+            let http = match url.scheme() {
+                "https" => http.over(login.tls.clone()),
+                _ => http.plain_then_over(login.tls.clone()),
+            };
+            let path =
+                url.query().map_or_else(|| url.path().to_owned(), |query| format!("{}?{query}", url.path()));
+            let answer = http.exchange(method.clone(), node, &path, headers, body.clone()).await;
+            let (status, text) = answer.map_err(|failure| anyhow!("{failure}"))?;
+            return Ok((status.try_into()?, String::from_utf8_lossy(&text).into_owned()));
         }
         if let Some(authority) = port.and_then(|port| endpoints.authority(node, port, false)) {
             headers.entry(HOST).or_insert(authority.parse()?);
@@ -58,21 +61,10 @@ impl Connections {
         if body.is_none() && [Method::POST, Method::PUT, Method::PATCH].contains(method) {
             headers.insert(CONTENT_LENGTH, 0.into());
         }
-        let plain = self.0.request(method.clone(), url.clone()).headers(headers);
-        let plain = plain.body(body.clone().unwrap_or_default()).timeout(limit).send().await;
-        let is_rejected = match &plain {
-            Ok(answer) => answer.status() == StatusCode::BAD_REQUEST,
-            Err(error) => !error.is_timeout(),
-        };
-        if let Some(over_tls) = over_tls.filter(|_| is_rejected) {
-            match (over_tls.await, &plain) {
-                (Ok(answer), _) => return Ok(answer),
-                (Err(failure), Err(error)) => bail!("{error}; {failure}"),
-                (Err(_), Ok(_)) => {}
-            }
-        }
-        let answer = plain?;
-        let (status, text) = (answer.status(), answer.text().await);
+        let plain = self.0.request(method.clone(), url).headers(headers);
+        let answer = plain.body(body.clone().unwrap_or_default()).timeout(limit).send().await?;
+        let status = answer.status();
+        let text = answer.text().await;
         Ok((status, if status.is_success() { text? } else { text.unwrap_or_default() }))
     }
 }

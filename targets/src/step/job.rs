@@ -20,6 +20,7 @@ use super::{Action, Answer, Message, Query, Step, Words};
 use crate::clients::drivers;
 use crate::clients::drivers::{Purpose, mongodb, resp};
 use crate::clients::timeouts::Timeouts;
+use crate::cluster::TestCalls;
 
 /// The most characters of a server's answer that an error quotes.
 const QUOTE_MAX: usize = 200;
@@ -40,6 +41,8 @@ pub(crate) struct Site {
     /// The login, the host names and the options of built-in clients.
     pub(crate) purpose: Purpose,
     pub(crate) connections: Connections,
+    /// Watches the calls of a logged command on the controller.
+    pub(crate) test_calls: Option<TestCalls>,
 }
 
 /// A step without placeholders, and its site. It borrows nothing, so that it can run beside other work.
@@ -133,7 +136,8 @@ impl Job {
                 None => stop.await,
             }
         };
-        let outcome = logged::run(self.command(words, env)?, log, stop).await?;
+        let outcome =
+            logged::run(self.command(words, env)?, self.site.test_calls.as_ref(), log, stop).await?;
         Ok(match (outcome, passed) {
             (Outcome::Stopped, Some(limit)) => Outcome::Unanswered(timed_out(limit)),
             (Outcome::Succeeded(text), _) => outcome_of(self.answer(text)),

@@ -20,7 +20,7 @@ use tokio::time::{sleep, timeout};
 use super::command::{Command, Group, Place};
 use super::tail::Tail;
 use crate::agent::{CommandEnd, CommandRequest};
-use crate::cluster::NodeHandle;
+use crate::cluster::{NodeHandle, TestCalls};
 
 /// The shortest and the longest pause between two looks at a running command.
 const POLL_MIN: Duration = Duration::from_millis(5);
@@ -124,11 +124,12 @@ enum Running<'a> {
 /// Runs a command until it ends, or kills it when `stop` completes.
 pub(super) async fn run(
     command: Command<'_>,
+    test_calls: Option<&TestCalls>,
     log: &mut Log,
     stop: impl Future<Output = ()>,
 ) -> Result<Outcome> {
     let (mut output, path) = Output::new(&log.name, &log.scratch, &log.path)?;
-    let started = start(&command, &path).await;
+    let started = start(&command, test_calls, &path).await;
     fs::remove_file(&path)?;
     let ended = match started {
         Ok(Some(running)) => running.wait(&mut output, stop).await.map(Some),
@@ -154,14 +155,20 @@ pub(super) async fn run(
     })
 }
 
-async fn start<'a>(command: &Command<'a>, output: &Path) -> Result<Option<Running<'a>>> {
+async fn start<'a>(
+    command: &Command<'a>,
+    test_calls: Option<&TestCalls>,
+    output: &Path,
+) -> Result<Option<Running<'a>>> {
     if let Place::Beside(node, process) = command.place {
         let request = CommandRequest::Start { spawn: command.beside(process), output: output.into() };
         return Ok(node.command::<Option<i32>>(request).await?.map(|pid| Running::OnNode(node, pid)));
     }
     let output = File::options().append(true).open(output)?;
     let mut process = command.on_controller();
-    crate::cluster::test_calls::watch(process.as_std_mut())?;
+    if let Some(test_calls) = test_calls {
+        test_calls.watch(process.as_std_mut())?;
+    }
     let child = process.process_group(0).stdout(output.try_clone()?).stderr(output).spawn();
     let child = child.with_context(|| format!("starting {}", command.program()))?;
     Ok(Some(Running::OnController(Group::of(&child)?, child)))

@@ -47,7 +47,7 @@ fn perform(world: &mut World, thread: Tid, request: Request) -> Result<Option<Va
         Request::Imitate(ids) => {
             return Ok(Some(serde_json::from_value::<Credentials>(ids)?.register().into()));
         }
-        Request::Wire(wiring) => wiring.install(),
+        Request::Wire(wiring) => world.network.wiring = wiring,
         Request::Listeners => {
             let host = world.process_of(thread).host;
             return Ok(Some(json!(world.network.listening(host))));

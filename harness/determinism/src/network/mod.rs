@@ -9,7 +9,6 @@ mod socket;
 mod transport;
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::os::fd::{AsRawFd as _, OwnedFd};
 use std::os::unix::net::{UnixListener, UnixStream};
@@ -43,30 +42,24 @@ pub(crate) const CONTROLLER: Host = Host(CONTROLLER_IP.octets()[3]);
 
 impl Host {
     /// The host that `address` refers to when this host connects to it.
-    fn find(self, address: IpAddr) -> Option<Host> {
+    fn find(self, wiring: &Wiring, address: IpAddr) -> Option<Host> {
         if address.is_loopback() || address.is_unspecified() {
             return Some(self);
         }
-        Wiring::current().owner(address).map(Host)
+        wiring.owner(address).map(Host)
     }
 
     /// The source address of a connection from this host to `destination`, unless there is no route.
-    fn source_for(self, destination: IpAddr) -> Option<IpAddr> {
+    fn source_for(self, wiring: &Wiring, destination: IpAddr) -> Option<IpAddr> {
         match (destination.is_ipv4(), destination.is_loopback() || destination.is_unspecified()) {
             (true, true) => Some(Ipv4Addr::LOCALHOST.into()),
             (false, true) => Some(Ipv6Addr::LOCALHOST.into()),
-            (_, false) => Wiring::current().source(self.0, destination),
+            (_, false) => wiring.source(self.0, destination),
         }
     }
-}
 
-impl fmt::Display for Host {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if *self == CONTROLLER {
-            f.write_str("controller")
-        } else {
-            f.write_str(&Wiring::current().name(self.0))
-        }
+    pub(crate) fn name(self, wiring: &Wiring) -> String {
+        if self == CONTROLLER { "controller".to_owned() } else { wiring.name(self.0) }
     }
 }
 
@@ -88,6 +81,8 @@ enum Event {
 }
 
 pub(crate) struct Network {
+    /// It is empty until the controller has made the cluster.
+    pub(crate) wiring: Wiring,
     pub(crate) sockets: Vec<Socket>,
     by_inode: BTreeMap<u64, SocketId>,
     listeners: Vec<SocketId>,
@@ -118,6 +113,7 @@ impl Network {
         let (sockets, by_inode, listeners, ports, events, serial, written) = Default::default();
         let buffer = vec![0; SEGMENT_MAX];
         Ok(Network {
+            wiring: Wiring::default(),
             sockets,
             by_inode,
             listeners,
@@ -188,7 +184,7 @@ impl Network {
         around: &mut SendContext<'_>,
     ) -> nix::Result<()> {
         let (host, bound) = (self.sockets[id].host, self.sockets[id].local);
-        let source = host.source_for(to.ip()).ok_or(Errno::ENETUNREACH)?;
+        let source = host.source_for(&self.wiring, to.ip()).ok_or(Errno::ENETUNREACH)?;
         if to.ip().is_unspecified() {
             to.set_ip(source);
         }

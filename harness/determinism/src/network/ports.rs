@@ -22,7 +22,7 @@ impl Network {
         if self.sockets[id].local.is_some() {
             return Err(Errno::EINVAL);
         }
-        if host.find(address.ip()) != Some(host) {
+        if host.find(&self.wiring, address.ip()) != Some(host) {
             return Err(Errno::EADDRNOTAVAIL);
         }
         if !is_chosen {

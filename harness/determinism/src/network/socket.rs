@@ -8,6 +8,7 @@ use nix::errno::Errno;
 use nix::libc;
 use nix::sys::epoll::EpollFlags;
 use squall_faults::simulated::Route;
+use squall_node::wiring::Wiring;
 
 use super::{Host, Segment, SocketId};
 
@@ -141,8 +142,8 @@ impl Socket {
     }
 
     /// Whether its peer is on the same host.
-    pub(super) fn is_local(&self) -> bool {
-        self.remote.is_some_and(|remote| self.host.find(remote.ip()) == Some(self.host))
+    pub(super) fn is_local(&self, wiring: &Wiring) -> bool {
+        self.remote.is_some_and(|remote| self.host.find(wiring, remote.ip()) == Some(self.host))
     }
 
     pub(super) fn route(&self) -> Option<Route> {

@@ -94,7 +94,7 @@ impl Network {
     /// Whether a socket's segments arrive at once. Within a node they do, as Linux delivers them during the call that
     /// sends them. The controller's threads wake without a delay, so its segments take time instead.
     fn is_immediate(&self, id: SocketId) -> bool {
-        self.sockets[id].host != CONTROLLER && self.sockets[id].is_local()
+        self.sockets[id].host != CONTROLLER && self.sockets[id].is_local(&self.wiring)
     }
 
     /// The next segment that the program has written, if the window has room for it.
@@ -213,14 +213,18 @@ impl Network {
     fn transmit(&mut self, id: SocketId, around: &mut SendContext<'_>) {
         let socket = &self.sockets[id];
         let Some(route) = socket.route() else { return };
-        let (key, is_local) = (socket.key, socket.is_local());
+        let (key, is_local) = (socket.key, socket.is_local(&self.wiring));
         loop {
             let sending = &mut self.sockets[id].sending;
             let Some(next) = sending.queue.front().filter(|_| !sending.is_waiting) else { return };
             let bytes = if let Segment::Data(data) = next { data.len() } else { 0 };
             // Without the acknowledgement of an earlier segment, only that segment is sent again.
             let is_stalled = sending.timeout_ns > 0 && !around.faults.acknowledges(route);
-            let fate = if is_stalled { Fate::Lost } else { around.faults.fate(around.now_ns, route, bytes) };
+            let fate = if is_stalled {
+                Fate::Lost
+            } else {
+                around.faults.fate(&self.wiring, around.now_ns, route, bytes)
+            };
             match fate {
                 Fate::Refused => return self.reset(id),
                 Fate::Lost => {}
@@ -284,7 +288,7 @@ impl Network {
     }
 
     fn answer_syn(&mut self, client: SocketId, route: Route, around: &mut SendContext<'_>) {
-        let Some(host) = self.sockets[client].host.find(route.to.ip()) else { return };
+        let Some(host) = self.sockets[client].host.find(&self.wiring, route.to.ip()) else { return };
         let serves = |id: &SocketId| self.sockets[*id].host == host && self.sockets[*id].covers(route.to);
         let mut listeners = Vec::from_iter(self.listeners.iter().copied().filter(serves));
         if self.is_immediate(client) {

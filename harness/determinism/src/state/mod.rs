@@ -17,6 +17,7 @@ use nix::sys::signal::{Signal, kill};
 use squall_faults::simulated::Faults;
 use squall_node::agent::calls::Watched;
 use squall_node::agent::points::Recording;
+use squall_node::wiring::Wiring;
 
 use crate::chance::{self, Bytes, mix};
 use crate::file_times::FileTimes;
@@ -576,7 +577,11 @@ impl World {
     /// The name of a thread in steps and messages, such as `n2 etcd thread 5`.
     pub(crate) fn name(&self, thread: Tid) -> Name<'_> {
         let thread = &self.threads[&thread];
-        Name(&self.processes[&thread.process], thread.number)
+        Name {
+            process: &self.processes[&thread.process],
+            thread: thread.number,
+            wiring: &self.network.wiring,
+        }
     }
 
     /// Records a step: a thread of the target has ended its turn, for the reason `how`.
@@ -584,15 +589,20 @@ impl World {
         let thread = &self.threads[&thread];
         let process = &self.processes[&thread.process];
         if process.role == Role::Target {
-            self.steps.add(self.now_ns, format_args!("{}: {how}", Name(process, thread.number)));
+            let name = Name { process, thread: thread.number, wiring: &self.network.wiring };
+            self.steps.add(self.now_ns, format_args!("{name}: {how}"));
         }
     }
 }
 
-pub(crate) struct Name<'a>(&'a Process, u64);
+pub(crate) struct Name<'a> {
+    process: &'a Process,
+    thread: u64,
+    wiring: &'a Wiring,
+}
 
 impl fmt::Display for Name<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {} thread {}", self.0.host, self.0.program, self.1)
+        write!(f, "{} {} thread {}", self.process.host.name(self.wiring), self.process.program, self.thread)
     }
 }

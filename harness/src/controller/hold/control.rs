@@ -6,6 +6,7 @@ use std::path::Path;
 use std::pin::pin;
 
 use anyhow::{Context as _, Result, bail, ensure};
+use squall_targets::Cluster;
 use squall_targets::cluster::local::forward::Forwards;
 use tokio::sync::watch;
 
@@ -39,9 +40,14 @@ impl Control {
     }
 
     /// Forwards the connections of a listener on the machine, and returns its address.
-    pub(crate) fn publish(&mut self, listener: TcpListener, replicas: Vec<SocketAddr>) -> Result<SocketAddr> {
+    pub(crate) fn publish(
+        &mut self,
+        listener: TcpListener,
+        replicas: Vec<SocketAddr>,
+        cluster: &Cluster,
+    ) -> Result<SocketAddr> {
         let address = listener.local_addr()?;
-        self.forwards.publish(listener, replicas.clone())?;
+        self.forwards.publish(listener, replicas.clone(), cluster)?;
         self.published.insert(replicas, address);
         Ok(address)
     }
@@ -103,7 +109,9 @@ impl Control {
                 let replicas = cluster.replicas(&node, port)?;
                 let address = match self.published.get(&replicas) {
                     Some(address) => *address,
-                    None => self.publish(listener.context("the request has no listener")?, replicas)?,
+                    None => {
+                        self.publish(listener.context("the request has no listener")?, replicas, cluster)?
+                    }
                 };
                 vec![address.to_string()]
             }

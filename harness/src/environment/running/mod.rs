@@ -158,8 +158,13 @@ impl Running {
 
     /// Wraps a target so that it uses this cluster instead of starting its own.
     pub(crate) fn wrap(&self, target: Box<dyn Target>) -> running::Running {
-        let target = running::Running::new(target, self.addresses.clone()).named(&self.hosts());
-        target.in_containers(self.containers.clone(), self.roles.clone())
+        running::Running::new(
+            target,
+            self.addresses.clone(),
+            self.hosts(),
+            self.containers.clone(),
+            self.roles.clone(),
+        )
     }
 
     /// The addresses at which the nodes serve clients.

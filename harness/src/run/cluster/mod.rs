@@ -16,7 +16,7 @@ use super::{Context, Record};
 use crate::controller::key_cleanup::{self, KeysFile};
 use crate::controller::readiness::RecoveryWait;
 use crate::controller::run_log::RunLog;
-use crate::environment::{Feature, supervised};
+use crate::environment::Feature;
 use crate::event::{Event, Sink as _};
 use crate::output::progress::Display;
 use crate::secrets::LogWatch;
@@ -105,13 +105,13 @@ impl<'a> OpenCluster<'a> {
 
     /// An unconnected client for the keys of this run.
     pub(super) fn client(&self) -> Result<Box<dyn Client>> {
-        let Context { system, op_set, folder, config, .. } = self.run;
+        let Context { system, op_set, .. } = self.run;
         if let Some(program) = self.program.as_ref().filter(|_| op_set == ACTIONS) {
             return Ok(Box::new(program.clone()));
         } else if self.run.is_scenario() {
             return Ok(Box::new(squall_workloads::client::NoopClient));
         }
-        system.target.client_of_run(op_set, &supervised::name_for_keys(folder, config), &self.run.logs())
+        system.target.client(op_set)
     }
 
     /// Heals the faults that were left in force for a hold.

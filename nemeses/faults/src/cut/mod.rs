@@ -21,6 +21,7 @@ use squall_history::parallel::Locked;
 use squall_history::text::{count, thousands};
 use squall_node::Unavailable;
 use squall_node::agent::{Network, NodeFault};
+use squall_node::wiring::Wiring;
 
 use self::flapper::Flapper;
 use self::iptables::Iptables;
@@ -104,24 +105,28 @@ pub struct Cut {
     asked: Vec<Pair>,
     /// Opens a filter that is tried before netfilter.
     preferred: Option<Box<Opener>>,
+    wiring: Wiring,
 }
 
-type Opener = dyn Fn(At) -> Option<Box<dyn Filter>> + Send + Sync;
+type Opener = dyn Fn(At, &Wiring) -> Option<Box<dyn Filter>> + Send + Sync;
 
 impl Cut {
     /// Tries this filter before netfilter for cuts [`At::Switch`].
-    pub(super) fn preferring(open: impl Fn() -> Option<Box<dyn Filter>> + Send + Sync + 'static) -> Cut {
-        let open = move |at| if at == At::Switch { open() } else { None };
-        Cut { preferred: Some(Box::new(open)), ..Cut::default() }
+    pub(super) fn preferring(
+        open: impl Fn(&Wiring) -> Option<Box<dyn Filter>> + Send + Sync + 'static,
+    ) -> Cut {
+        let opener: Box<Opener> =
+            Box::new(move |at, wiring| if at == At::Switch { open(wiring) } else { None });
+        Cut { preferred: Some(opener), ..Cut::default() }
     }
 
     /// Uses this filter for all cuts.
     pub(super) fn only(open: fn() -> Box<dyn Filter>) -> Cut {
-        Cut { preferred: Some(Box::new(move |_| Some(open()))), ..Cut::default() }
+        Cut { preferred: Some(Box::new(move |_, _| Some(open()))), ..Cut::default() }
     }
 
     fn preferred(&self, at: At) -> Option<Box<dyn Filter>> {
-        self.preferred.as_ref()?(at)
+        self.preferred.as_ref()?(at, &self.wiring)
     }
 
     fn filter(&mut self, at: At) -> Result<&Shared> {
@@ -152,13 +157,17 @@ fn open(at: At) -> Result<Box<dyn Filter>> {
     }
 }
 
-fn directions<'a>(pairs: impl IntoIterator<Item = &'a Pair>) -> usize {
-    super::addresses::count_nodes(pairs.into_iter().map(|(from, _)| from))
+fn directions<'a>(wiring: &Wiring, pairs: impl IntoIterator<Item = &'a Pair>) -> usize {
+    super::addresses::count_nodes(wiring, pairs.into_iter().map(|(from, _)| from))
 }
 
 impl NodeFault for Cut {
     fn kind(&self) -> &'static str {
         "cut"
+    }
+
+    fn wire(&mut self, wiring: &Wiring) {
+        self.wiring = wiring.clone();
     }
 
     fn inject(&mut self, args: &Value, _pids: &[i32]) -> Result<Receipt> {
@@ -189,11 +198,11 @@ impl NodeFault for Cut {
             (filter.program(), there)
         };
         let mut receipt = if there == asked && !asked.is_empty() {
-            Receipt::confirmed(format!("{} cut", count(directions(&asked) as u64, "direction")))
+            Receipt::confirmed(format!("{} cut", count(directions(&self.wiring, &asked) as u64, "direction")))
         } else {
             Receipt::unconfirmed(format!("{} of {} pairs of addresses cut", there.len(), asked.len()))
         }
-        .with("directions", directions(&there))
+        .with("directions", directions(&self.wiring, &there))
         .with("by", by);
         if how.reset {
             // Busy connections hit the rule; idle ones are reset here. If that fails, they stay open until they send.
@@ -223,12 +232,12 @@ impl NodeFault for Cut {
         };
         let asked = std::mem::take(&mut self.asked);
         let mut receipt = match healed {
-            Ok(counts) if counts.len() == asked.len() => dropped(&counts),
-            Ok(counts) => partly_lost(&asked, &counts),
+            Ok(counts) if counts.len() == asked.len() => dropped(&self.wiring, &counts),
+            Ok(counts) => partly_lost(&self.wiring, &asked, &counts),
             Err(error) => {
                 self.filter = None;
                 return Ok(Receipt::unconfirmed(format!("the rules were gone: {error:#}"))
-                    .with(LOST, directions(&asked)));
+                    .with(LOST, directions(&self.wiring, &asked)));
             }
         };
         if let Some(flapped) = flapped {
@@ -252,16 +261,16 @@ impl NodeFault for Cut {
 }
 
 /// The receipt for a cut of which only the pairs in `counts` were left at healing.
-fn partly_lost(asked: &[Pair], counts: &[(Pair, u64)]) -> Receipt {
+fn partly_lost(wiring: &Wiring, asked: &[Pair], counts: &[(Pair, u64)]) -> Receipt {
     let left: HashSet<&Pair> = counts.iter().map(|(pair, _)| pair).collect();
     let lost = asked.iter().filter(|pair| !left.contains(pair));
     let evidence = format!("only {} of {} pairs of addresses were still cut", counts.len(), asked.len());
-    Receipt { confirmed: false, evidence, ..dropped(counts).with(LOST, directions(lost)) }
+    Receipt { confirmed: false, evidence, ..dropped(wiring, counts).with(LOST, directions(wiring, lost)) }
 }
 
-fn dropped(counts: &[(Pair, u64)]) -> Receipt {
+fn dropped(wiring: &Wiring, counts: &[(Pair, u64)]) -> Receipt {
     let total: u64 = counts.iter().map(|(_, packets)| packets).sum();
-    let hit = directions(counts.iter().filter(|(_, packets)| *packets > 0).map(|(pair, _)| pair));
+    let hit = directions(wiring, counts.iter().filter(|(_, packets)| *packets > 0).map(|(pair, _)| pair));
     match (counts.len(), total) {
         (0, _) => Receipt::unconfirmed("nothing was cut"),
         (_, 0) => Receipt::unconfirmed("no packet was dropped"),
@@ -269,6 +278,6 @@ fn dropped(counts: &[(Pair, u64)]) -> Receipt {
         _ => Receipt::confirmed(format!("{} packets dropped", thousands(total))),
     }
     .with("dropped", total)
-    .with("directions", directions(counts.iter().map(|(pair, _)| pair)))
+    .with("directions", directions(wiring, counts.iter().map(|(pair, _)| pair)))
     .with("directions_hit", hit)
 }

@@ -299,7 +299,7 @@ fn a_cut_that_lost_rules_counts_each_direction_once_for_both_ip_versions() {
     let pair = |from: &str, to: &str| (from.parse().unwrap(), to.parse().unwrap());
     let asked = [pair("10.0.0.1", "10.0.0.2"), pair("fd00::1", "fd00::2")];
     for (left, evidence) in [(&[][..], "only 0 of 2 pairs"), (&[(asked[0], 5)], "only 1 of 2 pairs")] {
-        let receipt = partly_lost(&asked, left);
+        let receipt = partly_lost(&Wiring::default(), &asked, left);
         assert!(!receipt.confirmed && receipt.evidence.starts_with(evidence), "{receipt:?}");
         assert_eq!(receipt.measured[LOST], 1);
     }

@@ -37,6 +37,7 @@ use squall_history::Receipt;
 use squall_history::parallel::Locked;
 use squall_history::text::{count, thousands};
 use squall_node::agent::NodeFault;
+use squall_node::wiring::Wiring;
 use wire::{Layer, Wire};
 
 /// The probe argument that requires support for bit flips and for ports. Without it, any mechanism is accepted.
@@ -72,6 +73,7 @@ pub struct Packets {
     wire: Arc<Mutex<Wire>>,
     /// The counters of our flows at the first injection since the last healing.
     before: Option<BySender>,
+    wiring: Wiring,
 }
 
 impl Packets {
@@ -87,13 +89,22 @@ impl Packets {
 
     fn on(wire: Wire) -> [Packets; 2] {
         let wire = Arc::new(Mutex::new(wire));
-        ["packets", "regions"].map(|kind| Packets { kind, wire: wire.clone(), before: None })
+        ["packets", "regions"].map(|kind| Packets {
+            kind,
+            wire: wire.clone(),
+            before: None,
+            wiring: Wiring::default(),
+        })
     }
 }
 
 impl NodeFault for Packets {
     fn kind(&self) -> &'static str {
         self.kind
+    }
+
+    fn wire(&mut self, wiring: &Wiring) {
+        self.wiring = wiring.clone();
     }
 
     fn sweep(&mut self) -> Result<Vec<String>> {
@@ -123,7 +134,7 @@ impl NodeFault for Packets {
         let asked = sources.len();
         let there = there.keys().filter(|from| sources.contains(from)).count();
         let receipt = if there == asked {
-            let senders = super::addresses::count_nodes(&sources);
+            let senders = super::addresses::count_nodes(&self.wiring, &sources);
             Receipt::confirmed(format!("packets from {} held by {by}", count(senders as u64, "sender")))
         } else {
             Receipt::unconfirmed(format!("packets from {there} of {asked} addresses held by {by}"))

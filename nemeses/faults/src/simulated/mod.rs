@@ -188,11 +188,11 @@ impl Faults {
     }
 
     /// Decides whether and when a TCP segment with this many bytes of data arrives.
-    pub fn fate(&mut self, now_ns: u64, route: Route, bytes: usize) -> Fate {
+    pub fn fate(&mut self, wiring: &Wiring, now_ns: u64, route: Route, bytes: usize) -> Fate {
         if let Some(cut) = self.drop_segment(route) {
             return if cut.how.reset { Fate::Refused } else { Fate::Lost };
         }
-        let receiver = Wiring::current().owner(route.to.ip()).unwrap_or_default();
+        let receiver = wiring.owner(route.to.ip()).unwrap_or_default();
         let (from, ports) = (route.from.ip(), Some([route.from.port(), route.to.port()]));
         let flow = self.flows.get_mut(&receiver).and_then(|it| it.get_mut(&from));
         let selector = self.selectors.entry(receiver).or_default();

@@ -25,7 +25,9 @@ impl Switch {
     /// A cut that uses this switch where it can run, and netfilter elsewhere.
     pub(crate) fn cut(&self) -> Cut {
         let switch = self.clone();
-        Cut::preferring(move || Some(Box::new(SwitchFilter(switch.running().ok()?))))
+        Cut::preferring(move |wiring| {
+            Some(Box::new(SwitchFilter { switch: switch.running().ok()?, wiring: wiring.clone() }))
+        })
     }
 
     /// `packets` and `regions` for the node of this name.
@@ -37,7 +39,16 @@ impl Switch {
     }
 }
 
-struct SwitchFilter(Arc<Running>);
+struct SwitchFilter {
+    switch: Arc<Running>,
+    wiring: Wiring,
+}
+
+impl SwitchFilter {
+    fn has_port_for(&self, ip: IpAddr) -> bool {
+        self.wiring.owner(ip).is_some_and(|number| (1..=self.switch.ports.len()).contains(&number.into()))
+    }
+}
 
 impl Filter for SwitchFilter {
     fn program(&self) -> &'static str {
@@ -46,20 +57,18 @@ impl Filter for SwitchFilter {
 
     fn set(&mut self, pairs: &[Pair], how: &CutOptions) -> Result<()> {
         // Leave out pairs whose addresses are not on this switch, so that the receipt is not confirmed.
-        let (wiring, ports) = (Wiring::current(), 1..=self.0.ports.len());
-        let has = |ip: IpAddr| wiring.owner(ip).is_some_and(|number| ports.contains(&number.into()));
-        let pairs = pairs.iter().filter(|(from, to)| has(*from) && has(*to));
+        let pairs = pairs.iter().filter(|(from, to)| self.has_port_for(*from) && self.has_port_for(*to));
         let cuts =
             Cuts { dropped: pairs.map(|&pair| (pair, 0)).collect(), how: how.clone(), is_suspended: false };
-        self.0.with(|state| state.cuts = cuts)
+        self.switch.with(|state| state.cuts = cuts)
     }
 
     fn engage(&mut self, on: bool) -> Result<()> {
-        self.0.with(|state| state.cuts.is_suspended = !on)
+        self.switch.with(|state| state.cuts.is_suspended = !on)
     }
 
     fn read(&mut self) -> Result<Vec<(Pair, u64)>> {
-        self.0.with(|state| state.cuts.dropped.iter().map(|(&pair, &dropped)| (pair, dropped)).collect())
+        self.switch.with(|state| state.cuts.dropped.iter().map(|(&pair, &dropped)| (pair, dropped)).collect())
     }
 
     fn can_reset_between_nodes(&self) -> bool {
@@ -67,7 +76,7 @@ impl Filter for SwitchFilter {
     }
 
     fn reset_connections(&mut self, _pairs: &[Pair], _ports: &[u16]) -> Result<usize> {
-        self.0.with(|state| state.reset_connections())
+        self.switch.with(|state| state.reset_connections())
     }
 }
 
@@ -124,12 +133,18 @@ pub struct SwitchPackets {
     /// 0 for `packets`, 1 for `regions`.
     layer: usize,
     nodes: Arc<Mutex<BTreeMap<String, [Packets; 2]>>>,
+    wiring: Wiring,
 }
 
 impl SwitchPackets {
     pub(crate) fn both(switch: &Switch) -> [SwitchPackets; 2] {
         let nodes = Arc::default();
-        [0, 1].map(|layer| SwitchPackets { switch: switch.clone(), layer, nodes: Arc::clone(&nodes) })
+        [0, 1].map(|layer| SwitchPackets {
+            switch: switch.clone(),
+            layer,
+            nodes: Arc::clone(&nodes),
+            wiring: Wiring::default(),
+        })
     }
 
     /// The kind of the switch fault that corresponds to the node fault `kind`.
@@ -158,7 +173,11 @@ impl SwitchPackets {
         let (mut measured, mut confirmed) = (Map::new(), 0_usize);
         for name in names {
             if !nodes.contains_key(name) {
-                nodes.insert(name.clone(), self.switch.packets_of(name)?);
+                let mut layers = self.switch.packets_of(name)?;
+                for layer in &mut layers {
+                    layer.wire(&self.wiring);
+                }
+                nodes.insert(name.clone(), layers);
             }
             let receipt = act(name, &mut nodes.get_mut(name).expect("inserted above")[self.layer])?;
             confirmed += usize::from(receipt.confirmed);
@@ -172,6 +191,10 @@ impl SwitchPackets {
 impl NodeFault for SwitchPackets {
     fn kind(&self) -> &'static str {
         ["switch-packets", "switch-regions"][self.layer]
+    }
+
+    fn wire(&mut self, wiring: &Wiring) {
+        self.wiring = wiring.clone();
     }
 
     fn probe(&mut self, args: &Value) -> Result<()> {

@@ -113,7 +113,7 @@ impl<N> ByProcedure<N> {
 fn candidates(roster: &dyn Roster, on: &Scene<'_>) -> Cluster {
     let all = on.cluster.nodes.iter().enumerate();
     let nodes = all.filter(|(at, _)| roster.is_candidate(*at)).map(|(_, node)| node.clone()).collect();
-    Cluster { nodes, switch: None }
+    on.cluster.with_nodes(nodes)
 }
 
 #[async_trait]

@@ -8,6 +8,7 @@ use serde_json::Value;
 use squall_history::Receipt;
 
 use super::calls::Answers;
+use crate::wiring::Wiring;
 
 /// The node side of a fault. It runs in the agent of one node, or of the switch between the nodes.
 ///
@@ -23,6 +24,9 @@ use super::calls::Answers;
 pub trait NodeFault: Send {
     /// The name of the fault in requests: `signal`, `cut` …
     fn kind(&self) -> &'static str;
+
+    /// Receives the addresses of the cluster's nodes. Called once, before `settle`.
+    fn wire(&mut self, _wiring: &Wiring) {}
 
     /// Called once, inside the node, before any process of the target starts. `data` is the node's data directory. If
     /// the run needs this fault ([`Setup::prepare`](super::Setup)), sets up everything that must exist before the

@@ -28,7 +28,6 @@ use super::restarts::Restarts;
 use super::{CommandRequest, NodeFault, Reply, Request, Service, Setup};
 use crate::containers::{ManagedContainer, Prepared, Root, remove};
 use crate::isolation::rights::{MachineDevices, Rights};
-use crate::isolation::routes;
 use crate::sdk;
 
 pub(super) struct Node {
@@ -100,7 +99,8 @@ impl Node {
         let own_log = log(&logs, "agent")?;
         dup2_stdout(&own_log)?;
         dup2_stderr(&own_log)?;
-        let devices = setup.enter.as_ref().map(|local| local.enter(&setup.data)).transpose()?;
+        let devices =
+            setup.enter.as_ref().map(|local| local.enter(&setup.data, &setup.wiring)).transpose()?;
         fs::create_dir_all(&setup.data).with_context(|| format!("making {}", setup.data.display()))?;
         match &service {
             // Processes that the agent starts for an adopted system outlive the agent, so it is not their subreaper.
@@ -113,11 +113,13 @@ impl Node {
         settle(&setup, &mut faults)?;
         let answers = Vec::from_iter(faults.iter().filter_map(|fault| fault.calls()));
         let recording = setup.prepare.iter().find_map(|kind| Recording::named(kind));
-        let points = recording.map(|recording| Points::new(&setup.data, recording)).transpose()?;
-        points
-            .iter()
-            .filter(|_| setup.enter.is_some())
-            .try_for_each(|points| points.serve_keys(&setup.node))?;
+        let points =
+            recording.map(|recording| Points::new(&setup.data, recording, &setup.wiring)).transpose()?;
+        if let Some(points) = &points
+            && setup.enter.is_some()
+        {
+            points.serve_keys(&setup.node)?;
+        }
         if points.is_some() && !crate::supervision::is_active() {
             Calls::probe().context("crash points cannot be recorded")?;
         }
@@ -167,12 +169,6 @@ impl Node {
             }
             Request::Prepare(wanted) => {
                 prepare(self.manners.of(&wanted.name), &wanted, &self.data, &self.logs)?;
-                Ok(Reply::Done)
-            }
-            Request::Wire { wiring, number } => {
-                let routed = number.map(|number| routes::of_node(&wiring, number));
-                routed.transpose().context("setting up the networks")?;
-                wiring.install();
                 Ok(Reply::Done)
             }
             Request::Grant { name, rights } => {
@@ -395,7 +391,7 @@ pub(super) fn io_errors(faults: &mut [Box<dyn NodeFault>]) -> u64 {
     faults.iter_mut().map(|fault| fault.io_errors()).sum()
 }
 
-/// Calls `settle` on each fault, after checking that all the requested faults exist.
+/// Calls `wire` and `settle` on each fault, after checking that all the requested faults exist.
 fn settle(setup: &Setup, faults: &mut [Box<dyn NodeFault>]) -> Result<()> {
     let known: Vec<&str> = faults.iter().map(|fault| fault.kind()).collect();
     if let Some(unknown) =
@@ -405,6 +401,7 @@ fn settle(setup: &Setup, faults: &mut [Box<dyn NodeFault>]) -> Result<()> {
     }
     for fault in faults {
         let needed = setup.prepare.iter().any(|kind| kind == fault.kind());
+        fault.wire(&setup.wiring);
         fault.settle(&setup.data, needed).with_context(|| format!("preparing the fault {}", fault.kind()))?;
     }
     Ok(())

@@ -47,6 +47,9 @@ pub struct Setup {
     /// The namespaces that the agent creates and becomes the init of. If `None`, the agent stays in its current ones.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub enter: Option<LocalNode>,
+    /// The addresses and networks of all nodes, if they are local.
+    #[serde(default, skip_serializing_if = "Wiring::is_empty")]
+    pub wiring: Wiring,
     /// On a shared machine, the settings of the guard process that cleans up after the agent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub guard: Option<Guard>,
@@ -175,14 +178,6 @@ pub enum Request {
     Manage {
         /// The container's name.
         container: String,
-    },
-    /// Apply the addresses and routes of a local cluster to this node, which has this number. The switch has none.
-    /// Reply: `Done`.
-    Wire {
-        /// The layouts of all nodes.
-        wiring: Wiring,
-        /// The number of this node.
-        number: Option<u8>,
     },
     /// Create the files and data that a process needs before it starts. Reply: `Done`.
     Prepare(Prepare),

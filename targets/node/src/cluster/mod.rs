@@ -9,8 +9,7 @@ pub mod local;
 mod pipe;
 pub mod ssh;
 mod standing;
-#[doc(hidden)]
-pub mod test_calls;
+mod test_calls;
 mod unwatched;
 mod wanted;
 
@@ -28,9 +27,11 @@ use tokio::task::JoinSet;
 
 pub use crate::unavailable::Unavailable;
 pub use crashes::CrashRules;
+use local::LocalCluster;
 pub use pipe::PipeLink;
 #[doc(hidden)]
 pub use standing::{ForcedStop, Standing};
+pub use test_calls::TestCalls;
 use wanted::Wanted;
 
 use crate::agent::points::PointsRequest;
@@ -38,7 +39,6 @@ pub use crate::agent::protocol::DATA_DIR;
 use crate::agent::{CommandRequest, Prepare, Reply, Request, Spawn};
 use crate::containers::{Container, Prepared};
 use crate::resolver::Names;
-use crate::wiring::{NodeLayout, Wiring, numbered};
 
 /// The connection to an agent.
 #[async_trait]
@@ -66,15 +66,36 @@ pub struct NodeHandle {
 }
 
 /// The nodes of a run and the switch between them.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub struct Cluster {
     /// The nodes, in order.
     pub nodes: Vec<NodeHandle>,
     /// The switch that all traffic between nodes crosses, if the environment has one: an agent that can cut links.
     pub switch: Option<NodeHandle>,
+    local: Option<Arc<LocalCluster>>,
 }
 
 impl Cluster {
+    /// A cluster whose nodes are not local.
+    pub fn new(nodes: Vec<NodeHandle>, switch: Option<NodeHandle>) -> Cluster {
+        Cluster { nodes, switch, local: None }
+    }
+
+    /// This cluster with other nodes, usually some of its own.
+    pub fn with_nodes(&self, nodes: Vec<NodeHandle>) -> Cluster {
+        Cluster { nodes, switch: self.switch.clone(), local: self.local.clone() }
+    }
+
+    /// The parts that only a cluster in the controller's cell has.
+    pub fn local(&self) -> Option<&LocalCluster> {
+        self.local.as_deref()
+    }
+
+    /// The watcher of the calls that the test makes, if the run watches calls.
+    pub fn test_calls(&self) -> Option<&TestCalls> {
+        self.local()?.test_calls.as_ref()
+    }
+
     /// A port on each node that a name stands for.
     #[doc(hidden)]
     pub fn replicas(&self, name: &str, port: u16) -> Result<Vec<std::net::SocketAddr>> {
@@ -84,26 +105,31 @@ impl Cluster {
 
     /// The node of that name. A local node that is named after its service also answers to its number, such as `n1`.
     pub fn node(&self, name: &str) -> Option<&NodeHandle> {
-        let named = |name: &str| self.nodes.iter().find(|handle| handle.node.name == name);
-        let (wiring, is_meant) = (Wiring::current(), |node: &&NodeLayout| numbered(node.number) == name);
-        named(name)
-            .or_else(|| named(&wiring.0.iter().find(is_meant)?.name))
-            .or_else(|| test_calls::node().filter(|it| it.name() == name))
+        if let Some(node) = self.node_named(name) {
+            return Some(node);
+        }
+        if let Some(layout) = self.local()?.wiring.node_numbered(name) {
+            return self.node_named(&layout.name);
+        }
+        self.test_calls().map(TestCalls::node).filter(|node| node.name() == name)
+    }
+
+    fn node_named(&self, name: &str) -> Option<&NodeHandle> {
+        self.nodes.iter().find(|node| node.name() == name)
     }
 
     /// The cluster as faults see it: without the last `spared` nodes.
     #[doc(hidden)]
     pub fn without_last(&self, spared: usize) -> Cluster {
-        let nodes = self.nodes[..self.nodes.len().saturating_sub(spared)].to_vec();
-        Cluster { nodes, switch: self.switch.clone() }
+        self.with_nodes(self.nodes[..self.nodes.len().saturating_sub(spared)].to_vec())
     }
 
     /// Ends all agents, and so everything on the nodes.
     pub async fn close(&self) {
         let mut closing = JoinSet::new();
         for handle in self.nodes.iter().chain(&self.switch) {
-            let agent = handle.agent.clone();
-            closing.spawn(async move { agent.close().await });
+            let handle = handle.clone();
+            closing.spawn(async move { handle.close().await });
         }
         closing.join_all().await;
     }
@@ -123,6 +149,11 @@ impl NodeHandle {
     /// A handle for the same node whose agent connection is wrapped by `line`.
     pub fn behind(&self, line: impl FnOnce(Arc<dyn AgentLink>) -> Arc<dyn AgentLink>) -> NodeHandle {
         NodeHandle { agent: line(self.agent.clone()), ..self.clone() }
+    }
+
+    /// Ends the node's agent, and so everything on the node.
+    pub async fn close(&self) {
+        self.agent.close().await;
     }
 
     /// The node's name.

@@ -10,15 +10,16 @@ use anyhow::{Context, Result, anyhow, bail};
 use async_trait::async_trait;
 use squall_history::parallel::Locked;
 use squall_history::text::shortened;
-use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncWriteExt, BufReader};
-use tokio::process::{Child, ChildStdin, Command};
-use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
+use tokio::io::{AsyncBufRead, AsyncBufReadExt, BufReader};
+use tokio::process::{Child, Command};
+use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::AgentLink;
 use crate::agent::points::PointsRequest;
 use crate::agent::{Numbered, Reply, Request};
+use crate::lines::write_lines;
 
 /// The most characters of a request or a reply in the debug log.
 const LOGGED_MAX: usize = 500;
@@ -41,8 +42,8 @@ pub struct PipeLink {
     node: String,
     next_id: AtomicU64,
     child: tokio::sync::Mutex<Child>,
-    /// The channel to the writer task, so that a cancelled caller never leaves half a line. `None` once closed.
-    lines: Mutex<Option<UnboundedSender<Vec<u8>>>>,
+    /// The agent's input. `None` once closed.
+    lines: Mutex<Option<UnboundedSender<String>>>,
     /// The requests that have no reply yet; `None` once the agent is gone.
     waiting: Arc<Mutex<Option<Waiting>>>,
     /// A callback that explains why the agent is gone, for error messages.
@@ -86,13 +87,11 @@ impl PipeLink {
         let input = child.stdin.take().expect("stdin should be piped");
         let waiting = Arc::new(Mutex::new(Some(Waiting::new())));
         tokio::spawn(receive(output, waiting.clone()));
-        let (lines, to_write) = unbounded_channel();
-        tokio::spawn(write(input, to_write));
         PipeLink {
             node,
             next_id: AtomicU64::new(1),
             child: child.into(),
-            lines: Some(lines).into(),
+            lines: Some(write_lines(input)).into(),
             waiting,
             exit_reason: Box::new(exit_reason),
         }
@@ -123,17 +122,9 @@ impl PipeLink {
     }
 }
 
-async fn write(mut input: ChildStdin, mut lines: UnboundedReceiver<Vec<u8>>) {
-    while let Some(line) = lines.recv().await {
-        if input.write_all(&line).await.is_err() {
-            // The agent is gone. Waiting callers notice this when its output ends.
-            break;
-        }
-    }
-}
-
 /// Delivers each reply to its waiting caller, until the agent's output ends.
 async fn receive(output: impl AsyncBufRead + Unpin, waiting: Arc<Mutex<Option<Waiting>>>) {
+    // Unlike a user's program, an agent may print lines of any length: it limits its replies itself.
     let mut lines = output.lines();
     while let Ok(Some(line)) = lines.next_line().await {
         // A line that is not a reply did not come from the agent, so the connection can no longer be trusted.
@@ -152,8 +143,7 @@ impl AgentLink for PipeLink {
     async fn call(&self, request: Request) -> Result<Reply> {
         self.ensure_responsive().await?;
         let id = self.next_id.fetch_add(1, Ordering::Relaxed);
-        let mut line = serde_json::to_vec(&Numbered { id, message: &request })?;
-        line.push(b'\n');
+        let line = serde_json::to_string(&Numbered { id, message: &request })? + "\n";
         let (caller, receiver) = oneshot::channel();
         let is_patient = matches!(request, Request::Points(PointsRequest::Await));
         let request = format!("{request:?}");

@@ -97,8 +97,7 @@ impl NodeHandle {
 impl Cluster {
     /// The cluster of the nodes that satisfy `keeps`.
     pub fn only(&self, keeps: impl Fn(&NodeHandle) -> bool) -> Cluster {
-        let nodes = self.nodes.iter().filter(|node| keeps(node)).cloned().collect();
-        Cluster { nodes, switch: self.switch.clone() }
+        self.with_nodes(self.nodes.iter().filter(|node| keeps(node)).cloned().collect())
     }
 
     /// The cluster without the nodes that have left it or have not joined it yet.

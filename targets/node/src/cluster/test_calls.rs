@@ -9,7 +9,7 @@ use std::path::Path;
 use std::process::Command;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, LazyLock, Mutex};
+use std::sync::{Arc, Mutex};
 
 use anyhow::{Result, bail};
 use async_trait::async_trait;
@@ -24,84 +24,101 @@ use super::{AgentLink, NodeHandle};
 use crate::agent::calls::Calls;
 use crate::agent::points::{NOTHING_TO_MEND, Pattern, Points, PointsRequest, Recording};
 use crate::agent::{Reply, Request};
-use crate::wiring::CONTROLLER_IP;
+use crate::wiring::{CONTROLLER_IP, Wiring};
 
-/// `None` unless the cluster in this cell watches calls.
-static WATCHED: Mutex<Option<(Arc<Points>, Calls)>> = Mutex::new(None);
-
-static SPARED: Mutex<Vec<NodeHandle>> = Mutex::new(Vec::new());
-
-/// Counts the calls of these nodes among those of the test, in place of any earlier nodes.
-pub fn include(spared: &[NodeHandle]) {
-    *SPARED.locked() = spared.to_vec();
+/// The calls of the test in one cluster. Cheap to clone.
+#[derive(Clone)]
+pub struct TestCalls {
+    watcher: Arc<Watcher>,
+    node: NodeHandle,
 }
 
-static WATCHES_PROGRAMS: AtomicBool = AtomicBool::new(true);
-
-/// Leaves out the programs on the controller, so that a rule cannot take a fault that is meant for the user's client.
-pub fn exclude_programs() {
-    WATCHES_PROGRAMS.store(false, Relaxed);
+/// The controller's stand-in for an agent.
+struct Watcher {
+    points: Arc<Points>,
+    calls: Calls,
+    spared: Mutex<Vec<NodeHandle>>,
+    watches_programs: AtomicBool,
 }
 
-/// Sets whether the calls are watched from now on.
-pub(super) fn set_up(are_watched: bool) -> Result<()> {
-    let start = || {
-        let points = Points::new(Path::new("/"), Recording::Calls)?;
+impl TestCalls {
+    pub(super) fn start(wiring: &Wiring) -> Result<TestCalls> {
+        let points = Points::new(Path::new("/"), Recording::Calls, wiring)?;
         let calls = Calls::observed([], Some(points.clone()), true)?;
-        calls.serve_forwarded().map(|()| (points, calls))
-    };
-    *WATCHED.locked() = are_watched.then(start).transpose()?;
-    Ok(())
+        calls.serve_forwarded()?;
+        let watcher = Arc::new(Watcher {
+            points,
+            calls,
+            spared: Mutex::default(),
+            watches_programs: AtomicBool::new(true),
+        });
+        let node = NodeHandle::new(Node::new(TEST_NODE, CONTROLLER_IP), watcher.clone());
+        Ok(TestCalls { watcher, node })
+    }
+
+    /// The handle for requests about crash points.
+    pub fn node(&self) -> &NodeHandle {
+        &self.node
+    }
+
+    /// Counts the calls of these nodes among those of the test, in place of any earlier nodes.
+    pub fn include(&self, spared: &[NodeHandle]) {
+        *self.watcher.spared.locked() = spared.to_vec();
+    }
+
+    /// Leaves out the programs on the controller, so that a rule cannot take a fault that is meant for the user's
+    /// client.
+    pub fn exclude_programs(&self) {
+        self.watcher.watches_programs.store(false, Relaxed);
+    }
+
+    /// Watches the calls of the process that `command` starts, unless programs are excluded.
+    ///
+    /// # Errors
+    /// A thread cannot be started.
+    pub fn watch(&self, command: &mut Command) -> Result<()> {
+        if self.watcher.watches_programs.load(Relaxed) {
+            self.watcher.calls.watch(command)?;
+        }
+        Ok(())
+    }
+
+    /// Watches the calls of a client outside of the cell, for which this process has connected to the `server`.
+    pub(super) fn relay(&self, client: TcpStream, server: TcpStream) -> io::Result<()> {
+        self.watcher.points.relay(client, server)
+    }
 }
 
-/// Watches the calls of the process that `command` starts, if the run watches any.
-///
-/// # Errors
-/// A thread cannot be started.
-pub fn watch(command: &mut Command) -> Result<()> {
-    WATCHED
-        .locked()
-        .iter()
-        .filter(|_| WATCHES_PROGRAMS.load(Relaxed))
-        .try_for_each(|(_, calls)| calls.watch(command))
+impl Watcher {
+    /// Waits until the controller or a spared node has news.
+    async fn await_news(&self) -> Result<()> {
+        let (announce, news) = oneshot::channel();
+        self.points.listen(Box::new(move || _ = announce.send(())));
+        let mut waits = JoinSet::new();
+        waits.spawn(async { Ok(news.await?) });
+        for node in self.spared.locked().clone() {
+            waits.spawn(async move { node.points::<()>(PointsRequest::Await).await });
+        }
+        waits.join_next().await.transpose()?.transpose()?;
+        Ok(())
+    }
 }
-
-/// Watches the calls of a client outside of the cell, for which this process has made the connection to the `server`.
-pub(super) fn relay(client: TcpStream, server: TcpStream) -> io::Result<()> {
-    let points = WATCHED.locked().as_ref().map(|(points, _)| points.clone());
-    points.ok_or(io::ErrorKind::NotFound)?.relay(client, server)
-}
-
-/// The handle for requests about crash points, if the run watches calls.
-pub fn node() -> Option<&'static NodeHandle> {
-    static NODE: LazyLock<NodeHandle> =
-        LazyLock::new(|| NodeHandle::new(Node::new(TEST_NODE, CONTROLLER_IP), Arc::new(InProcess)));
-    WATCHED.locked().is_some().then(|| &*NODE)
-}
-
-struct InProcess;
 
 #[async_trait]
-impl AgentLink for InProcess {
+impl AgentLink for Watcher {
     async fn call(&self, request: Request) -> Result<Reply> {
-        let points = WATCHED.locked().as_ref().map(|(points, _)| points.clone());
-        let (Request::Points(mut request), Some(points)) = (request, points) else {
+        let Request::Points(mut request) = request else {
             bail!("faults act on the calls of the test, but not on its processes")
         };
         if request == PointsRequest::Await {
-            let ((tell, told), mut waits) = (oneshot::channel(), JoinSet::new());
-            points.listen(Box::new(move || _ = tell.send(())));
-            waits.spawn(async { Ok(told.await?) });
-            for node in SPARED.locked().clone() {
-                waits.spawn(async move { node.points::<()>(PointsRequest::Await).await });
-            }
-            waits.join_next().await.transpose()?.transpose()?;
+            self.await_news().await?;
             return Ok(Reply::Observed { what: Value::Null });
         }
         if let PointsRequest::Arm { arms } = &mut request {
             arms.retain(|arm| arm.pattern.parse::<Pattern>().is_ok_and(|pattern| pattern.remote().is_some()));
         }
-        let (mut what, spared) = (points.perform(request.clone())?, SPARED.locked().clone());
+        let mut what = self.points.perform(request.clone())?;
+        let spared = self.spared.locked().clone();
         for node in spared {
             what = match &request {
                 // Only one of them may act.
@@ -116,19 +133,23 @@ impl AgentLink for InProcess {
 
 /// Joins the replies of two members to a request.
 fn joined(request: &PointsRequest, mut first: Value, mut second: Value) -> Value {
-    let items = |list: &mut Value| list.as_array_mut().map(std::mem::take).unwrap_or_default().into_iter();
     match request {
         PointsRequest::Arm { .. } => {
-            first["held"] = items(&mut first["held"]).chain(items(&mut second["held"])).collect();
+            first["held"] = take_items(&mut first["held"]).chain(take_items(&mut second["held"])).collect();
             first
         }
-        PointsRequest::List => items(&mut first)
-            .chain(items(&mut second).filter(|it| it["point"]["remote"].is_object()))
-            .collect(),
+        PointsRequest::List => {
+            let remote = take_items(&mut second).filter(|count| count["point"]["remote"].is_object());
+            take_items(&mut first).chain(remote).collect()
+        }
         PointsRequest::Unread | PointsRequest::Calls { .. } => {
-            items(&mut first).chain(items(&mut second)).collect()
+            take_items(&mut first).chain(take_items(&mut second)).collect()
         }
         PointsRequest::Mend if second["evidence"] == NOTHING_TO_MEND => first,
         _ => second,
     }
+}
+
+fn take_items(list: &mut Value) -> std::vec::IntoIter<Value> {
+    list.as_array_mut().map(std::mem::take).unwrap_or_default().into_iter()
 }

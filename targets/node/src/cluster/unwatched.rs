@@ -30,6 +30,6 @@ impl Cluster {
     /// A cluster that is already running and that squall reaches only through clients.
     pub fn unwatched(nodes: impl IntoIterator<Item = Node>) -> Cluster {
         let nodes = nodes.into_iter().map(|node| NodeHandle::new(node, Arc::new(NoAgent))).collect();
-        Cluster { nodes, switch: None }
+        Cluster::new(nodes, None)
     }
 }

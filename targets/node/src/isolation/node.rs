@@ -16,8 +16,9 @@ use serde::{Deserialize, Serialize};
 
 use super::rights::{self, MachineDevices};
 use super::rtnl::Rtnl;
-use super::{mounts, namespaces, neighbours};
+use super::{mounts, namespaces, neighbours, routes};
 use crate::unavailable::Unavailable;
+use crate::wiring::Wiring;
 use crate::{supervision, sys};
 
 /// The settings from which an agent creates the namespaces of a local node.
@@ -38,7 +39,7 @@ pub struct LocalNode {
 impl LocalNode {
     /// Moves this single-threaded process into new network, mount, UTS, IPC and pid namespaces. The call forks and
     /// returns in the child, as PID 1. The original process stays behind as the parent, and exits when the child does.
-    pub(crate) fn enter(&self, data: &Path) -> anyhow::Result<MachineDevices> {
+    pub(crate) fn enter(&self, data: &Path, wiring: &Wiring) -> anyhow::Result<MachineDevices> {
         let mut outside = Rtnl::open().context("opening a netlink socket")?;
         let node = CloneFlags::CLONE_NEWNET
             | CloneFlags::CLONE_NEWNS
@@ -46,10 +47,14 @@ impl LocalNode {
             | CloneFlags::CLONE_NEWIPC
             | CloneFlags::CLONE_NEWPID;
         unshare(node).map_err(namespaces::forbidden)?;
-        supervision::tell(&supervision::Request::Join { node: self.ip.octets()[3] })?;
+        let number = self.ip.octets()[3];
+        supervision::tell(&supervision::Request::Join { node: number })?;
         sethostname(&self.name).context("setting the host name")?;
         self.connect(&mut outside)?;
         drop(outside);
+        if wiring.has_networks() {
+            routes::of_node(wiring, number).context("setting up the networks")?;
+        }
         if let ForkResult::Parent { child } = sys::fork_single_threaded()? {
             exit(exit_code(child));
         }

@@ -13,8 +13,8 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use super::Purpose;
 use super::connecting::{Connecting, Protocol};
 use crate::clients::attempts;
-use crate::clients::lines::next_bytes;
 use crate::clients::login::Login;
+use crate::clients::messages::next_bytes;
 use crate::clients::stream::Stream;
 use crate::clients::timeouts::Timeouts;
 

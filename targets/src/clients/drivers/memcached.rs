@@ -6,13 +6,14 @@ use anyhow::{Context as _, Result, bail, ensure};
 use async_trait::async_trait;
 use serde_json::{Value, json};
 use squall_history::CAS_MISMATCH;
+use squall_node::lines::next_line;
 use squall_workloads::{Client, Completion, Node, Op};
 use tokio::io::{AsyncWriteExt as _, BufReader};
 use tokio::time::sleep;
 
 use super::Purpose;
 use super::connecting::{CHANGED, Connecting, Protocol};
-use crate::clients::lines::{next_bytes, next_line};
+use crate::clients::messages::next_bytes;
 use crate::clients::stream::Stream;
 use crate::clients::timeouts::Timeouts;
 

@@ -12,7 +12,7 @@ use tokio::time::timeout;
 use super::Purpose;
 use super::connecting::{Connecting, Protocol};
 use crate::clients::attempts;
-use crate::clients::lines::next_bytes;
+use crate::clients::messages::next_bytes;
 use crate::clients::stream::Stream;
 use crate::clients::timeouts::Timeouts;
 

@@ -1,9 +1,8 @@
 //! The PostgreSQL client, using the simple query protocol.
 
 use std::io::{Error, ErrorKind};
-use std::sync::atomic::{AtomicBool, Ordering};
 
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use async_trait::async_trait;
 use reqwest::Method;
 use serde_json::Value;
@@ -17,8 +16,8 @@ use super::scram::{self, Scram};
 use super::sql::{self, Answer, Failure, Session};
 use crate::clients::attempts;
 use crate::clients::http::Http;
-use crate::clients::lines::next_bytes;
 use crate::clients::login::Login;
+use crate::clients::messages::next_bytes;
 use crate::clients::stream::{self, Stream};
 use crate::clients::timeouts::Timeouts;
 
@@ -37,48 +36,17 @@ pub(super) fn client(purpose: Purpose) -> Result<Box<dyn Client>> {
 
 /// A client that connects to the primary that its node's Patroni reports.
 pub(super) fn patroni(purpose: Purpose) -> Result<Box<dyn Client>> {
-    let plain = Http::new(purpose.port(PATRONI_PORT), purpose.timeouts)?.at(purpose.endpoints.clone());
-    let encrypted = purpose.login.tls.clone().map(|tls| plain.clone().over(Some(tls)));
-    let patroni = Some(Patroni { plain, encrypted, has_tls: AtomicBool::new(false) });
-    Ok(Box::new(Connecting::new(Postgres { purpose, patroni })))
+    // Whether Patroni's REST API uses TLS is configured apart from PostgreSQL.
+    let api = Http::new(purpose.port(PATRONI_PORT), purpose.timeouts)?
+        .at(purpose.endpoints.clone())
+        .plain_then_over(purpose.login.tls.clone());
+    Ok(Box::new(Connecting::new(Postgres { purpose, patroni: Some(api) })))
 }
 
 struct Postgres {
     purpose: Purpose,
     /// The Patroni API that is asked for the primary. If `None`, each client connects to the server on its own node.
-    patroni: Option<Patroni>,
-}
-
-/// Patroni's REST API. Whether it uses TLS is configured apart from PostgreSQL, so the client finds that out.
-struct Patroni {
-    plain: Http,
-    /// Present if the login has TLS.
-    encrypted: Option<Http>,
-    /// Whether the API has answered over TLS. Plain HTTP is then not tried again.
-    has_tls: AtomicBool,
-}
-
-impl Patroni {
-    /// The state of the cluster, as this node sees it.
-    async fn cluster(&self, node: &Node) -> Result<Value> {
-        let mut failures = Vec::new();
-        if !self.has_tls.load(Ordering::Relaxed) {
-            match self.plain.call(Method::GET, node, &["cluster"], None, None).await {
-                Ok(cluster) => return Ok(cluster),
-                Err(failure) => failures.push(failure.error),
-            }
-        }
-        if let Some(encrypted) = &self.encrypted {
-            match encrypted.call(Method::GET, node, &["cluster"], None, None).await {
-                Ok(cluster) => {
-                    self.has_tls.store(true, Ordering::Relaxed);
-                    return Ok(cluster);
-                }
-                Err(failure) => failures.push(failure.error),
-            }
-        }
-        bail!("patroni: {}", failures.join("; "))
-    }
+    patroni: Option<Http>,
 }
 
 /// A connection that is ready for a query.
@@ -242,8 +210,9 @@ impl Session for Connection {
 }
 
 /// The address of the primary, according to this node's Patroni.
-async fn primary(patroni: &Patroni, node: &Node) -> Result<(String, u16)> {
-    let cluster = patroni.cluster(node).await?;
+async fn primary(patroni: &Http, node: &Node) -> Result<(String, u16)> {
+    let answer = patroni.call(Method::GET, node, &["cluster"], None, None).await;
+    let cluster = answer.map_err(|failure| anyhow!("patroni: {failure}"))?;
     let leads = |member: &&Value| member["role"] == "leader" || member["role"] == "master";
     let leader = cluster["members"].as_array().and_then(|members| members.iter().find(leads));
     let leader = leader.context("patroni names no primary")?;

@@ -5,12 +5,13 @@ use std::net::SocketAddr;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use serde_json::Value;
+use squall_node::lines::next_line;
 use tokio::io::{AsyncWriteExt as _, BufReader};
 #[cfg(test)]
 use tokio::net::TcpStream;
 
-use crate::clients::lines::{next_bytes, next_line};
 use crate::clients::login::Login;
+use crate::clients::messages::next_bytes;
 use crate::clients::stream::{self, Stream};
 
 /// The deepest nesting of lists that is read.

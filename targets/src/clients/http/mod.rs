@@ -1,26 +1,26 @@
 //! HTTP calls, and the classification of their failures as definite or indeterminate.
 
-mod encrypted;
+mod https;
 
 use std::collections::BTreeMap;
 use std::error::Error;
-use std::fmt;
-use std::time::Duration;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::{fmt, io};
 
 use anyhow::{Context, Result};
-use reqwest::header::{HOST, HeaderMap};
+use reqwest::header::{HOST, HeaderMap, TRANSFER_ENCODING};
 use reqwest::redirect::Policy;
-use reqwest::{Method, Request, RequestBuilder, Response, Url};
+use reqwest::{ClientBuilder, Method, Request, RequestBuilder, Response, StatusCode, Url};
 use serde::Deserialize;
 use serde_json::Value;
 use squall_workloads::Node;
-use tokio::time::timeout;
 
-use self::encrypted::Encrypted;
+use self::https::{Https, handshake_error};
 use super::endpoints::Endpoints;
-use super::lines::MESSAGE_MAX;
+use super::messages::MESSAGE_MAX;
 use super::timeouts::Timeouts;
-use super::tls::Tls;
+use super::tls::{self, Tls};
 
 /// An HTTP client with connection reuse, for the same port on every node. Cheap to clone.
 #[derive(Clone)]
@@ -28,11 +28,23 @@ pub(crate) struct Http {
     client: reqwest::Client,
     port: u16,
     endpoints: Endpoints,
-    timeout: Duration,
-    /// The TLS connection pool, if calls use TLS.
-    encrypted: Option<Encrypted>,
+    timeouts: Timeouts,
+    scheme: Scheme,
     /// Headers that are sent with every call.
     headers: BTreeMap<&'static str, String>,
+}
+
+/// Whether calls use TLS.
+#[derive(Clone)]
+enum Scheme {
+    Plain,
+    Tls(Https),
+    /// A call that the server rejects in plain is repeated over TLS.
+    PlainThenTls {
+        https: Https,
+        /// Whether a server has answered over TLS. Plain HTTP is then not tried again.
+        has_tls: Arc<AtomicBool>,
+    },
 }
 
 /// The reason why a call failed.
@@ -44,6 +56,18 @@ pub(crate) struct Failure {
     pub(crate) status: Option<u16>,
     /// The error message, in the server's own words if it sent any.
     pub(crate) error: String,
+}
+
+impl Failure {
+    /// The failure of a request that has not left this process.
+    fn unsent(error: String) -> Failure {
+        Failure { definite: true, status: None, error }
+    }
+
+    /// The failure of a request whose answer cannot be used.
+    fn unusable(status: StatusCode, error: String) -> Failure {
+        Failure { definite: false, status: Some(status.as_u16()), error }
+    }
 }
 
 impl fmt::Display for Failure {
@@ -64,11 +88,14 @@ impl Http {
     }
 
     fn with_policy(port: u16, timeouts: Timeouts, redirects: Policy) -> Result<Http> {
-        let Timeouts { answer: timeout, connect } = timeouts;
-        let client = reqwest::Client::builder().no_proxy().connect_timeout(connect).timeout(timeout);
-        let client = client.redirect(redirects).build().context("making an HTTP client")?;
-        let (endpoints, encrypted, headers) = Default::default();
-        Ok(Http { client, port, endpoints, timeout, encrypted, headers })
+        Ok(Http {
+            client: builder(timeouts, redirects).build().context("making an HTTP client")?,
+            port,
+            endpoints: Endpoints::default(),
+            timeouts,
+            scheme: Scheme::Plain,
+            headers: BTreeMap::new(),
+        })
     }
 
     /// Sets the nodes' client addresses.
@@ -78,7 +105,16 @@ impl Http {
 
     /// Enables TLS if `tls` is given.
     pub(crate) fn over(self, tls: Option<Tls>) -> Http {
-        Http { encrypted: tls.map(Encrypted::new), ..self }
+        let Some(tls) = tls else { return self };
+        Http { scheme: Scheme::Tls(Https::new(tls, self.timeouts)), ..self }
+    }
+
+    /// Uses `tls`, if it is given, only for servers that reject plain HTTP. A request may then be sent twice, so this
+    /// does not suit the operations of a workload.
+    pub(crate) fn plain_then_over(self, tls: Option<Tls>) -> Http {
+        let Some(tls) = tls else { return self };
+        let https = Https::new(tls, self.timeouts);
+        Http { scheme: Scheme::PlainThenTls { https, has_tls: Arc::default() }, ..self }
     }
 
     /// A copy that sends this causal token, which identifies the state that the client has already seen.
@@ -165,66 +201,119 @@ impl Http {
             None => {}
         }
         let response = self.dispatch(request, node).await?;
-        let (status, headers) = (response.status().as_u16(), response.headers().clone());
-        let unknown = |error| Failure { definite: false, status: Some(status), error };
-        let body =
-            timeout(self.timeout, body_of(response)).await.map_err(|_| unknown("timeout".to_owned()))?;
-        Ok((status, headers, body.map_err(unknown)?))
+        let status = response.status();
+        let headers = response.headers().clone();
+        let body = body_of(response).await.map_err(|error| Failure::unusable(status, error))?;
+        Ok((status.as_u16(), headers, body))
     }
 
     async fn dispatch(&self, mut request: RequestBuilder, node: &Node) -> Result<Response, Failure> {
         for (name, value) in &self.headers {
             request = request.header(*name, value);
         }
-        let unsent =
-            |error: reqwest::Error| Failure { definite: true, status: None, error: error.to_string() };
-        let mut request = request.build().map_err(unsent)?;
-        let port = self.endpoints.of(node, self.port).port();
-        if let Some(Ok(host)) =
-            self.endpoints.authority(node, port, self.encrypted.is_some()).map(|it| it.parse())
-        {
-            request.headers_mut().entry(HOST).or_insert(host);
-        }
-        match &self.encrypted {
-            Some(encrypted) => self.send_encrypted(encrypted, request, node).await,
-            None => self.client.execute(request).await.map_err(|error| not_sent_or_unknown(&error)),
+        let request = request.build().map_err(|error| Failure::unsent(error.to_string()))?;
+        match &self.scheme {
+            Scheme::Plain => self.send_plain(request, node).await.map_err(|error| self.failure(&error, node)),
+            Scheme::Tls(https) => self.send_over_tls(https, request, node).await,
+            Scheme::PlainThenTls { https, has_tls } => {
+                self.send_plain_then_tls(https, has_tls, request, node).await
+            }
         }
     }
 
-    async fn send_encrypted(
+    async fn send_plain(&self, mut request: Request, node: &Node) -> reqwest::Result<Response> {
+        self.name_host(&mut request, node, false);
+        self.client.execute(request).await
+    }
+
+    async fn send_over_tls(
         &self,
-        encrypted: &Encrypted,
+        https: &Https,
+        mut request: Request,
+        node: &Node,
+    ) -> Result<Response, Failure> {
+        self.name_host(&mut request, node, true);
+        let client = https
+            .aim(request.url_mut(), &self.endpoints.host(node), self.endpoints.of(node, self.port))
+            .map_err(|error| Failure::unsent(format!("connect: {error:#}")))?;
+        client.execute(request).await.map_err(|error| self.failure(&error, node))
+    }
+
+    async fn send_plain_then_tls(
+        &self,
+        https: &Https,
+        has_tls: &AtomicBool,
         request: Request,
         node: &Node,
     ) -> Result<Response, Failure> {
-        let failure = |definite, error| Failure { definite, status: None, error };
-        let (address, host) = (self.endpoints.of(node, self.port), self.endpoints.host(node));
-        let connected = timeout(self.timeout, encrypted.connection(address, &host)).await;
-        let connection = connected.map_err(|_| failure(true, "connect timeout".to_owned()))?;
-        let connection = connection.map_err(|error| failure(true, format!("connect: {error:#}")))?;
-        let sent = timeout(self.timeout, encrypted.send(request, address, connection)).await;
-        let sent = sent.map_err(|_| failure(false, "timeout".to_owned()))?;
-        sent.map_err(|error| failure(false, format!("{error:#}")))
+        if has_tls.load(Ordering::Relaxed) {
+            return self.send_over_tls(https, request, node).await;
+        }
+        let plain = self.send_plain(request.try_clone().expect("no body is a stream"), node).await;
+        // A server that expects TLS answers with 400, with an alert, or by closing the connection.
+        let is_rejected = match &plain {
+            Ok(response) => response.status() == StatusCode::BAD_REQUEST,
+            Err(error) => !error.is_timeout(),
+        };
+        let plain = plain.map_err(|error| self.failure(&error, node));
+        if !is_rejected {
+            return plain;
+        }
+        match self.send_over_tls(https, request, node).await {
+            Ok(response) => {
+                has_tls.store(true, Ordering::Relaxed);
+                Ok(response)
+            }
+            Err(second) => plain.map_err(|first| Failure {
+                definite: first.definite && second.definite,
+                status: None,
+                error: format!("{first}; {second}"),
+            }),
+        }
+    }
+
+    /// Sends the name that the user gave for a node as the request's `Host`, unless it has one.
+    fn name_host(&self, request: &mut Request, node: &Node, is_encrypted: bool) {
+        let port = self.endpoints.of(node, self.port).port();
+        if let Some(authority) = self.endpoints.authority(node, port, is_encrypted)
+            && let Ok(host) = authority.parse()
+        {
+            request.headers_mut().entry(HOST).or_insert(host);
+        }
+    }
+
+    /// Classifies a transport error. Only a failure to connect, which includes the TLS handshake, is definite;
+    /// otherwise the server may have got the request.
+    fn failure(&self, error: &reqwest::Error, node: &Node) -> Failure {
+        let text = match (error.is_connect(), error.is_timeout()) {
+            (true, true) => "connect timeout".to_owned(),
+            (true, false) => match handshake_error(error) {
+                Some(cause) => format!("connect: {}", tls::explain(cause, &self.endpoints.host(node))),
+                None => format!("connect: {}", root_cause(error)),
+            },
+            (false, true) => "timeout".to_owned(),
+            (false, false) => root_cause(error).to_string(),
+        };
+        Failure { definite: error.is_connect(), status: None, error: text }
     }
 }
 
-/// Classifies a transport error. Only a failure to connect is definite; otherwise the server may have got the request.
-fn not_sent_or_unknown(error: &reqwest::Error) -> Failure {
-    let text = match (error.is_connect(), error.is_timeout()) {
-        (true, true) => "connect timeout".to_owned(),
-        (true, false) => format!("connect: {}", root_cause(error)),
-        (false, true) => "timeout".to_owned(),
-        (false, false) => root_cause(error),
-    };
-    Failure { definite: error.is_connect(), status: None, error: text }
+/// The settings of all clients. None repeats a request, because the server might apply it twice.
+fn builder(timeouts: Timeouts, redirects: Policy) -> ClientBuilder {
+    reqwest::Client::builder()
+        .no_proxy()
+        .retry(reqwest::retry::never())
+        .redirect(redirects)
+        .connect_timeout(timeouts.connect)
+        .timeout(timeouts.answer)
 }
 
-fn root_cause(error: &dyn Error) -> String {
+fn root_cause<'a>(error: &'a (dyn Error + 'static)) -> &'a (dyn Error + 'static) {
     let mut cause = error;
     while let Some(deeper) = cause.source() {
         cause = deeper;
     }
-    cause.to_string()
+    cause
 }
 
 #[derive(Deserialize)]
@@ -239,27 +328,40 @@ struct Refusal {
 
 /// The body of a response, or the reason why it could not be read.
 async fn body_of(mut response: Response) -> Result<Vec<u8>, String> {
+    let ends_with_connection =
+        response.content_length().is_none() && !response.headers().contains_key(TRANSFER_ENCODING);
     let mut body = Vec::new();
-    while let Some(chunk) = response.chunk().await.map_err(|error| root_cause(&error))? {
+    loop {
+        let chunk = match response.chunk().await {
+            Ok(Some(chunk)) => chunk,
+            Ok(None) => return Ok(body),
+            // Many servers, such as Python's, close a connection without the `close_notify` of TLS.
+            Err(error) if ends_with_connection && is_unexpected_end(&error) => return Ok(body),
+            Err(error) => return Err(root_cause(&error).to_string()),
+        };
         if body.len() + chunk.len() > MESSAGE_MAX {
             return Err(format!("the response is longer than {} MiB", MESSAGE_MAX >> 20));
         }
         body.extend(chunk);
     }
-    Ok(body)
+}
+
+fn is_unexpected_end(error: &reqwest::Error) -> bool {
+    root_cause(error).downcast_ref().map(io::Error::kind) == Some(io::ErrorKind::UnexpectedEof)
 }
 
 async fn read(response: Response) -> Result<Value, Failure> {
     let status = response.status();
-    let code = Some(status.as_u16());
-    let unknown = |error: String| Failure { definite: false, status: code, error };
-    let body = body_of(response).await.map_err(unknown)?;
+    let body = body_of(response).await.map_err(|error| Failure::unusable(status, error))?;
     if status.is_success() {
-        return serde_json::from_slice(&body).map_err(|_| unknown(format!("{status}, but no JSON")));
+        return serde_json::from_slice(&body)
+            .map_err(|_| Failure::unusable(status, format!("{status}, but no JSON")));
     }
     match serde_json::from_slice::<Refusal>(&body) {
-        Ok(Refusal { error: Some(error), definite, .. }) => Err(Failure { definite, status: code, error }),
-        Ok(Refusal { message: Some(message), .. }) => Err(unknown(message)),
-        _ => Err(unknown(status.to_string())),
+        Ok(Refusal { error: Some(error), definite, .. }) => {
+            Err(Failure { definite, status: Some(status.as_u16()), error })
+        }
+        Ok(Refusal { message: Some(message), .. }) => Err(Failure::unusable(status, message)),
+        _ => Err(Failure::unusable(status, status.to_string())),
     }
 }

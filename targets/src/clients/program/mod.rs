@@ -1,47 +1,33 @@
 //! A client program or a test program, and the lines that it reads and writes.
 
-mod complaints;
+mod log;
 mod shared;
 
-use std::process::Stdio;
-use std::time::Duration;
+use std::path::PathBuf;
 
-use anyhow::{Context as _, Result, anyhow, bail};
+use anyhow::{Context as _, Result, bail};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 use squall_history::{Op, Type};
-use tokio::io::{AsyncWriteExt as _, BufReader};
-use tokio::process::{Child, ChildStdin, ChildStdout, Command};
-use tokio::time::timeout;
+use squall_node::lines::LineProgram;
+use tokio::process::Command;
+use tokio::sync::mpsc::UnboundedSender;
 
-use self::complaints::Complaints;
+use self::log::ErrorLog;
 pub(crate) use self::shared::{Listener, Seat, SharedProgram, SharedPrograms};
-use crate::clients::{big_integers, lines};
+use crate::clients::big_integers;
 use crate::cluster::Unavailable;
 
-/// How long to wait for a dying program's last error output, and then again for its exit.
-const EXIT_GRACE: Duration = Duration::from_millis(200);
+/// The number of bytes at the end of a program's standard error in which its last line is sought.
+const ERRORS_KEPT: usize = 4096;
 
-/// A running client program.
+/// A running client program. Dropping this kills it.
 pub(crate) struct Program {
-    pub(crate) child: Child,
+    process: LineProgram,
+    input: UnboundedSender<String>,
     /// The word for it in messages.
     noun: &'static str,
-    complaints: Complaints,
-    pub(crate) input: ChildStdin,
-    pub(crate) output: Output,
     asked: u64,
-}
-
-/// The standard output of a program.
-pub(crate) struct Output(BufReader<ChildStdout>, Vec<u8>);
-
-impl Output {
-    /// The next line, or `None` at end of output. Cancel-safe.
-    pub(crate) async fn next_line(&mut self) -> Result<Option<String>> {
-        let line = lines::next_line(&mut self.0, &mut self.1).await.context("reading the client's answer")?;
-        Ok((!line.is_empty()).then(|| line.trim_end().to_owned()))
-    }
 }
 
 /// A request to a client program. The field order is guaranteed, so that a shell script can extract the id easily.
@@ -98,11 +84,8 @@ impl Answer {
     /// Whether the program reports that its node refused the connection or did not answer. Most languages include the
     /// OS's wording for a refused connection in their error messages.
     pub(crate) fn lost_node(&self) -> bool {
-        let refused = |error: &String| {
-            let error = error.to_lowercase();
-            error.contains("connection refused") || error.contains("econnrefused")
-        };
-        self.lost_node || self.error.as_ref().is_some_and(refused)
+        let error = self.error.as_deref().unwrap_or_default().to_lowercase();
+        self.lost_node || error.contains("connection refused") || error.contains("econnrefused")
     }
 }
 
@@ -132,29 +115,15 @@ impl From<Outcome> for Type {
 
 impl Program {
     /// Starts the program. Its standard error is also written to `log`.
-    pub(crate) fn start(
-        argv: &[String],
-        command: &mut Command,
-        log: Option<std::path::PathBuf>,
-    ) -> Result<Program> {
-        let mut child = command
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .kill_on_drop(true)
-            .spawn()
-            .map_err(|error| {
+    pub(crate) fn start(argv: &[String], command: &mut Command, log: Option<PathBuf>) -> Result<Program> {
+        let (process, input) =
+            LineProgram::start(command, ErrorLog::new(log), ERRORS_KEPT).map_err(|error| {
                 let folder = command.as_std().get_current_dir().map(|folder| folder.display().to_string());
                 let what =
                     format!("starting the client {} in {}: {error}", argv[0], folder.unwrap_or_default());
                 Unavailable::new(what, "install it here, or correct argv of [client] in the target file")
             })?;
-        let input = child.stdin.take().context("the client has no input")?;
-        let output =
-            Output(BufReader::new(child.stdout.take().context("the client has no output")?), Vec::new());
-        let complaints =
-            Complaints::read(child.stderr.take().context("the client has no standard error")?, log);
-        Ok(Program { child, noun: "client", complaints, input, output, asked: 0 })
+        Ok(Program { process, input, noun: "client", asked: 0 })
     }
 
     /// Sets the word for the program in messages.
@@ -167,12 +136,9 @@ impl Program {
         self.asked += 1;
         let line = Probe { id: self.asked, f: &op.f, value: &op.value, client: None }.line()?;
         // Ignore a broken pipe: the program's last output makes a better error message.
-        let _ = self.input.write_all(line.as_bytes()).await;
+        let _ = self.input.send(line);
         loop {
-            let Some(line) = self.output.next_line().await? else {
-                return Err(self.ended().await);
-            };
-            let answer = Answer::parse(&line)?;
+            let answer = Answer::parse(&self.next_line().await?)?;
             if answer.id == self.asked {
                 return Ok(answer);
             }
@@ -182,14 +148,25 @@ impl Program {
         }
     }
 
-    /// An error with the program's exit status and the last line of its standard error.
-    pub(crate) async fn ended(&mut self) -> anyhow::Error {
-        let last = self.complaints.last(EXIT_GRACE).await.unwrap_or_else(|| "no error output".to_owned());
-        // A program closes its output shortly before it exits, and may also close it without exiting.
-        let status = match timeout(EXIT_GRACE, self.child.wait()).await {
-            Ok(Ok(status)) => status.to_string(),
-            _ => "its output is closed".to_owned(),
-        };
-        anyhow!("the {} ended ({status}): {last}", self.noun)
+    /// Kills the program, and waits until it has exited.
+    pub(crate) async fn close(mut self) {
+        // This fails only if it has exited already.
+        let _ = self.process.kill().await;
+    }
+
+    /// The next line of the program.
+    ///
+    /// # Errors
+    /// The line is too long, or the output has ended. The error then has the program's exit status and the last line
+    /// of its standard error.
+    async fn next_line(&mut self) -> Result<String> {
+        if let Some(line) = self.process.next_line().await.context("reading the client's answer")? {
+            return Ok(line);
+        }
+        let ending = self.process.ending().await;
+        let cut = if ending.errors.len() == ERRORS_KEPT { "…" } else { "" };
+        let errors = format!("{cut}{}", String::from_utf8_lossy(&ending.errors));
+        let last = errors.lines().rfind(|line| !line.trim().is_empty()).unwrap_or("no error output");
+        bail!("the {} {ending}: {last}", self.noun)
     }
 }

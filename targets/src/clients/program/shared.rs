@@ -1,7 +1,7 @@
 //! A client program that serves all clients of a node concurrently. Requests do not wait for each other, and responses
 //! may arrive in any order.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
@@ -10,8 +10,7 @@ use serde_json::Value;
 use squall_history::Op;
 use squall_history::parallel::Locked;
 use squall_workloads::Node;
-use tokio::io::AsyncWriteExt as _;
-use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
+use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
@@ -102,9 +101,9 @@ impl State {
 
 impl SharedProgram {
     pub(crate) fn new(program: Program, listener: impl Listener) -> SharedProgram {
-        let (lines, queue) = unbounded_channel();
+        let lines = program.input.clone();
         let state: Arc<Mutex<State>> = Arc::default();
-        let attendant = tokio::spawn(forward_requests(program, listener, queue, state.clone()));
+        let attendant = tokio::spawn(deliver_answers(program, listener, state.clone()));
         SharedProgram { lines, asked: AtomicU64::new(0), state, attendant }
     }
 
@@ -128,6 +127,7 @@ impl SharedProgram {
             }
             state.waiting.insert(id, answered);
         }
+        // Ignore a broken pipe: the program's last output makes a better error message.
         let _ = self.lines.send(line);
         Ok(answer)
     }
@@ -139,35 +139,18 @@ impl Drop for SharedProgram {
     }
 }
 
-/// Forwards requests and responses until the program exits or prints an invalid response.
-async fn forward_requests(
-    mut program: Program,
-    mut listener: impl Listener,
-    mut queue: UnboundedReceiver<String>,
-    state: Arc<Mutex<State>>,
-) {
-    // Keep reading while a request is being written: a program may not read on until its output has been taken.
-    let mut unsent = VecDeque::new();
+/// Hands each response to its caller, until the program exits or prints an invalid response.
+async fn deliver_answers(mut program: Program, mut listener: impl Listener, state: Arc<Mutex<State>>) {
     let why = loop {
-        tokio::select! {
-            biased;
-            written = program.input.write(unsent.as_slices().0), if !unsent.is_empty() => {
-                // Ignore a broken pipe: the program's last output makes a better error message.
-                unsent.drain(..written.unwrap_or(unsent.len()));
-            }
-            line = queue.recv() => match line {
-                Some(line) => unsent.extend(line.as_bytes()),
-                None => return,
-            },
-            line = program.output.next_line() => match line.map(|line| line.map(|line| listener.line(&line))) {
-                Ok(Some(Ok(Some(answer)))) => {
-                    let waiting = state.locked().waiting.remove(&answer.id);
-                    waiting.map(|waiting| waiting.send(answer));
+        match program.next_line().await.and_then(|line| listener.line(&line)) {
+            Ok(Some(answer)) => {
+                if let Some(caller) = state.locked().waiting.remove(&answer.id) {
+                    // The caller may have timed out.
+                    let _ = caller.send(answer);
                 }
-                Ok(Some(Ok(None))) => {}
-                Ok(Some(Err(error))) | Err(error) => break error,
-                Ok(None) => break program.ended().await,
-            },
+            }
+            Ok(None) => {}
+            Err(error) => break error,
         }
     };
     let why = format!("{why:#}");

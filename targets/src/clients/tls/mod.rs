@@ -6,9 +6,9 @@ pub(crate) mod rsa;
 mod tests;
 mod verifier;
 
-use std::fs;
 use std::path::Path;
 use std::sync::Arc;
+use std::{fs, io};
 
 use anyhow::{Context as _, Result, anyhow, ensure};
 use rustls::client::Resumption;
@@ -56,19 +56,27 @@ impl Tls {
     /// Encrypts a connection to a server whose certificate must be valid for `host`, a name or an IP address.
     pub(crate) async fn encrypt(&self, stream: TcpStream, host: &str) -> Result<Stream> {
         let name = ServerName::try_from(host.to_owned()).with_context(|| format!("TLS with {host}"))?;
-        let stream = self.0.connect(name, stream).await.map_err(|error| {
-            let reason = match error.get_ref().and_then(|inner| inner.downcast_ref()) {
-                Some(Error::General(reason)) => {
-                    format!("{reason} (option ca names the file of the authority that the servers trust)")
-                }
-                Some(Error::InvalidMessage(_)) => "the server's answer is not TLS".to_owned(),
-                Some(other) => other.to_string(),
-                None => "the server does not answer the handshake".to_owned(),
-            };
-            anyhow!("TLS with {host}: {reason}")
-        })?;
+        let stream = self.0.connect(name, stream).await.map_err(|error| anyhow!(explain(&error, host)))?;
         Ok(Stream::Encrypted(Box::new(stream)))
     }
+
+    /// The settings, for a client that makes its own connections.
+    pub(crate) fn config(&self) -> ClientConfig {
+        ClientConfig::clone(self.0.config())
+    }
+}
+
+/// Says why a handshake with `host` has failed.
+pub(crate) fn explain(error: &io::Error, host: &str) -> String {
+    let reason = match error.get_ref().and_then(|inner| inner.downcast_ref()) {
+        Some(Error::General(reason)) => {
+            format!("{reason} (option ca names the file of the authority that the servers trust)")
+        }
+        Some(Error::InvalidMessage(_)) => "the server's answer is not TLS".to_owned(),
+        Some(other) => other.to_string(),
+        None => "the server does not answer the handshake".to_owned(),
+    };
+    format!("TLS with {host}: {reason}")
 }
 
 /// Reads a file with certificates in PEM, or with one certificate in DER.
@@ -82,7 +90,8 @@ fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>> {
 
 /// Loads the client's certificate chain and key. `with_client_auth_cert` would reject a certificate of version 1.
 fn client_identity(cert: &Path, key: &Path) -> Result<SingleCertAndKey> {
-    let (chain, bytes) = (certificates(cert)?, fs::read(key)?);
+    let chain = certificates(cert)?;
+    let bytes = fs::read(key)?;
     let der = PrivateKeyDer::from_pem_slice(&bytes).ok().or_else(|| bytes.try_into().ok());
     let der = der.with_context(|| format!("{} contains no unencrypted private key", key.display()))?;
     let signer = any_supported_type(&der).map_err(|_| {

@@ -2,15 +2,21 @@
 
 use std::path::PathBuf;
 use std::process::Command;
+use std::time::Duration;
 
+use reqwest::Method;
 use rustls::server::WebPkiClientVerifier;
 use rustls::version::{TLS12, TLS13};
 use rustls::{RootCertStore, ServerConfig, SupportedProtocolVersion};
+use serde_json::{Value, json};
+use squall_workloads::Node;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
 
 use super::*;
+use crate::clients::endpoints::{Endpoint, Endpoints};
+use crate::clients::http::{Failure, Http};
 
 /// Writes `NAME.pem` and `NAME.key` for each certificate. `twin` has the name of `ca` and another key.
 const CERTIFICATES: &str = r#"set -e
@@ -198,6 +204,65 @@ async fn a_server_without_tls_is_reported() {
         server.shutdown().await.unwrap();
         let error = Tls::new(None, None).unwrap().encrypt(stream, "localhost").await.err().unwrap();
         assert!(error.to_string().contains(reason), "{error}");
+    }
+}
+
+/// Calls a server that is known as `host`. It gives this answer to each request over TLS, and then closes without
+/// `close_notify`. Returns the result and the number of requests that have arrived.
+async fn call_https(
+    files: &Files,
+    host: &str,
+    answer: &'static str,
+    secure: fn(Http, Option<Tls>) -> Http,
+) -> (Result<Value, Failure>, usize) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    let acceptor = TlsAcceptor::from(Arc::new(files.server("wild", "wild", &TLS13, false)));
+    let mut requests = 0;
+    let serve = async {
+        loop {
+            let Ok(mut stream) = acceptor.accept(listener.accept().await.unwrap().0).await else { continue };
+            let mut head = Vec::new();
+            while !head.ends_with(b"\r\n\r\n") {
+                head.push(stream.read_u8().await.unwrap());
+            }
+            requests += 1;
+            stream.write_all(answer.as_bytes()).await.unwrap();
+            stream.flush().await.unwrap();
+        }
+    };
+    let node = Node::new("n1", address.ip());
+    let endpoints = Endpoints::default();
+    endpoints.set(&[Endpoint { node: node.clone(), address, host: host.to_owned() }]);
+    let http = Http::new(0, Duration::from_secs(600)).unwrap().at(endpoints);
+    let http = secure(http, Some(files.client("ca", "", "").unwrap()));
+    tokio::select! {
+        result = http.call(Method::GET, &node, &["a"], None, None) => (result, requests),
+        () = serve => unreachable!("the server never ends"),
+    }
+}
+
+#[tokio::test]
+async fn an_https_call_is_sent_once_and_fails_definitely_only_in_its_handshake() {
+    const HOST: &str = "n1.db.test";
+    const WITHOUT_LENGTH: &str = "HTTP/1.0 200 OK\r\n\r\n12";
+    let Some(files) = Files::new_or_skip() else { return };
+    for secure in [Http::over, Http::plain_then_over] {
+        assert_eq!(call_https(&files, HOST, WITHOUT_LENGTH, secure).await, (Ok(json!(12)), 1));
+    }
+    for (host, reason) in [("other.test", "hostname mismatch"), ("127.0.0.1", "IP address mismatch")] {
+        let (result, requests) = call_https(&files, host, WITHOUT_LENGTH, Http::over).await;
+        let Failure { definite, error, .. } = result.unwrap_err();
+        assert!(error.starts_with(&format!("connect: TLS with {host}: {reason}")), "{error}");
+        assert!(definite && requests == 0);
+    }
+    for cut_off in [
+        "",
+        "HTTP/1.1 200 OK\r\nContent-Length: 3\r\n\r\n12",
+        "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\n12\r\n",
+    ] {
+        let (result, requests) = call_https(&files, HOST, cut_off, Http::over).await;
+        assert!(!result.unwrap_err().definite && requests == 1, "{cut_off}");
     }
 }
 

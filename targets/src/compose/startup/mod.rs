@@ -10,7 +10,7 @@ use std::future::pending;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, bail};
+use anyhow::{Context as _, Result, bail};
 use futures_util::future::try_join_all;
 use squall_history::parallel::Locked;
 use squall_history::{Crash, text};
@@ -19,7 +19,6 @@ use tokio::time::sleep;
 
 use self::unit::{LISTENS_WITHIN, STARTING, Stage, State, Unit};
 use super::{Composition, Replica, health, volumes};
-use crate::cluster::local::LocalCluster;
 use crate::cluster::{Cluster, NodeHandle};
 use crate::compose::launcher::Launcher;
 use crate::interface::{StartTimeout, TRY_EVERY};
@@ -50,19 +49,21 @@ fn ending(exit: &Crash) -> String {
 impl Launcher<'_> {
     /// Starts all replicas, and returns when the stack is up.
     pub(crate) async fn bring_stack_up(&self, stack: &Composition, cluster: &Cluster) -> Result<()> {
-        let (mut units, mut users) = (Vec::new(), Vec::new());
+        let local = cluster.local().context("a compose stack starts on local nodes only")?;
+        let mut units = Vec::new();
+        let mut users = Vec::new();
         for replica in &stack.replicas {
             let image = self.image_of(&replica.process, None)?;
             let health = health::of(&replica.process, &image);
             let node = cluster.nodes.get(usize::from(replica.node.number) - 1);
-            units.push(Unit { replica, node, health, state: Mutex::default() });
+            units.push(Unit { replica, cluster: local, node, health, state: Mutex::default() });
             users.push(volumes::User { service: replica.service(), image });
         }
-        let created = volumes::create(&users).map_err(|error| StartTimeout(format!("{error:#}")))?;
+        let created = volumes::create(&users, local).map_err(|error| StartTimeout(format!("{error:#}")))?;
         *self.containers.volumes.locked() = created;
         let (units, newcomers): (Vec<_>, Vec<_>) =
             units.into_iter().partition(|it| it.node.is_none_or(NodeHandle::is_member));
-        if let Err(error) = LocalCluster::resolve(self.names_for(stack, "")) {
+        if let Err(error) = local.resolve(self.names_for(stack, "")) {
             self.containers.note(format!("Clients cannot resolve the names of services: {error:#}."));
         }
         let tended = try_join_all(units.iter().map(|unit| self.tend(unit, &units)));
@@ -107,7 +108,7 @@ impl Launcher<'_> {
         }
         let node = match unit.node {
             Some(node) => node.clone(),
-            None => LocalCluster::start_temporary(layout.number).await?,
+            None => unit.cluster.start_temporary(layout.number).await?,
         };
         let mut backoff = Backoff::default();
         let stage = loop {
@@ -142,7 +143,7 @@ impl Launcher<'_> {
         node.may_finish(&process.name);
         node.need_not_stay_up(&process.name);
         if unit.node.is_none() {
-            Cluster { nodes: vec![node], switch: None }.close().await;
+            node.close().await;
         }
         unit.state.locked().stage = stage;
         pending().await

@@ -23,6 +23,7 @@ pub(super) const LISTENS_WITHIN: Duration = Duration::from_secs(10);
 /// A replica while its stack comes up.
 pub(super) struct Unit<'a> {
     pub(super) replica: &'a Replica,
+    pub(super) cluster: &'a LocalCluster,
     /// `None` for a temporary node.
     pub(super) node: Option<&'a NodeHandle>,
     pub(super) health: Health,
@@ -110,7 +111,7 @@ impl Unit<'_> {
 
     /// An error about the replica, with the lines of its log that give the cause.
     pub(super) fn failure(&self, what: &str) -> StartTimeout {
-        let log = LocalCluster::log_dir().join(&self.replica.node.name);
+        let log = self.cluster.log_dir().join(&self.replica.node.name);
         let log = log.join(format!("{}.log", self.replica.process.name));
         let causes = logs::error_line::of_start(&log);
         let advice = squall_node::advice_for_service(&causes).map(|advice| format!("\nNote that {advice}"));

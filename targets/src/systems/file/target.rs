@@ -1,22 +1,18 @@
 //! The trait [`Target`] for a target file: how its nodes start, when they are ready, and its clients.
 
-use std::net::SocketAddr;
-use std::path::Path;
 use std::time::Duration;
 
 use anyhow::Result;
 use async_trait::async_trait;
-use squall_history::parallel::Locked;
 use squall_node::restart::Restart;
-use squall_workloads::{Client, Node, Op};
+use squall_workloads::{Client, Op};
 
 use super::FileTarget;
-use crate::clients::timeouts::Timeouts;
 use crate::cluster::{Cluster, CrashRules, NodeHandle};
 use crate::deployment::Deployment;
 use crate::interface::{
-    Backups, Change, EVENTUALLY_WITHIN, Facts, Flags, HuntHints, Maintenance, Primaries, Roster, Settling,
-    Target, Transfer, Versions,
+    Backups, Change, EVENTUALLY_WITHIN, Facts, Flags, HuntHints, Maintenance, Primaries, Roster, RunContext,
+    Settling, Target, Transfer, Versions,
 };
 use crate::step::Step;
 use crate::user_test::{Declared, outside};
@@ -81,6 +77,11 @@ impl Target for FileTarget {
         })
     }
 
+    fn configure(&self, run: &RunContext) -> Result<()> {
+        self.deployment().configure(run);
+        Ok(())
+    }
+
     async fn start(&self, cluster: &Cluster, node: &NodeHandle) -> Result<()> {
         self.servers.start(cluster, node).await
     }
@@ -126,30 +127,12 @@ impl Target for FileTarget {
         self.servers.ready(node).await
     }
 
-    fn runs_at(&self, nodes: &[(Node, SocketAddr)]) -> Result<()> {
-        self.deployment().endpoints.set(nodes);
-        *self.deployment().nodes.locked() = nodes.iter().map(|(node, _)| node.clone()).collect();
-        Ok(())
-    }
-
     fn serves_clients(&self, position: usize) -> bool {
         self.servers.launcher().serves_clients(position)
     }
 
-    fn without_workload(&self) {
-        self.servers.containers.set_idle();
-    }
-
     fn redirects_clients(&self) -> bool {
         matches!(self.deployment().driver(), Some("redis-sentinel" | "patroni"))
-    }
-
-    fn named(&self, hosts: &[(String, String)]) {
-        self.deployment().endpoints.name(hosts);
-    }
-
-    fn set_op_timeout(&self, op_timeout: Duration) {
-        *self.deployment().timeouts.locked() = Timeouts::of_run(op_timeout);
     }
 
     async fn occupied(&self, node: &NodeHandle) -> Option<String> {
@@ -157,12 +140,8 @@ impl Target for FileTarget {
     }
 
     fn client(&self, op_set: &str) -> Result<Box<dyn Client>> {
-        self.deployment().make_client(op_set, "", None)
-    }
-
-    fn client_of_run(&self, op_set: &str, run: &str, logs: &Path) -> Result<Box<dyn Client>> {
-        *self.deployment().workload.locked() = (op_set.to_owned(), run.to_owned());
-        self.deployment().make_client(op_set, run, Some(logs))
+        let run = self.deployment().run();
+        self.deployment().make_client(op_set, &run.name, run.logs.as_deref())
     }
 
     async fn version(&self, cluster: &Cluster) -> Result<Option<String>> {

@@ -13,7 +13,6 @@ mod relay;
 mod services;
 mod topology;
 
-use std::path::Path;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -34,7 +33,7 @@ pub use self::relay::MaelstromNode;
 use crate::agent::Spawn;
 use crate::clients::timeouts::Timeouts;
 use crate::cluster::{Cluster, NodeHandle};
-use crate::interface::{Target, TargetOptions};
+use crate::interface::{RunContext, Target, TargetOptions};
 
 /// The target's name, and that of the hidden sub-command which a node runs.
 pub const NAME: &str = "maelstrom";
@@ -125,12 +124,11 @@ impl Target for Maelstrom {
         true
     }
 
-    fn seed(&self, seed: u64) {
-        self.network.seed(seed);
-    }
-
-    fn set_op_timeout(&self, op_timeout: Duration) {
-        *self.timeouts.locked() = Timeouts::of_run(op_timeout);
+    fn configure(&self, run: &RunContext) -> Result<()> {
+        run.refuse_endpoints()?;
+        self.network.seed(run.seed);
+        *self.timeouts.locked() = Timeouts::of_run(run.op_timeout);
+        Ok(())
     }
 
     async fn messages_between_servers(&self) -> Option<u64> {
@@ -193,9 +191,5 @@ impl Target for Maelstrom {
             commits: Mutex::default(),
             timeouts: *self.timeouts.locked(),
         }))
-    }
-
-    fn client_of_run(&self, op_set: &str, _run: &str, _logs: &Path) -> Result<Box<dyn Client>> {
-        self.client(op_set)
     }
 }

@@ -3,23 +3,23 @@
 //!
 //! One event loop owns all state. The other tasks only read input and send it to the loop, or write the loop's output.
 
-use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::collections::{BTreeMap, HashMap};
+use std::io::{self, LineWriter};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::os::unix::process::ExitStatusExt as _;
-use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow, bail};
 use nix::sys::signal::{Signal, raise};
 use serde_json::json;
 use squall_node::agent::logs::error_line;
+use squall_node::lines::{Ending, LineProgram, write_lines};
 use squall_node::supervision;
-use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncWrite, AsyncWriteExt as _, BufReader};
+use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::process::{Child, Command};
+use tokio::process::Command;
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
-use tokio::task::JoinHandle;
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, sleep_until};
 
 use super::datagrams::{self, Arrivals, Backlog};
 use super::latency::Latency;
@@ -27,10 +27,9 @@ use super::loss::Loss;
 use super::message::{CONTROLLER, Envelope, Message, PORT, RELAY, home};
 use super::record::{Record, split_number};
 use super::{SERVICES, peer};
-use crate::clients::lines::next_line;
 
-/// How long to wait for the rest of the standard error of a program that has ended.
-const EXIT_GRACE: Duration = Duration::from_millis(200);
+/// The pause after a failure to accept, which mostly means that the process has too many open files.
+const ACCEPT_AGAIN: Duration = Duration::from_millis(200);
 
 /// A busy relay writes its record of messages after this many events.
 const EVENTS_PER_WRITE: u64 = 64;
@@ -59,7 +58,7 @@ enum Event {
     /// The program wrote a line.
     ProgramLine(String),
     /// The program ended.
-    Ended(std::io::Result<ExitStatus>),
+    Ended(Box<LineProgram>),
     /// The latency of the first delayed message has passed.
     Due,
 }
@@ -82,10 +81,10 @@ impl MaelstromNode {
     }
 
     async fn serve(self) -> Result<()> {
-        let any = |ip: &IpAddr| {
-            if ip.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() }
+        let ip: IpAddr = match self.cluster.first() {
+            Some((_, IpAddr::V6(_))) => Ipv6Addr::UNSPECIFIED.into(),
+            _ => Ipv4Addr::UNSPECIFIED.into(),
         };
-        let ip: IpAddr = self.cluster.first().map_or(Ipv4Addr::UNSPECIFIED.into(), |(_, ip)| any(ip));
         let listener =
             TcpListener::bind((ip, PORT)).await.with_context(|| format!("waiting on port {PORT}"))?;
         // The faults of a deterministic run do not act on UDP, so datagrams would pass through every partition.
@@ -98,7 +97,7 @@ impl MaelstromNode {
             ),
         };
         let arrivals = Arrivals::new();
-        let mut program = self.start()?;
+        let (program, input) = self.start()?;
         let (events, mut told) = unbounded_channel();
         if let Some(socket) = socket.clone() {
             let events = events.clone();
@@ -106,12 +105,8 @@ impl MaelstromNode {
                 drop(events.send(Event::ConnectionLine(NO_CONNECTION, line)))
             }));
         }
-        let input = write_to(program.stdin.take().context("the program has no standard input")?);
-        let output = program.stdout.take().context("the program has no standard output")?;
-        let errors = program.stderr.take().context("the program has no standard error")?;
-        let last_lines = tokio::spawn(last_lines(errors));
         tokio::spawn(accept(listener, events.clone()));
-        tokio::spawn(watch(program, output, events));
+        tokio::spawn(watch(program, events));
         let peers = self.cluster.iter().filter(|(name, _)| *name != self.id).map(|(name, ip)| {
             let (lines, queue) = unbounded_channel();
             let to = (*ip, PORT).into();
@@ -147,19 +142,9 @@ impl MaelstromNode {
                 Event::Closed(connection) => drop(relay.connections.remove(&connection)),
                 Event::ConnectionLine(connection, line) => relay.hear(connection, &line),
                 Event::ProgramLine(line) => relay.pass_on(line)?,
-                Event::Ended(status) => {
+                Event::Ended(mut program) => {
                     relay.record.flush();
-                    let signal = status.as_ref().ok().and_then(ExitStatus::signal);
-                    let error = how_it_ended(status, last_lines).await;
-                    if let Some(signal) = signal.and_then(|signal| Signal::try_from(signal).ok()) {
-                        // The agent sees only the relay, so the relay dies of the same signal as its program. The
-                        // signal is raised twice, because Rust's own SIGSEGV handler consumes the first.
-                        eprintln!("error: {error}");
-                        // A core dump of the relay would overwrite the program's.
-                        let _ = nix::sys::prctl::set_dumpable(false);
-                        let _ = raise(signal).and_then(|()| raise(signal));
-                    }
-                    return Err(error);
+                    return Err(end_like(&program.ending().await));
                 }
             }
             handled += 1;
@@ -169,19 +154,15 @@ impl MaelstromNode {
         }
     }
 
-    fn start(&self) -> Result<Child> {
+    fn start(&self) -> Result<(LineProgram, UnboundedSender<String>)> {
         let [program, arguments @ ..] = self.argv.as_slice() else { bail!("there is no program to start") };
-        let started = Command::new(program)
-            .args(arguments)
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .kill_on_drop(true)
-            .spawn();
+        // The relay's standard error is the node's log. Whole lines keep the output of both apart.
+        let log = LineWriter::with_capacity(error_line::OUTPUT_MAX, io::stderr());
+        let started = LineProgram::start(Command::new(program).args(arguments), log, error_line::OUTPUT_MAX);
         started.map_err(|error| {
             let why = match error.kind() {
-                std::io::ErrorKind::PermissionDenied => "; make it executable: chmod +x",
-                std::io::ErrorKind::NotFound => {
+                io::ErrorKind::PermissionDenied => "; make it executable: chmod +x",
+                io::ErrorKind::NotFound => {
                     "; the program, or the interpreter in its #! line, is not on this node, where /tmp is \
                      empty except for the folder in which squall was started"
                 }
@@ -359,25 +340,11 @@ impl Relay {
     }
 }
 
-/// Spawns a task that writes lines in order, until all senders are dropped or a write fails.
-fn write_to(mut to: impl AsyncWrite + Send + Unpin + 'static) -> UnboundedSender<String> {
-    let (lines, mut queue) = unbounded_channel::<String>();
-    tokio::spawn(async move {
-        while let Some(line) = queue.recv().await {
-            if to.write_all(line.as_bytes()).await.is_err() || to.flush().await.is_err() {
-                break;
-            }
-        }
-    });
-    lines
-}
-
 async fn accept(listener: TcpListener, events: UnboundedSender<Event>) {
     for number in 0.. {
         match listener.accept().await {
             Ok((stream, _)) => drop(tokio::spawn(listen(number, stream, events.clone()))),
-            // Probably too many open files, so back off.
-            Err(_) => tokio::time::sleep(EXIT_GRACE).await,
+            Err(_) => tokio::time::sleep(ACCEPT_AGAIN).await,
         }
     }
 }
@@ -386,7 +353,7 @@ async fn accept(listener: TcpListener, events: UnboundedSender<Event>) {
 async fn listen(number: usize, stream: TcpStream, events: UnboundedSender<Event>) {
     let _ = stream.set_nodelay(true);
     let (input, output) = stream.into_split();
-    let _ = events.send(Event::Opened(number, write_to(output)));
+    let _ = events.send(Event::Opened(number, write_lines(output)));
     let mut input = BufReader::new(input);
     let mut line = String::new();
     while input.read_line(&mut line).await.is_ok() && line.ends_with('\n') {
@@ -396,39 +363,35 @@ async fn listen(number: usize, stream: TcpStream, events: UnboundedSender<Event>
 }
 
 /// Reads the program's output until it exits.
-async fn watch(mut program: Child, output: impl AsyncRead + Unpin, events: UnboundedSender<Event>) {
-    let mut output = BufReader::new(output);
-    loop {
-        match next_line(&mut output, &mut Vec::new()).await {
-            Ok(line) if line.is_empty() => break,
-            Ok(line) => drop(events.send(Event::ProgramLine(line.trim_end().to_owned()))),
-            Err(error) => drop(events.send(Event::ProgramLine(format!("({error})")))),
-        }
+async fn watch(mut program: LineProgram, events: UnboundedSender<Event>) {
+    while let Some(line) = program.next_line().await.transpose() {
+        let line = line.unwrap_or_else(|error| format!("({error})"));
+        let _ = events.send(Event::ProgramLine(line));
     }
-    let _ = events.send(Event::Ended(program.wait().await));
+    // The loop asks for the status again.
+    let _ = program.wait().await;
+    let _ = events.send(Event::Ended(Box::new(program)));
 }
 
-/// Copies the program's standard error to the node's log, and keeps the lines that may explain its end.
-async fn last_lines(errors: impl AsyncRead + Unpin) -> Vec<u8> {
-    let (mut errors, mut last) = (BufReader::new(errors), VecDeque::new());
-    loop {
-        let line = next_line(&mut errors, &mut Vec::new()).await.unwrap_or_else(|error| format!("({error})"));
-        if line.is_empty() {
-            break;
-        }
-        eprintln!("{}", line.trim_end());
-        last.extend(line.trim_end().as_bytes());
-        last.push_back(b'\n');
-        last.drain(..last.len().saturating_sub(error_line::OUTPUT_MAX));
+/// Dies of the signal that has ended the program, because the agent sees only the relay. Without such a signal, returns
+/// the error with which the relay exits.
+fn end_like(ending: &Ending) -> anyhow::Error {
+    // The error must begin a line of the log.
+    if ending.errors.last().is_some_and(|&last| last != b'\n') {
+        eprintln!();
     }
-    last.into()
-}
-
-async fn how_it_ended(status: std::io::Result<ExitStatus>, last_lines: JoinHandle<Vec<u8>>) -> anyhow::Error {
-    let how = status.map_or_else(|error| error.to_string(), |status| status.to_string());
-    let last = timeout(EXIT_GRACE, last_lines).await.ok().and_then(Result::ok).unwrap_or_default();
-    match error_line::of_output(&last) {
-        None => anyhow!("the program ended ({how}) and wrote nothing to standard error"),
-        Some(explanation) => anyhow!("the program ended ({how}): {explanation}"),
+    let error = match error_line::of_output(&ending.errors) {
+        None => anyhow!("the program {ending} and wrote nothing to standard error"),
+        Some(explanation) => anyhow!("the program {ending}: {explanation}"),
+    };
+    if let Some(number) = ending.status.and_then(|status| status.signal())
+        && let Ok(signal) = Signal::try_from(number)
+    {
+        eprintln!("error: {error}");
+        // A core dump of the relay would overwrite the program's.
+        let _ = nix::sys::prctl::set_dumpable(false);
+        // The signal is raised twice, because Rust's own SIGSEGV handler consumes the first.
+        let _ = raise(signal).and_then(|()| raise(signal));
     }
+    error
 }

@@ -4,7 +4,6 @@ mod client;
 mod promises;
 
 use std::collections::BTreeSet;
-use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Mutex;
 use std::time::Duration;
@@ -15,7 +14,7 @@ use reqwest::Method;
 use serde_json::{Value, json};
 use squall_history::node_names;
 use squall_history::parallel::Locked;
-use squall_workloads::{Client, Node};
+use squall_workloads::Client;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
@@ -27,7 +26,7 @@ use crate::clients::http::Http;
 use crate::clients::timeouts::Timeouts;
 use crate::cluster::{Cluster, DATA_DIR, NodeHandle};
 use crate::interface::{
-    Flags, HuntHints, Membership, Primaries, Settling, Target, TargetOptions, Transfer, Versions,
+    Flags, HuntHints, Membership, Primaries, RunContext, Settling, Target, TargetOptions, Transfer, Versions,
 };
 
 /// The target's name.
@@ -77,9 +76,9 @@ pub struct RefKv {
     /// Whether the nodes can be upgraded.
     has_versions: bool,
     sends_idempotency_keys: bool,
-    /// The value of the option `timeout-ms`, which overrides `timeouts`.
+    /// The value of the option `timeout-ms`, which overrides the run's time-out.
     timeout: Option<Duration>,
-    timeouts: Mutex<Timeouts>,
+    run: Mutex<RunContext>,
     members: Http,
     status: Http,
     endpoints: Endpoints,
@@ -125,7 +124,7 @@ impl RefKv {
             bugs: all("bug"),
             flags: all("flag"),
             timeout,
-            timeouts: Mutex::default(),
+            run: Mutex::default(),
             members: Http::new(CLIENT_PORT, timeout.unwrap_or(MEMBERS_TIMEOUT))?.at(endpoints.clone()),
             status: Http::new(CLIENT_PORT, STATUS_TIMEOUT)?.at(endpoints.clone()),
             endpoints,
@@ -135,7 +134,8 @@ impl RefKv {
 
     /// An HTTP client for operations.
     fn http(&self) -> Result<Http> {
-        let timeouts = self.timeout.map_or(*self.timeouts.locked(), Timeouts::from);
+        let of_run = Timeouts::of_run(self.run.locked().op_timeout);
+        let timeouts = self.timeout.map_or(of_run, Timeouts::from);
         Ok(Http::new(CLIENT_PORT, timeouts)?.at(self.endpoints.clone()))
     }
 
@@ -266,23 +266,13 @@ impl Target for RefKv {
         answers.then(|| format!("port {CLIENT_PORT}"))
     }
 
-    fn runs_at(&self, nodes: &[(Node, SocketAddr)]) -> Result<()> {
-        self.endpoints.set(nodes);
+    fn configure(&self, run: &RunContext) -> Result<()> {
+        self.endpoints.set(&run.endpoints);
+        *self.run.locked() = run.clone();
         Ok(())
     }
 
-    fn set_op_timeout(&self, op_timeout: Duration) {
-        *self.timeouts.locked() = Timeouts::of_run(op_timeout);
-    }
-
     fn client(&self, op_set: &str) -> Result<Box<dyn Client>> {
-        Ok(Box::new(
-            RefKvClient::new(OpSet::from_name(op_set)?, self.http()?)
-                .with_idempotency_keys(self.sends_idempotency_keys),
-        ))
-    }
-
-    fn client_of_run(&self, op_set: &str, run: &str, _logs: &Path) -> Result<Box<dyn Client>> {
         let op_set = OpSet::from_name(op_set)?;
         let client =
             RefKvClient::new(op_set, self.http()?).with_idempotency_keys(self.sends_idempotency_keys);
@@ -295,7 +285,7 @@ impl Target for RefKv {
                  runs; use a workload with keys, such as register, append or set"
             );
         }
-        Ok(Box::new(client.of_run(run)))
+        Ok(Box::new(client.of_run(&self.run.locked().name)))
     }
 
     fn variations(&self) -> &[&[&str]] {

@@ -5,7 +5,6 @@ mod following;
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
-use std::path::Path;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{Duration, Instant};
 
@@ -23,8 +22,8 @@ use self::following::Following;
 use crate::agent::Spawn;
 use crate::cluster::{Cluster, CrashRules, NodeHandle};
 use crate::interface::{
-    Backups, Facts, Flags, HuntHints, Maintenance, Membership, Primaries, Roster, Settling, Target, Transfer,
-    Versions,
+    Backups, Endpoint, Facts, Flags, HuntHints, Maintenance, Membership, Primaries, Roster, RunContext,
+    Settling, Target, Transfer, Versions,
 };
 pub use crate::spec::running::Spec;
 use crate::user_test::Declared;
@@ -47,6 +46,9 @@ pub(super) const LEAVE_OUT: &str =
 pub struct Running {
     target: Arc<dyn Target>,
     addresses: Vec<SocketAddr>,
+    /// The host of each address, as the user gave it.
+    hosts: Vec<String>,
+    run: Mutex<RunContext>,
     /// The nodes for which `start` has been called at least once.
     found: Mutex<BTreeSet<String>>,
     /// The addresses that accepted connections while their node was down.
@@ -96,42 +98,54 @@ async fn accepts(address: SocketAddr) -> Result<()> {
 }
 
 impl Running {
-    /// Sets the host names of the nodes.
-    pub fn named(self, hosts: &[String]) -> Running {
-        let name = |(at, host): (usize, &String)| (format!("n{}", at + 1), host.clone());
-        self.target.named(&hosts.iter().enumerate().map(name).collect::<Vec<_>>());
-        self
-    }
-
-    /// Wraps a target that is already running at these client addresses.
-    pub fn new(target: Box<dyn Target>, addresses: Vec<SocketAddr>) -> Running {
-        let (found, survivors, roles, containers, nodes) = Default::default();
-        Running { target: target.into(), addresses, found, survivors, roles, containers, nodes }
-    }
-
-    /// Declares that the nodes are containers with these roles.
-    #[doc(hidden)]
-    pub fn in_containers(self, containers: Containers, roles: Roles) -> Running {
-        Running { containers, roles, ..self }
+    /// Wraps a target that is already running at these client addresses, possibly in containers.
+    pub fn new(
+        target: Box<dyn Target>,
+        addresses: Vec<SocketAddr>,
+        hosts: Vec<String>,
+        containers: Containers,
+        roles: Roles,
+    ) -> Running {
+        Running {
+            target: target.into(),
+            addresses,
+            hosts,
+            run: Mutex::default(),
+            found: Mutex::default(),
+            survivors: Mutex::default(),
+            roles,
+            containers,
+            nodes: OnceLock::new(),
+        }
     }
 
     fn address_of(&self, node: &Node) -> Option<SocketAddr> {
         present_address(node, &self.addresses, &self.containers)
     }
 
-    /// A function that passes the nodes' current addresses to the target.
+    /// A function that passes the run to the target, with the nodes' current addresses.
     fn publisher(&self) -> impl Fn() -> Result<()> + use<> {
-        let (target, nodes) = (self.target.clone(), self.nodes.get().cloned().unwrap_or_default());
-        let (addresses, containers) = (self.addresses.clone(), self.containers.clone());
+        let target = self.target.clone();
+        let run = self.run.locked().clone();
+        let nodes = self.nodes.get().cloned().unwrap_or_default();
+        let addresses = self.addresses.clone();
+        let hosts = self.hosts.clone();
+        let containers = self.containers.clone();
         move || {
-            let present = |node: &Node| Some((node.clone(), present_address(node, &addresses, &containers)?));
-            target.runs_at(&Vec::from_iter(nodes.iter().filter_map(present)))
+            let mut endpoints = Vec::new();
+            for (node, host) in nodes.iter().zip(&hosts) {
+                if let Some(address) = present_address(node, &addresses, &containers) {
+                    endpoints.push(Endpoint { node: node.clone(), address, host: host.clone() });
+                }
+            }
+            target.configure(&RunContext { endpoints, ..run.clone() })
         }
     }
 
     /// Watches a node's container for restarts that squall did not cause, until the node's agent has exited.
     fn watch(&self, at: usize) {
-        let (containers, publish) = (self.containers.clone(), self.publisher());
+        let containers = self.containers.clone();
+        let publish = self.publisher();
         tokio::spawn(async move {
             while let Ok(was_restarted) = containers.look(at).await {
                 if was_restarted {
@@ -141,14 +155,6 @@ impl Running {
                 sleep(WATCH_EVERY).await;
             }
         });
-    }
-
-    fn following(&self, client: Box<dyn Client>) -> Box<dyn Client> {
-        let (addresses, containers) = (self.addresses.clone(), self.containers.clone());
-        Following::wrap(
-            client,
-            Arc::new(move |node| Some(present_address(node, &addresses, &containers)?.ip())),
-        )
     }
 }
 
@@ -189,12 +195,9 @@ impl Target for Running {
         self.target.secrets()
     }
 
-    fn seed(&self, seed: u64) {
-        self.target.seed(seed);
-    }
-
-    fn set_op_timeout(&self, op_timeout: Duration) {
-        self.target.set_op_timeout(op_timeout);
+    fn configure(&self, run: &RunContext) -> Result<()> {
+        *self.run.locked() = run.clone();
+        self.publisher()()
     }
 
     /// The first call for a node only registers it, because the system is already running. Later calls restart it.
@@ -210,7 +213,8 @@ impl Target for Running {
             return self.publisher()();
         }
         ensure!(at + self.roles.spared < self.addresses.len(), "it is spared, so squall does not start it");
-        if let Some(address) = self.address_of(&node.node).filter(|_| !self.redirects_clients())
+        if let Some(address) = self.address_of(&node.node)
+            && !self.redirects_clients()
             && let Ok(Ok(())) = timeout(TRY_EVERY, accepts(address)).await
         {
             self.survivors.locked().insert(address);
@@ -276,11 +280,12 @@ impl Target for Running {
     }
 
     fn client(&self, op_set: &str) -> Result<Box<dyn Client>> {
-        Ok(self.following(self.target.client(op_set)?))
-    }
-
-    fn client_of_run(&self, op_set: &str, run: &str, logs: &Path) -> Result<Box<dyn Client>> {
-        Ok(self.following(self.target.client_of_run(op_set, run, logs)?))
+        let addresses = self.addresses.clone();
+        let containers = self.containers.clone();
+        Ok(Following::wrap(
+            self.target.client(op_set)?,
+            Arc::new(move |node| Some(present_address(node, &addresses, &containers)?.ip())),
+        ))
     }
 
     /// Options are not varied, because they configure servers that squall does not start here. Maintenance operations
@@ -301,20 +306,8 @@ impl Target for Running {
         self.target.declared_test()
     }
 
-    fn without_workload(&self) {
-        self.target.without_workload();
-    }
-
     fn serves_one_workload(&self) -> bool {
         self.target.serves_one_workload()
-    }
-
-    fn named(&self, hosts: &[(String, String)]) {
-        self.target.named(hosts);
-    }
-
-    fn runs_at(&self, nodes: &[(Node, SocketAddr)]) -> Result<()> {
-        self.target.runs_at(nodes)
     }
 
     fn facts(&self) -> Facts {

@@ -23,7 +23,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use super::TestProgram;
 use super::sources::Sources;
 use crate::clients::program::{Answer, Listener, Outcome, Program, SharedProgram};
-use crate::cluster::NodeHandle;
+use crate::cluster::{Cluster, NodeHandle};
 use crate::user_test::{Ledger, Polled};
 
 /// The log of the program's standard error, in the folder of the first node.
@@ -78,23 +78,26 @@ struct Shared {
 }
 
 impl TestProgram {
-    /// Starts the program for a cluster with these `nodes`, of which `first` gets clients.
+    /// Starts the program for a cluster, whose node `first` gets clients.
     ///
     /// # Errors
     /// The program cannot be started.
     pub fn start(
         &self,
-        (nodes, first): (&[NodeHandle], &Node),
+        (cluster, first): (&Cluster, &Node),
         locate: impl Fn(&Node) -> IpAddr + Send + Sync + 'static,
         seed: u64,
         op_timeout: Duration,
         logs: &Path,
         ledger: &Ledger,
     ) -> Result<Session> {
+        let nodes = &cluster.nodes;
         let (argv, mut command) = self.launch.command()?;
         // Ctrl-C must reach only squall, or the end of the program would count as its failure.
         command.env("SQUALL_NODES", json!(addresses(nodes, &locate, |_| true)).to_string()).process_group(0);
-        crate::cluster::test_calls::watch(&mut command)?;
+        if let Some(test_calls) = cluster.test_calls() {
+            test_calls.watch(&mut command)?;
+        }
         let program = Program::start(&argv, &mut command.into(), Some(logs.join(&first.name).join(LOG)))?;
         let sources = Sources::of(&self.launch);
         let program =

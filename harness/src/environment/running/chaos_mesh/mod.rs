@@ -62,7 +62,7 @@ impl ChaosMesh {
         let nodes = cluster.nodes.iter().enumerate();
         let nodes = nodes.map(|(at, node)| node.behind(|agent| line(Some(agent), at))).collect();
         let switch = Node::new("chaos-mesh", Ipv4Addr::UNSPECIFIED);
-        Cluster { nodes, switch: Some(NodeHandle::new(switch, line(None, 0))) }
+        Cluster::new(nodes, Some(NodeHandle::new(switch, line(None, 0))))
     }
 
     /// The resources of one fault, as input for `kubectl apply`.

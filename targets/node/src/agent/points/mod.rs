@@ -47,6 +47,7 @@ pub use self::stack::functions_of_stopped;
 use self::stack::{Stack, Stacks};
 use self::watching::Watching;
 use super::calls::{Call, Observed, Observer, Watched};
+use crate::wiring::Wiring;
 
 /// The crash points that a run records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -117,11 +118,12 @@ struct Counts {
 
 impl Points {
     /// The points of a node with this data directory.
-    pub(crate) fn new(data: &Path, recording: Recording) -> Result<Arc<Points>> {
+    pub(crate) fn new(data: &Path, recording: Recording, wiring: &Wiring) -> Result<Arc<Points>> {
         let data: PathBuf = data.canonicalize().unwrap_or_else(|_| data.to_owned());
         let inspection = Mutex::new((Sites::new(data), Stacks::default()));
         let (counts, watching): (_, Arc<Watching>) = Default::default();
-        let diversion = Diversion::new(Links::start(watching.clone()).context("starting the relay")?);
+        let links = Links::start(watching.clone(), wiring).context("starting the relay")?;
+        let diversion = Diversion::new(links);
         Ok(Arc::new(Points { recording, inspection, counts, watching, diversion }))
     }
 

@@ -14,7 +14,7 @@ use tokio::io::{AsyncRead, AsyncWrite, Interest, copy_bidirectional};
 use tokio::net::{TcpListener, TcpStream, UnixStream};
 use tokio::task::JoinSet;
 
-use crate::cluster::test_calls;
+use crate::cluster::{Cluster, TestCalls};
 use crate::{sys, wiring};
 
 /// The pause after a failure to accept, which mostly means that the process has too many open files.
@@ -32,32 +32,36 @@ impl Forwards {
         for listener in
             [bind(Ipv4Addr::LOCALHOST.into())?].into_iter().chain(bind(Ipv6Addr::LOCALHOST.into()))
         {
-            self.add(listener, replicas.to_vec(), false)?;
+            self.add(listener, replicas.to_vec(), None)?;
         }
         replicas.first().inspect(|first| wiring::note_published(port, **first));
         Ok(())
     }
 
-    /// Serves a listener from [`on_loopback`]. Its calls count as those of the test.
-    pub fn publish(&mut self, listener: std::net::TcpListener, replicas: Vec<SocketAddr>) -> io::Result<()> {
-        self.add(listener, replicas, true)
+    /// Serves a listener from [`on_loopback`]. Its calls count as those of the cluster's test.
+    pub fn publish(
+        &mut self,
+        listener: std::net::TcpListener,
+        replicas: Vec<SocketAddr>,
+        cluster: &Cluster,
+    ) -> io::Result<()> {
+        self.add(listener, replicas, cluster.test_calls().cloned())
     }
 
     fn add(
         &mut self,
         listener: std::net::TcpListener,
         replicas: Vec<SocketAddr>,
-        watches: bool,
+        test_calls: Option<TestCalls>,
     ) -> io::Result<()> {
         self.serve(listener, move |mut client, turn| {
             let replicas = replicas.clone();
+            let test_calls = test_calls.clone();
             async move {
-                let joined = match connect(&replicas, turn).await {
-                    Ok(server) if watches && test_calls::node().is_some() => {
-                        return test_calls::relay(client.into_std()?, server.into_std()?);
-                    }
-                    Ok(server) => join(&mut client, server).await,
-                    Err(error) => Err(error),
+                let joined = match (connect(&replicas, turn).await, test_calls) {
+                    (Ok(server), Some(calls)) => return calls.relay(client.into_std()?, server.into_std()?),
+                    (Ok(server), None) => join(&mut client, server).await,
+                    (Err(error), _) => Err(error),
                 };
                 joined.or_else(|_| reset(&client))
             }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, LazyLock, Mutex};
+use std::sync::Arc;
 
 use anyhow::{Context, Result, bail, ensure};
 use squall_base::Node;
@@ -15,7 +15,7 @@ use tokio::task::JoinSet;
 use super::LocalNode;
 use crate::agent::points::Recording;
 use crate::agent::{self, Reply, Request, Setup};
-use crate::cluster::{AgentLink, Cluster, NodeHandle, PipeLink, test_calls};
+use crate::cluster::{AgentLink, Cluster, NodeHandle, PipeLink, TestCalls};
 use crate::containers;
 use crate::isolation::node::no_virtual_network;
 use crate::isolation::rtnl::Rtnl;
@@ -33,11 +33,13 @@ pub(super) const NODE_DATA: &str = "/run/data";
 pub(super) const NODE_VARIABLE: &str = "SQUALL_NODE";
 const SWITCH_DATA: &str = "/run/squall/switch";
 
-/// The log folder of the cluster in this cell.
-static LOG_DIR: LazyLock<Mutex<PathBuf>> = LazyLock::new(Mutex::default);
-
-/// The local environment.
-pub struct LocalCluster;
+/// The parts of a [`Cluster`] that exist only in the controller's cell.
+pub struct LocalCluster {
+    pub(in crate::cluster) wiring: Wiring,
+    log_dir: PathBuf,
+    /// `None` unless the run watches calls.
+    pub(in crate::cluster) test_calls: Option<TestCalls>,
+}
 
 impl LocalCluster {
     /// Starts nodes `n1`, `n2` …, each a set of namespaces with an agent as its init, connected by a bridge, and an
@@ -65,26 +67,30 @@ impl LocalCluster {
         }
         fs::create_dir_all(log_dir).with_context(|| format!("making {}", log_dir.display()))?;
         let log_dir = log_dir.canonicalize().with_context(|| format!("finding {}", log_dir.display()))?;
-        LOG_DIR.locked().clone_from(&log_dir);
         let wiring = Wiring(layout.to_vec());
         build_bridge(&wiring)?;
         supervision::tell(&supervision::Request::Wire(wiring.clone()))?;
-        wiring.install();
-        test_calls::set_up(watches_calls(prepare))?;
+        let test_calls = if watches_calls(prepare) { Some(TestCalls::start(&wiring)?) } else { None };
+        let local = LocalCluster { wiring, log_dir, test_calls };
 
         let mut starting = JoinSet::new();
         let is_taken = layout.iter().any(|node| node.name == "switch");
-        let logs = log_dir.join(if is_taken { "_switch" } else { "switch" });
-        let switch = Setup { data: SWITCH_DATA.into(), logs, ..Setup::of("switch") };
-        let switch = start_agent(Node::new("switch", CONTROLLER_IP), None, switch);
+        let switch = Setup {
+            data: SWITCH_DATA.into(),
+            logs: local.log_dir.join(if is_taken { "_switch" } else { "switch" }),
+            wiring: local.wiring.clone(),
+            ..Setup::of("switch")
+        };
+        let switch = start_agent(Node::new("switch", CONTROLLER_IP), switch);
         starting.spawn(async { (u8::MAX, switch.await) });
         for node in layout.iter().filter(|node| !node.is_temporary()) {
             let link = numbered(node.number);
             if layout.iter().all(|other| other.name != link) {
                 // The link is a convenience, and some file systems have none.
-                let _ = symlink(&node.name, log_dir.join(link));
+                let _ = symlink(&node.name, local.log_dir.join(link));
             }
-            let (number, started) = (node.number, start_node(node, prepare));
+            let number = node.number;
+            let started = local.start_node(node, prepare);
             starting.spawn(async move { (number, started.await) });
         }
         let mut handles = BTreeMap::new();
@@ -94,37 +100,58 @@ impl LocalCluster {
             handles.insert(number, handle?);
         }
         let switch = handles.remove(&u8::MAX);
-        Ok(Cluster { nodes: handles.into_values().collect(), switch })
+        Ok(Cluster { nodes: handles.into_values().collect(), switch, local: Some(Arc::new(local)) })
     }
 
-    /// The folder of the logs of the cluster in this cell.
-    #[doc(hidden)]
-    pub fn log_dir() -> PathBuf {
-        LOG_DIR.locked().clone()
+    /// The folder that holds a folder of logs for each node.
+    pub fn log_dir(&self) -> &Path {
+        &self.log_dir
     }
 
     /// Copies a file or folder of the user to `place`. A project's folder often holds squall's results, which grow with
     /// every run, so they are left out.
-    #[doc(hidden)]
-    pub fn copy_in(source: &Path, place: &Path) -> Result<()> {
+    pub fn copy_in(&self, source: &Path, place: &Path) -> Result<()> {
         // As under Docker, the user's files have the user's own ids.
         let owners = containers::Ownership::RootAs(ids::outer());
-        containers::fill(place, source, owners, LocalCluster::log_dir().ancestors().nth(2))
+        containers::fill(place, source, owners, self.log_dir.ancestors().nth(2))
     }
 
     /// Makes the controller, and the client programs that it starts, resolve these names.
-    #[doc(hidden)]
-    pub fn resolve(names: Names) -> Result<()> {
-        ensure!(cell::inside(), "only the controller of a local cluster has a resolver");
+    pub fn resolve(&self, names: Names) -> Result<()> {
         names.serve()?;
         mounts::resolver_configuration(&resolver::configuration())
     }
 
     /// Starts the temporary node with this number. No fault acts on it, and it ends when its handle is dropped.
-    #[doc(hidden)]
-    pub async fn start_temporary(number: u8) -> Result<NodeHandle> {
-        let wiring = Wiring::current();
-        start_node(wiring.node(number).context("the cluster was started without its layout")?, &[]).await
+    pub async fn start_temporary(&self, number: u8) -> Result<NodeHandle> {
+        let layout = self.wiring.node(number).context("the cluster was started without its layout")?;
+        self.start_node(layout, &[]).await
+    }
+
+    fn start_node(
+        &self,
+        layout: &NodeLayout,
+        prepare: &[String],
+    ) -> impl Future<Output = Result<NodeHandle>> + use<> {
+        let number = layout.number;
+        let namespaces = LocalNode {
+            name: numbered(number),
+            ip: ip(number),
+            ip6: ip6(number),
+            bridge: BRIDGE.into(),
+            hosts: hosts(&self.wiring),
+        };
+        let setup = Setup {
+            data: PathBuf::from(NODE_DATA),
+            logs: self.log_dir.join(&layout.name),
+            prepare: prepare.to_vec(),
+            enter: Some(namespaces),
+            wiring: self.wiring.clone(),
+            ..Setup::of(numbered(number))
+        };
+        let mut other_ips = Vec::from_iter(layout.ips());
+        let ip = other_ips.remove(0);
+        start_agent(Node { name: layout.name.clone(), ip, other_ips }, setup)
     }
 }
 
@@ -145,50 +172,36 @@ fn build_bridge(wiring: &Wiring) -> Result<()> {
     // Disable IPv6 on the bridge's ports: they need no addresses, and their multicast groups would use up
     // neighbour table entries.
     neighbours::set_ipv6_default("disable_ipv6", "1");
-    let mut address = || {
-        links.add_address(BRIDGE, CONTROLLER_IP.into(), 24)?;
-        outside::addresses().try_for_each(|(_, address)| links.add_address(BRIDGE, address.into(), 24))?;
-        crate::isolation::tolerate_no_ipv6(links.add_address(BRIDGE, CONTROLLER_IP6.into(), 64))?;
-        neighbours::add_all(&mut links, BRIDGE, mac, &hosts(wiring))?;
-        routes::of_controller(wiring, BRIDGE)
-    };
-    address().context("giving the controller its address")?;
+    address_bridge(&mut links, wiring).context("giving the controller its address")?;
     crate::isolation::recover_fast()
 }
 
-fn start_node(layout: &NodeLayout, prepare: &[String]) -> impl Future<Output = Result<NodeHandle>> + use<> {
-    let (number, hosts) = (layout.number, hosts(&Wiring::current()));
-    let (name, bridge) = (numbered(number), BRIDGE.into());
-    let setup = Setup {
-        data: PathBuf::from(NODE_DATA),
-        logs: LocalCluster::log_dir().join(&layout.name),
-        prepare: prepare.to_vec(),
-        enter: Some(LocalNode { name, ip: ip(number), ip6: ip6(number), bridge, hosts }),
-        ..Setup::of(numbered(number))
-    };
-    let mut other_ips = Vec::from_iter(layout.ips());
-    start_agent(Node { name: layout.name.clone(), ip: other_ips.remove(0), other_ips }, Some(number), setup)
+fn address_bridge(links: &mut Rtnl, wiring: &Wiring) -> std::io::Result<()> {
+    links.add_address(BRIDGE, CONTROLLER_IP.into(), 24)?;
+    for (_, address) in outside::addresses() {
+        links.add_address(BRIDGE, address.into(), 24)?;
+    }
+    crate::isolation::tolerate_no_ipv6(links.add_address(BRIDGE, CONTROLLER_IP6.into(), 64))?;
+    neighbours::add_all(links, BRIDGE, neighbours::mac(CONTROLLER_IP.into()), &hosts(wiring))?;
+    routes::of_controller(wiring, BRIDGE)
 }
 
-/// Starts the agent of the node with this number, or of the switch.
-async fn start_agent(node: Node, number: Option<u8>, setup: Setup) -> Result<NodeHandle> {
+/// Starts the agent of a node, or of the switch.
+async fn start_agent(node: Node, setup: Setup) -> Result<NodeHandle> {
     let mut command = Command::new("/proc/self/exe");
     command.env_clear().envs(crate::inherited::variables());
     command.arg0("squall").arg(agent::COMMAND).env("PATH", super::path_with_sbin());
     command.env(NODE_VARIABLE, &setup.node);
-    let (link, wiring) = (PipeLink::start(&node.name, &mut command)?, Wiring::current());
+    let link = PipeLink::start(&node.name, &mut command)?;
     // A process that exits because the relay has spoilt its connection is restarted.
     let may_restart = watches_calls(&setup.prepare);
-    let wire = wiring.has_networks().then(|| Request::Wire { wiring: (*wiring).clone(), number });
-    for message in [Request::Setup(setup)].into_iter().chain(wire) {
-        match link.call(message).await? {
-            Reply::Done => {}
-            Reply::Unavailable(what) => {
-                return Err(anyhow::Error::from(what).context(format!("{} cannot start", node.name)));
-            }
-            Reply::Error { message } => bail!("{}: {message}", node.name),
-            other => bail!("{}: the agent answered setup with {other:?}", node.name),
+    match link.call(Request::Setup(setup)).await? {
+        Reply::Done => {}
+        Reply::Unavailable(what) => {
+            return Err(anyhow::Error::from(what).context(format!("{} cannot start", node.name)));
         }
+        Reply::Error { message } => bail!("{}: {message}", node.name),
+        other => bail!("{}: the agent answered setup with {other:?}", node.name),
     }
     let handle = NodeHandle::new(node, Arc::new(link));
     handle.wanted.locked().may_restart = may_restart;

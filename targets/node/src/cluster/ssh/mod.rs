@@ -202,8 +202,7 @@ impl Access {
             }
         }
         handles.sort_by_key(|(at, _)| *at);
-        let cluster =
-            Cluster { nodes: handles.into_iter().map(|(_, handle)| handle).collect(), switch: None };
+        let cluster = Cluster::new(handles.into_iter().map(|(_, handle)| handle).collect(), None);
         match failed {
             None => Ok(cluster),
             Some(error) => {

@@ -58,9 +58,7 @@ impl Gateway {
     /// Calls a method whose response is a stream of JSON lines. It uses the token of an earlier [`call`](Self::call).
     pub(super) async fn stream(&self, method: &str, body: Value) -> Result<Response> {
         let node = self.node.as_ref().context("the client is not open")?;
-        // An encrypted connection that carries a stream must not join the pool that other calls share.
-        let http = self.http.clone().over(self.purpose.login.tls.clone());
-        let sent = http.send(Method::POST, node, &["v3", method], Some(body), None).await;
+        let sent = self.http.send(Method::POST, node, &["v3", method], Some(body), None).await;
         Ok(sent.map_err(|failure| anyhow::anyhow!("{failure}"))?.error_for_status()?)
     }
 

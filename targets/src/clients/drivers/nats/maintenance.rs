@@ -3,6 +3,7 @@
 
 use anyhow::{Context as _, Result, bail, ensure};
 use serde_json::{Value, json};
+use squall_node::lines::next_line;
 use squall_workloads::Node;
 use tokio::io::{AsyncWriteExt as _, BufReader};
 use tokio::net::TcpStream;
@@ -10,7 +11,7 @@ use tokio::net::TcpStream;
 use super::super::Purpose;
 use super::super::connecting::Protocol as _;
 use super::{Connection, Nats, PORT};
-use crate::clients::lines::{next_bytes, next_line};
+use crate::clients::messages::next_bytes;
 
 pub(in crate::clients::drivers) const OPERATIONS: &[&str] = &[
     "nats-update-stream",

@@ -13,6 +13,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use serde_json::{Value, json};
 use squall_history::CAS_MISMATCH;
+use squall_node::lines::next_line;
 use squall_workloads::{Client, Completion, Node, Op};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::TcpStream;
@@ -22,8 +23,8 @@ use self::log::Reader;
 use super::Purpose;
 use super::connecting::{CHANGED, Connecting, Protocol};
 use crate::clients::attempts;
-use crate::clients::lines::{next_bytes, next_line};
 use crate::clients::login::Login;
+use crate::clients::messages::next_bytes;
 use crate::clients::stream::{self, Stream};
 use crate::clients::timeouts::Timeouts;
 

@@ -18,6 +18,7 @@ use super::tls::Decryption;
 use crate::agent::calls::Wait;
 use crate::agent::points::holds::is_paused;
 use crate::agent::points::request::Break;
+use crate::wiring::Wiring;
 
 /// The key in a healing's receipt for the longest time that a caller waited before it closed its connection.
 pub const GAVE_UP_MS: &str = "gave_up_ms";
@@ -74,13 +75,17 @@ fn in_background(work: impl FnOnce() + Send + 'static) -> bool {
 }
 
 impl Links {
-    pub(in crate::agent::points) fn start(watcher: Arc<dyn Watcher>) -> io::Result<Arc<Links>> {
-        let (epoll, state) = (
-            Epoll::new(EpollCreateFlags::EPOLL_CLOEXEC)?,
-            State { buffer: vec![0; 64 << 10], ..State::default() },
-        );
-        let (decryption, last_number) = Default::default();
-        let links = Arc::new(Links { decryption, watcher, epoll, last_number, state: state.into() });
+    pub(in crate::agent::points) fn start(
+        watcher: Arc<dyn Watcher>,
+        wiring: &Wiring,
+    ) -> io::Result<Arc<Links>> {
+        let links = Arc::new(Links {
+            decryption: Decryption::new(wiring),
+            watcher,
+            epoll: Epoll::new(EpollCreateFlags::EPOLL_CLOEXEC)?,
+            last_number: AtomicU64::new(0),
+            state: Mutex::new(State { buffer: vec![0; 64 << 10], ..State::default() }),
+        });
         let served = links.clone();
         thread::Builder::new().name("relay".into()).spawn(move || served.serve())?;
         Ok(links)

@@ -44,8 +44,8 @@ const SKIPPED: [&str; 12] = [
 
 type Key = Arc<dyn SigningKey>;
 
-#[derive(Default)]
 pub(in crate::agent::points) struct Keys {
+    wiring: Wiring,
     /// The arguments and variables with which the node's processes were started. Some servers overwrite their own.
     pub(in crate::agent::points) words: Arc<Mutex<BTreeSet<String>>>,
     /// The results of earlier searches, by certificate.
@@ -57,6 +57,10 @@ fn socket_of(node: &str) -> PathBuf {
 }
 
 impl Keys {
+    pub(super) fn new(wiring: &Wiring) -> Keys {
+        Keys { wiring: wiring.clone(), words: Arc::default(), found: Mutex::default() }
+    }
+
     /// Searches for the other agents of the cell, from now on. `node` is this node's numbered name.
     pub(in crate::agent::points) fn serve(&self, node: &str) -> io::Result<()> {
         let (path, words) = (socket_of(node), self.words.clone());
@@ -85,8 +89,7 @@ impl Keys {
             if owner.is_some_and(is_outside) {
                 return outside::server_key();
             }
-            let mut agent =
-                UnixStream::connect(socket_of(&numbered(Wiring::current().owner(owner?)?))).ok()?;
+            let mut agent = UnixStream::connect(socket_of(&numbered(self.wiring.owner(owner?)?))).ok()?;
             agent.write_all(certificate).and_then(|()| agent.shutdown(Shutdown::Write)).ok()?;
             read(&agent).ok().filter(|file| !file.is_empty())
         };

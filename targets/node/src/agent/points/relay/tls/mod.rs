@@ -25,6 +25,7 @@ use self::keys::Keys;
 use super::end::End;
 use super::link::Link;
 use crate::tls::is_self_signed;
+use crate::wiring::Wiring;
 
 const NO_KEY: &str = "squall found no key for the callee's TLS certificate. Name it as an unencrypted PEM file in the \
                       callee's arguments or variables";
@@ -48,7 +49,6 @@ static STAND_IN: LazyLock<Option<Arc<CertifiedKey>>> = LazyLock::new(|| {
     Some(Arc::new(CertifiedKey::new(vec![made.cert.der().clone()], key)))
 });
 
-#[derive(Default)]
 pub(in crate::agent::points) struct Decryption {
     pub(in crate::agent::points) keys: Keys,
     /// The last time that a caller lost a connection to an attempt to decrypt it.
@@ -83,6 +83,10 @@ impl From<io::Error> for Failure {
 }
 
 impl Decryption {
+    pub(super) fn new(wiring: &Wiring) -> Decryption {
+        Decryption { keys: Keys::new(wiring), spoilt: Mutex::default(), callees: Mutex::default() }
+    }
+
     fn experience<T>(&self, link: &Link, act: impl FnOnce(&mut Experience) -> T) -> T {
         act(self.callees.locked().entry(link.origin.route.peer).or_default())
     }
