@@ -61,7 +61,7 @@ impl<'a> Builder<'a> {
     ) -> Result<Option<usize>> {
         let Some(package) = self.package(spec, nodes, interval)? else { return Ok(None) };
         if !spec.is_at_call() {
-            return self.add(spec.clone(), package).map(Some);
+            return self.add(spec.clone(), package, Source::Drawn).map(Some);
         }
         let AtCall { act, point } = AtCall::of(spec.injection(), &self.setting.names)?;
         let fault = if act.is_on_caller() {
@@ -69,9 +69,7 @@ impl<'a> Builder<'a> {
                 self.fault_after_event(&FaultSpec::plain(act.kind(), Place::Event), None, interval)?;
             on_caller.with_context(|| format!("{act} injects no fault"))?
         } else {
-            let fault = self.add(spec.clone(), package)?;
-            self.faults[fault].source = Source::AtHeldCall(Injection::with_settings(act.to_string()));
-            fault
+            self.add(spec.clone(), package, Source::HeldCall)?
         };
         self.faults[fault].spec = spec.clone();
         self.faults[fault].point = Some(point);
@@ -117,29 +115,17 @@ impl<'a> Builder<'a> {
         }
         ensure!(is_shared || nodes.is_none(), "{spec} does not accept a choice of nodes");
         // A fault that works on one node works on any.
-        let first = Place::numbered(0);
-        let (on_first_node, fault) = if is_shared {
-            (spec.injection().on(first.clone()).shortened(), self.fault(spec, Some(&first), interval)?)
-        } else {
-            let moved = spec.with_event_on_first_node();
-            (moved.injection().clone(), self.fault(&moved, None, interval)?)
-        };
-        let Some(fault) = fault else { return Ok(None) };
-        self.faults[fault].spec = spec.clone();
-        self.faults[fault].source = Source::AtEvent(on_first_node);
-        Ok(Some(fault))
+        let nodes = is_shared.then(|| Place::numbered(0));
+        let package = self.package(&spec.with_event_on_first_node(), nodes.as_ref(), interval)?;
+        let Some(package) = package else { return Ok(None) };
+        self.add(spec.clone(), package, Source::Event).map(Some)
     }
 
     /// Adds a fault that only delays the call at a crash point, and returns its index.
     pub(super) fn hold(&mut self, time: Duration) -> Result<usize> {
-        let time = humantime::format_duration(time).to_string();
-        let fault = self.add(Hold::KIND.into(), self.package_of_hold())?;
-        self.faults[fault].source = Source::AtHeldCall(Injection::with_settings(time));
-        Ok(fault)
-    }
-
-    fn package_of_hold(&self) -> Package {
-        Package::new(Hold, self.setting.interval, constant(Injection::default()))
+        let settings = Injection::with_settings(humantime::format_duration(time).to_string());
+        let package = Package::new(Hold, self.setting.interval, constant(settings));
+        self.add(Hold::KIND.into(), package, Source::HeldCall)
     }
 
     /// Notes that these replayed faults were injected when this node reached a crash point.
@@ -178,7 +164,7 @@ impl<'a> Builder<'a> {
         bail!("{spec} does not accept a choice of nodes")
     }
 
-    fn add(&mut self, spec: FaultSpec, package: Package) -> Result<usize> {
+    fn add(&mut self, spec: FaultSpec, package: Package, source: Source) -> Result<usize> {
         let Package { name, nemesis, interval, draw, lasts, prepare, exchanged } = package;
         let prepare = BTreeSet::from_iter(prepare.iter().copied());
         let kind = match self.kinds.iter().position(|kind| kind.name == name) {
@@ -205,27 +191,25 @@ impl<'a> Builder<'a> {
                 self.kinds.len() - 1
             }
         };
-        let source = Source::Drawn { draw, exchanged };
-        self.faults.push(Fault { spec, kind, source, interval, lasts, point: None });
+
+        self.faults.push(Fault { spec, kind, draw, exchanged, source, interval, lasts, point: None });
         self.nemeses.push(nemesis);
         Ok(self.faults.len() - 1)
     }
 
     /// Adds a fault of this kind that repeats `plan` exactly, and returns its index.
     pub(super) fn fault_again(&mut self, kind: &str, plan: Plan) -> Result<usize> {
-        let fault = if kind == Hold::KIND {
-            self.add(kind.into(), self.package_of_hold())?
-        } else {
-            let (entry, mut package) = self.package_of(kind)?;
-            // The required preparation may depend on the plan's settings.
-            let spec = FaultSpec::new(kind, package.nemesis.parameter(&plan).unwrap_or_default());
-            if !spec.is(kind) {
-                package = (entry.build)(spec.injection(), self.setting)?.unwrap_or(package);
-            }
-            self.add(spec, package)?
-        };
-        self.faults[fault].source = Source::Replayed { plan, origin: None };
-        Ok(fault)
+        if kind == Hold::KIND {
+            let package = Package::new(Hold, self.setting.interval, constant(Injection::default()));
+            return self.add(kind.into(), package, Source::Replayed { plan, origin: None });
+        }
+        let (entry, mut package) = self.package_of(kind)?;
+        // The required preparation may depend on the plan's settings.
+        let spec = FaultSpec::new(kind, package.nemesis.parameter(&plan).unwrap_or_default());
+        if !spec.is(kind) {
+            package = (entry.build)(spec.injection(), self.setting)?.unwrap_or(package);
+        }
+        self.add(spec, package, Source::Replayed { plan, origin: None })
     }
 
     /// Adds a fault of this kind whose operation has this value, and returns its index.
@@ -241,7 +225,7 @@ impl<'a> Builder<'a> {
             _ => plain,
         };
         let spec = FaultSpec::of(kind, injection.clone());
-        self.add(spec, Package { draw: constant(injection.clone()), ..package })
+        self.add(spec, Package { draw: constant(injection.clone()), ..package }, Source::Drawn)
     }
 
     /// The nemesis of a kind of fault, and its package without a parameter.

@@ -21,7 +21,7 @@ use super::spec::{Injections, ScheduleSpec, StepSpec};
 use super::theme::{Style, Theme};
 use super::trigger::Trigger;
 use crate::entry::{Entry, Setting};
-use crate::injection::{Injection, Place};
+use crate::injection::Place;
 use crate::nodes::NodeChoice;
 use crate::spec::FaultSpec;
 use crate::streams::stream;
@@ -199,7 +199,7 @@ fn sequence(
     let apart = *APART.choose(rng).expect("not empty");
 
     let length = time(setting, 0.8..2.0, rng);
-    let mut steps = vec![(Duration::ZERO, length, FaultSpec::of(apart, Injection::of_nodes(node)))];
+    let mut steps = vec![(Duration::ZERO, length, FaultSpec::new(apart, node.to_string()))];
     let mut at = length.saturating_sub(time(setting, 0.0..0.6, rng)) + time(setting, 0.0..0.6, rng);
     let mut then = THEN.map(FaultSpec::from).to_vec();
     then.retain(|fault| fault.suits(setting, known));

@@ -7,7 +7,7 @@ use squall_targets::agent::points::Pattern;
 
 use super::trigger::Seen;
 use crate::entry::{Draw, Exchanged};
-use crate::injection::{Injection, Place};
+use crate::injection::Place;
 use crate::nemesis::Plan;
 use crate::nodes::{EVENT, Exchange, NodeChoice, NodeNames};
 use crate::runner::values::InjectValue;
@@ -19,6 +19,8 @@ pub(super) struct Fault {
     pub(super) spec: FaultSpec,
     /// The index of its kind.
     pub(super) kind: usize,
+    pub(super) draw: Draw,
+    pub(super) exchanged: Option<Exchanged>,
     pub(super) source: Source,
     /// The mean time between injecting and healing, and vice versa, if the schedule gives no times.
     pub(super) interval: Duration,
@@ -28,14 +30,14 @@ pub(super) struct Fault {
     pub(super) point: Option<Pattern>,
 }
 
-/// The origin of a fault's injections.
+/// Where the nodes of a fault's injections come from.
 pub(super) enum Source {
-    /// Its package draws them.
-    Drawn { draw: Draw, exchanged: Option<Exchanged> },
-    /// This one, moved to the node that the step's event came from: `kill@event`.
-    AtEvent(Injection),
-    /// These settings, on whichever node holds the call that the step waits for. That may be the test itself.
-    AtHeldCall(Injection),
+    /// Its draw.
+    Drawn,
+    /// The step's event: `kill@event`. The draw is for the first node.
+    Event,
+    /// The call that the step waits for. The node that holds it may be the test itself.
+    HeldCall,
     /// A plan from a journal.
     Replayed {
         plan: Plan,
@@ -76,18 +78,21 @@ impl Occasion<'_> {
 impl Fault {
     /// The value of the operation that injects the fault.
     pub(super) fn value(&self, occasion: Occasion<'_>, rng: &mut ChaCha8Rng) -> InjectValue {
-        let injection = match (&self.source, occasion.exchange) {
-            (Source::Drawn { exchanged: Some(exchanged), .. }, Some(exchange)) => exchanged(exchange),
-            (Source::Drawn { draw, .. }, Some(exchange)) => draw(rng).exchanged(exchange, occasion.names),
-            (Source::Drawn { draw, .. }, None) => draw(rng),
-            (Source::AtEvent(on_first_node), _) => match occasion.place(&Place::Event) {
-                Place::Event => on_first_node.on(Place::Event).shortened(),
-                node if node.choice(occasion.names).is_ok() => on_first_node.moved_to(node),
-                // The event came from the test, or from a node that is spared.
-                _ => on_first_node.clone(),
+        let drawn = (self.draw)(rng);
+        let injection = match &self.source {
+            Source::Drawn => match (occasion.exchange, &self.exchanged) {
+                (Some(exchange), Some(exchanged)) => exchanged(exchange),
+                (Some(exchange), None) => drawn.exchanged(exchange, occasion.names),
+                (None, _) => drawn,
             },
-            (Source::AtHeldCall(settings), _) => settings.on(occasion.place(&Place::Event)),
-            (Source::Replayed { plan, origin }, _) => {
+            Source::Event => match occasion.place(&Place::Event) {
+                Place::Event => drawn.on(Place::Event).shortened(),
+                node if node.choice(occasion.names).is_ok() => drawn.moved_to(node),
+                // The event came from the test, or from a node that is spared.
+                _ => drawn,
+            },
+            Source::HeldCall => drawn.on(occasion.place(&Place::Event)),
+            Source::Replayed { plan, origin } => {
                 return InjectValue::Again { again: replayed(plan, origin.as_deref(), occasion) };
             }
         };

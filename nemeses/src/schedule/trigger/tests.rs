@@ -259,7 +259,7 @@ fn a_name_may_alias_the_leader_and_events_keep_their_nodes() {
         [(500, |board, at| board.leads(at, "n3")), (3000, |board, at| board.leads(at, "n1"))];
     let expected = [
         (0, FIND_LEADER, json!("n1")),
-        (20, "start-partition", json!("{n3>n2,n1}")),
+        (20, "start-partition", json!("{n3>n1,n2}")),
         (30, "kill", json!({ "after": "n1 became leader", "inject": "n1" })),
     ];
     assert_eq!(played(text, &reports).0, acts(&expected));
