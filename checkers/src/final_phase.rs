@@ -7,7 +7,7 @@
 
 use crate::history::text::count;
 use crate::history::{FinalRecovery, Kind};
-use crate::{History, Type};
+use crate::{History, Sentence, Type, sentence};
 
 /// The `f` of the event that begins a round of final reads.
 pub(crate) const ROUND: &str = "final-reads";
@@ -59,7 +59,7 @@ impl<'a> FinalPhase<'a> {
 
     /// The reason why the last round cannot clear the system, if fewer of its reads succeeded than in an earlier round.
     /// The replica for whose sake the reads were repeated may be one that no longer answers.
-    pub(crate) fn shortfall(&self) -> Option<String> {
+    pub(crate) fn shortfall(&self) -> Option<Sentence> {
         let ends = self.rounds.iter().skip(1).map(|&next| next as usize).chain([self.history.len()]);
         let mut oks = self.rounds.iter().zip(ends).map(|(&round, end)| {
             let events = (round as usize..end).map(|at| self.history.get(at));
@@ -67,12 +67,15 @@ impl<'a> FinalPhase<'a> {
         });
         let (most, last) = oks.try_fold((0, 0), |(most, _), oks| Some((oks.max(most), oks)))?;
         (last < most).then(|| {
-            format!("{} succeeded in the last round, but {most} in an earlier one", count(last, "final read"))
+            sentence!(
+                "{} succeeded in the last round, but {most} in an earlier one",
+                count(last, "final read")
+            )
         })
     }
 }
 
 /// The reason for an unknown verdict when something is missing only from reads that may be stale.
-pub(crate) fn may_be_stale(missing: &str) -> String {
-    format!("{missing}, which may have been stale: no later read succeeded")
+pub(crate) fn may_be_stale(missing: &Sentence) -> Sentence {
+    sentence!("{missing}, which may have been stale: no later read succeeded")
 }

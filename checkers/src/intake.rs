@@ -70,7 +70,7 @@ fn a_read_may_name_its_key_at_its_end() {
         let history: History = ops.iter().flatten().cloned().collect();
         let entry = all().find(|entry| entry.name == checker).unwrap();
         let verdict = (entry.build)(&Facts::of(&history)).check(&history);
-        (verdict.valid, verdict.stats["keys"].clone())
+        (verdict.valid, verdict.figures()["keys"].clone())
     };
     let writes = [case("write", json!(["x", 1])), case("write", json!(["y", 2]))];
     for (value, valid) in [(json!(["x", 1]), Valid::True), (json!(["x", 2]), Valid::False)] {
@@ -123,7 +123,10 @@ fn where_a_read_names_its_key_changes_no_verdict() {
                 .check_within(&history, &crate::Budget::default())
         };
         let (early, late) = (judge(early), judge(late));
-        assert_eq!((early.valid, &early.stats["ops"]), (late.valid, &late.stats["ops"]));
+        assert_eq!(
+            (early.valid, early.counts[&crate::Count::Ops]),
+            (late.valid, late.counts[&crate::Count::Ops])
+        );
         // Keys come in the order in which they are first named.
         let kinds = |verdict: &Verdict| {
             let mut kinds: Vec<_> = verdict.anomalies.iter().map(|anomaly| anomaly.kind.clone()).collect();

@@ -98,9 +98,9 @@ pub use squall_history::parallel;
 #[doc(inline)]
 pub use squall_history::read_file;
 pub use squall_history::{
-    Anomaly, Budget, Checker, Division, Edge, Fault, FaultEvent, FaultSummary, History, Lease, Op, Phase,
-    Process, Properties, Receipt, Recovery, Spent, Type, Unknown, Valid, Value, Verdict, checker, from_fn,
-    oks_by_key, unknown, verdict,
+    Anomaly, Budget, Checker, Count, Division, Edge, Fault, FaultEvent, FaultSummary, History, Lease, Op,
+    Phase, Process, Properties, Receipt, Recovery, Remark, Sentence, Spent, Type, Unknown, Valid, Value,
+    Verdict, checker, from_fn, oks_by_key, sentence, unknown, verdict,
 };
 pub use stats::Stats;
 pub use transactions::elle::{self, Append, Consistency, RwRegister};

@@ -7,7 +7,7 @@
 
 use crate::history::{OpRef, Raw, adds, split_input, split_output};
 use crate::model::{Outcome, RawCall};
-use crate::{Anomaly, History, Type, Valid, Verdict};
+use crate::{Anomaly, History, Type, Valid, Verdict, sentence};
 
 /// Whether the function stores its argument. Excludes `add`, which may increment a counter and return the sum.
 #[inline]
@@ -88,7 +88,7 @@ pub(crate) fn excuse_phantoms(mut verdict: Verdict, history: &History) -> Verdic
     if !verdict.all_anomalies().is_empty() {
         return verdict;
     }
-    let reason = format!(
+    let reason = sentence!(
         "a value was read that only the {} of {} can have written, whose value and outcome are not \
          recorded: record the value in its invocation or its info",
         write.f(),

@@ -5,8 +5,7 @@ use std::collections::HashSet;
 use serde_json::json;
 
 use crate::history::Does;
-use crate::history::sentence::Part;
-use crate::{Anomaly, Budget, History, Op, Type, Value, Verdict};
+use crate::{Anomaly, Budget, History, Op, Sentence, Type, Value, Verdict, sentence};
 
 /// The estimated memory in bytes for the two events of one insertion, assuming short values.
 const INSERT_BYTES: usize = 128;
@@ -50,10 +49,10 @@ pub(crate) fn prefilled_lists(
                 let is_read = event.kind() == Type::Ok
                     && mop[0].as_str().and_then(|f| Does::of(f.as_bytes())) == Some(Does::Read);
                 if is_read && !list.as_array().map_or(&[][..], Vec::as_slice).starts_with(first) {
-                    let sentence = format!(
+                    let sentence = sentence!(
                         "{} read {list} of {}, which began as {initial}",
                         event.actor(),
-                        Part::key(key)
+                        Sentence::key(key)
                     );
                     return Verdict::of(
                         name,

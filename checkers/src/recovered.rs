@@ -3,7 +3,7 @@
 use crate::history::sentence::Mark::Detail;
 use crate::history::text::list;
 use crate::history::{ErrorLine, Expected, FinalRecovery, Silence, node_names};
-use crate::{Anomaly, Budget, Checker, History, Recovery, Verdict};
+use crate::{Anomaly, Budget, Checker, History, Recovery, Verdict, sentence};
 
 /// Checks that the cluster recovered after the last fault was healed. Invalid if, within the time limit, a node does
 /// not answer clients, no data can be written, or an action or a load that worked before does not succeed.
@@ -96,9 +96,9 @@ impl Checker for Recovered {
             );
         }
         let anomaly = |failure| {
-            Anomaly::new(FinalRecovery::ANOMALY, format!("not recovered{Detail}{failure}"), [event])
+            Anomaly::new(FinalRecovery::ANOMALY, sentence!("not recovered{Detail}{failure}"), [event])
         };
-        Verdict::invalid("recovered", summary, failures.into_iter().map(anomaly).collect()).rendered()
+        Verdict::invalid("recovered", summary, failures.into_iter().map(anomaly).collect())
     }
 }
 
@@ -161,7 +161,11 @@ mod tests {
         let expected = json!({"within_s": 30.0, "write_error": "no quorum"});
         let verdict = check([recovery(json!({}), expected)]);
         assert_eq!(verdict.valid, Valid::False);
-        assert!(verdict.summary.ends_with("healed; the last error was: no quorum"), "{}", verdict.summary);
+        assert!(
+            verdict.summary.ends_with("healed; the last error was: no quorum"),
+            "{}",
+            verdict.summary.as_str()
+        );
     }
 
     #[test]
@@ -178,7 +182,7 @@ mod tests {
             (json!({"n2": "damaged"}), Value::Null, Valid::False),
         ] {
             let verdict = check([recovery(silent.clone(), expected(excused.clone(), error))]);
-            assert_eq!(verdict.valid, valid, "{excused}: {}", verdict.summary);
+            assert_eq!(verdict.valid, valid, "{excused}: {}", verdict.summary.as_str());
         }
     }
 
@@ -192,8 +196,8 @@ mod tests {
                     "silent": {"n1": format!("{}a replica lags", Recovery::UNSETTLED)},
                     "expected": {"within_s": 30.0, "excused": {node: "damaged"}, "write_error": error},
                 })]);
-                assert_eq!(verdict.valid, valid, "{}", verdict.summary);
-                assert!(verdict.summary.contains("a replica lags"), "{}", verdict.summary);
+                assert_eq!(verdict.valid, valid, "{}", verdict.summary.as_str());
+                assert!(verdict.summary.contains("a replica lags"), "{}", verdict.summary.as_str());
             }
         }
     }

@@ -162,7 +162,7 @@ fn memory_caps_hold() {
         let (verdict, allocated) = counted(|| checker.check_within(&history, &budget));
         let mib = |bytes: usize| bytes as f64 / f64::from(1 << 20);
         let (peak, total) = (mib(allocated.peak), mib(allocated.total));
-        println!("{name}: {peak:.1} MiB of {:.0}, {total:.1} in all: {}", mib(cap), verdict.summary);
+        println!("{name}: {peak:.1} MiB of {:.0}, {total:.1} in all: {}", mib(cap), verdict.summary.as_str());
         assert!(
             allocated.peak <= cap + SLACK_BYTES,
             "{name}: {} bytes of {cap}: {verdict:?}",
@@ -193,7 +193,7 @@ fn a_cancelled_check_ends() {
             budget.cancel();
             check.join().expect("no checker panics")
         });
-        println!("{name}: {}", verdict.summary);
+        println!("{name}: {}", verdict.summary.as_str());
         assert!(begun.elapsed() < Duration::from_secs(60), "{name} goes on");
         if verdict.valid == Valid::Unknown {
             assert!(verdict.reason.is_some_and(|reason| reason.contains("it was cancelled")), "{name}");

@@ -5,7 +5,7 @@ use std::path::Path;
 use anyhow::{Context as _, Result};
 use serde::{Deserialize, Serialize};
 use squall_checkers::history::FinalRecovery;
-use squall_checkers::{Anomaly, History, Type, Verdict};
+use squall_checkers::{Anomaly, History, Remark, Type, Verdict};
 use squall_nemeses::CannotRun;
 use squall_results::{
     CallStory, Determinism, PointHit, Report, Run, RunData, Tested, broken_evaluation, seed_hex,
@@ -66,13 +66,34 @@ pub struct TestOutcome {
     pub hold_at_s: Option<f64>,
     /// How the cluster recovered after the last fault.
     pub recovery: Option<FinalRecovery>,
-    /// Observations that do not change the verdict, such as a fault that had no effect.
-    pub warnings: Vec<String>,
-    /// The verdict, with the anomalies and the verdict of each checker.
+    /// The verdict, with the anomalies and the verdict of each checker. Its remarks are the document's `warnings`.
+    #[serde(flatten, with = "printed")]
     pub verdict: Verdict,
     /// The keys that only `squall check` prints.
     #[serde(flatten)]
     pub check: Option<CheckDetails>,
+}
+
+/// The two keys of the document that hold a verdict.
+mod printed {
+    use serde::{Deserialize, Deserializer, Serialize, Serializer};
+    use squall_checkers::{Remark, Verdict};
+
+    #[derive(Serialize, Deserialize)]
+    struct Keys {
+        warnings: Vec<Remark>,
+        verdict: Verdict,
+    }
+
+    pub(super) fn serialize<S: Serializer>(verdict: &Verdict, serializer: S) -> Result<S::Ok, S::Error> {
+        Keys { warnings: verdict.remarks.clone(), verdict: verdict.clone().without_meanings() }
+            .serialize(serializer)
+    }
+
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Verdict, D::Error> {
+        let Keys { warnings, verdict } = Keys::deserialize(deserializer)?;
+        Ok(Verdict { remarks: warnings, ..verdict })
+    }
 }
 
 /// How `squall check` read and judged a history.
@@ -120,8 +141,11 @@ impl TestOutcome {
             calls: worst.map(|worst| CallStory::before(worst, data)).unwrap_or_default(),
             after_healing: None,
             recovery: FinalRecovery::last(&data.history),
-            warnings: outline.warnings,
-            verdict: data.history.with_indices_in_run(verdict),
+
+            verdict: Verdict {
+                remarks: outline.warnings.into_iter().map(Remark).collect(),
+                ..data.history.with_indices_in_run(verdict)
+            },
             check: None,
         })
     }
@@ -183,7 +207,7 @@ mod tests {
     fn the_documents_of_test_and_check_are_read_and_written_unchanged() {
         let test = json!({
             "word": "VALID", "id": "run", "seed": "7f3a91c2", "again": "squall test", "report": null,
-            "coverage": "9 ops", "seconds": 1.5, "during": ["kill n1"], "near": null, "warnings": [],
+            "coverage": "9 ops", "seconds": 1.5, "during": ["kill n1"], "near": null, "warnings": ["Torn."],
             "recovery": {"took_s": 0.5, "nodes": {"n1": 0.5}},
             "verdict": {"checker": "set", "valid": Verdict::valid("", "").valid, "summary": "fine"},
         });

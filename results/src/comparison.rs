@@ -86,7 +86,7 @@ fn properties(run: &Run, data: &RunData) -> Properties {
     let mut all = Properties::new();
     let verdict = data.verdict_with_nodes();
     let status = verdict.as_ref().map_or(RunStatus::Incomplete, |verdict| verdict.valid.into());
-    let summary = verdict.as_ref().map(|verdict| verdict.summary.clone()).unwrap_or_default();
+    let summary = verdict.as_ref().map(|verdict| verdict.summary.to_string()).unwrap_or_default();
     all.push(("result", "verdict".into(), status.shown(data.config.is_cut_off()).to_string()));
     all.push(("result", "summary".into(), summary));
     let mut kinds: BTreeMap<String, u64> = BTreeMap::new();
@@ -217,7 +217,7 @@ mod tests {
         });
         let journal = faults.each_ref().map(|event| serde_json::to_string(event).unwrap()).join("\n");
         let mut verdict = Verdict::invalid("register", "stale", vec![Anomaly::new("stale-read", "old", [0])]);
-        verdict.stats.insert("anomalies".into(), 26.into());
+        verdict.counts.insert(squall_history::Count::Anomalies, 26);
         let runs = [1, 2].map(|seed| store.create(&RunConfig { seed, ..RunConfig::default() }).unwrap());
         for run in &runs {
             write_jsonl(&history, &mut std::fs::File::create(run.history_path()).unwrap()).unwrap();

@@ -1,7 +1,7 @@
 //! Reads the facts that older runs and hunts hold only as text: the parts of sentences, and the note of a cut-off.
 
-use squall_history::Value;
-use squall_history::sentence::{Mark, Meaning, Part, Sentence};
+use squall_history::sentence::{Fragment, Mark, Meaning};
+use squall_history::{Sentence, Value};
 
 use crate::RunConfig;
 
@@ -20,11 +20,11 @@ pub(crate) fn parse_sentence(text: &str) -> Sentence {
     let (what, how) = halves(text);
     let mark = if what.ends_with("is not linearizable") { Mark::Finding } else { Mark::Detail };
     let colon = &text[what.len()..text.len() - how.len()];
-    let colon = Part::new(colon, (!how.is_empty()).then_some(Meaning::Mark(mark)));
+    let colon = Fragment::new(colon, (!how.is_empty()).then_some(Meaning::Mark(mark)));
     let keys = text.split("key ").skip(1).filter_map(leading_value).map(Meaning::Key);
     let unplaced = keys.chain(is_operation(text).then_some(Meaning::Mark(Mark::Operation)));
     let parts = processes(what).into_iter().chain([colon]).chain(processes(how));
-    parts.chain(unplaced.map(|meaning| Part::new("", Some(meaning)))).collect()
+    parts.chain(unplaced.map(|meaning| Fragment::new("", Some(meaning)))).collect()
 }
 
 /// Splits the sentence of an anomaly into what happened and how it was observed. The second half may be empty.
@@ -47,7 +47,7 @@ fn halves(sentence: &str) -> (&str, &str) {
 }
 
 /// Divides a text at each `process 7` and `process 7's transaction` outside of quoted values.
-fn processes(text: &str) -> Vec<Part> {
+fn processes(text: &str) -> Vec<Fragment> {
     let (mut parts, mut words, mut at) = (Vec::new(), 0, 0);
     while let Some(found) = text[at..].find(['"', 'p', 'P']) {
         let (before, from) = text.split_at(at + found);
@@ -62,11 +62,11 @@ fn processes(text: &str) -> Vec<Part> {
         let Ok(id) = number[..number.len() - rest.len()].parse() else { continue };
         let rest = rest.strip_prefix("'s ").map_or(rest, |noun| noun.trim_start_matches(|c| c != ' '));
         at = text.len() - rest.len();
-        parts.push(Part::new(&before[words..], None));
-        parts.push(Part::new(&text[before.len()..at], Some(Meaning::Process(id))));
+        parts.push(Fragment::new(&before[words..], None));
+        parts.push(Fragment::new(&text[before.len()..at], Some(Meaning::Process(id))));
         words = at;
     }
-    parts.push(Part::new(&text[words..], None));
+    parts.push(Fragment::new(&text[words..], None));
     parts
 }
 
@@ -113,7 +113,7 @@ mod tests {
     }
 
     fn with_nodes(text: &str, config: &RunConfig) -> String {
-        parse_sentence(text).with_nodes(|process| config.node_of(process)).text()
+        parse_sentence(text).with_nodes(|process| config.node_of(process)).as_str().to_owned()
     }
 
     #[test]
@@ -151,12 +151,17 @@ mod tests {
 
     #[test]
     fn a_page_begins_with_what_happened() {
-        let headline = |text| <[String; 2]>::from(parse_sentence(text).headline());
         let stale = "key 4 is not linearizable: process 7 read the old value 12";
-        assert_eq!(headline(stale), ["process 7 read the old value 12", "key 4 is not linearizable"]);
-        assert_eq!(headline("7 is lost: process 0 added it"), ["7 is lost", "process 0 added it"]);
-        assert_eq!(headline("key 4: 7 is lost: é"), ["key 4: 7 is lost", "é"]);
-        assert_eq!(headline("nothing more: "), ["nothing more: ", ""]);
+        assert_eq!(
+            parse_sentence(stale).headline(),
+            ("process 7 read the old value 12", "key 4 is not linearizable")
+        );
+        assert_eq!(
+            parse_sentence("7 is lost: process 0 added it").headline(),
+            ("7 is lost", "process 0 added it")
+        );
+        assert_eq!(parse_sentence("key 4: 7 is lost: é").headline(), ("key 4: 7 is lost", "é"));
+        assert_eq!(parse_sentence("nothing more: ").headline(), ("nothing more: ", ""));
     }
 
     #[test]

@@ -121,5 +121,5 @@ fn right(case: &Case, verdict: &Verdict) -> Result<(), String> {
     if verdict.valid == case.valid {
         return Ok(());
     }
-    Err(format!("expected {:?}, got {:?}: {}", case.valid, verdict.valid, verdict.summary))
+    Err(format!("expected {:?}, got {:?}: {}", case.valid, verdict.valid, verdict.summary.as_str()))
 }

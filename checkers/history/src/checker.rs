@@ -2,7 +2,7 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use crate::{Budget, History, Type, Valid, Value, Verdict};
+use crate::{Budget, History, Type, Valid, Verdict};
 
 /// Decides whether a history satisfies a property. A checker is pure: the same history gives the same verdict.
 pub trait Checker: Send + Sync {
@@ -173,16 +173,14 @@ pub fn without_real_time(name: &str, history: &History) -> Option<Verdict> {
     (!history.has_real_time()).then(|| Verdict::unknown(name, reason))
 }
 
-/// Prepares a verdict for callers: renders any sentence markup that a checker from another crate has left in it, and
-/// turns a vacuously valid verdict into unknown.
-fn finished(mut verdict: Verdict, history: &History) -> Verdict {
-    let has_markup = verdict.texts_mut().any(|text| text.contains(crate::sentence::OPEN));
-    seen(judged(if has_markup { verdict.rendered() } else { verdict }, history), history)
+/// Turns a vacuously valid verdict into unknown.
+fn finished(verdict: Verdict, history: &History) -> Verdict {
+    seen(judged(verdict, history), history)
 }
 
 /// Turns a valid verdict into unknown if operations were acknowledged but the checker judged none of them.
 fn judged(verdict: Verdict, history: &History) -> Verdict {
-    if verdict.valid != Valid::True || !judged_nothing(&verdict) {
+    if verdict.valid != Valid::True || !verdict.judged_nothing() {
         return verdict;
     }
     let mut fs: Vec<&str> =
@@ -205,23 +203,15 @@ pub fn unsupported(checker: String, fs: &[&str]) -> Verdict {
 
 /// Turns a valid verdict into unknown if it is vacuous: no operation was acknowledged, and some are indeterminate.
 fn seen(verdict: Verdict, history: &History) -> Verdict {
-    let labels = || history.labels().filter(|label| label.events > 0);
-    let nothing = labels().all(|label| label.kind != Type::Ok)
-        && history.iter().any(|event| event.is_client() && event.kind() == Type::Info);
-    if verdict.valid != Valid::True || verdict.stats.is_empty() || !nothing {
+    if verdict.valid != Valid::True || verdict.counts.is_empty() && verdict.stats.is_empty() {
+        return verdict;
+    }
+    let has_ok = history.labels().any(|label| label.events > 0 && label.kind == Type::Ok);
+    if has_ok || !history.iter().any(|event| event.is_client() && event.kind() == Type::Info) {
         return verdict;
     }
     let reason = "no operation was acknowledged (type ok), so the effect of every operation is unknown";
     Verdict::unknown(verdict.checker, reason)
-}
-
-/// Whether the verdict's statistics show that zero operations, transactions or keys were judged.
-#[doc(hidden)]
-pub fn judged_nothing(verdict: &Verdict) -> bool {
-    const COUNTS: [&str; 2] = ["ops", "transactions"];
-    let count = |name: &str| verdict.stats.get(name).and_then(Value::as_u64);
-    let counts: Vec<u64> = COUNTS.into_iter().filter_map(count).collect();
-    !counts.is_empty() && (counts.iter().all(|&count| count == 0) || count("keys") == Some(0))
 }
 
 struct FromFn<F> {
@@ -281,15 +271,6 @@ fn check_guarded(checker: &dyn Checker, history: &History, budget: &Budget) -> V
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn markup_in_the_sentences_of_any_checker_is_rendered() {
-        let history = History::from_iter([crate::Op::new("read")]);
-        let checker =
-            from_fn("own", |history| Verdict::unknown("own", format!("{} waits", history.get(0).actor())));
-        assert_eq!(checker.check(&history).summary, "process 0 waits");
-        assert_eq!(check_all("all", &[checker], &history, &Budget::default()).summary, "process 0 waits");
-    }
 
     #[test]
     fn a_panicking_checker_is_unknown_and_hides_nothing() {

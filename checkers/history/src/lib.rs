@@ -93,6 +93,7 @@ pub use quantile::quantile;
 #[doc(hidden)]
 pub use read::events::visit_events;
 pub use read::{Parsed, ReadOptions, read, read_file, read_from, read_in, read_with};
+pub use sentence::Sentence;
 pub use serde_json::Value;
 use store::about::About;
 pub use store::about::Origin;
@@ -109,7 +110,7 @@ pub use store::steps::Step;
 use store::value::{Arena, PackedValue};
 pub use syntax::error::ReadError;
 pub use unknown::Unknown;
-pub use verdict::{Anomaly, Edge, Valid, Verdict};
+pub use verdict::{Anomaly, Count, Edge, Remark, Valid, Verdict};
 #[doc(hidden)]
 pub use verdict::{Quota, Relation};
 pub use write::edn::write_edn;

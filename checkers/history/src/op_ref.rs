@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use crate::text::one_line;
-use crate::{History, Op, OpRef, Pairs, Process, Raw, Record, Step, Type, sentence};
+use crate::{History, Op, OpRef, Pairs, Process, Raw, Record, Sentence, Step, Type, sentence};
 
 /// The length at which the name and the values of an operation are cut in a step of a proof.
 const STEP_CHARS: usize = 400;
@@ -38,12 +38,14 @@ impl<'a> OpRef<'a> {
 
     /// Describes the operation whose last event this is, without interpreting its name or its values.
     #[doc(hidden)]
-    pub fn proof_step(self, pairs: &Pairs) -> String {
+    pub fn proof_step(self, pairs: &Pairs) -> Sentence {
         let outcome =
             if self.kind() == Type::Invoke { "began" } else { &format!("was {}", self.kind().name()) };
-        let (f, values) = (one_line(self.f(), STEP_CHARS), one_line(&self.values_text(pairs), STEP_CHARS));
-        let (process, time) = (sentence::Part::process(self.process()), self.history.moment(self.index));
-        format!("{f} by {process} {outcome} at {time}: {values}")
+        let f = one_line(self.f(), STEP_CHARS);
+        let values = one_line(&self.values_text(pairs), STEP_CHARS);
+        let process = Sentence::process(self.process());
+        let time = self.history.moment(self.index);
+        sentence!("{f} by {process} {outcome} at {time}: {values}")
     }
 
     /// The name of this event in messages: see [`History::event_name`].
@@ -52,13 +54,13 @@ impl<'a> OpRef<'a> {
         self.history.event_name(self.index)
     }
 
-    /// Names the event's process (`process 3`) for use in a verdict's text, as [`sentence`] markup.
+    /// Names the event's process (`process 3`) for use in a verdict's text.
     #[doc(hidden)]
-    pub fn actor(self) -> String {
+    pub fn actor(self) -> Sentence {
         if self.index < self.history.about.synthetic {
-            return "--initial".to_owned();
+            return sentence!("--initial");
         }
-        sentence::Part::process(self.process()).to_string()
+        Sentence::process(self.process())
     }
 
     /// Nanoseconds since the start of the run.

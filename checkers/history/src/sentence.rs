@@ -1,26 +1,51 @@
-//! The sentences of a verdict as data, and their rendering.
+//! The sentences of a verdict as data.
 //!
-//! A checker composes a sentence with `format!`. Processes, keys and times enter it through [`Part`], and its
-//! structure through [`Mark`]; both display as markup that survives further formatting. Before the checker returns,
-//! [`Verdict::rendered`] replaces the markup with plain text and stores the parts in the verdict's `stats`, because
-//! [`Anomaly`](crate::Anomaly) cannot gain fields. Readers look a text up in [`Sentences`] and never parse its words.
+//! A checker composes a [`Sentence`] with [`sentence!`](crate::sentence!), from words, [marks](Mark) and smaller
+//! sentences such as [`Sentence::process`]. Readers ask the sentence for its meanings, and never parse its words.
 
-use std::collections::BTreeMap;
-use std::fmt;
+use std::borrow::Cow;
+use std::fmt::{self, Write as _};
+use std::ops::{Deref, Range};
 
-use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde_json::Value;
+pub use squall_macros::phrases;
 
-use crate::{Process, Verdict};
+use crate::Process;
 
-/// In markup, these two characters enclose the JSON of a [`Part`]. JSON text never contains them unescaped.
-pub(crate) const OPEN: char = '\u{1}';
-const CLOSE: char = '\u{2}';
+/// Like `format!`, but builds a [`Sentence`], in which each argument keeps its meanings.
+///
+/// ```
+/// use squall_history::sentence::{Mark::Detail, Meaning};
+/// use squall_history::{Process, Sentence, sentence};
+///
+/// let reader = Sentence::process(Process::Client(3));
+/// let lost = sentence!("{} is lost{Detail}{reader} missed it after {:.1} s", 7, 0.25);
+/// assert_eq!(lost, "7 is lost: process 3 missed it after 0.2 s");
+/// assert!(lost.has(&Meaning::Process(3)));
+/// ```
+#[macro_export]
+macro_rules! sentence {
+    ($template:literal $(, $argument:expr)* $(,)?) => {
+        $crate::Sentence::compose(&$crate::sentence::phrases!($template $(($argument))*))
+    };
+}
 
-/// A piece of a sentence. It displays as markup.
+/// A summary, a reason, the sentence of an anomaly or a step of its proof: a text, and the data behind its words.
+///
+/// It reads as a `str`, and its JSON is that text. It does not implement `Display`, so that `format!` cannot drop the
+/// data by accident.
+#[derive(Clone, Debug, Default)]
+pub struct Sentence {
+    text: String,
+    /// The stretches of the text that have a meaning, in order.
+    spans: Vec<(Range<usize>, Meaning)>,
+    is_opaque: bool,
+}
+
+/// A stretch of a [`Sentence`], as `verdict.json` stores it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct Part {
+pub struct Fragment {
     /// The text that is shown to the user.
     pub text: String,
     /// The data behind the words; `None` for connecting words.
@@ -28,7 +53,7 @@ pub struct Part {
     pub meaning: Option<Meaning>,
 }
 
-/// The data behind a [`Part`].
+/// The data behind some words of a [`Sentence`].
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
@@ -43,7 +68,7 @@ pub enum Meaning {
     Mark(Mark),
 }
 
-/// The structure of a sentence. It displays as markup.
+/// The structure of a sentence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
@@ -58,265 +83,331 @@ pub enum Mark {
     Operation,
 }
 
-impl Part {
-    /// A part with this text and meaning.
-    pub fn new(text: impl Into<String>, meaning: Option<Meaning>) -> Part {
-        Part { text: text.into(), meaning }
-    }
+/// Anything that a [`Sentence`] can contain: another sentence, a [`Mark`], or whatever displays as words.
+pub trait Phrase {
+    /// Adds the phrase to the end of a sentence.
+    fn append_to(&self, sentence: &mut Sentence);
+}
 
-    /// A part that names a process: `process 3`.
-    pub fn process(process: Process) -> Part {
-        let id = if let Process::Client(id) = process { Some(id) } else { None };
-        Part::new(format!("process {process}"), id.map(Meaning::Process))
-    }
-
-    /// A part that names a process's transaction: `process 3's transaction`.
-    pub fn transaction(process: Process) -> Part {
-        let Part { text, meaning } = Part::process(process);
-        Part::new(text + "'s transaction", meaning)
-    }
-
-    /// A part that names a key: `key "x"`.
-    pub fn key(key: &Value) -> Part {
-        Part::new(format!("key {key}"), Some(Meaning::Key(key.clone())))
+impl<T: fmt::Display> Phrase for T {
+    fn append_to(&self, sentence: &mut Sentence) {
+        write!(sentence.text, "{self}").expect("a string takes any text");
     }
 }
 
-impl fmt::Display for Part {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{OPEN}{}{CLOSE}", serde_json::to_string(self).map_err(|_| fmt::Error)?)
+impl Phrase for Mark {
+    fn append_to(&self, sentence: &mut Sentence) {
+        let text = if *self == Mark::Operation { "" } else { ": " };
+        sentence.push_words(text, Some(Meaning::Mark(*self)));
     }
 }
 
-impl fmt::Display for Mark {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        Part::new(if *self == Mark::Operation { "" } else { ": " }, Some(Meaning::Mark(*self))).fmt(f)
+impl Phrase for Sentence {
+    fn append_to(&self, sentence: &mut Sentence) {
+        let offset = sentence.text.len();
+        sentence.text += &self.text;
+        for (span, meaning) in &self.spans {
+            sentence.spans.push((offset + span.start..offset + span.end, meaning.clone()));
+        }
     }
 }
 
-/// A summary, a reason, the sentence of an anomaly or a step of its proof.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct Sentence(pub Vec<Part>);
+impl Phrase for &Sentence {
+    fn append_to(&self, sentence: &mut Sentence) {
+        Sentence::append_to(self, sentence);
+    }
+}
 
-impl FromIterator<Part> for Sentence {
-    fn from_iter<I: IntoIterator<Item = Part>>(parts: I) -> Sentence {
-        Sentence(parts.into_iter().filter(|part| !part.text.is_empty() || part.meaning.is_some()).collect())
+impl Fragment {
+    /// A fragment with this text and meaning.
+    pub fn new(text: impl Into<String>, meaning: Option<Meaning>) -> Fragment {
+        Fragment { text: text.into(), meaning }
     }
 }
 
 impl Sentence {
-    /// Decodes markup. Anything that is not well-formed markup is kept as words.
-    pub fn from_markup(markup: &str) -> Sentence {
-        let decode = |piece: &str| {
-            let (words, json) = piece.strip_suffix(CLOSE)?.rsplit_once(OPEN)?;
-            Some(vec![Part::new(words, None), serde_json::from_str(json).ok()?])
-        };
-        let pieces = markup.split_inclusive(CLOSE);
-        pieces.flat_map(|piece| decode(piece).unwrap_or_else(|| vec![Part::new(piece, None)])).collect()
+    /// These phrases, one after the other.
+    pub fn compose(phrases: &[&dyn Phrase]) -> Sentence {
+        let mut sentence = Sentence::default();
+        for phrase in phrases {
+            phrase.append_to(&mut sentence);
+        }
+        sentence
+    }
+
+    /// These phrases, with a separator between each two.
+    pub fn join(phrases: impl IntoIterator<Item = impl Phrase>, separator: &str) -> Sentence {
+        let mut sentence = Sentence::default();
+        for (at, phrase) in phrases.into_iter().enumerate() {
+            if at > 0 {
+                sentence.push(separator);
+            }
+            sentence.push(phrase);
+        }
+        sentence
+    }
+
+    /// These sentences as an English list: `a`, `a and b`, `a, b and c`.
+    pub fn list(items: impl IntoIterator<Item = Sentence>) -> Sentence {
+        let mut items = Vec::from_iter(items);
+        let last = items.pop().unwrap_or_default();
+        if items.is_empty() { last } else { sentence!("{} and {last}", Sentence::join(items, ", ")) }
+    }
+
+    /// Names a process: `process 3`.
+    pub fn process(process: Process) -> Sentence {
+        Sentence::of_process(&format!("process {process}"), process)
+    }
+
+    /// Names a process's transaction: `process 3's transaction`.
+    pub fn transaction(process: Process) -> Sentence {
+        Sentence::of_process(&format!("process {process}'s transaction"), process)
+    }
+
+    fn of_process(text: &str, process: Process) -> Sentence {
+        match process {
+            Process::Client(id) => Sentence::meaning(text, Meaning::Process(id)),
+            Process::Nemesis => sentence!("{text}"),
+        }
+    }
+
+    /// Names a key: `key "x"`.
+    pub fn key(key: &Value) -> Sentence {
+        Sentence::meaning(&format!("key {key}"), Meaning::Key(key.clone()))
+    }
+
+    /// Names a time in the run: `1.204 s`.
+    pub fn time(time_ns: u64) -> Sentence {
+        Sentence::meaning(&format!("{:.3} s", time_ns as f64 / 1e9), Meaning::TimeNs(time_ns))
+    }
+
+    /// Words that have one meaning as a whole.
+    pub(crate) fn meaning(text: &str, meaning: Meaning) -> Sentence {
+        let mut sentence = Sentence::default();
+        sentence.push_words(text, Some(meaning));
+        sentence
+    }
+
+    /// Adds a phrase to the end.
+    pub fn push(&mut self, phrase: impl Phrase) {
+        phrase.append_to(self);
+    }
+
+    fn push_words(&mut self, text: &str, meaning: Option<Meaning>) {
+        let start = self.text.len();
+        self.text += text;
+        if let Some(meaning) = meaning {
+            self.spans.push((start..self.text.len(), meaning));
+        }
+    }
+
+    /// Replaces the first occurrence of a text, if there is one.
+    pub fn replace_once(&mut self, old: &str, new: &Sentence) {
+        if let Some(at) = self.text.find(old) {
+            *self = sentence!("{}{new}{}", self.slice(0..at), self.slice(at + old.len()..self.text.len()));
+        }
+    }
+
+    /// These bytes of the text, with the meanings that lie within them.
+    fn slice(&self, bytes: Range<usize>) -> Sentence {
+        let mut slice = sentence!("{}", &self.text[bytes.clone()]);
+        for (span, meaning) in &self.spans {
+            if bytes.start <= span.start && span.end <= bytes.end {
+                slice.spans.push((span.start - bytes.start..span.end - bytes.start, meaning.clone()));
+            }
+        }
+        slice
     }
 
     /// The plain text.
-    pub fn text(&self) -> String {
-        text(&self.0)
+    pub fn as_str(&self) -> &str {
+        &self.text
+    }
+
+    /// Whether the sentence was made from a string, by an earlier version or by the checker of another crate. Its words
+    /// may then have meanings that it does not know.
+    pub fn is_opaque(&self) -> bool {
+        self.is_opaque
+    }
+
+    /// The meanings of its words, in order.
+    pub fn meanings(&self) -> impl Iterator<Item = &Meaning> {
+        self.spans.iter().map(|(_, meaning)| meaning)
+    }
+
+    /// Whether some of its words have this meaning.
+    pub fn has(&self, meaning: &Meaning) -> bool {
+        self.meanings().any(|own| own == meaning)
+    }
+
+    /// The whole text, divided where its meaning changes.
+    pub fn fragments(&self) -> Vec<Fragment> {
+        let mut fragments = Vec::new();
+        let mut at = 0;
+        for (span, meaning) in &self.spans {
+            if at < span.start {
+                fragments.push(Fragment::new(&self.text[at..span.start], None));
+            }
+            fragments.push(Fragment::new(&self.text[span.clone()], Some(meaning.clone())));
+            at = span.end;
+        }
+        if at < self.text.len() {
+            fragments.push(Fragment::new(&self.text[at..], None));
+        }
+        fragments
     }
 
     /// The same sentence with ` on NODE` after each process whose node is known.
-    pub fn with_nodes<'a>(mut self, node_of: impl Fn(Process) -> Option<&'a str>) -> Sentence {
-        for part in &mut self.0 {
-            if let Some(Meaning::Process(id)) = part.meaning {
-                part.text.extend(node_of(Process::Client(id)).map(|node| format!(" on {node}")));
+    pub fn with_nodes<'a>(&self, node_of: impl Fn(Process) -> Option<&'a str>) -> Sentence {
+        let mut fragments = self.fragments();
+        for fragment in &mut fragments {
+            if let Some(Meaning::Process(id)) = fragment.meaning
+                && let Some(node) = node_of(Process::Client(id))
+            {
+                fragment.text += &format!(" on {node}");
             }
         }
-        self
-    }
-
-    /// Whether one of the parts has this meaning.
-    pub fn has(&self, meaning: &Meaning) -> bool {
-        self.0.iter().any(|part| part.meaning.as_ref() == Some(meaning))
+        Sentence::from_iter(fragments)
     }
 
     /// The text before and after the main colon. The second half is empty if there is no colon.
-    pub fn halves(&self) -> (String, String) {
+    pub fn halves(&self) -> (&str, &str) {
         match self.colon() {
-            Some((at, _)) => (text(&self.0[..at]), text(&self.0[at + 1..])),
-            None => (self.text(), String::new()),
+            Some((colon, _)) => (&self.text[..colon.start], &self.text[colon.end..]),
+            None => (&self.text, ""),
         }
     }
 
     /// Like `halves`, but puts what happened first, for a report page that already shows the violated property.
-    pub fn headline(&self) -> (String, String) {
+    pub fn headline(&self) -> (&str, &str) {
         let (first, second) = self.halves();
         if matches!(self.colon(), Some((_, Mark::Finding))) { (second, first) } else { (first, second) }
     }
 
     /// Finds the main colon: the first one, except that a colon after a key counts only if there is no other.
-    fn colon(&self) -> Option<(usize, Mark)> {
-        let colons = self.0.iter().enumerate().filter_map(|(at, part)| match part.meaning {
-            Some(Meaning::Mark(mark)) if mark != Mark::Operation => Some((at, mark)),
+    fn colon(&self) -> Option<(&Range<usize>, Mark)> {
+        let colons = self.spans.iter().filter_map(|(span, meaning)| match *meaning {
+            Meaning::Mark(mark) if mark != Mark::Operation => Some((span, mark)),
             _ => None,
         });
         colons.min_by_key(|&(_, mark)| mark == Mark::AfterKey)
     }
 }
 
-/// Strips the markup from a text, for places that store only plain text.
-pub fn plain(markup: impl AsRef<str>) -> String {
-    Sentence::from_markup(markup.as_ref()).text()
-}
-
-fn text(parts: &[Part]) -> String {
-    parts.iter().map(|part| part.text.as_str()).collect()
-}
-
-/// A map from the plain text of sentences to their structured form.
-#[derive(Clone, Debug, Default)]
-pub struct Sentences(BTreeMap<String, Sentence>);
-
-impl Sentences {
-    /// Collects the sentences stored in a verdict and its sub-verdicts.
-    pub fn of(verdict: &Verdict) -> Sentences {
-        let stored =
-            verdict.stats.get(Verdict::SENTENCES).and_then(|list| Vec::<Sentence>::deserialize(list).ok());
-        let own = stored.into_iter().flatten().map(|sentence| (sentence.text(), sentence));
-        Sentences(verdict.parts.iter().flat_map(|part| Sentences::of(part).0).chain(own).collect())
-    }
-
-    /// Adds a sentence and returns its text.
-    pub fn insert(&mut self, sentence: Sentence) -> String {
-        let text = sentence.text();
-        self.0.insert(text.clone(), sentence);
-        text
-    }
-
-    /// The sentence with this text. Verdicts of earlier versions and of other crates' checkers store none.
-    pub fn get(&self, text: &str) -> Option<&Sentence> {
-        self.0.get(text)
-    }
-
-    /// The stored sentence with this text, or else a new sentence that holds just the plain text.
-    pub fn sentence(&self, text: &str) -> Sentence {
-        self.get(text).cloned().unwrap_or_else(|| Sentence(vec![Part::new(text, None)]))
-    }
-}
-
-impl Verdict {
-    /// The entry of `stats` that holds the parts of the verdict's sentences.
-    #[doc(hidden)]
-    pub const SENTENCES: &str = "sentences";
-
-    /// The verdict's texts: its summary, its reason, and each anomaly's sentence and steps. Excludes sub-verdicts.
-    #[doc(hidden)]
-    pub fn texts_mut(&mut self) -> impl Iterator<Item = &mut String> {
-        let anomalies =
-            self.anomalies.iter_mut().flat_map(|it| it.steps.iter_mut().chain([&mut it.sentence]));
-        anomalies.chain(&mut self.reason).chain([&mut self.summary])
-    }
-
-    /// Replaces all markup with plain text and stores the sentences. Every built-in checker ends with this call.
-    #[doc(hidden)]
-    pub fn rendered(self) -> Verdict {
-        let mut verdict = self.with_markup();
-        verdict.parts = verdict.parts.into_iter().map(Verdict::rendered).collect();
-        if verdict.anomalies.is_empty() && !verdict.texts_mut().any(|text| text.contains(OPEN)) {
-            return verdict;
+impl FromIterator<Fragment> for Sentence {
+    fn from_iter<I: IntoIterator<Item = Fragment>>(fragments: I) -> Sentence {
+        let mut sentence = Sentence::default();
+        for Fragment { text, meaning } in fragments {
+            sentence.push_words(&text, meaning);
         }
-        let mut sentences = Sentences::default();
-        verdict.texts_mut().for_each(|text| *text = sentences.insert(Sentence::from_markup(text)));
-        verdict.stat(Verdict::SENTENCES, json!(Vec::from_iter(sentences.0.values())))
+        sentence
     }
+}
 
-    /// The verdict as JSON output shows it: without the stored sentences, which only repeat its texts.
-    #[doc(hidden)]
-    pub fn without_sentences(mut self) -> Verdict {
-        self.stats.remove(Verdict::SENTENCES);
-        Verdict { parts: self.parts.into_iter().map(Verdict::without_sentences).collect(), ..self }
+impl From<String> for Sentence {
+    fn from(text: String) -> Sentence {
+        Sentence { text, spans: Vec::new(), is_opaque: true }
     }
+}
 
-    /// Restores the markup of a rendered verdict, so that another checker can build on its sentences.
-    #[doc(hidden)]
-    pub fn with_markup(mut self) -> Verdict {
-        let sentences = Sentences::of(&self);
-        self.stats.remove(Verdict::SENTENCES);
-        for text in self.texts_mut() {
-            if let Some(sentence) = sentences.get(text) {
-                *text = sentence.0.iter().map(Part::to_string).collect();
-            }
-        }
-        self
+impl From<&String> for Sentence {
+    fn from(text: &String) -> Sentence {
+        text.clone().into()
+    }
+}
+
+impl From<&str> for Sentence {
+    fn from(text: &str) -> Sentence {
+        text.to_owned().into()
+    }
+}
+
+impl From<Cow<'_, str>> for Sentence {
+    fn from(text: Cow<'_, str>) -> Sentence {
+        text.into_owned().into()
+    }
+}
+
+impl Deref for Sentence {
+    type Target = str;
+
+    fn deref(&self) -> &str {
+        &self.text
+    }
+}
+
+/// Opacity is left out, because a verdict stores it only for all its sentences together.
+impl PartialEq for Sentence {
+    fn eq(&self, other: &Sentence) -> bool {
+        self.text == other.text && self.spans == other.spans
+    }
+}
+
+impl PartialEq<&str> for Sentence {
+    fn eq(&self, text: &&str) -> bool {
+        self.text == *text
+    }
+}
+
+impl PartialEq<String> for Sentence {
+    fn eq(&self, text: &String) -> bool {
+        self.text == *text
+    }
+}
+
+impl Serialize for Sentence {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(&self.text)
+    }
+}
+
+impl<'de> Deserialize<'de> for Sentence {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Sentence, D::Error> {
+        String::deserialize(deserializer).map(Sentence::from)
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::Mark::{AfterKey, Detail, Finding};
     use super::*;
-    use crate::Anomaly;
-
-    fn lost() -> Verdict {
-        let (key, process) = (Part::key(&json!("a: b")), Part::process(Process::Client(3)));
-        Verdict::of(
-            "set",
-            vec![Anomaly::new("lost", format!("{key}{AfterKey}7 is lost{Detail}{process} added it"), [0])],
-        )
-    }
-
-    #[test]
-    fn a_rendered_verdict_has_plain_text_and_stores_the_parts() {
-        let verdict = lost().rendered();
-        let text = r#"key "a: b": 7 is lost: process 3 added it"#;
-        assert_eq!([&verdict.summary, &verdict.anomalies[0].sentence], [text; 2]);
-        let parts = json!([[
-            {"text": "key \"a: b\"", "key": "a: b"},
-            {"text": ": ", "mark": "after_key"},
-            {"text": "7 is lost"},
-            {"text": ": ", "mark": "detail"},
-            {"text": "process 3", "process": 3},
-            {"text": " added it"},
-        ]]);
-        assert_eq!(verdict.stats[Verdict::SENTENCES], parts);
-        assert_eq!(verdict.clone().rendered(), verdict);
-        assert_eq!(Verdict::valid("set", "fine").rendered(), Verdict::valid("set", "fine"));
-    }
 
     #[test]
     fn only_a_process_gets_a_node() {
-        let transaction = Part::transaction(Process::Client(1));
-        let sentence = Sentence::from_markup(&format!("{transaction} failed with: process 2 is gone"));
-        let named = sentence.with_nodes(|_| Some("n1")).text();
+        let transaction = Sentence::transaction(Process::Client(1));
+        let named = sentence!("{transaction} failed with: process 2 is gone").with_nodes(|_| Some("n1"));
         assert_eq!(named, "process 1's transaction on n1 failed with: process 2 is gone");
     }
 
     #[test]
     fn marks_divide_a_sentence_and_other_colons_do_not() {
         let cases = [
-            (format!("a: b{Detail}c{Detail}d"), ["a: b", "c: d"], false),
-            (format!("key 4{AfterKey}a{Detail}b"), ["key 4: a", "b"], false),
-            (format!("key 4{AfterKey}a"), ["key 4", "a"], false),
-            (format!("a{Finding}b{Detail}c"), ["a", "b: c"], true),
-            ("a: b".to_owned(), ["a: b", ""], false),
+            (sentence!("a: b{Detail}c{Detail}d"), ("a: b", "c: d"), false),
+            (sentence!("key 4{AfterKey}a{Detail}b"), ("key 4: a", "b"), false),
+            (sentence!("key 4{AfterKey}a"), ("key 4", "a"), false),
+            (sentence!("a{Finding}b{Detail}c"), ("a", "b: c"), true),
+            (sentence!("a: b"), ("a: b", ""), false),
         ];
-        for (markup, [first, second], swapped) in cases {
-            let sentence = Sentence::from_markup(&markup);
-            assert_eq!(sentence.halves(), (first.into(), second.into()));
-            let headline = if swapped { (second.into(), first.into()) } else { sentence.halves() };
-            assert_eq!(sentence.headline(), headline);
+        for (sentence, (first, second), swapped) in cases {
+            assert_eq!(sentence.halves(), (first, second));
+            assert_eq!(sentence.headline(), if swapped { (second, first) } else { (first, second) });
         }
     }
 
     #[test]
-    fn control_characters_in_a_history_are_kept_as_plain_text() {
-        let process = Part::process(Process::Client(3));
-        for error in ["\u{1}", "\u{2}", "\u{2}\u{1}", "\u{1}{}\u{2}", "\u{1}é"] {
-            let sentence = Sentence::from_markup(&format!("{error} by {process}{error}"));
-            assert_eq!(sentence.text(), format!("{error} by process 3{error}"));
-            assert!(sentence.has(&Meaning::Process(3)));
-        }
+    fn meanings_stay_with_their_words_when_others_are_replaced() {
+        let process = Sentence::process(Process::Client(3));
+        let time = Sentence::time(1);
+        let mut sentence = sentence!("{process}{Detail}é {process} and {time}");
+        sentence.replace_once("é process 3", &sentence!("at {time}"));
+        assert_eq!(sentence, sentence!("{process}{Detail}at {time} and {time}"));
     }
 
     #[test]
-    fn a_part_from_a_later_version_is_read_as_plain_text() {
-        let part: Part = serde_json::from_value(json!({"text": "shard 2", "shard": 2})).unwrap();
-        assert_eq!(part, Part::new("shard 2", None));
+    fn a_fragment_from_a_later_version_is_read_as_plain_text() {
+        let fragment: Fragment = serde_json::from_value(json!({"text": "shard 2", "shard": 2})).unwrap();
+        assert_eq!(fragment, Fragment::new("shard 2", None));
     }
 }

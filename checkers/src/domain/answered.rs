@@ -11,7 +11,7 @@ use super::calls::{Calls, Stop, judged};
 use super::findings::Findings;
 use crate::entry::Order;
 use crate::history::sentence::Mark::Detail;
-use crate::{Budget, Checker, History, Verdict};
+use crate::{Budget, Checker, History, Verdict, sentence};
 
 const NAME: &str = "answered";
 const KIND: &str = "still-refused";
@@ -68,14 +68,14 @@ fn judge(calls: &Calls<'_>) -> Result<Verdict, Stop> {
             found.add(KIND, None, |calls| {
                 let (did, none, all) = (calls.did(at), refused.len(), last.len());
                 (
-                    format!("{did} had no answer{Detail}{none} of the last {all} operations had no answer"),
+                    sentence!("{did} had no answer{Detail}{none} of the last {all} operations had no answer"),
                     vec![at],
                 )
             });
         }
     }
-    let summary = format!("{} of the last {} operations had no answer", refused.len(), last.len());
-    let nothing = last.is_empty().then(|| "nothing was read or written at the end".to_owned());
+    let summary = sentence!("{} of the last {} operations had no answer", refused.len(), last.len());
+    let nothing = last.is_empty().then(|| sentence!("nothing was read or written at the end"));
     Ok(found.verdict(summary, nothing).stat("last", last.len()))
 }
 

@@ -27,7 +27,7 @@ use crate::entry::Order;
 use crate::history::Raw;
 use crate::history::sentence::Mark::Detail;
 use crate::intern::{FastBuild, Interner};
-use crate::{Budget, Checker, Division, History, Op, Properties, Verdict};
+use crate::{Budget, Checker, Division, History, Op, Properties, Verdict, sentence};
 
 const NAME: &str = "bank";
 const KINDS: [&str; 4] = ["wrong-total", "negative-balance", "nil-balance", "unexpected-account"];
@@ -130,7 +130,7 @@ impl Bank {
             judge.read(calls, read);
         }
         let (total, accounts) = (judge.total, judge.known.iter().filter(|known| **known).count());
-        let summary = format!("{} reads of {accounts} accounts, total {total}", reads.list.len());
+        let summary = sentence!("{} reads of {accounts} accounts, total {total}", reads.list.len());
         let verdict = judge.found.verdict(summary, None).stat("reads", reads.list.len());
         Ok(verdict.stat("total", i64::try_from(total).unwrap_or(i64::MAX)).stat("accounts", accounts))
     }
@@ -274,11 +274,11 @@ impl Judge<'_, '_> {
             self.found.add("unexpected-account", None, |calls| {
                 let did = calls.did(read.at);
                 let witness = if inferred { vec![read.at, reference] } else { vec![read.at] };
-                (format!("{did} has account {stranger}, which does not exist"), witness)
+                (sentence!("{did} has account {stranger}, which does not exist"), witness)
             });
         } else if read.nil {
             let sentence =
-                |calls: &Calls<'_>| format!("{} has an account without a balance", calls.did(read.at));
+                |calls: &Calls<'_>| sentence!("{} has an account without a balance", calls.did(read.at));
             self.found.add("nil-balance", None, |calls| (sentence(calls), vec![read.at]));
         } else if read.total != self.total {
             self.wrong_total(read);
@@ -286,7 +286,7 @@ impl Judge<'_, '_> {
             self.found.add("negative-balance", None, |calls| {
                 let told = calls.call(read.at).output().map_or(Raw::Null, |(told, _)| told);
                 (
-                    format!("{} has a negative balance{Detail}{}", calls.did(read.at), brief(told)),
+                    sentence!("{} has a negative balance{Detail}{}", calls.did(read.at), brief(told)),
                     vec![read.at],
                 )
             });
@@ -306,12 +306,15 @@ impl Judge<'_, '_> {
     fn wrong_total(&mut self, read: &Read) {
         let (total, reference, given) = (self.total, self.reference, self.bank.total.is_some());
         self.found.add("wrong-total", None, |calls| {
-            let adds_up = format!("{} adds up to {}", calls.did(read.at), read.total);
+            let adds_up = sentence!("{} adds up to {}", calls.did(read.at), read.total);
             if given {
-                return (format!("{adds_up}, not to {total}"), vec![read.at]);
+                return (sentence!("{adds_up}, not to {total}"), vec![read.at]);
             }
             let (by, end) = (calls.by(reference), calls.end(reference));
-            (format!("{adds_up}, but the read by {by} at {end} adds up to {total}"), vec![read.at, reference])
+            (
+                sentence!("{adds_up}, but the read by {by} at {end} adds up to {total}"),
+                vec![read.at, reference],
+            )
         });
     }
 }

@@ -3,9 +3,11 @@
 use std::collections::BTreeMap;
 
 use crate::history::Quota;
-use crate::history::sentence::Part;
 use crate::history::{Raw, split_input};
-use crate::{Anomaly, Budget, Checker, History, Properties, Spent, Type, Valid, Verdict};
+use crate::{
+    Anomaly, Budget, Checker, Count, History, Properties, Sentence, Spent, Type, Valid, Value, Verdict,
+    sentence,
+};
 
 /// The maximum number of anomalies that a verdict describes.
 const SHOWN: usize = 10;
@@ -59,36 +61,42 @@ fn each_key(checker: &dyn Checker, history: &History, budget: &Budget) -> Result
     let _parts = budget.lease(2 * history.memory_bytes() + 4 * history.len() * size_of::<usize>())?;
     let keys = history.by_key();
     let mut all = Verdict::valid(checker.name(), format!("no anomaly; keys judged: {}", keys.len()));
-    let (mut counts, mut quota) = (BTreeMap::<String, u64>::new(), Quota::new(SHOWN));
+    let mut sums = BTreeMap::<String, u64>::new();
+    let mut quota = Quota::new(SHOWN);
     for (key, events) in &keys {
         match budget.ask() {
             Err(_) if all.valid == Valid::False => break,
             asked => asked?,
         }
         let key = key.to_value();
-        let of_key = |text: String| format!("on {}, {text}", Part::key(&key));
-        let verdict = checker.check_within(&history.object_of(events, true), budget).with_markup();
+        let verdict = checker.check_within(&history.object_of(events, true), budget);
         let verdict = verdict.renumbered(|at| Some(events[at]));
         if verdict.valid > all.valid {
-            (all.valid, all.summary, all.reason) =
-                (verdict.valid, of_key(verdict.summary), verdict.reason.map(of_key));
+            all.valid = verdict.valid;
+            all.summary = on_key(&key, &verdict.summary);
+            all.reason = verdict.reason.map(|reason| on_key(&key, &reason));
         }
-        let keyed = |anomaly: Anomaly| Anomaly {
-            key: Some(key.clone()),
-            sentence: of_key(anomaly.sentence),
-            ..anomaly
-        };
-        let shown = verdict.anomalies.into_iter().filter(|anomaly| quota.admits(anomaly.kind.clone()));
-        all.anomalies.extend(shown.map(keyed));
-        for (name, count) in verdict.stats.into_iter().filter_map(|(name, stat)| Some((name, stat.as_u64()?)))
-        {
-            let sum = counts.entry(name).or_default();
-            *sum = sum.saturating_add(count);
+        for anomaly in verdict.anomalies {
+            if quota.admits(anomaly.kind.clone()) {
+                let sentence = on_key(&key, &anomaly.sentence);
+                all.anomalies.push(Anomaly { key: Some(key.clone()), sentence, ..anomaly });
+            }
+        }
+        for (count, number) in verdict.counts {
+            let sum = all.counts.entry(count).or_default();
+            *sum = sum.saturating_add(number);
+        }
+        for (name, stat) in verdict.stats {
+            if let Some(number) = stat.as_u64() {
+                let sum = sums.entry(name).or_default();
+                *sum = sum.saturating_add(number);
+            }
         }
     }
-    Ok(counts
-        .into_iter()
-        .fold(all, |all, (name, count)| all.stat(name, count))
-        .stat("keys", keys.len())
-        .rendered())
+    all.stats.extend(sums.into_iter().map(|(name, sum)| (name, sum.into())));
+    Ok(all.count(Count::Keys, keys.len()))
+}
+
+fn on_key(key: &Value, sentence: &Sentence) -> Sentence {
+    sentence!("on {}, {sentence}", Sentence::key(key))
 }

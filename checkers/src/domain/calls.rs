@@ -17,19 +17,8 @@ pub(super) const NONE: u32 = u32::MAX;
 /// The number of events between two budget checks.
 const CHECK_INTERVAL: usize = 4096;
 
-/// Runs a domain checker's `judge` function on the client operations and returns the rendered verdict.
+/// Runs a domain checker's `judge` function on the client operations and returns its verdict.
 pub(super) fn judged<'a>(
-    name: &str,
-    order: Order,
-    history: &'a History,
-    budget: &'a Budget,
-    judge: impl FnOnce(&Calls<'a>) -> Result<Verdict, Stop>,
-) -> Verdict {
-    judged_in_markup(name, order, history, budget, judge).rendered()
-}
-
-/// Like `judged`, but leaves the sentences as markup.
-pub(super) fn judged_in_markup<'a>(
     name: &str,
     order: Order,
     history: &'a History,

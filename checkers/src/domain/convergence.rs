@@ -25,7 +25,7 @@ use crate::final_phase::{FinalPhase, may_be_stale};
 use crate::history::{Kind, Raw, adds};
 use crate::intern::{FastBuild, Interner};
 use crate::prefilled::prefilled;
-use crate::{Budget, Checker, History, Process, Value, Verdict};
+use crate::{Budget, Checker, History, Process, Sentence, Value, Verdict, sentence};
 
 const NAME: &str = "convergence";
 const KINDS: [&str; 2] = ["divergence", "lost-update"];
@@ -105,10 +105,10 @@ fn judge(calls: &Calls<'_>) -> Result<Verdict, Stop> {
         same.values().max_by_key(|(count, first)| (*count, usize::MAX - first)).map_or(0, |group| group.1);
     for (&at, _) in finals.iter().zip(&states).filter(|(_, state)| **state != states[usual]) {
         found.add("divergence", None, |calls| {
-            let read = |at: u32| format!("{} returned {}", calls.did(at), brief(returned(calls, at)));
+            let read = |at: u32| sentence!("{} returned {}", calls.did(at), brief(returned(calls, at)));
             let sentence = lacking(calls, at, finals[usual]).or_else(|| lacking(calls, finals[usual], at));
             (
-                sentence.unwrap_or_else(|| format!("{}, but {}", read(at), read(finals[usual]))),
+                sentence.unwrap_or_else(|| sentence!("{}, but {}", read(at), read(finals[usual]))),
                 vec![finals[usual], at],
             )
         });
@@ -119,24 +119,24 @@ fn judge(calls: &Calls<'_>) -> Result<Verdict, Stop> {
     let mut readers = reads.map(|read| read.invoke().process());
     let has_one_reader = readers.next().is_some_and(|first| readers.all(|other| other == first));
     let undecided =
-        (finals.len() < 2 - usize::from(has_one_reader)).then(|| format!("{} {few}", finals.len()));
+        (finals.len() < 2 - usize::from(has_one_reader)).then(|| sentence!("{} {few}", finals.len()));
     let differs = |&at: &u32| Some(&updates.state(updates.output(calls, at))) != states.get(usual);
     let doubt = retried.into_iter().find(differs).filter(|_| !finals.is_empty());
-    let doubt = doubt.map(|at| may_be_stale(&format!("the final reads differ from the {}", calls.did(at))));
+    let doubt = doubt.map(|at| may_be_stale(&sentence!("the final reads differ from the {}", calls.did(at))));
     let undecided = undecided.or(doubt).or_else(|| phase.shortfall());
-    let summary = format!("{} final reads, {} of them different", finals.len(), found.count("divergence"));
+    let summary = sentence!("{} final reads, {} of them different", finals.len(), found.count("divergence"));
     let verdict = found.verdict(summary, undecided);
     Ok(verdict.stat("final_reads", finals.len()).stat("updates", updates.count))
 }
 
 /// If the list that `read` returned is too long to print, describes the difference by naming one of its elements that
 /// the read `other` lacks.
-fn lacking(calls: &Calls<'_>, read: u32, other: u32) -> Option<String> {
+fn lacking(calls: &Calls<'_>, read: u32, other: u32) -> Option<Sentence> {
     let list = Some(returned(calls, read)).filter(|&list| brief(list).ends_with('…'))?;
     let text = |item: Raw<'_>| item.to_value().to_string();
     let others: std::collections::BTreeSet<String> = returned(calls, other).items()?.map(text).collect();
     let element = list.items()?.find(|&item| !others.contains(&text(item)))?;
-    Some(format!("{} has {}, which {} lacks", calls.did(read), brief(element), calls.did(other)))
+    Some(sentence!("{} has {}, which {} lacks", calls.did(read), brief(element), calls.did(other)))
 }
 
 /// The value that a read returned.
@@ -246,7 +246,7 @@ impl Updates {
             let value = self.ids.value(id as u32);
             found.add("lost-update", None, |calls| {
                 let (by, end, did) = (calls.by(add), calls.end(add), calls.did(read));
-                (format!("{value} was added by {by} at {end}, but {did} lacks it"), vec![add, read])
+                (sentence!("{value} was added by {by} at {end}, but {did} lacks it"), vec![add, read])
             });
         }
     }

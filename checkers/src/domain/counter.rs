@@ -22,7 +22,7 @@ use crate::history::Raw;
 use crate::history::sentence::Mark::Detail;
 use crate::intern::{FastBuild, Interner};
 use crate::model::RawCall;
-use crate::{Budget, Checker, History, Type, Value, Verdict};
+use crate::{Budget, Checker, History, Sentence, Type, Value, Verdict, sentence};
 
 const NAME: &str = "counter";
 
@@ -75,9 +75,9 @@ impl Counter {
         };
         let _held = calls.run(&mut bounds)?;
         // As in Jepsen, adds alone are valid: nothing contradicts them.
-        let undecided = (bounds.reads + bounds.adds == 0).then(|| "nothing was added or read".to_owned());
+        let undecided = (bounds.reads + bounds.adds == 0).then(|| sentence!("nothing was added or read"));
         let wrong = bounds.found.count(KINDS[0]) + bounds.found.count(KINDS[1]);
-        let summary = format!("{} reads and {} adds, {wrong} out of bounds", bounds.reads, bounds.adds);
+        let summary = sentence!("{} reads and {} adds, {wrong} out of bounds", bounds.reads, bounds.adds);
         let max_error = i64::try_from(bounds.max_error).unwrap_or(i64::MAX);
         let verdict = bounds.found.verdict(summary, undecided);
         Ok(verdict.stat("reads", bounds.reads).stat("adds", bounds.adds).stat("max_error", max_error))
@@ -220,12 +220,14 @@ fn amount(call: Call<'_>, value: Raw<'_>) -> Result<i64, Stop> {
     }
 }
 
-fn sentence(calls: &Calls<'_>, read: Call<'_>, value: i64, bound: &str, n: i128, saved: bool) -> String {
+fn sentence(calls: &Calls<'_>, read: Call<'_>, value: i64, bound: &str, n: i128, saved: bool) -> Sentence {
     let advice = saved.then(|| {
-        format!("; adds that failed would explain it{Detail}if their outcome is unknown, record them as info")
+        sentence!(
+            "; adds that failed would explain it{Detail}if their outcome is unknown, record them as info"
+        )
     });
     let advice = advice.unwrap_or_default();
-    format!("{} returned {value}, but {bound} {n} had been added{advice}", calls.did(read.at()))
+    sentence!("{} returned {value}, but {bound} {n} had been added{advice}", calls.did(read.at()))
 }
 
 /// The witness: the read, and the fewest acknowledged adds of this sign that contradict it, largest first.

@@ -17,7 +17,7 @@ use crate::entry::Order;
 use crate::history::Raw;
 use crate::history::sentence::Mark::Detail;
 use crate::intern::FastBuild;
-use crate::{Budget, Checker, History, Verdict};
+use crate::{Budget, Checker, History, Verdict, sentence};
 
 const NAME: &str = "election";
 
@@ -70,8 +70,8 @@ fn judge(calls: &Calls<'_>) -> Result<Verdict, Stop> {
     let _held = calls.run(&mut terms)?;
     let count = terms.leaders.len();
     let summary =
-        format!("{count} terms with a leader, {} reads of a second one", terms.found.count("two-leaders"));
-    let nothing = (count == 0).then(|| "no leader was seen".to_owned());
+        sentence!("{count} terms with a leader, {} reads of a second one", terms.found.count("two-leaders"));
+    let nothing = (count == 0).then(|| sentence!("no leader was seen"));
     Ok(terms.found.verdict(summary, nothing).stat("terms", count))
 }
 
@@ -91,10 +91,10 @@ impl<'a> Pass<'a> for Terms<'a> {
         let [first, leader]: [Value; 2] = [first.to_value(), leader.to_value()];
         if first != leader {
             self.found.add("two-leaders", None, |calls| {
-                let seen = |at: u32| format!("read by {} at {}", calls.by(at), calls.end(at));
+                let seen = |at: u32| sentence!("read by {} at {}", calls.by(at), calls.end(at));
                 let (before, now) = (seen(seen_by), seen(call.at()));
                 let sentence =
-                    format!("term {term} has two leaders{Detail}{first}, {before}, and {leader}, {now}");
+                    sentence!("term {term} has two leaders{Detail}{first}, {before}, and {leader}, {now}");
                 (sentence, vec![seen_by, call.at()])
             });
         }

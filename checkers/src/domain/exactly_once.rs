@@ -26,7 +26,7 @@ use crate::final_phase::{FinalPhase, may_be_stale};
 use crate::history::Raw;
 use crate::history::sentence::Mark::Detail;
 use crate::intern::Interner;
-use crate::{Budget, Checker, History, Type, Verdict};
+use crate::{Budget, Checker, History, Sentence, Type, Verdict, sentence};
 
 const NAME: &str = "exactly-once";
 const DIRTY_NAME: &str = "exactly-once-dirty-reads";
@@ -97,7 +97,7 @@ fn judge(name: &'static str, dirty_reads: bool, calls: &Calls<'_>) -> Result<Ver
     let submitted = count(&|work| work.submit != NONE);
     let (acknowledged, done) = (count(&|work| work.acknowledged != NONE), count(&|work| work.done()));
     let lost = works.found.count("lost");
-    let summary = format!("{submitted} submitted, {acknowledged} acknowledged, {done} done, {lost} lost");
+    let summary = sentence!("{submitted} submitted, {acknowledged} acknowledged, {done} done, {lost} lost");
     let verdict = works.found.verdict(summary, undecided);
     Ok(verdict.stat("submitted", submitted).stat("acknowledged", acknowledged).stat("done", done))
 }
@@ -215,11 +215,11 @@ impl<'a> Works<'a> {
         self.found.add(kind, None, |calls| {
             let (did, id) = (calls.did(at), brief(id));
             if work.failed == NONE {
-                return (format!("{did} has {id}, which no client had submitted"), vec![at]);
+                return (sentence!("{did} has {id}, which no client had submitted"), vec![at]);
             }
             let advice = "if that may have taken effect, record it as info";
             let by = calls.by(work.failed);
-            (format!("{did} has {id}, whose submission by {by} failed; {advice}"), vec![at, work.failed])
+            (sentence!("{did} has {id}, whose submission by {by} failed; {advice}"), vec![at, work.failed])
         });
     }
 
@@ -234,7 +234,7 @@ impl<'a> Works<'a> {
         let first = work.processed;
         self.found.add("duplicate", None, |calls| {
             let (did, again, id) = (calls.did(first), calls.did(at), brief(id));
-            (format!("{id} was done twice{Detail}{did} and {again}"), vec![first, at])
+            (sentence!("{id} was done twice{Detail}{did} and {again}"), vec![first, at])
         });
     }
 
@@ -242,7 +242,7 @@ impl<'a> Works<'a> {
         let number = self.reads.len() as u32;
         let work = self.work(id);
         if work.seen == number {
-            let sentence = |calls: &Calls<'_>| format!("{} has {} twice", calls.did(at), brief(id));
+            let sentence = |calls: &Calls<'_>| sentence!("{} has {} twice", calls.did(at), brief(id));
             self.found.add("duplicate", None, |calls| (sentence(calls), vec![at]));
             return;
         }
@@ -254,11 +254,11 @@ impl<'a> Works<'a> {
     }
 
     /// Reports the lost jobs. Returns a reason if the verdict cannot be decided.
-    fn finish(&mut self, dirty_reads: bool) -> Option<String> {
+    fn finish(&mut self, dirty_reads: bool) -> Option<Sentence> {
         let open = self.works.iter().filter(|work| work.acknowledged != NONE && !work.done()).count();
         let Some(&last) = self.reads.iter().max() else {
             let why =
-                format!("{open} acknowledged submissions were not processed, and there is no final read");
+                sentence!("{open} acknowledged submissions were not processed, and there is no final read");
             return (open > 0 || !self.seen).then_some(if self.seen {
                 why
             } else {
@@ -283,7 +283,7 @@ impl<'a> Works<'a> {
                 let value = self.ids.value(id as u32);
                 if !is_final || is_acknowledged && !is_owed {
                     doubt.get_or_insert_with(|| {
-                        may_be_stale(&format!("{value} is missing from the {}", calls.did(read)))
+                        may_be_stale(&sentence!("{value} is missing from the {}", calls.did(read)))
                     });
                     continue;
                 }
@@ -293,15 +293,15 @@ impl<'a> Works<'a> {
                     if is_acknowledged {
                         let (by, end) = (calls.by(work.by), calls.end(work.by));
                         let sentence =
-                            format!("{value} was acknowledged to {by} at {end}, but {did} lacks it");
+                            sentence!("{value} was acknowledged to {by} at {end}, but {did} lacks it");
                         return (sentence, vec![work.by, read]);
                     }
                     let (by, reader) = (calls.by(work.submit), calls.did(work.reader));
-                    let why = format!(
+                    let why = sentence!(
                         "its submission by {by} was never acknowledged, {reader} has it, and {did} lacks it"
                     );
                     (
-                        format!("{value} was read and then vanished{Detail}{why}"),
+                        sentence!("{value} was read and then vanished{Detail}{why}"),
                         vec![work.submit, work.reader, read],
                     )
                 });

@@ -24,7 +24,7 @@ use super::findings::Findings;
 use crate::entry::Order;
 use crate::history::{OpRef, Raw};
 use crate::intern::FastBuild;
-use crate::{Budget, Checker, History, Process, Type, Verdict};
+use crate::{Budget, Checker, History, Process, Type, Verdict, sentence};
 
 const KINDS: [&str; 4] = ["stale-write", "overlapping-holders", "duplicate-token", "token-regression"];
 
@@ -96,8 +96,8 @@ impl Fencing {
         };
         let _held = calls.run(&mut locks)?;
         let nothing = locks.acquires + locks.writes == 0;
-        let undecided = nothing.then(|| "no acquire or write was acknowledged".to_owned());
-        let summary = format!("{} acquires, {} writes", locks.acquires, locks.writes);
+        let undecided = nothing.then(|| sentence!("no acquire or write was acknowledged"));
+        let summary = sentence!("{} acquires, {} writes", locks.acquires, locks.writes);
         let verdict = locks.found.verdict(summary, undecided);
         Ok(verdict.stat("acquires", locks.acquires).stat("writes", locks.writes))
     }
@@ -219,13 +219,13 @@ impl<'a> Locks<'a, '_> {
         if owner != at {
             self.found.add("duplicate-token", None, |calls| {
                 let (first, second) = (calls.did(owner), calls.did(at));
-                (format!("{first} and {second} both got token {token}"), vec![owner, at])
+                (sentence!("{first} and {second} both got token {token}"), vec![owner, at])
             });
         }
         if let Some((higher, before)) = self.acquired.complete(at, token) {
             self.found.add("token-regression", None, |calls| {
                 let (did, earlier) = (calls.did(at), calls.did(before));
-                (format!("{did} got token {token}, after {earlier} had got {higher}"), vec![before, at])
+                (sentence!("{did} got token {token}, after {earlier} had got {higher}"), vec![before, at])
             });
         }
     }
@@ -235,7 +235,7 @@ impl<'a> Locks<'a, '_> {
             self.found.add("stale-write", None, |calls| {
                 let (did, earlier) = (calls.did(at), calls.did(before));
                 let sentence =
-                    format!("{did} was accepted with token {token}, after {earlier} with {higher}");
+                    sentence!("{did} was accepted with token {token}, after {earlier} with {higher}");
                 (sentence, vec![before, at])
             });
         }
@@ -246,7 +246,7 @@ impl<'a> Locks<'a, '_> {
             self.found.add("overlapping-holders", None, |calls| {
                 let (did, earlier) = (calls.did(at), calls.did(holder));
                 let sentence =
-                    format!("{did} got the lock, though {earlier} had acquired it and not released it");
+                    sentence!("{did} got the lock, though {earlier} had acquired it and not released it");
                 (sentence, vec![holder, at])
             });
         }

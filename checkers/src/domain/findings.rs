@@ -2,12 +2,11 @@
 
 use serde_json::{Value, json};
 
-use super::calls::{Calls, Stop, brief, judged_in_markup};
+use super::calls::{Calls, Stop, brief, judged};
 use crate::entry::Order;
 use crate::history::sentence::Mark::{AfterKey, Operation};
-use crate::history::sentence::Part;
 use crate::history::{Raw, quantile};
-use crate::{Anomaly, Budget, History, Type, Valid, Verdict};
+use crate::{Anomaly, Budget, Count, History, Sentence, Type, Valid, Verdict, sentence};
 
 /// The maximum number of anomalies of one kind that are explained. Further ones are only counted.
 pub(super) const EXPLAINED_MAX: usize = 8;
@@ -60,7 +59,7 @@ impl<'a> Findings<'a> {
         &mut self,
         kind: &'static str,
         key: Option<&Value>,
-        tell: impl FnOnce(&Calls<'a>) -> (String, Vec<u32>),
+        tell: impl FnOnce(&Calls<'a>) -> (Sentence, Vec<u32>),
     ) {
         let rank = self.kinds.iter().position(|known| *known == kind).expect("a kind of this checker");
         self.counts[rank] += 1;
@@ -85,7 +84,7 @@ impl<'a> Findings<'a> {
 
     /// The verdict: invalid if there are anomalies, else unknown if `undecided` is set, else valid. The counts become
     /// its stats.
-    pub(super) fn verdict(mut self, summary: String, undecided: Option<String>) -> Verdict {
+    pub(super) fn verdict(mut self, summary: Sentence, undecided: Option<Sentence>) -> Verdict {
         self.anomalies.sort_by_key(|(rank, _)| *rank);
         let anomalies: Vec<Anomaly> = self.anomalies.into_iter().map(|(_, anomaly)| anomaly).collect();
         let mut verdict = match (anomalies.is_empty(), undecided) {
@@ -95,7 +94,7 @@ impl<'a> Findings<'a> {
             }
             (true, None) => Verdict::valid(self.checker, summary),
         };
-        verdict = verdict.stat("anomalies", self.counts.iter().sum::<usize>()).also_at(self.also);
+        verdict = verdict.count(Count::Anomalies, self.counts.iter().sum::<usize>()).also_at(self.also);
         for (kind, count) in self.kinds.iter().zip(self.counts) {
             verdict = verdict.stat(kind.replace('-', "_"), count);
         }
@@ -108,7 +107,7 @@ fn anomaly(
     calls: &Calls<'_>,
     kind: &str,
     key: Option<&Value>,
-    sentence: String,
+    sentence: Sentence,
     invocations: &[u32],
 ) -> Anomaly {
     let events = invocations.iter().flat_map(|&at| {
@@ -119,7 +118,10 @@ fn anomaly(
     witness.sort_unstable();
     witness.dedup();
     let steps = witness.iter().take(STEPS_MAX).map(|&at| step(calls.history, at)).collect();
-    let sentence = key.map_or(sentence.clone(), |key| format!("{}{AfterKey}{sentence}", Part::key(key)));
+    let sentence = match key {
+        Some(key) => sentence!("{}{AfterKey}{sentence}", Sentence::key(key)),
+        None => sentence,
+    };
     Anomaly { kind: kind.into(), key: key.cloned(), sentence, witness, steps, edges: Vec::new() }
 }
 
@@ -132,7 +134,7 @@ pub(super) fn judged_minimal(
     budget: &Budget,
     judge: fn(&Calls<'_>) -> Result<Verdict, Stop>,
 ) -> Verdict {
-    let judge = &|history: &History| judged_in_markup(name, order, history, budget, judge);
+    let judge = &|history: &History| judged(name, order, history, budget, judge);
     let mut verdict = judge(history);
     for anomaly in &mut verdict.anomalies {
         while budget.ask().is_ok()
@@ -147,7 +149,7 @@ pub(super) fn judged_minimal(
         told.push((anomaly.kind.clone(), anomaly.witness.clone()));
         new
     });
-    verdict.rendered()
+    verdict
 }
 
 /// An anomaly of the same kind whose witness is a proper subset of this one's.
@@ -173,10 +175,10 @@ fn smaller(anomaly: &Anomaly, history: &History, judge: &dyn Fn(&History) -> Ver
     })
 }
 
-fn step(history: &History, at: usize) -> String {
+fn step(history: &History, at: usize) -> Sentence {
     let event = history.get(at);
     let (kind, f) = (event.kind().name(), event.f());
-    format!("{Operation}{}: {kind} {f} {} by {}", history.moment(at), brief(event.raw()), event.actor())
+    sentence!("{Operation}{}: {kind} {f} {} by {}", history.moment(at), brief(event.raw()), event.actor())
 }
 
 /// Formats a duration in seconds.
@@ -185,20 +187,20 @@ pub(super) fn time(ns: u64) -> String {
 }
 
 impl Calls<'_> {
-    /// The process of an operation, as sentence markup.
-    pub(super) fn by(&self, invoke: u32) -> String {
+    /// The process of an operation.
+    pub(super) fn by(&self, invoke: u32) -> Sentence {
         self.history.get(invoke as usize).actor()
     }
 
     /// Formats the time at which an operation completed, or at which it began if it never completed.
-    pub(super) fn end(&self, invoke: u32) -> String {
+    pub(super) fn end(&self, invoke: u32) -> Sentence {
         let call = self.call(invoke);
         self.history.moment(call.complete().unwrap_or(call.invoke()).index())
     }
 
     /// Describes an operation by its completion time: `read by process 3 at 1.500 s`.
-    pub(super) fn did(&self, invoke: u32) -> String {
-        format!("{} by {} at {}", self.call(invoke).f(), self.by(invoke), self.end(invoke))
+    pub(super) fn did(&self, invoke: u32) -> Sentence {
+        sentence!("{} by {} at {}", self.call(invoke).f(), self.by(invoke), self.end(invoke))
     }
 }
 

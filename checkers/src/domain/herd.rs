@@ -14,7 +14,7 @@ use super::findings::{Findings, time};
 use crate::entry::Order;
 use crate::history::Raw;
 use crate::history::sentence::Mark::Detail;
-use crate::{Budget, Checker, History, Verdict};
+use crate::{Budget, Checker, History, Verdict, sentence};
 
 const NAME: &str = "herd";
 
@@ -63,8 +63,8 @@ impl Herd {
         let (lifetime_ns, found) = (self.lifetime_ns, Findings::new(NAME, &[NAME], calls));
         let mut pass = Computed { lifetime_ns, first: None, reads: 0, last: 0, found };
         let _held = calls.run(&mut pass)?;
-        let summary = format!("{} reads of a value that was computed {} times", pass.reads, pass.last);
-        let nothing = (pass.reads == 0).then(|| "nothing was read".to_owned());
+        let summary = sentence!("{} reads of a value that was computed {} times", pass.reads, pass.last);
+        let nothing = (pass.reads == 0).then(|| sentence!("nothing was read"));
         Ok(pass.found.verdict(summary, nothing).stat("reads", pass.reads).stat("computed", pass.last))
     }
 }
@@ -107,7 +107,7 @@ impl<'a> Pass<'a> for Computed<'a> {
             let lifetime = time(self.lifetime_ns as u64);
             self.found.add(NAME, None, |calls| {
                 let within = event.time_ns().saturating_sub(calls.call(first).invoke().time_ns());
-                let sentence = format!(
+                let sentence = sentence!(
                     "the value was computed {} times within {}, though a copy is good for {lifetime}{Detail}{} \
                      returned {before}, and {} returned {count}",
                     count - before,

@@ -18,10 +18,9 @@ use serde_json::Value;
 use super::calls::{Call, Calls, NONE, Pass, Stop, judged};
 use super::findings::Findings;
 use crate::entry::Order;
-use crate::history::sentence::Part;
 use crate::history::{Does, Raw, Scan};
 use crate::intern::{Interner, Texts};
-use crate::{Budget, Checker, History, Type, Verdict};
+use crate::{Budget, Checker, History, Sentence, Type, Verdict, sentence};
 
 const NAME: &str = "long-fork";
 const KINDS: [&str; 2] = ["long-fork", "aborted-read"];
@@ -88,7 +87,11 @@ fn judge(calls: &Calls<'_>) -> Result<Verdict, Stop> {
             let advice = "if that may have taken effect, record it as info";
             let by = calls.by(writer);
             (
-                format!("{} has {}, whose write by {by} failed; {advice}", calls.did(at), Part::key(&key)),
+                sentence!(
+                    "{} has {}, whose write by {by} failed; {advice}",
+                    calls.did(at),
+                    Sentence::key(&key)
+                ),
                 vec![at, writer],
             )
         });
@@ -103,7 +106,7 @@ fn judge(calls: &Calls<'_>) -> Result<Verdict, Stop> {
         txns.judge(group, &mut found);
     }
     let (reads, groups, forks) = (reads.len(), txns.ends.len(), found.count("long-fork"));
-    let summary = format!("{reads} reads of {groups} groups of keys, {forks} long forks");
+    let summary = sentence!("{reads} reads of {groups} groups of keys, {forks} long forks");
     let undecided = txns.undecided(reads);
     let verdict = found.verdict(summary, undecided);
     Ok(verdict.stat("reads", reads).stat("groups", groups).stat("writes", txns.writes))
@@ -143,7 +146,7 @@ struct Txns {
     reads: Vec<Read>,
     bits: Vec<u64>,
     aborted: Vec<(u32, u32)>,
-    twice: Option<String>,
+    twice: Option<Sentence>,
     writes: usize,
     /// The keys of the current read, each with whether it was seen as written.
     row: Vec<(u32, bool)>,
@@ -277,21 +280,21 @@ impl Txns {
 
     fn note_twice(&mut self, id: u32) {
         let key = self.ids.value(id);
-        let why = || format!("key {key} was written more than once: the order of its values is not known");
+        let why = || sentence!("key {key} was written more than once: the order of its values is not known");
         self.twice.get_or_insert_with(why);
     }
 
     /// The reason for an unknown verdict, which applies if no anomaly was found.
-    fn undecided(&self, reads: usize) -> Option<String> {
+    fn undecided(&self, reads: usize) -> Option<Sentence> {
         let unwritten = |key: &Key| key.value != NONE && key.writer == NONE && key.failed == NONE;
         let nowhere = || {
             let at = self.keys.iter().position(unwritten)? as u32;
             let (key, value) = (self.ids.value(at), self.values.value(self.keys[at as usize].value));
-            Some(format!(
+            Some(sentence!(
                 "key {key} has the value {value}, which no transaction of one write is known to have written"
             ))
         };
-        let unread = || (reads == 0).then(|| "no read was acknowledged".to_owned());
+        let unread = || (reads == 0).then(|| sentence!("no read was acknowledged"));
         self.twice.clone().or_else(nowhere).or_else(unread)
     }
 
@@ -344,8 +347,8 @@ impl Txns {
             let (x, y): (Value, Value) = (key(only_a), key(only_b));
             found.add("long-fork", None, |calls| {
                 let (first, second) = (calls.did(a.at), calls.did(b.at));
-                let (key_x, key_y) = (Part::key(&x), Part::key(&y));
-                let sentence = format!("{first} has {key_x} but not {y}, {second} has {key_y} but not {x}");
+                let (key_x, key_y) = (Sentence::key(&x), Sentence::key(&y));
+                let sentence = sentence!("{first} has {key_x} but not {y}, {second} has {key_y} but not {x}");
                 (sentence, vec![a.at, b.at])
             });
         }
@@ -444,7 +447,7 @@ mod tests {
         };
         assert_eq!(judge(&[&write, &read]).0, Valid::True);
         let reason = "key 2 has the value 1, which no transaction of one write is known to have written";
-        assert_eq!(judge(&[&write, &read, &other]), (Valid::Unknown, reason.to_owned()));
+        assert_eq!(judge(&[&write, &read, &other]), (Valid::Unknown, reason.into()));
     }
 
     #[test]

@@ -9,7 +9,7 @@ use super::findings::Findings;
 use crate::entry::{CheckerEntry, Object, Order};
 use crate::final_phase::FinalPhase;
 use crate::history::Raw;
-use crate::{Anomaly, Budget, Checker, History, Type, Valid, Value, Verdict};
+use crate::{Anomaly, Budget, Checker, Count, History, Type, Valid, Value, Verdict, sentence};
 
 pub(crate) const CHECKERS: &[CheckerEntry] = &[ECHO, PN_COUNTER];
 
@@ -54,14 +54,14 @@ fn echoes(calls: &Calls<'_>) -> Verdict {
         if back != sent && back.entry("echo") != Some(sent) {
             found.add("wrong-echo", None, |_| {
                 (
-                    format!("{} sent {} and got {} back", event.actor(), brief(sent), brief(back)),
+                    sentence!("{} sent {} and got {} back", event.actor(), brief(sent), brief(back)),
                     vec![call.at()],
                 )
             });
         }
     }
-    let summary = format!("{} of {ops} echoes wrong", found.count("wrong-echo"));
-    found.verdict(summary, None).stat("ops", ops)
+    let summary = sentence!("{} of {ops} echoes wrong", found.count("wrong-echo"));
+    found.verdict(summary, None).count(Count::Ops, ops)
 }
 
 /// Checks that no committed offset is ahead of all requested commits: a consumer that resumed there would skip
@@ -86,7 +86,7 @@ impl Checker for Commits {
                 let requested = value["requested"][key].as_u64().unwrap_or(0);
                 // A node may list the next offset to read, as Kafka does.
                 if listed.as_u64().is_some_and(|listed| listed > requested.saturating_add(1)) {
-                    let sentence = format!(
+                    let sentence = sentence!(
                         "{} got {listed} as the committed offset of log {key}, but no client had committed \
                          beyond {requested}",
                         event.actor()
@@ -97,7 +97,7 @@ impl Checker for Commits {
         }
         let wrongs = wrong.len();
         wrong.truncate(SHOWN_MAX);
-        Verdict::of(self.name(), wrong).stat("uncommitted_offset", wrongs).rendered()
+        Verdict::of(self.name(), wrong).stat("uncommitted_offset", wrongs)
     }
 }
 
@@ -170,11 +170,11 @@ fn impossible_sums(calls: &Calls<'_>, reads: &[usize]) -> Option<Verdict> {
                 let did = calls.did(read.at());
                 let why = "and no subset of the adds of unknown outcome makes up the difference";
                 let sentence =
-                    format!("{did} returned {value}, but the acknowledged adds give {sure}, {why}");
+                    sentence!("{did} returned {value}, but the acknowledged adds give {sure}, {why}");
                 (sentence, adds().map(|add| add.at()).chain([read.at()]).collect())
             });
         }
     }
     let wrong = found.count("impossible-sum");
-    (wrong > 0).then(|| found.verdict(format!("{wrong} of {} final reads impossible", reads.len()), None))
+    (wrong > 0).then(|| found.verdict(sentence!("{wrong} of {} final reads impossible", reads.len()), None))
 }

@@ -21,7 +21,7 @@ use super::findings::Findings;
 use crate::entry::Order;
 use crate::history::{OpRef, Raw};
 use crate::intern::{FastBuild, Interner};
-use crate::{Budget, Checker, History, Process, Type, Verdict};
+use crate::{Budget, Checker, History, Process, Type, Verdict, sentence};
 
 const NAME: &str = "monotonic";
 const KINDS: [&str; 2] = ["process-regression", "regression"];
@@ -89,9 +89,9 @@ impl Monotonic {
             found: Findings::new(NAME, &KINDS, calls),
         };
         let _held = calls.run(&mut pass)?;
-        let undecided = (pass.seen == 0).then(|| "no value was seen".to_owned());
+        let undecided = (pass.seen == 0).then(|| sentence!("no value was seen"));
         let back = pass.found.count(KINDS[0]) + pass.found.count(KINDS[1]);
-        let summary = format!("{} values seen, {back} of them lower than before", pass.seen);
+        let summary = sentence!("{} values seen, {back} of them lower than before", pass.seen);
         Ok(pass.found.verdict(summary, undecided).stat("seen", pass.seen))
     }
 }
@@ -164,7 +164,7 @@ impl<'a> Pass<'a> for Values<'a> {
             let key = self.options.independent.then(|| self.keys.value(key));
             self.found.add(KINDS[1], key.as_ref(), |calls| {
                 let (did, seen) = (calls.did(call.at()), seen[1].to_value());
-                (format!("{did} returned {seen}, less than the initial value {initial}"), vec![call.at()])
+                (sentence!("{did} returned {seen}, less than the initial value {initial}"), vec![call.at()])
             });
             return Ok(());
         }
@@ -236,7 +236,7 @@ impl<'a> Values<'a> {
         self.found.add(kind, key.as_ref(), |calls| {
             let (did, earlier) = (calls.did(at), calls.did(before.1));
             let (low, high) = (seen.to_value(), before.0.to_value());
-            let sentence = format!("{did} returned {what}{low}, after {earlier} had returned {what}{high}");
+            let sentence = sentence!("{did} returned {what}{low}, after {earlier} had returned {what}{high}");
             (sentence, vec![before.1, at])
         });
     }

@@ -31,7 +31,7 @@ use crate::history::sentence::Mark::Detail;
 use crate::history::{Raw, Refusal};
 use crate::intern::Interner;
 use crate::prefilled::prefilled;
-use crate::{Budget, Checker, Division, History, Properties, Type, Verdict};
+use crate::{Budget, Checker, Division, History, Properties, Sentence, Type, Verdict, sentence};
 
 const KINDS: [&str; 4] = ["lost-element", "phantom-dequeue", "aborted-dequeue", "duplicate-dequeue"];
 
@@ -91,7 +91,7 @@ impl Queue {
         let recovered: u32 =
             items.items.iter().map(|item| item.dequeued.saturating_sub(item.acknowledged)).sum();
         let attempts: u32 = items.items.iter().map(|item| item.attempts).sum();
-        let summary = format!(
+        let summary = sentence!(
             "{enqueues} elements enqueued, {dequeues} dequeued, {} lost",
             items.found.count("lost-element")
         );
@@ -257,7 +257,7 @@ impl<'a> Items<'a> {
                     let (first, at) = whole.map_or((item.first_out, at), |out| (out, out));
                     let (out, again) = (calls.did(first), calls.did(at));
                     let element = brief(element);
-                    let sentence = format!(
+                    let sentence = sentence!(
                         "{out} returned {element}, and so did {again}{Detail}more than were enqueued"
                     );
                     (sentence, vec![item.first, first, at])
@@ -267,11 +267,11 @@ impl<'a> Items<'a> {
     }
 
     /// Reports the lost elements. Returns a reason if others may have been lost too.
-    fn lost(&mut self) -> Option<String> {
+    fn lost(&mut self) -> Option<Sentence> {
         let Some(emptied) = self.emptied else {
             let left = self.items.iter().any(|item| item.acknowledged > item.dequeued);
             let why = "no drain, nor a dequeue that found it empty: drain the queue at the end";
-            return left.then(|| format!("elements are left, but the queue was never emptied: {why}"));
+            return left.then(|| sentence!("elements are left, but the queue was never emptied: {why}"));
         };
         // For each element: enqueues acknowledged before the queue was emptied, minus dequeues.
         let mut owed: Vec<i64> = self.items.iter().map(|item| -i64::from(item.dequeued)).collect();
@@ -291,7 +291,7 @@ impl<'a> Items<'a> {
             } else {
                 crate::history::text::count(self.crashed, "dequeue")
             };
-            let why = format!(
+            let why = sentence!(
                 "{takers} of unknown outcome may have taken the {} that no other dequeue returned",
                 crate::history::text::count(lost.len(), "element")
             );
@@ -302,7 +302,7 @@ impl<'a> Items<'a> {
         if !FinalPhase::of(calls.history).is_final(emptied.at(), end, self.failed) {
             let (elements, did) =
                 (crate::history::text::count(lost.len(), "element"), calls.did(emptied.at()));
-            return Some(format!(
+            return Some(sentence!(
                 "the {did} found the queue empty with {elements} outstanding, but the attempts to drain it at the \
                  end failed"
             ));
@@ -316,7 +316,7 @@ impl<'a> Items<'a> {
                 let witness = before.take(out + 1).chain([emptied.at()]).collect();
                 let (by, end, emptied) = (calls.by(at), calls.end(at), calls.did(emptied.at()));
                 (
-                    format!(
+                    sentence!(
                         "{element} was enqueued by {by} at {end} and never dequeued, though {emptied} \
                          emptied the queue"
                     ),
@@ -328,14 +328,14 @@ impl<'a> Items<'a> {
     }
 
     /// A reason for an unknown verdict, if elements that were acknowledged after the queue was emptied are still in it.
-    fn left(&self, owed: &[i64]) -> Option<String> {
+    fn left(&self, owed: &[i64]) -> Option<Sentence> {
         let left = |(item, owed): (&Item, &i64)| item.acknowledged > item.dequeued && *owed <= 0;
         let left = self.items.iter().zip(owed).any(left);
-        left.then(|| "elements are left that were enqueued after the queue was last emptied".to_owned())
+        left.then(|| sentence!("elements are left that were enqueued after the queue was last emptied"))
     }
 
-    fn nothing(&self) -> Option<String> {
-        (self.dequeues == 0).then(|| "nothing was dequeued".to_owned())
+    fn nothing(&self) -> Option<Sentence> {
+        (self.dequeues == 0).then(|| sentence!("nothing was dequeued"))
     }
 }
 
@@ -344,14 +344,14 @@ fn drained(call: Call<'_>) -> impl Iterator<Item = Raw<'_>> {
     call.output().and_then(|(told, _)| told.items()).into_iter().flatten()
 }
 
-fn phantom(calls: &Calls<'_>, element: Raw<'_>, at: u32, failed: u32) -> (String, Vec<u32>) {
+fn phantom(calls: &Calls<'_>, element: Raw<'_>, at: u32, failed: u32) -> (Sentence, Vec<u32>) {
     let (did, element) = (calls.did(at), brief(element));
     if failed == NONE {
-        return (format!("{did} returned {element}, which no client had tried to enqueue"), vec![at]);
+        return (sentence!("{did} returned {element}, which no client had tried to enqueue"), vec![at]);
     }
     let advice = "if that may have taken effect, record it as info";
     let by = calls.by(failed);
-    (format!("{did} returned {element}, whose enqueue by {by} failed; {advice}"), vec![at, failed])
+    (sentence!("{did} returned {element}, whose enqueue by {by} failed; {advice}"), vec![at, failed])
 }
 
 #[cfg(test)]

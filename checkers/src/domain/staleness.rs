@@ -25,7 +25,7 @@ use crate::checker::NO_TIMES;
 use crate::entry::Order;
 use crate::history::Raw;
 use crate::intern::{FastBuild, Interner};
-use crate::{Budget, Checker, History, Properties, Type, Verdict};
+use crate::{Budget, Checker, History, Properties, Sentence, Type, Verdict, sentence};
 
 const NAME: &str = "staleness";
 const KINDS: [&str; 3] = ["phantom-read", "aborted-read", "stale-read"];
@@ -91,14 +91,14 @@ impl Staleness {
         }
         let found = judge.found;
         let undecided =
-            pass.twice.clone().or_else(|| ages.is_empty().then(|| "no read was acknowledged".to_owned()));
+            pass.twice.clone().or_else(|| ages.is_empty().then(|| sentence!("no read was acknowledged")));
         let mut all: Vec<u64> = ages.iter().map(|(_, age)| *age).collect();
         let stale = all.iter().filter(|age| **age > 0).count();
         let undecided =
-            undecided.or_else(|| (stale > 0 && !calls.history.is_timed()).then(|| NO_TIMES.to_owned()));
+            undecided.or_else(|| (stale > 0 && !calls.history.is_timed()).then(|| NO_TIMES.into()));
         let distribution = percentiles(&mut all);
         let summary =
-            format!("{} reads, {stale} of them stale, the oldest {} ms", ages.len(), distribution["max"]);
+            sentence!("{} reads, {stale} of them stale, the oldest {} ms", ages.len(), distribution["max"]);
         let verdict = found.verdict(summary, undecided).stat("reads", ages.len()).stat("stale", stale);
         let verdict = verdict.stat("age_ms", distribution);
         if !self.independent {
@@ -156,7 +156,7 @@ struct Registers {
     /// Versions that were written, in the order in which their writes began.
     written: Vec<u32>,
     reads: Vec<Read>,
-    twice: Option<String>,
+    twice: Option<Sentence>,
 }
 
 impl<'a> Pass<'a> for Registers {
@@ -170,7 +170,7 @@ impl<'a> Pass<'a> for Registers {
                 } else if version.write != NONE || version.initial {
                     let value = brief(call.input());
                     self.twice.get_or_insert_with(|| {
-                        format!("{value} was written twice: a read cannot be matched to its write")
+                        sentence!("{value} was written twice: a read cannot be matched to its write")
                     });
                 } else {
                     version.write = call.at();
@@ -299,12 +299,12 @@ impl Judge<'_, '_> {
             self.found.add(kind, None, |calls| {
                 let (did, value) = (calls.did(read.at), value());
                 if kind == "phantom-read" {
-                    return (format!("{did} returned {value}, which no client had written"), vec![read.at]);
+                    return (sentence!("{did} returned {value}, which no client had written"), vec![read.at]);
                 }
                 let advice = "if that may have taken effect, record it as info";
                 let by = calls.by(failed);
                 (
-                    format!("{did} returned {value}, whose write by {by} failed; {advice}"),
+                    sentence!("{did} returned {value}, whose write by {by} failed; {advice}"),
                     vec![read.at, failed],
                 )
             });
@@ -325,7 +325,7 @@ impl Judge<'_, '_> {
                 let old = Judge::evidence(calls, version, |event| event < newer.write);
                 let new = Judge::evidence(calls, newer, |event| event < read.at && since(event) > self.bound);
                 let with = brief(calls.call(newer.write).input());
-                let sentence = format!(
+                let sentence = sentence!(
                     "{} returned {}, which had been overwritten with {with} for {}",
                     calls.did(read.at),
                     value(),

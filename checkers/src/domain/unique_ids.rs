@@ -13,7 +13,7 @@ use super::findings::Findings;
 use crate::entry::Order;
 use crate::history::Raw;
 use crate::intern::Interner;
-use crate::{Budget, Checker, History, Verdict};
+use crate::{Budget, Checker, History, Verdict, sentence};
 
 const NAME: &str = "unique-ids";
 
@@ -65,8 +65,9 @@ fn judge(calls: &Calls<'_>) -> Result<Verdict, Stop> {
     let mut ids = Ids::new(calls);
     let _held = calls.run(&mut ids)?;
     ids.compare_integers();
-    let summary = format!("{} ids, {} of them duplicates", ids.acknowledged, ids.found.count("duplicate-id"));
-    let nothing = (ids.acknowledged == 0).then(|| "no `generate` was acknowledged".to_owned());
+    let summary =
+        sentence!("{} ids, {} of them duplicates", ids.acknowledged, ids.found.count("duplicate-id"));
+    let nothing = (ids.acknowledged == 0).then(|| sentence!("no `generate` was acknowledged"));
     let verdict = ids.found.verdict(summary, nothing);
     let range = ids.range.map_or(json!(null), |(low, high)| json!([low, high]));
     Ok(verdict.stat("attempted", ids.attempted).stat("acknowledged", ids.acknowledged).stat("range", range))
@@ -133,8 +134,8 @@ impl<'a> Pass<'a> for Ids<'a> {
 impl Ids<'_> {
     fn again(&mut self, id: &Value, first: u32, at: u32) {
         self.found.add("duplicate-id", None, |calls| {
-            let to = |at: u32| format!("to {} at {}", calls.by(at), calls.end(at));
-            (format!("{id} was given {} and {}", to(first), to(at)), vec![first, at])
+            let to = |at: u32| sentence!("to {} at {}", calls.by(at), calls.end(at));
+            (sentence!("{id} was given {} and {}", to(first), to(at)), vec![first, at])
         });
     }
 

@@ -2,7 +2,7 @@
 
 use crate::history::sentence::Mark::Detail;
 use crate::history::text::{count, thousands};
-use crate::{Anomaly, History, Type, Verdict};
+use crate::{Anomaly, History, Type, Verdict, sentence};
 
 /// The name of this rule in the verdict, and the `f` of the event that records the required share of successes.
 pub(super) const NAME: &str = "availability";
@@ -38,12 +38,11 @@ pub(super) fn judge(history: &History) -> Option<Verdict> {
         Some(first) => {
             let wanted = if required < 1.0 { format!("a share of {required}") } else { "all".to_owned() };
             let why = first.error().unwrap_or("no answer");
-            let sentence = format!(
+            let sentence = sentence!(
                 "{summary}, but {wanted} must{Detail}the first {} that did not succeed got: {why}",
                 first.f()
             );
             Verdict::invalid(NAME, summary, vec![Anomaly::new("unavailable", sentence, [first.index()])])
-                .rendered()
         }
     };
     Some(verdict.stat("ok_fraction", share).stat("at_least", required))

@@ -2,9 +2,8 @@
 
 use crate::history::Crash;
 use crate::history::sentence::Mark::Detail;
-use crate::history::sentence::{Meaning, Part};
 use crate::history::text::count;
-use crate::{Anomaly, History, Verdict};
+use crate::{Anomaly, History, Sentence, Verdict, sentence};
 
 const NAME: &str = "crashes";
 
@@ -27,12 +26,12 @@ pub(super) fn judge(history: &History) -> Option<Verdict> {
             (count(crashes.len(), "expected stop"), first.excused.as_deref().unwrap_or_default());
         return Some(Verdict::valid(NAME, format!("{stops}, the first on {} {why}", first.node)));
     }
-    Some(Verdict::of(NAME, anomalies).rendered())
+    Some(Verdict::of(NAME, anomalies))
 }
 
-fn sentence(crash: &Crash) -> String {
+fn sentence(crash: &Crash) -> Sentence {
     let Crash { node, process, time_ns, .. } = crash;
-    let time = Part::new(format!("{:.3} s", *time_ns as f64 / 1e9), Some(Meaning::TimeNs(*time_ns)));
+    let time = Sentence::time(*time_ns);
     let what = match (&crash.signal, crash.exit_code) {
         (Some(signal), _) => format!("died of {signal}"),
         (None, Some(code)) => format!("exited with code {code}"),
@@ -44,5 +43,5 @@ fn sentence(crash: &Crash) -> String {
     };
     let despite =
         if crash.restart.is_some() && crash.is_ordinary_exit() { ", which no fault explains" } else { "" };
-    format!("{process} on {node} {what} at {time}{despite}{Detail}{cause}")
+    sentence!("{process} on {node} {what} at {time}{despite}{Detail}{cause}")
 }

@@ -4,7 +4,7 @@
 use serde_json::json;
 
 use super::{Judge, run};
-use crate::{Budget, Checker, History, Op, Valid, Verdict, models};
+use crate::{Budget, Checker, History, Op, Valid, Verdict, models, sentence};
 
 /// The `f` of the event which records that the final reads were repeated until the deadline.
 const NAME: &str = "deadline";
@@ -56,22 +56,19 @@ fn are_all_late(parts: &[Verdict]) -> bool {
 }
 
 /// Adds the deadline to the sentences about missing data, if the history records one.
-pub(super) fn name_in(part: Verdict, history: &History) -> Verdict {
+pub(super) fn name_in(mut part: Verdict, history: &History) -> Verdict {
     let kinds = models::decided_by(&part.checker).map_or(&[][..], |row| row.may_pass);
     if !part.anomalies.iter().any(|anomaly| kinds.contains(&anomaly.kind.as_str())) {
         return part;
     }
-    let Some(within_s) = super::recorded(history, NAME, "within_s").and_then(|it| it.as_f64()) else {
+    let Some(within_s) = super::recorded(history, NAME, "within_s").and_then(|value| value.as_f64()) else {
         return part;
     };
-    let (mut part, deadline) =
-        (part.with_markup(), format!("; squall read again for {within_s} s (--eventually-within)"));
+    let deadline = format!("; squall read again for {within_s} s (--eventually-within)");
     for anomaly in part.anomalies.iter_mut().filter(|anomaly| kinds.contains(&anomaly.kind.as_str())) {
-        if part.summary.contains(&anomaly.sentence) {
-            part.summary =
-                part.summary.replacen(&anomaly.sentence, &(anomaly.sentence.clone() + &deadline), 1);
-        }
-        anomaly.sentence += &deadline;
+        let extended = sentence!("{}{deadline}", anomaly.sentence);
+        part.summary.replace_once(anomaly.sentence.as_str(), &extended);
+        anomaly.sentence = extended;
     }
-    part.rendered()
+    part
 }

@@ -24,12 +24,13 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use self::profile::{Level, Profile};
-use crate::checker::{check_all, judged_nothing, without_real_time};
+use crate::checker::{check_all, without_real_time};
 use crate::final_phase::ROUND;
 use crate::history::{Obligation, RuleTotals};
 use crate::registry::{self, Facts, ModelName};
 use crate::{
-    Budget, Checker, History, Op, Process, Recovered, Type, UnhandledErrors, Valid, Verdict, models,
+    Budget, Checker, History, Op, Process, Recovered, Sentence, Type, UnhandledErrors, Valid, Verdict,
+    models, sentence,
 };
 
 /// The time limit for finding out which other consistency models a run's history satisfies (its [`Profile`]).
@@ -171,7 +172,7 @@ impl Judge {
             [] => "no model is known to hold".to_owned(),
             strongest => strongest.join(", "),
         };
-        let reason = (valid == Valid::Unknown).then(|| summary.clone());
+        let reason = (valid == Valid::Unknown).then(|| Sentence::from(&summary));
         let parts = profile.levels.iter().map(|level| level.verdict.clone()).collect();
         Ok((profile, Verdict { valid, reason, parts, ..Verdict::valid("profile", summary) }))
     }
@@ -268,11 +269,11 @@ fn run(checkers: &[Box<dyn Checker>], history: &History, budget: &Budget) -> Vec
                 without_real_time(&part.checker, history).unwrap_or(part)
             }
             Valid::False if is_cut_off && deadline::waits(checker) => {
-                let Verdict { checker, summary, .. } = part.with_markup();
-                let reason = format!("the run was cut off before its final reads; until then: {summary}");
-                Verdict::unknown(checker, reason).rendered()
+                let Verdict { checker, summary, .. } = part;
+                let reason = sentence!("the run was cut off before its final reads; until then: {summary}");
+                Verdict::unknown(checker, reason)
             }
-            Valid::True if judged_nothing(&part) => registry::unless_empty(part, &facts),
+            Valid::True if part.judged_nothing() => registry::unless_empty(part, &facts),
             _ => part,
         }
     };

@@ -1,8 +1,6 @@
 //! The rule that a run is valid only if it has shown everything that the user asked for.
 
-use std::collections::{BTreeMap, BTreeSet};
-
-use serde_json::json;
+use std::collections::BTreeMap;
 
 use crate::history::Obligation;
 use crate::history::text::{count, list, printable};
@@ -35,11 +33,8 @@ pub(super) fn judge(history: &History) -> Option<Verdict> {
     if unmet.len() > NAMED_MAX {
         named.push(format!("and {} more", unmet.len() - NAMED_MAX));
     }
-    let subjects: BTreeSet<_> = unmet.iter().map(|owed| owed.subject).collect();
-    Some(
-        Verdict::unknown(Obligation::PART, printable(&named.join("; ")))
-            .stat(Obligation::LACKS, json!(subjects)),
-    )
+    let lacks = unmet.iter().map(|owed| owed.subject).collect();
+    Some(Verdict { lacks, ..Verdict::unknown(Obligation::PART, printable(&named.join("; "))) })
 }
 
 #[cfg(test)]

@@ -2,13 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use serde_json::json;
-
 use crate::history::sentence::Mark::Detail;
-use crate::history::sentence::{Meaning, Part};
 use crate::history::text::{count, one_line, printable};
 use crate::history::{Evaluation, OpRef, RuleKind, RuleTotals, Standing, Truth};
-use crate::{Anomaly, History, Type, Valid, Verdict};
+use crate::{Anomaly, History, Sentence, Type, Valid, Verdict, sentence};
 
 /// The `f` of the event that records a failure of the test itself, and the name of the verdict on it.
 pub(super) const TEST_ERROR: &str = "test-error";
@@ -27,7 +24,8 @@ pub(super) fn judge(history: &History) -> Option<Verdict> {
     let evaluations = Evaluation::all(history);
     evaluations.first()?;
     let totals = RuleTotals::merged(evaluations.iter().map(|(_, evaluation)| RuleTotals::of(evaluation)));
-    let (mut parts, mut by_rule) = (Vec::new(), BTreeMap::<_, Vec<_>>::new());
+    let mut parts = Vec::new();
+    let mut by_rule = BTreeMap::<_, Vec<_>>::new();
     for (event, evaluation) in &evaluations {
         let earlier = by_rule.entry(evaluation.rule.id()).or_default();
         let is_same = |other: &&Evaluation| other.breaks_rule() && other.assertion == evaluation.assertion;
@@ -36,9 +34,9 @@ pub(super) fn judge(history: &History) -> Option<Verdict> {
             // A rule from a file may be a command that cannot succeed at all.
             let is_of_file = evaluation.rule.source.is_none() && !earlier.is_empty();
             if is_of_file && totals.iter().any(|of| of.rule == evaluation.rule && of.true_count == 0) {
-                anomaly.sentence += "; it never held in this run, so check the rule too";
+                anomaly.sentence.push("; it never held in this run, so check the rule too");
             }
-            parts.push(Verdict::of(&evaluation.rule.name, vec![anomaly]).rendered());
+            parts.push(Verdict::of(&evaluation.rule.name, vec![anomaly]));
         }
         earlier.push(evaluation);
     }
@@ -50,9 +48,10 @@ pub(super) fn judge(history: &History) -> Option<Verdict> {
     }
     let mut verdict = Verdict::compose(RuleTotals::PART, parts);
     if verdict.valid == Valid::True {
-        verdict.summary = summary(&totals);
+        verdict.summary = summary(&totals).into();
     }
-    Some(verdict.stat(RuleTotals::PART, json!(totals)))
+    verdict.rules = totals;
+    Some(verdict)
 }
 
 /// An unknown verdict if the test itself failed.
@@ -63,8 +62,7 @@ pub(super) fn judge_test(history: &History) -> Option<Verdict> {
 
 /// Whether this is the verdict on the rules, and at least one of them was evaluated.
 pub(super) fn has_evaluated(part: &Verdict) -> bool {
-    let listed = part.stats.get(RuleTotals::PART).and_then(|listed| listed.as_array());
-    listed.is_some_and(|listed| listed.iter().any(|it| it["true_count"] != 0 || it["false_count"] != 0))
+    part.rules.iter().any(|rule| rule.true_count > 0 || rule.false_count > 0)
 }
 
 /// Why the events of one rule leave open whether it holds, if they do.
@@ -111,20 +109,24 @@ fn details(evaluation: &Evaluation) -> String {
 
 fn anomaly(history: &History, event: usize, evaluation: &Evaluation, with_mentions: bool) -> Anomaly {
     let Evaluation { rule, time_ns, node, .. } = evaluation;
-    let time = Part::new(format!("{:.3} s", *time_ns as f64 / 1e9), Some(Meaning::TimeNs(*time_ns)));
+    let time = Sentence::time(*time_ns);
     let happened = match (rule.kind, evaluation.deadline_s) {
         (RuleKind::Eventually, Some(within_s)) => {
-            format!("was still false at {time}, {within_s} s after healing")
+            sentence!("was still false at {time}, {within_s} s after healing")
         }
-        (RuleKind::Never, _) => format!("must never be reached, and was at {time}"),
-        _ => format!("was broken at {time}"),
+        (RuleKind::Never, _) => sentence!("must never be reached, and was at {time}"),
+        _ => sentence!("was broken at {time}"),
     };
-    let mut sentence = format!("the rule \"{}\" {happened}", printable(&rule.name));
-    sentence.extend(node.iter().map(|node| format!(" on {}", printable(node))));
-    sentence.extend(rule.source.iter().map(|source| format!(" ({})", printable(source))));
+    let mut sentence = sentence!("the rule \"{}\" {happened}", printable(&rule.name));
+    if let Some(node) = node {
+        sentence.push(format!(" on {}", printable(node)));
+    }
+    if let Some(source) = &rule.source {
+        sentence.push(format!(" ({})", printable(source)));
+    }
     let details = details(evaluation);
     if !details.is_empty() {
-        sentence += &format!("{Detail}{details}");
+        sentence.push(sentence!("{Detail}{details}"));
     }
     let pairs = history.pairs();
     let is_last = |event: &OpRef<'_>| event.kind() != Type::Invoke || pairs.of(event.index()).is_none();

@@ -39,7 +39,7 @@ impl<M: Model> Checker for Linearizable<M> {
 
     fn check_within(&self, history: &History, budget: &Budget) -> Verdict {
         let Some(kind) = self.model.collection().filter(|_| self.initial.is_none()) else {
-            return self.search(history, budget).rendered();
+            return self.search(history, budget);
         };
         let collection =
             Collection::new("", kind).keyed(self.keys == Keys::Independent).steps_max(self.steps_max);

@@ -3,8 +3,8 @@
 use std::collections::HashMap;
 
 use super::{Kv, NONE, Source};
-use crate::Anomaly;
 use crate::history::Relation;
+use crate::{Anomaly, Sentence, sentence};
 
 /// Formats operations and builds anomalies from them.
 pub(crate) struct Describer<'a> {
@@ -20,7 +20,7 @@ impl Describer<'_> {
             match op.source {
                 Source::ThinAir => return Some(self.thin_air(id)),
                 Source::Aborted(event) => {
-                    let sentence = format!("{}, which only a failed operation wrote", self.did_read(id));
+                    let sentence = sentence!("{}, which only a failed operation wrote", self.did_read(id));
                     let mut anomaly = self.anomaly("aborted-read", id, sentence, &[id]);
                     anomaly.witness.insert(0, event as usize);
                     return Some(anomaly);
@@ -33,7 +33,7 @@ impl Describer<'_> {
 
     /// A read of a value that was never written.
     pub(crate) fn thin_air(&self, read: u32) -> Anomaly {
-        let sentence = format!("{}, a value that was never written", self.did_read(read));
+        let sentence = sentence!("{}, a value that was never written", self.did_read(read));
         self.anomaly("thin-air-read", read, sentence, &[read])
     }
 
@@ -41,11 +41,11 @@ impl Describer<'_> {
         self.kv.ops[op as usize].event() as usize
     }
 
-    pub(crate) fn process(&self, op: u32) -> String {
+    pub(crate) fn process(&self, op: u32) -> Sentence {
         self.kv.history.get(self.event(op)).actor()
     }
 
-    pub(crate) fn at(&self, event: usize) -> String {
+    pub(crate) fn at(&self, event: usize) -> Sentence {
         self.kv.history.moment(event)
     }
 
@@ -67,29 +67,29 @@ impl Describer<'_> {
         }
     }
 
-    pub(crate) fn source_key(&self, op: u32) -> String {
+    pub(crate) fn source_key(&self, op: u32) -> Sentence {
         self.kv.registers.key_phrase("from", self.kv.ops[op as usize].key)
     }
 
     /// Names an operation, such as `write of 7 to key 2 by process 3 at 1.204 s`.
-    pub(crate) fn name(&self, op: u32) -> String {
+    pub(crate) fn name(&self, op: u32) -> Sentence {
         let key = |preposition| self.kv.registers.key_phrase(preposition, self.kv.ops[op as usize].key);
         let at = self.at(self.event(op));
         let what = match self.kv.ops[op as usize] {
-            ref op_ if op_.wrote == NONE => format!("read of {}{}", self.read(op), key("from")),
-            ref op_ if op_.read == NONE => format!("write of {}{}", self.wrote(op), key("to")),
-            _ => format!("cas of {} to {}{}", self.read(op), self.wrote(op), key("at")),
+            ref op_ if op_.wrote == NONE => sentence!("read of {}{}", self.read(op), key("from")),
+            ref op_ if op_.read == NONE => sentence!("write of {}{}", self.wrote(op), key("to")),
+            _ => sentence!("cas of {} to {}{}", self.read(op), self.wrote(op), key("at")),
         };
-        format!("{what} by {} at {at}", self.process(op))
+        sentence!("{what} by {} at {at}", self.process(op))
     }
 
     /// Describes a read as a clause, such as `process 3 read 7 from key 2 at 1.204 s`.
-    pub(crate) fn did_read(&self, op: u32) -> String {
+    pub(crate) fn did_read(&self, op: u32) -> Sentence {
         let at = self.at(self.event(op));
-        format!("{} read {}{} at {at}", self.process(op), self.read(op), self.source_key(op))
+        sentence!("{} read {}{} at {at}", self.process(op), self.read(op), self.source_key(op))
     }
 
-    pub(crate) fn anomaly(&self, kind: &str, op: u32, sentence: String, witness: &[u32]) -> Anomaly {
+    pub(crate) fn anomaly(&self, kind: &str, op: u32, sentence: Sentence, witness: &[u32]) -> Anomaly {
         let mut events: Vec<usize> =
             witness.iter().flat_map(|&op| self.proof(op)).map(|op| self.event(op)).collect();
         events.sort_unstable();
@@ -115,7 +115,7 @@ impl Describer<'_> {
 
     /// Adds to the anomaly a reads-from edge from `write` to `read`, and the proof step that explains it.
     pub(crate) fn reads_from(&self, anomaly: &mut Anomaly, write: u32, read: u32) {
-        anomaly.steps.push(format!("{} saw what the {} wrote", self.name(read), self.name(write)));
+        anomaly.steps.push(sentence!("{} saw what the {} wrote", self.name(read), self.name(write)));
         self.edge(anomaly, write, read, Relation::ReadsFrom);
     }
 
@@ -140,8 +140,8 @@ impl Describer<'_> {
         let mut at = from;
         for (op, kind) in path {
             anomaly.steps.push(match kind {
-                Relation::Session => format!("{}, then {} (session order)", self.name(at), self.name(op)),
-                _ => format!("{}, then {}, which saw it", self.name(at), self.name(op)),
+                Relation::Session => sentence!("{}, then {} (session order)", self.name(at), self.name(op)),
+                _ => sentence!("{}, then {}, which saw it", self.name(at), self.name(op)),
             });
             at = op;
         }

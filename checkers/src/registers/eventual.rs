@@ -23,7 +23,7 @@ use crate::final_phase::{FinalPhase, may_be_stale};
 use crate::history::Quota;
 use crate::history::{Kind, split_input};
 use crate::registers::{self, Describer, Kv, NONE, Source, Stop};
-use crate::{Anomaly, Budget, Checker, History, Type, Verdict};
+use crate::{Anomaly, Budget, Checker, Count, History, Type, Verdict, sentence};
 
 /// The maximum number of anomalies that a verdict describes. Its counts include all of them.
 const SHOWN: usize = 10;
@@ -190,8 +190,8 @@ fn judge(name: &str, kv: &Kv, ends: &[End], phase: &FinalPhase<'_>) -> Result<Ve
         ),
         None => {
             let name_of = |&read: &u32| Describer { kv, within: None }.name(read);
-            let doubt =
-                doubt.map(|read| may_be_stale(&format!("the final reads differ from the {}", name_of(read))));
+            let doubt = doubt
+                .map(|read| may_be_stale(&sentence!("the final reads differ from the {}", name_of(read))));
             match doubt.or_else(|| phase.shortfall()) {
                 Some(reason) => Verdict::unknown(name, reason),
                 None => {
@@ -201,9 +201,9 @@ fn judge(name: &str, kv: &Kv, ends: &[End], phase: &FinalPhase<'_>) -> Result<Ve
         }
     };
     Ok(verdict
-        .stat("keys", ends.len())
+        .count(Count::Keys, ends.len())
         .stat("keys_compared", compared)
-        .stat("anomalies", diverged)
+        .count(Count::Anomalies, diverged)
         .stat("steps", kv.ops.len())
         .stat("converged_after_ns", Value::from(slowest)))
 }
@@ -214,7 +214,7 @@ fn unwritten(kv: &Kv, read: u32) -> Anomaly {
         Source::Aborted(_) => ("aborted-read", "only a failed operation wrote"),
         _ => ("thin-air-read", "was never written"),
     };
-    let sentence = format!("{} after all writes had ended, a value that {who}", describer.did_read(read));
+    let sentence = sentence!("{} after all writes had ended, a value that {who}", describer.did_read(read));
     let mut anomaly = describer.anomaly(kind, read, sentence, &[read]);
     if let Source::Aborted(event) = kv.ops[read as usize].source {
         anomaly.witness.insert(0, event as usize);
@@ -224,7 +224,7 @@ fn unwritten(kv: &Kv, read: u32) -> Anomaly {
 
 fn disagreement(kv: &Kv, one: u32, other: u32) -> Anomaly {
     let describer = Describer { kv, within: None };
-    let sentence = format!(
+    let sentence = sentence!(
         "{} and {} as their final reads, after all writes had ended",
         describer.did_read(one),
         describer.did_read(other)

@@ -2,7 +2,7 @@
 //! need to know which write a read saw can judge it only if there is no write that it could have seen.
 
 use super::Kv;
-use crate::{Anomaly, Valid, Verdict};
+use crate::{Anomaly, Valid, Verdict, sentence};
 
 /// Makes the verdict invalid if a failed cas missed its own session's write. For models that include read-your-writes.
 pub(crate) fn with_own_mismatch(verdict: Verdict, kv: &Kv) -> Verdict {
@@ -10,7 +10,7 @@ pub(crate) fn with_own_mismatch(verdict: Verdict, kv: &Kv) -> Verdict {
         return verdict;
     };
     let (history, wrote, refused) = (kv.history, write.complete as usize, cas.complete as usize);
-    let sentence = format!(
+    let sentence = sentence!(
         "{} wrote {}{} at {}, but its cas at {} found another value, and no other process wrote",
         history.get(wrote).actor(),
         kv.registers.values.value(cas.reads),

@@ -37,7 +37,7 @@ pub(crate) use resolve::{Kv, KvOp, Sessions, Source, resolve};
 use crate::implied::linearizability;
 use crate::operations::excuse_phantoms;
 pub(crate) use crate::stop::Stop;
-use crate::{Budget, Checker, History, Valid, Verdict};
+use crate::{Budget, Checker, Count, History, Valid, Verdict};
 
 /// Means "no operation" or "no value".
 pub(crate) const NONE: u32 = u32::MAX;
@@ -62,7 +62,7 @@ pub(crate) fn judge(
             kv.ambiguous = None;
             verdict = judge(&kv)?;
         }
-        Ok(verdict.stat("ops", kv.ops.len()))
+        Ok(verdict.count(Count::Ops, kv.ops.len()))
     };
     let mut verdict =
         once(true).unwrap_or_else(|stop: Stop| Verdict::unknown(checker.name(), stop.to_string()));
@@ -74,5 +74,5 @@ pub(crate) fn judge(
             anomaly.steps.push(history.blame(&anomaly.witness));
         }
     }
-    excuse_phantoms(verdict, history).rendered()
+    excuse_phantoms(verdict, history)
 }

@@ -3,13 +3,12 @@
 use std::collections::HashMap;
 
 use super::{NONE, Stop};
-use crate::history::sentence::Part;
 use crate::history::{Kind, OpRef, Raw};
 use crate::intern::Interner;
 use crate::model;
 use crate::operations::operation;
 pub(crate) use crate::outcome::Outcome;
-use crate::{Budget, History, Lease, Process, Type, Value};
+use crate::{Budget, History, Lease, Process, Sentence, Type, Value, sentence};
 
 /// The number of events between two budget checks.
 const STRIDE: usize = 1 << 16;
@@ -108,11 +107,11 @@ impl<'a> Registers<'a> {
     }
 
     /// A phrase for messages, such as ` from key 3`. Empty if the history has only one register.
-    pub(crate) fn key_phrase(&self, preposition: &str, key: u32) -> String {
+    pub(crate) fn key_phrase(&self, preposition: &str, key: u32) -> Sentence {
         if self.keyed {
-            format!(" {preposition} {}", Part::key(&self.keys.value(key)))
+            sentence!(" {preposition} {}", Sentence::key(&self.keys.value(key)))
         } else {
-            String::new()
+            Sentence::default()
         }
     }
 

@@ -7,7 +7,7 @@ use std::ops::Deref;
 use super::parse::{Outcome, RawOp, Registers};
 use super::{NONE, Stop};
 use crate::intern::FastBuild;
-use crate::{Budget, History, Type};
+use crate::{Budget, History, Sentence, Type, sentence};
 
 /// The source of the value that an operation read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -182,7 +182,7 @@ pub(crate) struct Kv<'a> {
     /// A write, and a cas of the same session that should have found its value.
     pub(super) own_mismatch: Option<[RawOp; 2]>,
     /// If some reads are ignored because their value was written twice, a message that explains it.
-    pub(crate) ambiguous: Option<String>,
+    pub(crate) ambiguous: Option<Sentence>,
 }
 
 impl Deref for Kv<'_> {
@@ -409,20 +409,20 @@ fn describe_ambiguity(
     raw: &[RawOp],
     reader: u32,
     writers: &[u32],
-) -> String {
+) -> Sentence {
     let op = &raw[reader as usize];
     let value = registers.values.value(op.reads);
     let key = registers.key_phrase("from", op.key);
     let at = |id: u32| raw[id as usize].invoke as usize;
     let event = history.event_name(if op.complete == NONE { op.invoke } else { op.complete } as usize);
     match writers {
-        [] => format!("several writes of {value} began after {event} had read it{key}"),
-        [one] => format!(
+        [] => sentence!("several writes of {value} began after {event} had read it{key}"),
+        [one] => sentence!(
             "{event} read {value}{key}, which is both the initial value and what {} wrote; \
              write values that differ from the initial one",
             history.event_name(at(*one))
         ),
-        _ => format!(
+        _ => sentence!(
             "{event} read {value}{key}, which {} both wrote; write each value to a key once",
             history.event_names(at(writers[0]), at(writers[1]))
         ),

@@ -150,7 +150,7 @@ mod tests {
         let mut untimed = history(&[("txn", json!([["r", 1, 7]])), ("txn", json!([["w", 1, 7]]))]);
         untimed.set_real_time(false);
         let reason = judge(&untimed, json!(7), None).unwrap().reason.unwrap();
-        assert!(reason.contains("event 1 read 7 of key 1, which event 2 wrote to it"), "{reason}");
+        assert!(reason.contains("event 1 read 7 of key 1, which event 2 wrote to it"), "{reason:?}");
     }
 
     /// In a history that mixes transactions and single operations, both must start from the initial value, and neither

@@ -16,7 +16,7 @@ pub use model_name::ModelName;
 #[doc(hidden)]
 pub use workloads::of_workload;
 
-use crate::checker::{judged_nothing, unsupported};
+use crate::checker::unsupported;
 use crate::objects::{collection, linear};
 use crate::registers::{atomicity, causal, eventual, regular, sequential, session};
 use crate::transactions::{elle, isolation, polygraph};
@@ -68,11 +68,11 @@ const OTHERS: &[CheckerEntry] = &[
 /// Turns a valid verdict that checked no operations into an unknown one, with the reason. Other verdicts are unchanged.
 /// If every operation failed there is nothing to check, so the verdict stays valid.
 pub fn unless_empty(verdict: Verdict, facts: &Facts) -> Verdict {
-    if verdict.valid != Valid::True || !judged_nothing(&verdict) {
+    if verdict.valid != Valid::True || !verdict.judged_nothing() {
         return verdict;
     }
     if facts.all_failed {
-        return Verdict { summary: "every operation failed, so nothing happened".to_owned(), ..verdict };
+        return Verdict { summary: "every operation failed, so nothing happened".into(), ..verdict };
     }
     if facts.fs.is_empty() {
         return Verdict::unknown(verdict.checker, "the history holds no operation of a client");
@@ -149,7 +149,7 @@ mod tests {
         );
         let history: crate::History = [crate::Op::new("read")].into_iter().collect();
         let facts = Facts::of(&history);
-        let valid = |count: u64| Verdict::valid("append", "fine").stat("transactions", count);
+        let valid = |count: usize| Verdict::valid("append", "fine").count(crate::Count::Transactions, count);
         // If every operation failed, the verdict stays valid: no other checker would have anything to check either.
         let failed =
             history.iter().map(|op| op.to_op()).chain([crate::Op::new("read").kind(crate::Type::Fail)]);
@@ -161,6 +161,6 @@ mod tests {
         assert_eq!(unless_empty(valid(1), &facts).valid, Valid::True);
         let empty = unless_empty(valid(0), &facts);
         assert_eq!(empty.valid, Valid::Unknown);
-        assert!(empty.summary.contains("in the history (read)"), "{}", empty.summary);
+        assert!(empty.summary.contains("in the history (read)"), "{}", empty.summary.as_str());
     }
 }

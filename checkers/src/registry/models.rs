@@ -84,7 +84,13 @@ mod tests {
                 let facts = Facts::of(&history);
                 let entry = model.checker(&facts).unwrap();
                 let verdict = unless_empty((entry.build)(&facts).check(&history), &facts);
-                assert_eq!(verdict.valid, Valid::True, "{} of {ops:?}: {}", model.name, verdict.summary);
+                assert_eq!(
+                    verdict.valid,
+                    Valid::True,
+                    "{} of {ops:?}: {}",
+                    model.name,
+                    verdict.summary.as_str()
+                );
             }
         }
         assert!(histories.is_empty(), "{histories:?}");

@@ -48,9 +48,9 @@ fn a_history_that_no_version_order_explains_is_not_valid() {
     for model in serial.iter().chain(&["repeatable-read", "snapshot-isolation", "psi"]) {
         let verdict = verdict(model, &txns);
         assert_eq!(verdict.valid, Valid::False, "{model}");
-        assert!(verdict.summary.starts_with("not "), "{}", verdict.summary);
+        assert!(verdict.summary.starts_with("not "), "{}", verdict.summary.as_str());
         let named = find_model(model).unwrap().checker(&Facts::of(&txns)).unwrap().name;
-        assert_eq!((verdict.checker.as_str(), &verdict.stats["anomalies_at_least"]), (named, &json!(0)));
+        assert_eq!((verdict.checker.as_str(), &verdict.figures()["anomalies_at_least"]), (named, &json!(0)));
     }
     assert_eq!(verdict("prefix", &txns).valid, Valid::True);
     let chosen = fitting(&Facts::of(&txns)).unwrap();
@@ -202,9 +202,9 @@ fn a_non_transactional_operation_is_reported_unless_it_carries_no_information() 
         };
         let verdict = verdict(model, &ops.iter().flat_map(both).collect());
         match reason {
-            None => assert_eq!(verdict.valid, Valid::True, "{model} {ops:?}: {}", verdict.summary),
+            None => assert_eq!(verdict.valid, Valid::True, "{model} {ops:?}: {}", verdict.summary.as_str()),
             Some(reason) => {
-                assert_eq!(verdict.valid, Valid::Unknown, "{model} {ops:?}: {}", verdict.summary);
+                assert_eq!(verdict.valid, Valid::Unknown, "{model} {ops:?}: {}", verdict.summary.as_str());
                 assert!(verdict.reason.as_ref().is_some_and(|why| why.contains(reason)), "{verdict:?}");
             }
         }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
-use squall_checkers::history::sentence::{Meaning, Sentences};
+use squall_checkers::history::sentence::Meaning;
 use squall_checkers::registry::{self, Facts};
 use squall_checkers::{Anomaly, History, Op, Process, Type};
 use squall_testkit::Random;
@@ -48,7 +48,7 @@ fn writes(op: &Op, is_keyed: bool) -> Vec<(Value, Value)> {
 }
 
 /// Checks the claims of a sentence that this test understands, and returns each with whether it is true.
-fn claims(anomaly: &Anomaly, sentences: &Sentences, history: &History) -> Vec<(&'static str, bool)> {
+fn claims(anomaly: &Anomaly, history: &History) -> Vec<(&'static str, bool)> {
     let ops: Vec<Op> = history.iter().map(|op| op.to_op()).collect();
     let is_written = |value: &Value, outcomes: &[Type]| {
         let written =
@@ -60,12 +60,10 @@ fn claims(anomaly: &Anomaly, sentences: &Sentences, history: &History) -> Vec<(&
     let value =
         |before, after| serde_json::from_str::<Value>(between(&anomaly.sentence, before, after)?).ok();
     let mut claims = Vec::new();
-    for part in anomaly.steps.iter().chain([&anomaly.sentence]).flat_map(|text| sentences.sentence(text).0) {
-        claims.extend(match part.meaning {
-            Some(Meaning::Process(id)) => {
-                Some(("process", ops.iter().any(|op| op.process == Process::Client(id))))
-            }
-            Some(Meaning::TimeNs(ns)) => Some(("time", ops.iter().any(|op| op.time_ns == ns))),
+    for meaning in anomaly.steps.iter().chain([&anomaly.sentence]).flat_map(|text| text.meanings()) {
+        claims.extend(match *meaning {
+            Meaning::Process(id) => Some(("process", ops.iter().any(|op| op.process == Process::Client(id)))),
+            Meaning::TimeNs(ns) => Some(("time", ops.iter().any(|op| op.time_ns == ns))),
             _ => None,
         });
     }
@@ -94,10 +92,16 @@ fn the_claims_of_every_checker_hold_on_random_histories() {
             let facts = Facts::of(&history);
             for entry in registry::all() {
                 let verdict = (entry.build)(&facts).check(&history);
-                let sentences = Sentences::of(&verdict);
+
                 for anomaly in verdict.all_anomalies() {
-                    for (claim, is_true) in claims(anomaly, &sentences, &history) {
-                        assert!(is_true, "{}, {claim}: {}\n{}", entry.name, anomaly.sentence, text(&history));
+                    for (claim, is_true) in claims(anomaly, &history) {
+                        assert!(
+                            is_true,
+                            "{}, {claim}: {}\n{}",
+                            entry.name,
+                            anomaly.sentence.as_str(),
+                            text(&history)
+                        );
                         *checked.entry(claim).or_default() += 1;
                     }
                 }

@@ -230,8 +230,8 @@ fn a_limit_gives_unknown_with_its_reason_and_the_prefix_that_was_decided() {
     let limited = Linearizable::new("register", Register).independent().steps_max(500).check(&history);
     assert_eq!(limited.valid, Valid::Unknown);
     let reason = limited.reason.unwrap();
-    assert!(reason.starts_with("key 0: no answer after 500 configurations; raise the limit"), "{reason}");
-    assert!(reason.contains("it is linearizable before event "), "{reason}");
+    assert!(reason.starts_with("key 0: no answer after 500 configurations; raise the limit"), "{reason:?}");
+    assert!(reason.contains("it is linearizable before event "), "{reason:?}");
     let small = Budget::default().memory_bytes(1 << 10);
     let small = Linearizable::new("register", Register).independent().check_within(&history, &small);
     assert!(small.reason.unwrap().contains("the memory cap is"));
@@ -257,7 +257,7 @@ fn a_sentence_says_what_was_read_and_what_had_been_acknowledged() {
     assert_eq!((anomaly.kind.as_str(), anomaly.sentence.as_str()), ("stale-read", sentence));
     assert_eq!(anomaly.witness, [0, 1, 2, 3, 4, 5]);
     assert_eq!(
-        anomaly.steps.first().unwrap(),
+        anomaly.steps[0],
         "Up to event 5 at 14.203 s the history is linearizable; this read fits into no order."
     );
     assert_eq!(
@@ -425,12 +425,12 @@ fn keys_that_events_decide_and_keys_that_are_searched_are_counted_together() {
     }));
     let verdict = check(&ops);
     assert_eq!(verdict.valid, Valid::True, "{verdict:?}");
-    assert_eq!(verdict.stats["keys"], 8);
+    assert_eq!(verdict.figures()["keys"], 8);
     let mut wrong = ops.clone();
     let reader = a_read(&ops, 1_000, 2, |_| true);
     wrong[reader.1].value = json!([2, "ghost"]);
     let verdict = check(&wrong);
-    assert_eq!((verdict.valid, &verdict.stats["keys_invalid"]), (Valid::False, &json!(1)));
+    assert_eq!((verdict.valid, &verdict.figures()["keys_invalid"]), (Valid::False, &json!(1)));
     assert_eq!(verdict.stats["valid_prefix_events"], reader.1);
 }
 
@@ -482,7 +482,7 @@ fn a_missed_write_is_called_lost_only_as_far_as_the_history_shows() {
             }
         }
         let anomaly = check(&ops).anomalies.remove(0);
-        format!("{}: {}", anomaly.kind, anomaly.sentence)
+        format!("{}: {}", anomaly.kind, anomaly.sentence.as_str())
     };
     for (steps, kind, words) in [
         ("2 power-off 1 1", "lost-write", ": 2 is lost: process 0 wrote it"),

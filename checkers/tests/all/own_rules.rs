@@ -101,10 +101,7 @@ fn gaps_are_named_and_only_an_evaluated_rule_makes_up_for_few_operations() {
 fn a_failure_of_the_test_is_unknown_and_hides_no_broken_rule() {
     let with_error =
         |result| judged(&run(20, [evaluation(Always, result).event(), Judge::test_error_event("boom")]));
-    assert_eq!(
-        (with_error(True).valid, with_error(True).reason.unwrap()),
-        (Valid::Unknown, "boom".to_owned())
-    );
+    assert_eq!((with_error(True).valid, with_error(True).reason.unwrap()), (Valid::Unknown, "boom".into()));
     assert_eq!(with_error(False).valid, Valid::False);
 }
 

@@ -29,7 +29,7 @@ fn a_causal_store_passes_in_linear_work() {
         let history = replicated(&mut Random(1), ops, SESSIONS, 50, conflicts);
         for model in [CausalModel::Cc, model] {
             let verdict = causal(model, &history);
-            assert_eq!(verdict.valid, Valid::True, "{conflicts:?} {model:?}: {}", verdict.summary);
+            assert_eq!(verdict.valid, Valid::True, "{conflicts:?} {model:?}: {}", verdict.summary.as_str());
             // Each read examines one write per session. CM does so in two rounds and again for cycles, and also walks
             // each session's past. Hence the factor of 5.
             assert!(steps(&verdict) <= 5 * ops * SESSIONS, "{model:?}: {} steps", steps(&verdict));
@@ -45,7 +45,7 @@ fn many_sessions_one_after_the_other_need_little_memory() {
     let shape = Shape { ops: 20_000, clients: 10, keys: 5, values: 0, crash_every: 10, cas: false };
     let history: History = simulate(shape, 7).into_iter().collect();
     let verdict = causal(CausalModel::Cc, &history);
-    assert_eq!(verdict.valid, Valid::True, "{}", verdict.summary);
+    assert_eq!(verdict.valid, Valid::True, "{}", verdict.summary.as_str());
     let stat = |name: &str| verdict.stats[name].as_u64().expect("a number");
     assert!(stat("sessions") > 1_500, "{}", stat("sessions"));
     assert!(stat("clock_bytes_max") < 40 << 20, "{} bytes", stat("clock_bytes_max"));
@@ -132,7 +132,7 @@ fn a_serializable_list_store_passes_with_few_edges_and_a_planted_stale_read_is_f
     let history = lists(&mut Random(5), 10_000, SESSIONS);
     for model in Consistency::all() {
         let verdict = Append::new(model).check(&history);
-        assert_eq!(verdict.valid, Valid::True, "{}", verdict.summary);
+        assert_eq!(verdict.valid, Valid::True, "{}", verdict.summary.as_str());
         let edges = verdict.stats["edges"].as_u64().expect("a number");
         assert!(edges <= 12 * 10_000, "{edges} edges");
     }
@@ -151,7 +151,7 @@ fn a_serializable_list_store_passes_with_few_edges_and_a_planted_stale_read_is_f
     list.truncate(2);
     let verdict = Append::default().check(&ops.into_iter().collect());
     assert_eq!(verdict.valid, Valid::False);
-    assert!(verdict.anomalies[0].kind.starts_with("G"), "{}", verdict.summary);
+    assert!(verdict.anomalies[0].kind.starts_with("G"), "{}", verdict.summary.as_str());
     assert!(verdict.anomalies.iter().all(|anomaly| anomaly.witness.contains(&spoilt)), "{verdict:#?}");
 }
 
@@ -167,7 +167,7 @@ fn finds(checker: &dyn Checker, history: &History, kind: &str, txns: &[(usize, s
     let at = 5_000;
     let verdict = checker.check(&plant_txns(history, at, txns));
     let kinds: Vec<&str> = verdict.anomalies.iter().map(|anomaly| anomaly.kind.as_str()).collect();
-    assert!(kinds.contains(&kind), "{kind}: {kinds:?} {}", verdict.summary);
+    assert!(kinds.contains(&kind), "{kind}: {kinds:?} {}", verdict.summary.as_str());
     let witness = verdict.anomalies.iter().flat_map(|anomaly| &anomaly.witness);
     assert!(witness.copied().all(|event| (at..at + 2 * txns.len()).contains(&event)), "{verdict:#?}");
 }
@@ -281,7 +281,7 @@ fn every_planted_anomaly_of_registers_is_found_by_its_name() {
     let store = registers(&lists(&mut Random(8), 10_000, SESSIONS));
     for model in Consistency::all() {
         let verdict = RwRegister::new(model).linearizable_keys().check(&store);
-        assert_eq!(verdict.valid, Valid::True, "{}", verdict.summary);
+        assert_eq!(verdict.valid, Valid::True, "{}", verdict.summary.as_str());
     }
     let (x, y) = (1_000_000, 1_000_001);
     let cases: &[(&str, &[(usize, serde_json::Value)])] = &[
@@ -339,7 +339,7 @@ fn many_anomalies_take_no_more_than_linear_work() {
     skew.iter().for_each(|(process, txn)| push(&mut apart, *process, "txn", txn.clone(), txn.clone()));
     let verdict = Append::new(Consistency::Serializable).check(&apart);
     assert_eq!(verdict.valid, Valid::False);
-    assert!(verdict.stats["anomalies_at_least"].as_u64().unwrap() >= n as u64);
+    assert!(verdict.counts[&squall_checkers::Count::AnomaliesAtLeast] >= n as u64);
     assert!(verdict.anomalies.len() < 50, "{}", verdict.anomalies.len());
     assert!(steps(&verdict) < 2_000 * n, "{}", steps(&verdict));
     // One cycle through all transactions: each reads the next one's append, and the last reads the first one's.
@@ -347,7 +347,7 @@ fn many_anomalies_take_no_more_than_linear_work() {
     let mut whole = History::new();
     ring.enumerate().for_each(|(at, txn)| push(&mut whole, at % 5, "txn", txn.clone(), txn));
     let verdict = Append::new(Consistency::ReadCommitted).check(&whole);
-    assert_eq!(verdict.anomalies[0].kind, "G1c", "{}", verdict.summary);
+    assert_eq!(verdict.anomalies[0].kind, "G1c", "{}", verdict.summary.as_str());
 }
 
 /// An event of any shape: completions without invocations, values that do not fit, keys and values of every kind.

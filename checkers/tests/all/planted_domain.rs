@@ -43,13 +43,13 @@ fn check(case: Case) {
     let Case { checker, valid, at, planted, kind, witness, timed } = case;
     let name = checker.name();
     let verdict = checker.check(&history(&valid));
-    assert_eq!(verdict.valid, Valid::True, "{name}: {}", verdict.summary);
+    assert_eq!(verdict.valid, Valid::True, "{name}: {}", verdict.summary.as_str());
 
     let mut broken = valid;
     broken.splice(at..at, planted);
     let mut broken = history(&broken);
     let verdict = checker.check(&broken);
-    assert_eq!(verdict.valid, Valid::False, "{name}: {}", verdict.summary);
+    assert_eq!(verdict.valid, Valid::False, "{name}: {}", verdict.summary.as_str());
     assert_eq!(verdict.anomalies[0].kind, kind, "{verdict:#?}");
     assert_eq!(verdict.anomalies[0].witness.len(), witness, "{verdict:#?}");
     let again = checker.check(&broken.witness(&verdict.anomalies[0].witness));

@@ -31,11 +31,11 @@ fn stores_keep_what_they_promise() {
         let history = transactions(&mut Random(1), load, store);
         for &model in kept {
             let verdict = check(model, &history);
-            assert_eq!(verdict.valid, Valid::True, "{store:?} {model:?}: {}", verdict.summary);
+            assert_eq!(verdict.valid, Valid::True, "{store:?} {model:?}: {}", verdict.summary.as_str());
         }
         for &model in broken {
             let verdict = check(model, &history);
-            assert_eq!(verdict.valid, Valid::False, "{store:?} {model:?}: {}", verdict.summary);
+            assert_eq!(verdict.valid, Valid::False, "{store:?} {model:?}: {}", verdict.summary.as_str());
             assert!(verdict.anomalies[0].witness.len() <= 12, "{:#?}", verdict.anomalies[0]);
         }
     }
@@ -97,7 +97,7 @@ fn a_planted_anomaly_is_found_where_it_is() {
         for &model in models {
             let verdict = check(model, &history);
             let found = &verdict.anomalies[0];
-            assert_eq!(found.kind, name, "{model:?} {}", verdict.summary);
+            assert_eq!(found.kind, name, "{model:?} {}", verdict.summary.as_str());
             assert_eq!(found.witness.len(), txns.len(), "{model:?} {found:#?}");
             assert!(found.witness.iter().all(|event| (at..at + 2 * txns.len()).contains(event)));
         }
@@ -114,7 +114,7 @@ fn recorded_histories_of_others_are_judged_as_expected() {
         let history = squall_checkers::history::read_file(&path).unwrap_or_else(|e| panic!("{e}")).history;
         let verdict = check(SnapshotIsolation, &history);
         let expected = if holds == "true" { Valid::True } else { Valid::False };
-        assert_eq!(verdict.valid, expected, "{file}: {}", verdict.summary);
-        println!("{file}: {}", verdict.summary);
+        assert_eq!(verdict.valid, expected, "{file}: {}", verdict.summary.as_str());
+        println!("{file}: {}", verdict.summary.as_str());
     }
 }

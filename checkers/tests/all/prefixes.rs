@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use squall_checkers::history::sentence::Sentences;
+
 use squall_checkers::registry::{self, Facts};
 use squall_checkers::{Budget, Checker, DeltaAtomicity, History, KAtomicity, Op, Process, Type, Valid};
 use squall_testkit::Random;
@@ -275,10 +275,9 @@ fn the_figures_of_a_verdict_have_plain_names() {
     }
 }
 
-/// Consumers of a verdict look up processes and headlines in the stored parts of its sentences. So every checker must
-/// store those parts, and leave no markup in the rendered text.
+/// Readers would have to guess the processes and the headline of a sentence that was made from a string.
 #[test]
-fn every_checker_renders_its_sentences_and_stores_their_parts() {
+fn every_checker_composes_its_sentences_and_stores_their_meanings() {
     let mut anomalies = 0;
     for (seed, menu) in (0..).zip(&menus()) {
         let mut random = Random(seed);
@@ -288,12 +287,11 @@ fn every_checker_renders_its_sentences_and_stores_their_parts() {
             for entry in registry::all() {
                 let verdict = (entry.build)(&facts).check_within(&history, &Budget::default());
                 let json = serde_json::to_string(&verdict).unwrap();
-                assert!(!json.contains("\\u0001"), "{} left markup: {json}", entry.name);
-                let sentences = Sentences::of(&verdict);
+                assert_eq!(serde_json::from_str::<squall_checkers::Verdict>(&json).unwrap(), verdict);
                 for anomaly in verdict.all_anomalies() {
                     anomalies += 1;
                     for text in anomaly.steps.iter().chain([&anomaly.sentence]) {
-                        assert!(sentences.get(text).is_some(), "{} stores no parts of: {text}", entry.name);
+                        assert!(!text.is_opaque(), "{} made a string: {text:?}", entry.name);
                     }
                 }
             }

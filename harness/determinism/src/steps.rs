@@ -6,8 +6,7 @@ use std::fs::File;
 use std::io::{self, BufWriter, Write as _};
 use std::path::Path;
 
-/// The start value and the multiplier of the 64-bit FNV-1a hash.
-const FNV: [u64; 2] = [0xcbf2_9ce4_8422_2325, 0x0100_0000_01b3];
+use squall_base::fnv;
 
 pub(crate) struct Steps {
     pub(crate) count: u64,
@@ -20,7 +19,7 @@ pub(crate) struct Steps {
 
 impl Steps {
     pub(crate) fn new() -> Steps {
-        Steps { count: 0, hash: FNV[0], line: String::new(), file: None, written: Ok(()) }
+        Steps { count: 0, hash: fnv::EMPTY_64, line: String::new(), file: None, written: Ok(()) }
     }
 
     pub(crate) fn begin(&mut self, path: &Path) -> io::Result<()> {
@@ -32,8 +31,7 @@ impl Steps {
         let Some(file) = &mut self.file else { return };
         self.line.clear();
         let _ = writeln!(self.line, "{}.{:09} {step}", now_ns / 1_000_000_000, now_ns % 1_000_000_000);
-        self.hash =
-            self.line.bytes().fold(self.hash, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(FNV[1]));
+        self.hash = fnv::continue_64(self.hash, self.line.bytes());
         self.count += 1;
         if self.written.is_ok() {
             self.written = file.write_all(self.line.as_bytes());

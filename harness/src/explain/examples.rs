@@ -76,7 +76,7 @@ mod tests {
                     let model = MODELS.iter().find(|model| model.name == *name).expect("a model");
                     (model.checker(&facts).unwrap().build)(&facts).check(&history)
                 });
-                assert_eq!(verdict.valid, Valid::False, "{name}: {}", verdict.summary);
+                assert_eq!(verdict.valid, Valid::False, "{name}: {}", verdict.summary.as_str());
                 for anomaly in verdict.all_anomalies() {
                     assert!(crate::explain::topic(&anomaly.kind).is_some(), "{name}: {}", anomaly.kind);
                 }

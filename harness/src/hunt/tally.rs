@@ -167,7 +167,8 @@ impl Tally {
         {
             header.warnings.push(format!("in the run {}, {error}", record.id));
         }
-        let warnings = child.outcome.iter().flat_map(|outcome| &outcome.warnings);
+        let warnings =
+            child.outcome.iter().flat_map(|outcome| &outcome.verdict.remarks).map(|remark| &remark.0);
         let unanswered = warnings.filter(|it| squall_targets::user_test::outside::is_warning(it));
         header.unanswered = unanswered.chain(&header.unanswered).max_by_key(|it| it.len()).cloned();
         let broke_new_rule = child.outcome.as_ref().is_ok_and(|outcome| header.count_rules(&outcome.verdict));
@@ -206,13 +207,13 @@ pub(super) fn record(child: &ChildRun, after: Duration) -> HuntRun {
             HuntRun {
                 outcome: Outcome::Error,
                 again: child.again().to_owned(),
-                reason: verdict.summary.clone(),
+                reason: verdict.summary.to_string(),
                 ..run
             }
         }
         Valid::Unknown => {
             let lacks_faults = child.lacks_only_faults();
-            HuntRun { outcome: Outcome::Unknown, reason: verdict.summary.clone(), lacks_faults, ..run }
+            HuntRun { outcome: Outcome::Unknown, reason: verdict.summary.to_string(), lacks_faults, ..run }
         }
         Valid::False => {
             // If the run's files cannot be loaded, the cause is derived from the anomaly alone.

@@ -35,7 +35,7 @@ impl Test {
         let worst = verdict.as_ref().and_then(|it| Some(it.all_anomalies().first()?.sentence.clone()));
         let (report, anchor) = (run.report_path(), if worst.is_some() { "#anomaly-1" } else { "" });
         test.report = report.exists().then(|| format!("{}{anchor}", report.display()));
-        test.sentence = worst.or_else(|| verdict?.reason);
+        test.sentence = worst.or_else(|| verdict?.reason).map(|sentence| sentence.as_str().to_owned());
         test
     }
 

@@ -5,9 +5,9 @@ use std::fmt::Write as _;
 use std::path::Path;
 
 use anyhow::Result;
-use squall_checkers::Valid;
 use squall_checkers::history::RuleTotals;
-use squall_checkers::history::sentence::{Sentence, Sentences};
+use squall_checkers::{Remark, Sentence, Valid};
+
 use squall_checkers::history::text::{count, printable, shortened, thousands};
 use squall_results::hunt::Ordinary;
 use squall_results::{Determinism, Run, RunData, one_line, standings};
@@ -43,7 +43,7 @@ pub(crate) fn told(
     json: bool,
 ) -> Result<String> {
     let outcome = TestOutcome { after_healing, ..TestOutcome::of(data, report)? };
-    if json { Document::Judged(Box::new(outcome)).text() } else { Ok(outcome.text(&sentences(data))) }
+    if json { Document::Judged(Box::new(outcome)).text() } else { Ok(outcome.text()) }
 }
 
 /// Prints the text of [`told`].
@@ -67,7 +67,7 @@ pub(crate) fn name(folder: &Path) -> Cow<'_, str> {
 
 /// The summary of a judged run, as text.
 pub(crate) fn text(data: &RunData, report: Option<String>) -> Result<String> {
-    Ok(TestOutcome::of(data, report)?.text(&sentences(data)))
+    Ok(TestOutcome::of(data, report)?.text())
 }
 
 /// The lines about the pauses of a deterministic run.
@@ -97,22 +97,16 @@ pub(crate) fn ordinary_line(ordinary: &Ordinary, folder: Option<&Path>) -> Strin
     }
 }
 
-fn sentences(data: &RunData) -> Sentences {
-    data.verdict_and_sentences().map(|(_, sentences)| sentences).unwrap_or_default()
-}
-
 impl TestOutcome {
     /// The summary, in this order: the verdict, one sentence on the anomaly, the faults active at the time, the
     /// coverage, the report, the command that repeats the run, and a suggested next step.
-    fn text(&self, sentences: &Sentences) -> String {
+    fn text(&self) -> String {
         let verdict = &self.verdict;
         let anomalies = verdict.all_anomalies();
         let mut text = format!("{}  {}: ", verdict.valid.word(), verdict.checker);
         match (verdict.valid, anomalies.first()) {
             (Valid::True, _) => text += &self.coverage,
-            (Valid::False, Some(worst)) => {
-                self.invalid(&mut text, &sentences.sentence(&worst.sentence), anomalies.len())
-            }
+            (Valid::False, Some(worst)) => self.invalid(&mut text, &worst.sentence, anomalies.len()),
             _ => {
                 text += verdict.reason.as_deref().unwrap_or(&verdict.summary);
                 let _ = write!(text, "\n  {}", self.coverage);
@@ -121,7 +115,7 @@ impl TestOutcome {
         text.push('\n');
         self.rules(&mut text);
         self.figures(&mut text);
-        for warning in &self.warnings {
+        for Remark(warning) in &verdict.remarks {
             let _ = writeln!(text, "warning  {warning}");
         }
         if let Some(project) = &self.tested.project {
@@ -185,8 +179,10 @@ impl TestOutcome {
     }
 
     /// Appends the last actions and log lines that mention the values of a broken rule.
-    fn mentions(&self, text: &mut String, actions: &[String]) {
-        for (label, lines) in [("action", actions), ("log   ", &self.log_mentions)] {
+    fn mentions(&self, text: &mut String, actions: &[Sentence]) {
+        let actions = Vec::from_iter(actions.iter().map(Sentence::as_str));
+        let logged = Vec::from_iter(self.log_mentions.iter().map(String::as_str));
+        for (label, lines) in [("action", actions), ("log   ", logged)] {
             for line in &lines[lines.len().saturating_sub(MENTIONS_MAX)..] {
                 let _ = write!(text, "\n  {label} {}", one_line(&shortened(line, MENTION_CHARS)));
             }
@@ -197,7 +193,7 @@ impl TestOutcome {
     fn figures(&self, text: &mut String) {
         let part = |stat: &str| self.verdict.parts.iter().find(|part| part.stats.contains_key(stat));
         let Some(messages) = part("per_op") else { return };
-        let _ = writeln!(text, "messages {}", messages.summary);
+        let _ = writeln!(text, "messages {}", messages.summary.as_str());
         let latencies = part("visible_ms").map(|part| &part.stats["visible_ms"]);
         let ms = ["p50", "p95", "p99", "max"].map(|name| latencies?[name].as_f64());
         if let [Some(median), Some(p95), Some(p99), Some(max)] = ms {
@@ -215,9 +211,8 @@ impl TestOutcome {
     fn invalid(&self, text: &mut String, worst: &Sentence, anomalies: usize) {
         let (what, how) = worst.halves();
         let rule = self.verdict.all_anomalies().first().copied().filter(|it| it.kind == RuleTotals::ANOMALY);
-        text.push_str(&if rule.is_some() { one_line(&what) } else { what });
-        let how =
-            if how.is_empty() { self.calls.clause().unwrap_or_default() } else { self.calls.told(&how) };
+        text.push_str(&if rule.is_some() { one_line(what) } else { what.to_owned() });
+        let how = if how.is_empty() { self.calls.clause().unwrap_or_default() } else { self.calls.told(how) };
         if !how.is_empty() {
             let _ = write!(text, "\n  {how}");
         }
@@ -269,7 +264,7 @@ mod tests {
         let data = RunData { verdict: Some(verdict.clone()), ..RunData::default() };
         TestOutcome {
             coverage: "9 ops in 1.00 s: 9 ok, 0 fail, 0 info; 1 partition, all confirmed".into(),
-            warnings: vec!["Torn.".into()],
+            verdict: Verdict { remarks: vec![Remark("Torn.".into())], ..verdict.clone() },
             during: vec!["partition {n1} | {n2,n3} (receipt: 1,204 packets dropped)".into()],
             ..TestOutcome::of(&data, None).unwrap()
         }
@@ -277,9 +272,10 @@ mod tests {
 
     #[test]
     fn an_anomaly_is_reported_with_its_fault_and_the_next_steps() {
-        let sentence = &format!("key 4 is not linearizable{Finding}read by process 7 returned 12");
-        let anomalies = ["stale-read", "lost-write"].map(|kind| Anomaly::new(kind, sentence, [0]));
-        let part = Verdict::invalid("linearizable", "bad", anomalies.into()).rendered();
+        let sentence =
+            squall_checkers::sentence!("key 4 is not linearizable{Finding}read by process 7 returned 12");
+        let anomalies = ["stale-read", "lost-write"].map(|kind| Anomaly::new(kind, sentence.clone(), [0]));
+        let part = Verdict::invalid("linearizable", "bad", anomalies.into());
         let verdict = &Verdict::compose("register", vec![part]);
         let (report, again) = (Some("r.html".into()), Some("squall test --seed 1".into()));
         let expected = "INVALID  register: key 4 is not linearizable
@@ -292,7 +288,7 @@ report   r.html#anomaly-1
 again    squall test --seed 1
 next     squall explain stale-read
 ";
-        let text = TestOutcome { report, again, ..outcome(verdict) }.text(&Sentences::of(verdict));
+        let text = TestOutcome { report, again, ..outcome(verdict) }.text();
         assert_eq!(text, expected);
     }
 
@@ -302,14 +298,14 @@ next     squall explain stale-read
         let near = Some("200 ms after kill n1 was healed (receipt: n1: pid 2 gone)".into());
         let lost_data = Some("the lost write was 9 ms old".into());
         let outcome = TestOutcome { near, lost_data, during: Vec::new(), ..outcome(verdict) };
-        let text = outcome.text(&Sentences::of(verdict));
+        let text = outcome.text();
         assert!(text.contains("gone)\n  the lost write was 9 ms old\n"), "{text}");
         assert!(text.contains("is lost\n  200 ms after kill n1 was healed (receipt"), "{text}");
     }
 
     #[test]
     fn a_valid_verdict_reports_its_coverage_and_an_unknown_one_its_reason() {
-        let say = |verdict: &Verdict| outcome(verdict).text(&Sentences::of(verdict));
+        let say = |verdict: &Verdict| outcome(verdict).text();
         assert!(say(&Verdict::valid("set", "fine")).starts_with("VALID  set: 9 ops in 1.00 s"));
         assert!(
             say(&Verdict::unknown("set", "too few ops")).starts_with("UNKNOWN  set: too few ops\n  9 ops")

@@ -9,7 +9,9 @@ use serde::Deserialize;
 use squall_checkers::history::Pairs;
 use squall_checkers::history::sentence::Mark;
 use squall_checkers::history::text::{count, one_line, thousands};
-use squall_checkers::{Anomaly, Budget, Checker, History, Process, Properties, Value, Verdict};
+use squall_checkers::{
+    Anomaly, Budget, Checker, Count, History, Process, Properties, Value, Verdict, sentence,
+};
 use squall_targets::user_test::big_integers;
 
 use super::process::{Failure, Program, wait};
@@ -50,7 +52,7 @@ struct Line {
     #[serde(default)]
     safety: bool,
     /// The number of operations that were examined.
-    checked: Option<u64>,
+    checked: Option<usize>,
     /// Why the checker cannot decide.
     unknown: Option<String>,
 }
@@ -62,7 +64,7 @@ struct Findings {
     anomaly_count: usize,
     names: BTreeSet<String>,
     doubt: Option<String>,
-    checked: Option<u64>,
+    checked: Option<usize>,
 }
 
 /// The checker that runs a checker program once for each history.
@@ -80,7 +82,7 @@ impl Checker for CommandChecker {
 
     fn check_within(&self, history: &History, budget: &Budget) -> Verdict {
         match self.run(history, budget) {
-            Ok(findings) => findings.verdict(self.name()).rendered(),
+            Ok(findings) => findings.verdict(self.name()),
             Err(failure) => self.0.unknown(&failure),
         }
     }
@@ -157,12 +159,12 @@ impl Findings {
     fn verdict(self, name: &str) -> Verdict {
         match (self.doubt, self.checked) {
             _ if self.anomaly_count > 0 => {
-                Verdict::of(name, self.anomalies).stat("anomalies", self.anomaly_count)
+                Verdict::of(name, self.anomalies).count(Count::Anomalies, self.anomaly_count)
             }
             (Some(doubt), _) => Verdict::unknown(name, doubt),
             (None, Some(checked @ 1..)) => {
                 Verdict::valid(name, format!("no anomaly in {}", count(checked, "operation")))
-                    .stat("ops", checked)
+                    .count(Count::Ops, checked)
             }
             (None, _) => Verdict::unknown(name, format!("the checker {name} examined no operation")),
         }
@@ -191,7 +193,7 @@ fn validate(name: &str, witness: &[usize], events: usize) -> Result<(), String> 
 }
 
 /// An anomaly whose witness has both events of each operation that the checker has named.
-fn anomaly(name: &str, sentence: String, named: &[usize], history: &History, pairs: &Pairs) -> Anomaly {
+fn anomaly(name: &str, message: String, named: &[usize], history: &History, pairs: &Pairs) -> Anomaly {
     let both = |&at: &usize| [at].into_iter().chain(pairs.of(at));
     let mut witness = Vec::from_iter(named.iter().take(WITNESS_MAX).flat_map(both));
     witness.sort_unstable();
@@ -199,7 +201,10 @@ fn anomaly(name: &str, sentence: String, named: &[usize], history: &History, pai
     let firsts = witness.iter().filter(|&&at| pairs.of(at).is_none_or(|other| other > at));
     let step = |&at: &usize| {
         let last = history.get(pairs.of(at).unwrap_or(at));
-        format!("{}{}", Mark::Operation, last.proof_step(pairs))
+        sentence!("{}{}", Mark::Operation, last.proof_step(pairs))
     };
-    Anomaly { steps: firsts.take(STEPS_MAX).map(step).collect(), ..Anomaly::new(name, sentence, witness) }
+    Anomaly {
+        steps: firsts.take(STEPS_MAX).map(step).collect(),
+        ..Anomaly::new(name, sentence!("{message}"), witness)
+    }
 }

@@ -70,7 +70,7 @@ impl Program {
     pub(super) fn unknown(&self, failure: &Failure) -> Verdict {
         let last = failure.errors.last().map(|line| format!(": {}", line.trim())).unwrap_or_default();
         let summary = self.explain(&Failure::new(format!("{}{last}", failure.what)));
-        Verdict { summary, ..Verdict::unknown(&self.name, self.explain(failure)) }
+        Verdict { summary: summary.into(), ..Verdict::unknown(&self.name, self.explain(failure)) }
     }
 }
 

@@ -112,7 +112,7 @@ async fn perform(
         Err(error) => return run.abandon(error),
     };
     let verdict = judge::judge(run, &mut cluster, &mut record).await?;
-    debug!(valid = verdict.valid.word(), summary = verdict.summary, notes = ?record.notes, "judged");
+    debug!(valid = verdict.valid.word(), summary = &*verdict.summary, notes = ?record.notes, "judged");
     if run.system.spec.has_pauses() {
         supervised::store_pauses(&run.folder, verdict.valid == Valid::False).unwrap_or_else(warn);
     }

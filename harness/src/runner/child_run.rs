@@ -154,7 +154,7 @@ impl ChildRun {
     /// Whether the run found nothing wrong, but a kind of fault that it was asked for never took effect.
     pub(crate) fn has_missed_a_fault(&self) -> bool {
         let is_missed = |owed: &Obligation| owed.subject == Subject::Fault && owed.missing.is_some();
-        let has_warning = self.outcome.as_ref().is_ok_and(|outcome| !outcome.warnings.is_empty());
+        let has_warning = self.outcome.as_ref().is_ok_and(|outcome| !outcome.verdict.remarks.is_empty());
         let valid_run = self.run.as_ref().filter(|_| has_warning && self.exit == Some(Exit::Valid));
         let data = valid_run.and_then(|run| run.load().ok());
         self.lacks_only_faults()
@@ -183,7 +183,8 @@ impl ChildRun {
         };
         self.warning = Some(format!(
             "the run {} failed on a stack that earlier runs had used, and no fresh stack has confirmed it: {}",
-            outcome.id, outcome.verdict.summary
+            outcome.id,
+            outcome.verdict.summary.as_str()
         ));
     }
 

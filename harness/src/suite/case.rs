@@ -80,9 +80,10 @@ impl Case {
         let outcome = child.outcome.as_ref().ok();
         let anomalies = outcome.iter().flat_map(|outcome| outcome.verdict.all_anomalies());
         let kinds = Vec::from_iter(anomalies.map(|anomaly| anomaly.kind.clone()).collect::<BTreeSet<_>>());
-        let (seconds, warnings) =
-            outcome.map_or((0.0, &[][..]), |outcome| (outcome.seconds, &outcome.warnings));
-        let said = match (&child.outcome, if kinds.is_empty() { warnings } else { &kinds }) {
+        let seconds = outcome.map_or(0.0, |outcome| outcome.seconds);
+        let remarks = outcome.iter().flat_map(|outcome| &outcome.verdict.remarks);
+        let warnings = Vec::from_iter(remarks.map(|remark| remark.0.clone()));
+        let said = match (&child.outcome, if kinds.is_empty() { &warnings[..] } else { &kinds }) {
             (Err(error), _) => error.to_string(),
             (Ok(outcome), []) => outcome.word.clone(),
             (Ok(outcome), details) => format!("{} ({})", outcome.word, details.join(", ")),
@@ -153,8 +154,11 @@ mod tests {
         let anomalies = Vec::from_iter((!kind.is_empty()).then(|| Anomaly::new(kind, "wrong", [])));
         let verdict = Some(Verdict::of("set", anomalies));
         let data = RunData { id: format!("run-{seconds}"), verdict, ..RunData::default() };
-        let outcome =
-            Ok(TestOutcome { seconds, warnings: Vec::new(), ..TestOutcome::of(&data, None).unwrap() });
+        let outcome = Ok(TestOutcome {
+            seconds,
+            verdict: data.verdict.clone().unwrap(),
+            ..TestOutcome::of(&data, None).unwrap()
+        });
         let (spec, totals) = Default::default();
         ChildRun {
             spec,
@@ -206,7 +210,13 @@ mod tests {
     #[test]
     fn a_warning_fails_a_strict_test_alone() {
         let mut warned = output(0, "", 1.0);
-        warned.outcome.as_mut().unwrap().warnings.push("No fault was injected.".into());
+        warned
+            .outcome
+            .as_mut()
+            .unwrap()
+            .verdict
+            .remarks
+            .push(squall_checkers::Remark("No fault was injected.".into()));
         assert!(!tried(&[], std::slice::from_ref(&warned)).right);
         let case = Case { runs: 1, ..Case::default() };
         let mut done = case.begin();
@@ -224,7 +234,13 @@ mod tests {
             let history = History::from_iter([Obligation::event(&[owed])]);
             write_jsonl(&history, std::fs::File::create(run.history_path()).unwrap()).unwrap();
             let mut missed = ChildRun { run: Some(run.clone()), ..output(code, kind, 1.0) };
-            missed.outcome.as_mut().unwrap().warnings.push("It never took effect.".into());
+            missed
+                .outcome
+                .as_mut()
+                .unwrap()
+                .verdict
+                .remarks
+                .push(squall_checkers::Remark("It never took effect.".into()));
             let case = Case { runs: 1, spare_runs, strict: true, ..Case::default() };
             let mut done = case.begin();
             for child in [&missed, &missed, &output(0, "", 2.0)] {

@@ -11,7 +11,8 @@ use crate::sources::assert_none;
 /// includes it, and it depends on no other workspace package.
 const ALLOWED: &[(&str, &[&str])] = &[
     ("squall-base", &[]),
-    ("squall-history", &[]),
+    ("squall-macros", &[]),
+    ("squall-history", &["squall-macros"]),
     ("squall-checkers", &["squall-history"]),
     ("squall-testkit", &["squall-base", "squall-history"]),
     ("squall-workloads", &["squall-base", "squall-checkers"]),
@@ -25,7 +26,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
         &["squall-base", "squall-history", "squall-workloads", "squall-targets", "squall-faults"],
     ),
     ("squall-results", &["squall-base", "squall-history"]),
-    ("squall-determinism", &["squall-history", "squall-node", "squall-faults"]),
+    ("squall-determinism", &["squall-base", "squall-history", "squall-node", "squall-faults"]),
     (
         "squall",
         &[

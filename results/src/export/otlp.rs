@@ -167,8 +167,5 @@ fn attributes(pairs: impl IntoIterator<Item = (&'static str, Value)>) -> Value {
 
 /// The FNV-1a hash of the run's id. It is deterministic, so exporting a run twice gives the same trace.
 fn trace_id(id: &str) -> String {
-    const PRIME: u128 = 0x0000_0000_0100_0000_0000_0000_0000_013b;
-    const BASIS: u128 = 0x6c62_272e_07bb_0142_62b8_2175_6295_c58d;
-    let hash = id.bytes().fold(BASIS, |hash, byte| (hash ^ u128::from(byte)).wrapping_mul(PRIME));
-    format!("{hash:032x}")
+    format!("{:032x}", squall_base::fnv::hash_128(id.bytes()))
 }

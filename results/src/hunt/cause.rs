@@ -219,7 +219,7 @@ impl Cause {
             signature: Signature { anomaly: part.checker.clone(), ..Signature::default() },
             kind: part.checker.clone(),
             checker: part.checker.clone(),
-            sentence: part.summary.clone(),
+            sentence: part.summary.to_string(),
             nth: 1,
             ..Cause::default()
         })
@@ -460,7 +460,7 @@ impl<'a> Blame<'a> {
         Cause {
             signature,
             kind: anomaly.kind.clone(),
-            sentence: anomaly.sentence.clone(),
+            sentence: anomaly.sentence.to_string(),
             suspects: classes(&suspects),
             blamed,
             losses: classes(&self.losses),

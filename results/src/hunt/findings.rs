@@ -10,7 +10,7 @@
 //!   explains.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::OnceLock;
 
@@ -105,7 +105,7 @@ impl Finding {
     }
 
     /// The faults at calls in the [`example`](Self::example), and the cause among them that all runs together show.
-    pub fn story(&self, hunt: &Hunt) -> &CallStory {
+    pub(crate) fn story(&self, hunt: &Hunt) -> &CallStory {
         self.story.get_or_init(|| {
             let Some((_, example)) = self.example(hunt) else { return CallStory::default() };
             let runs: Vec<_> = self.runs(hunt).into_iter().map(|(_, cause)| cause.calls.as_slice()).collect();
@@ -139,7 +139,7 @@ impl Finding {
 
     /// The faults besides the cause that were the only fault at a call in one of the runs, in words. They may be
     /// other ways to trigger the same bug, or show other bugs that break the same rule.
-    pub fn other_causes(&self, hunt: &Hunt) -> BTreeSet<String> {
+    pub(crate) fn other_causes(&self, hunt: &Hunt) -> BTreeSet<String> {
         if self.is_established && self.needs(hunt).is_empty() {
             return BTreeSet::new();
         }
@@ -149,21 +149,9 @@ impl Finding {
         alone.filter(is_other).map(CallFault::between_services).collect()
     }
 
-    /// The anomalies as the checkers named them, each with its number of runs.
-    pub fn kinds<'a>(&self, hunt: &'a Hunt) -> BTreeMap<&'a str, usize> {
-        let mut kinds = BTreeMap::new();
-        self.runs(hunt).iter().for_each(|(_, cause)| *kinds.entry(cause.kind.as_str()).or_default() += 1);
-        kinds
-    }
-
     /// The number of its runs in words, with trials apart.
     pub fn counted(&self, hunt: &Hunt) -> String {
         HuntRun::counted(self.hits.iter().map(|&(run, _)| &hunt.runs[run]))
-    }
-
-    /// The workloads of the runs.
-    pub fn workloads<'a>(&self, hunt: &'a Hunt) -> BTreeSet<&'a str> {
-        self.runs(hunt).iter().map(|(run, _)| run.workload.as_str()).collect()
     }
 
     /// When the first run that shows the finding ended, in seconds from the start of the hunt.

@@ -5,7 +5,6 @@
 //! [trials](Inquiry) on them, so that a resumed or a merged hunt groups its runs as a single hunt would.
 
 mod assessment;
-mod call_map;
 mod cause;
 mod findings;
 mod inquiry;
@@ -24,6 +23,7 @@ mod symptom;
 #[cfg(test)]
 mod tests;
 mod variants;
+mod view;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -48,6 +48,7 @@ pub use self::signature::{Signature, fault_classes};
 pub use self::sought::{NeededFaults, Sought};
 pub use self::store::HuntWriter;
 pub use self::symptom::Symptom;
+pub use self::view::{FindingView, Occurrence, Seen, Variant};
 pub use crate::setup::Setup;
 use crate::{Coverage, Timestamp};
 

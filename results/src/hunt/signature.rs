@@ -53,12 +53,10 @@ impl Signature {
 
     /// Eight hexadecimal digits that are the same in every hunt.
     pub fn id(&self) -> String {
-        // FNV-1a. The hasher of the standard library may change between releases.
         let text =
             [&self.anomaly, &self.faults.join(","), &self.point, &self.log].map(String::as_str).join("\n");
         let text = self.operations.iter().fold(text, |text, name| text + "\n" + name) + &self.assertion;
-        let step = |hash: u32, byte: u8| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193);
-        format!("{:08x}", text.bytes().fold(0x811c_9dc5, step))
+        format!("{:08x}", squall_base::fnv::hash_32(text.bytes()))
     }
 
     /// This signature without its crash point.

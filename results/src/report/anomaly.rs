@@ -1,8 +1,8 @@
 //! The anomalies of a verdict, with the details that the report page needs for each.
 
 use serde_json::Value;
-use squall_history::sentence::{Mark, Meaning, Sentences};
-use squall_history::{Anomaly, Crash, Evaluation, Fault, JournalEffects, Verdict, fault_names};
+use squall_history::sentence::{Mark, Meaning};
+use squall_history::{Anomaly, Crash, Evaluation, Fault, JournalEffects, Sentence, Verdict, fault_names};
 
 use super::blame::{self, Near};
 use super::html::capitalized;
@@ -24,8 +24,6 @@ const CRASH_LINES: usize = 2;
 pub(crate) struct Found<'a> {
     pub(crate) checker: &'a str,
     pub(crate) anomaly: &'a Anomaly,
-    /// The parts of the anomaly's sentence and steps.
-    pub(crate) sentences: &'a Sentences,
     /// The operations of the witness, sorted by start time.
     pub(crate) rows: Vec<OpRow>,
     /// The edges of the anomaly's cycle. Each operation is identified by the index of its first event.
@@ -56,19 +54,21 @@ impl Found<'_> {
         let Anomaly { sentence, steps, edges, .. } = self.anomaly;
         let steps = steps.iter().take(if edges.is_empty() { steps.len() } else { edges.len() });
         let named = Meaning::Key(key.clone());
-        self.anomaly.key.as_ref() == Some(key) || steps.chain([sentence]).any(|text| self.has(text, &named))
+        self.anomaly.key.as_ref() == Some(key) || steps.chain([sentence]).any(|text| text.has(&named))
     }
 
     /// The headline of the anomaly, and the rest of its sentence.
     pub(crate) fn headline(&self) -> (String, String) {
-        let (first, then) = self.sentences.sentence(&self.anomaly.sentence).headline();
-        // Names are not capitalized. Both halves of a crash's sentence begin with that of a process.
-        let is_node = |word: &str| self.nodes.iter().any(|node| node == word);
-        let begins_with_name =
-            |text: &str| self.crash.is_some() || text.split([' ', ',']).next().is_some_and(is_node);
-        let headed = |text: String| if begins_with_name(&text) { text } else { capitalized(&text) };
+        let (first, then) = self.anomaly.sentence.headline();
         // The details of a rule are the user's words.
-        (headed(first), if self.rule.is_some() { then } else { headed(then) })
+        (self.headed(first), if self.rule.is_some() { then.to_owned() } else { self.headed(then) })
+    }
+
+    /// Capitalizes a text unless it begins with a name. Both halves of a crash's sentence begin with that of a process.
+    fn headed(&self, text: &str) -> String {
+        let first_word = text.split([' ', ',']).next().unwrap_or_default();
+        let begins_with_name = self.crash.is_some() || self.nodes.iter().any(|node| node == first_word);
+        if begins_with_name { text.to_owned() } else { capitalized(text) }
     }
 
     /// The faults to name beside the anomaly. Several faults at calls are listed together instead, because the one
@@ -88,12 +88,8 @@ impl Found<'_> {
     }
 
     /// The steps of the proof, without those that only repeat an operation.
-    pub(crate) fn reasons(&self) -> Vec<&String> {
-        self.anomaly.steps.iter().filter(|step| !self.has(step, &Meaning::Mark(Mark::Operation))).collect()
-    }
-
-    fn has(&self, text: &str, meaning: &Meaning) -> bool {
-        self.sentences.get(text).is_some_and(|sentence| sentence.has(meaning))
+    pub(crate) fn reasons(&self) -> Vec<&Sentence> {
+        self.anomaly.steps.iter().filter(|step| !step.has(&Meaning::Mark(Mark::Operation))).collect()
     }
 
     /// The time span of the witness, from its earliest start to its latest end.
@@ -111,7 +107,7 @@ impl Found<'_> {
 /// Every anomaly of a verdict and its parts, in order.
 pub(crate) fn find<'a>(
     verdict: &'a Verdict,
-    sentences: &'a Sentences,
+
     data: &'a RunData,
     ops: &Ops,
     bands: &'a [Fault],
@@ -130,7 +126,7 @@ pub(crate) fn find<'a>(
             let (checker, nodes) = (&verdict.checker, &data.config.nodes);
             let rule = broken_evaluation(history, anomaly);
             let calls = CallStory::before(anomaly, data);
-            found.push(Found { checker, anomaly, sentences, rows, edges, faults, calls, crash, rule, nodes });
+            found.push(Found { checker, anomaly, rows, edges, faults, calls, crash, rule, nodes });
         }
     }
     found
@@ -182,15 +178,11 @@ pub(crate) fn with_parts(verdict: &Verdict) -> Vec<&Verdict> {
 
 /// The number of anomalies that the checkers counted, which is at least the number that they explain in detail.
 pub(crate) fn counted(verdict: &Verdict) -> u64 {
-    const COUNTS: [&str; 4] = ["anomalies", "anomalies_at_least", "violations", "keys_invalid"];
-    let of_one = |verdict: &&Verdict| {
-        let told = COUNTS.iter().find_map(|name| verdict.stats.get(*name)?.as_u64());
-        told.unwrap_or(0).max(verdict.anomalies.len() as u64)
-    };
-    with_parts(verdict).iter().filter(|part| !part.anomalies.is_empty()).map(of_one).sum()
+    let explaining = with_parts(verdict).into_iter().filter(|part| !part.anomalies.is_empty());
+    explaining.map(Verdict::anomalies_found).sum()
 }
 
 /// The events at which checkers found anomalies that they do not explain in detail.
 pub(crate) fn unexplained(verdict: &Verdict) -> Vec<u32> {
-    with_parts(verdict).into_iter().flat_map(Verdict::unexplained).map(|event| event as u32).collect()
+    with_parts(verdict).into_iter().flat_map(|part| &part.also_at).map(|&event| event as u32).collect()
 }

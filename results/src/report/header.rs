@@ -181,7 +181,7 @@ fn summary(data: &RunData, verdict: Option<&Verdict>, status: RunStatus) -> Stri
             let lasted = units::span(data.history.end_ns());
             format!("The run was cut off after {lasted}. Nothing was found until then.")
         }
-        (Some(verdict), _) if !verdict.summary.is_empty() => verdict.summary.clone(),
+        (Some(verdict), _) if !verdict.summary.is_empty() => verdict.summary.to_string(),
         (_, RunStatus::Valid) => "Nothing was found.".to_owned(),
         (_, RunStatus::Incomplete) => "There is no verdict.".to_owned(),
         _ => format!("{} on {}", data.config.workload, data.config.target),
@@ -190,7 +190,8 @@ fn summary(data: &RunData, verdict: Option<&Verdict>, status: RunStatus) -> Stri
 
 /// The sentences below the headline.
 fn leads(data: &RunData, verdict: Option<&Verdict>, status: RunStatus) -> Vec<String> {
-    let mut leads: Vec<String> = verdict.and_then(|verdict| verdict.reason.clone()).into_iter().collect();
+    let mut leads: Vec<String> =
+        verdict.and_then(|verdict| verdict.reason.as_deref()).map(str::to_owned).into_iter().collect();
     if status == RunStatus::Incomplete {
         leads.push(format!(
             "The run was cut short, or is still running. `squall check {}` checks the recorded part.",

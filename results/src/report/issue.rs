@@ -29,9 +29,10 @@ impl Run {
     /// The run has no anomaly.
     #[doc(hidden)]
     pub fn issue(&self, data: &RunData) -> Result<String> {
-        let (ops, judged) = (Ops::of(&data.history), data.verdict_and_sentences());
+        let ops = Ops::of(&data.history);
+        let verdict = data.verdict_with_nodes();
         let bands = faults(&data.faults, ops.end_ns);
-        let found = judged.as_ref().map(|(verdict, texts)| anomaly::find(verdict, texts, data, &ops, &bands));
+        let found = verdict.as_ref().map(|verdict| anomaly::find(verdict, data, &ops, &bands));
         let found = found.unwrap_or_default();
         let worst = found.first().with_context(|| format!("{} has no anomaly to report", data.id))?;
         let context = Context::of(Some(self), data, Some(worst));

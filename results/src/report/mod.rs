@@ -233,10 +233,9 @@ impl<'a> Report<'a> {
         let data = self.data;
         let ops = Ops::of(&data.history);
         let bands = faults(&data.faults, ops.end_ns);
-        let judged = data.verdict_and_sentences();
-        let verdict = judged.as_ref().map(|(verdict, _)| verdict);
-        let found =
-            judged.as_ref().map(|(verdict, sentences)| anomaly::find(verdict, sentences, data, &ops, &bands));
+        let judged = data.verdict_with_nodes();
+        let verdict = judged.as_ref();
+        let found = verdict.map(|verdict| anomaly::find(verdict, data, &ops, &bands));
         let found = found.unwrap_or_default();
         let columns = columns::encode(&data.history, &ops);
         let keyed = columns.layout.keyed;

@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 
-use squall_history::sentence::{Part, Sentences};
 use squall_history::text::list;
 use squall_history::{Anomaly, History, OpRef, Type, Value, Verdict, node_names};
 
@@ -15,16 +14,9 @@ impl RunData {
     /// The verdict, with the node name added to each process that its sentences mention. If a set has lost an element,
     /// the sentence also says which nodes have that element at the end.
     pub fn verdict_with_nodes(&self) -> Option<Verdict> {
-        self.verdict_and_sentences().map(|(verdict, _)| verdict)
-    }
-
-    /// Like `verdict_with_nodes`, but also returns the structured parts of each of the verdict's texts.
-    #[doc(hidden)]
-    pub fn verdict_and_sentences(&self) -> Option<(Verdict, Sentences)> {
         let mut verdict = self.verdict.clone()?;
-        let (stored, mut named) = (Sentences::of(&verdict), Sentences::default());
-        self.name_nodes(&mut verdict, &stored, &mut named);
-        Some((verdict.without_sentences(), named))
+        self.name_nodes(&mut verdict);
+        Some(verdict)
     }
 
     /// The versions of the nodes at the last event of an anomaly.
@@ -36,24 +28,26 @@ impl RunData {
         self.config.versions_at(own_ns.unwrap_or(event.time_ns()))
     }
 
-    fn name_nodes(&self, verdict: &mut Verdict, stored: &Sentences, named: &mut Sentences) {
-        for text in verdict.texts_mut() {
-            let sentence = stored.get(text).cloned().unwrap_or_else(|| parse_sentence(text));
-            *text = named.insert(sentence.with_nodes(|process| self.config.node_of(process)));
-        }
-        for anomaly in verdict.anomalies.iter_mut().filter(|_| !self.config.nodes.is_empty()) {
-            if let Some(holders) = holders(&self.config, &self.history, anomaly) {
-                let mut sentence = named.sentence(&anomaly.sentence);
-                sentence.0.push(Part::new(format!("; at the last read of each node, {holders}"), None));
-                anomaly.sentence = named.insert(sentence);
+    fn name_nodes(&self, verdict: &mut Verdict) {
+        for sentence in verdict.sentences_mut() {
+            if sentence.is_opaque() {
+                *sentence = parse_sentence(sentence);
             }
-            if let Some(versions) = self.versions_during(anomaly) {
-                let mut sentence = named.sentence(&anomaly.sentence);
-                sentence.0.push(Part::new(format!("; the versions were {versions}"), None));
-                anomaly.sentence = named.insert(sentence);
+            *sentence = sentence.with_nodes(|process| self.config.node_of(process));
+        }
+        if !self.config.nodes.is_empty() {
+            for anomaly in &mut verdict.anomalies {
+                if let Some(holders) = holders(&self.config, &self.history, anomaly) {
+                    anomaly.sentence.push(format!("; at the last read of each node, {holders}"));
+                }
+                if let Some(versions) = self.versions_during(anomaly) {
+                    anomaly.sentence.push(format!("; the versions were {versions}"));
+                }
             }
         }
-        verdict.parts.iter_mut().for_each(|part| self.name_nodes(part, stored, named));
+        for part in &mut verdict.parts {
+            self.name_nodes(part);
+        }
     }
 }
 
@@ -140,7 +134,7 @@ mod tests {
         let split = told([json!([]), json!([7]), json!([7])]);
         assert!(
             split.ends_with("; at the last read of each node, n2 and n3 have it, n1 lacks it"),
-            "{split}"
+            "{split:?}"
         );
     }
 }

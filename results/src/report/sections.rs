@@ -6,7 +6,7 @@ use maud::{Markup, html};
 use serde::Deserialize as _;
 use squall_history::node_names::{FEW, order, ranges};
 use squall_history::text::{count, shortened};
-use squall_history::{Fault, Phase, RuleTotals, Verdict};
+use squall_history::{Fault, Phase, Verdict};
 
 use super::html::prose;
 use super::rules::one_line;
@@ -83,23 +83,19 @@ pub(crate) fn checkers(verdict: Option<&Verdict>) -> Markup {
 fn checker(verdict: &Verdict, depth: usize) -> Markup {
     let status = RunStatus::from(verdict.valid);
     let indent = 0.75 + 1.25 * depth.min(12) as f64;
-    let stats = || {
-        verdict.stats.iter().filter(|(name, _)| {
-            ![Verdict::ALSO_AT, Verdict::SENTENCES, RuleTotals::PART].contains(&name.as_str())
-        })
-    };
+    let figures = verdict.figures();
     html! {
         tr {
             th scope="row" style=(format!("padding-left:{indent}em")) { (one_line(&verdict.checker)) }
             td { span class=(format!("word {status}")) { (status) } }
             td {
                 (prose(&verdict.summary))
-                @if let Some(reason) = verdict.reason.as_deref().filter(|reason| *reason != verdict.summary) {
+                @if let Some(reason) = verdict.reason.as_deref().filter(|reason| *reason != verdict.summary.as_str()) {
                     p.quiet { (prose(reason)) }
                 }
-                @if stats().next().is_some() {
+                @if !figures.is_empty() {
                     dl.stats {
-                        @for (name, value) in stats() {
+                        @for (name, value) in &figures {
                             @let value = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
                             div { dt { (name.replace(['_', '-'], " ")) } dd { (shortened(&value, 400)) } }
                         }

@@ -4,7 +4,7 @@
 //! ones are further left, and a millisecond-long operation stays visible in a witness that spans a minute.
 
 use maud::{Markup, html};
-use squall_history::sentence::Part;
+
 use squall_history::text::shortened;
 use squall_history::{Fault, History, OpRef, Process};
 
@@ -59,7 +59,7 @@ pub(crate) fn draw(history: &History, rows: &[OpRow], faults: &[&Fault], words: 
 }
 
 fn who(process: Process) -> String {
-    if process == Process::Nemesis { process.to_string() } else { Part::process(process).text }
+    if process == Process::Nemesis { process.to_string() } else { format!("process {process}") }
 }
 
 /// The fewest decimal places that distinguish all start and end times.

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use squall_checkers::model::Register;
 use squall_checkers::{Append, Causal, CausalModel, Checker, Consistency, Linearizable, SetFull};
-use squall_history::sentence::{Part, Sentence};
+use squall_history::sentence::Fragment;
 use squall_history::{Anomaly, Edge, FaultEvent, History, Op, Phase, Process, Receipt, Type, Verdict};
 
 use super::*;
@@ -388,8 +388,8 @@ fn no_value_breaks_out_of_the_page() {
     data.history =
         data.history.iter().map(|event| Op { error: Some(evil()), ..event.to_op().value(EVIL) }).collect();
     let mut anomaly = data.verdict.unwrap().parts[0].anomalies[0].clone();
-    (anomaly.kind, anomaly.sentence, anomaly.key) = (evil(), format!("`{EVIL}`"), Some(json!(EVIL)));
-    anomaly.steps = vec![evil()];
+    (anomaly.kind, anomaly.sentence, anomaly.key) = (evil(), format!("`{EVIL}`").into(), Some(json!(EVIL)));
+    anomaly.steps = vec![evil().into()];
     anomaly.edges[0].kind = evil();
     data.verdict = Some(Verdict::invalid(EVIL, EVIL, vec![anomaly]).stat(EVIL, EVIL));
     let page = Report::new(&data).render();
@@ -435,13 +435,14 @@ fn odd_data_makes_an_odd_report_and_no_panic() {
 }
 
 /// Changes the wording of a verdict (to upper case, and without colons), but keeps its structured data.
-fn reworded(verdict: Verdict) -> Verdict {
-    let reword = |part: &Part| {
-        Part::new(part.text.to_uppercase().replace(':', " ="), part.meaning.clone()).to_string()
-    };
-    let mut verdict = verdict.with_markup();
-    verdict.texts_mut().for_each(|text| *text = Sentence::from_markup(text).0.iter().map(reword).collect());
-    verdict.rendered()
+fn reworded(mut verdict: Verdict) -> Verdict {
+    for sentence in verdict.sentences_mut() {
+        let fragments = sentence.fragments().into_iter();
+        *sentence = fragments
+            .map(|old| Fragment::new(old.text.to_uppercase().replace(':', " ="), old.meaning))
+            .collect();
+    }
+    verdict
 }
 
 #[test]

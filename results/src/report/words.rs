@@ -279,7 +279,7 @@ pub(crate) fn brief(value: &Value) -> String {
 #[cfg(test)]
 mod tests {
     use serde_json::json;
-    use squall_history::sentence::Sentences;
+
     use squall_history::{Anomaly, Op, Process, Type};
 
     use super::super::ops::Ops;
@@ -302,10 +302,7 @@ mod tests {
         });
         let history: History = events.collect();
         let ops = Ops::of(&history);
-        let anomaly = &Anomaly::new("G2", sentence, []);
-        let mut sentences = Sentences::default();
-        sentences.insert(crate::old_formats::parse_sentence(sentence));
-        let sentences = &sentences;
+        let anomaly = &Anomaly::new("G2", crate::old_formats::parse_sentence(sentence), []);
         let found = Found {
             calls: crate::CallStory::default(),
             crash: None,
@@ -313,7 +310,6 @@ mod tests {
             nodes: &[],
             checker: "",
             anomaly,
-            sentences,
             rows: ops.rows.clone(),
             edges: edges.to_vec(),
             faults: Vec::new(),

@@ -147,8 +147,9 @@ impl ListedRun {
         ListedRun {
             id: id.to_owned(),
             status: verdict.map_or(without, |verdict| verdict.valid.into()),
-            summary: verdict
-                .map_or(refused.unwrap_or_default(), |verdict| format!("{prefix}{}", verdict.summary)),
+            summary: verdict.map_or(refused.unwrap_or_default(), |verdict| {
+                format!("{prefix}{}", verdict.summary.as_str())
+            }),
             started: if known { config.started.to_string() } else { String::new() },
             project: config.tested().project,
             trial_of: config.trial_of().map(str::to_owned),
@@ -164,7 +165,7 @@ impl ListedRun {
             note: String::new(),
             cut_off,
             sentence: verdict
-                .and_then(|verdict| Some(verdict.all_anomalies().first()?.sentence.clone()))
+                .and_then(|verdict| Some(verdict.all_anomalies().first()?.sentence.to_string()))
                 .unwrap_or_default(),
         }
     }

@@ -4,6 +4,7 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use jiff::civil::{DateTime, datetime};
 use serde::{Deserialize, Serialize};
 
 /// A moment in UTC, in whole milliseconds since 1970. Text and TOML: `2026-11-21T08:30:12.250Z`.
@@ -16,17 +17,13 @@ pub struct Timestamp {
 
 /// The latest moment that has four digits for its year.
 const MAX_MS: u64 = 253_402_300_799_999;
-/// The length of the text up to the whole seconds.
-const SECONDS: usize = "2026-11-21T08:30:12".len();
+/// Times are counted from this one in the calendar, because `jiff::Timestamp` ends a day before [`MAX_MS`].
+const EPOCH: DateTime = datetime(1970, 1, 1, 0, 0, 0, 0);
 
 impl Timestamp {
     /// The current time, from the system clock.
     pub fn now() -> Timestamp {
-        Timestamp::of(SystemTime::now())
-    }
-
-    fn of(time: SystemTime) -> Timestamp {
-        let since = time.duration_since(UNIX_EPOCH).unwrap_or_default();
+        let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         Timestamp::from_unix_ms(u64::try_from(since.as_millis()).unwrap_or(MAX_MS))
     }
 
@@ -37,18 +34,22 @@ impl Timestamp {
 
     /// `YYYYMMDD-HHMMSS`, which sorts chronologically.
     pub fn compact(self) -> String {
-        self.to_string()[..SECONDS].replace(['-', ':'], "").replace('T', "-")
+        self.in_utc().strftime("%Y%m%d-%H%M%S").to_string()
     }
 
     /// `YYYY-MM-DD HH:MM:SS UTC`, for display.
     pub(crate) fn human(self) -> String {
-        self.to_string()[..SECONDS].replace('T', " ") + " UTC"
+        self.in_utc().strftime("%F %T UTC").to_string()
+    }
+
+    fn in_utc(self) -> DateTime {
+        EPOCH + Duration::from_millis(self.unix_ms.min(MAX_MS))
     }
 }
 
 impl fmt::Display for Timestamp {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(self.unix_ms.min(MAX_MS))).fmt(f)
+        write!(f, "{:.3}Z", self.in_utc())
     }
 }
 
@@ -70,9 +71,13 @@ impl FromStr for Timestamp {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Timestamp, String> {
-        let time = humantime::parse_rfc3339(text);
-        time.map(Timestamp::of)
-            .map_err(|_| format!("expected a time such as 2026-11-21T08:30:12.250Z, got {text:?}"))
+        if let Some(in_utc) = text.strip_suffix('Z').or(text.strip_suffix("+00:00"))
+            && let Ok(time) = DateTime::strptime("%FT%T%.f", in_utc)
+            && let Ok(unix_ms) = u64::try_from(time.duration_since(EPOCH).as_millis())
+        {
+            return Ok(Timestamp { unix_ms });
+        }
+        Err(format!("expected a time such as 2026-11-21T08:30:12.250Z, got {text:?}"))
     }
 }
 
@@ -95,6 +100,7 @@ mod tests {
         assert_eq!(Timestamp::from_unix_ms(1_795_249_812_250).compact(), "20261121-083012");
         assert_eq!(Timestamp::from_unix_ms(1_795_249_812_250).human(), "2026-11-21 08:30:12 UTC");
         assert_eq!(Timestamp::from_unix_ms(u64::MAX).compact(), "99991231-235959");
+        assert_eq!("1970-01-01T00:00:01Z".parse(), Ok(Timestamp::from_unix_ms(1000)));
     }
 
     #[test]

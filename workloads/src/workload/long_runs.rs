@@ -47,7 +47,13 @@ fn judged(origin: Origin, events: &[Op], is_cut_off: bool) -> (Verdict, Option<(
 fn compare(workload: &str, events: &[Op], is_cut_off: bool) -> Verdict {
     let (whole, long) = judged(Origin { workload: workload.to_owned(), model: None }, events, is_cut_off);
     let (verdict, excerpt) = long.expect("a long run");
-    assert_eq!(verdict.valid, whole.valid, "{workload}: {} | {}", verdict.summary, whole.summary);
+    assert_eq!(
+        verdict.valid,
+        whole.valid,
+        "{workload}: {} | {}",
+        verdict.summary.as_str(),
+        whole.summary.as_str()
+    );
     let part = |verdict: &Verdict, name| verdict.parts.iter().find(|part| part.checker == name).cloned();
     for counts in ["stats", "errors", "messages"] {
         assert_eq!(part(&verdict, counts), part(&whole, counts), "{workload}");

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{History, Op, Process, Type, Valid, Verdict};
+use crate::{History, Op, Process, Type};
 
 /// The kind of thing for which a run owes evidence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -54,9 +54,6 @@ impl Obligation {
     /// The `f` of the event that lists the obligations, and the name of the part of a verdict that judges them.
     pub const PART: &str = "obligations";
 
-    /// The statistic of that part that lists the subjects whose lack makes it unknown.
-    pub const LACKS: &str = "lacks";
-
     /// An obligation about which nothing has been reported.
     pub fn new(subject: Subject, name: &str) -> Obligation {
         let missing = Some(format!("the run has no result for the {} \"{name}\"", subject.noun()));
@@ -86,18 +83,5 @@ impl Obligation {
         let has_no_fault = faults.all(|owed| owed.missing.is_some());
         let unmet = all.iter().filter(|owed| owed.missing.is_some());
         unmet.partition(|owed| !owed.waived || owed.subject == Subject::Fault && has_no_fault)
-    }
-
-    /// Whether a run would have been valid if all its faults had been in force.
-    pub fn lacks_only_faults(verdict: &Verdict) -> bool {
-        let only_faults = serde_json::json!([Subject::Fault]);
-        let mut open = verdict.parts.iter().filter(|part| part.valid != Valid::True).peekable();
-        open.peek().is_some() && open.all(|part| part.stats.get(Obligation::LACKS) == Some(&only_faults))
-    }
-
-    /// Whether a verdict names an open obligation of this kind.
-    pub fn is_lacking(verdict: &Verdict, subject: Subject) -> bool {
-        let mut lacks = verdict.parts.iter().filter_map(|part| part.stats.get(Obligation::LACKS)?.as_array());
-        lacks.any(|subjects| subjects.contains(&serde_json::json!(subject)))
     }
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::{History, Op, OpRef, Process, Type, Verdict};
+use crate::{History, Op, OpRef, Process, Type};
 
 /// The `f` of the nemesis event that records an [`Evaluation`].
 const EVALUATION: &str = "rule";
@@ -278,8 +278,8 @@ pub struct RuleTotals {
 }
 
 impl RuleTotals {
-    /// The name of the part of a verdict that judges the rules, and of its statistic that lists their totals. Each
-    /// broken rule is a part of that part, with the rule's name as its `checker`.
+    /// The name of the part of a verdict that judges the rules. Each broken rule is a part of that part, with the
+    /// rule's name as its `checker`.
     pub const PART: &str = "rules";
 
     /// The kind of anomaly of a broken rule. The first event of its witness is the evaluation.
@@ -309,13 +309,6 @@ impl RuleTotals {
             sum.broken |= more.broken;
         }
         merged.into_values().collect()
-    }
-
-    /// The totals that a run's verdict lists.
-    pub fn in_verdict(verdict: &Verdict) -> Vec<RuleTotals> {
-        let part = verdict.parts.iter().find(|part| part.checker == RuleTotals::PART);
-        let listed = part.and_then(|part| part.stats.get(RuleTotals::PART));
-        listed.and_then(|listed| Vec::deserialize(listed).ok()).unwrap_or_default()
     }
 
     /// The conclusion from the evaluations.

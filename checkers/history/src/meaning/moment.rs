@@ -1,7 +1,7 @@
-//! Formats the times of events for the text of a verdict, as [`sentence`](crate::sentence) markup.
+//! Formats the times of events for the text of a verdict.
 
-use crate::sentence::{Meaning, Part};
-use crate::{History, OpRef, Type};
+use crate::sentence::Meaning;
+use crate::{History, OpRef, Sentence, Type, sentence};
 
 /// How many events on each side of an event are examined to make its printed time unambiguous.
 const NEAR: usize = 4096;
@@ -24,25 +24,25 @@ fn rounded(ns: u64, digits: u32) -> (u64, u64) {
 impl History {
     /// The time of an event: `1.204 s`, or `event 17` if the history has no timestamps.
     #[doc(hidden)]
-    pub fn moment(&self, index: usize) -> String {
+    pub fn moment(&self, index: usize) -> Sentence {
         self.at(index, DIGITS[0])
     }
 
     /// Like `moment`, but identifies the operation uniquely. Uses more digits if the same process has another operation
     /// in the same millisecond, and adds the event number if no precision distinguishes the two.
     #[doc(hidden)]
-    pub fn own_moment(&self, index: usize) -> String {
+    pub fn own_moment(&self, index: usize) -> Sentence {
         match self.digits(index) {
             Some(digits) => self.at(index, digits),
-            None => format!("{} ({})", self.moment(index), self.event_name(index)),
+            None => sentence!("{} ({})", self.moment(index), self.event_name(index)),
         }
     }
 
     /// `event 17 at 1.204 s`, or just `event 17` if the history has no timestamps.
     #[doc(hidden)]
-    pub fn when(&self, index: usize) -> String {
+    pub fn when(&self, index: usize) -> Sentence {
         let name = self.event_name(index);
-        if self.is_timed() { format!("{name} at {}", self.moment(index)) } else { name }
+        if self.is_timed() { sentence!("{name} at {}", self.moment(index)) } else { sentence!("{name}") }
     }
 
     /// Whether events have real timestamps. For a file without any, the reader uses event counts, which do not qualify.
@@ -54,19 +54,19 @@ impl History {
 
     /// The times of two events, with enough digits to distinguish them.
     #[doc(hidden)]
-    pub fn moments(&self, first: usize, second: usize) -> [String; 2] {
+    pub fn moments(&self, first: usize, second: usize) -> [Sentence; 2] {
         let ns = |index: usize| self.get(index).time_ns();
         let apart = |&digits: &u32| rounded(ns(first), digits) != rounded(ns(second), digits);
         let digits = DIGITS.into_iter().find(apart).unwrap_or(DIGITS[0]);
         [first, second].map(|index| self.at(index, digits))
     }
 
-    fn at(&self, index: usize, digits: u32) -> String {
+    fn at(&self, index: usize, digits: u32) -> Sentence {
         if !self.is_timed() || index < self.about.synthetic {
-            return self.event_name(index);
+            return sentence!("{}", self.event_name(index));
         }
         let time_ns = self.get(index).time_ns();
-        Part::new(seconds(time_ns, digits), Some(Meaning::TimeNs(time_ns))).to_string()
+        Sentence::meaning(&seconds(time_ns, digits), Meaning::TimeNs(time_ns))
     }
 
     /// The fewest digits that distinguish an event from the events of other operations of its process.
@@ -94,7 +94,7 @@ impl History {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::sentence::plain;
+
     use crate::{Op, Process};
 
     fn history(events: &[(u32, Type, u64)]) -> History {
@@ -116,22 +116,22 @@ mod tests {
             (1, Type::Ok, 1_700_000_001),
             (1, Type::Invoke, 1_700_000_002),
         ]);
-        let names: Vec<String> = (0..9).map(|at| plain(quick.own_moment(at))).collect();
+        let names: Vec<Sentence> = (0..9).map(|at| quick.own_moment(at)).collect();
         assert_eq!(
             names[..6],
             ["1.500000 s", "1.500060 s", "1.500 s", "1.500100 s", "1.500160 s", "1.500 s"]
         );
         assert_eq!(names[6..], ["1.700000000 s", "1.700000001 s", "1.700000002 s"]);
-        assert_eq!([quick.moment(0), quick.moment(7)].map(plain), ["1.500 s", "1.700 s"]);
-        assert_eq!(quick.moments(2, 5).map(plain), ["1.500070 s", "1.500200 s"]);
-        assert_eq!(quick.moments(2, 7).map(plain), ["1.500 s", "1.700 s"]);
+        assert_eq!([quick.moment(0), quick.moment(7)], ["1.500 s", "1.700 s"]);
+        assert_eq!(quick.moments(2, 5), ["1.500070 s", "1.500200 s"]);
+        assert_eq!(quick.moments(2, 7), ["1.500 s", "1.700 s"]);
     }
 
     #[test]
     fn simultaneous_operations_are_distinguished_by_their_event_numbers() {
         let coarse =
             history(&[Type::Invoke, Type::Ok, Type::Invoke, Type::Ok].map(|kind| (1, kind, 2_000_000)));
-        assert_eq!([1, 3].map(|at| plain(coarse.own_moment(at))), ["0.002 s (event 1)", "0.002 s (event 3)"]);
+        assert_eq!([1, 3].map(|at| coarse.own_moment(at)), ["0.002 s (event 1)", "0.002 s (event 3)"]);
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use crate::{History, OpRef, Type};
+use crate::{History, OpRef, Sentence, Type, sentence};
 
 /// The error of a cas that failed because it found a different value.
 pub const CAS_MISMATCH: &str = "cas-mismatch";
@@ -82,14 +82,15 @@ impl History {
     /// The advice to print when a read in this witness saw the write of a failed operation: the client should probably
     /// have recorded `info`. If a cas failed with a mismatch, the client is not at fault, and the text says so instead.
     #[doc(hidden)]
-    pub fn blame(&self, witness: &[usize]) -> String {
+    pub fn blame(&self, witness: &[usize]) -> Sentence {
         match self.compared(witness) {
-            true => format!(
+            true => sentence!(
                 "the cas was refused with {CAS_MISMATCH} and took effect all the same; {COMPARED_TWICE}"
             ),
-            false => "recorded as info instead of fail, the history would be valid: check that the client \
+            false => sentence!(
+                "recorded as info instead of fail, the history would be valid: check that the client \
                  reports fail only for operations that cannot have taken effect"
-                .to_owned(),
+            ),
         }
     }
 

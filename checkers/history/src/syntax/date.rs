@@ -1,57 +1,37 @@
 //! Dates with times, as RFC 3339 writes them: `2026-01-31T12:00:00.25Z`.
 
-use std::time::{Duration, UNIX_EPOCH};
+use jiff::civil::{DateTime, datetime};
+use jiff::{SignedDuration, Timestamp};
 
-const SECOND: i128 = 1_000_000_000;
+const EPOCH: DateTime = datetime(1970, 1, 1, 0, 0, 0, 0);
 
 /// Parses a date into nanoseconds since 1970. A space or a `t` may replace the `T`, and slashes the hyphens, as in
 /// Go's logs. The default zone is UTC. Go's `Time.String` is accepted too: `2026-01-31 12:00:00.25 +0100 CET m=+0.5`.
 pub(crate) fn nanoseconds(text: &str) -> Option<u64> {
-    // `humantime` parses the date and time. It supports neither zones nor decimal commas, and reads a leap second as
-    // :59.
     let (whole, rest) = text.split_at_checked("2026-01-31T12:00:00".len())?;
-    let standard = whole.replace('t', "T").replace('/', "-");
-    let seconds = humantime::parse_rfc3339_weak(&standard).ok()?.duration_since(UNIX_EPOCH).ok()?;
-    let seconds = i128::from(seconds.as_secs()) + i128::from(whole.ends_with("60"));
-    let (fraction, zone) = match rest.strip_prefix(['.', ',']) {
+    let (fraction, rest) = match rest.strip_prefix(['.', ',']) {
         Some(rest) => rest.split_at(rest.find(|c: char| !c.is_ascii_digit()).unwrap_or(rest.len())),
         None => ("0", rest),
     };
-    let nanoseconds: i128 = format!("{fraction:0<9}")[..9].parse().ok().filter(|_| !fraction.is_empty())?;
-    u64::try_from((seconds - offset(zone)?) * SECOND + nanoseconds).ok()
-}
-
-/// Formats milliseconds since 1970 as Clojure prints a date: `2026-01-31T12:00:00.250-00:00`.
-pub(crate) fn printed(milliseconds: i64) -> String {
-    // `humantime` prints only the years 1970 to 9999, but the calendar repeats every 400 years.
-    const CYCLE: i64 = 146_097 * 86_400_000;
-    let time = UNIX_EPOCH + Duration::from_millis(milliseconds.rem_euclid(CYCLE).unsigned_abs());
-    let text = humantime::format_rfc3339_millis(time).to_string();
-    let (year, rest) = text.trim_end_matches('Z').split_at(4);
-    format!("{:04}{rest}-00:00", year.parse().unwrap_or(0) + 400 * milliseconds.div_euclid(CYCLE))
-}
-
-/// Parses a time zone into its offset from UTC, in seconds.
-fn offset(zone: &str) -> Option<i128> {
     // After an offset, Go prints the zone's name and a reading of the monotonic clock.
-    let zone = zone.split_whitespace().next().unwrap_or_default();
-    if matches!(zone, "" | "Z" | "z" | "UTC") {
-        return Some(0);
+    let zone = match rest.split_whitespace().next() {
+        None | Some("UTC") => "Z",
+        Some(zone) if zone.starts_with(['+', '-', 'Z', 'z']) => zone,
+        Some(_) => return None,
+    };
+    let time: Timestamp = format!("{}.{fraction:.9}{zone}", whole.replace('/', "-")).parse().ok()?;
+    // `jiff` reads a leap second as :59.
+    let leap_ns = if whole.ends_with("60") { 1_000_000_000 } else { 0 };
+    u64::try_from(time.as_nanosecond() + leap_ns).ok()
+}
+
+/// Formats milliseconds since 1970 as Clojure prints a date: `2026-01-31T12:00:00.250-00:00`. If the year has more
+/// than four digits, the text is just the number.
+pub(crate) fn printed(milliseconds: i64) -> String {
+    match EPOCH.checked_add(SignedDuration::from_millis(milliseconds)) {
+        Ok(time) => format!("{time:.3}-00:00"),
+        Err(_) => milliseconds.to_string(),
     }
-    let sign = match zone.as_bytes()[0] {
-        b'+' => 1,
-        b'-' => -1,
-        _ => return None,
-    };
-    // `+01:00`, `+0100` or `+01`.
-    let (hours, minutes) = zone[1..].split_at_checked(2)?;
-    let minutes = if minutes.is_empty() { "00" } else { minutes.strip_prefix(':').unwrap_or(minutes) };
-    let number = |text: &str| {
-        text.parse::<i128>()
-            .ok()
-            .filter(|_| text.len() == 2 && text.bytes().all(|byte| byte.is_ascii_digit()))
-    };
-    Some(sign * (number(hours)? * 3_600 + number(minutes)? * 60))
 }
 
 #[cfg(test)]
@@ -95,7 +75,9 @@ mod tests {
             let text = printed(milliseconds);
             assert_eq!(nanoseconds(&text), Some(milliseconds as u64 * 1_000_000), "{text}");
         }
-        printed(i64::MIN);
-        printed(i64::MAX);
+        assert_eq!(printed(253_402_300_799_999), "9999-12-31T23:59:59.999-00:00");
+        for extreme in [i64::MIN, i64::MAX] {
+            assert_eq!(printed(extreme), extreme.to_string());
+        }
     }
 }

@@ -57,7 +57,7 @@ use super::calls::{Calls, NONE, Stop};
 use super::findings::{Findings, judged_minimal};
 use crate::entry::Order;
 use crate::history::sentence::Mark::Detail;
-use crate::{Budget, Checker, Division, History, Properties, Verdict};
+use crate::{Budget, Checker, Count, Division, History, Properties, Sentence, Verdict, sentence};
 use log::{LogView, Message};
 use ops::{Kind, Ops, Place, Step};
 
@@ -158,7 +158,7 @@ fn judge(calls: &Calls<'_>) -> Result<Verdict, Stop> {
         }
         judge.add("precommitted-read", key, |log, calls| {
             let (did, value) = (calls.did(by), log.value(message));
-            (format!("{did} polled {value}, which it had sent itself and not committed yet"), vec![by])
+            (sentence!("{did} polled {value}, which it had sent itself and not committed yet"), vec![by])
         });
     }
     Ok(judge.verdict())
@@ -170,7 +170,7 @@ struct Judge<'a, 'b> {
     messages: usize,
     polled: usize,
     unseen: usize,
-    undecided: Option<String>,
+    undecided: Option<Sentence>,
     int_send_skip: usize,
     subscribed: usize,
 }
@@ -182,7 +182,7 @@ impl<'b> Judge<'_, 'b> {
         &mut self,
         kind: &'static str,
         key: u32,
-        tell: impl FnOnce(LogView<'_>, &Calls<'b>) -> (String, Vec<u32>),
+        tell: impl FnOnce(LogView<'_>, &Calls<'b>) -> (Sentence, Vec<u32>),
     ) {
         let ops = self.ops;
         self.found.add(kind, Some(&ops.keys.value(key)), |calls| {
@@ -197,7 +197,7 @@ impl<'b> Judge<'_, 'b> {
     fn log(&mut self, key: u32) {
         let log = &self.ops.logs[key as usize];
         if let Some(why) = self.ops.unclear(key) {
-            self.undecided.get_or_insert(why);
+            self.undecided.get_or_insert(why.into());
             return;
         }
         for slot in log.slots.iter().filter(|slot| slot.other != NONE) {
@@ -205,7 +205,7 @@ impl<'b> Judge<'_, 'b> {
                 let (a, b) = (log.value(slot.message), log.value(slot.other));
                 let (first, second) = (calls.did(slot.by), calls.did(slot.other_by));
                 let sentence =
-                    format!("{first} has {a} at offset {}, and {second} has {b} there", slot.offset);
+                    sentence!("{first} has {a} at offset {}, and {second} has {b} there", slot.offset);
                 (sentence, vec![slot.by, slot.other_by])
             });
         }
@@ -227,7 +227,7 @@ impl<'b> Judge<'_, 'b> {
         self.add("lost-write", key, |log, calls| {
             let offset = |slot: u32| log.slots[slot as usize].offset;
             let further = log.slots[end.first as usize].message;
-            let sentence = format!(
+            let sentence = sentence!(
                 "{} put {} at offset {} and no poll returned it, though {} has {} at offset {}",
                 calls.did(lost.committed),
                 log.value(id),
@@ -248,16 +248,16 @@ impl<'b> Judge<'_, 'b> {
         if message.twice {
             let (key, value) = (self.ops.keys.value(key), self.ops.log(key).value(id));
             let why = || {
-                format!("{value} was sent to key {key} several times: a poll cannot be matched to its send")
+                sentence!("{value} was sent to key {key} several times: a poll cannot be matched to its send")
             };
             self.undecided.get_or_insert_with(why);
         } else if message.is_duplicate() {
             self.add("duplicate", key, |log, calls| {
                 let at = |by: u32, slot: u32| {
-                    format!("{} has it at offset {}", calls.did(by), log.slots[slot as usize].offset)
+                    sentence!("{} has it at offset {}", calls.did(by), log.slots[slot as usize].offset)
                 };
                 let (first, last) = (at(message.first_by, message.first), at(message.last_by, message.last));
-                let sentence = format!("{} appears twice{Detail}{first}, {last}", log.value(id));
+                let sentence = sentence!("{} appears twice{Detail}{first}, {last}", log.value(id));
                 (sentence, vec![message.first_by, message.last_by])
             });
         }
@@ -282,11 +282,11 @@ impl<'b> Judge<'_, 'b> {
             self.add("G1a", key, |log, calls| {
                 let (did, by, value) = (calls.did(read), calls.by(failed), log.value(id));
                 let advice = "if that may have taken effect, record it as info";
-                (format!("{did} has {value}, whose send by {by} failed; {advice}"), vec![read, failed])
+                (sentence!("{did} has {value}, whose send by {by} failed; {advice}"), vec![read, failed])
             });
         } else {
             self.add("phantom-read", key, |log, calls| {
-                (format!("{} has {}, which no client had sent", calls.did(read), log.value(id)), vec![read])
+                (sentence!("{} has {}, which no client had sent", calls.did(read), log.value(id)), vec![read])
             });
         }
     }
@@ -334,13 +334,13 @@ impl<'b> Judge<'_, 'b> {
             let (first, second) = (calls.did(step.from_by), calls.did(step.to_by));
             let (x, y) = (log.value(step.from.message), log.value(step.to.message));
             let mut sentence = match step.from_by == step.to_by {
-                true => format!("{first} {verb} {x} at offset {a}, then {y} at offset {b}"),
-                false => format!("{first} {verb} {x} at offset {a} last, then {second} {y} at offset {b}"),
+                true => sentence!("{first} {verb} {x} at offset {a}, then {y} at offset {b}"),
+                false => sentence!("{first} {verb} {x} at offset {a} last, then {second} {y} at offset {b}"),
             };
             let mut shown = vec![step.from_by, step.to_by, from_shown, to_shown];
             if let Some(slot) = skipped {
                 let (value, did) = (log.value(slot.message), calls.did(slot.by));
-                sentence += &format!(", past {value} at offset {}, which {did} has", slot.offset);
+                sentence.push(sentence!(", past {value} at offset {}, which {did} has", slot.offset));
                 shown.push(slot.by);
             }
             (sentence, shown)
@@ -351,11 +351,12 @@ impl<'b> Judge<'_, 'b> {
         let keys = self.ops.logs.len();
         let lost = self.found.count("lost-write");
         let summary =
-            format!("{} messages in {keys} logs, {} polled, {lost} lost", self.messages, self.polled);
-        let nothing = || (self.polled == 0).then(|| "no acknowledged poll has a message".to_owned());
+            sentence!("{} messages in {keys} logs, {} polled, {lost} lost", self.messages, self.polled);
+        let nothing = || (self.polled == 0).then(|| sentence!("no acknowledged poll has a message"));
         let undecided = self.undecided.or_else(nothing);
         let verdict = self.found.verdict(summary, undecided);
-        let verdict = verdict.stat("keys", keys).stat("messages", self.messages).stat("polled", self.polled);
+        let verdict =
+            verdict.count(Count::Keys, keys).stat("messages", self.messages).stat("polled", self.polled);
         verdict
             .stat("unseen", self.unseen)
             .stat("int_send_skip", self.int_send_skip)

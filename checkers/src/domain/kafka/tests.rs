@@ -408,6 +408,6 @@ fn a_malformed_log_operation_is_unknown_and_the_expected_shape_is_reported() {
         let verdict = Kafka::new().check(&history(&[(0, "txn", value.clone(), value)]));
         assert_eq!(verdict.valid, Valid::Unknown);
         let reason = verdict.reason.unwrap();
-        assert!(reason.starts_with("event ") && reason.contains(says), "{reason}");
+        assert!(reason.starts_with("event ") && reason.contains(says), "{reason:?}");
     }
 }

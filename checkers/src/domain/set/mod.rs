@@ -47,7 +47,7 @@ use crate::entry::Order;
 use crate::final_phase::{FinalPhase, may_be_stale};
 use crate::history::sentence::Mark::Detail;
 use crate::prefilled::prefilled;
-use crate::{Budget, Checker, Division, History, Properties, Verdict};
+use crate::{Budget, Checker, Division, History, Properties, Sentence, Verdict, sentence};
 use elements::{ElementOutcome, Set, Sets};
 use sentences::{Later, dirty, lost, stale};
 
@@ -145,8 +145,8 @@ impl SetFull {
                 false => set.read_after_last_add() || (stable > 0 && !calls.history.is_of_run()),
             };
             if !is_read {
-                let of = set.key.as_ref().map_or_else(String::new, |key| format!(" of key {key}"));
-                let why = format!("no ok read{of} began after the last acknowledged add; add a final read");
+                let of = set.key.as_ref().map_or_else(Sentence::default, |key| sentence!(" of key {key}"));
+                let why = sentence!("no ok read{of} began after the last acknowledged add; add a final read");
                 undecided.get_or_insert(why);
             }
         }
@@ -193,7 +193,7 @@ struct Tally<'a> {
     checker: SetFull,
     phase: FinalPhase<'a>,
     /// The reason for an unknown verdict, if an element is missing from reads that may be stale.
-    doubt: Option<String>,
+    doubt: Option<Sentence>,
     counts: BTreeMap<&'static str, usize>,
     visible_ns: Vec<u64>,
     lost_ns: Vec<u64>,
@@ -268,13 +268,13 @@ impl Tally<'_> {
                 ElementOutcome::Phantom => self.found.add("phantom-read", key, |calls| {
                     let reader = element.reader(calls);
                     let did = calls.did(reader);
-                    (format!("{did} has {}, which had not been added", value()), vec![reader])
+                    (sentence!("{did} has {}, which had not been added", value()), vec![reader])
                 }),
                 ElementOutcome::Aborted => self.found.add("aborted-read", key, |calls| {
                     let reader = element.reader(calls);
                     let (did, by) = (calls.did(reader), calls.by(element.failed));
                     let advice = "if that may have taken effect, record it as info";
-                    let sentence = format!("{did} has {}, whose add by {by} failed; {advice}", value());
+                    let sentence = sentence!("{did} has {}, whose add by {by} failed; {advice}", value());
                     (sentence, vec![reader, element.failed])
                 }),
             }
@@ -283,7 +283,7 @@ impl Tally<'_> {
             out_of_order = false;
             let value = set.ids.value(id);
             self.found.add("duplicate", set.key.as_ref(), |calls| {
-                (format!("{value} is there {times} times{Detail}seen in {}", calls.did(read)), vec![read])
+                (sentence!("{value} is there {times} times{Detail}seen in {}", calls.did(read)), vec![read])
             });
         }
         set.may_be_out_of_order = out_of_order;
@@ -323,15 +323,15 @@ impl Tally<'_> {
         } else if self.checker.linearizable {
             self.found.add("stale-read", key, |calls| stale(calls, element, &value(), read));
         } else if self.doubt.is_none() {
-            let of = key.map_or_else(String::new, |key| format!(" of key {key}"));
+            let of = key.map_or_else(Sentence::default, |key| sentence!(" of key {key}"));
             let last = if later == Later::HasIt { read } else { set.reads[0].at };
             self.doubt =
-                Some(may_be_stale(&format!("{}{of} is missing from the {}", value(), calls.did(last))));
+                Some(may_be_stale(&sentence!("{}{of} is missing from the {}", value(), calls.did(last))));
         }
         is_lost
     }
 
-    fn verdict(mut self, undecided: Option<String>) -> Verdict {
+    fn verdict(mut self, undecided: Option<Sentence>) -> Verdict {
         for (what, kind) in [
             ("lost", "lost-write"),
             ("unexpected", "phantom-read"),
@@ -342,10 +342,10 @@ impl Tally<'_> {
         }
         let count = |what: &str| self.counts.get(what).copied().unwrap_or(0);
         let dirty = match count("dirty_reads") {
-            0 => String::new(),
-            dirty => format!(", {dirty} read but never acknowledged and gone"),
+            0 => Sentence::default(),
+            dirty => sentence!(", {dirty} read but never acknowledged and gone"),
         };
-        let summary = format!(
+        let summary = sentence!(
             "{} elements: {} stable, {} lost, {} never read{dirty}",
             count("attempts"),
             count("stable"),
@@ -353,7 +353,7 @@ impl Tally<'_> {
             count("never_read")
         );
         let mut verdict = self.found.verdict(summary, undecided);
-        verdict.stats.retain(|name, _| ["anomalies", Verdict::ALSO_AT].contains(&name.as_str()));
+        verdict.stats.clear();
         for what in COUNTS {
             verdict = verdict.stat(what, self.counts.get(what).copied().unwrap_or(0));
         }

@@ -5,6 +5,7 @@ use crate::domain::calls::{Calls, NONE, Stop};
 use crate::domain::findings::Findings;
 use crate::gallop::partition_near;
 use crate::intern::Interner;
+use crate::sentence;
 
 /// Finds two reads that each contain an element that the other lacks, or two adds whose order a read contradicts.
 pub(super) fn judge(
@@ -48,7 +49,7 @@ pub(super) fn judge(
                 let add = first.add(calls);
                 let (by, end, did) = (calls.by(add), calls.end(add), calls.did(read));
                 let began = calls.history.moment(second.tried as usize);
-                let sentence = format!(
+                let sentence = sentence!(
                     "{one} was added by {by} at {end}, before the add of {two} began at {began}, but {did} \
                      has {two} only"
                 );
@@ -79,7 +80,7 @@ fn incomparable(calls: &Calls<'_>, set: &mut Set, id: u32, independent: bool, fo
         let (a, b) = (set.ids.value(id), set.ids.value(more));
         found.add("incomparable-reads", set.key.as_ref(), |calls| {
             let (one_did, other_did) = (calls.did(one), calls.did(other));
-            (format!("{one_did} has {a} but not {b}, {other_did} has {b} but not {a}"), vec![one, other])
+            (sentence!("{one_did} has {a} but not {b}, {other_did} has {b} but not {a}"), vec![one, other])
         });
         return;
     }

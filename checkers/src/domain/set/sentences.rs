@@ -5,6 +5,7 @@ use serde_json::Value;
 use super::elements::Element;
 use crate::domain::calls::Calls;
 use crate::history::sentence::Mark::Detail;
+use crate::{Sentence, sentence};
 
 /// The result of the reads that began after one that lacks an element.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -16,24 +17,24 @@ pub(super) enum Later {
 }
 
 /// Describes the read that lacks the element, and those after it.
-fn without(calls: &Calls<'_>, read: u32, later: Later) -> String {
+fn without(calls: &Calls<'_>, read: u32, later: Later) -> Sentence {
     let later = match later {
         Later::NoRead => "",
         Later::LacksIt => ", as did all later reads",
         Later::HasIt => " in the last round of final reads, though another read of that round has it",
     };
-    format!("{} read the set without it at {}{later}", calls.by(read), calls.end(read))
+    sentence!("{} read the set without it at {}{later}", calls.by(read), calls.end(read))
 }
 
 /// Describes how an element became known before `read` began, as in `process 0 added it and got ok at 1.000 s`. Also
 /// returns the witness, including `read`.
-fn known(calls: &Calls<'_>, element: &Element, read: u32) -> (String, Vec<u32>) {
+fn known(calls: &Calls<'_>, element: &Element, read: u32) -> (Sentence, Vec<u32>) {
     if element.acknowledged < read {
         let add = element.add(calls);
-        return (format!("{} added it and got ok at {}", calls.by(add), calls.end(add)), vec![add, read]);
+        return (sentence!("{} added it and got ok at {}", calls.by(add), calls.end(add)), vec![add, read]);
     }
     let reader = element.reader(calls);
-    let known = format!("{} read it at {}", calls.by(reader), calls.end(reader));
+    let known = sentence!("{} read it at {}", calls.by(reader), calls.end(reader));
     (known, vec![element.tried, reader, read])
 }
 
@@ -46,12 +47,13 @@ pub(super) fn lost(
     read: u32,
     seen: Option<u32>,
     later: Later,
-) -> (String, Vec<u32>) {
+) -> (Sentence, Vec<u32>) {
     let (known, witness) = known(calls, element, read);
     let seen = seen.filter(|_| later != Later::HasIt);
-    let seen =
-        seen.map_or_else(String::new, |at| format!(", {} last read it at {}", calls.by(at), calls.end(at)));
-    (format!("{value} is lost{Detail}{known}{seen}, and {}", without(calls, read, later)), witness)
+    let seen = seen.map_or_else(Sentence::default, |at| {
+        sentence!(", {} last read it at {}", calls.by(at), calls.end(at))
+    });
+    (sentence!("{value} is lost{Detail}{known}{seen}, and {}", without(calls, read, later)), witness)
 }
 
 /// The sentence and the witness for an element that was read, never acknowledged, and is missing from `read`.
@@ -61,15 +63,15 @@ pub(super) fn dirty(
     value: &Value,
     read: u32,
     later: Later,
-) -> (String, Vec<u32>) {
+) -> (Sentence, Vec<u32>) {
     let (known, witness) = known(calls, element, read);
     let (by, without) = (calls.by(element.tried), without(calls, read, later));
-    let why = format!("its add by {by} was never acknowledged, {known}, and {without}");
-    (format!("{value} was read and then vanished{Detail}{why}"), witness)
+    let why = sentence!("its add by {by} was never acknowledged, {known}, and {without}");
+    (sentence!("{value} was read and then vanished{Detail}{why}"), witness)
 }
 
-pub(super) fn stale(calls: &Calls<'_>, element: &Element, value: &Value, read: u32) -> (String, Vec<u32>) {
+pub(super) fn stale(calls: &Calls<'_>, element: &Element, value: &Value, read: u32) -> (Sentence, Vec<u32>) {
     let (known, witness) = known(calls, element, read);
     let without = without(calls, read, Later::NoRead);
-    (format!("{value} was missing from a later read{Detail}{known}, and {without}"), witness)
+    (sentence!("{value} was missing from a later read{Detail}{known}, and {without}"), witness)
 }

@@ -42,7 +42,7 @@ use crate::entry::Order;
 use crate::gallop::partition_near;
 use crate::history::Raw;
 use crate::intern::Interner;
-use crate::{Budget, Checker, History, Verdict};
+use crate::{Budget, Checker, History, Sentence, Verdict, sentence};
 use ops::{Event, Link, Seen, Watches, log};
 
 const NAME: &str = "watch";
@@ -167,7 +167,7 @@ impl<'a> Judge<'a> {
         &mut self,
         kind: &'static str,
         ids: &[u32],
-        tell: impl FnOnce(&mut Watches, &Calls<'a>) -> (String, Vec<u32>),
+        tell: impl FnOnce(&mut Watches, &Calls<'a>) -> (Sentence, Vec<u32>),
     ) {
         let watches = &mut self.watches;
         self.found.add(kind, None, |calls| {
@@ -216,14 +216,19 @@ impl<'a> Judge<'a> {
             let (x, y) = (self.value(other), self.value(id));
             self.add("inconsistent-revisions", &[other, id], |_, calls| {
                 let (first, second) = (calls.did(other_by), calls.did(by));
-                (format!("{first} has {x} at revision {revision}, and {second} has {y}"), vec![other_by, by])
+                (
+                    sentence!("{first} has {x} at revision {revision}, and {second} has {y}"),
+                    vec![other_by, by],
+                )
             });
         } else if known.revision != revision && !known.twice {
             let value = self.value(id);
             self.add("inconsistent-revisions", &[id], |_, calls| {
                 let (first, second) = (calls.did(known.revision_by), calls.did(by));
-                let sentence =
-                    format!("{first} has {value} at revision {}, and {second} at {revision}", known.revision);
+                let sentence = sentence!(
+                    "{first} has {value} at revision {}, and {second} at {revision}",
+                    known.revision
+                );
                 (sentence, vec![known.revision_by, by])
             });
         }
@@ -278,8 +283,8 @@ impl<'a> Judge<'a> {
             let first = watches.first(calls, by, id);
             let (did, value) = (calls.did(by), watches.ids.value(id));
             let sentence = match first == by {
-                true => format!("{did} has {value} twice"),
-                false => format!("{did} has {value}, which {} had already", calls.did(first)),
+                true => sentence!("{did} has {value} twice"),
+                false => sentence!("{did} has {value}, which {} had already", calls.did(first)),
             };
             (sentence, vec![first, by])
         });
@@ -295,7 +300,8 @@ impl<'a> Judge<'a> {
         let value = self.value(id);
         self.add("nonmonotonic-watch", &[id, to], |_, calls| {
             let (did, earlier) = (calls.did(by), calls.did(before_by));
-            let sentence = format!("{did} has revision {revision} after {earlier} had {before} with {value}");
+            let sentence =
+                sentence!("{did} has revision {revision} after {earlier} had {before} with {value}");
             (sentence, vec![before_by, by])
         });
         false
@@ -330,8 +336,8 @@ impl<'a> Judge<'a> {
         self.add(kind, &[known.to, to, from.map_or(to, |(id, ..)| id)], |_, calls| {
             let (first, second) = (calls.did(known.to_by), calls.did(to_by));
             let sentence = match after {
-                Some(after) => format!("after {after} {first} has {x}, but {second} has {y}"),
-                None => format!("{first} begins with {x}, but {second} with {y}"),
+                Some(after) => sentence!("after {after} {first} has {x}, but {second} has {y}"),
+                None => sentence!("{first} begins with {x}, but {second} with {y}"),
             };
             (sentence, vec![known.from_by, known.to_by, from_by, to_by])
         });
@@ -346,7 +352,7 @@ impl<'a> Judge<'a> {
             let value = self.value(id);
             self.add("gap", &[before, link.to], |_, calls| {
                 let (did, wrote) = (calls.did(link.to_by), calls.did(write));
-                let sentence = format!(
+                let sentence = sentence!(
                     "{did} goes from revision {from} to {to}, past {revision}, which {wrote} gave {value}"
                 );
                 (sentence, vec![link.from_by, link.to_by, write])
@@ -368,14 +374,14 @@ impl<'a> Judge<'a> {
                     let seen_by = event.seen_by(calls);
                     let (did, by) = (calls.did(seen_by), calls.by(event.failed));
                     let advice = "if that may have taken effect, record it as info";
-                    let sentence = format!("{did} has {value}, whose write by {by} failed; {advice}");
+                    let sentence = sentence!("{did} has {value}, whose write by {by} failed; {advice}");
                     (sentence, vec![seen_by, event.failed])
                 });
             } else {
                 self.add("phantom-event", &[id], |_, calls| {
                     let seen_by = event.seen_by(calls);
                     let did = calls.did(seen_by);
-                    (format!("{did} has {value}, which no client had written"), vec![seen_by])
+                    (sentence!("{did} has {value}, which no client had written"), vec![seen_by])
                 });
             }
         }
@@ -423,8 +429,9 @@ impl<'a> Judge<'a> {
             let last = b.seen_by(calls);
             let seen_by = watches.first(calls, last, first);
             let (seen, wrote, began) = (calls.did(last), calls.did(b.write), calls.by(a.write));
-            let sentence =
-                format!("{seen} has {y} after {x}, but {wrote} wrote {y} before {began} began to write {x}");
+            let sentence = sentence!(
+                "{seen} has {y} after {x}, but {wrote} wrote {y} before {began} began to write {x}"
+            );
             (sentence, vec![a.write, b.write, seen_by, last])
         });
     }
@@ -440,9 +447,9 @@ impl<'a> Judge<'a> {
                 self.add("lost-event", &[id, latest], |_, calls| {
                     let seen_by = later.seen_by(calls);
                     let (did, seen) = (calls.did(event.write), calls.did(seen_by));
-                    let but = format!("though {seen} has {value}, which was written later");
+                    let but = sentence!("though {seen} has {value}, which was written later");
                     (
-                        format!("{did} wrote {lost} and no watcher saw it, {but}"),
+                        sentence!("{did} wrote {lost} and no watcher saw it, {but}"),
                         vec![event.write, later.write, seen_by],
                     )
                 });
@@ -456,17 +463,17 @@ impl<'a> Judge<'a> {
         let missed = |event: &&Event| event.acknowledged != NONE && event.seen == NONE;
         let unseen = self.watches.events.iter().filter(missed).count();
         let watchers = self.ends.len();
-        let summary = format!("{watchers} watchers saw {} changes", self.seen);
+        let summary = sentence!("{watchers} watchers saw {} changes", self.seen);
         let catch_up = "let every watcher catch up at the end";
         let undecided = match (self.watches.twice, self.seen, behind, unseen) {
             (Some(twice), ..) => Some(twice),
-            (None, 0, ..) => Some("no change was seen".to_owned()),
+            (None, 0, ..) => Some(sentence!("no change was seen")),
             (None, _, 0, 0) => None,
             (None, _, 0, unseen) => {
-                Some(format!("{unseen} acknowledged writes were not seen yet: {catch_up}"))
+                Some(sentence!("{unseen} acknowledged writes were not seen yet: {catch_up}"))
             }
             (None, _, behind, _) => {
-                Some(format!("{behind} watchers lack changes that others saw: {catch_up}"))
+                Some(sentence!("{behind} watchers lack changes that others saw: {catch_up}"))
             }
         };
         let verdict = self.found.verdict(summary, undecided);

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use crate::domain::calls::{Call, Calls, NONE, Pass, Stop, brief};
 use crate::history::{Items, OpRef, Raw};
 use crate::intern::{FastBuild, Interner};
-use crate::{Process, Type};
+use crate::{Process, Sentence, Type, sentence};
 
 /// A value, with its writes and observers. Operations are identified by their invocations; a missing one is `NONE`.
 #[derive(Clone, Copy)]
@@ -79,7 +79,7 @@ pub(super) struct Watches {
     /// Revisions that writes returned: the revision, the value, the write.
     pub(super) revisions: Vec<(i64, u32, u32)>,
     pub(super) writes: usize,
-    pub(super) twice: Option<String>,
+    pub(super) twice: Option<Sentence>,
     /// The first write of a value that could be mistaken for `[revision, value]`.
     pub(super) pair: Option<u32>,
 }
@@ -141,7 +141,7 @@ impl Watches {
         if event.twice {
             let value = self.ids.value(id);
             let why =
-                || format!("{value} was written several times: a change cannot be matched to its write");
+                || sentence!("{value} was written several times: a change cannot be matched to its write");
             self.twice.get_or_insert_with(why);
         }
         let Some(completion) = call.ok() else { return };

@@ -197,9 +197,10 @@ impl Sum {
             Valid::False | Valid::Unknown => {
                 let worst = verdict.all_anomalies().first().map(|worst| worst.sentence.clone());
                 let finding = worst.or_else(|| verdict.reason.clone()).unwrap_or_default();
-                if !verdict.summary.contains(&finding) {
+                if !verdict.summary.as_str().contains(finding.as_str()) {
                     verdict.summary = finding;
                 }
+                verdict.counts.clear();
                 verdict.stats.retain(|_, stat| !stat.is_number());
                 verdict
             }

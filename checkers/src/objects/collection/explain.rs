@@ -7,12 +7,11 @@ use super::facts::Flaw;
 use super::object::{Effect, NEVER, Object, Op};
 use super::witness::Core;
 use crate::history::sentence::Mark::{Detail, Operation};
-use crate::history::sentence::Part;
 use crate::history::text::list;
 use crate::history::{Pairs, Raw};
 use crate::model::{Outcome, RawCall};
 use crate::operations::operation;
-use crate::{Anomaly, History, Type};
+use crate::{Anomaly, History, Sentence, Type, sentence};
 
 /// Builds anomalies by mapping the engine's operations back to the recorded events.
 pub(crate) struct Explainer<'a> {
@@ -33,16 +32,16 @@ impl Explainer<'_> {
         let (inserts, removals) = (of(&[Effect::Insert]), of(&[Effect::Remove]));
         let seen = of(&[Effect::Remove, Effect::Peek]);
         let first_seen: Vec<Op> = seen.iter().min_by_key(|op| op.end).copied().into_iter().collect();
-        let says = |ops: &[Op]| ops.first().map_or_else(String::new, |op| self.says(object, op));
+        let says = |ops: &[Op]| ops.first().map_or_else(Sentence::default, |op| self.says(object, op));
         let (kind, ops, sentence) = match flaw {
             Flaw::Nowhere => {
                 let advice = first_seen.first().and_then(|op| self.failed_insert(object, op)).map_or_else(
-                    || format!("that value was never {}", past(insert)),
+                    || sentence!("that value was never {}", past(insert)),
                     |failed| {
-                        format!(
+                        sentence!(
                             "{} failed to {insert} that value at {}; if that may have taken effect, \
                              record it as info",
-                            Part::process(self.history.get(failed).process()),
+                            Sentence::process(self.history.get(failed).process()),
                             self.history.moment(failed)
                         )
                     },
@@ -50,34 +49,29 @@ impl Explainer<'_> {
                 (
                     format!("{remove}-from-nowhere"),
                     first_seen.clone(),
-                    format!("{}, but {advice}", says(&first_seen)),
+                    sentence!("{}, but {advice}", says(&first_seen)),
                 )
             }
             Flaw::Twice => {
-                let twice = removals
-                    .iter()
-                    .take(2)
-                    .map(|op| self.says(object, op))
-                    .collect::<Vec<_>>()
-                    .join(", and ");
+                let twice = Sentence::join(removals.iter().take(2).map(|op| self.says(object, op)), ", and ");
                 (
                     format!("duplicate-{remove}"),
                     inserts.iter().chain(removals.iter().take(2)).copied().collect(),
-                    format!("{twice}{Detail}the value was {} once", past(insert)),
+                    sentence!("{twice}{Detail}the value was {} once", past(insert)),
                 )
             }
             Flaw::Early => {
-                let sentence = format!("{} was over before {} began", says(&first_seen), says(&inserts));
+                let sentence = sentence!("{} was over before {} began", says(&first_seen), says(&inserts));
                 (format!("{remove}-before-{insert}"), [inserts, first_seen].concat(), sentence)
             }
             Flaw::Late => {
                 let last: Vec<Op> =
                     of(&[Effect::Peek]).into_iter().max_by_key(|op| op.start).into_iter().collect();
-                let sentence = format!("{} began after {} was over", says(&last), says(&removals));
+                let sentence = sentence!("{} began after {} was over", says(&last), says(&removals));
                 ("stale-peek".to_owned(), [inserts, removals, last].concat(), sentence)
             }
         };
-        self.anomaly(object, kind, &sentence, &ops, true)
+        self.anomaly(object, kind, sentence, &ops, true)
     }
 
     /// The anomaly for a minimal illegal subset of the operations.
@@ -91,18 +85,19 @@ impl Explainer<'_> {
         let of = |op: &&Op| self.says(object, op);
         let (kind, sentence) = if let Some(empty) = object.ops.iter().find(|op| op.act == Effect::Empty) {
             let one = if inserts.len() == 1 { "" } else { "one of " };
-            let sentence = format!("{}, but {one}{values} was in the collection the whole time", of(&empty));
+            let sentence =
+                sentence!("{}, but {one}{values} was in the collection the whole time", of(&empty));
             ("false-empty".to_owned(), sentence)
         } else if let (Kind::PriorityQueue { .. }, Some(peek)) =
             (self.kind, object.ops.iter().find(|op| op.act == Effect::Peek))
         {
             (
                 "priority-violation".to_owned(),
-                format!("{}, but another of {values} came before it", of(&peek)),
+                sentence!("{}, but another of {values} came before it", of(&peek)),
             )
         } else if let Some(lost) = lost {
             let inserted = inserts.iter().find(|op| op.value == lost).map(of).unwrap_or_default();
-            let sentence = format!(
+            let sentence = sentence!(
                 "{inserted} was never followed by a {remove} that returned it, though elements due after it \
                  were returned"
             );
@@ -114,9 +109,9 @@ impl Explainer<'_> {
                 Kind::PriorityQueue { .. } => ("priority-violation", "in the order of priority"),
                 Kind::Set => ("nonlinearizable", "in a way that a set allows"),
             };
-            (kind.to_owned(), format!("{values} were not taken {what}{Detail}{}", self.order(object)))
+            (kind.to_owned(), sentence!("{values} were not taken {what}{Detail}{}", self.order(object)))
         };
-        self.anomaly(object, kind, &sentence, &object.ops, core.minimal)
+        self.anomaly(object, kind, sentence, &object.ops, core.minimal)
     }
 
     /// The anomaly for a set element whose operations are not linearizable.
@@ -133,31 +128,37 @@ impl Explainer<'_> {
             _ => "stale-element",
         };
         let last = ops.iter().filter(|op| op.act != Effect::Insert).max_by_key(|op| op.end);
-        let of = last.map_or_else(String::new, |op| self.says(object, op));
+        let of = last.map_or_else(Sentence::default, |op| self.says(object, op));
         let sentence = match kind {
-            "element-from-nowhere" => format!("{of}, but it had not been added"),
-            "lost-element" => format!("{of}, but no removal can explain that"),
-            _ => format!("{of}, but it had been removed"),
+            "element-from-nowhere" => sentence!("{of}, but it had not been added"),
+            "lost-element" => sentence!("{of}, but no removal can explain that"),
+            _ => sentence!("{of}, but it had been removed"),
         };
-        self.anomaly(object, kind.to_owned(), &sentence, &ops, true)
+        self.anomaly(object, kind.to_owned(), sentence, &ops, true)
     }
 
-    fn anomaly(&self, object: &Object, kind: String, sentence: &str, ops: &[Op], minimal: bool) -> Anomaly {
+    fn anomaly(
+        &self,
+        object: &Object,
+        kind: String,
+        sentence: Sentence,
+        ops: &[Op],
+        minimal: bool,
+    ) -> Anomaly {
         let mut witness: Vec<usize> = Vec::new();
-        let mut steps: Vec<String> = Vec::new();
+        let mut steps: Vec<Sentence> = Vec::new();
         for op in ops {
             let invoke = object.event(op.start);
             witness.push(invoke);
             witness.extend(self.pairs.of(invoke));
-            steps.push(format!("{Operation}{}.", self.says(object, op)));
+            steps.push(sentence!("{Operation}{}.", self.says(object, op)));
         }
         witness.sort_unstable();
-        steps.push(
+        steps.push(sentence!(
             "No order of these operations respects both real time and the model, whatever the others did."
-                .into(),
-        );
+        ));
         if !minimal {
-            steps.push("A smaller witness may exist: the search for one ran out of its budget.".into());
+            steps.push(sentence!("A smaller witness may exist: the search for one ran out of its budget."));
         }
         Anomaly { steps, ..Anomaly::new(kind, sentence, witness) }
     }
@@ -177,7 +178,7 @@ impl Explainer<'_> {
     }
 
     /// Describes an operation, such as `pop -> 3 by process 1 from 0.100 s to 0.200 s`.
-    fn says(&self, object: &Object, op: &Op) -> String {
+    fn says(&self, object: &Object, op: &Op) -> Sentence {
         let call = self.call(object, op);
         let invoke = object.event(op.start);
         let mut text = call.f.to_owned();
@@ -193,23 +194,23 @@ impl Explainer<'_> {
         let actor = self.history.get(invoke).actor();
         let from = self.history.moment(invoke);
         match op.end {
-            NEVER => format!("{text} (outcome unknown) by {actor} from {from}"),
-            end => format!("{text} by {actor} from {from} to {}", self.history.moment(object.event(end))),
+            NEVER => sentence!("{text} (outcome unknown) by {actor} from {from}"),
+            end => sentence!("{text} by {actor} from {from} to {}", self.history.moment(object.event(end))),
         }
     }
 
     /// A short list of the first eight operations, in order of completion.
-    fn order(&self, object: &Object) -> String {
+    fn order(&self, object: &Object) -> Sentence {
         let mut ops: Vec<&Op> = object.ops.iter().collect();
         ops.sort_by_key(|op| op.end);
         let short = ops.iter().take(8).map(|op| {
             let call = self.call(object, op);
             let until =
-                if op.end == NEVER { "never".to_owned() } else { self.history.moment(object.event(op.end)) };
+                if op.end == NEVER { sentence!("never") } else { self.history.moment(object.event(op.end)) };
             let from = self.history.moment(object.event(op.start));
-            format!("{} {} ({from} to {until})", call.f, self.value(object, op))
+            sentence!("{} {} ({from} to {until})", call.f, self.value(object, op))
         });
-        list(short)
+        Sentence::list(short)
     }
 
     /// The completion of a failed insertion of the value that `seen` returned.

@@ -41,10 +41,9 @@ use crate::entry::{self, CheckerEntry, Order};
 use crate::history::Pairs;
 use crate::history::Quota;
 use crate::history::sentence::Mark::AfterKey;
-use crate::history::sentence::Part;
 use crate::model::CollectionKind as Kind;
 use crate::prefilled::prefilled;
-use crate::{Anomaly, Budget, Checker, History, Valid, Verdict};
+use crate::{Anomaly, Budget, Checker, Count, History, Sentence, Valid, Verdict, sentence};
 
 /// The maximum number of anomalies to explain. Further ones are only counted.
 const EXPLAINED_MAX: usize = 8;
@@ -213,7 +212,7 @@ impl Checker for Collection {
         }
         prefilled(self.name, (self.kind.words().0, self.independent), history, budget, |history| {
             match self.judge(history, budget) {
-                Ok(tally) => tally.verdict(self.name).rendered(),
+                Ok(tally) => tally.verdict(self.name),
                 Err(Stop::Unfit(why)) => Verdict::unknown(self.name, why),
                 Err(Stop::Spent(spent)) => {
                     Verdict::unknown(self.name, format!("{spent}; nothing is decided"))
@@ -242,7 +241,7 @@ struct Outcome {
     /// The number of further anomalies, which are not explained.
     more: usize,
     /// Why it is undecided, and whether a search was needed.
-    undecided: Option<String>,
+    undecided: Option<Sentence>,
     searched: bool,
 }
 
@@ -332,7 +331,7 @@ struct Tally {
     unknown: usize,
     anomalies: Vec<Anomaly>,
     more: usize,
-    undecided: Option<String>,
+    undecided: Option<Sentence>,
 }
 
 impl Tally {
@@ -342,7 +341,8 @@ impl Tally {
         self.unknown += usize::from(outcome.undecided.is_some());
         self.more += outcome.more;
         if let (Some(reason), None) = (outcome.undecided, &self.undecided) {
-            self.undecided = Some(key.as_ref().map_or(reason.clone(), |key| format!("key {key}: {reason}")));
+            self.undecided =
+                Some(key.as_ref().map_or(reason.clone(), |key| sentence!("key {key}: {reason}")));
         }
         for anomaly in outcome.anomalies {
             if self.anomalies.len() >= EXPLAINED_MAX
@@ -352,7 +352,7 @@ impl Tally {
                 continue;
             }
             let sentence = match &key {
-                Some(key) => format!("{}{AfterKey}{}", Part::key(key), anomaly.sentence),
+                Some(key) => sentence!("{}{AfterKey}{}", Sentence::key(key), anomaly.sentence),
                 None => anomaly.sentence,
             };
             self.anomalies.push(Anomaly { key: key.clone().or(anomaly.key), sentence, ..anomaly });
@@ -362,7 +362,7 @@ impl Tally {
     fn verdict(self, name: &str) -> Verdict {
         let found = self.anomalies.len() + self.more;
         let verdict = if !self.anomalies.is_empty() {
-            let summary = format!("not linearizable: {}", self.anomalies[0].sentence);
+            let summary = sentence!("not linearizable: {}", self.anomalies[0].sentence);
             Verdict::invalid(name, summary, self.anomalies)
         } else if let Some(reason) = self.undecided {
             Verdict::unknown(name, reason)
@@ -370,10 +370,10 @@ impl Tally {
             Verdict::valid(name, "linearizable")
         };
         verdict
-            .stat("keys", self.keys)
-            .stat("ops", self.ops)
-            .stat("violations", found)
-            .stat("keys_invalid", self.invalid)
+            .count(Count::Keys, self.keys)
+            .count(Count::Ops, self.ops)
+            .count(Count::Violations, found)
+            .count(Count::KeysInvalid, self.invalid)
             .stat("keys_searched", self.searched)
             .stat("keys_unknown", self.unknown)
     }

@@ -12,10 +12,10 @@ use super::shape;
 use super::split::{Keys, Part};
 use super::witness::{self, Core};
 use crate::history::Pairs;
-use crate::history::sentence::{self, Mark};
+use crate::history::sentence::Mark;
 use crate::model::{Call, Model, Operation, RawCall, RegisterOp, Symbol, Values};
 use crate::operations::operation;
-use crate::{Anomaly, Budget, History};
+use crate::{Anomaly, Budget, History, Sentence, sentence};
 
 /// The maximum number of pending operations that a proof lists.
 const PENDING_MAX: usize = 8;
@@ -112,13 +112,13 @@ impl Explainer<'_> {
         };
         let mut witness: Vec<usize> = entries.iter().flat_map(|entry| self.events(entry)).collect();
         witness.sort_unstable();
-        let sentence = format!("{} is not linearizable{}{finding}", subject(part), Mark::Finding);
+        let sentence = sentence!("{} is not linearizable{}{finding}", subject(part), Mark::Finding);
         let steps = self.steps(part, report, &shown, &core);
         Anomaly { key: part.key.clone(), steps, ..Anomaly::new(kind, sentence, witness) }
     }
 
     /// A message that says why a key is undecided, and up to which point it is known to be linearizable.
-    pub(crate) fn undecided(&self, part: &Part<'_>, report: &Report, limit: Limit) -> String {
+    pub(crate) fn undecided(&self, part: &Part<'_>, report: &Report, limit: Limit) -> Sentence {
         let why = match limit {
             Limit::Steps => format!("no answer after {} configurations; raise the limit", report.steps),
             limit => limit.to_string(),
@@ -126,11 +126,11 @@ impl Explainer<'_> {
         let decided = match part.problem.steps.get(report.reached) {
             Some(Step::Return(at)) if report.reached > 0 => {
                 let event = part.problem.entries[*at as usize].complete as usize;
-                format!("it is linearizable before {}", self.history.when(event))
+                sentence!("it is linearizable before {}", self.history.when(event))
             }
-            _ => "nothing is decided".to_owned(),
+            _ => sentence!("nothing is decided"),
         };
-        format!("{}: {why}, or test fewer operations per key; {decided}", subject(part))
+        sentence!("{}: {why}, or test fewer operations per key; {decided}", subject(part))
     }
 
     /// The length, in events, of the prefix that is known to be linearizable. It ends before the first completion that
@@ -141,35 +141,37 @@ impl Explainer<'_> {
         returns.next().map_or(0, |at| part.problem.entries[at as usize].complete as usize)
     }
 
-    fn unordered(&self, blocked: &Entry, witness: &[Entry]) -> String {
+    fn unordered(&self, blocked: &Entry, witness: &[Entry]) -> Sentence {
         let said = self.says(blocked);
         let others: Vec<&Entry> = witness.iter().filter(|entry| entry.invoke != blocked.invoke).collect();
         match others.as_slice() {
-            [] => format!("{said} is impossible"),
+            [] => sentence!("{said} is impossible"),
             [other] if other.complete < blocked.invoke => {
-                format!("{said} contradicts the earlier {}", self.says(other))
+                sentence!("{said} contradicts the earlier {}", self.says(other))
             }
-            [other] => format!("{said} fits into no order with {}", self.says(other)),
-            others => format!("{said} fits into no order with {} other operations", others.len()),
+            [other] => sentence!("{said} fits into no order with {}", self.says(other)),
+            others => sentence!("{said} fits into no order with {} other operations", others.len()),
         }
     }
 
-    fn steps(&self, part: &Part<'_>, report: &Report, witness: &[usize], core: &Core) -> Vec<String> {
+    fn steps(&self, part: &Part<'_>, report: &Report, witness: &[usize], core: &Core) -> Vec<Sentence> {
         let Step::Return(at) = part.problem.steps[report.reached] else { return Vec::new() };
         let blocked = part.problem.entries[at as usize];
         let event = blocked.complete as usize;
         let f = self.history.get(event).f();
         let name = self.history.when(event);
         let mut steps = vec![if report.legal == report.reached {
-            format!("Up to {name} the history is linearizable; this {f} fits into no order.")
+            sentence!("Up to {name} the history is linearizable; this {f} fits into no order.")
         } else {
-            format!(
+            sentence!(
                 "This {f}, {name}, fits into no order. Whether the history is linearizable up to it was not found \
                  within the limit on configurations."
             )
         }];
         steps.extend(
-            witness.iter().map(|&at| format!("{}{}.", Mark::Operation, self.says(&part.problem.entries[at]))),
+            witness
+                .iter()
+                .map(|&at| sentence!("{}{}.", Mark::Operation, self.says(&part.problem.entries[at]))),
         );
         steps.extend(self.longest(&part.problem, &core.kept));
         let pending = part.problem.entries.iter().filter(|entry| {
@@ -178,19 +180,19 @@ impl Explainer<'_> {
         steps.extend(
             pending
                 .take(PENDING_MAX)
-                .map(|entry| format!("{}Pending at that moment: {}.", Mark::Operation, self.says(entry))),
+                .map(|entry| sentence!("{}Pending at that moment: {}.", Mark::Operation, self.says(entry))),
         );
-        steps.push(
-            "These operations alone have no order that respects real time, whatever the others did.".into(),
-        );
+        steps.push(sentence!(
+            "These operations alone have no order that respects real time, whatever the others did."
+        ));
         if !core.minimal {
-            steps.push("A smaller witness may exist: the search for one ran out of its budget.".into());
+            steps.push(sentence!("A smaller witness may exist: the search for one ran out of its budget."));
         }
         steps
     }
 
     /// Describes the longest legal order of a core's operations, and why none of the remaining ones can come next.
-    fn longest(&self, problem: &Problem<'_>, core: &[usize]) -> Vec<String> {
+    fn longest(&self, problem: &Problem<'_>, core: &[usize]) -> Vec<Sentence> {
         let all = witness::with_sources(problem, core, longest::OPS_MAX);
         // If one of the added source writes cannot be ordered, that is only because operations that it depends on are
         // missing, which proves nothing about the core.
@@ -198,41 +200,41 @@ impl Explainer<'_> {
             longest::find(problem, &all).filter(|longest| longest.next.iter().all(|at| core.contains(at)));
         let Some(Longest { order, next }) = found else { return Vec::new() };
         let last = &order[order.len().saturating_sub(ORDER_MAX)..];
-        let names: Vec<String> = last.iter().map(|&at| self.named(&problem.entries[at])).collect();
+        let names: Vec<Sentence> = last.iter().map(|&at| self.named(&problem.entries[at])).collect();
         let before = if last.len() < order.len() { "…, then " } else { "" };
         let set = order.iter().rev().find_map(|&at| problem.register(&problem.entries[at])?.sets());
         let first = match names.as_slice() {
-            [] => "None of them can come first.".to_owned(),
-            names => format!("The longest order that fits: {before}{}.", names.join(", then ")),
+            [] => sentence!("None of them can come first."),
+            names => sentence!("The longest order that fits: {before}{}.", Sentence::join(names, ", then ")),
         };
         let cannot = |&at: &usize| {
             let entry = &problem.entries[at];
             let why = match (problem.register(entry).and_then(RegisterOp::observes), names.last()) {
                 (Some(_), _) => {
-                    format!("the value is {} then", self.values.value(set.unwrap_or(Symbol::NIL)))
+                    sentence!("the value is {} then", self.values.value(set.unwrap_or(Symbol::NIL)))
                 }
-                (None, Some(last)) => format!("it is not possible after {last}"),
-                (None, None) => "it is not possible in the initial state".to_owned(),
+                (None, Some(last)) => sentence!("it is not possible after {last}"),
+                (None, None) => sentence!("it is not possible in the initial state"),
             };
-            format!("In real time {} could come next, but {why}.", self.named(entry))
+            sentence!("In real time {} could come next, but {why}.", self.named(entry))
         };
         std::iter::once(first).chain(next.iter().map(cannot)).collect()
     }
 
     /// Names an operation, such as `write 15 by process 2`.
-    fn named(&self, entry: &Entry) -> String {
-        let process = sentence::Part::process(self.history.get(entry.invoke as usize).process());
-        format!("{} by {process}", self.model.words(&self.call(entry)))
+    fn named(&self, entry: &Entry) -> Sentence {
+        let process = Sentence::process(self.history.get(entry.invoke as usize).process());
+        sentence!("{} by {process}", self.model.words(&self.call(entry)))
     }
 
-    fn says(&self, entry: &Entry) -> String {
+    fn says(&self, entry: &Entry) -> Sentence {
         let call = self.named(entry);
         if entry.complete == NEVER {
             let from = self.history.moment(entry.invoke as usize);
-            return format!("{call} from {from}");
+            return sentence!("{call} from {from}");
         }
         let [from, to] = self.history.moments(entry.invoke as usize, entry.complete as usize);
-        format!("{call} from {from} to {to}")
+        sentence!("{call} from {from} to {to}")
     }
 
     fn call(&self, entry: &Entry) -> Call {
@@ -247,6 +249,6 @@ impl Explainer<'_> {
     }
 }
 
-fn subject(part: &Part<'_>) -> String {
-    part.key.as_ref().map_or_else(|| "the history".to_owned(), |key| sentence::Part::key(key).to_string())
+fn subject(part: &Part<'_>) -> Sentence {
+    part.key.as_ref().map_or_else(|| sentence!("the history"), Sentence::key)
 }

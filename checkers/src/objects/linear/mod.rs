@@ -53,7 +53,7 @@ use crate::model::{self, Counter, Kv, Model, MultiRegister, Register, Semaphore,
 use crate::operations::excuse_phantoms;
 use crate::parallel::in_parallel;
 use crate::stop::Stop;
-use crate::{Anomaly, Budget, History, Spent, Verdict};
+use crate::{Anomaly, Budget, Count, History, Spent, Verdict};
 
 /// The default limit on the configurations explored per key.
 const STEPS_MAX: u64 = 50_000_000;
@@ -355,9 +355,9 @@ fn explain(
 fn with_stats(verdict: Verdict, keys: usize, ops: usize, reports: &[Report]) -> Verdict {
     let number = |wanted: fn(&Found) -> bool| reports.iter().filter(|report| wanted(&report.found)).count();
     verdict
-        .stat("keys", keys)
-        .stat("ops", ops)
-        .stat("keys_invalid", number(|found| *found == Found::Illegal))
+        .count(Count::Keys, keys)
+        .count(Count::Ops, ops)
+        .count(Count::KeysInvalid, number(|found| *found == Found::Illegal))
         .stat("keys_unknown", number(|found| matches!(found, Found::Exhausted(_))))
         .stat("configurations", reports.iter().map(|report| report.steps).sum::<u64>())
         .stat("search_bytes_max", reports.iter().map(|report| report.memory_bytes).max().unwrap_or(0))

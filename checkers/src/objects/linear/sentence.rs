@@ -6,15 +6,15 @@ use super::misread::{self, BadRead};
 use super::problem::{Entry, Problem};
 use super::shape::Shape;
 use super::split::{Keys, Part};
-use crate::Type;
 use crate::history::{CAS_MISMATCH, COMPARED_TWICE, Raw, Refusal};
 use crate::model::{RegisterOp, Symbol};
 use crate::operations::operation;
+use crate::{Sentence, Type, sentence};
 
 impl Explainer<'_> {
     /// Describes an impossible read, such as
     /// `process 7 read the old value 12 at 14.203 s, after process 2 had written 15 and got ok at 13.880 s`.
-    pub(super) fn misread(&self, part: &Part<'_>, misread: &BadRead, fate: WriteOutcome) -> String {
+    pub(super) fn misread(&self, part: &Part<'_>, misread: &BadRead, fate: WriteOutcome) -> Sentence {
         let entry = |at: usize| &part.problem.entries[at];
         let reader = entry(misread.reader());
         let found = self.found(&part.problem, reader);
@@ -22,15 +22,18 @@ impl Explainer<'_> {
         match *misread {
             BadRead::Phantom { .. } => match self.failed_setter(part, reader) {
                 None => {
-                    format!("{found} at {at}, a value that was never written{}", self.at_first(part, reader))
+                    sentence!(
+                        "{found} at {at}, a value that was never written{}",
+                        self.at_first(part, reader)
+                    )
                 }
-                Some(failed) => format!("{found} at {at}, {}", self.refused(failed)),
+                Some(failed) => sentence!("{found} at {at}, {}", self.refused(failed)),
             },
             BadRead::Future { write, .. } => {
                 let begun = entry(write).invoke as usize;
                 let [at, later] = self.history.moments(reader.complete as usize, begun);
                 let who = self.who(entry(write));
-                format!(
+                sentence!(
                     "{found} at {at}, but {who} began to write it only at {later}{}",
                     self.at_first(part, reader)
                 )
@@ -43,28 +46,28 @@ impl Explainer<'_> {
                 let (by, new) = (self.who(other), new.map_or_else(String::new, |new| self.text(new)));
                 let deletes = self.history.get(other.invoke as usize).f() == "delete";
                 match misread::sets(&part.problem, other) {
-                    false => format!("{old} at {at}, after {by} had read {new} at {then}"),
+                    false => sentence!("{old} at {at}, after {by} had read {new} at {then}"),
                     true if deletes => {
-                        format!("{old} at {at}, after {by} had deleted it and got ok at {then}")
+                        sentence!("{old} at {at}, after {by} had deleted it and got ok at {then}")
                     }
                     true => {
                         let WriteOutcome::Lost { last_read, is_cut_off } = fate else {
                             let doubt = match fate {
                                 WriteOutcome::Undecided => {
-                                    format!("; too few reads follow to tell whether {new} is lost")
+                                    sentence!("; too few reads follow to tell whether {new} is lost")
                                 }
-                                _ => String::new(),
+                                _ => Sentence::default(),
                             };
-                            return format!(
+                            return sentence!(
                                 "{old} at {at}, after {by} had written {new} and got ok at {then}{doubt}"
                             );
                         };
-                        let reads = last_read.map_or("no later read".to_owned(), |last| {
-                            format!("no read after {}", self.history.moment(last as usize))
+                        let reads = last_read.map_or(sentence!("no later read"), |last| {
+                            sentence!("no read after {}", self.history.moment(last as usize))
                         });
                         let (is, until) =
                             if is_cut_off { ("seems", " before the run was stopped") } else { ("is", "") };
-                        format!(
+                        sentence!(
                             "{new} {is} lost: {by} wrote it and got ok at {then}, and {reads} returned it{until}; \
                              {found} at {at}"
                         )
@@ -75,7 +78,7 @@ impl Explainer<'_> {
     }
 
     /// Describes a common pattern of contradiction, such as `two cas from 42 both succeeded: …`.
-    pub(super) fn shape(&self, problem: &Problem<'_>, shape: Shape) -> String {
+    pub(super) fn shape(&self, problem: &Problem<'_>, shape: Shape) -> Sentence {
         let entry = |at: usize| &problem.entries[at];
         let value = |at: usize| self.value(problem, entry(at));
         let at = |entry: &Entry| self.history.moment(entry.complete as usize);
@@ -85,16 +88,16 @@ impl Explainer<'_> {
                     let entry = entry(cas);
                     let new = problem.register(entry).and_then(RegisterOp::sets);
                     let new = new.map_or_else(String::new, |new| self.text(new));
-                    format!("one to {new} by {} at {}", self.who(entry), at(entry))
+                    sentence!("one to {new} by {} at {}", self.who(entry), at(entry))
                 });
                 let old = value(both[0]);
-                format!("two cas from {old} both succeeded: {one}, and {other}; nothing wrote {old} again")
+                sentence!("two cas from {old} both succeeded: {one}, and {other}; nothing wrote {old} again")
             }
             Shape::Apart { found, known } => {
                 let [one, other] = found
-                    .map(|found| format!("{} at {}", self.found(problem, entry(found)), at(entry(found))));
+                    .map(|found| sentence!("{} at {}", self.found(problem, entry(found)), at(entry(found))));
                 let known = at(entry(known));
-                format!(
+                sentence!(
                     "{one} and {other}, but both values had been written by {known}: one had replaced the other"
                 )
             }
@@ -103,17 +106,17 @@ impl Explainer<'_> {
                     let entry = entry(at);
                     match problem.register(entry).and_then(RegisterOp::observes) {
                         Some(_) => self.found(problem, entry),
-                        None => format!("{} wrote {}", self.who(entry), value(at)),
+                        None => sentence!("{} wrote {}", self.who(entry), value(at)),
                     }
                 };
                 let [before_at, between_at, again_at] = [before, between, again].map(|op| at(entry(op)));
-                format!(
+                let old = value(again);
+                sentence!(
                     "{old} came back: {} at {before_at}, then {} at {between_at}, then {} at {again_at}; \
                      nothing wrote {old} again",
                     did(before),
                     did(between),
                     did(again),
-                    old = value(again),
                 )
             }
         }
@@ -121,22 +124,22 @@ impl Explainer<'_> {
 
     /// Describes a stale operation: `process 7 read the old value 12`, or
     /// `process 7 replaced the old value 12 with 15`.
-    fn old(&self, problem: &Problem<'_>, entry: &Entry) -> String {
+    fn old(&self, problem: &Problem<'_>, entry: &Entry) -> Sentence {
         let (who, value) = (self.who(entry), self.value(problem, entry));
         match problem.register(entry) {
             Some(RegisterOp::Cas(_, new)) => {
-                format!("{who} replaced the old value {value} with {}", self.text(new))
+                sentence!("{who} replaced the old value {value} with {}", self.text(new))
             }
-            _ => format!("{who} read the old value {value}"),
+            _ => sentence!("{who} read the old value {value}"),
         }
     }
 
     /// Describes what an operation observed: `process 7 read 12`, or `process 7 replaced 12 with 15`.
-    fn found(&self, problem: &Problem<'_>, entry: &Entry) -> String {
+    fn found(&self, problem: &Problem<'_>, entry: &Entry) -> Sentence {
         let (who, value) = (self.who(entry), self.value(problem, entry));
         match problem.register(entry) {
-            Some(RegisterOp::Cas(_, new)) => format!("{who} replaced {value} with {}", self.text(new)),
-            _ => format!("{who} read {value}"),
+            Some(RegisterOp::Cas(_, new)) => sentence!("{who} replaced {value} with {}", self.text(new)),
+            _ => sentence!("{who} read {value}"),
         }
     }
 
@@ -151,7 +154,7 @@ impl Explainer<'_> {
         self.values.value(value).to_string()
     }
 
-    fn who(&self, entry: &Entry) -> String {
+    fn who(&self, entry: &Entry) -> Sentence {
         self.history.get(entry.invoke as usize).actor()
     }
 
@@ -183,17 +186,17 @@ impl Explainer<'_> {
     }
 
     /// The explanation for a value whose write failed. A cas that failed on its comparison is not blamed on the client.
-    fn refused(&self, failed: usize) -> String {
+    fn refused(&self, failed: usize) -> Sentence {
         let (event, at) = (self.history.get(failed), self.history.moment(failed));
         let by = event.actor();
         match event.refusal() {
             Some(Refusal::Mismatch) => {
-                format!(
+                sentence!(
                     "though the cas to that value by {by} was refused with {CAS_MISMATCH} at {at}; \
                      {COMPARED_TWICE}"
                 )
             }
-            _ => format!(
+            _ => sentence!(
                 "but {by} failed to write it at {at}; if that may have taken effect, record it as info"
             ),
         }

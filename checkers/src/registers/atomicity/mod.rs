@@ -35,7 +35,7 @@ use crate::history::sentence::Mark::Detail;
 use crate::history::text::count;
 use crate::registers::{self, Describer, Kv, NONE, Source, Stop};
 use crate::shrink::minimal;
-use crate::{Anomaly, Budget, Checker, Division, History, Properties, Spent, Verdict};
+use crate::{Anomaly, Budget, Checker, Division, History, Properties, Sentence, Spent, Verdict, sentence};
 
 /// The maximum number of anomalies that a verdict describes. Its counts include all of them.
 const SHOWN: usize = 10;
@@ -178,7 +178,7 @@ fn explain_k(
     let (mut ops, sentence);
     if let Some(proof) = k.proof.as_ref().filter(|proof| proof.between.len() as u64 >= bound) {
         let between = &proof.between[..bound as usize];
-        sentence = format!(
+        sentence = sentence!(
             "{}, although {} had been written since, and before that read began",
             describer.did_read(proof.read),
             between.iter().map(|&(op, _)| describer.wrote(op)).collect::<Vec<_>>().join(", ")
@@ -186,7 +186,7 @@ fn explain_k(
         ops = between.iter().flat_map(|&(op, end)| [op, end]).chain([proof.read]).collect::<Vec<u32>>();
         ops.extend((proof.saw != NONE).then_some(proof.saw));
     } else {
-        sentence = format!(
+        sentence = sentence!(
             "no order of the operations{} that respects real time lets every read return {}",
             kv.registers.key_phrase("on", key.key),
             if bound == 1 { "the last value".to_owned() } else { format!("one of the last {bound} values") }
@@ -289,12 +289,12 @@ fn millis(ns: u64) -> String {
 fn explain_delta(kv: &Kv, conflict: &Conflict, least: u64) -> Anomaly {
     let describer = Describer { kv, within: None };
     let ops = kv.with_sources(&conflict.ops());
-    let names: Vec<String> = ops.iter().map(|&op| describer.name(op)).collect();
-    let sentence = format!(
+    let names: Vec<Sentence> = ops.iter().map(|&op| describer.name(op)).collect();
+    let sentence = sentence!(
         "reads are {} stale{}{Detail}no order that respects real time fits {}",
         millis(least),
         kv.registers.key_phrase("on", kv.ops[ops[0] as usize].key),
-        names.join("; ")
+        Sentence::join(&names, "; ")
     );
     describer.anomaly("stale-read", ops[0], sentence, &ops)
 }
@@ -309,17 +309,17 @@ fn unreadable(name: &str, kv: &Kv) -> Result<Option<Verdict>, Stop> {
         let did = || describer.did_read(id);
         match op.source {
             Source::ThinAir if is_shown() => {
-                let sentence = format!("{}, a value that was never written", did());
+                let sentence = sentence!("{}, a value that was never written", did());
                 anomalies.push(describer.anomaly("thin-air-read", id, sentence, &[id]));
             }
             Source::Aborted(event) if is_shown() => {
-                let sentence = format!("{}, which only a failed operation wrote", did());
+                let sentence = sentence!("{}, which only a failed operation wrote", did());
                 let mut anomaly = describer.anomaly("aborted-read", id, sentence, &[id]);
                 anomaly.witness.insert(0, event as usize);
                 anomalies.push(anomaly);
             }
             Source::Write(write) if kv.ops[write as usize].invoke > op.complete && is_shown() => {
-                let sentence = format!("{}, before the {} had begun", did(), describer.name(write));
+                let sentence = sentence!("{}, before the {} had begun", did(), describer.name(write));
                 anomalies.push(describer.anomaly("future-read", id, sentence, &kv.with_sources(&[id])));
             }
             _ => {}
@@ -334,5 +334,5 @@ fn unreadable(name: &str, kv: &Kv) -> Result<Option<Verdict>, Stop> {
             kv.history.event_name(cas.event() as usize)
         )));
     }
-    kv.ambiguous.clone().map_or(Ok(None), |reason| Err(Stop::Unfit(reason)))
+    kv.ambiguous.as_ref().map_or(Ok(None), |reason| Err(Stop::Unfit(reason.as_str().to_owned())))
 }

@@ -1,11 +1,10 @@
 //! Bad patterns as anomalies: a sentence, the operations, and the proof.
 
 use super::cc::{Pattern, Step};
-use crate::Anomaly;
 use crate::history::Relation;
 use crate::history::sentence::Mark::Detail;
-use crate::history::sentence::Part;
 use crate::registers::{Describer, Kv};
+use crate::{Anomaly, Sentence, sentence};
 
 /// Converts a bad pattern to an anomaly.
 pub(crate) fn explain(kv: &Kv, pattern: &Pattern) -> Anomaly {
@@ -49,11 +48,11 @@ pub(crate) fn explain(kv: &Kv, pattern: &Pattern) -> Anomaly {
 
 fn aborted(describer: &Describer, event: u32, read: u32) -> Anomaly {
     let failed = describer.kv.history.get(event as usize);
-    let sentence = format!(
+    let sentence = sentence!(
         "{}, which only the failed {} of {} wrote",
         describer.did_read(read),
         failed.f(),
-        Part::process(failed.process())
+        Sentence::process(failed.process())
     );
     let mut anomaly = describer.anomaly("aborted-read", read, sentence, &[read]);
     anomaly.witness.insert(0, event as usize);
@@ -62,7 +61,7 @@ fn aborted(describer: &Describer, event: u32, read: u32) -> Anomaly {
 }
 
 fn overwritten(describer: &Describer, old: u32, new: u32, read: u32) -> Anomaly {
-    let sentence = format!(
+    let sentence = sentence!(
         "{}{}, although {} was causally overwritten by {}",
         describer.did_read(read),
         knowing(describer, new, read),
@@ -77,22 +76,22 @@ fn overwritten(describer: &Describer, old: u32, new: u32, read: u32) -> Anomaly 
 }
 
 /// A phrase that says how the session of `read` learned of `write`.
-fn knowing(describer: &Describer, write: u32, read: u32) -> String {
+fn knowing(describer: &Describer, write: u32, read: u32) -> Sentence {
     let session = describer.kv.ops[read as usize].session;
     if describer.kv.ops[write as usize].session == session {
-        return format!(" after writing {}", describer.wrote(write));
+        return sentence!(" after writing {}", describer.wrote(write));
     }
     let start = describer.kv.session(session as usize).start;
     match (start..read).rev().any(|op| describer.kv.source(op) == Some(write)) {
-        true => format!(" after reading {}", describer.wrote(write)),
-        false => String::new(),
+        true => sentence!(" after reading {}", describer.wrote(write)),
+        false => Sentence::default(),
     }
 }
 
 fn initial(describer: &Describer, kind: &str, write: u32, read: u32) -> Anomaly {
     let order =
         if kind == "write-co-init-read" { "causally before" } else { "before, in every order that fits," };
-    let sentence = format!(
+    let sentence = sentence!(
         "{}{}, although the {} comes {order} that read",
         describer.did_read(read),
         knowing(describer, write, read),
@@ -116,8 +115,8 @@ fn cycle(describer: &Describer, kind: &str, why: &str, steps: &[Step]) -> Anomal
     let first = match steps[0] {
         Step::Causal { from, .. } | Step::Conflict { from, .. } => from,
     };
-    let names: Vec<String> = ops.iter().map(|&op| describer.name(op)).collect();
-    let sentence = format!("{why}{Detail}{}", names.join("; "));
+    let names: Vec<Sentence> = ops.iter().map(|&op| describer.name(op)).collect();
+    let sentence = sentence!("{why}{Detail}{}", Sentence::join(&names, "; "));
     let mut anomaly = describer.anomaly(kind, first, sentence, &ops);
     for step in steps {
         match *step {
@@ -129,7 +128,7 @@ fn cycle(describer: &Describer, kind: &str, why: &str, steps: &[Step]) -> Anomal
 }
 
 fn conflict(describer: &Describer, anomaly: &mut Anomaly, from: u32, to: u32, read: u32) {
-    anomaly.steps.push(format!(
+    anomaly.steps.push(sentence!(
         "{} must come before {}: {} with {} in its past",
         describer.wrote(from),
         describer.wrote(to),

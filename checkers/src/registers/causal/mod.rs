@@ -46,7 +46,9 @@ use crate::history::Quota;
 use crate::history::text::count;
 use crate::registers::{self, Kv, Sessions, Stop};
 use crate::shrink::minimal;
-use crate::{Anomaly, Budget, Checker, Division, History, Properties, Spent, Verdict};
+use crate::{
+    Anomaly, Budget, Checker, Count, Division, History, Properties, Sentence, Spent, Verdict, sentence,
+};
 
 /// The maximum number of anomalies that a verdict describes. Its counts include all of them.
 const SHOWN: usize = 10;
@@ -202,20 +204,20 @@ impl Causal {
     fn verdict(&self, kv: &Kv, findings: Findings, budget: &Budget) -> Verdict {
         let size = format!("{} on {}", count(kv.sessions(), "session"), count(kv.keys, "key"));
         let verdict = if findings.patterns.is_empty() {
-            match findings.unfinished.or_else(|| kv.ambiguous.clone()) {
+            match findings.unfinished.map(Sentence::from).or_else(|| kv.ambiguous.clone()) {
                 Some(reason) => Verdict::unknown(self.name(), reason),
                 None => Verdict::valid(self.name(), format!("{}: {size}", self.title())),
             }
         } else {
             let anomalies = self.explain_worst(kv, &findings.patterns, budget);
-            let summary = format!("not {}: {}", self.title(), anomalies[0].sentence);
+            let summary = sentence!("not {}: {}", self.title(), anomalies[0].sentence);
             Verdict::invalid(self.name(), summary, anomalies)
         };
         verdict
             .stat("operations", kv.ops.len())
             .stat("sessions", kv.sessions())
-            .stat("keys", kv.keys)
-            .stat("anomalies", findings.patterns.len())
+            .count(Count::Keys, kv.keys)
+            .count(Count::Anomalies, findings.patterns.len())
             .stat("steps", findings.work)
             .stat("clock_bytes_max", findings.clock_bytes)
     }
@@ -246,10 +248,9 @@ impl Causal {
             anomaly.witness.sort_unstable();
             anomaly.witness.dedup();
             if !self.stands_alone(kv, &anomaly, budget) {
-                anomaly.steps.push(
+                anomaly.steps.push(sentence!(
                     "these operations alone do not show the anomaly: other operations are needed too"
-                        .to_owned(),
-                );
+                ));
             }
             anomaly
         });

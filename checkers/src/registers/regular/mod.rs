@@ -26,7 +26,9 @@ use crate::history::Quota;
 use crate::history::Relation;
 use crate::intern::FastBuild;
 use crate::registers::{self, Describer, Kv, KvOp, NONE, Source};
-use crate::{Anomaly, Budget, Checker, Division, History, Properties, Spent, Verdict};
+use crate::{
+    Anomaly, Budget, Checker, Count, Division, History, Properties, Sentence, Spent, Verdict, sentence,
+};
 
 /// The maximum number of anomalies that a verdict describes. Its counts include all of them.
 const SHOWN: usize = 10;
@@ -108,7 +110,10 @@ impl Checker for LamportRegister {
                 None => Verdict::valid(self.name(), format!("{reads} reads of {} keys", kv.keys)),
                 Some(first) => Verdict::invalid(self.name(), first.sentence.clone(), anomalies),
             };
-            Ok(verdict.stat("reads", reads).stat("anomalies", misreads.len()).stat("steps", 2 * kv.ops.len()))
+            Ok(verdict
+                .stat("reads", reads)
+                .count(Count::Anomalies, misreads.len())
+                .stat("steps", 2 * kv.ops.len()))
         })
     }
 }
@@ -271,26 +276,26 @@ impl BadRead {
         let read = self.read;
         let did = describer.did_read(read);
         let (kind, sentence, ops) = match self.why {
-            Why::ThinAir => ("thin-air-read", format!("{did}, a value that was never written"), vec![read]),
+            Why::ThinAir => ("thin-air-read", sentence!("{did}, a value that was never written"), vec![read]),
             Why::Aborted(_) => {
-                ("aborted-read", format!("{did}, which only a failed operation wrote"), vec![read])
+                ("aborted-read", sentence!("{did}, which only a failed operation wrote"), vec![read])
             }
             Why::Future(write) => (
                 "future-read",
-                format!("{did}, before the {} had begun", describer.name(write)),
+                sentence!("{did}, before the {} had begun", describer.name(write)),
                 vec![read, write],
             ),
             Why::Stale { newer, write } => {
                 let since = match write {
-                    Some(write) => format!("after the {} had ended and ", describer.name(write)),
-                    None => String::new(),
+                    Some(write) => sentence!("after the {} had ended and ", describer.name(write)),
+                    None => Sentence::default(),
                 };
-                let sentence = format!(
+                let sentence = sentence!(
                     "{did}, although the {} began {since}ended before that read",
                     describer.name(newer)
                 );
                 let sentence = if write.is_none() {
-                    format!("{did}, although the {} had ended before that read", describer.name(newer))
+                    sentence!("{did}, although the {} had ended before that read", describer.name(newer))
                 } else {
                     sentence
                 };
@@ -315,7 +320,7 @@ impl BadRead {
                     describer.reads_from(&mut anomaly, write, read);
                 }
                 describer.edge(&mut anomaly, newer, read, Relation::RealTime);
-                anomaly.steps.push(format!(
+                anomaly.steps.push(sentence!(
                     "the {} ended before the {} began",
                     describer.name(newer),
                     describer.name(read)

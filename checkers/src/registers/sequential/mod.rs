@@ -210,7 +210,7 @@ impl Checker for Sequential {
                     Verdict::invalid(self.name(), anomaly.sentence.clone(), vec![anomaly])
                         .stat("witness_steps", steps)
                 }
-                (_, Some(reason)) => Verdict::unknown(self.name(), reason),
+                (_, Some(reason)) => Verdict::unknown(self.name(), reason.clone()),
                 (Found::Order, None) => Verdict::valid(
                     self.name(),
                     format!("the operations of {} fit one order", count(kv.sessions(), "session")),

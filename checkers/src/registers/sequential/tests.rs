@@ -112,7 +112,7 @@ fn a_witness_is_not_shrunk_once_the_budget_is_spent() {
     let refuted = Sequential::default().decide(&kv, &plenty).unwrap();
     let explained = |budget| witness::explain(&kv, &kv.by_event(), &refuted, budget).0;
     let (small, whole) = (explained(&plenty), explained(&spent));
-    assert!(whole.sentence.ends_with("fits the 5 operations"), "{}", whole.sentence);
+    assert!(whole.sentence.ends_with("fits the 5 operations"), "{}", whole.sentence.as_str());
     assert!(small.witness.len() < whole.witness.len(), "{small:?}");
 }
 
@@ -168,7 +168,7 @@ fn the_witness_of_a_stale_read_among_lagging_ones_takes_less_work_than_the_verdi
         assert_eq!(verdict.valid, Valid::False, "{stale}");
         let witness = &verdict.anomalies[0].witness;
         assert!(steps(&verdict, "witness_steps") < steps(&valid, "steps"), "{verdict:?} {valid:?}");
-        assert!(witness.len() <= 20, "{stale}: {}", verdict.summary);
+        assert!(witness.len() <= 20, "{stale}: {}", verdict.summary.as_str());
         assert_eq!(Sequential::default().check(&history.witness(witness)).valid, Valid::False);
     }
 }

@@ -5,7 +5,7 @@ use super::search::Found;
 use super::{Outcome, Sequential};
 use crate::registers::{Describer, Kv};
 use crate::shrink::minimal;
-use crate::{Anomaly, Budget};
+use crate::{Anomaly, Budget, Sentence, sentence};
 
 /// The steps that minimizing may take beyond those of the verdict, so that short histories get a minimal witness.
 pub(super) const EXTRA_STEPS: u64 = 300_000;
@@ -87,10 +87,10 @@ pub(super) fn explain(kv: &Kv, ops: &[u32], refuted: &Outcome, budget: &Budget) 
     let ops = if is_minimal { kv.with_sources(&needed) } else { trials.smallest };
     let is_named = is_minimal && ops.len() <= NAMED_MAX;
     let fitted = match is_named {
-        true => Vec::from_iter(ops.iter().map(|&op| describer.name(op))).join("; "),
-        false => format!("the {} operations", ops.len()),
+        true => Sentence::join(ops.iter().map(|&op| describer.name(op)), "; "),
+        false => sentence!("the {} operations", ops.len()),
     };
-    let sentence = format!("no single order that respects each process fits {fitted}");
+    let sentence = sentence!("no single order that respects each process fits {fitted}");
     let mut anomaly = describer.anomaly("not-sequential", ops[0], sentence, &ops);
     if is_minimal {
         for &op in &ops {
@@ -101,7 +101,7 @@ pub(super) fn explain(kv: &Kv, ops: &[u32], refuted: &Outcome, budget: &Budget) 
     } else {
         anomaly
             .steps
-            .push("the witness is not minimal: a smaller one would take too long to find".to_owned());
+            .push(sentence!("the witness is not minimal: a smaller one would take too long to find"));
     }
     (anomaly, trials.steps)
 }

@@ -51,7 +51,7 @@ use crate::history::Relation;
 use crate::history::sentence::Mark::Detail;
 use crate::registers::{self, Describer, Kv};
 use crate::shrink::minimal;
-use crate::{Anomaly, Budget, Checker, Division, History, Properties, Verdict};
+use crate::{Anomaly, Budget, Checker, Count, Division, History, Properties, Sentence, Verdict, sentence};
 
 /// The maximum number of anomalies that a verdict describes per guarantee.
 const SHOWN: usize = 5;
@@ -177,10 +177,10 @@ impl Session {
                 let summary = first.sentence.clone();
                 Verdict::invalid(name, summary, anomalies)
             }
-            (None, Some(reason)) => Verdict::unknown(name, reason),
+            (None, Some(reason)) => Verdict::unknown(name, reason.clone()),
             (None, None) => Verdict::valid(name, format!("{} sessions", kv.sessions())),
         };
-        verdict.stat("anomalies", violations.len())
+        verdict.count(Count::Anomalies, violations.len())
     }
 }
 
@@ -250,8 +250,8 @@ fn stale(
         }
     };
     let sentence = match seen {
-        None => format!("{} after it had {how} {value}, which is newer", describer.did_read(read)),
-        Some((write, _)) => format!(
+        None => sentence!("{} after it had {how} {value}, which is newer", describer.did_read(read)),
+        Some((write, _)) => sentence!(
             "{} after it had seen the {}, which had {how} {value}, a newer one, before that",
             describer.did_read(read),
             describer.name(write)
@@ -286,8 +286,11 @@ fn circular(describer: &Describer, violation: &Violation, circle: &[(u32, u32)])
         edges.push((write, read, Relation::ReadsFrom));
         edges.extend((next != write).then_some((next, write, Relation::Session)));
     }
-    let names: Vec<String> = edges.iter().map(|&(_, to, _)| describer.name(to)).collect();
-    let sentence = format!("versions of one key were written in a cyclic order{Detail}{}", names.join("; "));
+    let names: Vec<Sentence> = edges.iter().map(|&(_, to, _)| describer.name(to)).collect();
+    let sentence = sentence!(
+        "versions of one key were written in a cyclic order{Detail}{}",
+        Sentence::join(&names, "; ")
+    );
     let witness: Vec<u32> = edges.iter().flat_map(|&(from, to, _)| [from, to]).collect();
     let mut anomaly = describer.anomaly(violation.guarantee.name(), violation.read, sentence, &witness);
     add(describer, &mut anomaly, &edges);

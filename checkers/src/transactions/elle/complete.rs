@@ -4,7 +4,7 @@
 
 use super::consistency::{Consistency, weakest};
 use crate::transactions::txn::Txns;
-use crate::{Budget, Isolation, IsolationLevel, Polygraph, PolygraphModel, Valid, Verdict};
+use crate::{Budget, Isolation, IsolationLevel, Polygraph, PolygraphModel, Valid, Verdict, sentence};
 
 /// Checks a model, or a weaker one, over all possible version orders. `None` if no engine applies.
 fn search(model: Consistency, txns: &Txns, budget: &Budget) -> Option<Verdict> {
@@ -44,7 +44,7 @@ pub(super) fn decide(verdict: Verdict, model: Consistency, txns: &Txns, budget: 
     let Verdict { valid, mut summary, reason, anomalies, .. } = decided;
     let decided = Verdict { valid, reason, anomalies, ..verdict };
     let Some(first) = decided.anomalies.first() else { return Verdict { summary, ..decided } };
-    summary = format!("not {}: {}", model.name().replace('-', " "), first.sentence);
+    summary = sentence!("not {}: {}", model.name().replace('-', " "), first.sentence);
     let (not, also_not) = weakest(|other| other.implies(model) || is_named(&decided, other));
     let names = |models: Vec<Consistency>| models.iter().map(|model| model.name()).collect::<Vec<_>>();
     Verdict { summary, ..decided }.stat("not", names(not)).stat("also_not", names(also_not))

@@ -5,12 +5,12 @@ use super::deps::{PROCESS, REALTIME, RW, RWI, WR, WW};
 use super::direct_anomalies::DirectAnomaly;
 use super::lists::{External, Orders};
 use super::registers::Registers;
-use crate::Anomaly;
 use crate::graph::Arc;
 use crate::history::COMPARED_TWICE;
 use crate::history::Relation;
 use crate::history::sentence::Mark::Detail;
 use crate::transactions::txn::{Mop, NONE, Txns, title};
+use crate::{Anomaly, Sentence, sentence};
 
 /// The maximum number of a cycle's steps that an anomaly's one-sentence summary mentions. Its proof lists all steps.
 const TOLD: usize = 12;
@@ -44,11 +44,11 @@ impl Describer<'_> {
                 };
                 let (name, object) = (self.name(txn), self.txns.object(key));
                 let sentence =
-                    format!("{name} read {got} from {object}, but by its own operations {expected}");
+                    sentence!("{name} read {got} from {object}, but by its own operations {expected}");
                 self.anomaly("internal", key, sentence, &[txn])
             }
             DirectAnomaly::FutureRead { txn, element } => {
-                let sentence = format!(
+                let sentence = sentence!(
                     "{} read {} before it {} it",
                     self.name(txn),
                     self.element(element),
@@ -59,7 +59,7 @@ impl Describer<'_> {
             DirectAnomaly::ThinAir { txn, element } | DirectAnomaly::Unwritten { txn, element } => {
                 let (name, element_name) = (self.name(txn), self.element(element));
                 let written = if matches!(self.known, Known::Lists(_)) { "appended" } else { "written" };
-                let sentence = format!("{name} read {element_name}, which was never {written}");
+                let sentence = sentence!("{name} read {element_name}, which was never {written}");
                 let kind = if matches!(fault, DirectAnomaly::ThinAir { .. }) {
                     "thin-air-read"
                 } else {
@@ -80,7 +80,7 @@ impl Describer<'_> {
                 } else {
                     "if it may have taken effect, record it as info"
                 };
-                let sentence = format!(
+                let sentence = sentence!(
                     "{} read {}, which only {} {}, and that failed; {advice}",
                     self.name(txn),
                     self.element(element),
@@ -92,13 +92,13 @@ impl Describer<'_> {
             DirectAnomaly::Intermediate { txn, element } => {
                 let writer = self.writer(element);
                 let sentence = match self.known {
-                    Known::Lists(_) => format!(
+                    Known::Lists(_) => sentence!(
                         "{} read a list that ends with {}, but {} appended more to that key",
                         self.name(txn),
                         self.element(element),
                         self.name(writer)
                     ),
-                    Known::Registers(_) => format!(
+                    Known::Registers(_) => sentence!(
                         "{} read {}, but {} wrote that key again after it",
                         self.name(txn),
                         self.element(element),
@@ -116,7 +116,7 @@ impl Describer<'_> {
         match *fault {
             DirectAnomaly::DirtyUpdate { aborted, committed, reader } => {
                 let (failed, writer) = (self.txns.elements[aborted as usize].aborted, self.writer(committed));
-                let sentence = format!(
+                let sentence = sentence!(
                     "{} appended after {}, which the failed {} had appended",
                     self.name(writer),
                     self.element(aborted),
@@ -125,13 +125,14 @@ impl Describer<'_> {
                 self.anomaly("dirty-update", self.key_of(committed), sentence, &[failed, writer, reader])
             }
             DirectAnomaly::Duplicate { txn, element } => {
-                let sentence = format!("{} read {} twice in one list", self.name(txn), self.element(element));
+                let sentence =
+                    sentence!("{} read {} twice in one list", self.name(txn), self.element(element));
                 self.anomaly("duplicate-elements", self.key_of(element), sentence, &[txn])
             }
             DirectAnomaly::Incompatible { txn, other, key } => {
                 let object = self.txns.object(key);
                 let told = match self.difference(txn, other, key) {
-                    Some((place, got, known)) => format!(
+                    Some((place, got, known)) => sentence!(
                         "{} read {} in place {place}, and {} read {}",
                         self.name(txn),
                         self.value(got),
@@ -139,15 +140,15 @@ impl Describer<'_> {
                         self.value(known)
                     ),
                     None => {
-                        format!("{} and {} read it in different orders", self.name(txn), self.name(other))
+                        sentence!("{} and {} read it in different orders", self.name(txn), self.name(other))
                     }
                 };
-                let sentence = format!("{object} has two histories{Detail}{told}");
+                let sentence = sentence!("{object} has two histories{Detail}{told}");
                 self.anomaly("incompatible-order", key, sentence, &[txn, other])
             }
             DirectAnomaly::Reordered { reader, earlier, later } => {
                 let writer = self.writer(later);
-                let sentence = format!(
+                let sentence = sentence!(
                     "{} appended {} and then {}, but {} read the second without the first before it",
                     self.name(writer),
                     self.element(earlier),
@@ -157,7 +158,7 @@ impl Describer<'_> {
                 self.anomaly("reordered-append", self.key_of(later), sentence, &[writer, reader])
             }
             DirectAnomaly::LostUpdate { txn, other, key } => {
-                let sentence = format!(
+                let sentence = sentence!(
                     "{} read {} and then {} to it, without what {} {} in between",
                     self.name(other),
                     self.txns.object(key),
@@ -171,12 +172,12 @@ impl Describer<'_> {
                 let writer = self.writer(element);
                 let [wrote, read] = [writer, reader].map(|txn| self.txns.history.get(self.event(txn)));
                 let [acknowledged, at] = self.txns.history.moments(wrote.index(), read.index());
-                let sentence = format!(
-                    "{element} is lost{Detail}{} appended it and got ok at {acknowledged}; {} then read the key at \
+                let sentence = sentence!(
+                    "{} is lost{Detail}{} appended it and got ok at {acknowledged}; {} then read the key at \
                      {at} without it, as all others did",
+                    self.element(element),
                     wrote.actor(),
                     read.actor(),
-                    element = self.element(element),
                 );
                 let mut anomaly =
                     self.anomaly("lost-append", self.key_of(element), sentence, &[writer, reader]);
@@ -208,11 +209,14 @@ impl Describer<'_> {
         let next = |at: usize| versions[(at + 1) % versions.len()].0;
         let step = |(at, &(element, because)): (usize, &(u32, u32))| {
             let (before, after) = (self.value(element), self.value(next(at)));
-            format!("{before} came before {after} for {}", self.name(because))
+            sentence!("{before} came before {after} for {}", self.name(because))
         };
-        let steps: Vec<String> = versions.iter().enumerate().map(step).collect();
-        let sentence =
-            format!("the version order of {} has a cycle{Detail}{}", self.txns.object(key), steps.join("; "));
+        let steps: Vec<Sentence> = versions.iter().enumerate().map(step).collect();
+        let sentence = sentence!(
+            "the version order of {} has a cycle{Detail}{}",
+            self.txns.object(key),
+            Sentence::join(&steps, "; ")
+        );
         let writers = versions.iter().map(|(element, _)| self.writer(*element));
         let txns: Vec<u32> = versions.iter().map(|(_, because)| *because).chain(writers).collect();
         Anomaly { steps, ..self.anomaly("cyclic-versions", key, sentence, &txns) }
@@ -249,15 +253,15 @@ impl Describer<'_> {
             let ordered = cycle.arcs.iter().filter(|arc| arc.label & (WW | RW) != 0);
             txns.extend(ordered.map(|arc| orders.keys[arc.via as usize].reader));
         }
-        let steps: Vec<String> = cycle.arcs.iter().map(|arc| self.step(arc)).collect();
-        let told = steps[..steps.len().min(TOLD)].join("; ");
+        let steps: Vec<Sentence> = cycle.arcs.iter().map(|arc| self.step(arc)).collect();
+        let told = Sentence::join(steps.iter().take(TOLD), "; ");
         let more = match steps.len().saturating_sub(TOLD) {
-            0 => String::new(),
-            more => format!("; and so on for {more} more"),
+            0 => Sentence::default(),
+            more => sentence!("; and so on for {more} more"),
         };
         let story =
-            self.stale(cycle).unwrap_or_else(|| format!("{told}{more}; no order satisfies all of this"));
-        let sentence = format!("{}{Detail}{story}", title(&cycle.name));
+            self.stale(cycle).unwrap_or_else(|| sentence!("{told}{more}; no order satisfies all of this"));
+        let sentence = sentence!("{}{Detail}{story}", title(&cycle.name));
         let via = cycle.arcs.iter().map(|arc| arc.via).find(|&via| via != NONE).unwrap_or(NONE);
         let mut anomaly = self.anomaly(&cycle.name, via, sentence, &self.committed(txns));
         anomaly.steps = steps;
@@ -276,7 +280,7 @@ impl Describer<'_> {
 
     /// Describes a cycle of two as a stale read, if one transaction completed and the other began later and did not see
     /// it.
-    fn stale(&self, cycle: &Cycle) -> Option<String> {
+    fn stale(&self, cycle: &Cycle) -> Option<Sentence> {
         let [first, second] = cycle.arcs.as_slice() else { return None };
         let (order, missed) =
             if first.label & (REALTIME | PROCESS) != 0 { (first, second) } else { (second, first) };
@@ -290,7 +294,7 @@ impl Describer<'_> {
         Some(match self.known {
             Known::Lists(orders) => {
                 let value = self.value(self.missed(orders, missed)?);
-                format!(
+                sentence!(
                     "{writer} appended {value} to {object} and got ok at {acknowledged}; {reader} then read \
                      {object} at {at}, and {value} was missing"
                 )
@@ -298,7 +302,7 @@ impl Describer<'_> {
             Known::Registers(registers) => {
                 let new = self.txns.written(missed.to, missed.via).last()?;
                 let old = self.seen(registers, missed.from, missed.via, None);
-                format!(
+                sentence!(
                     "{writer} wrote {} to {object} and got ok at {acknowledged}; {reader} then read {object} at \
                      {at}, and it was still {}",
                     self.value(new),
@@ -323,11 +327,11 @@ impl Describer<'_> {
     }
 
     /// Explains why the edge's source comes before its target.
-    fn step(&self, arc: &Arc) -> String {
+    fn step(&self, arc: &Arc) -> Sentence {
         let (from, to) = (self.name(arc.from), self.name(arc.to));
         match arc.label {
-            PROCESS => format!("{from} came before {to} in the same process"),
-            REALTIME => format!("{from} had completed before {to} began"),
+            PROCESS => sentence!("{from} came before {to} in the same process"),
+            REALTIME => sentence!("{from} had completed before {to} began"),
             _ => match self.known {
                 Known::Lists(orders) => self.list_step(orders, arc, from, to),
                 Known::Registers(registers) => self.register_step(registers, arc, from, to),
@@ -335,7 +339,7 @@ impl Describer<'_> {
         }
     }
 
-    fn list_step(&self, orders: &Orders, arc: &Arc, from: String, to: String) -> String {
+    fn list_step(&self, orders: &Orders, arc: &Arc, from: Sentence, to: Sentence) -> Sentence {
         let key = arc.via;
         let position = |element: &u32| orders.position[*element as usize];
         if arc.label == WR {
@@ -343,21 +347,21 @@ impl Describer<'_> {
             let mut seen = orders.reads_of(arc.to, key).flat_map(|read| list(read.len));
             let element = seen.find(|&element| self.writer(element) == arc.from);
             let element = element.map_or_else(|| self.txns.object(key), |e| self.element(e));
-            return format!("{to} saw {element}, which {from} appended");
+            return sentence!("{to} saw {element}, which {from} appended");
         }
         let object = self.txns.object(key);
         if arc.label == RW {
             let missed = self.missed(orders, arc).map_or_else(|| "something".to_owned(), |e| self.value(e));
-            return format!("{from} read {object} without {missed}, which {to} appended");
+            return sentence!("{from} read {object} without {missed}, which {to} appended");
         }
         let placed = self.txns.written(arc.from, key).map(|e| position(&e)).filter(|&p| p != NONE);
         let start = placed.min().unwrap_or(0);
         let later = self.txns.written(arc.to, key).find(|e| position(e) >= start);
         let element = later.map_or_else(|| object.clone(), |e| self.element(e));
-        format!("{from} appended to {object} before {to} appended {element}")
+        sentence!("{from} appended to {object} before {to} appended {element}")
     }
 
-    fn register_step(&self, registers: &Registers, arc: &Arc, from: String, to: String) -> String {
+    fn register_step(&self, registers: &Registers, arc: &Arc, from: Sentence, to: Sentence) -> Sentence {
         let key = arc.via;
         let object = self.txns.object(key);
         let seen = |txn: u32, by: Option<u32>| self.seen(registers, txn, key, by);
@@ -371,14 +375,14 @@ impl Describer<'_> {
         match arc.label {
             WR => {
                 let value = seen(arc.to, Some(arc.from)).map_or_else(|| written(arc.from), |e| self.value(e));
-                format!("{to} read {object} as {value}, which {from} wrote")
+                sentence!("{to} read {object} as {value}, which {from} wrote")
             }
             RW | RWI => {
                 let value = seen(arc.from, None).map_or_else(|| "null".to_owned(), |e| self.value(e));
-                format!("{from} read {object} as {value}, and {to} wrote {}{}", written(arc.to), why())
+                sentence!("{from} read {object} as {value}, and {to} wrote {}{}", written(arc.to), why())
             }
             _ => {
-                format!(
+                sentence!(
                     "{from} wrote {} to {object}, and {to} wrote {}{}",
                     written(arc.from),
                     written(arc.to),
@@ -388,7 +392,7 @@ impl Describer<'_> {
         }
     }
 
-    fn anomaly(&self, kind: &str, key: u32, sentence: String, txns: &[u32]) -> Anomaly {
+    fn anomaly(&self, kind: &str, key: u32, sentence: Sentence, txns: &[u32]) -> Anomaly {
         let mut witness: Vec<usize> =
             txns.iter().filter(|&&txn| txn != NONE).map(|&txn| self.event(txn)).collect();
         witness.sort_unstable();
@@ -405,7 +409,7 @@ impl Describer<'_> {
     }
 
     /// Names a transaction, such as `process 3's transaction of 1.204 s`.
-    fn name(&self, txn: u32) -> String {
+    fn name(&self, txn: u32) -> Sentence {
         crate::transactions::txn::Describer { txns: self.txns }.name(txn)
     }
 
@@ -431,8 +435,8 @@ impl Describer<'_> {
     }
 
     /// Describes an element, such as `7 of key 2`.
-    fn element(&self, element: u32) -> String {
-        format!("{} of {}", self.value(element), self.txns.object(self.key_of(element)))
+    fn element(&self, element: u32) -> Sentence {
+        sentence!("{} of {}", self.value(element), self.txns.object(self.key_of(element)))
     }
 
     /// The last few values of a list.

@@ -4,9 +4,8 @@ use super::consistency::{Consistency, Phenomena, Phenomenon, boundary};
 use super::cycles::Found;
 use super::direct_anomalies::DirectAnomalies;
 use super::explain::{Describer, Known};
-use crate::history::sentence::plain;
 use crate::transactions::txn::Txns;
-use crate::{Anomaly, Spent, Verdict};
+use crate::{Anomaly, Count, Spent, Verdict, sentence};
 
 /// Builds the verdict for one model.
 pub(super) struct Judge<'a> {
@@ -22,7 +21,7 @@ pub(super) struct Judge<'a> {
 pub(super) fn spent(name: &str, txns: &Txns, spent: Spent) -> Verdict {
     let reason =
         format!("all {} transactions are read, but their order is not checked: {spent}", txns.list.len());
-    Verdict::unknown(name, reason).stat("transactions", txns.list.len())
+    Verdict::unknown(name, reason).count(Count::Transactions, txns.list.len())
 }
 
 impl Judge<'_> {
@@ -44,14 +43,14 @@ impl Judge<'_> {
             verdict = verdict.stat("not", names(&not)).stat("also_not", names(&also_not));
         }
         if !beside.is_empty() {
-            let notes: Vec<String> = beside.iter().map(|anomaly| plain(&anomaly.sentence)).collect();
+            let notes: Vec<&str> = beside.iter().map(|anomaly| anomaly.sentence.as_str()).collect();
             verdict = verdict.stat("also_found", notes);
         }
         verdict
-            .stat("transactions", self.txns.list.len())
-            .stat("keys", self.txns.keys.len())
+            .count(Count::Transactions, self.txns.list.len())
+            .count(Count::Keys, self.txns.keys.len())
             .stat("edges", edges)
-            .stat("anomalies_at_least", faults.count() + found.count)
+            .count(Count::AnomaliesAtLeast, faults.count() + found.count)
             .stat("components", found.components)
             .stat("steps", found.work)
     }
@@ -99,7 +98,7 @@ impl Judge<'_> {
             let others: Vec<&str> = names.into_iter().filter(|&name| name != self.model.name()).collect();
             let weaker =
                 if others.is_empty() { String::new() } else { format!(" (nor {})", others.join(", ")) };
-            let summary = format!("not {model}{weaker}: {}", first.sentence);
+            let summary = sentence!("not {model}{weaker}: {}", first.sentence);
             return Verdict::invalid(self.name, summary, against);
         }
         if let Some(reason) = txns.written_twice() {
@@ -111,11 +110,11 @@ impl Judge<'_> {
             let reason = "the search for cycles with one anti-dependency was abandoned: raise the work cap";
             return Verdict::unknown(self.name, reason);
         }
-        let mut summary = format!("{model}: {} transactions on {} keys", txns.list.len(), txns.keys.len());
+        let mut summary = sentence!("{model}: {} transactions on {} keys", txns.list.len(), txns.keys.len());
         if !names.is_empty() {
-            summary += &format!(", but not {}", names.join(", "));
+            summary.push(sentence!(", but not {}", names.join(", ")));
         } else if let Some(first) = beside.first() {
-            summary += &format!("; also found: {}", first.sentence);
+            summary.push(sentence!("; also found: {}", first.sentence));
         }
         Verdict::valid(self.name, summary)
     }

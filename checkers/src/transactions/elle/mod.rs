@@ -72,7 +72,6 @@ pub use consistency::Consistency;
 pub(crate) use entries::CHECKERS;
 
 use crate::checker::without_real_time;
-use crate::history::sentence::plain;
 use crate::prefilled::prefilled_lists;
 use crate::transactions::frame;
 use crate::transactions::txn::{Shape, Txns};
@@ -163,7 +162,7 @@ impl Append {
                 format!(
                     "no read shows what several transactions appended to {}, so their order is unknown: no \
                      anomaly was found that occurs in every possible order",
-                    plain(txns.object(key))
+                    txns.object(key).as_str()
                 ),
             ),
             None => verdict,
@@ -207,7 +206,6 @@ impl Checker for Append {
                 self.judge(&txns, budget).unwrap_or_else(|spent| judge::spent(&self.name, &txns, spent));
             txns.of_all(monotonic_view::decide(verdict, self.model, &txns, budget))
         })
-        .rendered()
     }
 }
 

@@ -6,7 +6,7 @@ use std::collections::{BTreeSet, HashMap};
 use super::consistency::Consistency;
 use super::judge::spent;
 use crate::transactions::txn::{Describer, Mop, NONE, Txns};
-use crate::{Anomaly, Budget, Spent, Valid, Verdict};
+use crate::{Anomaly, Budget, Count, Spent, Valid, Verdict, sentence};
 
 /// For the monotonic-view models, changes a valid verdict to invalid if a read misses a write by a transaction that an
 /// earlier read in the same transaction observed.
@@ -19,8 +19,9 @@ pub(super) fn decide(verdict: Verdict, model: Consistency, txns: &Txns, budget: 
     match missed_write(txns, budget) {
         Ok(None) => verdict,
         Ok(Some(anomaly)) => {
-            let summary = format!("not {}: {}", model.name().replace('-', " "), anomaly.sentence);
-            Verdict::invalid(verdict.checker, summary, vec![anomaly]).stat("transactions", txns.list.len())
+            let summary = sentence!("not {}: {}", model.name().replace('-', " "), anomaly.sentence);
+            Verdict::invalid(verdict.checker, summary, vec![anomaly])
+                .count(Count::Transactions, txns.list.len())
         }
         Err(cap) => spent(&verdict.checker, txns, cap),
     }
@@ -54,7 +55,7 @@ fn missed_write(txns: &Txns, budget: &Budget) -> Result<Option<Anomaly>, Spent> 
                 if source != txn && !version.contains(&missed) && is_older() {
                     let describer = Describer { txns };
                     let (reader, other) = (describer.name(txn), describer.name(writer));
-                    let sentence = format!(
+                    let sentence = sentence!(
                         "{reader} saw a write of {other}, and then missed its {}",
                         describer.element(missed)
                     );

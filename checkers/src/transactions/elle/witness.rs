@@ -7,7 +7,7 @@
 
 use crate::shrink::minimal;
 use crate::transactions::txn::{Mop, NONE, Txns};
-use crate::{Anomaly, Budget, History, Verdict};
+use crate::{Anomaly, Budget, History, Verdict, sentence};
 
 /// The largest witness, in transactions, that is still minimized, and the size to which a witness may grow.
 const MINIMISED_MAX: usize = 500;
@@ -37,7 +37,7 @@ pub(super) fn stand_alone(
         let trial = Trial { txns, anomaly, judge: &|history| judge(anomaly, history) };
         match trial.standing(told, budget) {
             Some(standing) => {
-                verdict.summary = verdict.summary.replace(&anomaly.sentence, &standing.sentence);
+                verdict.summary.replace_once(anomaly.sentence.as_str(), &standing.sentence);
                 *anomaly = standing;
             }
             None => {
@@ -45,7 +45,7 @@ pub(super) fn stand_alone(
                     Ok(()) => "the version order follows from other transactions' reads".to_owned(),
                     Err(spent) => format!("the search for the others stopped: {spent}"),
                 };
-                anomaly.steps.push(format!("these transactions alone do not show the anomaly; {why}"));
+                anomaly.steps.push(sentence!("these transactions alone do not show the anomaly; {why}"));
             }
         }
     }
@@ -72,7 +72,7 @@ impl Trial<'_> {
             }
             if let Some(found) = self.found(&told) {
                 if told.len() > MINIMISED_MAX {
-                    let large = "the witness is too large to minimize".to_owned();
+                    let large = sentence!("the witness is too large to minimize");
                     return Some(Anomaly { steps: [found.steps, vec![large]].concat(), ..found });
                 }
                 return self.found(&self.fewest(&told));

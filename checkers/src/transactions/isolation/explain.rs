@@ -6,9 +6,8 @@ use super::proof::{Proof, path};
 use crate::graph::Arc;
 use crate::history::Relation;
 use crate::history::sentence::Mark::Detail;
-use crate::history::sentence::plain;
 use crate::transactions::txn::{Describer, Mop, NONE, Txns, title};
-use crate::{Anomaly, Edge};
+use crate::{Anomaly, Edge, Sentence, sentence};
 
 /// Describes proofs in anomaly messages.
 #[derive(Clone, Copy)]
@@ -26,13 +25,16 @@ impl<'a> Explainer<'a> {
     pub(super) fn proof(&self, plan: &Plan, kind: &str, proof: &Proof) -> Anomaly {
         let Proof { cycle, forced } = proof;
         let (key, steps, sentence) = if cycle.is_empty() {
-            let steps: Vec<String> = forced.iter().map(|edge| self.reason(plan, edge)).collect();
-            let sentence = format!("{}{Detail}{}", title(kind), steps.join("; "));
+            let steps: Vec<Sentence> = forced.iter().map(|edge| self.reason(plan, edge)).collect();
+            let sentence = sentence!("{}{Detail}{}", title(kind), Sentence::join(&steps, "; "));
             (forced.first().map_or(NONE, |edge| edge.key), steps, sentence)
         } else {
-            let steps: Vec<String> = cycle.iter().map(|arc| self.step(plan, arc, forced)).collect();
-            let sentence =
-                format!("{}{Detail}{}; no order satisfies all of this", title(kind), steps.join("; "));
+            let steps: Vec<Sentence> = cycle.iter().map(|arc| self.step(plan, arc, forced)).collect();
+            let sentence = sentence!(
+                "{}{Detail}{}; no order satisfies all of this",
+                title(kind),
+                Sentence::join(&steps, "; ")
+            );
             let drawn = cycle.iter().find(|arc| arc.label == CO).map(|arc| forced[arc.via as usize].key);
             (drawn.unwrap_or(NONE), steps, sentence)
         };
@@ -48,23 +50,23 @@ impl<'a> Explainer<'a> {
             CO => {
                 let Forced { by, key, .. } = forced[arc.via as usize];
                 let (by, key) = (self.describer.name(plan.origin[by as usize]), self.txns.object(key));
-                format!("commit order because {by} read {key} from the later")
+                format!("commit order because {} read {} from the later", by.as_str(), key.as_str())
             }
-            _ => Relation::ReadsFrom.on(&self.txns.object(arc.via)),
+            _ => Relation::ReadsFrom.on(self.txns.object(arc.via).as_str()),
         };
         Edge {
             from: self.describer.event(plan.origin[arc.from as usize]),
             to: self.describer.event(plan.origin[arc.to as usize]),
-            kind: plain(kind),
+            kind,
         }
     }
 
     /// Explains why the edge's source comes before its target.
-    fn step(&self, plan: &Plan, arc: &Arc, forced: &[Forced]) -> String {
+    fn step(&self, plan: &Plan, arc: &Arc, forced: &[Forced]) -> Sentence {
         let [from, to] = [arc.from, arc.to].map(|node| plan.origin[node as usize]);
         match arc.label {
             SO => {
-                format!(
+                sentence!(
                     "{} came before {} in the same session",
                     self.describer.name(from),
                     self.describer.name(to)
@@ -72,14 +74,14 @@ impl<'a> Explainer<'a> {
             }
             CO => {
                 let edge = &forced[arc.via as usize];
-                format!(
+                sentence!(
                     "{}, so {} commits before {}",
                     self.reason(plan, edge),
                     self.describer.name(from),
                     self.describer.name(to)
                 )
             }
-            _ => format!(
+            _ => sentence!(
                 "{} read {} from {}",
                 self.describer.name(to),
                 self.seen(to, from, arc.via),
@@ -89,27 +91,31 @@ impl<'a> Explainer<'a> {
     }
 
     /// Explains a forced edge: a transaction read one version although it had seen the writer of another.
-    fn reason(&self, plan: &Plan, edge: &Forced) -> String {
+    fn reason(&self, plan: &Plan, edge: &Forced) -> Sentence {
         let [by, from] = [edge.by, edge.from].map(|node| plan.origin[node as usize]);
         let to = if edge.to == NONE { NONE } else { plan.origin[edge.to as usize] };
         let written = self.txns.written(from, edge.key).last().unwrap_or(NONE);
         let reads = plan.reads.row(edge.by).iter().any(|read| read.from == edge.from);
         let known = if reads {
-            format!("read from {}", self.describer.name(from))
+            sentence!("read from {}", self.describer.name(from))
         } else {
             let path = path(plan, edge.from, edge.by);
-            let through: Vec<String> = path[1..path.len() - 1]
+            let through: Vec<Sentence> = path[1..path.len() - 1]
                 .iter()
                 .map(|&node| self.describer.name(plan.origin[node as usize]))
                 .collect();
             match through.as_slice() {
-                [] => format!("came after {} in the same session", self.describer.name(from)),
+                [] => sentence!("came after {} in the same session", self.describer.name(from)),
                 _ => {
-                    format!("came, by way of {}, after {}", through.join(" and "), self.describer.name(from))
+                    sentence!(
+                        "came, by way of {}, after {}",
+                        Sentence::join(&through, " and "),
+                        self.describer.name(from)
+                    )
                 }
             }
         };
-        format!(
+        sentence!(
             "{} read {}, although it {known}, and the latter wrote {}",
             self.describer.name(by),
             self.seen(by, to, edge.key),
@@ -118,7 +124,7 @@ impl<'a> Explainer<'a> {
     }
 
     /// The version of `key` that `txn` read from `writer`, as text.
-    fn seen(&self, txn: u32, writer: u32, key: u32) -> String {
+    fn seen(&self, txn: u32, writer: u32, key: u32) -> Sentence {
         let of =
             |element: u32| self.txns.elements.get(element as usize).map_or(NONE, |element| element.writer);
         let read = self.txns.mops(txn).iter().find_map(|mop| match *mop {

@@ -61,7 +61,9 @@ use plan::{BuiltPlan, Plan, draw};
 use crate::entry::{CheckerEntry, Object, Order};
 use crate::transactions::frame;
 use crate::transactions::txn::{BadRead, Describer, NONE, Txns};
-use crate::{Anomaly, Budget, Checker, Division, History, Properties, Spent, Valid, Verdict};
+use crate::{
+    Anomaly, Budget, Checker, Count, Division, History, Properties, Spent, Valid, Verdict, sentence,
+};
 
 /// The maximum number of anomalies of one kind that a verdict describes. Its counts include all of them.
 const SHOWN: usize = 5;
@@ -181,13 +183,13 @@ impl Isolation {
             Finding::Broken(left) => {
                 let (anomalies, count) =
                     witness::anomalies(&Explainer::new(txns), self.level, plan, &saturated, &left, budget)?;
-                self.invalid(anomalies).stat("anomalies", count)
+                self.invalid(anomalies).count(Count::Anomalies, count)
             }
             Finding::Order => self.valid(txns, &drawn),
         };
         Ok(verdict
-            .stat("transactions", txns.list.len())
-            .stat("keys", txns.keys.len())
+            .count(Count::Transactions, txns.list.len())
+            .count(Count::Keys, txns.keys.len())
             .stat("edges", edges + plan.reads.items().len()))
     }
 
@@ -200,7 +202,7 @@ impl Isolation {
             let info = draw(describer.txns, self.level, true, budget)?;
             let (_, finding) = self.level.judge(&info.plan, budget)?;
             if info.misreads.is_empty() && info.ambiguous.is_none() && matches!(finding, Finding::Order) {
-                let advice = format!(
+                let advice = sentence!(
                     "had the failed transactions whose writes were read been recorded as info, the history \
                      would be {}: check whether the client can report a committed transaction as failed",
                     self.level.title()
@@ -210,20 +212,20 @@ impl Isolation {
         }
         Ok(self
             .invalid(anomalies)
-            .stat("anomalies", drawn.misreads.len())
-            .stat("transactions", describer.txns.list.len())
-            .stat("keys", describer.txns.keys.len()))
+            .count(Count::Anomalies, drawn.misreads.len())
+            .count(Count::Transactions, describer.txns.list.len())
+            .count(Count::Keys, describer.txns.keys.len()))
     }
 
     fn invalid(&self, anomalies: Vec<Anomaly>) -> Verdict {
-        let first = anomalies.first().map_or("", |anomaly| &anomaly.sentence);
-        Verdict::invalid(self.name(), format!("not {}: {first}", self.level.title()), anomalies)
+        let first = &anomalies[0].sentence;
+        Verdict::invalid(self.name(), sentence!("not {}: {first}", self.level.title()), anomalies)
     }
 
     fn valid(&self, txns: &Txns, drawn: &BuiltPlan) -> Verdict {
         if let Some((txn, element)) = drawn.ambiguous {
             let element = &txns.elements[element as usize];
-            let reason = format!(
+            let reason = sentence!(
                 "{} read {} of {}, which was written twice, so its writer is ambiguous; nothing else is \
                  wrong; write each value to a key once",
                 txns.history.event_name(txns.list[txn as usize].event()),

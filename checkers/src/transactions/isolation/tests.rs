@@ -324,7 +324,7 @@ fn an_exhausted_budget_is_given_as_the_reason() {
         for bytes in (100_000..8_000_000).step_by(100_000).filter(|_| chosen()) {
             let verdict = checker.check_within(&history, &Budget::default().memory_bytes(bytes));
             let Some(reason) = verdict.reason else { continue };
-            assert!(reason.contains("memory cap"), "{reason}");
+            assert!(reason.contains("memory cap"), "{reason:?}");
             reasons.insert(reason[..20].to_owned());
         }
         assert_eq!(reasons.len(), 2, "while reading, and after: {reasons:?}");

@@ -8,7 +8,7 @@ use super::proof::Proof;
 use super::{Finding, IsolationLevel, SHOWN};
 use crate::shrink::without_pieces;
 use crate::transactions::txn::NONE;
-use crate::{Anomaly, Budget, Spent};
+use crate::{Anomaly, Budget, Spent, sentence};
 
 /// The maximum number of transactions in a witness that is minimized. Larger ones are shown as found.
 const MINIMISED_MAX: usize = 64;
@@ -60,7 +60,7 @@ fn anomaly(
     }
     let mut anomaly = explainer.proof(&small, kind(&small, level, &proof, budget)?, &proof);
     if !minimised {
-        anomaly.steps.push("the witness is too large to minimize".to_owned());
+        anomaly.steps.push(sentence!("the witness is too large to minimize"));
     }
     Ok(anomaly)
 }

@@ -9,7 +9,7 @@ use super::witness::Witness;
 use crate::history::Relation;
 use crate::history::sentence::Mark::Detail;
 use crate::transactions::txn::{Describer, NONE, title};
-use crate::{Anomaly, Budget};
+use crate::{Anomaly, Budget, Sentence, sentence};
 
 /// The maximum numbers of cases and of reasons that a proof shows.
 const CASES: usize = 6;
@@ -22,7 +22,7 @@ struct Arrow {
     to: u32,
     kind: Relation,
     key: u32,
-    text: String,
+    text: Sentence,
 }
 
 /// The anomaly for a witness whose transactions have no valid order.
@@ -48,7 +48,7 @@ pub(super) fn disorder(
     let mut anomaly = describer.anomaly(&kind, name, sentence, &ids);
     anomaly.steps = steps;
     if !witness.minimal {
-        anomaly.steps.push("the budget ran out before the witness was fully minimized".to_owned());
+        anomaly.steps.push(sentence!("the budget ran out before the witness was fully minimized"));
     }
     let event = |txn: u32| describer.event(part.entries[txn as usize].id);
     let edge = |arrow: &Arrow| arrow.kind.edge(event(arrow.from), event(arrow.to));
@@ -56,12 +56,17 @@ pub(super) fn disorder(
     anomaly
 }
 
-fn unexplained(txns: usize) -> String {
-    format!("{txns} transactions have no order that explains their reads")
+fn unexplained(txns: usize) -> Sentence {
+    sentence!("{txns} transactions have no order that explains their reads")
+}
+
+/// The texts of these edges in one sentence.
+fn chain(arrows: &[Arrow]) -> Sentence {
+    Sentence::join(arrows.iter().map(|arrow| &arrow.text), "; ")
 }
 
 /// The kind of an anomaly, its sentence, its edges and its steps.
-type Explanation = (String, String, Vec<Arrow>, Vec<String>);
+type Explanation = (String, Sentence, Vec<Arrow>, Vec<Sentence>);
 
 /// Builds the proof that a small set of transactions has no valid order.
 struct Proof<'a> {
@@ -90,7 +95,7 @@ impl Proof<'_> {
         let (&(version, a), &(_, b)) = pairs.into_iter().find(|(a, b)| same(a, b))?;
         let [a, b] = [a, b].map(|read| problem.reads[read as usize].txn);
         let key = problem.versions[version as usize].key;
-        let sentence = format!(
+        let sentence = sentence!(
             "{} and {} both read {}, and both overwrote it{Detail}one of the two updates is lost",
             self.name(a),
             self.name(b),
@@ -98,7 +103,7 @@ impl Proof<'_> {
         );
         let arrow = |from: u32, to: u32| {
             let (reader, writer) = (self.name(from), self.name(to));
-            let text = format!("{reader} read {}, which {writer} overwrote", self.version(version));
+            let text = sentence!("{reader} read {}, which {writer} overwrote", self.version(version));
             Arrow { from, to, kind: Relation::Rw, key, text }
         };
         let arrows = vec![arrow(a, b), arrow(b, a)];
@@ -124,10 +129,10 @@ impl Proof<'_> {
         let cycle = self.unrolled(known, cycle);
         let arrows = self.arrows(known, &cycle, &|_| unreachable!("nothing is assumed"));
         let kind = class(&arrows, |txn| !self.problem.entries[txn as usize].writes.is_empty());
-        let texts: Vec<&str> = arrows.iter().map(|arrow| arrow.text.as_str()).collect();
+
         let sentence =
-            format!("{}{Detail}{}; no order satisfies all of this", title(&kind), texts.join("; "));
-        let mut steps: Vec<String> = arrows.iter().map(|arrow| arrow.text.clone()).collect();
+            sentence!("{}{Detail}{}; no order satisfies all of this", title(&kind), chain(&arrows));
+        let mut steps: Vec<Sentence> = arrows.iter().map(|arrow| arrow.text.clone()).collect();
         steps.extend(self.reasons(known, cycle));
         (kind, sentence, arrows, steps)
     }
@@ -141,33 +146,33 @@ impl Proof<'_> {
                 cycle.iter().filter(|edge| edge.2 & LITERAL != 0).map(|edge| edge.2 & !LITERAL).collect();
             literals.sort_unstable();
             literals.dedup();
-            let assumed: Vec<String> = literals
+            let assumed: Vec<Sentence> = literals
                 .iter()
                 .map(|&literal| {
                     let (a, b) = pair(literal);
                     let key = self.problem.common(a, b).next().map(|(version, _)| version);
                     let key = key.map_or(NONE, |version| self.problem.versions[version as usize].key);
                     keys.push(key);
-                    format!("{} wrote {} before {}", self.name(a), self.object(key), self.name(b))
+                    sentence!("{} wrote {} before {}", self.name(a), self.object(key), self.name(b))
                 })
                 .collect();
             let arrows = self.arrows(known, cycle, &pair);
-            let texts: Vec<&str> = arrows.iter().map(|arrow| arrow.text.as_str()).collect();
-            steps.push(format!("if {}: {}", assumed.join(" and "), texts.join("; ")));
+
+            steps.push(sentence!("if {}: {}", Sentence::join(&assumed, " and "), chain(&arrows)));
         }
         if cycles.len() > CASES {
-            steps.push(format!("and likewise for {} more cases", cycles.len() - CASES));
+            steps.push(sentence!("and likewise for {} more cases", cycles.len() - CASES));
         }
         let first = cycles.first().map(|cycle| self.arrows(known, cycle, &pair)).unwrap_or_default();
         steps.extend(self.reasons(known, cycles.iter().take(CASES).flatten().copied().collect()));
         keys.sort_unstable();
         keys.dedup();
-        let names: Vec<String> = keys.iter().map(|&key| self.object(key)).collect();
-        let sentence = format!(
+        let names: Vec<Sentence> = keys.iter().map(|&key| self.object(key)).collect();
+        let sentence = sentence!(
             "no order of the versions of {} explains what {} transactions read{Detail}{}",
-            names.join(" and "),
+            Sentence::join(&names, " and "),
             self.problem.len() - 1,
-            steps.first().map_or("", String::as_str)
+            steps.first().cloned().unwrap_or_default()
         );
         ("no-version-order".to_owned(), sentence, first, steps)
     }
@@ -219,7 +224,7 @@ impl Proof<'_> {
         let version_of = |read: u32| self.problem.reads[read as usize].version;
         let key_of = |version: u32| self.problem.versions[version as usize].key;
         let anti = |version: u32| {
-            let text = format!("{a} read {}, which {b} overwrote", self.version(version));
+            let text = sentence!("{a} read {}, which {b} overwrote", self.version(version));
             made(Relation::Rw, key_of(version), text)
         };
         if tag & LITERAL != 0 {
@@ -227,13 +232,13 @@ impl Proof<'_> {
             let common = || self.problem.common(pair(tag & !LITERAL).0, pair(tag & !LITERAL).1);
             if first == from {
                 let key = common().next().map_or(NONE, |(version, _)| key_of(version));
-                return made(Relation::Ww, key, format!("{a} wrote {} before {b}", self.object(key)));
+                return made(Relation::Ww, key, sentence!("{a} wrote {} before {b}", self.object(key)));
             }
             let read =
                 |version: u32| self.problem.readers(version).iter().any(|&read| self.reader(read) == from);
             let version = common().map(|(version, _)| version).find(|&version| read(version));
             return version
-                .map_or_else(|| made(Relation::Rw, NONE, format!("{a} read before {b} wrote")), anti);
+                .map_or_else(|| made(Relation::Rw, NONE, sentence!("{a} read before {b} wrote")), anti);
         }
         if tag & READ != 0 {
             return anti(version_of(tag & !READ));
@@ -244,12 +249,12 @@ impl Proof<'_> {
                 made(
                     Relation::Wr,
                     key_of(version),
-                    format!("{b} read {}, which {a} wrote", self.version(version)),
+                    sentence!("{b} read {}, which {a} wrote", self.version(version)),
                 )
             }
             Why::Overwritten(read) => {
                 let (version, reader) = (version_of(read), self.name(self.reader(read)));
-                let text = format!(
+                let text = sentence!(
                     "{a} wrote {} before {b}, for {reader} read {} after it",
                     self.object(key_of(version)),
                     self.version(version)
@@ -260,21 +265,21 @@ impl Proof<'_> {
             Why::Overlap(version) => {
                 let key = key_of(version);
                 let text =
-                    format!("{a} wrote {} before {b}, for it began before {b} committed", self.object(key));
+                    sentence!("{a} wrote {} before {b}, for it began before {b} committed", self.object(key));
                 made(Relation::Ww, key, text)
             }
             Why::RealTime | Why::Link => {
-                made(Relation::RealTime, NONE, format!("{a} had completed before {b} began"))
+                made(Relation::RealTime, NONE, sentence!("{a} had completed before {b} began"))
             }
             Why::Own | Why::Session => {
-                made(Relation::Session, NONE, format!("{a} came before {b} in the same process"))
+                made(Relation::Session, NONE, sentence!("{a} came before {b} in the same process"))
             }
         }
     }
 
     /// Explains each inferred edge by the path that implies it, recursively.
-    fn reasons(&self, known: &Known, mut open: Cycle) -> Vec<String> {
-        let mut told: Vec<String> = Vec::new();
+    fn reasons(&self, known: &Known, mut open: Cycle) -> Vec<Sentence> {
+        let mut told: Vec<Sentence> = Vec::new();
         let mut seen: Cycle = Vec::new();
         while let Some(edge) = open.pop() {
             if told.len() >= REASONS || seen.contains(&edge) {
@@ -286,13 +291,12 @@ impl Proof<'_> {
             let arrows = self.arrows(known, &path, &|_| unreachable!("nothing is assumed"));
             let initial = |arrow: &Arrow| arrow.from == INIT || arrow.to == INIT;
             if !arrows.is_empty() && !arrows.iter().any(initial) {
-                let texts: Vec<&str> = arrows.iter().map(|arrow| arrow.text.as_str()).collect();
                 let [from, to] = [from, to].map(|node| known.layout.txn(node).unwrap_or(INIT));
-                told.push(format!(
+                told.push(sentence!(
                     "{} comes before {}: {}",
                     self.name(from),
                     self.name(to),
-                    texts.join("; ")
+                    chain(&arrows)
                 ));
             }
             open.extend(path);
@@ -304,20 +308,20 @@ impl Proof<'_> {
         self.problem.reads[read as usize].txn
     }
 
-    fn name(&self, txn: u32) -> String {
+    fn name(&self, txn: u32) -> Sentence {
         match self.problem.entries[txn as usize].id {
-            NONE => "the initial state".to_owned(),
+            NONE => sentence!("the initial state"),
             id => self.describer.name(id),
         }
     }
 
-    fn object(&self, key: u32) -> String {
+    fn object(&self, key: u32) -> Sentence {
         let name = self.problem.names.get(key as usize);
-        name.map_or_else(|| "a key".to_owned(), |&name| self.describer.txns.object(name))
+        name.map_or_else(|| sentence!("a key"), |&name| self.describer.txns.object(name))
     }
 
     /// Describes a version, such as `7 of key 2` or `the initial value of key 2`.
-    fn version(&self, version: u32) -> String {
+    fn version(&self, version: u32) -> Sentence {
         let version = self.problem.versions[version as usize];
         let id = self.problem.entries[version.txn as usize].id;
         let last = match id {
@@ -326,7 +330,7 @@ impl Proof<'_> {
         };
         match last {
             Some(element) => self.describer.element(element),
-            None => format!("the initial value of {}", self.object(version.key)),
+            None => sentence!("the initial value of {}", self.object(version.key)),
         }
     }
 }

@@ -76,7 +76,7 @@ use crate::history::Quota;
 use crate::history::Relation;
 use crate::transactions::frame;
 use crate::transactions::txn::{BadRead, Describer, Txns};
-use crate::{Anomaly, Budget, Checker, Division, History, Properties, Spent, Verdict};
+use crate::{Anomaly, Budget, Checker, Count, Division, History, Properties, Spent, Verdict, sentence};
 
 /// The maximum number of anomalies that a verdict describes. Its statistics count all of them.
 const SHOWN: usize = 10;
@@ -277,11 +277,12 @@ impl Polygraph {
     }
 
     fn verdict(&self, txns: &Txns, outcome: Outcome, budget: &Budget) -> Verdict {
-        let sized =
-            |verdict: Verdict| verdict.stat("transactions", txns.list.len()).stat("keys", txns.keys.len());
+        let sized = |verdict: Verdict| {
+            verdict.count(Count::Transactions, txns.list.len()).count(Count::Keys, txns.keys.len())
+        };
         let Some((problem, decision)) = outcome.decided else {
             let count = outcome.misreads.len();
-            return sized(self.misread(txns, &outcome.misreads, budget)).stat("anomalies", count);
+            return sized(self.misread(txns, &outcome.misreads, budget)).count(Count::Anomalies, count);
         };
         let verdict = match decision.answer {
             Answer::Holds => self.holds(txns, &problem),
@@ -305,7 +306,7 @@ impl Polygraph {
         sized(verdict)
             .stat("edges", decision.edges)
             .stat("decisions", decision.decisions)
-            .stat("anomalies", anomalies)
+            .count(Count::Anomalies, anomalies)
             .stat("steps", decision.steps)
     }
 
@@ -348,7 +349,7 @@ impl Polygraph {
         let by_sessions = !self.real_time
             && anomalies[0].edges.iter().any(|edge| matches!(edge.relation(), Some((Relation::Session, _))));
         let order = if by_sessions { " in the order of sessions" } else { "" };
-        let summary = format!("not {}{order}: {}", self.title(), anomalies[0].sentence);
+        let summary = sentence!("not {}{order}: {}", self.title(), anomalies[0].sentence);
         Verdict::invalid(self.name(), summary, anomalies)
     }
 }

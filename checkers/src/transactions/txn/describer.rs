@@ -1,8 +1,7 @@
 //! Describes register transactions in anomaly messages.
 
 use super::{BadRead, NONE, Txns};
-use crate::Anomaly;
-use crate::history::sentence::Part;
+use crate::{Anomaly, Sentence, sentence};
 
 /// Formats transactions and builds anomalies from them.
 #[derive(Clone, Copy)]
@@ -16,40 +15,40 @@ impl Describer<'_> {
         let of = |element: u32| self.txns.elements[element as usize];
         let (kind, key, txn, others, what) = match *misread {
             BadRead::ThinAir { txn, element } => {
-                let what = format!("read {}, which was never written", self.element(element));
+                let what = sentence!("read {}, which was never written", self.element(element));
                 ("thin-air-read", of(element).key, txn, [NONE; 2], what)
             }
             BadRead::Aborted { txn, element } => {
                 let failed = of(element).aborted;
                 let (value, writer) = (self.element(element), self.name(failed));
-                let what = format!("read {value}, which only {writer} wrote, and that failed");
+                let what = sentence!("read {value}, which only {writer} wrote, and that failed");
                 ("G1a", of(element).key, txn, [failed, NONE], what)
             }
             BadRead::Intermediate { txn, element } => {
                 let writer = of(element).writer;
                 let (value, name) = (self.element(element), self.name(writer));
-                let what = format!("read {value}, but {name} overwrote that before it committed");
+                let what = sentence!("read {value}, but {name} overwrote that before it committed");
                 ("G1b", of(element).key, txn, [writer, NONE], what)
             }
             BadRead::Future { txn, element } => {
-                let what = format!("read {} before it wrote it", self.element(element));
+                let what = sentence!("read {} before it wrote it", self.element(element));
                 ("future-read", of(element).key, txn, [NONE; 2], what)
             }
             BadRead::Internal { txn, key, expected, got, own } => {
                 let did = if own { "written" } else { "read" };
                 let (got_name, expected_name) = (self.version(key, got), self.version(key, expected));
-                let what = format!("read {got_name}, although it had itself {did} {expected_name} before");
+                let what = sentence!("read {got_name}, although it had itself {did} {expected_name} before");
                 let writer =
                     |element: u32| self.txns.elements.get(element as usize).map_or(NONE, |e| e.writer);
                 ("internal", key, txn, [writer(expected), writer(got)], what)
             }
         };
-        self.anomaly(kind, key, format!("{} {what}", self.name(txn)), &[txn, others[0], others[1]])
+        self.anomaly(kind, key, sentence!("{} {what}", self.name(txn)), &[txn, others[0], others[1]])
     }
 
     /// Builds an anomaly whose witness is `txns` plus the readers that prove they committed. Entries of `txns` that are
     /// `NONE` are skipped, and a `key` of `NONE` means no key.
-    pub(crate) fn anomaly(&self, kind: &str, key: u32, sentence: String, txns: &[u32]) -> Anomaly {
+    pub(crate) fn anomaly(&self, kind: &str, key: u32, sentence: Sentence, txns: &[u32]) -> Anomaly {
         let txns: Vec<u32> = txns.iter().copied().filter(|&txn| txn != NONE).collect();
         let txns = self.txns.with_readers(&txns);
         let mut witness: Vec<usize> = txns.iter().map(|&txn| self.event(txn)).collect();
@@ -66,26 +65,26 @@ impl Describer<'_> {
 
     /// Names a transaction: `process 3's transaction of 1.204 s`, or `process 3's transaction at event 17` if the
     /// history has no timestamps.
-    pub(crate) fn name(&self, txn: u32) -> String {
+    pub(crate) fn name(&self, txn: u32) -> Sentence {
         let event = self.txns.history.get(self.event(txn));
         let (history, index) = (self.txns.history, event.index());
-        let transaction = Part::transaction(event.process());
+        let transaction = Sentence::transaction(event.process());
         match history.has_real_time() && history.is_timed() {
-            true => format!("{transaction} of {}", history.own_moment(index)),
-            false => format!("{transaction} at {}", event.name()),
+            true => sentence!("{transaction} of {}", history.own_moment(index)),
+            false => sentence!("{transaction} at {}", event.name()),
         }
     }
 
     /// Describes an element: `7 of key 2`, or `7 of the register` if operations have no keys.
-    pub(crate) fn element(&self, element: u32) -> String {
+    pub(crate) fn element(&self, element: u32) -> Sentence {
         let element = self.txns.elements[element as usize];
-        format!("{} of {}", self.txns.values.value(element.value), self.txns.object(element.key))
+        sentence!("{} of {}", self.txns.values.value(element.value), self.txns.object(element.key))
     }
 
     /// Like `element`, or `the initial value of key 2` for `NONE`.
-    pub(crate) fn version(&self, key: u32, element: u32) -> String {
+    pub(crate) fn version(&self, key: u32, element: u32) -> Sentence {
         match element {
-            NONE => format!("the initial value of {}", self.txns.object(key)),
+            NONE => sentence!("the initial value of {}", self.txns.object(key)),
             element => self.element(element),
         }
     }

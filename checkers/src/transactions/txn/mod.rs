@@ -20,10 +20,9 @@ pub(crate) use describer::Describer;
 pub(crate) use reads::{BadRead, ReadResolution, Replay};
 pub(crate) use title::title;
 
-use crate::history::sentence::Part;
 use crate::intern::Interner;
 pub(crate) use crate::outcome::Outcome;
-use crate::{Anomaly, Budget, History, Lease, Valid, Value, Verdict};
+use crate::{Anomaly, Budget, History, Lease, Sentence, Valid, Value, Verdict, sentence};
 
 /// Means "no transaction", "no element" or "no position".
 pub(crate) const NONE: u32 = u32::MAX;
@@ -163,7 +162,11 @@ impl<'a> Txns<'a> {
     /// Parses the clients' transactions. Other operations are left out: see [`Txns::of_all`]. Only the writes of an
     /// unacknowledged transaction are kept, except that a cas keeps its read: if it took effect, it saw that value. The
     /// error names the malformed event, or says that the budget is exhausted.
-    pub(crate) fn parse(history: &'a History, shape: Shape, budget: &'a Budget) -> Result<Txns<'a>, String> {
+    pub(crate) fn parse(
+        history: &'a History,
+        shape: Shape,
+        budget: &'a Budget,
+    ) -> Result<Txns<'a>, Sentence> {
         parse::parse(history.canonical(), shape, budget)
     }
 
@@ -190,7 +193,7 @@ impl<'a> Txns<'a> {
             first.value(),
             self.list.len()
         );
-        Verdict { stats: verdict.stats, ..Verdict::unknown(verdict.checker, reason) }
+        Verdict { counts: verdict.counts, stats: verdict.stats, ..Verdict::unknown(verdict.checker, reason) }
     }
 
     /// Whether the left-out operations can account for every value that no transaction wrote: each such value is the
@@ -309,10 +312,10 @@ impl<'a> Txns<'a> {
     }
 
     /// A message about a value that was written twice to one key, if there is one. Reads of such a value are ambiguous.
-    pub(crate) fn written_twice(&self) -> Option<String> {
+    pub(crate) fn written_twice(&self) -> Option<Sentence> {
         let (key, &(first, second, value)) = self.twice.iter().min()?;
         let invoke = |txn: u32| self.list[txn as usize].invoke as usize;
-        Some(format!(
+        Some(sentence!(
             "{} both write {} to {}; write each value to a key once",
             self.history.event_names(invoke(first), invoke(second)),
             self.values.value(value),
@@ -326,8 +329,8 @@ impl<'a> Txns<'a> {
     }
 
     /// Names a key in messages: `key 2`, or `the register` if operations have no keys.
-    pub(crate) fn object(&self, key: u32) -> String {
-        self.key(key).map_or_else(|| "the register".to_owned(), |key| Part::key(&key).to_string())
+    pub(crate) fn object(&self, key: u32) -> Sentence {
+        self.key(key).map_or_else(|| sentence!("the register"), |key| Sentence::key(&key))
     }
 
     /// The elements that `txn` wrote to `key`, in order.
@@ -574,14 +577,14 @@ mod tests {
             let history = history(&[(Type::Invoke, f, value.clone()), (Type::Ok, f, value)]);
             let budget = Budget::default();
             let error = Txns::parse(&history, Shape::Registers, &budget).unwrap_err();
-            assert!(error.starts_with("event "), "{error}");
+            assert!(error.starts_with("event "), "{error:?}");
         }
         let many: History = (0..20_000)
             .map(|n| Op::new("txn").process(Process::Client(n)).value(json!([["w", n, n]])))
             .collect();
         let budget = Budget::default().memory_bytes(1 << 16);
         let error = Txns::parse(&many, Shape::Registers, &budget).unwrap_err();
-        assert!(error.contains("memory cap"), "{error}");
+        assert!(error.contains("memory cap"), "{error:?}");
         budget.cancel();
         assert!(Txns::parse(&many, Shape::Registers, &budget).unwrap_err().contains("cancelled"));
     }

@@ -8,7 +8,7 @@ use crate::history::{self, Does, Kind, OpRef, Raw, Scan};
 use crate::intern::{FastBuild, Interner};
 use crate::model::{self, RawCall};
 use crate::operations::operation;
-use crate::{Budget, History, Process, Spent, Type};
+use crate::{Budget, History, Process, Sentence, Spent, Type, sentence};
 
 /// The number of transactions between two budget checks.
 const CHECK_INTERVAL: usize = 1024;
@@ -19,12 +19,16 @@ const STEPS_MAX: usize = 256;
 /// Placeholder for a missing key; the leading space keeps it apart from JSON null.
 const NAMELESS: Raw<'static> = Raw::Text(b" null");
 
-pub(super) fn parse<'a>(history: &'a History, shape: Shape, budget: &'a Budget) -> Result<Txns<'a>, String> {
+pub(super) fn parse<'a>(
+    history: &'a History,
+    shape: Shape,
+    budget: &'a Budget,
+) -> Result<Txns<'a>, Sentence> {
     let spent = |spent: Spent| format!("the transactions could not be parsed: {spent}");
     let pairs = history.pairs();
     let keying = history.keying();
     if let Some(clash) = keying.clash(history).filter(|_| shape == Shape::Registers) {
-        return Err(clash);
+        return Err(clash.into());
     }
     let mut parser = Parser {
         keyed: keying.keyed(),
@@ -377,7 +381,7 @@ impl Parser<'_> {
 
     /// An error message if a read of the initial value is ambiguous, because a transaction that did not fail wrote that
     /// value again.
-    fn ambiguous(&self) -> Option<String> {
+    fn ambiguous(&self) -> Option<Sentence> {
         let (key, reader, writer) = self
             .initials
             .iter()
@@ -387,7 +391,7 @@ impl Parser<'_> {
             })
             .min()?;
         let (list, initial) = (&self.txns.list, self.txns.history.initial()?);
-        Some(format!(
+        Some(sentence!(
             "event {} read {initial} of {}, which event {} wrote to it, so the source of the read is ambiguous: \
              give every write a unique value that differs from the initial one",
             list[reader as usize].event(),

@@ -59,5 +59,5 @@ fn sentences_name_an_element_and_a_model_once() {
     assert!(empty.summary.ends_with("but 2 was in the collection the whole time"), "{empty}");
     let lost = parsed(&at_once("[[:r :x nil] [:w :x 1]];[[:r :x nil] [:w :x 2]]")).history;
     let summary = check_model(&lost, "update-atomic").unwrap().summary;
-    assert!(summary.starts_with("not ROLA (nor cursor-stability):"), "{summary}");
+    assert!(summary.starts_with("not ROLA (nor cursor-stability):"), "{summary:?}");
 }

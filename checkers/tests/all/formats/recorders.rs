@@ -297,7 +297,7 @@ fn a_model_forbids_what_its_name_says() {
     }
     let history = parsed(&ops("txn|[[:w 1 1]];txn|[[:r 1 nil]]")).history;
     let summary = check_model(&history, "txn-serializable").unwrap().summary;
-    assert!(summary.starts_with("not serializable in the order of sessions"), "{summary}");
+    assert!(summary.starts_with("not serializable in the order of sessions"), "{summary:?}");
 }
 
 #[test]
@@ -320,7 +320,7 @@ fn the_anomaly_of_a_key_names_events_of_the_whole_history() {
     let history = parsed(&ops("generate|[:a nil]|1;generate|[:b nil]|1;generate|[:b nil]|1")).history;
     let anomaly = &check(&history).anomalies[0];
     assert_eq!((&anomaly.key, &anomaly.witness[..]), (&Some(json!("b")), &[2, 3, 4, 5][..]));
-    assert!(anomaly.sentence.contains("event 5"), "{}", anomaly.sentence);
+    assert!(anomaly.sentence.contains("event 5"), "{}", anomaly.sentence.as_str());
 }
 
 #[test]

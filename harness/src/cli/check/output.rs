@@ -41,7 +41,13 @@ fn text_of(judged: &Judged) -> Result<String> {
         writeln!(said, "checker  {why}")?;
     }
     for part in &judged.verdict().parts {
-        writeln!(said, "  {:<8} {:<24} {}", part.valid.word().to_lowercase(), part.checker, part.summary)?;
+        writeln!(
+            said,
+            "  {:<8} {:<24} {}",
+            part.valid.word().to_lowercase(),
+            part.checker,
+            part.summary.as_str()
+        )?;
     }
     Ok(said)
 }

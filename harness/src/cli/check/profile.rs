@@ -11,7 +11,7 @@ use super::{Judged, describe_history};
 /// A line for the strongest models that hold, and one for each model.
 pub(super) fn text(judged: &Judged) -> String {
     let Some(profile) = &judged.profile else { return format!("{}\n", judged.verdict()) };
-    let mut said = format!("PROFILE  {}: {}\n", judged.data.id, judged.verdict().summary);
+    let mut said = format!("PROFILE  {}: {}\n", judged.data.id, judged.verdict().summary.as_str());
     let mut last = String::new();
     for (word, model, why) in rows(judged, profile) {
         let shown = if word != "holds" && why == last { "for the same reason" } else { &why };
@@ -37,7 +37,7 @@ pub(super) fn document(judged: &Judged, profile: &Profile) -> Value {
         .map(|(level, (word, model, why))| {
             json!({
                 "model": model, "word": word, "why": why, "follows_from": level.follows_from,
-                "verdict": level.verdict.clone().without_sentences()
+                "verdict": level.verdict.clone().without_meanings()
             })
         })
         .collect();
@@ -63,7 +63,7 @@ fn rows<'a>(judged: &Judged, profile: &'a Profile) -> Vec<(&'static str, &'a str
         let sentence = part.all_anomalies().first().map(|anomaly| anomaly.sentence.clone());
         let why = match (part.valid, level.follows_from) {
             (Valid::False, Some(weaker)) => format!("as {weaker} is"),
-            _ => sentence.or(part.reason).unwrap_or(part.summary),
+            _ => sentence.or(part.reason).unwrap_or(part.summary).to_string(),
         };
         (word, level.model, why)
     };

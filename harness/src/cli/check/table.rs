@@ -56,8 +56,8 @@ fn row(name: &str, judged: &Result<Judged, Error>) -> [String; 6] {
 
 /// A one-line summary of the verdict.
 fn sentence(verdict: &Verdict) -> String {
-    let anomaly = verdict.all_anomalies().first().map(|anomaly| anomaly.sentence.clone());
-    anomaly.or_else(|| verdict.reason.clone()).unwrap_or_else(|| verdict.summary.clone())
+    let anomaly = verdict.all_anomalies().first().map(|anomaly| &anomaly.sentence);
+    anomaly.or(verdict.reason.as_ref()).unwrap_or(&verdict.summary).to_string()
 }
 
 fn shortened(text: &str, room: usize) -> String {

@@ -98,7 +98,7 @@ impl Violation {
         };
         let name = squall_results::broken_evaluation(&data.history, worst)
             .map_or(worst.kind.clone(), |it| it.rule.name);
-        Ok(Violation { run, name, title: worst.sentence.clone(), rate: (0, 0) })
+        Ok(Violation { run, name, title: worst.sentence.to_string(), rate: (0, 0) })
     }
 
     /// The first name that no file with another text has.

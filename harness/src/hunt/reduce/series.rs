@@ -195,14 +195,14 @@ impl Series {
             return;
         }
         if let Some(verdict) = child.verdict(Valid::Unknown).filter(|_| !child.lacks_only_faults()) {
-            self.trouble.push(format!("unknown: {}", verdict.summary));
+            self.trouble.push(format!("unknown: {}", verdict.summary.as_str()));
             return child.forget();
         }
         if let Some(needed) = self.needed.as_ref().filter(|_| child.verdict(Valid::False).is_none()) {
             let journal =
                 child.run.as_ref().and_then(|run| run.load_without_history().ok()).unwrap_or_default().faults;
             let shown = NeededFaults::shown_by(&journal);
-            let unknown = child.verdict(Valid::Unknown).map(|verdict| verdict.summary.clone());
+            let unknown = child.verdict(Valid::Unknown).map(|verdict| verdict.summary.to_string());
             let rules = child.verdict(Valid::True).map(RuleTotals::in_verdict).unwrap_or_default();
             let is_idle =
                 |name: &&String| !rules.iter().any(|it| it.rule.name == **name && it.true_count > 0);

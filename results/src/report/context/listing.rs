@@ -4,7 +4,7 @@ use std::collections::{BTreeSet, HashMap};
 
 use serde::Serialize;
 use serde_json::Value;
-use squall_history::sentence::Sentences;
+
 use squall_history::text::count;
 use squall_history::{Anomaly, Crash, Phase, faults, node_names};
 
@@ -92,8 +92,9 @@ impl<'a> Listing<'a> {
             nodes.extend(node_names::find(word, all).map_err(|unknown| unknown.to_string())?);
         }
         let mut nodes = Vec::from_iter(nodes);
-        let (bands, judged) = (faults(&data.faults, ops.end_ns), data.verdict_and_sentences());
-        let found = judged.as_ref().map(|(verdict, texts)| anomaly::find(verdict, texts, data, &ops, &bands));
+        let bands = faults(&data.faults, ops.end_ns);
+        let verdict = data.verdict_with_nodes();
+        let found = verdict.as_ref().map(|verdict| anomaly::find(verdict, data, &ops, &bands));
         let (mut found, mut key) = (found.unwrap_or_default(), selection.key);
         let times = match selection.around {
             None => [i64::MIN, i64::MAX],
@@ -170,13 +171,12 @@ impl<'a> Listing<'a> {
     /// The client operations, sorted by start. Around an anomaly, only the witness and the operations on its key.
     pub fn operations(&self) -> Vec<Entry> {
         let RunData { config, history, .. } = self.data;
-        let (anomaly, sentences) =
-            (Anomaly { key: self.key.clone(), ..Anomaly::new("", "", []) }, Sentences::default());
+        let anomaly = Anomaly { key: self.key.clone(), ..Anomaly::new("", "", []) };
         let (rows, edges, faults, calls, crash) = Default::default();
         let on_key = Found {
             checker: "",
             anomaly: &anomaly,
-            sentences: &sentences,
+
             rows,
             edges,
             faults,

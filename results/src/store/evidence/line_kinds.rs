@@ -25,13 +25,12 @@ struct Seen {
     kinds: Vec<u32>,
 }
 
-/// The kind of a log line: a hash of its first words, without those that hold digits. The hash is stored, so it is
-/// FNV-1a and not the standard library's, which may change.
+/// The kind of a log line: a hash of its first words, without those that hold digits. The hash is stored.
 pub fn line_kind(line: &str) -> u32 {
     let words = line.split(|c: char| c.is_whitespace() || "=:,;()[]{}\"'".contains(c));
     let words = words.filter(|word| !word.is_empty() && !word.bytes().any(|byte| byte.is_ascii_digit()));
     let bytes = words.take(WORDS_MAX).flat_map(|word| word.bytes().chain([b' ']));
-    bytes.fold(0x811c_9dc5, |hash, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193))
+    squall_base::fnv::hash_32(bytes)
 }
 
 impl Run {

@@ -23,9 +23,7 @@ pub(crate) fn finished(name: &str) -> String {
     if name.len() <= NAME_MAX {
         return name;
     }
-    // FNV-1a, since stored names must not depend on the version of Rust.
-    let sum =
-        name.bytes().fold(0x811c_9dc5_u32, |sum, byte| (sum ^ u32::from(byte)).wrapping_mul(0x0100_0193));
+    let sum = squall_base::fnv::hash_32(name.bytes());
     format!("{}..{:06x}", &name[..NAME_MAX - 8], sum >> 8)
 }
 

@@ -69,7 +69,7 @@ fn keys_that_the_order_of_completions_decides_are_linearizable() {
         assert!(is_legal || !is_decided, "{all:#?}");
         let verdict = Linearizable::new("kv", Kv).independent().check(&history);
         assert_eq!(verdict.valid, if is_legal { Valid::True } else { Valid::False }, "{all:#?}");
-        assert_eq!(verdict.stats["keys"], 2);
+        assert_eq!(verdict.counts[&crate::Count::Keys], 2);
         *counts.entry((is_legal, is_decided)).or_insert(0) += 1;
     }
     assert!(counts.len() == 3 && counts.values().all(|&count| count > rounds / 20), "{counts:?}");

@@ -76,7 +76,7 @@ fn processes_that_take_turns_need_no_memory() {
     let history: History = (1..20_000).flat_map(txn).collect();
     let budget = Budget::default().memory_bytes(64 << 20);
     let verdict = Polygraph::new(PolygraphModel::StrictSerializable).check_within(&history, &budget);
-    assert_eq!(verdict.valid, Valid::True, "{}", verdict.summary);
+    assert_eq!(verdict.valid, Valid::True, "{}", verdict.summary.as_str());
 }
 
 /// Ignoring sessions must give the same verdict as putting each transaction into its own session, although the checker

@@ -1,8 +1,14 @@
 //! Escapes the value of a placeholder for the place at which it is inserted.
 
-use std::fmt::Write as _;
-
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
+
+/// The bytes that are encoded in the value of a parameter: all but the unreserved characters of RFC 3986.
+const IN_VALUE: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+/// The bytes that are encoded in whole parameters.
+const IN_QUERY: &AsciiSet = &IN_VALUE.remove(b'=').remove(b'&');
+/// The bytes that are encoded before the query.
+const IN_PATH: &AsciiSet = &IN_VALUE.remove(b'/').remove(b':').remove(b'@').remove(b',').remove(b'=');
 
 /// The language of a text with placeholders.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -25,11 +31,11 @@ impl Syntax {
             Syntax::Url => match (before.split_once('?'), value.strip_prefix('?')) {
                 (Some((_, query)), _) => Syntax::Form.escaped(query, value),
                 (None, Some(query)) => format!("?{}", Syntax::Form.escaped("", query)),
-                (None, None) => percent_encoded(value, "/:@,="),
+                (None, None) => utf8_percent_encode(value, IN_PATH).to_string(),
             },
             Syntax::Form => {
                 let is_value = before.rsplit('&').next().is_some_and(|parameter| parameter.contains('='));
-                percent_encoded(value, if is_value { "" } else { "=&" })
+                utf8_percent_encode(value, if is_value { IN_VALUE } else { IN_QUERY }).to_string()
             }
             Syntax::Json if is_in_json_string(before) => {
                 let quoted = Value::from(value).to_string();
@@ -87,19 +93,6 @@ impl Syntax {
             sql = sql.split_once(end).map_or("", |(_, rest)| rest);
         }
     }
-}
-
-/// Encodes all bytes except the unreserved characters of RFC 3986 and those in `kept`.
-fn percent_encoded(value: &str, kept: &str) -> String {
-    let mut encoded = String::new();
-    for byte in value.bytes() {
-        if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) || kept.as_bytes().contains(&byte) {
-            encoded.push(byte.into());
-        } else {
-            write!(encoded, "%{byte:02X}").expect("writing to memory does not fail");
-        }
-    }
-    encoded
 }
 
 fn is_in_json_string(json: &str) -> bool {

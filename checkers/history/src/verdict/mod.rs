@@ -1,6 +1,9 @@
 //! Verdicts and their anomalies.
 
-use std::collections::{BTreeMap, HashSet};
+mod run;
+mod stored;
+
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::fmt;
 use std::hash::Hash;
 
@@ -8,6 +11,11 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use self::Relation::{Causal, Conflict, ReadsFrom, RealTime, Rw, Session, Wr, Ww};
+use self::stored::Stored;
+use crate::{RuleTotals, Sentence, Subject};
+
+/// The most events that [`Verdict::also_at`] keeps.
+const ALSO_AT_MAX: usize = 1000;
 
 /// Whether a history satisfies a property. Ordered by severity, so that the verdict of several checkers is the maximum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -56,26 +64,83 @@ impl<'de> Deserialize<'de> for Valid {
 
 /// The result of a checker on a history.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(from = "Stored", into = "Stored")]
 pub struct Verdict {
     /// The checker's name.
     pub checker: String,
     /// Whether the history satisfies the property.
     pub valid: Valid,
     /// A one-line summary of what was checked and of the result.
-    pub summary: String,
+    pub summary: Sentence,
     /// Why the answer is unknown, and what would resolve it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub reason: Option<String>,
+    pub reason: Option<Sentence>,
     /// The anomalies found, worst first. Never empty in an invalid verdict.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub anomalies: Vec<Anomaly>,
-    /// Statistics, by name.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    /// Some of the events at which the checker counted further anomalies without explaining them.
+    pub also_at: Vec<usize>,
+    /// How much the checker has judged and found.
+    pub counts: BTreeMap<Count, u64>,
+    /// The subjects of the run's unmet obligations, which make this verdict unknown.
+    pub lacks: BTreeSet<Subject>,
+    /// The totals of the user's rules, if this is the verdict on them.
+    pub rules: Vec<RuleTotals>,
+    /// The remarks on a run, in the verdict of its outcome. They are not in the JSON of a verdict: a run's folder has
+    /// their sources, and `--json` prints them beside the verdict, as `warnings`.
+    pub remarks: Vec<Remark>,
+    /// Further statistics, by name. They are only shown, and never change a verdict.
     pub stats: BTreeMap<String, Value>,
     /// The verdicts of which this one is composed.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub parts: Vec<Verdict>,
 }
+
+/// A number in a verdict that squall acts on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum Count {
+    /// The operations that were judged.
+    Ops,
+    /// The transactions that were judged.
+    Transactions,
+    /// The keys that were judged.
+    Keys,
+    /// The anomalies that were found, whether the verdict explains them or not.
+    Anomalies,
+    /// A lower bound of that number.
+    AnomaliesAtLeast,
+    /// The same number, as the checkers of collections store it.
+    Violations,
+    /// The keys with an anomaly.
+    KeysInvalid,
+}
+
+impl Count {
+    const ALL: [Count; 7] = [
+        Count::Ops,
+        Count::Transactions,
+        Count::Keys,
+        Count::Anomalies,
+        Count::AnomaliesAtLeast,
+        Count::Violations,
+        Count::KeysInvalid,
+    ];
+
+    /// The name, which is part of the format of `verdict.json`.
+    fn name(self) -> &'static str {
+        match self {
+            Count::Ops => "ops",
+            Count::Transactions => "transactions",
+            Count::Keys => "keys",
+            Count::Anomalies => "anomalies",
+            Count::AnomaliesAtLeast => "anomalies_at_least",
+            Count::Violations => "violations",
+            Count::KeysInvalid => "keys_invalid",
+        }
+    }
+}
+
+/// An observation that does not change the verdict, such as a file that was cut short. It is printed as a warning.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Remark(pub String);
 
 /// One violation, with the smallest set of operations that shows it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -86,12 +151,12 @@ pub struct Anomaly {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<Value>,
     /// The anomaly, in one plain sentence with operations and times.
-    pub sentence: String,
+    pub sentence: Sentence,
     /// The indices of the events that show the anomaly. These events alone form a history that fails the check.
     pub witness: Vec<usize>,
     /// The proof, step by step.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub steps: Vec<String>,
+    pub steps: Vec<Sentence>,
     /// The edges of the cycle, if the proof is a cycle.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub edges: Vec<Edge>,
@@ -176,7 +241,7 @@ impl Anomaly {
     /// Creates an anomaly with these events as its witness.
     pub fn new(
         kind: impl Into<String>,
-        sentence: impl Into<String>,
+        sentence: impl Into<Sentence>,
         witness: impl IntoIterator<Item = usize>,
     ) -> Anomaly {
         Anomaly {
@@ -191,25 +256,26 @@ impl Anomaly {
 }
 
 impl Verdict {
-    /// The key in `stats` for the events at which a checker counted further anomalies without explaining them. The
-    /// value lists some of their indices, separated by spaces.
-    pub const ALSO_AT: &str = "also_at";
-
     /// A valid verdict.
-    pub fn valid(checker: impl Into<String>, summary: impl Into<String>) -> Verdict {
+    pub fn valid(checker: impl Into<String>, summary: impl Into<Sentence>) -> Verdict {
         Verdict {
             checker: checker.into(),
             valid: Valid::True,
             summary: summary.into(),
             reason: None,
             anomalies: Vec::new(),
+            also_at: Vec::new(),
+            counts: BTreeMap::new(),
+            lacks: BTreeSet::new(),
+            rules: Vec::new(),
+            remarks: Vec::new(),
             stats: BTreeMap::new(),
             parts: Vec::new(),
         }
     }
 
     /// An undecided verdict and why it is undecided.
-    pub fn unknown(checker: impl Into<String>, reason: impl Into<String>) -> Verdict {
+    pub fn unknown(checker: impl Into<String>, reason: impl Into<Sentence>) -> Verdict {
         let reason = reason.into();
         Verdict { valid: Valid::Unknown, reason: Some(reason.clone()), ..Verdict::valid(checker, reason) }
     }
@@ -217,7 +283,7 @@ impl Verdict {
     /// An invalid verdict with these anomalies, worst first. There must be at least one.
     pub fn invalid(
         checker: impl Into<String>,
-        summary: impl Into<String>,
+        summary: impl Into<Sentence>,
         anomalies: Vec<Anomaly>,
     ) -> Verdict {
         assert!(!anomalies.is_empty(), "an invalid verdict needs a witness");
@@ -238,10 +304,30 @@ impl Verdict {
         self
     }
 
+    /// Sets a count.
+    pub fn count(mut self, count: Count, number: usize) -> Verdict {
+        self.counts.insert(count, number as u64);
+        self
+    }
+
+    /// Whether the counts show that zero operations, transactions or keys were judged.
+    pub fn judged_nothing(&self) -> bool {
+        let judged =
+            [Count::Ops, Count::Transactions].iter().filter_map(|count| self.counts.get(count)).max();
+        judged.is_some_and(|&most| most == 0 || self.counts.get(&Count::Keys) == Some(&0))
+    }
+
+    /// The number of anomalies that this checker has found, which is at least the number that it explains.
+    pub fn anomalies_found(&self) -> u64 {
+        let best_first = [Count::Anomalies, Count::AnomaliesAtLeast, Count::Violations, Count::KeysInvalid];
+        let counted = best_first.iter().find_map(|count| self.counts.get(count));
+        counted.copied().unwrap_or(0).max(self.anomalies.len() as u64)
+    }
+
     /// Records events with further anomalies that the verdict does not explain. Keeps only the first thousand.
-    pub fn also_at(self, events: impl IntoIterator<Item = usize>) -> Verdict {
-        let events: Vec<String> = events.into_iter().take(1000).map(|event| event.to_string()).collect();
-        if events.is_empty() { self } else { self.stat(Verdict::ALSO_AT, events.join(" ")) }
+    pub fn also_at(mut self, events: impl IntoIterator<Item = usize>) -> Verdict {
+        self.also_at = events.into_iter().take(ALSO_AT_MAX).collect();
+        self
     }
 
     /// Maps the event indices in this verdict and its parts to those of another history. Events without one are
@@ -252,19 +338,38 @@ impl Verdict {
         self.parts = self.parts.into_iter().map(|part| part.renumbered(index)).collect();
         for anomaly in &mut self.anomalies {
             anomaly.witness = anomaly.witness.iter().filter_map(|&at| index(at)).collect();
-            let moved = |edge: Edge| Some(Edge { from: index(edge.from)?, to: index(edge.to)?, ..edge });
-            anomaly.edges = anomaly.edges.drain(..).filter_map(moved).collect();
+            anomaly.edges = std::mem::take(&mut anomaly.edges)
+                .into_iter()
+                .filter_map(|edge| Some(Edge { from: index(edge.from)?, to: index(edge.to)?, ..edge }))
+                .collect();
         }
-        let also: Vec<usize> = self.unexplained().filter_map(index).collect();
-        self.stats.remove(Verdict::ALSO_AT);
-        self.also_at(also)
+        self.also_at = self.also_at.into_iter().filter_map(index).collect();
+        self
     }
 
-    /// The events that [`Verdict::also_at`] recorded.
-    #[doc(hidden)]
-    pub fn unexplained(&self) -> impl Iterator<Item = usize> {
-        let events = self.stats.get(Verdict::ALSO_AT).and_then(Value::as_str).unwrap_or_default();
-        events.split(' ').filter_map(|event| event.parse().ok())
+    /// Each anomaly's steps and sentence, the reason and the summary. Excludes those of the parts.
+    pub fn sentences(&self) -> impl Iterator<Item = &Sentence> {
+        let anomalies =
+            self.anomalies.iter().flat_map(|anomaly| anomaly.steps.iter().chain([&anomaly.sentence]));
+        anomalies.chain(&self.reason).chain([&self.summary])
+    }
+
+    /// Like `sentences`, to change them.
+    pub fn sentences_mut(&mut self) -> impl Iterator<Item = &mut Sentence> {
+        let anomalies = self
+            .anomalies
+            .iter_mut()
+            .flat_map(|anomaly| anomaly.steps.iter_mut().chain([&mut anomaly.sentence]));
+        anomalies.chain(&mut self.reason).chain([&mut self.summary])
+    }
+
+    /// The verdict as `--json` shows it: without the fragments of its sentences, which only repeat their texts.
+    pub fn without_meanings(mut self) -> Verdict {
+        for sentence in self.sentences_mut() {
+            *sentence = sentence.as_str().into();
+        }
+        self.parts = self.parts.into_iter().map(Verdict::without_meanings).collect();
+        self
     }
 
     /// Combines several verdicts. The result is as severe as the worst of them.
@@ -274,7 +379,7 @@ impl Verdict {
         Verdict {
             valid,
             reason: worst.and_then(|p| p.reason.clone()),
-            summary: worst.map_or_else(String::new, |p| p.summary.clone()),
+            summary: worst.map_or_else(Sentence::default, |p| p.summary.clone()),
             parts,
             ..Verdict::valid(checker, "")
         }
@@ -292,7 +397,7 @@ impl fmt::Display for Verdict {
     /// Prints `INVALID  register: key 4 is not linearizable …`, then each further anomaly on its own line.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut anomalies = self.anomalies.iter().map(|anomaly| anomaly.sentence.as_str());
-        let first = anomalies.next().or(self.reason.as_deref()).unwrap_or(&self.summary);
+        let first = anomalies.next().unwrap_or(self.reason.as_ref().unwrap_or(&self.summary).as_str());
         write!(f, "{}  {}: {first}", self.valid.word(), self.checker)?;
         anomalies.try_for_each(|sentence| write!(f, "\n  {sentence}"))
     }

@@ -1,21 +1,23 @@
 //! The page of a hunt, the list of hunts, and the page of a merged suite. Each is plain HTML that needs no other file.
 
+mod call_map;
+
 use std::collections::HashMap;
 use std::time::Duration;
 
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 use squall_history::text::{count, printable, shortened, thousands};
 
-use super::{Assessment, Finding, Hunt, HuntRun, Outcome, State, Status, call_map};
+use super::{Assessment, Finding, FindingView, Hunt, Occurrence, Outcome, Seen, State, Status};
 use crate::report::rules::table;
 use crate::report::{capitalized, percent_encoded, prose};
 use crate::{Coverage, TestRecord, layout};
 
 const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'";
 const STYLES: [&str; 3] = [
-    include_str!("../web/report/report.css"),
-    include_str!("../web/site/site.css"),
-    include_str!("../web/site/hunt.css"),
+    include_str!("../../web/report/report.css"),
+    include_str!("../../web/site/site.css"),
+    include_str!("../../web/site/hunt.css"),
 ];
 /// A script that applies the dark or light color scheme that the user chose on a report.
 const THEME: &str =
@@ -50,9 +52,13 @@ pub(crate) enum Links {
 }
 
 impl Links {
-    fn report(self, run: &HuntRun, anomaly: usize) -> String {
+    fn report(self, occurrence: &Occurrence<'_>) -> String {
         let store = if self == Links::Files { "../.." } else { "/runs" };
-        format!("{store}/{}/report.html#anomaly-{anomaly}", percent_encoded(&run.id))
+        format!(
+            "{store}/{}/report.html#anomaly-{}",
+            percent_encoded(&occurrence.run.id),
+            occurrence.cause.nth
+        )
     }
 }
 
@@ -99,7 +105,7 @@ impl Hunt {
                             @for sentence in self.avoided() { "The hunt avoided " (printable(&sentence)) "." br; }
                         }
                     }
-                    @for finding in findings { (self.finding(finding, links)) }
+                    @for finding in findings { (self.finding(&finding.view(self), links)) }
                 }
             }
             (self.rules_table(findings))
@@ -157,69 +163,17 @@ impl Hunt {
         }
     }
 
-    fn finding(&self, finding: &Finding, links: Links) -> Markup {
-        let (id, runs) = (finding.signature.id(), finding.runs(self));
-        let kept = Vec::from_iter(runs.iter().filter(|(run, _)| self.kept(run).is_some()));
-        let kinds = finding.kinds(self).into_iter().map(|(kind, runs)| format!("{kind} ({runs})"));
+    fn finding(&self, finding: &FindingView<'_>, links: Links) -> Markup {
+        let kept = finding.kept();
         html! {
-            article.finding id=(format!("finding-{id}")) {
+            article.finding id=(format!("finding-{}", finding.id)) {
                 h3 {
                     span.word.(finding.status.to_string()) { (finding.status.to_string()) } " "
-                    (prose(&printable(&finding.title(self)))) " " code.id { (id) }
+                    (prose(&printable(&finding.title))) " " code.id { (finding.id) }
                 }
-                @if let Some(reason) = &finding.reason { p { b { "Accepted because: " } (reason) } }
-                @if let Some((example, cause)) = finding.example(self) {
-                    @let story = finding.story(self);
-                    p {
-                        (prose(&printable(&story.told(&cause.sentence))))
-                        @if !kept.is_empty() { " " a href=(links.report(example, cause.nth)) { "Report" } }
-                    }
-                    (lines(story.lines(CALLS_MAX)))
-                    @let others = Vec::from_iter(finding.other_causes(self).into_iter().take(CALLS_MAX));
-                    @if !others.is_empty() { p.quiet { "Other runs show it with a single fault at a call:" } }
-                    (lines(others))
-                    @if !finding.variants.is_empty() {
-                        p.quiet { "These are probably the same bug:" }
-                        ul {
-                            @for variant in &finding.variants {
-                                @let stored = variant.example(self).filter(|(run, _)| self.kept(run).is_some());
-                                li {
-                                    (variant.title(self)) ", in " (variant.counted(self)) "."
-                                    @if let Some((run, cause)) = stored {
-                                        " " a href=(links.report(run, cause.nth)) { "Report" }
-                                    }
-                                }
-                            }
-                        }
-                    }
-                    p.quiet {
-                        "In " (finding.counted(self)) ", first after "
-                        (duration(finding.after_s(self) as u64)) ". Anomalies: " (Vec::from_iter(kinds).join(", "))
-                        ". Workloads: " (Vec::from_iter(finding.workloads(self)).join(", ")) "."
-                        @if self.header.previous.iter().any(|it| it.matches(cause)) { " The previous hunt saw it too." }
-                    }
-                    @if let Some(point) = &cause.point {
-                        p.quiet {
-                            "Crash point " code { (point.key) } " on " (point.node)
-                            @if !point.stack.is_empty() { ": " code { (point.stack.join(" ← ")) } }
-                        }
-                    }
-                    @if let Some(sentence) = &cause.lost_data {
-                        p.quiet { "Age of the data: " (printable(sentence)) "." }
-                    }
-                    @if let Some(ordinary) = self.ordinary(finding) {
-                        p.quiet {
-                            "Found in a deterministic run, and " (ordinary.to_string()) "."
-                            @if !ordinary.is_seen() && !kept.is_empty() {
-                                " To try ordinary runs: " code { "squall rerun " (example.id) " --ordinary" }
-                            }
-                        }
-                    }
-                    (self.experiments(finding))
-                    (command(&example.again))
-                    @if finding.status == Status::New {
-                        p.hint { "To accept it: " code { "squall known add " (id) " --reason '...'" } }
-                    }
+                @if let Some(reason) = finding.reason { p { b { "Accepted because: " } (reason) } }
+                @if let Some(seen) = &finding.seen {
+                    (details(finding, seen, links))
                 } @else {
                     p.quiet {
                         "Not seen in " (count(self.runs.len(), "run")) "."
@@ -231,8 +185,9 @@ impl Hunt {
                         summary { (count(kept.len(), "kept run")) }
                         div.scroll tabindex="0" { table {
                             thead { tr { th { "run" } th { "anomaly" } th { "faults near it" } th.n { "length" } } }
-                            tbody { @for (run, cause) in kept { tr {
-                                td { a href=(links.report(run, cause.nth)) { (run.id) } }
+                            tbody { @for occurrence in kept { tr {
+                                @let Occurrence { run, cause, .. } = occurrence;
+                                td { a href=(links.report(occurrence)) { (run.id) } }
                                 td { (cause.kind) }
                                 td {
                                     (cause.suspects.join(", "))
@@ -243,23 +198,6 @@ impl Hunt {
                         } }
                     }
                 }
-            }
-        }
-    }
-
-    /// The result of the most conclusive inquiry, with the smallest schedule.
-    fn experiments(&self, finding: &Finding) -> Markup {
-        html! {
-            @if let Some(inquiry) = finding.inquiries(self).next() {
-                p { b { "Experiments: " } (printable(&inquiry.sentence())) "." }
-                @if inquiry.hits > 0 && !inquiry.schedule.is_empty() {
-                    details open[inquiry.schedule.lines().count() <= OPEN_ITEMS_MAX] {
-                        summary { "The smallest schedule" }
-                        pre.schedule tabindex="0" { (printable(&inquiry.schedule)) }
-                    }
-                }
-            } @else if finding.status == Status::New {
-                p.quiet { "The hunt has made no experiments on this finding." }
             }
         }
     }
@@ -378,6 +316,69 @@ impl Hunt {
             }
         }
     }
+}
+
+/// The description of a finding that has runs.
+fn details(finding: &FindingView<'_>, seen: &Seen<'_>, links: Links) -> Markup {
+    let Occurrence { run, cause, kept } = &seen.example;
+    let kinds = Vec::from_iter(seen.kinds.iter().map(|(kind, runs)| format!("{kind} ({runs})")));
+    html! {
+        p { (prose(&printable(&seen.sentence))) (report_link(&seen.example, links)) }
+        (lines(seen.calls.lines(CALLS_MAX)))
+        @if !seen.other_causes.is_empty() { p.quiet { "Other runs show it with a single fault at a call:" } }
+        (lines(seen.other_causes.iter().take(CALLS_MAX).cloned().collect()))
+        @if !finding.variants.is_empty() {
+            p.quiet { "These are probably the same bug:" }
+            ul {
+                @for variant in &finding.variants {
+                    li {
+                        (variant.title) ", in " (variant.counted) "."
+                        @if let Some(example) = &variant.example { (report_link(example, links)) }
+                    }
+                }
+            }
+        }
+        p.quiet {
+            "In " (finding.counted) ", first after " (duration(seen.after_s as u64))
+            ". Anomalies: " (kinds.join(", ")) ". Workloads: " (seen.workloads.join(", ")) "."
+            @if seen.was_in_previous_hunt { " The previous hunt saw it too." }
+        }
+        @if let Some(point) = &cause.point {
+            p.quiet {
+                "Crash point " code { (point.key) } " on " (point.node)
+                @if !point.stack.is_empty() { ": " code { (point.stack.join(" ← ")) } }
+            }
+        }
+        @if let Some(sentence) = &cause.lost_data { p.quiet { "Age of the data: " (printable(sentence)) "." } }
+        @if let Some(ordinary) = &seen.ordinary {
+            p.quiet {
+                "Found in a deterministic run, and " (ordinary.to_string()) "."
+                @if !ordinary.is_seen() && kept.is_some() {
+                    " To try ordinary runs: " code { "squall rerun " (run.id) " --ordinary" }
+                }
+            }
+        }
+        @if let Some(experiments) = seen.experiments() {
+            p { b { "Experiments: " } (printable(&experiments)) "." }
+        } @else if finding.status == Status::New {
+            p.quiet { "The hunt has made no experiments on this finding." }
+        }
+        @if let Some(best) = seen.inquiries.first().filter(|best| best.hits > 0 && !best.schedule.is_empty()) {
+            details open[best.schedule.lines().count() <= OPEN_ITEMS_MAX] {
+                summary { "The smallest schedule" }
+                pre.schedule tabindex="0" { (printable(&best.schedule)) }
+            }
+        }
+        (command(&run.again))
+        @if finding.status == Status::New {
+            p.hint { "To accept it: " code { "squall known add " (finding.id) " --reason '...'" } }
+        }
+    }
+}
+
+/// A link to the report of a run, if its folder exists.
+fn report_link(occurrence: &Occurrence<'_>, links: Links) -> Markup {
+    html! { @if occurrence.kept.is_some() { " " a href=(links.report(occurrence)) { "Report" } } }
 }
 
 fn coverage(coverage: &Coverage) -> Markup {

@@ -1,0 +1,176 @@
+//! The result of a hunt: the last lines, the JSON document, JUnit's XML, the job summary and the exit code.
+
+mod json;
+mod junit;
+mod markdown;
+mod terminal;
+
+use std::path::Path;
+
+use anyhow::Result;
+use squall_base::shell::shell_quoted;
+use squall_checkers::history::Standing;
+use squall_checkers::history::text::count;
+use squall_results::Store;
+use squall_results::hunt::{
+    Assessment, Finding, FindingView, Hunt, HuntRule, HuntRun, HuntWriter, Outcome, State, Status,
+};
+
+use crate::exit::Exit;
+use crate::output::{ci, summary};
+
+/// The most runs without a verdict that are listed as text.
+const ERRORS_MAX: usize = 10;
+
+/// Where the result of a hunt goes.
+pub(crate) struct Outputs<'a> {
+    pub(crate) store: &'a Store,
+    /// The value of `--known`.
+    pub(crate) known: Option<&'a Path>,
+    pub(crate) junit: Option<&'a Path>,
+    pub(crate) summary: Option<&'a Path>,
+    pub(crate) json: bool,
+}
+
+/// The facts that the outputs lay out.
+struct HuntView<'a> {
+    hunt: &'a Hunt,
+    findings: Vec<FindingView<'a>>,
+    assessment: Assessment,
+    headline: String,
+    warnings: Vec<String>,
+}
+
+impl Outputs<'_> {
+    /// Prints and writes the result, and returns the exit code. `behaviour` counts the kinds of log lines.
+    pub(crate) fn report(
+        &self,
+        stored: &HuntWriter,
+        behaviour: Option<usize>,
+        signalled: Option<Exit>,
+    ) -> Result<Exit> {
+        let HuntWriter { hunt, findings, .. } = stored;
+        let assessment = hunt.assessment(findings);
+        let view = HuntView {
+            hunt,
+            findings: findings.iter().map(|finding| finding.view(hunt)).collect(),
+            headline: hunt.headline_with_runs(findings, &assessment),
+            assessment,
+            warnings: warnings(hunt),
+        };
+        if self.json {
+            println!("{:#}", json::document(&view, behaviour));
+        } else {
+            print!("{}", terminal::text(&view, self));
+        }
+        let title = format!("hunt in {}", hunt.header.target);
+        let tests = junit::tests(&view, exit_of_runs(hunt, signalled) == Exit::Valid);
+        if ci::annotates() {
+            for test in tests.iter().filter(|test| test.record.is_wrong()) {
+                eprintln!("{}", ci::annotation(&title, test));
+            }
+        }
+        // An error in writing one file does not prevent writing the other.
+        let junit = self.junit.map(|path| ci::write_junit(path, &title, &tests));
+        let summary = self.summary.map(|path| ci::write_summary(path, &markdown::summary(&view, self)));
+        junit.transpose()?;
+        summary.transpose()?;
+        Ok(exit(hunt, findings, signalled))
+    }
+
+    /// A command that takes the id of a finding.
+    fn command(&self, words: &str, finding: &FindingView<'_>) -> String {
+        let mut command = format!("squall {words} {}", finding.id);
+        if self.store.dir() != Path::new(summary::RESULTS) {
+            command += &flag("results", self.store.dir());
+        }
+        command
+    }
+
+    /// The command that marks a finding as known.
+    fn accept(&self, finding: &FindingView<'_>) -> String {
+        let known = self.known.map(|path| flag("known", path)).unwrap_or_default();
+        format!("{}{known} --reason '...'", self.command("known add", finding))
+    }
+}
+
+fn flag(name: &str, path: &Path) -> String {
+    format!(" --{name} {}", shell_quoted(&path.to_string_lossy()))
+}
+
+/// The standing of a rule, with the runs in which it had it, or with the evaluations behind a gap.
+fn rule_result(rule: &HuntRule) -> String {
+    let standing = rule.totals.standing();
+    let evidence = match standing {
+        Standing::Broken => format!("in {}", count(rule.broken_runs, "run")),
+        Standing::Held => format!("in {}", count(rule.held_runs, "run")),
+        Standing::NeverTrue => format!("in {}", count(rule.totals.false_count, "evaluation")),
+        Standing::NotEvaluated => format!("in {}", count(rule.totals.unknown_count, "attempt")),
+        _ => String::new(),
+    };
+    format!("{} {evidence}", standing.words())
+}
+
+fn totals(hunt: &Hunt) -> String {
+    let runs = HuntRun::counted(&hunt.runs);
+    format!("{runs}: {}, {} took effect", count(hunt.ops(), "operation"), count(hunt.faults(), "fault"))
+}
+
+fn warnings(hunt: &Hunt) -> Vec<String> {
+    let mut warnings = hunt.header.warnings.clone();
+    warnings.extend(hunt.failed_maintenance());
+    warnings.extend(hunt.unread_links());
+    warnings.extend(hunt.header.unanswered.clone());
+    warnings.extend(hunt.ids_in_rules());
+    for finding in hunt.findings() {
+        if let Some(best) = finding.inquiries(hunt).next()
+            && best.hits == 0
+            && best.trials > 0
+            && let Some((origin, _)) = hunt.sighted(&best.origin)
+            && let Some(run) = hunt.kept(origin)
+            && run.config().is_ok_and(|config| config.earlier_faults().is_some())
+        {
+            let id = run.id();
+            warnings.push(format!(
+                "the run {id} took over the stack of earlier runs, and may need their data or faults"
+            ));
+        }
+    }
+    warnings.dedup();
+    if let Some(more @ 1..) = hunt.runs_with(Outcome::Error).count().checked_sub(ERRORS_MAX) {
+        warnings.push(format!("{} had no verdict", count(more, "more run")));
+    }
+    if let Some(last) = hunt.runs_with(Outcome::Unknown).last() {
+        let runs = count(hunt.runs_with(Outcome::Unknown).count(), "run");
+        warnings.push(format!("{runs} undecided; the last: {}", last.reason));
+    }
+    if hunt.header.state == State::Interrupted {
+        warnings.push("the hunt was interrupted; the same command with --resume continues it".to_owned());
+    } else if hunt.runs.is_empty() && hunt.header.warnings.is_empty() {
+        warnings.push("no run finished: give the hunt more time with --for".to_owned());
+    }
+    warnings
+}
+
+fn exit(hunt: &Hunt, findings: &[Finding], signalled: Option<Exit>) -> Exit {
+    if findings.iter().any(|finding| finding.status == Status::New) {
+        return Exit::Invalid;
+    }
+    match exit_of_runs(hunt, signalled) {
+        Exit::Valid if hunt.fails_on_gaps() => Exit::Unknown,
+        exit => exit,
+    }
+}
+
+/// The exit code apart from findings and gaps.
+fn exit_of_runs(hunt: &Hunt, signalled: Option<Exit>) -> Exit {
+    let errors = hunt.runs_with(Outcome::Error).count();
+    let unknown = hunt.runs_with(Outcome::Unknown).count();
+    match signalled {
+        Some(exit) => exit,
+        None if errors == hunt.runs.len() && hunt.ops() == 0 => Exit::NothingRan,
+        None if errors > 0 || unknown == hunt.runs.len() || !hunt.header.warnings.is_empty() => Exit::Unknown,
+        None if hunt.lacks_faults() => Exit::Unknown,
+        None => Exit::Valid,
+    }
+}
