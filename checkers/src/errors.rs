@@ -11,7 +11,7 @@ use crate::{Budget, Checker, History, Type, Verdict};
 ///
 /// Always valid: an error is not a consistency violation, but the user wants to know which errors occurred.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct UnhandledErrors;
+pub(crate) struct UnhandledErrors;
 
 impl Checker for UnhandledErrors {
     fn name(&self) -> &str {

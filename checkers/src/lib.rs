@@ -72,14 +72,8 @@ mod transactions;
 
 pub use check::{check, check_model};
 pub use domain::SetFull;
-pub use errors::UnhandledErrors;
+pub(crate) use errors::UnhandledErrors;
 pub use judge::Judge;
-#[doc(hidden)]
-pub use judge::final_round_event;
-#[doc(hidden)]
-pub use judge::live::{LiveJudge, LiveVerdict};
-#[doc(hidden)]
-pub use judge::long_run::{RecordedBy, StoredRun};
 pub use judge::profile::{self, Profile};
 pub use model::Model;
 pub use objects::collection::Collection;
@@ -93,8 +87,6 @@ pub use registers::sequential::{self, Sequential};
 pub use registers::session::{self, Guarantee, Session};
 pub use squall_history as history;
 use squall_history::intern;
-#[doc(hidden)]
-pub use squall_history::parallel;
 #[doc(inline)]
 pub use squall_history::read_file;
 pub use squall_history::{
@@ -106,3 +98,12 @@ pub use stats::Stats;
 pub use transactions::elle::{self, Append, Consistency, RwRegister};
 pub use transactions::isolation::{self, Isolation, IsolationLevel};
 pub use transactions::polygraph::{self, Polygraph, PolygraphModel};
+
+// For squall's own crates.
+#[doc(hidden)]
+pub use {
+    judge::final_round_event,
+    judge::live::{LiveJudge, LiveVerdict},
+    judge::long_run::{RecordedBy, StoredRun},
+    squall_history::parallel,
+};

@@ -31,7 +31,7 @@ pub enum Exit {
 
 impl Exit {
     /// The table for `--help`.
-    pub const HELP: &str = "Exit codes:
+    pub(crate) const HELP: &str = "Exit codes:
   0 valid   1 invalid   2 unknown, or too few ok ops
   3 the environment cannot do it   4 nothing ran
   130/143 interrupted (healed, partial run kept)

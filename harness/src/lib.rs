@@ -74,10 +74,12 @@ mod compare;
 mod controller;
 mod debug_log;
 mod environment;
+#[doc(hidden)]
 pub mod event;
 mod exit;
 mod explain;
 mod hunt;
+#[doc(hidden)]
 pub mod interpreter;
 mod long_run;
 mod outcome;

@@ -27,7 +27,6 @@ pub struct TestOutcome {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub server_version: Option<String>,
     /// The compose project, the images and the variables.
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Tested::is_empty")]
     pub tested: Tested,
     /// The path of the HTML report, if one was written.
@@ -48,7 +47,6 @@ pub struct TestOutcome {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub points: Vec<PointHit>,
     /// The faults at calls between services before the worst anomaly.
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "CallStory::is_empty")]
     pub calls: CallStory,
     /// The result of reading the worst anomaly's keys from every node after all faults were healed, such as `lost for

@@ -43,12 +43,10 @@ pub fn damaged(journal: &[FaultEvent]) -> BTreeMap<String, String> {
 
 /// The reason why a node need not serve after an I/O error. A system is right to refuse work from then on, until it
 /// is restarted.
-#[doc(hidden)]
 pub const AWAITS_RESTART: &str = "its disk had returned an error, and it was not restarted since";
 
 /// The nodes on which a user's disk fault has taken effect since they were last started. The errors of the built-in
 /// fault are counted by the agents instead.
-#[doc(hidden)]
 pub fn awaiting_restart(journal: &[FaultEvent]) -> BTreeSet<String> {
     let mut awaiting = BTreeSet::new();
     for event in journal.iter().filter(|event| event.receipt.as_ref().is_some_and(|it| it.confirmed)) {
@@ -104,7 +102,6 @@ const AFTERMATH_NS: u64 = 60_000_000_000;
 
 /// The fault that justifies this crash, in words. `None` if no fault in the journal explains the crash.
 /// `declared` has the effects of each kind of fault: the journal lacks them while an injection is under way.
-#[doc(hidden)]
 pub fn excuse(journal: &[FaultEvent], declared: &[(String, Effects)], crash: &Crash) -> Option<String> {
     let before: Vec<FaultEvent> =
         journal.iter().filter(|event| event.time_ns <= crash.time_ns).cloned().collect();

@@ -75,7 +75,6 @@ impl Entry {
     }
 
     /// The nemesis without settings, as built for a target that has every capability. `None` if it injects no fault.
-    #[doc(hidden)]
     pub fn nemesis(&self) -> Option<Box<dyn Nemesis>> {
         Some(self.open_package(&Setting::of(None, 5, Duration::from_secs(1)))?.nemesis)
     }
@@ -86,7 +85,6 @@ impl Entry {
     }
 
     /// Whether the nemesis works only on a compose stack that squall starts.
-    #[doc(hidden)]
     pub fn needs_stack(&self) -> bool {
         let variants = self.nemesis().map(|nemesis| nemesis.variants());
         variants.is_some_and(|variants| variants.settings.is_empty() && !variants.stack_settings.is_empty())

@@ -218,7 +218,7 @@ fn first_of(mut phrases: Vec<String>, plural: &str) -> Vec<String> {
 
 /// A shape of partition, as `-n partition:SHAPE` names it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Shape {
+pub(crate) enum Shape {
     /// Two random halves.
     Halves,
     /// One random node, isolated from the rest.
@@ -293,7 +293,7 @@ impl Shape {
     ///
     /// # Errors
     /// Fails if there are too few nodes for the shape, or if the shape names a node that does not exist.
-    pub fn draw(
+    pub(crate) fn draw(
         &self,
         names: &[String],
         primaries: &[String],

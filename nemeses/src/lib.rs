@@ -1,13 +1,14 @@
 //! Fault injection for squall: the faults that run on one node, the nemeses that choose nodes and times, and the
 //! journal that ensures that every fault is healed.
 //!
-//! A [`Schedule`] comes from a list such as `-n partition,kill`, or from a file. It is composed into nemeses and
-//! generators. [`Chaos`] executes the operations of those generators and records them in a [`Journal`].
+//! A `Schedule` comes from a list such as `-n partition,kill`, or from a file. It is composed into nemeses and
+//! generators. `Chaos` executes the operations of those generators and records them in a `Journal`.
 
 mod damage;
 mod entry;
 mod grudge;
 mod injection;
+#[doc(hidden)]
 pub mod journal;
 mod kinds;
 mod means;
@@ -18,6 +19,7 @@ mod nodes;
 mod patience;
 mod presets;
 mod recovery;
+#[doc(hidden)]
 pub mod registry;
 mod runner;
 mod schedule;
@@ -29,49 +31,30 @@ mod testing;
 mod variants;
 mod words;
 
-pub use damage::{AWAITS_RESTART, awaiting_restart, damaged, excuse, forgotten};
 pub use entry::{Draw, Package, Setting};
-pub use grudge::{Grudge, Shape};
-pub use journal::Journal;
-pub use kinds::clock::Clock;
-pub use kinds::disk::Disk;
-pub use kinds::files::Files;
-pub use kinds::flags::Flags;
-pub use kinds::kill::Kill;
-pub use kinds::leader::Leader;
-pub use kinds::membership::Membership;
-pub use kinds::none::Noop;
-pub use kinds::packets::Packets;
-pub use kinds::partition::Partition;
-pub use kinds::pause::Pause;
-pub use kinds::power::Power;
-pub use kinds::regions::Regions;
-pub use kinds::replace::Replace;
-pub use kinds::restart::Restart;
-pub use kinds::term::Term;
-pub use kinds::throttle::{Lack, Throttle};
-pub use nemesis::{Nemesis, Ops, PARTIAL, Plan, Scene};
-pub use nodes::NodeChoice;
-pub use recovery::{RECOVER, await_ready, ended, recovery};
-#[doc(hidden)]
-pub use runner::chaos::Attempts;
-pub use runner::chaos::Chaos;
-pub use runner::wrappers::{Timeout, Validate};
-pub use schedule::{
-    ActKind, Composition, Forecast, Foreseen, Load, Remainder, Schedule, Symptom, Theme, Triggers,
-};
-#[doc(inline)]
-pub use squall_faults as faults;
-pub use squall_history::{Effects, FaultEvent, Phase, Receipt};
+pub use injection::Injection;
+pub use nemesis::{Nemesis, Ops, Plan, Scene};
+pub use squall_history::{Effects, Receipt};
+
+// For squall's own crates.
 #[doc(hidden)]
 pub use {
-    injection::{Injection, Place},
+    damage::{AWAITS_RESTART, awaiting_restart, damaged, excuse, forgotten},
+    grudge::Grudge,
+    injection::Place,
+    journal::Journal,
     kinds::call::{ANY_CALL, CallAct},
     kinds::maintenance::maintenance_errors,
+    nemesis::PARTIAL,
+    nodes::NodeChoice,
+    recovery::{RECOVER, await_ready, ended, recovery},
+    runner::chaos::{Attempts, Chaos},
     schedule::{
-        CannotRun, Injections, Length, ManualFault, Mention, PhaseSpec, Repeat, ScheduleSpec, StepSpec,
-        Trigger,
+        ActKind, CannotRun, Composition, Forecast, Foreseen, Injections, Length, Load, ManualFault, Mention,
+        PhaseSpec, Remainder, Repeat, Schedule, ScheduleSpec, StepSpec, Symptom, Theme, Trigger, Triggers,
     },
     spec::{FaultSpec, KnownFault},
+    squall_faults as faults,
+    squall_history::{FaultEvent, Phase},
     variants::{Aim, Variants},
 };

@@ -14,7 +14,6 @@ const NAMED_MAX: usize = 8;
 /// Counts of named items, in groups. The counts of two hunts or shards add up.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
-#[doc(hidden)]
 pub struct Coverage(BTreeMap<String, BTreeMap<String, Reach>>);
 
 /// The faults at the calls on one link, by the name of the call and then by act.
@@ -26,7 +25,6 @@ pub(crate) type CallLinks<'a> = BTreeMap<[&'a str; 2], LinkCalls<'a>>;
 /// How often the runs of a hunt tried an item, and how often it had an effect.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
-#[doc(hidden)]
 pub struct Reach {
     /// The number of runs that tried it.
     pub tried: u64,

@@ -8,11 +8,13 @@ mod anomalies;
 mod calls;
 mod comparison;
 mod coverage;
+#[doc(hidden)]
 pub mod export;
 #[doc(hidden)]
 pub mod hunt;
 mod layout;
 mod old_formats;
+#[doc(hidden)]
 pub mod report;
 mod serve;
 mod setup;
@@ -21,43 +23,43 @@ mod store;
 mod traces;
 mod trend;
 
-#[doc(hidden)]
-pub use anomalies::broken_evaluation;
-pub use calls::{CallFault, CallStory};
-pub use comparison::{Comparison, Row};
-pub use coverage::{Coverage, Reach};
-#[doc(hidden)]
-pub use report::context::listing::{Around, Entry, Listing, Selection};
-#[doc(hidden)]
-pub use report::context::reread::Reread;
-#[doc(hidden)]
-pub use report::rules::{one_line, table::standings};
-pub use report::{Availability, Losses, Outline, Report};
-pub use serve::{router, serve};
-pub use stats::activity::Activity;
-pub use stats::figures::Figures;
-pub use stats::totals::Totals;
-pub use store::clocks::ClockSample;
-pub use store::config::{RunConfig, client_node, seed_hex};
-pub use store::data::{RunData, RunFile};
-pub use store::determinism::Determinism;
-#[doc(hidden)]
-pub use store::evidence::{
-    AfterHealing, Evidence, KeptData, Reruns, line_kinds::line_kind, logs::target_logs,
-};
-pub use store::futures::{Curve, Moment};
-pub use store::leaders::{Leadership, RoleChange};
-pub use store::points::{CallRecord, CrashPoint, PointHit};
-pub use store::remarks::Remarks;
+pub use store::points::CrashPoint;
 pub use store::run::Run;
-pub use store::schemas::SCHEMAS;
-#[doc(hidden)]
-pub use store::standings::Standing;
-pub use store::suites::{ANY_ANOMALY, SuiteRecord, TestRecord};
-pub use store::summary::{ListedRun, RunStatus};
-#[doc(hidden)]
-pub use store::tested::Tested;
-pub use store::timestamp::Timestamp;
-pub use store::traces::Suspicion;
 pub use store::{FindError, Store};
-pub use trend::{Change, ChangeKind, Point, TestTrend, Trend};
+
+// For squall's own crates.
+#[doc(hidden)]
+pub use {
+    anomalies::broken_evaluation,
+    calls::{CallFault, CallStory},
+    comparison::{Comparison, Row},
+    coverage::{Coverage, Reach},
+    report::context::listing::{Around, Entry, Listing, Selection},
+    report::context::reread::Reread,
+    report::rules::one_line,
+    report::rules::table::standings,
+    report::{Availability, Losses, Outline, Report},
+    serve::{router, serve},
+    stats::activity::Activity,
+    stats::figures::Figures,
+    stats::totals::Totals,
+    store::clocks::ClockSample,
+    store::config::{RunConfig, client_node, seed_hex},
+    store::data::{RunData, RunFile},
+    store::determinism::Determinism,
+    store::evidence::line_kinds::line_kind,
+    store::evidence::logs::target_logs,
+    store::evidence::{AfterHealing, Evidence, KeptData, Reruns},
+    store::futures::{Curve, Moment},
+    store::leaders::{Leadership, RoleChange},
+    store::points::{CallRecord, PointHit},
+    store::remarks::Remarks,
+    store::schemas::SCHEMAS,
+    store::standings::Standing,
+    store::suites::{ANY_ANOMALY, SuiteRecord, TestRecord},
+    store::summary::{ListedRun, RunStatus},
+    store::tested::Tested,
+    store::timestamp::Timestamp,
+    store::traces::Suspicion,
+    trend::{Change, ChangeKind, Point, TestTrend, Trend},
+};

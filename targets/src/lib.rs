@@ -31,7 +31,6 @@ pub mod user_test;
 
 /// The trait for a system under test, and the built-in targets.
 pub mod target {
-    #[doc(hidden)]
     pub use crate::interface::{
         Backups, Change, Contents, Facts, FailedStep, Gate, Moment, Published, Roster, Versions, WayBack,
     };
@@ -45,7 +44,9 @@ pub mod target {
 pub use cluster::{Cluster, NodeHandle, Unavailable};
 pub use interface::{BroughtUp, Flags, Membership, Primaries, Settling, Target, Transfer, bring_up};
 pub use squall_history::Receipt;
-#[doc(hidden)]
-pub use squall_node::supervision;
 pub use squall_node::{agent, cluster};
 pub use squall_workloads::{Client, Completion, Node};
+
+// For squall's own crates.
+#[doc(hidden)]
+pub use squall_node::supervision;

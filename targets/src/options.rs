@@ -57,7 +57,6 @@ impl TargetOptions {
     }
 
     /// Redacts an item for storing or printing: a secret's value is replaced by a reference to an environment variable.
-    #[doc(hidden)]
     pub fn redacted(item: &str) -> String {
         match item.split_once('=') {
             Some((key, value))
@@ -71,7 +70,6 @@ impl TargetOptions {
     }
 
     /// The values of the secret options, so that they can be hidden.
-    #[doc(hidden)]
     pub fn secrets(&self) -> Vec<String> {
         self.0
             .iter()

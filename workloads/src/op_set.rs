@@ -190,7 +190,6 @@ pub const OP_SETS: &[OpSet] = &[
 
 impl OpSet {
     /// Whether a client that has completed an operation may still hold a lock, which it loses with its connection.
-    #[doc(hidden)]
     pub fn holds_locks(&self) -> bool {
         self.operations.starts_with("`acquire")
     }

@@ -71,10 +71,8 @@ pub struct Properties {
     /// The live checker still forgets old parts, but the final check loads the whole history.
     pub spans_parts: bool,
     /// Whether the result is a duration, and so depends on the unit of the history's times.
-    #[doc(hidden)]
     pub measures_time: bool,
     /// Whether the checker gets the events as they were recorded, instead of [`History::canonical`].
-    #[doc(hidden)]
     pub as_recorded: bool,
 }
 
@@ -109,16 +107,12 @@ pub enum Division {
     Transactions,
     /// Like `Keys`, for logs. An operation without messages may move a consumer, so it belongs to every part that it
     /// interrupts.
-    #[doc(hidden)]
     Logs,
     /// Each read of balances is judged by itself against the first read, which therefore belongs to every part.
-    #[doc(hidden)]
     Balances,
     /// One part, without the elements that were enqueued and then dequeued, about which nothing can be wrong.
-    #[doc(hidden)]
     QueueElements,
     /// One part, with only the elements of a linearizable set that a pass over the reads has found fault with.
-    #[doc(hidden)]
     SetElements,
 }
 
@@ -148,25 +142,23 @@ impl Properties {
         Properties { spans_parts, ..self }
     }
 
-    #[doc(hidden)]
+    /// Sets [`measures_time`](Properties::measures_time).
     pub fn measuring_time(self) -> Properties {
         Properties { measures_time: true, ..self }
     }
 
-    #[doc(hidden)]
+    /// Sets [`as_recorded`](Properties::as_recorded).
     pub fn reading_as_recorded(self) -> Properties {
         Properties { as_recorded: true, ..self }
     }
 }
 
 /// The reason given in an unknown verdict when reads are stale but the history has no timestamps to measure their age.
-#[doc(hidden)]
 pub const NO_TIMES: &str =
     "some reads are stale, and the events have no times to say by how much: record `time`";
 
 /// The unknown verdict that a checker returns if it needs the real-time order and the history lacks it. `None` if the
 /// history has that order.
-#[doc(hidden)]
 pub fn without_real_time(name: &str, history: &History) -> Option<Verdict> {
     let reason = "the history has no real-time order: its format records what each session did, not when; check a \
                   model that does not need it, such as serializable or causal";
@@ -191,7 +183,6 @@ fn judged(verdict: Verdict, history: &History) -> Verdict {
 }
 
 /// The unknown verdict of a checker that supports none of these functions.
-#[doc(hidden)]
 pub fn unsupported(checker: String, fs: &[&str]) -> Verdict {
     let reason = format!(
         "the checker supports none of the operations in the history ({}): name another checker with -c, or \

@@ -7,7 +7,6 @@ use crate::{History, Label, OpRef, Type, Verdict};
 
 /// The operations of clients that an excerpt leaves out, as far as they have one function and one outcome.
 #[derive(Clone, Debug)]
-#[doc(hidden)]
 pub struct Omitted {
     /// The type of their completions.
     pub kind: Type,
@@ -20,7 +19,6 @@ pub struct Omitted {
 
 /// A number of events with one type, function and error. Another count may have the same three.
 #[derive(Clone, Copy, Debug)]
-#[doc(hidden)]
 pub struct EventCount<'a> {
     pub kind: Type,
     pub f: &'a str,
@@ -38,7 +36,6 @@ pub(crate) struct Rest {
 
 impl History {
     /// Appends a copy of an event of another history, without decoding its value.
-    #[doc(hidden)]
     pub fn push_event(&mut self, event: OpRef<'_>) {
         let (from, record) = (event.history(), event.record());
         let f = from.labels.f(record.label);
@@ -48,25 +45,21 @@ impl History {
     }
 
     /// Gives this part of a history the properties of another part, such as its keying and its initial value.
-    #[doc(hidden)]
     pub fn inherit(&mut self, other: &History) {
         self.about = other.empty_part(&[]).about;
     }
 
     /// The number of events in the whole run, the omitted ones included.
-    #[doc(hidden)]
     pub fn len_of_run(&self) -> usize {
         self.len() + self.omitted().iter().map(|operations| 2 * operations.count).sum::<usize>()
     }
 
     /// Declares the index that each event has in its run, in ascending order. Messages use these numbers.
-    #[doc(hidden)]
     pub fn set_indices_in_run(&mut self, indices: Vec<usize>) {
         self.about.numbers = indices.into();
     }
 
     /// The index that an event has in its run.
-    #[doc(hidden)]
     pub fn index_in_run(&self, index: usize) -> usize {
         // An event that was appended later follows the last one whose index is known.
         let numbers = &self.about.numbers;
@@ -77,19 +70,16 @@ impl History {
     }
 
     /// Turns the positions in a verdict on this history into indices in its run.
-    #[doc(hidden)]
     pub fn with_indices_in_run(&self, verdict: Verdict) -> Verdict {
         verdict.renumbered(|at| Some(self.index_in_run(at)))
     }
 
     /// The inverse of [`History::with_indices_in_run`]. Events that this history lacks are dropped.
-    #[doc(hidden)]
     pub fn with_positions(&self, verdict: Verdict) -> Verdict {
         verdict.renumbered(|index| self.position_of(index))
     }
 
     /// The position of the event that has this index in its run, if this history holds the event.
-    #[doc(hidden)]
     pub fn position_of(&self, index_in_run: usize) -> Option<usize> {
         match &*self.about.numbers {
             [] => Some(index_in_run),
@@ -99,20 +89,17 @@ impl History {
 
     /// Declares that this is an excerpt of a run that ends at `end_ns`. It has all operations that began in the period
     /// `complete_ns`, and lacks the `omitted` ones.
-    #[doc(hidden)]
     pub fn set_omitted(&mut self, omitted: Vec<Omitted>, complete_ns: Range<u64>, end_ns: u64) {
         self.about.rest = Some(Arc::new(Rest { omitted, complete_ns, end_ns }));
     }
 
     /// The operations of the run that this history lacks. Code that counts operations must add them, or use
     /// [`History::event_counts`].
-    #[doc(hidden)]
     pub fn omitted(&self) -> &[Omitted] {
         self.about.rest.as_ref().map_or(&[], |rest| &rest.omitted)
     }
 
     /// Counts the clients' events in the whole run, the omitted ones included.
-    #[doc(hidden)]
     pub fn event_counts(&self) -> impl Iterator<Item = EventCount<'_>> {
         let present = self.labels_of_clients().into_iter().filter(|label| label.events > 0);
         let present = present.map(|Label { kind, f, error, events }| EventCount {
@@ -128,7 +115,6 @@ impl History {
     }
 
     /// If this is an excerpt of a long run, the period of which it has all operations.
-    #[doc(hidden)]
     pub fn excerpt_ns(&self) -> Option<Range<u64>> {
         self.about.rest.as_ref().map(|rest| rest.complete_ns.clone())
     }

@@ -26,6 +26,7 @@
 
 mod budget;
 pub mod checker;
+#[doc(hidden)]
 mod excerpt;
 mod format;
 mod journal;
@@ -48,6 +49,7 @@ mod store;
 mod syntax;
 #[doc(hidden)]
 pub mod text;
+#[doc(hidden)]
 pub mod unknown;
 pub mod verdict;
 mod write;
@@ -56,65 +58,53 @@ use std::collections::HashSet;
 use std::fmt;
 use std::sync::OnceLock;
 
-pub use budget::{Budget, Lease, Spent};
+pub use budget::Budget;
 pub use checker::{Checker, Division, Properties, from_fn};
-#[doc(hidden)]
-pub use excerpt::{EventCount, Omitted};
 pub use format::FileFormat;
-#[doc(hidden)]
-pub use journal::call::RemoteCall;
-pub use journal::crash::{Crash, Restarted};
 pub use journal::effects::Effects;
-pub use journal::event::{FaultEvent, Phase, Receipt};
-pub use journal::faults::{Fault, FaultCount, FaultSummary, faults};
-#[doc(hidden)]
-pub use journal::obligation::{Obligation, Subject};
-#[doc(hidden)]
-pub use journal::recovery::{ErrorLine, Silence};
-pub use journal::recovery::{Expected, FinalRecovery, Recovery};
-#[doc(hidden)]
-pub use journal::rule::{Evaluation, Rule, RuleKind, RuleTotals, Standing, Truth};
-#[doc(hidden)]
-pub use journal::{call_acts, exchanges};
-#[doc(hidden)]
-pub use journal::{fault_names, faults::JournalEffects};
-#[doc(hidden)]
-pub use meaning::keying::{Keying, Kind, PEEKS, adds, stores};
-pub use meaning::keys::oks_by_key;
-#[doc(hidden)]
-pub use meaning::keys::{split_input, split_output};
-pub use meaning::refusal::CAS_MISMATCH;
-#[doc(hidden)]
-pub use meaning::refusal::{CLIENT_MISTAKE, COMPARED_TWICE, Refusal};
-pub use meaning::validate::{Problem, validate};
+pub use journal::event::Receipt;
 pub use op::{Op, Process, Type};
-#[doc(hidden)]
-pub use quantile::quantile;
-#[doc(hidden)]
-pub use read::events::visit_events;
-pub use read::{Parsed, ReadOptions, read, read_file, read_from, read_in, read_with};
+pub use read::{Parsed, ReadOptions, read, read_file};
 pub use sentence::Sentence;
 pub use serde_json::Value;
 use store::about::About;
-pub use store::about::Origin;
-#[doc(hidden)]
-pub use store::intern;
 use store::label::Labels;
-#[doc(hidden)]
-pub use store::open_ops::OpenOps;
-pub use store::raw::{Entries, Items, Raw};
-#[doc(hidden)]
-pub use store::scan::{Does, Scan};
-#[doc(hidden)]
-pub use store::steps::Step;
+pub use store::raw::Raw;
 use store::value::{Arena, PackedValue};
 pub use syntax::error::ReadError;
 pub use unknown::Unknown;
 pub use verdict::{Anomaly, Count, Edge, Remark, Valid, Verdict};
-#[doc(hidden)]
-pub use verdict::{Quota, Relation};
 pub use write::edn::write_edn;
 pub use write::jsonl::{JsonlWriter, write_jsonl};
+
+// For squall's own crates.
+#[doc(hidden)]
+pub use {
+    budget::{Lease, Spent},
+    excerpt::{EventCount, Omitted},
+    journal::call::RemoteCall,
+    journal::crash::{Crash, Restarted},
+    journal::event::{FaultEvent, Phase},
+    journal::faults::{Fault, FaultCount, FaultSummary, JournalEffects, faults},
+    journal::obligation::{Obligation, Subject},
+    journal::recovery::{ErrorLine, Expected, FinalRecovery, Recovery, Silence},
+    journal::rule::{Evaluation, Rule, RuleKind, RuleTotals, Standing, Truth},
+    journal::{call_acts, exchanges, fault_names},
+    meaning::keying::{Keying, Kind, PEEKS, adds, stores},
+    meaning::keys::{oks_by_key, split_input, split_output},
+    meaning::refusal::{CAS_MISMATCH, CLIENT_MISTAKE, COMPARED_TWICE, Refusal},
+    meaning::validate::{Problem, validate},
+    quantile::quantile,
+    read::events::visit_events,
+    read::{read_from, read_in, read_with},
+    store::about::Origin,
+    store::intern,
+    store::open_ops::OpenOps,
+    store::raw::{Entries, Items},
+    store::scan::{Does, Scan},
+    store::steps::Step,
+    verdict::{Quota, Relation},
+};
 
 /// The sentinel index for an event without a counterpart.
 const NONE: u32 = u32::MAX;
@@ -212,7 +202,6 @@ impl History {
     }
 
     /// The number of client processes.
-    #[doc(hidden)]
     pub fn client_count(&self) -> usize {
         let (mut is_known, mut others) = (vec![false; self.len()], HashSet::new());
         // Completions name no further clients, but skipping them would cost a mispredicted branch.
@@ -259,31 +248,26 @@ impl History {
     }
 
     /// Whether the events are in the order of the file's lines. The reader may have sorted them by time.
-    #[doc(hidden)]
     pub fn is_in_file_order(&self) -> bool {
         !self.about.is_reordered
     }
 
     /// Whether the file had no invocations, and the reader has derived each from its completion.
-    #[doc(hidden)]
     pub fn has_derived_invocations(&self) -> bool {
         self.about.has_derived_invocations
     }
 
     /// Whether the file's times are fractions whose unit nothing states or implies. They were read as seconds.
-    #[doc(hidden)]
     pub fn lacks_time_unit(&self) -> bool {
         self.about.lacks_time_unit
     }
 
     /// Whether this text may occur in the JSON of a list, a map or a string in some event.
-    #[doc(hidden)]
     pub fn may_contain(&self, text: &str) -> bool {
         self.arena.contains(text.as_bytes())
     }
 
     /// The time at which the final reads begin, if the recording tool marks final reads as Maelstrom does.
-    #[doc(hidden)]
     pub fn final_reads_ns(&self) -> Option<u64> {
         self.about.final_reads_ns
     }
@@ -301,13 +285,11 @@ impl History {
     }
 
     /// Whether the file or the user explicitly declared that values are `[key, value]`.
-    #[doc(hidden)]
     pub fn keys_are_stated(&self) -> bool {
         self.about.keyed == Some(true)
     }
 
     /// Whether the operations carry keys, and any events that contradict this.
-    #[doc(hidden)]
     pub fn keying(&self) -> Keying {
         let decide = || self.about.keyed.map_or_else(|| Keying::of(self), Keying::told);
         *self.keying.get_or_init(decide)
@@ -327,7 +309,6 @@ impl History {
 
     /// A copy in which these synthetic events come first and replace the initial value. Messages still refer to the
     /// other events by their original numbers.
-    #[doc(hidden)]
     pub fn after(&self, events: impl IntoIterator<Item = Op>) -> History {
         let mut history = self.clone();
         events.into_iter().for_each(|op| history.push(&op));
@@ -338,13 +319,11 @@ impl History {
     }
 
     /// The name of an event in messages: `event 7`.
-    #[doc(hidden)]
     pub fn event_name(&self, index: usize) -> String {
         self.number(index).map_or_else(|| "the start".to_owned(), |number| format!("event {number}"))
     }
 
     /// The names of two events: `events 3 and 7`.
-    #[doc(hidden)]
     pub fn event_names(&self, first: usize, second: usize) -> String {
         match self.number(first).zip(self.number(second)) {
             Some((first, second)) => format!("events {first} and {second}"),
@@ -365,7 +344,6 @@ impl History {
     }
 
     /// Every distinct type, function and error, with the number of events that have it.
-    #[doc(hidden)]
     pub fn labels(&self) -> impl ExactSizeIterator<Item = Label<'_>> {
         (0..self.labels.len() as u32).map(|id| Label {
             kind: self.labels.kind(id),
@@ -376,7 +354,6 @@ impl History {
     }
 
     /// Like [`labels`](History::labels), but counts only the events of clients.
-    #[doc(hidden)]
     pub fn labels_of_clients(&self) -> Vec<Label<'_>> {
         let mut labels = Vec::from_iter(self.labels());
         let events = self.iter().take(if self.has_nemesis { self.len() } else { 0 });
@@ -405,7 +382,6 @@ impl History {
     }
 
     /// A history of only these events, whose indices must be ascending. Messages keep the original event numbers.
-    #[doc(hidden)]
     pub fn only(&self, events: &[usize]) -> History {
         let mut witness = self.empty_part(events);
         let mut last_ns = 0;
@@ -482,11 +458,14 @@ impl Pairs {
 
 /// A combination of type, function and error, shared by many events.
 #[derive(Clone, Copy, Debug)]
-#[doc(hidden)]
 pub struct Label<'a> {
+    /// The type of the events.
     pub kind: Type,
+    /// Their function.
     pub f: &'a str,
+    /// Their error, if any.
     pub error: Option<&'a str>,
+    /// Their number.
     pub events: u32,
 }
 

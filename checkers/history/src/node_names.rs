@@ -12,7 +12,6 @@ const WHOLE_MAX: usize = 17;
 const SHOWN: usize = 4;
 
 /// The name that the node at this index has in every cluster, besides its own: `n1` for the first.
-#[doc(hidden)]
 pub fn numbered(index: usize) -> String {
     format!("n{}", index + 1)
 }
@@ -23,7 +22,6 @@ pub fn numbered(index: usize) -> String {
 /// 2. for `n2`, the second node;
 /// 3. for `api`, its replicas `api-1`, `api-2` and so on; for `api-1`, a sole `api`;
 /// 4. for a range such as `n1..n3`, the nodes of all its names.
-#[doc(hidden)]
 pub fn resolve<S: AsRef<str>>(word: &str, names: &[S]) -> Option<Vec<usize>> {
     let named = |word: &str| names.iter().position(|name| name.as_ref() == word);
     if let Some(at) = named(word).or_else(|| (0..names.len()).find(|&at| numbered(at) == word)) {
@@ -40,13 +38,11 @@ pub fn resolve<S: AsRef<str>>(word: &str, names: &[S]) -> Option<Vec<usize>> {
 }
 
 /// Like [`resolve`], with an error that suggests the nearest name.
-#[doc(hidden)]
 pub fn find<S: AsRef<str>>(word: &str, names: &[S]) -> Result<Vec<usize>, Unknown> {
     resolve(word, names).ok_or_else(|| Unknown::new("node", word, with_groups(names)))
 }
 
 /// The names, each group of replicas preceded by its own name: `api`, `api-1`, `api-2`, `db`.
-#[doc(hidden)]
 pub fn with_groups<S: AsRef<str>>(names: &[S]) -> Vec<&str> {
     let mut words = Vec::new();
     for word in names.iter().map(AsRef::as_ref).flat_map(|name| group(name).into_iter().chain([name])) {
@@ -58,13 +54,11 @@ pub fn with_groups<S: AsRef<str>>(names: &[S]) -> Vec<&str> {
 }
 
 /// Whether some node has a name of its own, instead of only its number.
-#[doc(hidden)]
 pub fn are_named<S: AsRef<str>>(names: &[S]) -> bool {
     names.iter().enumerate().any(|(at, name)| name.as_ref() != numbered(at))
 }
 
 /// The service that a node belongs to: `api` for `api-2`, and `db` for `db`.
-#[doc(hidden)]
 pub fn service(name: &str) -> &str {
     group(name).unwrap_or(name)
 }

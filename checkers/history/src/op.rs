@@ -117,7 +117,6 @@ impl Op {
     }
 
     /// Whether the operation is a `read`, or a `txn` that has only reads.
-    #[doc(hidden)]
     pub fn only_reads(&self) -> bool {
         match (&*self.f, &self.value) {
             ("txn", Value::Array(steps)) => steps.iter().all(|step| step[0] == "r"),

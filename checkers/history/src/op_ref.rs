@@ -21,13 +21,11 @@ impl<'a> OpRef<'a> {
     }
 
     /// The history that contains this event.
-    #[doc(hidden)]
     pub fn history(self) -> &'a History {
         self.history
     }
 
     /// The argument, the result and the error of the operation whose last event this is.
-    #[doc(hidden)]
     pub fn values_text(self, pairs: &Pairs) -> String {
         let (argument, result) = (pairs.of(self.index).map(|at| self.history.get(at).value()), self.value());
         let argument = argument.filter(|argument| *argument != result && !argument.is_null());
@@ -37,7 +35,6 @@ impl<'a> OpRef<'a> {
     }
 
     /// Describes the operation whose last event this is, without interpreting its name or its values.
-    #[doc(hidden)]
     pub fn proof_step(self, pairs: &Pairs) -> Sentence {
         let outcome =
             if self.kind() == Type::Invoke { "began" } else { &format!("was {}", self.kind().name()) };
@@ -49,13 +46,11 @@ impl<'a> OpRef<'a> {
     }
 
     /// The name of this event in messages: see [`History::event_name`].
-    #[doc(hidden)]
     pub fn name(self) -> String {
         self.history.event_name(self.index)
     }
 
     /// Names the event's process (`process 3`) for use in a verdict's text.
-    #[doc(hidden)]
     pub fn actor(self) -> Sentence {
         if self.index < self.history.about.synthetic {
             return sentence!("--initial");
@@ -92,7 +87,6 @@ impl<'a> OpRef<'a> {
 
     /// The index in [`History::labels`] of this event's combination of type, function and error.
     #[inline]
-    #[doc(hidden)]
     pub fn label(self) -> usize {
         self.record().label as usize
     }
@@ -110,13 +104,11 @@ impl<'a> OpRef<'a> {
 
     /// The steps of a completed transaction, if they are stored as numbers. This is much faster than parsing its value.
     #[inline]
-    #[doc(hidden)]
     pub fn steps(self) -> Option<&'a [Step]> {
         self.history.arena.steps(self.record().value)
     }
 
     /// Bytes that the event takes in memory.
-    #[doc(hidden)]
     pub fn memory_bytes(self) -> usize {
         size_of::<Record>() + self.history.arena.bytes_of(self.record().value)
     }

@@ -55,7 +55,6 @@ pub fn on_threads(count: usize, work: &(dyn Fn() + Sync)) {
 
 impl History {
     /// The number of threads that is worthwhile for one pass over the events.
-    #[doc(hidden)]
     pub fn threads(&self) -> usize {
         /// A check that divides the keys scans all events on every thread, so more would save little time.
         const THREADS_MAX: usize = 4;

@@ -1,7 +1,6 @@
 //! Quantiles of measured values.
 
 /// The smallest value that `percent` percent of the values do not exceed (nearest rank). Reorders the values.
-#[doc(hidden)]
 pub fn quantile(values: &mut [u64], percent: usize) -> Option<u64> {
     let at = (values.len() * percent).div_ceil(100).checked_sub(1)?;
     Some(*values.select_nth_unstable(at).1)

@@ -78,7 +78,6 @@ pub fn shortened(text: &str, chars: usize) -> String {
 }
 
 /// The first `chars` characters of a text on one line, without control characters.
-#[doc(hidden)]
 pub fn one_line(text: &str, chars: usize) -> String {
     printable(&shortened(&Vec::from_iter(text.split_whitespace()).join(" "), chars)).into_owned()
 }
@@ -90,7 +89,6 @@ pub fn pids<'a>(pids: impl IntoIterator<Item = &'a i32>) -> String {
 }
 
 /// Whether a text matches a pattern in which `*` stands for any characters.
-#[doc(hidden)]
 pub fn glob(pattern: &str, text: &str) -> bool {
     let mut parts = pattern.split('*');
     let Some(mut rest) = text.strip_prefix(parts.next().unwrap_or_default()) else { return false };

@@ -33,7 +33,6 @@ impl Unknown {
     }
 
     /// At most this many of the known names, the closest first.
-    #[doc(hidden)]
     pub fn closest(&self, most: usize) -> Vec<&str> {
         let mut known: Vec<&str> = self.known.iter().map(String::as_str).collect();
         known.sort_by_cached_key(|known| (!known.starts_with(&self.name), levenshtein(&self.name, known)));

@@ -7,8 +7,6 @@
 //! returned *m*, and a read that ended at *b* returned *n*, the value was computed *n - m* times between *a* and *b*.
 //! These computations must be at least a [`lifetime`](Herd::lifetime) apart. The check takes one pass.
 
-use std::time::Duration;
-
 use super::calls::{Call, Calls, Pass, Stop, judged};
 use super::findings::{Findings, time};
 use crate::entry::Order;
@@ -52,11 +50,6 @@ impl Herd {
     /// A checker that assumes that a cached copy stays fresh for at least a quarter of a second.
     pub fn new() -> Herd {
         Herd { lifetime_ns: 250_000_000 }
-    }
-
-    /// Sets the minimum time for which a cached copy stays fresh.
-    pub fn lifetime(self, lifetime: Duration) -> Herd {
-        Herd { lifetime_ns: lifetime.as_nanos() as i128 }
     }
 
     fn judge(self, calls: &Calls<'_>) -> Result<Verdict, Stop> {
@@ -157,6 +150,6 @@ mod tests {
     #[test]
     fn agrees_with_the_plain_definition() {
         let choices: Vec<_> = (1..8).map(|count| ("read", json!(null), json!(count))).collect();
-        agree(&Herd::new().lifetime(Duration::from_secs(2)), naive, &choices, [2, 20_000, 6]);
+        agree(&Herd { lifetime_ns: 2_000_000_000 }, naive, &choices, [2, 20_000, 6]);
     }
 }

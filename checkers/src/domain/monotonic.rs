@@ -2,8 +2,7 @@
 //!
 //! **Operations** (`jepsen.faunadb.monotonic`, and the increment-only registers of `jepsen.tests.monotonic-cycle`): any
 //! number of `inc` and `read`. When acknowledged, both return the integer that they saw. Null results and other
-//! functions are ignored. With [`Monotonic::timestamped`] they return FaunaDB's `[timestamp, value]`, and timestamps
-//! must not decrease either. With [`Monotonic::independent`] every value is `[key, value]`.
+//! functions are ignored. With [`Monotonic::independent`] every value is `[key, value]`.
 //!
 //! **Failures.** `process-regression`: a process saw a lower value than it had seen before. `regression`: an operation
 //! saw a lower value than another process's operation that had completed before it began. Jepsen checks only the first
@@ -19,7 +18,7 @@ use serde_json::Value;
 use super::calls::{Call, Calls, NONE, Pass, Stop, judged, returned};
 use super::findings::Findings;
 use crate::entry::Order;
-use crate::history::{OpRef, Raw};
+use crate::history::Raw;
 use crate::intern::{FastBuild, Interner};
 use crate::{Budget, Checker, History, Process, Type, Verdict, sentence};
 
@@ -48,7 +47,7 @@ const KINDS: [&str; 2] = ["process-regression", "regression"];
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Monotonic {
     per_process: bool,
-    timestamped: bool,
+
     independent: bool,
 }
 
@@ -61,12 +60,6 @@ impl Monotonic {
     /// Requires monotonicity only within each process; one process may lag behind another.
     pub fn per_process(self) -> Monotonic {
         Monotonic { per_process: true, ..self }
-    }
-
-    /// Operations return `[timestamp, value]`. The value is an integer; the timestamp is an integer or a string that
-    /// sorts chronologically.
-    pub fn timestamped(self) -> Monotonic {
-        Monotonic { timestamped: true, ..self }
     }
 
     /// Checks one value per key: all arguments and results are `[key, value]`.
@@ -112,23 +105,35 @@ impl Checker for Monotonic {
     }
 }
 
-/// The highest timestamp and value so far, each with the operation that saw it.
-type Highest<'a> = [(Raw<'a>, u32); 2];
+/// The highest value so far, with the operation that saw it.
+#[derive(Clone, Copy)]
+struct Highest {
+    value: i64,
+    at: u32,
+}
 
-const NOTHING: Highest<'_> = [(Raw::Null, NONE); 2];
-const WHAT: [&str; 2] = ["timestamp ", ""];
+/// The highest value before any was seen.
+const NOTHING: Highest = Highest { value: i64::MIN, at: NONE };
+
+impl Highest {
+    fn raise(&mut self, seen: Highest) {
+        if self.at == NONE || self.value < seen.value {
+            *self = seen;
+        }
+    }
+}
 
 struct Values<'a> {
     options: Monotonic,
     keys: Interner,
-    /// For each key: the highest values seen by completed operations.
-    highest: Vec<Highest<'a>>,
-    /// For each client and key: the highest values that the client saw.
-    mine: HashMap<(Process, u32, u32), Highest<'a>, FastBuild>,
+    /// For each key: the highest value seen by completed operations.
+    highest: Vec<Highest>,
+    /// For each client and key: the highest value that the client saw.
+    mine: HashMap<(Process, u32, u32), Highest, FastBuild>,
     /// The number of indeterminate operations of each process so far. Each one starts a new client.
     clients: HashMap<Process, u32, FastBuild>,
-    /// The highest values at the start of each open operation, keyed by its invocation.
-    open: HashMap<u32, Highest<'a>, FastBuild>,
+    /// The highest value at the start of each open operation, keyed by its invocation.
+    open: HashMap<u32, Highest, FastBuild>,
     seen: usize,
     found: Findings<'a>,
 }
@@ -141,7 +146,7 @@ impl<'a> Pass<'a> for Values<'a> {
         if call.is_ok() && matches!(call.f(), "inc" | "read") && !self.options.per_process {
             let key = self.split(call)?.0;
             let before = self.highest.get(key as usize).copied().unwrap_or(NOTHING);
-            if before[1].1 != NONE {
+            if before.at != NONE {
                 self.open.insert(call.at(), before);
             }
         }
@@ -149,55 +154,45 @@ impl<'a> Pass<'a> for Values<'a> {
     }
 
     fn complete(&mut self, call: Call<'a>) -> Result<(), Stop> {
-        let Some(event) = call.ok().filter(|_| matches!(call.f(), "inc" | "read")) else {
-            return Ok(());
-        };
+        let (Some(event), "inc" | "read") = (call.ok(), call.f()) else { return Ok(()) };
         let (key, told) = self.split(call)?;
         let before = self.open.remove(&call.at()).unwrap_or(NOTHING);
         if told == Raw::Null {
             return Ok(());
         }
-        let seen = self.seen(event, told)?;
+        let Raw::Int(value) = told else { return Err(Stop::shape(event, "inc and read return an integer")) };
+        let seen = Highest { value, at: call.at() };
         self.seen += 1;
         let initial = event.history().initial().and_then(Value::as_i64);
-        if let Some(initial) = initial.filter(|&initial| less(seen[1], Raw::Int(initial))) {
+        if let Some(initial) = initial.filter(|&initial| value < initial) {
             let key = self.options.independent.then(|| self.keys.value(key));
             self.found.add(KINDS[1], key.as_ref(), |calls| {
-                let (did, seen) = (calls.did(call.at()), seen[1].to_value());
-                (sentence!("{did} returned {seen}, less than the initial value {initial}"), vec![call.at()])
+                let did = calls.did(call.at());
+                (sentence!("{did} returned {value}, less than the initial value {initial}"), vec![call.at()])
             });
             return Ok(());
         }
         let client = self.clients.get(&event.process()).copied().unwrap_or(0);
-        let mine = *self.mine.entry((event.process(), client, key)).or_insert(NOTHING);
-        for part in 0..2 {
-            let lower = |than: (Raw<'a>, u32)| than.1 != NONE && less(seen[part], than.0);
-            if lower(mine[part]) {
-                self.tell(KINDS[0], key, call.at(), mine[part], seen[part], part);
-            } else if lower(before[part]) {
-                self.tell(KINDS[1], key, call.at(), before[part], seen[part], part);
-            }
+        let of_client = self.mine.entry((event.process(), client, key)).or_insert(NOTHING);
+        let mine = *of_client;
+        of_client.raise(seen);
+        if value < mine.value {
+            self.tell(KINDS[0], key, mine, seen);
+        } else if value < before.value {
+            self.tell(KINDS[1], key, before, seen);
         }
-        let raise = |highest: &mut Highest<'a>| {
-            for (highest, seen) in highest.iter_mut().zip(seen) {
-                if highest.1 == NONE || less(highest.0, seen) {
-                    *highest = (seen, call.at());
-                }
-            }
-        };
-        self.mine.get_mut(&(event.process(), client, key)).map(raise);
         if self.highest.len() <= key as usize {
             self.highest.resize(key as usize + 1, NOTHING);
         }
-        raise(&mut self.highest[key as usize]);
+        self.highest[key as usize].raise(seen);
         Ok(())
     }
 
     fn bytes(&self) -> usize {
-        self.highest.capacity() * size_of::<Highest<'_>>()
-            + self.mine.capacity() * size_of::<((Process, u32, u32), Highest<'_>)>()
+        self.highest.capacity() * size_of::<Highest>()
+            + self.mine.capacity() * size_of::<((Process, u32, u32), Highest)>()
             + self.clients.capacity() * size_of::<(Process, u32)>()
-            + self.open.capacity() * size_of::<(u32, Highest<'_>)>()
+            + self.open.capacity() * size_of::<(u32, Highest)>()
             + self.keys.memory_bytes()
     }
 }
@@ -210,45 +205,15 @@ impl<'a> Values<'a> {
         Ok((key.map_or(0, |key| self.keys.intern_raw(key)), returned(&call)))
     }
 
-    /// The timestamp and the value that an operation returned.
-    fn seen(&self, event: OpRef<'a>, told: Raw<'a>) -> Result<[Raw<'a>; 2], Stop> {
-        let seen = if self.options.timestamped { told.pair() } else { Some((Raw::Int(0), told)) };
-        match seen {
-            Some((time @ (Raw::Int(_) | Raw::Text([b'"', ..])), value @ Raw::Int(_))) => Ok([time, value]),
-            _ if self.options.timestamped => {
-                Err(Stop::shape(event, "inc and read return [timestamp, integer]"))
-            }
-            _ => Err(Stop::shape(event, "inc and read return an integer")),
-        }
-    }
-
-    fn tell(
-        &mut self,
-        kind: &'static str,
-        key: u32,
-        at: u32,
-        before: (Raw<'a>, u32),
-        seen: Raw<'a>,
-        part: usize,
-    ) {
+    fn tell(&mut self, kind: &'static str, key: u32, before: Highest, seen: Highest) {
         let key: Option<Value> = self.options.independent.then(|| self.keys.value(key));
-        let what = WHAT[part];
         self.found.add(kind, key.as_ref(), |calls| {
-            let (did, earlier) = (calls.did(at), calls.did(before.1));
-            let (low, high) = (seen.to_value(), before.0.to_value());
-            let sentence = sentence!("{did} returned {what}{low}, after {earlier} had returned {what}{high}");
-            (sentence, vec![before.1, at])
+            let did = calls.did(seen.at);
+            let earlier = calls.did(before.at);
+            let sentence =
+                sentence!("{did} returned {}, after {earlier} had returned {}", seen.value, before.value);
+            (sentence, vec![before.at, seen.at])
         });
-    }
-}
-
-/// Whether `a < b`. Integers sort before strings.
-fn less(a: Raw<'_>, b: Raw<'_>) -> bool {
-    match (a, b) {
-        (Raw::Int(a), Raw::Int(b)) => a < b,
-        (Raw::Text(a), Raw::Text(b)) => a < b,
-        (Raw::Int(_), _) => b != Raw::Null,
-        _ => false,
     }
 }
 
@@ -262,26 +227,23 @@ mod tests {
     use super::*;
     use crate::Valid;
 
-    fn kinds(ops: &[Whole], real_time: bool, part: &dyn Fn(&Value) -> Vec<Value>) -> BTreeSet<&'static str> {
+    fn kinds(ops: &[Whole], real_time: bool) -> BTreeSet<&'static str> {
         let mut kinds = BTreeSet::new();
         let mut seen: Vec<&Whole> = ops.iter().filter(|op| op.ok() && !op.told.is_null()).collect();
         seen.sort_by_key(|op| op.complete);
         for (at, op) in seen.iter().enumerate() {
-            for (n, value) in part(&op.told).iter().enumerate() {
-                let rank = |value: &Value| (value.as_i64(), value.as_str().map(str::to_owned));
-                let higher = |other: &&&Whole| rank(&part(&other.told)[n]) > rank(value);
-                let ends = |end: &&Whole, other: &Whole| {
-                    end.kind == Type::Info && (other.invoke..op.invoke).contains(&end.invoke)
-                };
-                let mine = seen[..at].iter().filter(higher).any(|other| {
-                    let mut same = ops.iter().filter(|end| end.process == op.process);
-                    other.process == op.process && !same.any(|end| ends(&end, other))
-                });
-                if mine {
-                    kinds.insert("process-regression");
-                } else if real_time && seen[..at].iter().filter(higher).any(|other| other.before(op)) {
-                    kinds.insert("regression");
-                }
+            let higher = |other: &&&Whole| other.told.as_i64() > op.told.as_i64();
+            let ends = |end: &&Whole, other: &Whole| {
+                end.kind == Type::Info && (other.invoke..op.invoke).contains(&end.invoke)
+            };
+            let mine = seen[..at].iter().filter(higher).any(|other| {
+                let mut same = ops.iter().filter(|end| end.process == op.process);
+                other.process == op.process && !same.any(|end| ends(&end, other))
+            });
+            if mine {
+                kinds.insert("process-regression");
+            } else if real_time && seen[..at].iter().filter(higher).any(|other| other.before(op)) {
+                kinds.insert("regression");
             }
         }
         if seen.is_empty() {
@@ -298,22 +260,14 @@ mod tests {
 
     #[test]
     fn agrees_with_the_plain_definition() {
-        let naive = |ops: &[Whole]| kinds(ops, true, &|told| vec![told.clone()]);
+        let naive = |ops: &[Whole]| kinds(ops, true);
         agree(&Monotonic::new(), naive, &choices(), [3, 100_000, 8]);
     }
 
     #[test]
     fn agrees_with_the_plain_definition_per_process() {
-        let naive = |ops: &[Whole]| kinds(ops, false, &|told| vec![told.clone()]);
+        let naive = |ops: &[Whole]| kinds(ops, false);
         agree(&Monotonic::new().per_process(), naive, &choices(), [2, 20_000, 8]);
-    }
-
-    #[test]
-    fn agrees_with_the_plain_definition_with_timestamps() {
-        let times = [("a", 1), ("b", 1), ("b", 2), ("c", 3)];
-        let choices = times.map(|seen| ("read", json!(null), json!(seen)));
-        let naive = |ops: &[Whole]| kinds(ops, true, &|told| told.as_array().unwrap().clone());
-        agree(&Monotonic::new().timestamped(), naive, &choices, [2, 20_000, 8]);
     }
 
     /// After an indeterminate operation a process counts as a new client, so its earlier reads no longer constrain it.

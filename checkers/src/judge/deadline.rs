@@ -11,13 +11,11 @@ const NAME: &str = "deadline";
 
 impl Judge {
     /// Whether the verdict of some checker depends on the final reads.
-    #[doc(hidden)]
     pub fn needs_final_reads(&self) -> bool {
         self.checkers.iter().any(|checker| waits(checker.as_ref()))
     }
 
     /// Whether the checkers that need the final reads find violations, all of which further reads could refute.
-    #[doc(hidden)]
     pub fn misses_data(&self, history: &History, budget: &Budget) -> bool {
         let waiting = self.checkers.iter().filter(|checker| waits(checker.as_ref()));
         let parts = waiting.flat_map(|checker| run(std::slice::from_ref(checker), history, budget));
@@ -25,14 +23,12 @@ impl Judge {
     }
 
     /// Like [`misses_data`](Judge::misses_data), from a verdict of this judge.
-    #[doc(hidden)]
     pub fn misses_data_in(&self, verdict: &Verdict) -> bool {
         let parts = self.checkers.iter().zip(&verdict.parts).filter(|(checker, _)| waits(checker.as_ref()));
         are_all_late(&Vec::from_iter(parts.map(|(_, part)| part.clone())))
     }
 
     /// The event which records that data was still missing at the deadline.
-    #[doc(hidden)]
     pub fn deadline_event(within_s: f64, rounds: usize) -> Op {
         super::record(NAME, json!({ "within_s": within_s, "rounds": rounds }))
     }

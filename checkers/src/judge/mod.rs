@@ -6,6 +6,7 @@ mod crashes;
 mod deadline;
 mod division;
 pub(crate) mod live;
+#[doc(hidden)]
 pub(crate) mod long_run;
 mod messages;
 mod obligations;
@@ -178,25 +179,21 @@ impl Judge {
     }
 
     /// The event that records the minimum share of operations that must succeed.
-    #[doc(hidden)]
     pub fn availability_event(share: f64) -> Op {
         record(availability::NAME, json!({ "at_least": share }))
     }
 
     /// The event that records the number of messages that servers have sent to each other.
-    #[doc(hidden)]
     pub fn messages_event(count: u64) -> Op {
         record(messages::NAME, json!({ "between_servers": count }))
     }
 
     /// The event that records a failure of the user's test program.
-    #[doc(hidden)]
     pub fn test_error_event(error: &str) -> Op {
         record(own_rules::TEST_ERROR, json!({ "error": error }))
     }
 
     /// The failure of the user's test that a run's verdict reports, if any.
-    #[doc(hidden)]
     pub fn test_error_in(verdict: &Verdict) -> Option<&str> {
         verdict
             .parts
@@ -206,13 +203,11 @@ impl Judge {
     }
 
     /// Whether any of the checkers depends on real-time order.
-    #[doc(hidden)]
     pub fn needs_real_time(&self) -> bool {
         self.checkers.iter().any(|checker| models::properties(checker.as_ref()).real_time)
     }
 
     /// The name of a checker whose result is a duration, and so depends on the unit of the history's times.
-    #[doc(hidden)]
     pub fn measures_time(&self) -> Option<&str> {
         self.checkers.iter().find(|checker| checker.properties().measures_time).map(|checker| checker.name())
     }
@@ -281,7 +276,6 @@ fn run(checkers: &[Box<dyn Checker>], history: &History, budget: &Budget) -> Vec
 }
 
 /// The event that a run records before each round of final reads.
-#[doc(hidden)]
 pub fn final_round_event() -> Op {
     record(ROUND, Value::Null)
 }

@@ -50,7 +50,6 @@ impl Judge {
     }
 
     /// Whether the claimed consistency model is weaker than the models that workloads check by default.
-    #[doc(hidden)]
     pub fn is_weaker(promise: &str) -> bool {
         !models::named(promise).is_some_and(Row::is_strongest)
     }

@@ -126,13 +126,11 @@ pub trait Model: Send + Sync {
     }
 
     /// Whether this is the specification [`Kv`], which has a fast path of its own.
-    #[doc(hidden)]
     fn is_map_of_strings(&self) -> bool {
         false
     }
 
     /// The collection that this specification describes exactly, if any, so that the specialized engine can be used.
-    #[doc(hidden)]
     fn collection(&self) -> Option<CollectionKind> {
         None
     }
@@ -146,11 +144,17 @@ pub trait Model: Send + Sync {
 
 /// A collection that has a near-linear engine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[doc(hidden)]
 pub enum CollectionKind {
+    /// The oldest element leaves first.
     Queue,
+    /// The youngest element leaves first.
     Stack,
-    PriorityQueue { greatest_first: bool },
+    /// Elements leave in the order of their values.
+    PriorityQueue {
+        /// Whether the greatest element leaves first, and not the least.
+        greatest_first: bool,
+    },
+    /// Each element is present at most once.
     Set,
 }
 

@@ -8,12 +8,10 @@ mod workloads;
 
 pub use crate::entry::{CheckerEntry, Facts, Object, Order};
 pub use crate::models::{MODELS, ModelEntry, find_model};
-#[doc(hidden)]
 pub use fitting::chosen;
 pub use fitting::fitting;
 pub use initial::begin_with;
 pub use model_name::ModelName;
-#[doc(hidden)]
 pub use workloads::of_workload;
 
 use crate::checker::unsupported;

@@ -28,5 +28,4 @@ mod tracee;
 mod watchdog;
 
 pub use options::Options;
-#[doc(hidden)]
 pub use supervisor::supervise;

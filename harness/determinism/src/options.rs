@@ -5,9 +5,9 @@ use std::time::Duration;
 use squall_node::agent::points::Recording;
 
 /// All times are those of the run's history.
-#[doc(hidden)]
 #[derive(Default)]
 pub struct Options {
+    /// The seed of all random decisions.
     pub seed: u64,
     /// The crash points that the agents will ask for.
     pub points: Option<Recording>,

@@ -216,7 +216,7 @@ impl Interpreter {
     ///
     /// # Errors
     /// If the process ids run out.
-    pub fn renew_clients(&mut self) -> Result<()> {
+    pub(crate) fn renew_clients(&mut self) -> Result<()> {
         let threads: Vec<usize> = self.free.and(&Threads::clients()).iter().collect();
         threads.into_iter().try_for_each(|thread| self.advance(thread, self.nodes))
     }

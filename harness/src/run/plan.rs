@@ -155,7 +155,7 @@ fn schedule(
         Faults::Replay(run) => {
             let recorded = store.find(run)?;
             let journal = journal::read(&recorded.faults_path())?;
-            let play = |remainder| Schedule::of_journal_and(&journal, remainder, setting, &squall.nemeses);
+            let play = |remainder| Schedule::of_journal(&journal, remainder, setting, &squall.nemeses);
             // With another target or fewer nodes, the journal may still apply although the rest of the schedule does
             // not.
             let remainder = remainder(squall, &recorded, system, setting, store);

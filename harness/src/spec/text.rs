@@ -40,7 +40,7 @@ impl TestSpec {
     ///
     /// # Errors
     /// An unknown flag, or a missing or malformed value.
-    pub fn with_flags<S: AsRef<str>>(
+    pub(crate) fn with_flags<S: AsRef<str>>(
         mut self,
         flags: impl IntoIterator<Item = S>,
     ) -> Result<TestSpec, SpecError> {

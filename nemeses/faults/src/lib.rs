@@ -25,23 +25,19 @@ mod testnet;
 mod threads;
 mod throttle;
 
-pub use clock::{CALLS, CLOCK, Clock, Clocks, MACHINE_CLOCK, MachineClock, MachineClockArgs, Skew};
-#[doc(hidden)]
+pub(crate) use clock::MachineClock;
+pub use clock::{CALLS, CLOCK, Clock, Clocks, MACHINE_CLOCK, MachineClockArgs, Skew};
 pub use cut::LOST;
 pub use cut::{At, Cut, CutArgs, CutOptions, CutOptions as How, Flap};
-#[doc(hidden)]
 pub use disk::ANNOUNCE_POWER_FAILURE;
 pub use disk::{DISK, Disk, DiskArgs, DiskProfile, FUSE};
-#[doc(hidden)]
 pub use dns::{DNS, DnsArgs};
 pub use files::{Act, Damage, FILES, Files, FilesArgs};
 pub use memory::{Headroom, Memory};
-#[doc(hidden)]
 pub use packets::{CORRUPT, PORTS};
 pub use packets::{Flow, Gilbert, PacketArgs, Packets, Profile, Spread};
 pub use signal::Signal;
 use squall_node::agent::NodeFault;
-#[doc(hidden)]
 pub use switch::{KERNEL, SWITCH, SwitchPackets, TRAFFIC};
 pub use throttle::{Share, Throttle};
 

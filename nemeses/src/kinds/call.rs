@@ -49,7 +49,6 @@ const PARAMETERS: [Named; acts().len()] = {
 
 /// A way to make a call fail, such as `lose-reply`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct CallAct {
     name: &'static str,
     is_at_reply: bool,

@@ -65,7 +65,7 @@ pub(crate) const PRESETS: Presets = Presets {
 /// `offset=1h@one`. The defaults are a random preset and random nodes. The skew applies to the target's processes, or,
 /// with `offset=1h+machine`, to the whole machine.
 #[derive(Clone, Debug, Default)]
-pub struct Clock {
+pub(crate) struct Clock {
     skewed: Vec<String>,
     /// Whether this nemesis skews machine clocks.
     machines: bool,

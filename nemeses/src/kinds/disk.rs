@@ -64,7 +64,7 @@ const FSYNC_PRESETS: [&str; 2] = ["eio-fsync", "slow-fsync"];
 /// `slow-fsync=50ms@one`. The defaults are a random preset and random nodes. `stop-disk` heals the disks and, like a
 /// supervisor, restarts the target wherever the fault made it exit.
 #[derive(Clone, Debug, Default)]
-pub struct Disk {
+pub(crate) struct Disk {
     faulty: Vec<String>,
     /// The requested profile. `None` allows any preset.
     asked: Option<DiskProfile>,

@@ -75,7 +75,7 @@ const FORGETTING: [&str; 2] = ["truncate", "restore"];
 /// no system tolerates. `stop-files` performs the rollback of `restore`; all other damage stays, as with Jepsen's
 /// bitflip and truncate nemeses. A target that detects the damage at startup may refuse to start.
 #[derive(Clone, Debug, Default)]
-pub struct Files {
+pub(crate) struct Files {
     victims: BTreeSet<String>,
     damaged: Vec<String>,
 }

@@ -50,7 +50,7 @@ fn build(asked: &Injection, setting: &Setting) -> Result<Option<Package>> {
 /// several flags. The default is a random choice from the flags that the target suggests. Until the fault is healed,
 /// every restart of these nodes uses the flags.
 #[derive(Clone, Debug, Default)]
-pub struct Flags {
+pub(crate) struct Flags {
     /// The flags with which the fault was named.
     given: Vec<String>,
     changed: BTreeSet<String>,

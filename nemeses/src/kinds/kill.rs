@@ -33,7 +33,7 @@ fn build(asked: &Injection, setting: &Setting) -> Result<Option<Package>> {
 /// `kill` takes a [`NodeChoice`](crate::NodeChoice) as text (random by default) and kills all of the target's processes
 /// on those nodes with SIGKILL. `start` restarts the target on them.
 #[derive(Clone, Debug, Default)]
-pub struct Kill {
+pub(crate) struct Kill {
     killed: BTreeSet<String>,
 }
 

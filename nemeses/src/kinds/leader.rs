@@ -63,7 +63,7 @@ pub(crate) static ACTS: [Named; 2] = [
 /// `transfer-leader` asks the leader to hand over to another node, if the target supports that. Takes `transfer` or
 /// `ask`, optionally with `@n2`. There is nothing to heal: `await-leader` only reports the current leader.
 #[derive(Clone, Debug, Default)]
-pub struct Leader;
+pub(crate) struct Leader;
 
 /// The arguments in the plan of a transfer.
 #[derive(Serialize, Deserialize)]

@@ -67,7 +67,7 @@ const ANSWERS_MAX: Duration = Duration::from_millis(250);
 /// missing nodes back in the same way. A node's processes are not touched, but are restarted if they exited because the
 /// node was removed.
 #[derive(Clone, Debug, Default)]
-pub struct Membership {
+pub(crate) struct Membership {
     asked: BTreeSet<String>,
 }
 

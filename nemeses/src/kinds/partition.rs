@@ -115,7 +115,7 @@ impl Settings {
 /// The fault is confirmed if every direction was cut both at injection and at healing, and at least one dropped
 /// packets or had a connection reset. An idle direction has nothing to drop, but would not have let anything pass.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Partition {
+pub(crate) struct Partition {
     /// Whether rules may exist on the nodes, and not only on the switch.
     on_nodes: bool,
     /// The number of open connections that the current injection has reset.

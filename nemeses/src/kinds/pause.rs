@@ -33,7 +33,7 @@ fn build(asked: &Injection, setting: &Setting) -> Result<Option<Package>> {
 /// `pause` takes a [`NodeChoice`](crate::NodeChoice) as text (random by default) and stops all of the target's
 /// processes on those nodes with SIGSTOP. `resume` continues them.
 #[derive(Clone, Debug, Default)]
-pub struct Pause {
+pub(crate) struct Pause {
     paused: BTreeSet<String>,
 }
 

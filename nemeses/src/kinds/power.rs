@@ -63,7 +63,7 @@ pub(crate) static KINDS: [Named; 2] = [
 /// parts are random. It kills all of the target's processes on those nodes with SIGKILL and then discards the data that
 /// was not fsynced. `power-on` restarts the target.
 #[derive(Clone, Debug, Default)]
-pub struct Power {
+pub(crate) struct Power {
     off: BTreeSet<String>,
 }
 

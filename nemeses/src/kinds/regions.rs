@@ -88,7 +88,7 @@ const WITHIN_MS: f64 = 1.0;
 /// custom round-trip times, `a-b=80ms+b-c=200ms`, and placements, `a=n1/n2+b=n3`. Each direction is delayed by half of
 /// the round-trip time.
 #[derive(Clone, Debug, Default)]
-pub struct Regions {
+pub(crate) struct Regions {
     /// The nodes on which the fault must have an effect to be confirmed.
     asked: Vec<String>,
 }

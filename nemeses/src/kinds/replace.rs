@@ -49,7 +49,7 @@ const POLL: Duration = Duration::from_millis(100);
 /// A node is wiped only after other nodes have stopped listing it as a member. A member that forgets its promises
 /// breaks any protocol, and that would not be the target's fault.
 #[derive(Clone, Debug, Default)]
-pub struct Replace {
+pub(crate) struct Replace {
     /// The nodes that were asked to leave and may not have rejoined, each with whether it was wiped.
     out: BTreeMap<String, bool>,
 }

@@ -101,7 +101,7 @@ impl RestartMode {
 /// a random choice, or all nodes for a rolling restart. Healing makes sure that the nodes are running, except those
 /// that another fault has killed since.
 #[derive(Clone, Debug)]
-pub struct Restart {
+pub(crate) struct Restart {
     manner: RestartMode,
     touched: BTreeSet<String>,
 }
@@ -112,12 +112,12 @@ impl Restart {
     }
 
     /// All nodes together.
-    pub fn at_once() -> Restart {
+    pub(crate) fn at_once() -> Restart {
         Restart::new(RestartMode::AtOnce)
     }
 
     /// One node after the other.
-    pub fn rolling() -> Restart {
+    pub(crate) fn rolling() -> Restart {
         Restart::new(RestartMode::Rolling)
     }
 

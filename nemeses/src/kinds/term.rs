@@ -46,7 +46,7 @@ const GRACE_MAX: Duration = Duration::from_secs(10);
 /// `start-again` restarts the target there. Takes a [`NodeChoice`](crate::NodeChoice) as text, optionally preceded by
 /// the grace period: `one`, `500ms@one`.
 #[derive(Clone, Debug, Default)]
-pub struct Term {
+pub(crate) struct Term {
     ended: BTreeSet<String>,
 }
 

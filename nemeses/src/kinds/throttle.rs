@@ -89,7 +89,7 @@ pub(crate) static HEADROOMS: [Named; 3] = [("some", "16M"), ("little", "4M"), ("
 
 /// The resource that a fault limits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Lack {
+pub(crate) enum Lack {
     /// Running time: the processes run for a [`Share`] of the time.
     Time,
     /// CPU time: the processes get a [`Share`] of one processor.
@@ -158,14 +158,14 @@ impl Lack {
 /// Limits a resource on some nodes. Takes a preset or an amount as text and, after an `@`, a
 /// [`NodeChoice`](crate::NodeChoice): `slow`, `10%@one`, `8M@primaries`.
 #[derive(Clone, Debug)]
-pub struct Throttle {
+pub(crate) struct Throttle {
     lack: Lack,
     touched: BTreeSet<String>,
 }
 
 impl Throttle {
     /// A nemesis that limits the given resource.
-    pub fn new(lack: Lack) -> Throttle {
+    pub(crate) fn new(lack: Lack) -> Throttle {
         Throttle { lack, touched: BTreeSet::new() }
     }
 }

@@ -65,13 +65,11 @@ pub trait Nemesis: Send {
     }
 
     /// Like [`stacks`](Nemesis::stacks), for a nemesis that can add only some plans to those in force.
-    #[doc(hidden)]
     fn stacks_plan(&self, _plan: &Plan) -> bool {
         self.stacks()
     }
 
     /// Whether one of several injections can be ended alone, by healing all and repeating the others.
-    #[doc(hidden)]
     fn heals_singly(&self) -> bool {
         false
     }
@@ -90,19 +88,16 @@ pub trait Nemesis: Send {
     }
 
     /// Whether these settings, such as `slow-fsync=20ms`, only delay, although the nemesis can do worse.
-    #[doc(hidden)]
     fn only_delays(&self, _settings: &str) -> bool {
         false
     }
 
     /// Like [`only_delays`](Nemesis::only_delays), for the settings in a plan. The journal records the answer.
-    #[doc(hidden)]
     fn plan_only_delays(&self, _plan: &Plan) -> bool {
         false
     }
 
     /// The settings and targets with which a hunt tries the fault.
-    #[doc(hidden)]
     fn variants(&self) -> Variants {
         Variants::on(&[Aim::Default])
     }
@@ -111,7 +106,6 @@ pub trait Nemesis: Send {
     ///
     /// # Errors
     /// [`Unavailable`](squall_targets::Unavailable) if it lacks a capability, and another error for a mistake.
-    #[doc(hidden)]
     fn check(&self, _target: &dyn Target) -> Result<()> {
         Ok(())
     }

@@ -16,7 +16,6 @@ const EVIDENCE_BY_NODE: &str = "evidence_by_node";
 pub(crate) const NO_PROCESS: &str = "no process was running";
 
 /// The key, among the measurements of an unconfirmed receipt, that marks an effect on only some of the nodes.
-#[doc(hidden)]
 pub const PARTIAL: &str = "is_partial";
 
 /// Joins the receipts of several nodes: `n1: pid 17 gone; n2: pid 12 gone`. Measurements are kept per node.

@@ -11,14 +11,14 @@ use crate::injection::Injection;
 use crate::nemesis::{Nemesis, Plan, Scene, describe_as_inner};
 
 /// Times out a step that takes too long, so that a hanging nemesis produces an error.
-pub struct Timeout<N> {
+pub(crate) struct Timeout<N> {
     inner: N,
     limit: Duration,
 }
 
 impl<N: Nemesis> Timeout<N> {
     /// Wraps a nemesis so that each of its steps times out after `limit`.
-    pub fn new(inner: N, limit: Duration) -> Timeout<N> {
+    pub(crate) fn new(inner: N, limit: Duration) -> Timeout<N> {
         Timeout { inner, limit }
     }
 }
@@ -50,7 +50,7 @@ impl<N: Nemesis> Nemesis for Timeout<N> {
 }
 
 /// Checks the plans and receipts of a nemesis, and reports mistakes as errors that name the nemesis.
-pub struct Validate<N>(pub N);
+pub(crate) struct Validate<N>(pub N);
 
 #[async_trait]
 impl<N: Nemesis> Nemesis for Validate<N> {

@@ -19,21 +19,12 @@ use crate::runner::at_point::Hit;
 impl Schedule {
     /// A schedule that replays a journal exactly: the same faults at the same times, on the same nodes, with the same
     /// arguments. Nothing is drawn at random, and leaders are not looked up. A fault that was injected at a crash point
-    /// waits for that point again.
+    /// waits for that point again. If the run ended early, its `remainder` follows.
     ///
     /// # Errors
     /// Fails if the journal has a kind of fault that none of the nemeses provides, or that the cluster or the target
     /// does not support.
-    pub fn of_journal(events: &[FaultEvent], setting: &Setting, known: &[Entry]) -> Result<Schedule> {
-        Schedule::of_journal_and(events, None, setting, known)
-    }
-
-    /// Like `of_journal`, for a run that may have ended early: continues with the faults that the run had planned.
-    ///
-    /// # Errors
-    /// As for [`of_journal`](Schedule::of_journal).
-    #[doc(hidden)]
-    pub fn of_journal_and(
+    pub fn of_journal(
         events: &[FaultEvent],
         remainder: Option<&Remainder>,
         setting: &Setting,

@@ -223,7 +223,6 @@ impl Schedule {
     ///
     /// # Errors
     /// The first fault that the target cannot have.
-    #[doc(hidden)]
     pub fn check(&self, target: &dyn Target) -> Result<()> {
         for (fault, nemesis) in self.nemeses.iter().enumerate() {
             match nemesis.check(target) {
@@ -240,14 +239,12 @@ impl Schedule {
     }
 
     /// The [kinds](Schedule::kinds) of fault in a run with this seed, each with its effects.
-    #[doc(hidden)]
     pub fn effects(&self, seed: u64) -> Vec<(String, Effects)> {
         let used = self.plot.used(seed).into_iter().map(|kind| &self.plot.kinds[kind]);
         used.map(|kind| (kind.name.clone(), kind.effects)).collect()
     }
 
     /// The kinds of fault in a run with this seed, as far as they do not only wait for events.
-    #[doc(hidden)]
     pub fn timed_kinds(&self, seed: u64) -> BTreeSet<String> {
         let steps = self.plot.phases.iter().flat_map(|phase| &phase.steps);
         let waiting: BTreeSet<_> =
@@ -257,14 +254,12 @@ impl Schedule {
     }
 
     /// The kinds of fault that the schedule requires: it names them outside of swarms, and skips no fault.
-    #[doc(hidden)]
     pub fn required_kinds(&self) -> BTreeSet<String> {
         let named = (0..self.plot.faults.len()).filter(|&fault| self.plot.is_named(fault));
         named.map(|fault| self.plot.kind_of(fault).name.clone()).collect()
     }
 
     /// Whether a fault is aimed at the `primaries`, so that the target should report its leaders.
-    #[doc(hidden)]
     pub fn aims_at_primaries(&self) -> bool {
         let shared = self.plot.phases.iter().flat_map(|phase| &phase.steps).flat_map(|step| &step.nodes);
         let mut shared = shared.cloned().map(Injection::of_nodes);
@@ -273,7 +268,6 @@ impl Schedule {
     }
 
     /// Whether a phase has an alias for the leader, or a step waits for a new leader.
-    #[doc(hidden)]
     pub fn follows_leader(&self) -> bool {
         self.plot.phases.iter().any(|phase| phase.leader.is_some()) || self.plot.triggers.needs_leaders()
     }
@@ -288,37 +282,31 @@ impl Schedule {
     }
 
     /// Has the nodes prepared for disk faults.
-    #[doc(hidden)]
     pub fn prepare_disks(&mut self) {
         self.prepares_disks = true;
     }
 
     /// Whether the nodes of a run with this seed are prepared for disk faults.
-    #[doc(hidden)]
     pub fn has_disks(&self, seed: u64) -> bool {
         self.preparations(seed).iter().any(|kind| kind == DISK)
     }
 
     /// Makes a run record crash points, as `points = true` in a file does.
-    #[doc(hidden)]
     pub fn record_points(&mut self) {
         self.points = Some(Recording::All);
     }
 
     /// Makes a run record the crash points for which its nodes were prepared.
-    #[doc(hidden)]
     pub fn record_prepared(&mut self, prepared: &[String]) {
         self.points = Recording::among(prepared);
     }
 
     /// The crash points that a run records, if any.
-    #[doc(hidden)]
     pub fn recording(&self) -> Option<Recording> {
         self.points.max(self.plot.triggers.recording())
     }
 
     /// The key `once-per-action` of its file.
-    #[doc(hidden)]
     pub fn is_once_per_action(&self) -> bool {
         self.plot.once_per_action
     }

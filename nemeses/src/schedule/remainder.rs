@@ -24,7 +24,6 @@ struct Planned {
 }
 
 /// The injections of the schedule that a run was started with.
-#[doc(hidden)]
 pub struct Remainder(Vec<Planned>);
 
 impl Remainder {

@@ -41,14 +41,12 @@ impl Theme {
     }
 
     /// Every fixed scenario, including those that no seed selects.
-    #[doc(hidden)]
     pub fn patterns() -> impl Iterator<Item = Theme> {
         (0..COUNT as usize + FOR_HUNTS.len()).map(Theme).filter(|theme| theme.pattern().is_some())
     }
 
     /// One phase with this scenario, for an interval that is just long enough for a failover. `None`
     /// for a random style, or if the scenario does not suit the setting.
-    #[doc(hidden)]
     pub fn round(
         self,
         seed: u64,

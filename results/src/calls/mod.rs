@@ -70,7 +70,6 @@ pub(crate) fn shown(name: &str) -> String {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 #[non_exhaustive]
-#[doc(hidden)]
 pub struct CallFault {
     /// As in a fault's short form: `lose-reply`, `error=500`. Other faults have `KIND-before` or `KIND-after`.
     pub act: String,
@@ -263,7 +262,6 @@ impl fmt::Display for CallFault {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 #[non_exhaustive]
-#[doc(hidden)]
 pub struct CallStory {
     /// The faults in order of time.
     pub faults: Vec<CallFault>,

@@ -259,20 +259,17 @@ impl Cause {
     }
 
     /// Whether a fault has hit a call of an action that its rule names.
-    #[doc(hidden)]
     pub fn is_traced(&self) -> bool {
         self.calls.iter().any(CallFault::is_in_trace)
     }
 
     /// Whether its trace points to a mistake to which that of the other violation does not.
-    #[doc(hidden)]
     pub fn is_traced_apart_from(&self, other: &Cause) -> bool {
         self.is_traced() && other.chief_suspects().all(|fault| self.meets_mistake_of(fault) != Some(true))
     }
 
     /// The violation as if only one fault had come before it: one for the likeliest fault of each action that the rule
     /// names, and one for each fault that has left another action unfinished.
-    #[doc(hidden)]
     pub fn leads(&self) -> impl Iterator<Item = Cause> {
         self.calls.iter().filter_map(|fault| {
             let is_likelier =

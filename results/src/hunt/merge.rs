@@ -152,7 +152,6 @@ impl Store {
     ///
     /// # Errors
     /// The run cannot be read, or the store cannot be written.
-    #[doc(hidden)]
     pub fn import(&self, run: &Run) -> Result<String> {
         let config = |run: &Run| fs::read(run.config_path()).ok();
         if config(&Run::at(self.dir().join(run.id()))).is_some_and(|own| Some(own) == config(run)) {

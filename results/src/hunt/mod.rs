@@ -305,7 +305,6 @@ impl Hunt {
     }
 
     /// A warning that names the links whose calls were swept only by their positions.
-    #[doc(hidden)]
     pub fn unread_links(&self) -> Option<String> {
         let items = self.header.coverage.items(Coverage::CALLS);
         let links = BTreeSet::from_iter(

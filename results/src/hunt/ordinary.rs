@@ -76,7 +76,6 @@ impl Run {
     ///
     /// # Errors
     /// The evidence or the page cannot be written.
-    #[doc(hidden)]
     pub fn add_ordinary_reruns(&self, more: Reruns) -> Result<()> {
         self.change_evidence(|it| {
             it.ordinary_reruns = Some(it.ordinary_reruns.unwrap_or_default().plus(more))

@@ -139,7 +139,6 @@ fn read_header(dir: &Path) -> Result<Header> {
 
 impl Store {
     /// The stored hunts whose header passes a filter, newest first. Folders that cannot be read are left out.
-    #[doc(hidden)]
     pub fn hunts(&self, wanted: impl Fn(&Header) -> bool) -> impl Iterator<Item = Hunt> {
         let dirs =
             fs::read_dir(self.dir().join(DIR)).into_iter().flatten().flatten().map(|entry| entry.path());

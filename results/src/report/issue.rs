@@ -27,7 +27,6 @@ impl Run {
     ///
     /// # Errors
     /// The run has no anomaly.
-    #[doc(hidden)]
     pub fn issue(&self, data: &RunData) -> Result<String> {
         let ops = Ops::of(&data.history);
         let verdict = data.verdict_with_nodes();

@@ -150,7 +150,6 @@ impl<'a> Report<'a> {
     }
 
     /// A sentence on the age of the data that a power failure discarded before the worst anomaly.
-    #[doc(hidden)]
     pub fn lost_data(&self) -> Option<String> {
         lost_data(self.data, self.data.verdict.as_ref()?.all_anomalies().first()?)
     }

@@ -51,7 +51,6 @@ impl Totals {
     }
 
     /// Counts the invoked operations and the clients that invoked them.
-    #[doc(hidden)]
     pub fn ops_and_clients(history: &History) -> (usize, usize) {
         let invocations = history.labels_of_clients().into_iter().filter(|label| label.kind == Type::Invoke);
         let ops = invocations.map(|label| label.events as usize).sum();

@@ -108,7 +108,6 @@ impl RunConfig {
     }
 
     /// Records the version of the system under test.
-    #[doc(hidden)]
     pub fn set_server_version(&mut self, version: Option<String>) {
         self.extra.extend(version.map(|version| (SERVER_VERSION.to_owned(), version.into())));
     }
@@ -119,7 +118,6 @@ impl RunConfig {
     }
 
     /// Records the wall-clock time of the history's time zero.
-    #[doc(hidden)]
     pub fn set_zero(&mut self, zero: std::time::SystemTime) {
         let since = zero.duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
         self.extra.insert(ZERO.to_owned(), (since.as_nanos() as i64).into());
@@ -136,17 +134,14 @@ impl RunConfig {
     }
 
     /// Records that the cluster is held.
-    #[doc(hidden)]
     pub fn set_held(&mut self) {
         self.extra.insert(HELD.to_owned(), true.into());
     }
 
     /// The key in [`extra`](RunConfig::extra) of the consistency model that the system claims.
-    #[doc(hidden)]
     pub const MODEL: &str = "model";
 
     /// The workload and the consistency model that the run is checked against.
-    #[doc(hidden)]
     pub fn origin(&self) -> Origin {
         let model = self.extra.get(RunConfig::MODEL).and_then(toml::Value::as_str);
         Origin { workload: self.workload.clone(), model: model.map(str::to_owned) }
@@ -165,7 +160,7 @@ impl RunConfig {
 
     /// Whether each new process of a client thread moves on to the next node. In runs of earlier versions, each thread
     /// stayed on one node.
-    pub fn clients_move(&self) -> bool {
+    pub(crate) fn clients_move(&self) -> bool {
         self.extra.get(CLIENTS_MOVE).and_then(toml::Value::as_bool).unwrap_or(false)
     }
 
@@ -176,14 +171,13 @@ impl RunConfig {
     }
 
     /// The nodes to which clients connect. These are all nodes, unless the target gives them different roles.
-    pub fn client_nodes(&self) -> Vec<&str> {
+    pub(crate) fn client_nodes(&self) -> Vec<&str> {
         let listed = self.extra.get(CLIENT_NODES).and_then(toml::Value::as_array);
         let is_listed = |node: &&str| listed.is_none_or(|all| all.iter().any(|it| it.as_str() == Some(node)));
         self.nodes.iter().map(String::as_str).filter(is_listed).collect()
     }
 
     /// Records that clients connect only to the nodes whose positions satisfy `serves`.
-    #[doc(hidden)]
     pub fn with_client_nodes(mut self, serves: impl Fn(usize) -> bool) -> RunConfig {
         let serving = self.nodes.iter().enumerate().filter(|(position, _)| serves(*position));
         let serving = Vec::from_iter(serving.map(|(_, node)| node.clone()));
@@ -257,7 +251,6 @@ impl RunConfig {
     }
 
     /// Records that the run is a trial on a violation of the run with this id.
-    #[doc(hidden)]
     pub fn set_trial_of(&mut self, origin: &str) {
         self.extra.insert(TRIAL_OF.to_owned(), origin.into());
     }
@@ -267,13 +260,11 @@ impl RunConfig {
     }
 
     /// The number of faults that earlier runs have injected into the stack. `None` if the run has started its own.
-    #[doc(hidden)]
     pub fn earlier_faults(&self) -> Option<u32> {
         self.extra.get(EARLIER_FAULTS)?.as_integer()?.try_into().ok()
     }
 
     /// See [`earlier_faults`](RunConfig::earlier_faults).
-    #[doc(hidden)]
     pub fn set_earlier_faults(&mut self, faults: u32) {
         self.extra.insert(EARLIER_FAULTS.to_owned(), faults.into());
     }

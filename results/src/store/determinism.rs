@@ -34,7 +34,6 @@ pub struct Determinism {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub pauses: Vec<String>,
     /// The share of futures that fail, if `squall shrink` has measured it.
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub futures: Option<Curve>,
 }
@@ -63,19 +62,16 @@ impl RunConfig {
     }
 
     /// The real time that the history of a deterministic run took. Unlike its summary, this differs between equal runs.
-    #[doc(hidden)]
     pub fn real_ms(&self) -> Option<u64> {
         self.extra.get(REAL_MS)?.as_integer()?.try_into().ok()
     }
 
     /// Records [`real_ms`](Self::real_ms).
-    #[doc(hidden)]
     pub fn set_real_ms(&mut self, real_ms: Option<u64>) {
         self.extra.extend(real_ms.map(|ms| (REAL_MS.to_owned(), ms.cast_signed().into())));
     }
 
     /// Records the schedule of a deterministic run.
-    #[doc(hidden)]
     pub fn set_determinism(&mut self, determinism: &Determinism) {
         self.extra.extend(toml::Value::try_from(determinism).map(|table| (KEY.to_owned(), table)));
     }
@@ -88,7 +84,6 @@ impl Run {
     }
 
     /// Changes the stored summary of a deterministic run, and returns it. `None` if the run has none.
-    #[doc(hidden)]
     pub fn update_determinism(&self, change: impl FnOnce(&mut Determinism)) -> Result<Option<Determinism>> {
         let mut config = self.config()?;
         let Some(mut determinism) = config.determinism() else { return Ok(None) };
@@ -98,14 +93,12 @@ impl Run {
     }
 
     /// The contents of `pauses.json`. Empty if the run has none, or it cannot be read.
-    #[doc(hidden)]
     pub fn pauses(&self) -> PauseLog {
         serde_json::from_slice(&std::fs::read(self.dir().join(PAUSES)).unwrap_or_default())
             .unwrap_or_default()
     }
 
     /// Writes `pauses.json`, and its summary.
-    #[doc(hidden)]
     pub fn write_pauses(&self, log: &PauseLog) -> Result<()> {
         files::replace_json(&self.dir().join(PAUSES), log)?;
         self.update_determinism(|determinism| determinism.pauses = described(log)).map(drop)

@@ -6,11 +6,12 @@ use serde::{Deserialize, Serialize};
 
 /// The branches from one moment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[doc(hidden)]
 pub struct Moment {
     /// Nanoseconds since time zero of the run.
     pub time_ns: u64,
+    /// The number of futures from this moment that were invalid.
     pub failed: usize,
+    /// The number of futures that were run from it.
     pub futures: usize,
 }
 
@@ -22,7 +23,6 @@ impl fmt::Display for Moment {
 
 /// The result of `squall shrink`'s measurement.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[doc(hidden)]
 pub struct Curve {
     /// In order of time. The last is that of the violation.
     pub moments: Vec<Moment>,

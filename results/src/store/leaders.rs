@@ -8,7 +8,6 @@ use super::run::Run;
 
 /// A line of `leaders.jsonl`: the first leader of a run, or a node that took over.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[doc(hidden)]
 pub struct Leadership {
     /// When the node was first seen to lead, in nanoseconds since the start of the run.
     pub time_ns: u64,
@@ -18,7 +17,6 @@ pub struct Leadership {
 
 /// A line of `roles.jsonl`: a node began or ceased to report itself as leader. Several nodes may do so at once.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[doc(hidden)]
 pub struct RoleChange {
     /// When the change was seen, in nanoseconds since the start of the run.
     pub time_ns: u64,
@@ -30,7 +28,6 @@ pub struct RoleChange {
 
 impl Run {
     /// `roles.jsonl`: the role changes. Every run that has `leaders.jsonl` has this file too.
-    #[doc(hidden)]
     pub fn roles_path(&self) -> PathBuf {
         self.dir().join("roles.jsonl")
     }
@@ -40,13 +37,11 @@ impl Run {
     }
 
     /// `leaders.jsonl`: the successive leaders, in runs with faults on a target that can report its leader.
-    #[doc(hidden)]
     pub fn leaders_path(&self) -> PathBuf {
         self.dir().join("leaders.jsonl")
     }
 
     /// The readable lines of `leaders.jsonl`, in order of time.
-    #[doc(hidden)]
     pub fn leaders(&self) -> Vec<Leadership> {
         Run::load_lines(&self.leaders_path(), &mut Vec::new())
     }

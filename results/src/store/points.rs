@@ -52,7 +52,6 @@ pub struct CrashPoint {
 /// A call from one node to another, close in time to a fault at a call.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
-#[doc(hidden)]
 pub struct CallRecord {
     /// When the request was sent, in nanoseconds since the start of the run.
     pub time_ns: u64,
@@ -93,7 +92,6 @@ impl CallRecord {
 
 impl CrashPoint {
     /// Whether a fault can be injected here: not if only the first start of a node reaches the point.
-    #[doc(hidden)]
     pub fn is_reachable(&self) -> bool {
         self.while_running + self.at_restart > 0
     }
@@ -121,7 +119,6 @@ pub struct PointHit {
     pub peer: Option<String>,
     /// Identifies the suspended call within its run.
     #[serde(default, skip_serializing)]
-    #[doc(hidden)]
     pub arm: u64,
     /// The pattern that selected the call.
     #[serde(default, skip_serializing)]
@@ -216,7 +213,6 @@ impl Run {
     ///
     /// # Errors
     /// As for [`points`](Run::points).
-    #[doc(hidden)]
     pub fn calls(&self) -> Result<Vec<CallRecord>> {
         Ok(self.points_file()?.calls)
     }
@@ -234,7 +230,6 @@ impl Run {
     ///
     /// # Errors
     /// The file cannot be written.
-    #[doc(hidden)]
     pub fn write_points(&self, points: Vec<CrashPoint>, calls: Vec<CallRecord>) -> Result<()> {
         self.write_points_file(&PointsFile { points, calls, traces: Vec::new() })
     }

@@ -36,7 +36,6 @@ pub(crate) struct JudgedRun {
 
 impl RunData {
     /// Sets the history of a stored run, and adds the parser's warnings to the notes.
-    #[doc(hidden)]
     pub fn set_history(&mut self, parsed: history::Parsed) {
         self.history = parsed.history;
         self.notes.extend(parsed.warnings.into_iter().map(|warning| format!("{HISTORY}: {warning}")));
@@ -146,7 +145,6 @@ impl Run {
     ///
     /// # Errors
     /// `verdict.json` cannot be written.
-    #[doc(hidden)]
     pub fn write_verdict_on(
         &self,
         verdict: &Verdict,
@@ -204,7 +202,6 @@ impl Run {
 
     /// Takes an exclusive lock until the result is dropped, so that concurrent updates of the remarks are not lost.
     /// Locks `run.toml`, because a running test holds the lock on the folder. Returns `None` if locking fails.
-    #[doc(hidden)]
     pub fn lock_remarks(&self) -> Option<File> {
         File::open(self.config_path()).ok().filter(|file| file.lock().is_ok())
     }
@@ -244,7 +241,6 @@ impl Run {
 
     /// Adds metadata that only the run's folder records to its history: the header, which format 1 lacks, and the mark
     /// that the run was cut off, which a killed controller could not write.
-    #[doc(hidden)]
     pub fn complete_history(&self, config: &RunConfig, history: &mut History) {
         history.set_origin(config.origin());
         if self.is_cut_off(config) {
@@ -253,7 +249,6 @@ impl Run {
     }
 
     /// Whether the run ended before its final reads, or has not reached them yet.
-    #[doc(hidden)]
     pub fn is_cut_off(&self, config: &RunConfig) -> bool {
         config.is_cut_off() || !self.verdict_path().exists()
     }

@@ -22,7 +22,6 @@ pub struct Standing {
     pub version: Option<String>,
 }
 
-#[doc(hidden)]
 impl RunConfig {
     /// The changes of each node in order of time. Empty unless the run had several versions, or changed its members by
     /// procedures.
@@ -30,6 +29,7 @@ impl RunConfig {
         self.extra.get(STANDINGS).and_then(|all| all.clone().try_into().ok()).unwrap_or_default()
     }
 
+    /// Records the changes of versions and members.
     pub fn set_standings(&mut self, standings: &[Standing]) {
         self.extra.extend(toml::Value::try_from(standings).ok().map(|all| (STANDINGS.to_owned(), all)));
     }

@@ -117,7 +117,6 @@ impl Store {
     }
 
     /// The path of a file of a suite's result, with this extension.
-    #[doc(hidden)]
     pub fn suite_path(&self, record: &SuiteRecord, extension: &str) -> PathBuf {
         let name = format!("{}-{}.{extension}", record.ended.compact(), super::config::slug(&record.suite));
         self.dir().join(DIR).join(name)

@@ -63,13 +63,11 @@ impl Tested {
 
 impl RunConfig {
     /// The containers of the run.
-    #[doc(hidden)]
     pub fn tested(&self) -> Tested {
         self.extra.get(TESTED).and_then(|table| table.clone().try_into().ok()).unwrap_or_default()
     }
 
     /// Records the containers of the run.
-    #[doc(hidden)]
     pub fn set_tested(&mut self, tested: &Tested) {
         let table = toml::Value::try_from(tested).ok().filter(|_| !tested.is_empty());
         self.extra.extend(table.map(|table| (TESTED.to_owned(), table)));

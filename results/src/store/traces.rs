@@ -56,7 +56,6 @@ pub(crate) struct Step {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
-#[doc(hidden)]
 pub enum Suspicion {
     /// It hit a node that had just been at work on the action.
     Near,

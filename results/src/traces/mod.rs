@@ -44,7 +44,6 @@ impl Run {
     ///
     /// # Errors
     /// One of these files cannot be read or written.
-    #[doc(hidden)]
     pub fn write_traces(
         &self,
         history: &History,

@@ -9,6 +9,7 @@ pub mod cluster;
 pub mod containers;
 mod inherited;
 mod isolation;
+#[doc(hidden)]
 pub mod lines;
 #[doc(hidden)]
 pub mod outside;
@@ -30,6 +31,5 @@ mod unavailable;
 #[doc(hidden)]
 pub mod wiring;
 
-#[doc(hidden)]
 pub use isolation::rights::{Rights, advice_for_service, advice_on_denial};
 pub use unavailable::Unavailable;

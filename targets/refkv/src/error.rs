@@ -63,7 +63,7 @@ error_codes! {
 
 /// An error response for a client.
 #[derive(Debug, Clone, PartialEq)]
-pub struct ApiError {
+pub(crate) struct ApiError {
     code: ErrorCode,
     message: String,
     extra: Map<String, Value>,
@@ -77,13 +77,13 @@ impl From<ErrorCode> for ApiError {
 
 impl ApiError {
     /// The error `code` with a custom message.
-    pub fn new(code: ErrorCode, message: impl Into<String>) -> ApiError {
+    pub(crate) fn new(code: ErrorCode, message: impl Into<String>) -> ApiError {
         ApiError { message: message.into(), ..code.into() }
     }
 
     /// The same error with one more field in its body.
     #[must_use]
-    pub fn with(mut self, name: &str, value: Value) -> ApiError {
+    pub(crate) fn with(mut self, name: &str, value: Value) -> ApiError {
         self.extra.insert(name.to_owned(), value);
         self
     }

@@ -28,7 +28,6 @@ pub(crate) fn with_absolute_folders(mut chosen: Vec<(String, String)>) -> Result
 }
 
 /// The first number with a dot in a text.
-#[doc(hidden)]
 pub fn version_number(text: &str) -> Option<&str> {
     let numbers = text.split(|c: char| !c.is_ascii_digit() && c != '.').map(|word| word.trim_matches('.'));
     numbers.into_iter().find(|word| word.contains('.'))

@@ -19,13 +19,10 @@ pub use crate::options::TargetOptions;
 pub(crate) use crate::options::VARIABLE;
 pub use bring_up::{BroughtUp, StartTimeout, bring_up};
 pub(crate) use bring_up::{READY_MAX, TRY_EVERY, bring_up_with};
-#[doc(hidden)]
 pub use facts::{Contents, Facts, Published};
-#[doc(hidden)]
 pub use gate::Gate;
 pub(crate) use gate::Passage;
 pub use hunt_hints::HuntHints;
-#[doc(hidden)]
 pub use procedures::{Backups, Change, FailedStep, Moment, Roster, Versions, WayBack};
 pub use run_context::RunContext;
 
@@ -45,7 +42,6 @@ pub trait Target: Send + Sync {
     fn op_sets(&self) -> &[&str];
 
     /// Whether the clients lack this optional operation of an op set, so that a workload leaves it out.
-    #[doc(hidden)]
     fn lacks(&self, _op_set: &str, _op: &Op) -> bool {
         false
     }
@@ -62,14 +58,12 @@ pub trait Target: Send + Sync {
     }
 
     /// The facts that only targets from files have, as of now.
-    #[doc(hidden)]
     fn facts(&self) -> Facts {
         Facts::default()
     }
 
     /// Hands over the test in the target's file. It is asked once, before the target is wrapped, and exists because an
     /// [`Entry`](crate::target::Entry) that reads a file returns only a target.
-    #[doc(hidden)]
     fn declared_test(&self) -> Option<Declared> {
         None
     }
@@ -134,7 +128,6 @@ pub trait Target: Send + Sync {
     ///
     /// # Errors
     /// An image cannot be loaded.
-    #[doc(hidden)]
     fn fetch(&self) -> anyhow::Result<()> {
         Ok(())
     }
@@ -157,7 +150,6 @@ pub trait Target: Send + Sync {
 
     /// The number of messages that the servers sent to each other, if the target counts them. Called at the end of a
     /// run.
-    #[doc(hidden)]
     async fn messages_between_servers(&self) -> Option<u64> {
         None
     }
@@ -233,19 +225,16 @@ pub trait Target: Send + Sync {
     }
 
     /// The capability to run several versions, if the target has it.
-    #[doc(hidden)]
     fn versions(&self) -> Option<&dyn Versions> {
         None
     }
 
     /// The capability to change the members by procedures, if the target has it.
-    #[doc(hidden)]
     fn roster(&self) -> Option<&dyn Roster> {
         None
     }
 
     /// The capability to restore a backup, if the target has it.
-    #[doc(hidden)]
     fn backups(&self) -> Option<&dyn Backups> {
         None
     }
@@ -312,26 +301,22 @@ pub trait Flags: Send + Sync {
     async fn start_with(&self, cluster: &Cluster, node: &NodeHandle, flags: &[String]) -> anyhow::Result<()>;
 
     /// Checks that the target takes a flag of this form.
-    #[doc(hidden)]
     fn check(&self, flag: &str) -> anyhow::Result<()> {
         anyhow::ensure!(flag.starts_with('-'), "{flag:?} is not a flag, such as --heartbeat-ms=350");
         Ok(())
     }
 
     /// Whether this node's programs take the flags.
-    #[doc(hidden)]
     fn applies_to(&self, _node: &NodeHandle) -> bool {
         true
     }
 
     /// Whether a node can take these flags without a restart.
-    #[doc(hidden)]
     fn reloads(&self, _flags: &[String]) -> bool {
         false
     }
 
     /// Makes a running node use the flags that its handle has.
-    #[doc(hidden)]
     async fn reload(&self, _node: &NodeHandle) -> anyhow::Result<()> {
         anyhow::bail!("this target cannot reload its settings")
     }
@@ -345,7 +330,6 @@ pub trait Transfer: Primaries {
     async fn transfer(&self, from: &NodeHandle, to: &NodeHandle) -> anyhow::Result<()>;
 
     /// Whether the request names the successor. If not, any other node may take over.
-    #[doc(hidden)]
     fn names_successor(&self) -> bool {
         true
     }

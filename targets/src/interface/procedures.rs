@@ -49,7 +49,6 @@ pub trait Versions: Send + Sync {
     }
 
     /// The number of the signal that makes a node hand over its work and exit, if that is not its usual stop signal.
-    #[doc(hidden)]
     fn drain_signal(&self) -> Option<i32> {
         None
     }

@@ -51,7 +51,6 @@ impl Spec {
 
     /// The container name for the node with number `id` and name `node`. `None` if the file has its own start or stop
     /// command.
-    #[doc(hidden)]
     pub fn managed_container(&self, id: usize, node: &str) -> Option<String> {
         let name = self.container.as_ref().filter(|_| self.start.is_none() && self.stop.is_none())?;
         Some(name.replace("{id}", &id.to_string()).replace("{node}", node))

@@ -35,7 +35,6 @@ pub fn shipped(name: &str) -> Option<&'static str> {
 }
 
 /// Whether a path is treated as a compose file, judging by its extension.
-#[doc(hidden)]
 pub fn is_compose(path: &Path) -> bool {
     path.extension().is_some_and(|extension| extension == "yaml" || extension == "yml")
 }

@@ -13,7 +13,8 @@ pub use atom::{AtomClient, Fault};
 pub use moving::MovingClient;
 pub use noop::NoopClient;
 pub use timeout::TimeoutClient;
-pub use validated::{InvalidCompletion, ValidatedClient};
+
+pub use validated::ValidatedClient;
 
 use async_trait::async_trait;
 pub use squall_base::Node;

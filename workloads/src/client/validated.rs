@@ -68,7 +68,7 @@ impl Client for ValidatedClient {
 
 /// A malformed completion. This is a bug in the client, not in the system under test.
 #[derive(Clone, Debug, PartialEq)]
-pub struct InvalidCompletion {
+pub(crate) struct InvalidCompletion {
     /// The invocation.
     pub op: Op,
     /// The completion that the client returned.

@@ -142,7 +142,7 @@ impl Context<'_> {
     }
 
     /// A copy of this context with another source of randomness.
-    pub fn with_rng<'b>(&'b self, rng: &'b mut ChaCha8Rng) -> Context<'b> {
+    pub(crate) fn with_rng<'b>(&'b self, rng: &'b mut ChaCha8Rng) -> Context<'b> {
         Context {
             time_ns: self.time_ns,
             threads: self.threads,
@@ -173,7 +173,7 @@ impl Context<'_> {
     }
 
     /// A random free process.
-    pub fn pick_process(&mut self) -> Option<Process> {
+    pub(crate) fn pick_process(&mut self) -> Option<Process> {
         let free = self.free.len();
         if free == 0 {
             return None;

@@ -118,7 +118,7 @@ where
 }
 
 /// See [`concurrent_keys`].
-pub struct ConcurrentKeys<I, F, G> {
+pub(crate) struct ConcurrentKeys<I, F, G> {
     threads_per_key: usize,
     source: Arc<Mutex<Source<I, F>>>,
     groups: Option<Lanes<SequentialKeys<I, F, G>>>,
@@ -129,7 +129,7 @@ pub struct ConcurrentKeys<I, F, G> {
 ///
 /// The client threads of the context are split into groups of `threads_per_key` (at least 1). Leftover threads are
 /// distributed among the groups, so that none is idle. If there are too few threads for one group, they all form one.
-pub fn concurrent_keys<K, I, G, F>(
+pub(crate) fn concurrent_keys<K, I, G, F>(
     threads_per_key: usize,
     keys: I,
     make: F,

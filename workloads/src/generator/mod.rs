@@ -36,8 +36,7 @@
 //! - when: [`stagger`](GeneratorExt::stagger), [`rate`](GeneratorExt::rate), [`delay`](GeneratorExt::delay),
 //!   [`time_limit`](GeneratorExt::time_limit), [`sleep`]
 //! - one after the other: [`seq`], [`then`](GeneratorExt::then), [`phases`],
-//!   [`synchronize`](GeneratorExt::synchronize), [`cycle`](GeneratorExt::cycle), [`repeat`](GeneratorExt::repeat),
-//!   [`flip_flop`]
+//!   [`synchronize`](GeneratorExt::synchronize), [`cycle`](GeneratorExt::cycle), [`repeat`](GeneratorExt::repeat)
 //! - one of several: [`any`], [`mix`], [`mix_weighted`]
 //! - on which threads: [`clients`], [`nemesis`], [`clients_and_nemesis`], [`on_threads`], [`reserve`], [`each_thread`]
 //! - on which key: [`concurrent_keys`], [`sequential_keys`]
@@ -71,10 +70,12 @@ mod validate;
 pub use choice::{Any, Mix, any, mix, mix_weighted};
 pub use context::{Context, Threads};
 pub use ext::GeneratorExt;
-pub use keys::{ConcurrentKeys, SequentialKeys, concurrent_keys, sequential_keys};
+pub(crate) use keys::concurrent_keys;
+pub use keys::{SequentialKeys, sequential_keys};
 pub use leaf::{Forever, FromFn, Log, Nothing, Ops, forever, from_fn, log, nothing, once, ops};
 pub use limit::{Limit, ProcessLimit, UntilOk};
-pub use sequence::{Cycle, FlipFlop, Seq, Synchronize, cycle_with, flip_flop, phases, seq};
+pub(crate) use sequence::cycle_with;
+pub use sequence::{Cycle, Seq, Synchronize, phases, seq};
 #[cfg(test)]
 pub(crate) use simulate::assert_text;
 pub use simulate::{Reply, Schedule, Simulation};
@@ -111,7 +112,6 @@ pub trait Generator: Send {
     }
 
     /// Another round of a final phase: see [`Workload::repeating`](crate::Workload::repeating).
-    #[doc(hidden)]
     fn next_round(&self) -> Option<Box<dyn Generator>> {
         None
     }

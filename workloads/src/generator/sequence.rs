@@ -80,7 +80,7 @@ pub struct Cycle<G, F> {
 ///
 /// Use this for a generator that cannot be cloned; otherwise see [`cycle`](super::GeneratorExt::cycle) and
 /// [`repeat`](super::GeneratorExt::repeat). The cycle ends if a round is empty, since all later rounds would be too.
-pub fn cycle_with<G, F>(rounds: impl Into<Option<usize>>, make: F) -> Cycle<G, F>
+pub(crate) fn cycle_with<G, F>(rounds: impl Into<Option<usize>>, make: F) -> Cycle<G, F>
 where
     G: Generator,
     F: FnMut() -> G + Send,
@@ -114,34 +114,6 @@ impl<G: Generator, F: FnMut() -> G + Send> Generator for Cycle<G, F> {
         if let Some(current) = &mut self.current {
             current.update(ctx, event);
         }
-    }
-}
-
-/// See [`flip_flop`].
-#[derive(Clone, Debug)]
-pub struct FlipFlop<A, B> {
-    a: A,
-    b: B,
-    second: bool,
-}
-
-/// Alternates between operations of `a` and `b`, until the one whose turn it is is done. Both see every event.
-pub fn flip_flop<A: Generator, B: Generator>(a: A, b: B) -> FlipFlop<A, B> {
-    FlipFlop { a, b, second: false }
-}
-
-impl<A: Generator, B: Generator> Generator for FlipFlop<A, B> {
-    fn next(&mut self, ctx: &mut Context<'_>) -> Next {
-        let next = if self.second { self.b.next(ctx) } else { self.a.next(ctx) };
-        if matches!(next, Next::Op(_)) {
-            self.second = !self.second;
-        }
-        next
-    }
-
-    fn update(&mut self, ctx: &mut Context<'_>, event: &Op) {
-        self.a.update(ctx, event);
-        self.b.update(ctx, event);
     }
 }
 
@@ -256,22 +228,6 @@ mod tests {
     #[test]
     fn a_cycle_of_nothing_ends() {
         assert_schedule(&Simulation::new(1), nothing().cycle(), "");
-    }
-
-    #[test]
-    fn flip_flop_alternates_until_one_is_done() {
-        let [a, x] = abc();
-        assert_schedule(
-            &Simulation::new(2),
-            flip_flop(a, x),
-            "
-                0.000 1 0 a null
-                0.000 2 1 x null
-                0.000 0 nemesis b null
-                1.000 1 0 y null
-                1.000 2 1 c null
-            ",
-        );
     }
 
     #[test]

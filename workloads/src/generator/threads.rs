@@ -143,7 +143,7 @@ mod tests {
     use std::time::Duration;
 
     use super::super::simulate::assert_schedule;
-    use super::super::{GeneratorExt as _, Reply, Simulation, flip_flop, forever, from_fn, ops};
+    use super::super::{GeneratorExt as _, Reply, Simulation, from_fn, ops};
     use super::*;
 
     fn numbers(f: &'static str) -> impl Generator + Clone {
@@ -170,7 +170,7 @@ mod tests {
 
     #[test]
     fn clients_and_nemesis_keep_apart() {
-        let faults = flip_flop(forever(Op::new("start")), forever(Op::new("stop")));
+        let faults = ops(["start", "stop", "start"].map(Op::new));
         let faults = faults.delay(Duration::from_millis(2)).limit(3);
         assert_schedule(
             &Simulation::new(2),

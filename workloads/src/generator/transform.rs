@@ -94,7 +94,7 @@ mod tests {
     use std::time::Duration;
 
     use super::super::simulate::assert_schedule;
-    use super::super::{GeneratorExt as _, Simulation, clients, flip_flop, forever, from_fn, ops};
+    use super::super::{GeneratorExt as _, Simulation, clients, forever, from_fn, ops};
     use super::*;
 
     #[test]
@@ -153,7 +153,7 @@ mod tests {
     fn on_update_sees_invocations_and_completions() {
         let seen = Arc::new(Mutex::new(Vec::new()));
         let note = seen.clone();
-        let both = flip_flop(forever(Op::new("a")), forever(Op::new("b"))).limit(2);
+        let both = ops(["a", "b"].map(Op::new));
         let watched = both
             .on_update(move |event| note.lock().unwrap().push(format!("{} {}", event.kind.name(), event.f)));
         Simulation::new(1).run(clients(watched)).unwrap();

@@ -48,7 +48,7 @@ pub fn convergence(options: &Options) -> Workload {
 }
 
 /// Additions on all nodes; op set `counter`.
-pub fn convergence_counter(options: &Options) -> Workload {
+pub(crate) fn convergence_counter(options: &Options) -> Workload {
     let add = from_fn(|ctx| Op::new("add").value(ctx.rng.random_range(1..=5)));
     Workload::new("convergence-counter", add)
         .op_set("counter")
@@ -58,7 +58,7 @@ pub fn convergence_counter(options: &Options) -> Workload {
 }
 
 /// Conflicting writes to a few registers; op set `register`.
-pub fn convergence_register(options: &Options) -> Workload {
+pub(crate) fn convergence_register(options: &Options) -> Workload {
     let mut written = 0_u64;
     let main = from_fn(move |ctx| {
         written += 1;

@@ -28,7 +28,7 @@ pub fn counter(options: &Options) -> Workload {
 }
 
 /// Like [`counter()`], with subtractions; op set `counter-negative`.
-pub fn counter_with_negative(options: &Options) -> Workload {
+pub(crate) fn counter_with_negative(options: &Options) -> Workload {
     workload(options, -MOST).op_set("counter-negative")
 }
 

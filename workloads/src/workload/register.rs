@@ -153,7 +153,7 @@ pub fn register(options: &Options) -> Workload {
 }
 
 /// Like [`register()`], with deletes; op set `register-delete`.
-pub fn register_with_deletes(options: &Options) -> Workload {
+pub(crate) fn register_with_deletes(options: &Options) -> Workload {
     workload(options, true).op_set("register-delete")
 }
 

@@ -25,27 +25,21 @@ pub struct RemoteCall {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lease_ms: Option<u64>,
     /// The errors with which the callee could answer it, beginning with the most usual.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub errors: Vec<CallError>,
     /// Whether its protocol allows it to be delivered twice.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub can_repeat: bool,
     /// Whether it is a message that a broker pushes, on a connection that the callee has opened.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_pushed: bool,
     /// Whether a test program or a load has opened its connection.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_of_test: bool,
     /// Whether it has always left a transaction open.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_in_transaction: bool,
     /// Whether it only sets up or checks its connection.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_setup: bool,
 }
@@ -57,19 +51,16 @@ impl RemoteCall {
     }
 
     /// The service that has opened its connection, and the one that has accepted it.
-    #[doc(hidden)]
     pub fn link(&self) -> [&String; 2] {
         if self.is_pushed { [&self.to, &self.from] } else { [&self.from, &self.to] }
     }
 
     /// Whether it may make a change that others can see.
-    #[doc(hidden)]
     pub fn commits(&self) -> bool {
         !self.is_read_only && !self.is_in_transaction
     }
 
     /// The edit with its error chosen, if it suits the request or the reply of this call.
-    #[doc(hidden)]
     pub fn resolve(&self, edit: Edit, is_at_reply: bool) -> Option<Edit> {
         let Edit::Error(wanted) = edit else { return (self.can_repeat && is_at_reply).then_some(edit) };
         let error = wanted.or(self.errors.first().copied())?;
@@ -80,7 +71,6 @@ impl RemoteCall {
     }
 
     /// Adds another observation of the same call.
-    #[doc(hidden)]
     pub fn merge(&mut self, other: &RemoteCall) {
         self.has_reply |= other.has_reply;
         self.can_repeat |= other.can_repeat;

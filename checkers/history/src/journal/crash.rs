@@ -14,7 +14,6 @@ const TRAPS: [(&str, i32); 4] = [("SIGSEGV", 11), ("SIGBUS", 7), ("SIGILL", 4), 
 const INVALID_ACCESS: [&str; 3] = ["Segmentation fault", "AddressSanitizer: ", "invalid memory address"];
 
 /// An unexpected process exit, or a log line that reports a panic or a similar failure.
-#[doc(hidden)]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 #[non_exhaustive]
@@ -48,7 +47,6 @@ pub struct Crash {
 }
 
 /// The times around an exit that a restart policy covers.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Restarted {
     /// How long the process had run.

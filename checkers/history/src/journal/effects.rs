@@ -67,11 +67,9 @@ impl Effects {
     pub const KILL: Effects = Effects::RESTARTS.union(Effects::KEEPS_DOWN);
 
     /// The key under which a receipt's `measured`, and the value of a nemesis' completion, list effects.
-    #[doc(hidden)]
     pub const KEY: &str = "effects";
 
     /// The key under which the receipt of an injection says whether the fault's settings only delay.
-    #[doc(hidden)]
     pub const ONLY_DELAYS_KEY: &str = "only_delays";
 
     /// Whether a node may have less data after the fault than before.
@@ -90,7 +88,6 @@ impl Effects {
     }
 
     /// Whether the fault keeps hindering its nodes after it was injected, until it is healed.
-    #[doc(hidden)]
     pub fn hinders_until_healed(self) -> bool {
         let on_processes = Effects::KEEPS_DOWN | Effects::PAUSES | Effects::SLOWS | Effects::LIMITS_MEMORY;
         let others = Effects::UNDECLARED | Effects::FAILS_DISK | Effects::DAMAGES_FILES;
@@ -99,7 +96,6 @@ impl Effects {
     }
 
     /// Whether the fault may be an operator's procedure, which takes as long as the system needs for it.
-    #[doc(hidden)]
     pub fn is_procedure(self) -> bool {
         self.intersects(Effects::CHANGES_MEMBERS | Effects::UPGRADES | Effects::RESTORES)
     }
@@ -115,7 +111,6 @@ impl Effects {
     }
 
     /// Reads a recorded list. Effects that only a later release knows are ignored.
-    #[doc(hidden)]
     pub fn of_list(list: &Value) -> Option<Effects> {
         let effect = |name: &Value| Effects::from_name(&name.as_str()?.to_uppercase().replace('-', "_"));
         Some(list.as_array()?.iter().filter_map(effect).collect())
@@ -143,7 +138,6 @@ impl FaultEvent {
 
 impl History {
     /// The ranges of events during which a node may have lost data, because of a fault or a crash.
-    #[doc(hidden)]
     pub fn data_losses(&self) -> Vec<RangeInclusive<usize>> {
         let mut spans: Vec<(RangeInclusive<usize>, Effects)> = Vec::new();
         let mut invoked: Option<usize> = None;

@@ -60,7 +60,6 @@ const DELAYS: [&str; 3] = ["slow", "delay", "jitter"];
 
 impl Effects {
     /// The effects of the built-in fault of this name. Ask a nemesis or a journal instead, if there is one.
-    #[doc(hidden)]
     pub fn of_name(fault: &str) -> Effects {
         let kind = KINDS.iter().find(|(name, ..)| *name == fault);
         kind.map_or(Effects::UNDECLARED, |(.., effects)| effects.iter().copied().collect())

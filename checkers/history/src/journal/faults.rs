@@ -117,7 +117,6 @@ pub fn faults(events: &[FaultEvent], end_ns: u64) -> Vec<Fault> {
 }
 
 /// The effects of each fault in a journal.
-#[doc(hidden)]
 #[derive(Debug, Default)]
 pub struct JournalEffects {
     effects: HashMap<u64, Effects>,
@@ -125,6 +124,7 @@ pub struct JournalEffects {
 }
 
 impl JournalEffects {
+    /// Collects the effects that a journal records.
     pub fn new(journal: &[FaultEvent]) -> JournalEffects {
         let effects = journal.iter().filter_map(|event| Some((event.id, event.recorded_effects()?)));
         let only_delays = journal.iter().filter_map(|event| {
@@ -133,6 +133,7 @@ impl JournalEffects {
         JournalEffects { effects: effects.collect(), only_delays: only_delays.collect() }
     }
 
+    /// The effects of one of its faults.
     pub fn of(&self, fault: &Fault) -> Effects {
         self.effects.get(&fault.id).copied().unwrap_or_else(|| Effects::of_name(&fault.fault))
     }

@@ -49,7 +49,6 @@ pub struct Expected {
 }
 
 /// Why a node did not answer: the decoded form of a reason in [`Recovery::silent`], which histories store as text.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Silence<'a> {
     /// No process of the target is running on the node.
@@ -82,7 +81,6 @@ impl Recovery {
     pub const UNSETTLED: &str = "the cluster has not settled: ";
 
     /// The prefix of the reason for a node with a process that is unhealthy or does not stay up.
-    #[doc(hidden)]
     pub const UNWELL: &str = "it is not well: ";
 
     /// The last recovery in a history. If the run completed, this is the recovery after the final healing.
@@ -97,7 +95,6 @@ impl Recovery {
 }
 
 /// The log line that says why a node did not recover.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ErrorLine {
@@ -111,21 +108,17 @@ pub struct ErrorLine {
 
 impl FinalRecovery {
     /// The kind of anomaly of a system that has not recovered.
-    #[doc(hidden)]
     pub const ANOMALY: &str = "not-recovered";
 
     /// The key, in the value of the event, of the errors that kept running nodes from serving, by node.
-    #[doc(hidden)]
     pub const LOGGED: &str = "logged";
 
     /// The key, in the value of the event, of the actions and loads that no longer succeed, such as `the action order`.
     /// The last error of the first is the [`write_error`](Expected::write_error).
-    #[doc(hidden)]
     pub const FAILING: &str = "failing";
 
     /// The log lines that say why the last recovery failed, at most one per node without an excuse. If a process has
     /// ended with a line, the errors of running nodes are left out, since they may follow from that.
-    #[doc(hidden)]
     pub fn error_lines(history: &History) -> Vec<ErrorLine> {
         let Some((event, last)) = FinalRecovery::last_event(history) else { return Vec::new() };
         let (event, crashes) = (history.get(event), Crash::all(history));
@@ -153,7 +146,6 @@ impl FinalRecovery {
     }
 
     /// The last recovery in a history, with the index of its event.
-    #[doc(hidden)]
     pub fn last_event(history: &History) -> Option<(usize, FinalRecovery)> {
         if !history.labels().any(|label| label.f == "recover") {
             return None;

@@ -7,7 +7,6 @@ const CUT_OFF: &str = "cut-off";
 
 impl OpRef<'_> {
     /// Whether this event says that the run was cut off.
-    #[doc(hidden)]
     pub fn marks_cut_off(self) -> bool {
         !self.is_client() && self.f() == CUT_OFF
     }
@@ -15,19 +14,16 @@ impl OpRef<'_> {
 
 impl History {
     /// Sets the run that recorded this history. In a file, the header holds this information.
-    #[doc(hidden)]
     pub fn set_origin(&mut self, origin: Origin) {
         self.about.origin = Some(origin);
     }
 
     /// Whether this is the full history of a squall run, as opposed to an imported history or an excerpt (a witness).
-    #[doc(hidden)]
     pub fn is_of_run(&self) -> bool {
         self.about.origin.is_some() && !self.about.is_excerpt
     }
 
     /// Whether the run was interrupted or killed before its final reads were over.
-    #[doc(hidden)]
     pub fn is_cut_off(&self) -> bool {
         // Search backwards, because the cut-off marker is normally the last event.
         let mut events = (0..self.len()).rev().map(|index| self.get(index));
@@ -35,7 +31,6 @@ impl History {
     }
 
     /// Appends and returns the event that marks the run as cut off. Returns `None` if the history is already marked.
-    #[doc(hidden)]
     pub fn mark_cut_off(&mut self) -> Option<Op> {
         let mark = Op::new(CUT_OFF).process(Process::Nemesis).kind(Type::Info).at(self.end_ns());
         (!self.is_cut_off()).then_some(mark).inspect(|mark| self.push(mark))

@@ -9,7 +9,6 @@ use crate::{History, OpRef, Raw, Type};
 
 /// The kinds of operations that a register has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[doc(hidden)]
 pub enum Kind {
     Read,
     Write,
@@ -19,7 +18,6 @@ pub enum Kind {
 
 impl Kind {
     /// Classifies a function name; `None` if it is not a register operation.
-    #[doc(hidden)]
     pub fn of(f: &str) -> Option<Kind> {
         match f {
             "read" | "get" => Some(Kind::Read),
@@ -32,7 +30,6 @@ impl Kind {
 }
 
 /// Function names for peeking at the next element of a queue or a stack.
-#[doc(hidden)]
 pub const PEEKS: [&str; 5] = ["peek", "front", "top", "first", "head"];
 
 /// Whether this function takes no argument, so that the value of its invocation may be just a key.
@@ -43,13 +40,11 @@ pub(crate) fn takes_no_argument(f: &str) -> bool {
 }
 
 /// Whether this function adds an element to a set. As in Maelstrom, a broadcast adds to the set of messages seen.
-#[doc(hidden)]
 pub fn adds(f: &str) -> bool {
     matches!(f, "add" | "broadcast")
 }
 
 /// Whether this function stores its argument.
-#[doc(hidden)]
 pub fn stores(f: &str) -> bool {
     Kind::of(f) == Some(Kind::Write) || adds(f) || matches!(f, "append" | "enqueue" | "push")
 }
@@ -61,7 +56,6 @@ pub fn stores(f: &str) -> bool {
 /// are taken as `[key, value]` if the first item is always a string, if there are adds, or if all values read are
 /// lists.
 #[derive(Clone, Copy, Debug, Default)]
-#[doc(hidden)]
 pub struct Keying {
     keyed: bool,
     guessed: bool,
@@ -267,19 +261,16 @@ impl Keying {
 
     /// Whether the keying is only a guess, because the operations fit both one register that holds pairs and one
     /// register per key.
-    #[doc(hidden)]
     pub fn is_guess(self) -> bool {
         self.guessed
     }
 
     /// Whether the operations carry keys; false if there is no evidence either way.
-    #[doc(hidden)]
     pub fn keyed(self) -> bool {
         self.keyed
     }
 
     /// The error message if some values carry a key and others do not.
-    #[doc(hidden)]
     pub fn clash(self, history: &History) -> Option<String> {
         let (with, without) = self.clash?;
         Some(format!(

@@ -9,7 +9,6 @@ use crate::{History, Op, OpRef, OpenOps, Process, Raw, Type};
 
 /// Splits the value of an invocation into its key, if any, and its argument.
 #[inline(always)]
-#[doc(hidden)]
 pub fn split_input<'h>(keyed: bool, f: &str, value: Raw<'h>) -> (Option<Raw<'h>>, Raw<'h>) {
     match value {
         _ if !keyed => (None, value),
@@ -24,7 +23,6 @@ pub fn split_input<'h>(keyed: bool, f: &str, value: Raw<'h>) -> (Option<Raw<'h>>
 
 /// Splits the value of a completion into its key (only if the invocation named none) and its result.
 #[inline(always)]
-#[doc(hidden)]
 pub fn split_output<'h>(keyed: bool, key: Option<Raw<'h>>, value: Raw<'h>) -> (Option<Raw<'h>>, Raw<'h>) {
     match if keyed { value.pair() } else { None } {
         Some((late, value)) if key.is_none() => (Some(late), value),
@@ -36,7 +34,6 @@ pub fn split_output<'h>(keyed: bool, key: Option<Raw<'h>>, value: Raw<'h>) -> (O
 impl History {
     /// The events of the operations on each key, in the order in which keys appear. Operations without a key are left
     /// out.
-    #[doc(hidden)]
     pub fn by_key(&self) -> Vec<(Raw<'_>, Vec<usize>)> {
         let (pairs, mut numbers, mut keys) = (self.pairs(), Interner::default(), Vec::new());
         for event in self.iter().filter(|event| event.is_client() && event.kind() == Type::Invoke) {
@@ -55,7 +52,6 @@ impl History {
 
     /// Builds the history of one object from these ascending events, removing their key if they are `keyed`. Messages
     /// keep the original event numbers; [`Verdict::renumbered`](crate::Verdict::renumbered) maps witnesses back.
-    #[doc(hidden)]
     pub fn object_of(&self, events: &[usize], keyed: bool) -> History {
         let (mut object, mut keys) = (self.empty_part(events), HashMap::new());
         (object.about.keyed, object.about.origin) = (Some(false), None);

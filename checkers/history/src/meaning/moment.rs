@@ -23,14 +23,12 @@ fn rounded(ns: u64, digits: u32) -> (u64, u64) {
 
 impl History {
     /// The time of an event: `1.204 s`, or `event 17` if the history has no timestamps.
-    #[doc(hidden)]
     pub fn moment(&self, index: usize) -> Sentence {
         self.at(index, DIGITS[0])
     }
 
     /// Like `moment`, but identifies the operation uniquely. Uses more digits if the same process has another operation
     /// in the same millisecond, and adds the event number if no precision distinguishes the two.
-    #[doc(hidden)]
     pub fn own_moment(&self, index: usize) -> Sentence {
         match self.digits(index) {
             Some(digits) => self.at(index, digits),
@@ -39,21 +37,18 @@ impl History {
     }
 
     /// `event 17 at 1.204 s`, or just `event 17` if the history has no timestamps.
-    #[doc(hidden)]
     pub fn when(&self, index: usize) -> Sentence {
         let name = self.event_name(index);
         if self.is_timed() { sentence!("{name} at {}", self.moment(index)) } else { sentence!("{name}") }
     }
 
     /// Whether events have real timestamps. For a file without any, the reader uses event counts, which do not qualify.
-    #[doc(hidden)]
     pub fn is_timed(&self) -> bool {
         let events = (self.len() - self.about.synthetic) as u64;
         self.about.timed.unwrap_or_else(|| self.records.last().is_some_and(|last| last.time_ns >= events))
     }
 
     /// The times of two events, with enough digits to distinguish them.
-    #[doc(hidden)]
     pub fn moments(&self, first: usize, second: usize) -> [Sentence; 2] {
         let ns = |index: usize| self.get(index).time_ns();
         let apart = |&digits: &u32| rounded(ns(first), digits) != rounded(ns(second), digits);

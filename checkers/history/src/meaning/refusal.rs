@@ -8,16 +8,13 @@ use crate::{History, OpRef, Sentence, Type, sentence};
 pub const CAS_MISMATCH: &str = "cas-mismatch";
 
 /// The beginning of the error that the harness records when a client's answer is malformed.
-#[doc(hidden)]
 pub const CLIENT_MISTAKE: &str = "mistake in the client: ";
 
 /// The explanation for a cas that failed with [`CAS_MISMATCH`] but still took effect.
-#[doc(hidden)]
 pub const COMPARED_TWICE: &str =
     "it was compared twice, with different results: on two replicas, or because it was sent again";
 
 /// The fact about the object that the error of a failed operation proves. Most errors prove nothing.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Refusal {
     /// A compare-and-set found another value.
@@ -63,7 +60,6 @@ impl OpRef<'_> {
     }
 
     /// The fact about the object that this event's error proves, if the event is a `fail`.
-    #[doc(hidden)]
     pub fn refusal(&self) -> Option<Refusal> {
         self.error().filter(|_| self.kind() == Type::Fail).and_then(Refusal::of)
     }
@@ -81,7 +77,6 @@ impl History {
 
     /// The advice to print when a read in this witness saw the write of a failed operation: the client should probably
     /// have recorded `info`. If a cas failed with a mismatch, the client is not at fault, and the text says so instead.
-    #[doc(hidden)]
     pub fn blame(&self, witness: &[usize]) -> Sentence {
         match self.compared(witness) {
             true => sentence!(
@@ -95,7 +90,6 @@ impl History {
     }
 
     /// Whether one of these operations is a cas that failed because it found a different value.
-    #[doc(hidden)]
     pub fn compared(&self, events: &[usize]) -> bool {
         let pairs = self.pairs();
         let whole = events.iter().flat_map(|&event| [Some(event), pairs.of(event)]).flatten();

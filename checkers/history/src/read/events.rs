@@ -27,7 +27,6 @@ type Visitor<'a> = &'a mut dyn FnMut(usize, OpRef<'_>) -> ControlFlow<()>;
 ///
 /// # Errors
 /// If the file cannot be read, or a line is not such an event.
-#[doc(hidden)]
 pub fn visit_events(path: &Path, visit: Visitor<'_>) -> Result<(Vec<String>, bool), ReadError> {
     let name = path.display().to_string();
     let mut frames = File::open(path).and_then(Frames::new).map_err(|error| unreadable(&name, &error))?;

@@ -15,20 +15,16 @@ pub struct Origin {
 
 impl Origin {
     /// The workload of a test program's actions.
-    #[doc(hidden)]
     pub const ACTIONS: &str = "actions";
 
     /// The workload of test commands and loads.
-    #[doc(hidden)]
     pub const COMMANDS: &str = "commands";
     /// The workload of a scripted scenario, whose clients are outside of the run.
-    #[doc(hidden)]
     pub const SCENARIO: &str = "scenario";
 }
 
 impl crate::History {
     /// Whether the user has named the operations, so that a name such as `read` or the shape of a value means nothing.
-    #[doc(hidden)]
     pub fn has_own_operations(&self) -> bool {
         self.origin()
             .is_some_and(|origin| [Origin::ACTIONS, Origin::COMMANDS].contains(&origin.workload.as_str()))

@@ -18,7 +18,6 @@ const DENSE_MAX: usize = 1 << 22;
 /// Integers that are not much larger than the number of values are looked up in a table, other integers in a hash map.
 /// All other values are stored as JSON text.
 #[derive(Clone, Debug, Default)]
-#[doc(hidden)]
 pub struct Interner {
     dense: Vec<u32>,
     sparse: HashMap<i64, u32, FastBuild>,
@@ -29,7 +28,6 @@ pub struct Interner {
 
 impl Interner {
     /// The id of `value`.
-    #[doc(hidden)]
     pub fn intern(&mut self, value: &Value) -> u32 {
         match value.as_i64() {
             Some(int) => self.int(int),
@@ -39,7 +37,6 @@ impl Interner {
 
     /// The id of `value`, the same as [`intern`](Interner::intern) returns.
     #[inline(always)]
-    #[doc(hidden)]
     pub fn intern_raw(&mut self, value: Raw<'_>) -> u32 {
         match value {
             Raw::Int(int) => self.int(int),
@@ -55,7 +52,6 @@ impl Interner {
     /// The id of an integer if the table has it, and otherwise `u32::MAX`. For prefetching: it has no branch that the
     /// processor cannot predict.
     #[inline]
-    #[doc(hidden)]
     pub fn peek(&self, int: i64) -> u32 {
         self.dense.get(int as usize).copied().unwrap_or(NONE)
     }
@@ -109,7 +105,6 @@ impl Interner {
     }
 
     /// The value with this id.
-    #[doc(hidden)]
     pub fn value(&self, id: u32) -> Value {
         match self.texts.numbered(id) {
             Some(text) => Raw::Text(text).to_value(),
@@ -117,18 +112,15 @@ impl Interner {
         }
     }
 
-    #[doc(hidden)]
     pub fn len(&self) -> usize {
         self.ints.len()
     }
 
-    #[doc(hidden)]
     pub fn is_empty(&self) -> bool {
         self.ints.is_empty()
     }
 
     /// The memory used, in bytes.
-    #[doc(hidden)]
     pub fn memory_bytes(&self) -> usize {
         // A hash table keeps an eighth of its slots free and a control byte for each.
         let slot = size_of::<(i64, u32)>() + 1;
@@ -141,7 +133,6 @@ impl Interner {
 
 /// Distinct texts, each with an id: an open-addressing hash table over texts that are stored contiguously.
 #[derive(Clone, Debug, Default)]
-#[doc(hidden)]
 pub struct Texts {
     bytes: Vec<u8>,
     /// For each text: its end offset in `bytes`, and its id. The ids are ascending.
@@ -152,7 +143,6 @@ pub struct Texts {
 
 impl Texts {
     /// Returns the id of a text and its position. A new text gets the id `number`.
-    #[doc(hidden)]
     pub fn intern(&mut self, text: &[u8], number: u32) -> (u32, u32) {
         if self.ends.len() * 2 >= self.table.len() {
             self.grow();
@@ -172,7 +162,6 @@ impl Texts {
         self.table = table_of((self.table.len() * 2).max(16), texts);
     }
 
-    #[doc(hidden)]
     pub fn memory_bytes(&self) -> usize {
         self.bytes.capacity()
             + self.ends.capacity() * size_of::<(usize, u32)>()
@@ -180,7 +169,6 @@ impl Texts {
     }
 
     /// The text at this position.
-    #[doc(hidden)]
     pub fn text(&self, at: u32) -> &[u8] {
         let start = if at == 0 { 0 } else { self.ends[at as usize - 1].0 };
         &self.bytes[start..self.ends[at as usize].0]
@@ -201,7 +189,6 @@ impl Texts {
 /// # Errors
 /// If the item is new: the free slot and the tag. The caller stores `tag | position` in that slot.
 #[inline]
-#[doc(hidden)]
 pub fn probe(table: &[u32], item: impl Hash, is_at: impl Fn(u32) -> bool) -> Result<u32, (usize, u32)> {
     let (hash, mask) = (FastBuild::default().hash_one(item), table.len() - 1);
     let (mut slot, tag) = (hash as usize & mask, (hash >> 32) as u32 & !(mask as u32));
@@ -216,7 +203,6 @@ pub fn probe(table: &[u32], item: impl Hash, is_at: impl Fn(u32) -> bool) -> Res
 }
 
 /// A table for [`probe`] with the positions of these distinct items.
-#[doc(hidden)]
 pub fn table_of(len: usize, items: impl Iterator<Item = impl Hash>) -> Vec<u32> {
     let mut table = vec![NONE; len];
     for (item, at) in items.zip(0..) {
@@ -229,10 +215,8 @@ pub fn table_of(len: usize, items: impl Iterator<Item = impl Hash>) -> Vec<u32> 
 
 /// A fast hash for short keys, after rustc's: multiply and rotate. Not for keys that an adversary picks.
 #[derive(Clone, Copy, Debug, Default)]
-#[doc(hidden)]
 pub struct FastHasher(u64);
 
-#[doc(hidden)]
 pub type FastBuild = BuildHasherDefault<FastHasher>;
 
 const MULTIPLIER: u64 = 0xf135_7aea_2e62_a9c5;

@@ -160,7 +160,6 @@ impl<'a> Raw<'a> {
 
     /// Converts a string that spells an integer to that integer, because JSON object keys are always strings. Any other
     /// value is unchanged.
-    #[doc(hidden)]
     pub fn unquoted(self) -> Raw<'a> {
         match self {
             Raw::Text([b'"', text @ .., b'"']) => integer(text).map_or(self, Raw::Int),
@@ -194,13 +193,11 @@ impl<'a> Raw<'a> {
 
 impl<'a> Items<'a> {
     /// An iterator with no items.
-    #[doc(hidden)]
     pub const EMPTY: Items<'static> = Items::Text(&[]);
 
     /// The next item, if it is a pair of small integers. This avoids returning a [`Raw`], which would go through
     /// memory.
     #[inline(always)]
-    #[doc(hidden)]
     pub fn next_small_pair(&mut self) -> Option<(i64, i64)> {
         let Items::Text(rest) = self else { return None };
         let (Raw::Pair(Some(first), Some(second)), len) = Raw::small_pair(rest)? else { return None };
@@ -210,7 +207,6 @@ impl<'a> Items<'a> {
 
     /// Applies `of` to the next item. Faster than [`next`](Iterator::next): see [`item_to`].
     #[inline]
-    #[doc(hidden)]
     pub fn next_to<R>(&mut self, of: impl FnOnce(Raw<'a>) -> R) -> Option<R> {
         match self {
             Items::Pair(halves, at) => {

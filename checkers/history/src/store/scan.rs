@@ -5,7 +5,6 @@ use crate::syntax::json::small_integer;
 
 /// The kind of a micro-operation in a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[doc(hidden)]
 pub enum Does {
     Read,
     Write,
@@ -15,7 +14,6 @@ pub enum Does {
 impl Does {
     /// Parses the name of a micro-operation. An EDN keyword may still have its colon.
     #[inline]
-    #[doc(hidden)]
     pub fn of(name: &[u8]) -> Option<Does> {
         match name.strip_prefix(b":").unwrap_or(name) {
             b"r" | b"read" | b"get" => Some(Does::Read),
@@ -30,7 +28,6 @@ impl Raw<'_> {
     /// Whether this is a list of micro-operations on registers or lists, such as `[["r", 1, null]]`. An operation with
     /// such a value is a transaction, whatever its function is called.
     #[inline]
-    #[doc(hidden)]
     pub fn is_transaction(self) -> bool {
         matches!(self, Raw::Text([b'[', b'[', b'"', ..])) && self.holds_mops()
     }
@@ -43,21 +40,18 @@ impl Raw<'_> {
 
 /// A single-pass scanner over the JSON text of a [`Raw`] value, which can enter and leave arrays.
 #[derive(Clone, Debug)]
-#[doc(hidden)]
 pub struct Scan<'a> {
     rest: &'a [u8],
 }
 
 impl<'a> Scan<'a> {
     /// Creates a scanner at the start of a JSON text, as held by [`Raw::Text`].
-    #[doc(hidden)]
     pub fn new(text: &'a [u8]) -> Scan<'a> {
         Scan { rest: text }
     }
 
     /// Steps over this byte if it is the next.
     #[inline]
-    #[doc(hidden)]
     pub fn eat(&mut self, byte: u8) -> bool {
         match self.rest {
             [first, rest @ ..] if *first == byte => {
@@ -70,7 +64,6 @@ impl<'a> Scan<'a> {
 
     /// Steps over this text if it comes next.
     #[inline]
-    #[doc(hidden)]
     pub fn eat_text(&mut self, text: &[u8]) -> bool {
         let rest = self.rest.strip_prefix(text);
         self.rest = rest.unwrap_or(self.rest);
@@ -80,7 +73,6 @@ impl<'a> Scan<'a> {
     /// Applies `of` to the next value, of any type. Returns `None` at a closing bracket and at the end. Faster than
     /// [`item`](Scan::item).
     #[inline]
-    #[doc(hidden)]
     pub fn item_to<R>(&mut self, of: impl FnOnce(Raw<'a>) -> R) -> Option<R> {
         let (result, rest) = item_to(self.rest, of)?;
         self.rest = rest;
@@ -88,14 +80,12 @@ impl<'a> Scan<'a> {
     }
 
     /// Consumes the next value, of any type. Returns `None` at a closing bracket and at the end.
-    #[doc(hidden)]
     pub fn item(&mut self) -> Option<Raw<'a>> {
         self.item_to(|item| item)
     }
 
     /// Steps over the beginning of a micro-operation, up to its key.
     #[inline]
-    #[doc(hidden)]
     pub fn begin_mop(&mut self) -> Option<Does> {
         /// The length of the longest micro-operation name, including its closing quote.
         const NAME_MAX: usize = 8;
@@ -109,7 +99,6 @@ impl<'a> Scan<'a> {
     /// Consumes a read or a write of a register if its key and its value are small integers, and the byte after it.
     /// Returns whether it is a write, the key, the value, and that byte.
     #[inline(always)]
-    #[doc(hidden)]
     pub fn integer_mop(&mut self) -> Option<(bool, i64, i64, u8)> {
         let [b'[', b'"', f @ (b'r' | b'w'), b'"', b',', rest @ ..] = self.rest else { return None };
         let (key, len) = small_integer(rest)?;
@@ -123,7 +112,6 @@ impl<'a> Scan<'a> {
     /// Consumes the name of an object entry and its colon. A name that spells an integer is returned as an integer, as
     /// in [`Raw::entries`].
     #[inline]
-    #[doc(hidden)]
     pub fn name(&mut self) -> Option<Raw<'a>> {
         if self.rest.first() != Some(&b'"') {
             return None;
@@ -134,7 +122,6 @@ impl<'a> Scan<'a> {
     }
 
     /// Whether nothing is left.
-    #[doc(hidden)]
     pub fn is_done(&self) -> bool {
         self.rest.is_empty()
     }

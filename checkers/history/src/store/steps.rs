@@ -12,7 +12,6 @@ const SAMPLE: &[u8] = br#"[["r",0,null],["r",0,null],["w",0,0],["r",0,null]] [["
 
 /// A read or a write of a register whose key and value are small natural numbers.
 #[derive(Clone, Copy, Debug)]
-#[doc(hidden)]
 pub struct Step {
     /// Twice the key, plus 1 for a write.
     head: u32,
@@ -31,20 +30,17 @@ impl Step {
     }
 
     #[inline]
-    #[doc(hidden)]
     pub fn writes(self) -> bool {
         self.head & 1 == 1
     }
 
     #[inline]
-    #[doc(hidden)]
     pub fn key(self) -> i64 {
         (self.head >> 1).into()
     }
 
     /// The value that was written or read; `None` for a read of null.
     #[inline]
-    #[doc(hidden)]
     pub fn value(self) -> Option<i64> {
         (self.value != NULL).then_some(self.value.into())
     }

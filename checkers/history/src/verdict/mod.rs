@@ -174,16 +174,23 @@ pub struct Edge {
 }
 
 /// The orderings that built-in checkers store in [`Edge::kind`].
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Relation {
+    /// The later one overwrote what the earlier one wrote.
     Ww,
+    /// The later transaction read what the earlier one wrote.
     Wr,
+    /// The later one overwrote what the earlier one read.
     Rw,
+    /// The earlier one completed before the later one began.
     RealTime,
+    /// One process performed both, in this order.
     Session,
+    /// The later operation read what the earlier one wrote.
     ReadsFrom,
+    /// A third operation shows the order of the two writes.
     Conflict,
+    /// A chain of other orderings leads from one to the other.
     Causal,
 }
 
@@ -208,7 +215,6 @@ impl Relation {
 
 impl Edge {
     /// Decodes the kind into the relation and its object, which may be empty.
-    #[doc(hidden)]
     pub fn relation(&self) -> Option<(Relation, &str)> {
         let (name, object) = self.kind.split_once(", ").unwrap_or((&self.kind, ""));
         Some((Relation::ALL.into_iter().find(|relation| relation.name() == name)?, object))
@@ -217,7 +223,6 @@ impl Edge {
 
 /// Limits the anomalies that a checker explains. The first of each kind is admitted beyond the limit, because a hunt
 /// would otherwise miss a new kind behind many known ones.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct Quota<Kind> {
     left: usize,
@@ -225,6 +230,7 @@ pub struct Quota<Kind> {
 }
 
 impl<Kind: Eq + Hash> Quota<Kind> {
+    /// A quota for this many anomalies.
     pub fn new(limit: usize) -> Quota<Kind> {
         Quota { left: limit, seen: HashSet::new() }
     }
@@ -332,7 +338,6 @@ impl Verdict {
 
     /// Maps the event indices in this verdict and its parts to those of another history. Events without one are
     /// dropped.
-    #[doc(hidden)]
     pub fn renumbered(mut self, index: impl Fn(usize) -> Option<usize>) -> Verdict {
         let index: &dyn Fn(usize) -> Option<usize> = &index;
         self.parts = self.parts.into_iter().map(|part| part.renumbered(index)).collect();

@@ -67,7 +67,6 @@ impl<W: Write> JsonlWriter<W> {
     }
 
     /// Like [`push`](JsonlWriter::push), for an event of a history.
-    #[doc(hidden)]
     pub fn push_event(&mut self, event: OpRef<'_>) -> io::Result<()> {
         write_event(&mut self.text, self.next_index, event);
         self.next_index += 1;

@@ -105,7 +105,7 @@ impl SetFull {
 
     /// Allows a read to return an element whose add is never acknowledged, and which then vanishes. Such a set is not
     /// linearizable, so reads may also be stale.
-    pub fn dirty_reads(self) -> SetFull {
+    pub(crate) fn dirty_reads(self) -> SetFull {
         SetFull { linearizable: false, dirty_reads: true, ..self }
     }
 

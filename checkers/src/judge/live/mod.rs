@@ -70,7 +70,6 @@ impl<'a> LiveJudge<'a> {
     }
 
     /// Like [`push`](LiveJudge::push), for an event of a history.
-    #[doc(hidden)]
     pub fn push_event(&mut self, event: OpRef<'_>) {
         self.has_broken_rule |= Evaluation::of(event).is_some_and(|evaluation| evaluation.breaks_rule());
         if let Some(window) = &mut self.window {

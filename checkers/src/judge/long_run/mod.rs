@@ -24,7 +24,6 @@ const SAMPLE_EVENTS: usize = 1000;
 
 /// The program that recorded a stored history.
 #[derive(Clone, Debug)]
-#[doc(hidden)]
 pub enum RecordedBy<'a> {
     Squall(Origin),
     /// Any tool, with the beginning of its file as the general reader has read it.
@@ -33,7 +32,6 @@ pub enum RecordedBy<'a> {
 
 /// The stored history of a run.
 #[derive(Clone, Debug)]
-#[doc(hidden)]
 pub struct StoredRun<'a> {
     pub path: &'a Path,
     pub recorded_by: RecordedBy<'a>,
@@ -72,7 +70,6 @@ impl Judge {
     ///
     /// # Errors
     /// If the file cannot be read again after the first pass.
-    #[doc(hidden)]
     pub fn judge_long_run(
         &self,
         stored: &StoredRun<'_>,

@@ -189,7 +189,6 @@ impl<M: Model> Linearizable<M> {
     }
 
     /// Stops shrinking witnesses after this time, for a specification whose steps are slow.
-    #[doc(hidden)]
     pub fn shrinking_max(self, time: Duration) -> Linearizable<M> {
         Linearizable { shrinking_max: Some(time), ..self }
     }

@@ -58,7 +58,7 @@ impl MachineClockArgs {
 /// Skews the wall clock of the agent's machine. Every program there sees the skew, and waits for a wall-clock deadline
 /// follow it. The true time is derived from the time since boot, which cannot be set.
 #[derive(Default)]
-pub struct MachineClock {
+pub(crate) struct MachineClock {
     acting: Option<(Arc<Shared>, JoinHandle<()>, bool)>,
 }
 

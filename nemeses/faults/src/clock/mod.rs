@@ -25,7 +25,8 @@ mod elsewhere;
 pub use elsewhere::Clock;
 #[cfg(target_arch = "x86_64")]
 pub use fault::Clock;
-pub use machine::{MACHINE_CLOCK, MachineClock, MachineClockArgs};
+pub(crate) use machine::MachineClock;
+pub use machine::{MACHINE_CLOCK, MachineClockArgs};
 pub use skew::{Clocks, Skew};
 #[cfg(target_arch = "x86_64")]
 pub use vdso::Vdso;

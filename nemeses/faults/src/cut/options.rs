@@ -48,7 +48,6 @@ impl CutOptions {
     }
 
     /// Splits `halves+port=2380+reset` into the remaining text, `halves`, and the cut options.
-    #[doc(hidden)]
     pub fn split(text: &str) -> Result<(String, CutOptions)> {
         let is_how = |item: &&str| *item == "reset" || item.contains('=');
         let (how, rest): (Vec<&str>, Vec<&str>) = text.split('+').partition(is_how);

@@ -169,7 +169,6 @@ impl Profile {
 
     /// Combines two profiles as if applied in sequence: delays add up and the lower rate limit applies. If both have a
     /// stateful loss model, or both reorder, the setting of `self` is kept.
-    #[doc(hidden)]
     pub fn and(self, other: Profile) -> Profile {
         let either = |a: f64, b: f64| 1.0 - (1.0 - a) * (1.0 - b);
         let narrower = if self.rate_kbit == 0.0 || other.rate_kbit == 0.0 { f64::max } else { f64::min };

@@ -87,7 +87,7 @@ pub(crate) const PRESETS: Presets = Presets {
 /// The fault is confirmed if it affected the incoming packets of every chosen node or, for explicit directions, of
 /// every receiver. Several injections add up.
 #[derive(Clone, Debug, Default)]
-pub struct Packets {
+pub(crate) struct Packets {
     /// The injections in force between nodes, and between clients and nodes.
     among_nodes: InForce,
     with_clients: InForce,

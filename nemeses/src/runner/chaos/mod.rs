@@ -154,7 +154,6 @@ impl Chaos {
     }
 
     /// Adds a nemesis, unless there is one of its kind.
-    #[doc(hidden)]
     pub async fn adopt(&self, nemesis: Box<dyn Nemesis>, seed: u64) -> Result<()> {
         let mut state = self.0.lock().await;
         let is_known = state.drivers.iter().any(|driver| driver.nemesis.fault() == nemesis.fault());
@@ -162,19 +161,16 @@ impl Chaos {
     }
 
     /// Passes the keys and files of crash points through this function before they are journaled.
-    #[doc(hidden)]
     pub async fn hide_secrets_with(&self, hide: fn(String) -> String) {
         self.0.lock().await.hide = hide;
     }
 
     /// Makes procedures give up when `stop` turns true.
-    #[doc(hidden)]
     pub async fn hurry_at(&self, stop: watch::Receiver<bool>) {
         self.0.lock().await.context.stop = Some(stop);
     }
 
     /// Skips the injections from this time of the run on. The faults in force are healed as planned.
-    #[doc(hidden)]
     pub async fn calm_from(&self, time: Duration) {
         self.0.lock().await.calm_from_ns = time.as_nanos().try_into().unwrap_or(u64::MAX);
     }
@@ -210,7 +206,6 @@ impl Chaos {
     }
 
     /// Heals all faults, and skips the injections before this time.
-    #[doc(hidden)]
     pub async fn keep_quiet(&self, until: Instant) -> Vec<(String, Result<Receipt>)> {
         self.0.lock().await.quiet_until = Some(until);
         self.heal_all().await
@@ -230,7 +225,6 @@ impl Chaos {
     }
 
     /// The attempts of each kind of fault.
-    #[doc(hidden)]
     pub async fn attempts(&self) -> Vec<(String, Attempts)> {
         let state = self.0.lock().await;
         state

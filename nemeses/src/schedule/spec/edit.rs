@@ -18,7 +18,6 @@ pub struct Mention {
     /// Whether it waits for a crash point or a call.
     pub waits: bool,
     /// The call for which it waits, as `FROM>TO NAME`.
-    #[doc(hidden)]
     pub call: Option<String>,
 }
 

@@ -25,7 +25,7 @@ fn a_journal_is_replayed_with_its_plans_at_its_times() {
         event(1, 4100, Progress::Healed, "packets", Some(4000)),
         event(4, 5000, Progress::Intent, "packets", None),
     ];
-    let schedule = Schedule::of_journal(&journal, &SETTING, registry::BUILT_IN).unwrap();
+    let schedule = Schedule::of_journal(&journal, None, &SETTING, registry::BUILT_IN).unwrap();
     let forecast = schedule.forecast(1, Duration::from_secs(10));
     let acts: Vec<(f64, &str)> = forecast.acts.iter().map(|act| (act.at_s, act.f.as_str())).collect();
     let expected = [
@@ -42,14 +42,14 @@ fn a_journal_is_replayed_with_its_plans_at_its_times() {
     assert!(forecast.to_string().contains("start-packets fault 1"), "{forecast}");
 
     let strange = [event(1, 0, Progress::Intent, "flood", None)];
-    let error = Schedule::of_journal(&strange, &SETTING, registry::BUILT_IN).err().unwrap();
+    let error = Schedule::of_journal(&strange, None, &SETTING, registry::BUILT_IN).err().unwrap();
     assert_eq!(error.to_string(), "no nemesis is available for the recorded fault flood");
 
     // Regression: a replay on too few nodes passed, although its faults on the missing nodes all failed.
     let small = Setting { nodes: 3, ..SETTING };
     let far = [FaultEvent { nodes: vec!["n4".to_owned()], ..event(1, 0, Progress::Intent, "kill", None) }];
-    assert!(Schedule::of_journal(&far, &SETTING, registry::BUILT_IN).is_ok());
-    let error = Schedule::of_journal(&far, &small, registry::BUILT_IN).err().unwrap().to_string();
+    assert!(Schedule::of_journal(&far, None, &SETTING, registry::BUILT_IN).is_ok());
+    let error = Schedule::of_journal(&far, None, &small, registry::BUILT_IN).err().unwrap().to_string();
     assert!(error.starts_with("the journal has a kill at n4, and there are 3 nodes: replay it"), "{error}");
 }
 
@@ -97,7 +97,7 @@ fn a_fault_lasts_as_long_as_planned_from_when_it_is_injected() {
         event(2, "partition", 3, Progress::Injected),
         event(2, "partition", 9, Progress::Healed),
     ];
-    let again = || Schedule::of_journal(&journal, &SETTING, registry::BUILT_IN).unwrap();
+    let again = || Schedule::of_journal(&journal, None, &SETTING, registry::BUILT_IN).unwrap();
     assert_eq!(partitions(again(), Duration::ZERO), [(2.0, 9.0)], "healed when it was");
     assert_eq!(partitions(again(), slow), [(5.0, 11.0)], "as long as it was");
 }
@@ -122,7 +122,7 @@ fn replayed_faults_are_prepared_with_their_recorded_settings() {
     let disk = event(1, "disk", json!({ "profile": full, "seed": 3 }));
     for (text, prepared) in [("offset=3600s+machine", &["disk"][..]), ("offset=3600s", &["clock", "disk"])] {
         let journal = [disk.clone(), event(2, "clock", skew(text))];
-        let schedule = Schedule::of_journal(&journal, &SETTING, registry::BUILT_IN).unwrap();
+        let schedule = Schedule::of_journal(&journal, None, &SETTING, registry::BUILT_IN).unwrap();
         let texts: Vec<String> = schedule.plot.faults.iter().map(|fault| fault.spec.to_string()).collect();
         assert_eq!(texts, ["disk:room=0MiB".to_owned(), format!("clock:{text}")]);
         assert_eq!(schedule.preparations(1), prepared);
@@ -143,7 +143,7 @@ fn a_journal_with_numbers_is_replayed_on_named_nodes() {
     let setting =
         Setting { names: ["db", "api-1", "api-2", "n4", "n5"].map(str::to_owned).into(), ..SETTING };
     let replayed = |nodes| {
-        let schedule = Schedule::of_journal(&[partition(nodes)], &setting, registry::BUILT_IN)?;
+        let schedule = Schedule::of_journal(&[partition(nodes)], None, &setting, registry::BUILT_IN)?;
         anyhow::Ok(schedule.forecast(1, Duration::from_secs(1)).acts.remove(0).value)
     };
     let plan = replayed(["n1", "n3"]).unwrap();
@@ -230,8 +230,7 @@ fn a_journal_that_was_cut_off_goes_on_as_planned() {
         .map(|(id, from, to)| [event(id, from, Progress::Intent), event(id, to, Progress::Healed)])
         .concat();
     let remainder = Remainder::of(&file(steps), 1, Duration::from_secs(12));
-    let schedule =
-        Schedule::of_journal_and(&journal, Some(&remainder), &SETTING, registry::BUILT_IN).unwrap();
+    let schedule = Schedule::of_journal(&journal, Some(&remainder), &SETTING, registry::BUILT_IN).unwrap();
     let times = Vec::from_iter(schedule.forecast(1, Duration::from_secs(20)).acts.iter().map(|act| act.at_s));
     assert_eq!(times, [1.0, 2.5, 5.5, 7.5, 9.5, 11.5]);
 }

@@ -165,7 +165,6 @@ impl Triggers {
     }
 
     /// Whether this phase or the next has use for such an event. [`changes`](Self::changes) signals when it begins to.
-    #[doc(hidden)]
     pub fn awaits(&self, which: impl Fn(&Trigger) -> bool) -> bool {
         self.0.steps.locked().iter().zip(&self.0.triggers).any(|(step, it)| step.is_current && which(it))
     }
@@ -224,7 +223,6 @@ impl Triggers {
     }
 
     /// The steps that no event has triggered: the event, the faults, and whether the step ever began to wait.
-    #[doc(hidden)]
     pub fn untriggered(&self) -> Vec<(&Trigger, &str, bool)> {
         let steps = self.0.steps.locked();
         let unmet = steps.iter().enumerate().filter(|(_, step)| !step.met);
@@ -248,7 +246,6 @@ impl Triggers {
 
     /// Signals each event, and each change of the armed points. While this is held, the schedule's generator does not
     /// ask to be polled for events: poll it after each signal.
-    #[doc(hidden)]
     pub fn changes(&self) -> watch::Receiver<()> {
         self.0.changes.subscribe()
     }

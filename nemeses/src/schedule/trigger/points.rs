@@ -18,7 +18,6 @@ pub(in crate::schedule) struct Armed {
 
 impl Triggers {
     /// The points that should be armed on a node now. Once a node holds a call, only that node keeps the point.
-    #[doc(hidden)]
     pub fn arms(&self, node: &str) -> Vec<Arm> {
         let (steps, manual) = (self.0.steps.locked(), self.0.manual.locked());
         let here =
@@ -32,7 +31,6 @@ impl Triggers {
     }
 
     /// Reports that a node holds a system call at the crash point `key`, armed as `arm`. Only the first report counts.
-    #[doc(hidden)]
     pub fn reached(&self, time_ns: u64, node: &str, arm: u64, key: &str) {
         let (mut steps, mut manual) = (self.0.steps.locked(), self.0.manual.locked());
         let all = steps.iter_mut().chain(manual.iter_mut().map(|(waiting, _)| waiting));

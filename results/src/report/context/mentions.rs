@@ -45,7 +45,6 @@ pub(super) fn render(lines: &[&LogLine], nodes: &[String]) -> Markup {
 
 impl Run {
     /// If the worst anomaly is a broken rule: the log lines that mention its values, each with its time and node.
-    #[doc(hidden)]
     pub fn log_mentions(&self, data: &RunData) -> Vec<String> {
         let worst = data.verdict.as_ref().and_then(|verdict| verdict.all_anomalies().first().copied());
         let evaluation = worst.and_then(|worst| broken_evaluation(&data.history, worst));

@@ -26,7 +26,6 @@ const FLAGS: [(&str, &str, &str); 3] =
 impl Run {
     /// Copies the schedule, the target file with the programs that it names, and the program of a Maelstrom node into
     /// the run's folder, and lists the copies in the configuration.
-    #[doc(hidden)]
     pub fn keep_inputs(
         &self,
         config: &mut RunConfig,
@@ -96,7 +95,6 @@ impl Run {
 
     /// The configuration for repeating the run on this machine, with the run's copies replacing missing input files.
     /// The originals are preferred if they exist, because the user may have fixed a bug in them.
-    #[doc(hidden)]
     pub fn repeatable_config(&self) -> Result<RunConfig> {
         Ok(self.config()?.with_copies(self.dir(), |original| !original.exists()))
     }

@@ -35,7 +35,6 @@ pub fn line_kind(line: &str) -> u32 {
 
 impl Run {
     /// Remembers the kinds of this valid run's log lines, for later runs of its target in the same folder.
-    #[doc(hidden)]
     pub fn remember_line_kinds(&self, config: &RunConfig) -> Result<()> {
         let known = self.known_kinds(config);
         let kinds = self.kinds_except(config, &known);
@@ -48,7 +47,6 @@ impl Run {
     }
 
     /// The kinds of this run's log lines that no remembered run had. `None` if no run of its target is remembered.
-    #[doc(hidden)]
     pub fn unusual_line_kinds(&self, config: &RunConfig) -> Option<Vec<u32>> {
         let known = self.known_kinds(config);
         (!known.is_empty()).then(|| self.kinds_except(config, &known))

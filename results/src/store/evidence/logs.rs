@@ -71,7 +71,6 @@ impl Run {
     }
 
     /// The lines of each of a node's logs, with their times in nanoseconds on the clock of the history.
-    #[doc(hidden)]
     pub fn stamped_logs(&self, config: &RunConfig, node: &str) -> Vec<Vec<(i64, String)>> {
         let paths = target_logs(&self.node_dir(node));
         let files = paths.iter().filter_map(|path| Stamped::read(path, config.zero_or_start_unix_ns()));

@@ -102,13 +102,11 @@ impl Evidence {
 
 impl Run {
     /// `packets.pcapng`: the packets between nodes, of a run with `--pcap`.
-    #[doc(hidden)]
     pub fn pcap_path(&self) -> PathBuf {
         self.dir().join("packets.pcapng")
     }
 
     /// `manual-faults/`: a journal for each kind of fault that `squall fault` has injected.
-    #[doc(hidden)]
     pub fn manual_faults_dir(&self) -> PathBuf {
         self.dir().join("manual-faults")
     }
@@ -119,19 +117,16 @@ impl Run {
     }
 
     /// Reads `evidence.json`. Returns empty evidence if the file is missing or damaged.
-    #[doc(hidden)]
     pub fn evidence(&self) -> Evidence {
         self.optional_json("evidence.json").unwrap_or_default()
     }
 
     /// Replaces `evidence.json`.
-    #[doc(hidden)]
     pub fn write_evidence(&self, evidence: &Evidence) -> Result<()> {
         files::replace_json(&self.dir().join("evidence.json"), evidence)
     }
 
     /// Adds the result of `squall rerun` to the evidence.
-    #[doc(hidden)]
     pub fn add_reruns(&self, more: Reruns) -> Result<()> {
         self.change_evidence(|evidence| {
             evidence.reruns = Some(evidence.reruns.unwrap_or_default().plus(more))

@@ -53,7 +53,6 @@ impl Traffic {
 
 impl Run {
     /// Writes `traffic.json`, as the agent of the switch reports it.
-    #[doc(hidden)]
     pub fn write_traffic(&self, traffic: &Value) -> Result<()> {
         files::replace(&self.dir().join(FILE), |out| writeln!(out, "{traffic}"))
     }

@@ -72,7 +72,6 @@ pub trait NodeFault: Send {
     }
 
     /// The number of I/O errors that this fault has returned to the target since the agent started.
-    #[doc(hidden)]
     fn io_errors(&mut self) -> u64 {
         0
     }

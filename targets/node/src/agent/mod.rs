@@ -14,11 +14,9 @@ mod fault;
 mod guard;
 mod helper;
 mod lines;
-#[doc(hidden)]
 pub mod logs;
 mod network;
 mod node;
-#[doc(hidden)]
 pub mod points;
 mod prepare;
 mod process_table;
@@ -31,9 +29,7 @@ mod start;
 mod tracee;
 mod watchdog;
 
-#[doc(hidden)]
 pub use self::{commands::CommandEnd, protocol::CommandRequest};
-#[doc(hidden)]
 pub use crate::containers::Container;
 pub(crate) use adopted::UNWATCHED;
 pub use control::ControlPath;
@@ -41,7 +37,6 @@ pub(crate) use control::VARIABLE as CONTROL_VARIABLE;
 pub use fault::NodeFault;
 pub use guard::Guard;
 pub use helper::helper;
-#[doc(hidden)]
 pub use logs::{data::CopiedData, error_line::persistent_error, stamps::LogStamps};
 pub use network::Network;
 pub use process_table::target_pids;

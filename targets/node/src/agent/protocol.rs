@@ -288,31 +288,41 @@ pub enum Request {
 }
 
 /// A request about commands.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "command", rename_all = "kebab-case")]
 pub enum CommandRequest {
     /// Start a command beside the process that has its name. Reply: its pid, or null if that process is not running
     /// or is paused.
     Start {
+        /// The command.
         spawn: Spawn,
         /// The existing file to which its output is appended.
         output: PathBuf,
     },
     /// Reply: a `CommandEnd`, once, or null while the command runs.
-    Poll { pid: i32 },
+    Poll {
+        /// The pid that `Start` returned.
+        pid: i32,
+    },
     /// Kill the command and its descendants. Reply: null.
-    Kill { pid: i32 },
+    Kill {
+        /// The pid that `Start` returned.
+        pid: i32,
+    },
     /// Reply: the files in the subfolders of a folder in the image of a process, each as its subfolder, its name, and
     /// whether it is executable.
-    List { process: String, folder: PathBuf },
+    List {
+        /// The name of the process.
+        process: String,
+        /// The folder in its image.
+        folder: PathBuf,
+    },
 }
 
 /// The most bytes of a file in one message.
 pub(crate) const PART_BYTES: usize = 512 << 10;
 
 /// A request about one file. Parts of its content are in Base64.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "file", rename_all = "kebab-case")]
 pub enum FileRequest {

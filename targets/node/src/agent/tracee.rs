@@ -121,7 +121,6 @@ impl Tracee {
     }
 
     /// Like [`step`](Tracee::step), but runs until the thread raises SIGSEGV, which is not delivered.
-    #[doc(hidden)]
     pub fn run_to_fault(&self, within: Duration) -> Result<()> {
         self.resume_until(Resume::Run, libc::SIGSEGV, within)
     }

@@ -68,7 +68,6 @@ pub struct CrashRules {
 
 impl NodeHandle {
     /// Makes the agent search the node's logs for crashes.
-    #[doc(hidden)]
     pub async fn watch_logs(&self, rules: &CrashRules) -> Result<()> {
         let patterns = PATTERNS.map(str::to_owned).into_iter().chain(rules.patterns.clone()).collect();
         let CrashRules { ignore, exit_messages, .. } = rules.clone();
@@ -77,13 +76,11 @@ impl NodeHandle {
     }
 
     /// Whether a fault has returned an I/O error to the target since it was last started on this node.
-    #[doc(hidden)]
     pub async fn has_met_io_error(&self) -> Result<bool> {
         self.observed("has-met-io-error", Request::HasMetIoError).await
     }
 
     /// Fetches the crashes so far, so that their times are certain to lie before whatever happens next.
-    #[doc(hidden)]
     pub async fn fetch_crashes(&self, last: bool) -> Result<()> {
         let mut report: CrashReport = self.observed("crashes", Request::Crashes { last }).await?;
         // Ignore set-up jobs, which had exited before the node was ready. They may fail when they are run again.
@@ -104,7 +101,6 @@ impl NodeHandle {
 
     /// The crashes since the last call, and the processes whose logs were trimmed. `now` reads the clock of the run.
     /// A report that is still being logged is left to a later call, unless this is the `last`.
-    #[doc(hidden)]
     pub async fn crashes(
         &self,
         rules: &CrashRules,

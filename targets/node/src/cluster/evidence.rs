@@ -11,7 +11,6 @@ const READINGS: usize = 3;
 
 impl NodeHandle {
     /// Makes a remote node's agent timestamp its logs on the controller's clock, accurate to half a round trip.
-    #[doc(hidden)]
     pub async fn stamp_logs(&self) -> Result<()> {
         let mut best = (i64::MAX, 0);
         for _ in 0..READINGS {
@@ -24,7 +23,6 @@ impl NodeHandle {
     }
 
     /// Makes the agent copy the node's data to `data` in its log folder.
-    #[doc(hidden)]
     pub async fn keep_data(&self, bytes_max: u64) -> Result<CopiedData> {
         self.observed("keep-data", Request::KeepData { bytes_max }).await
     }

@@ -8,7 +8,6 @@ use super::NodeHandle;
 use crate::agent::Request;
 use crate::agent::protocol::{FileRequest, PART_BYTES};
 
-#[doc(hidden)]
 impl NodeHandle {
     /// Returns the content of a file, and deletes the file.
     pub async fn take_file(&self, name: &str) -> Result<Vec<u8>> {
@@ -22,6 +21,7 @@ impl NodeHandle {
         }
     }
 
+    /// Writes a file on the node, in parts that fit a request.
     pub async fn put_file(&self, name: &str, bytes: &[u8]) -> Result<()> {
         for offset in (0..bytes.len().max(1)).step_by(PART_BYTES) {
             let part = STANDARD.encode(&bytes[offset..bytes.len().min(offset + PART_BYTES)]);

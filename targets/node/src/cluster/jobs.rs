@@ -9,26 +9,22 @@ use crate::agent::Request;
 
 impl NodeHandle {
     /// How the process of this name has ended by itself since its last start, with the log lines that give the cause.
-    #[doc(hidden)]
     pub async fn exit_of(&self, name: &str) -> Result<Option<Crash>> {
         self.observed("exit", Request::Exit { name: name.to_owned() }).await
     }
 
     /// Declares that the process of this name is a job.
-    #[doc(hidden)]
     pub fn may_finish(&self, name: &str) {
         self.wanted.locked().jobs.insert(name.to_owned());
     }
 
     /// Whether the process of this name is a job that has exited with 0.
-    #[doc(hidden)]
     pub async fn is_finished_job(&self, name: &str) -> Result<bool> {
         let is_job = self.wanted.locked().jobs.contains(name);
         Ok(is_job && self.exit_of(name).await?.is_some_and(|exit| exit.exit_code == Some(0)))
     }
 
     /// Whether the node ran only jobs, and all of them have finished.
-    #[doc(hidden)]
     pub async fn has_finished(&self) -> Result<bool> {
         let names = self.wanted.locked().process_names();
         for name in &names {
@@ -40,13 +36,11 @@ impl NodeHandle {
     }
 
     /// Whether no process runs on the node although one should, unless a fault holds it down. None is about to restart.
-    #[doc(hidden)]
     pub async fn is_down(&self) -> Result<bool> {
         Ok(!self.has_processes().await? && !self.has_finished().await?)
     }
 
     /// The jobs that were running when the node was last healthy, and whose exit with 0 has been reported since.
-    #[doc(hidden)]
     pub fn late_jobs(&self) -> Vec<String> {
         self.wanted.locked().late_jobs.clone()
     }

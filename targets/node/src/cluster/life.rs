@@ -14,7 +14,6 @@ const POLL: Duration = Duration::from_millis(20);
 
 impl NodeHandle {
     /// Makes the agent start a process again when it has ended by itself.
-    #[doc(hidden)]
     pub async fn set_policy(&self, name: &str, restart: Restart) -> Result<()> {
         if restart != Restart::Never {
             self.wanted.locked().may_restart = true;
@@ -42,7 +41,6 @@ impl NodeHandle {
 
     /// Starts the processes that wait for their restart. Returns whether the node then lacks no process that its
     /// policies would not bring back.
-    #[doc(hidden)]
     pub async fn restart_now(&self) -> Result<bool> {
         Ok(self.is_whole(&self.living(true).await?))
     }
@@ -51,7 +49,6 @@ impl NodeHandle {
     ///
     /// # Errors
     /// One fails again after the deadline.
-    #[doc(hidden)]
     pub async fn await_steadiness(&self, deadline: Instant) -> Result<()> {
         let mut last_tries: Option<Vec<i32>> = None;
         while self.wanted.locked().may_restart {
@@ -74,26 +71,22 @@ impl NodeHandle {
     }
 
     /// Declares that a process is not meant to stay up, although its policy starts it again and again.
-    #[doc(hidden)]
     pub fn need_not_stay_up(&self, name: &str) {
         self.wanted.locked().brief_jobs.insert(name.to_owned());
     }
 
     /// Whether a process runs, or waits for its restart.
-    #[doc(hidden)]
     pub async fn has_processes(&self) -> Result<bool> {
         Ok(!self.living(false).await?.is_empty())
     }
 
     /// Declares that a service of this node may take this long to stop.
-    #[doc(hidden)]
     pub fn allow_to_stop_for(&self, grace: Duration) {
         let longest = &mut self.wanted.locked().stop_grace;
         *longest = Some(grace).max(*longest);
     }
 
     /// How long the node's services may take to stop. `None` if it has none.
-    #[doc(hidden)]
     pub fn stop_grace(&self) -> Option<Duration> {
         self.wanted.locked().stop_grace
     }

@@ -28,8 +28,7 @@ use tokio::task::JoinSet;
 pub use crate::unavailable::Unavailable;
 pub use crashes::CrashRules;
 use local::LocalCluster;
-pub use pipe::PipeLink;
-#[doc(hidden)]
+pub(crate) use pipe::PipeLink;
 pub use standing::{ForcedStop, Standing};
 pub use test_calls::TestCalls;
 use wanted::Wanted;
@@ -97,7 +96,6 @@ impl Cluster {
     }
 
     /// A port on each node that a name stands for.
-    #[doc(hidden)]
     pub fn replicas(&self, name: &str, port: u16) -> Result<Vec<std::net::SocketAddr>> {
         let positions = squall_history::node_names::find(name, &self.names())?;
         Ok(positions.into_iter().map(|at| (self.nodes[at].node.ip, port).into()).collect())
@@ -119,7 +117,6 @@ impl Cluster {
     }
 
     /// The cluster as faults see it: without the last `spared` nodes.
-    #[doc(hidden)]
     pub fn without_last(&self, spared: usize) -> Cluster {
         self.with_nodes(self.nodes[..self.nodes.len().saturating_sub(spared)].to_vec())
     }
@@ -170,31 +167,26 @@ impl NodeHandle {
     }
 
     /// Gives a process more rights than a local node has by default. Other nodes are not restricted.
-    #[doc(hidden)]
     pub async fn grant(&self, name: String, rights: crate::Rights) -> Result<()> {
         self.accepted(self.agent.call(Request::Grant { name, rights }).await?).map(drop)
     }
 
     /// Makes a process run in a container image from now on.
-    #[doc(hidden)]
     pub async fn prepare_container(&self, container: Container) -> Result<Prepared> {
         self.observed("container", Request::Container(container.into())).await
     }
 
     /// Makes the node's resolver give these answers from now on.
-    #[doc(hidden)]
     pub async fn resolve(&self, names: Names) -> Result<()> {
         self.accepted(self.agent.call(Request::Resolve { names }).await?).map(drop)
     }
 
     /// Tells the agent that the already running system that it has adopted is this container.
-    #[doc(hidden)]
     pub async fn manage(&self, container: String) -> Result<()> {
         self.accepted(self.agent.call(Request::Manage { container }).await?).map(drop)
     }
 
     /// Runs a health check or a hook in the image of a process. Returns why it failed, if it did.
-    #[doc(hidden)]
     pub async fn check(
         &self,
         command: Spawn,
@@ -206,7 +198,6 @@ impl NodeHandle {
 
     /// Runs a short command with the settings of the process that has the command's name. Returns
     /// its output on success.
-    #[doc(hidden)]
     pub async fn output(&self, command: Spawn, limit: Duration) -> Result<String> {
         self.observed("output", Request::Output { command, limit_ms: limit.as_millis() as u64 }).await
     }
@@ -266,7 +257,6 @@ impl NodeHandle {
     }
 
     /// Whether `pids` contains all the processes that should be running.
-    #[doc(hidden)]
     pub fn is_whole(&self, pids: &[i32]) -> bool {
         self.wanted.locked().is_whole(pids)
     }
@@ -278,7 +268,6 @@ impl NodeHandle {
     }
 
     /// How often the node's processes were killed or terminated through any handle of the node.
-    #[doc(hidden)]
     pub fn kills(&self) -> u64 {
         self.wanted.locked().kills
     }
@@ -290,7 +279,6 @@ impl NodeHandle {
     }
 
     /// Like [`end_processes`](NodeHandle::end_processes), with this signal in place of the usual one if it is given.
-    #[doc(hidden)]
     pub async fn end_processes_by(&self, signal: Option<i32>, grace: Duration) -> Result<Receipt> {
         self.wanted.locked().kills += 1;
         if let Some(signal) = signal {
@@ -329,7 +317,6 @@ impl NodeHandle {
     }
 
     /// Whether a process was ever started on the node.
-    #[doc(hidden)]
     pub fn was_started(&self) -> bool {
         self.wanted.locked().was_started()
     }
@@ -348,7 +335,6 @@ impl NodeHandle {
     }
 
     /// Makes the node's data survive a power failure.
-    #[doc(hidden)]
     pub async fn save_data(&self) -> Result<()> {
         self.accepted(self.agent.call(Request::SaveData).await?).map(drop)
     }
@@ -391,19 +377,16 @@ impl NodeHandle {
     }
 
     /// Sends a request about crash points, and parses the reply.
-    #[doc(hidden)]
     pub async fn points<T: serde::de::DeserializeOwned>(&self, request: PointsRequest) -> Result<T> {
         self.observed("points", Request::Points(request)).await
     }
 
     /// Sends a request about test commands, and parses the reply.
-    #[doc(hidden)]
     pub async fn command<T: serde::de::DeserializeOwned>(&self, request: CommandRequest) -> Result<T> {
         self.observed("command", Request::Command(request)).await
     }
 
     /// Shows this file as the library of the SDKs to the processes of a local node that have no image.
-    #[doc(hidden)]
     pub async fn install_library(&self, file: PathBuf) -> Result<()> {
         self.accepted(self.agent.call(Request::Library { file }).await?).map(drop)
     }

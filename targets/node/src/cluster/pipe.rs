@@ -38,7 +38,7 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// A connection to an agent over the pipes of its child process. Dropping it closes the agent's input, which makes the
 /// agent heal its faults and exit.
-pub struct PipeLink {
+pub(crate) struct PipeLink {
     node: String,
     next_id: AtomicU64,
     child: tokio::sync::Mutex<Child>,
@@ -65,7 +65,7 @@ struct Sent {
 impl PipeLink {
     /// Starts the agent of `node` with this command. The agent shares the controller's standard error until it has
     /// opened its own log. Must be called within a tokio runtime.
-    pub fn start(node: impl Into<String>, command: &mut Command) -> Result<PipeLink> {
+    pub(crate) fn start(node: impl Into<String>, command: &mut Command) -> Result<PipeLink> {
         let node = node.into();
         let mut child = command
             .stdin(Stdio::piped())

@@ -48,8 +48,8 @@ impl Standings {
     }
 }
 
-#[doc(hidden)]
 impl NodeHandle {
+    /// Whether the node is meant to be a member of the cluster now.
     pub fn is_member(&self) -> bool {
         self.wanted.locked().standings.now().is_member
     }
@@ -93,7 +93,6 @@ impl NodeHandle {
     }
 }
 
-#[doc(hidden)]
 impl Cluster {
     /// The cluster of the nodes that satisfy `keeps`.
     pub fn only(&self, keeps: impl Fn(&NodeHandle) -> bool) -> Cluster {

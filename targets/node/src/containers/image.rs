@@ -29,7 +29,6 @@ pub struct Image {
     pub root: PathBuf,
     pub config: Config,
     /// The digest of its configuration, such as `sha256:…`, which Docker shows as the image's id.
-    #[doc(hidden)]
     pub digest: String,
 }
 
@@ -45,9 +44,7 @@ pub struct Config {
     pub volumes: Option<BTreeMap<String, serde_json::Value>>,
     pub healthcheck: Option<Healthcheck>,
     /// The keys have the form `5432/tcp`.
-    #[doc(hidden)]
     pub exposed_ports: Option<BTreeMap<String, serde_json::Value>>,
-    #[doc(hidden)]
     pub stop_signal: Option<String>,
 }
 

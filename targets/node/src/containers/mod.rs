@@ -24,7 +24,6 @@ use std::path::PathBuf;
 use serde::{Deserialize, Serialize};
 
 pub use self::archive::Download;
-#[doc(hidden)]
 pub use self::build::Build;
 pub use self::engine::{Engine, Replica};
 pub use self::image::{Image, cache_folder};

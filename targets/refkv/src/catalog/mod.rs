@@ -260,7 +260,6 @@ pub struct Bug {
 impl Bug {
     /// Whether the bug shows only while a fault is active. Such a run passes, because faults are healed before the
     /// cluster is required to answer.
-    #[doc(hidden)]
     pub fn ends_with_its_fault(&self) -> bool {
         self.kind == BugKind::RoundsNeverBackOff
     }

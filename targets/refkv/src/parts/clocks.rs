@@ -56,7 +56,7 @@ impl Vector {
 /// A hybrid logical clock: wall time in milliseconds, and a counter that orders events within one millisecond or while
 /// the wall clock is behind.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Hybrid {
+pub(crate) struct Hybrid {
     /// The latest wall time seen anywhere.
     pub wall_ms: u64,
     /// Counts events at that time.
@@ -65,7 +65,7 @@ pub struct Hybrid {
 
 impl Hybrid {
     /// Returns the time of a new event, which is later than every time that this clock has issued or seen.
-    pub fn next(&mut self, wall_ms: u64) -> Hybrid {
+    pub(crate) fn next(&mut self, wall_ms: u64) -> Hybrid {
         *self = if wall_ms > self.wall_ms {
             Hybrid { wall_ms, count: 0 }
         } else {
@@ -75,7 +75,7 @@ impl Hybrid {
     }
 
     /// Advances the clock to the time of another node's event, if that is later.
-    pub fn see(&mut self, other: Hybrid) {
+    pub(crate) fn see(&mut self, other: Hybrid) {
         *self = (*self).max(other);
     }
 }

@@ -26,7 +26,7 @@ type Waiting = (NodeId, u64);
 
 /// The expensive value, which is the number of times that it has been computed.
 #[derive(Debug)]
-pub struct Costly {
+pub(crate) struct Costly {
     count: u64,
     /// When the copy expires. `None` from a restart until the first request.
     good_until_ms: Option<u64>,
@@ -36,12 +36,12 @@ pub struct Costly {
 
 impl Costly {
     /// Restores the value from before a restart.
-    pub fn new(kept: &Kept) -> Costly {
+    pub(crate) fn new(kept: &Kept) -> Costly {
         Costly { count: kept.get("computed").unwrap_or(0), good_until_ms: None, computing: Vec::new() }
     }
 
     /// Returns the value if the copy is still valid. Otherwise queues the request and returns `None`.
-    pub fn read(&mut self, core: &mut Core, from: Waiting) -> Option<u64> {
+    pub(crate) fn read(&mut self, core: &mut Core, from: Waiting) -> Option<u64> {
         let now = core.now.ms;
         let until = *self.good_until_ms.get_or_insert(if self.count == 0 { now } else { now + GOOD_MS });
         let early_ms = -(COMPUTING_MS as f64) * core.rng.random::<f64>().ln();
@@ -58,7 +58,7 @@ impl Costly {
     }
 
     /// Completes the computations that are due, and returns their waiting requests, each with the value.
-    pub fn done(&mut self, core: &mut Core) -> Vec<(Waiting, u64)> {
+    pub(crate) fn done(&mut self, core: &mut Core) -> Vec<(Waiting, u64)> {
         let now = core.now.ms;
         let mut answers = Vec::new();
         for (_, waiting) in self.computing.extract_if(.., |(done_ms, _)| now >= *done_ms) {

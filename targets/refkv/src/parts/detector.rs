@@ -7,7 +7,7 @@
 
 /// Watches one other node.
 #[derive(Debug, Clone)]
-pub struct Detector {
+pub(crate) struct Detector {
     /// The lower bound of the mean, so that frequent messages do not make the detector more sensitive.
     expected_ms: f64,
     mean_ms: f64,
@@ -16,12 +16,12 @@ pub struct Detector {
 
 impl Detector {
     /// A detector that expects a heartbeat every `expected_ms`, and counts `now_ms` as the first one.
-    pub fn new(expected_ms: u64, now_ms: u64) -> Detector {
+    pub(crate) fn new(expected_ms: u64, now_ms: u64) -> Detector {
         Detector { expected_ms: expected_ms as f64, mean_ms: expected_ms as f64, last_ms: now_ms }
     }
 
     /// Records a heartbeat.
-    pub fn heard(&mut self, now_ms: u64) {
+    pub(crate) fn heard(&mut self, now_ms: u64) {
         let interval = now_ms.saturating_sub(self.last_ms) as f64;
         // An exponential moving average over roughly the last twenty intervals.
         self.mean_ms = (0.95 * self.mean_ms + 0.05 * interval).max(self.expected_ms);

@@ -18,7 +18,7 @@ const BATCH: usize = 500;
 
 /// The cells that other nodes may lack.
 #[derive(Debug)]
-pub struct Gossip {
+pub(crate) struct Gossip {
     peers: BTreeMap<NodeId, Peer>,
     /// The number of the last message. It starts above any number that this node used before its restart.
     last: u64,
@@ -35,7 +35,7 @@ struct Peer {
 
 impl Gossip {
     /// Starts with `cells`, and assumes that every peer lacks all of them.
-    pub fn new<'a>(core: &Core, cells: impl Iterator<Item = &'a String> + Clone) -> Gossip {
+    pub(crate) fn new<'a>(core: &Core, cells: impl Iterator<Item = &'a String> + Clone) -> Gossip {
         let count = core.nodes.len();
         let distances = (1..count).filter(|far| !core.is_large() || 4_usize.pow(far.ilog(4)) == *far);
         let others = distances.map(|far| &core.nodes[(core.place() + far) % count]);
@@ -44,14 +44,14 @@ impl Gossip {
     }
 
     /// Marks a cell as changed. `from` is the node that sent the change, or this node.
-    pub fn changed(&mut self, name: &str, from: &str) {
+    pub(crate) fn changed(&mut self, name: &str, from: &str) {
         for (_, peer) in self.peers.iter_mut().filter(|(node, _)| *node != from) {
             peer.lacks.insert(name.to_owned());
         }
     }
 
     /// The messages to send now, each as (receiver, message number, names of its cells).
-    pub fn due(&mut self, core: &Core) -> Vec<(NodeId, u64, BTreeSet<String>)> {
+    pub(crate) fn due(&mut self, core: &Core) -> Vec<(NodeId, u64, BTreeSet<String>)> {
         let (now, patience) = (core.now.ms, 2 * core.setup.heartbeat_ms);
         let mut due = Vec::new();
         for (node, peer) in &mut self.peers {
@@ -72,14 +72,14 @@ impl Gossip {
     }
 
     /// Handles a peer's acknowledgement of a message.
-    pub fn received(&mut self, from: &str, number: u64) {
+    pub(crate) fn received(&mut self, from: &str, number: u64) {
         if let Some(peer) = self.peers.get_mut(from) {
             peer.sent.take_if(|(sent, ..)| *sent == number);
         }
     }
 
     /// Whether every peer has acknowledged every cell.
-    pub fn is_done(&self) -> bool {
+    pub(crate) fn is_done(&self) -> bool {
         self.peers.values().all(|peer| peer.lacks.is_empty() && peer.sent.is_none())
     }
 }

@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 
 /// The number of requests that are waiting for each node.
 #[derive(Debug, Default)]
-pub struct Guards(BTreeMap<NodeId, usize>);
+pub(crate) struct Guards(BTreeMap<NodeId, usize>);
 
 impl Guards {
     /// Takes a slot for a request to a node. [`leave`](Guards::leave) releases it.
@@ -25,7 +25,7 @@ impl Guards {
     /// # Errors
     ///
     /// Fails if no slot is free, or the node is considered dead.
-    pub fn enter(&mut self, core: &Core, members: &Members, node: &str) -> Result<(), ErrorCode> {
+    pub(crate) fn enter(&mut self, core: &Core, members: &Members, node: &str) -> Result<(), ErrorCode> {
         let waiting = self.0.entry(node.to_owned()).or_default();
         if members.is_dead(node) {
             return Err(error::UNREACHABLE);
@@ -38,7 +38,7 @@ impl Guards {
     }
 
     /// Releases the slot of a request.
-    pub fn leave(&mut self, node: &str) {
+    pub(crate) fn leave(&mut self, node: &str) {
         if let Some(waiting) = self.0.get_mut(node) {
             *waiting = waiting.saturating_sub(1);
         }

@@ -11,13 +11,13 @@ const PLACES: u32 = 32;
 
 /// The ring.
 #[derive(Debug, Clone)]
-pub struct Ring {
+pub(crate) struct Ring {
     places: Vec<(u64, NodeId)>,
 }
 
 impl Ring {
     /// A ring of these nodes.
-    pub fn new(nodes: &[NodeId]) -> Ring {
+    pub(crate) fn new(nodes: &[NodeId]) -> Ring {
         let place = |node: &NodeId, at| (hash(&format!("{node}#{at}")), node.clone());
         let mut places: Vec<_> =
             nodes.iter().flat_map(|node| (0..PLACES).map(move |at| place(node, at))).collect();
@@ -25,17 +25,12 @@ impl Ring {
         Ring { places }
     }
 
-    /// All nodes in the order in which they are responsible for `key`.
-    pub fn walk(&self, key: &str) -> Vec<NodeId> {
-        self.first(key, usize::MAX)
-    }
-
     /// The primary owner of `key`.
     pub(crate) fn home(&self, key: &str) -> NodeId {
         self.first(key, 1).remove(0)
     }
 
-    /// The first `count` nodes of the [walk](Ring::walk).
+    /// The first `count` nodes in the order in which they are responsible for `key`.
     pub(crate) fn first(&self, key: &str, count: usize) -> Vec<NodeId> {
         let hash = hash(key);
         let begin = self.places.partition_point(|(place, _)| *place < hash);
@@ -69,13 +64,13 @@ mod tests {
     fn keys_are_spread_evenly_and_few_move_when_a_node_comes() {
         let names = |count| (1..=count).map(|n| format!("n{n}")).collect::<Vec<NodeId>>();
         let (four, five) = (Ring::new(&names(4)), Ring::new(&names(5)));
-        let first = |ring: &Ring, key: u32| ring.walk(&key.to_string())[0].clone();
+        let first = |ring: &Ring, key: u32| ring.home(&key.to_string());
         for node in names(5) {
             let own = (0..1000).filter(|key| first(&five, *key) == node).count();
             assert!((100..350).contains(&own), "{node} has {own} of 1000 keys");
         }
         let moved: Vec<u32> = (0..1000).filter(|key| first(&four, *key) != first(&five, *key)).collect();
         assert!(moved.iter().all(|key| first(&five, *key) == "n5"), "keys move to the new node only");
-        assert_eq!(five.walk("x").len(), 5);
+        assert_eq!(five.first("x", usize::MAX).len(), 5);
     }
 }

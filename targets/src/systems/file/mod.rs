@@ -11,9 +11,7 @@ use std::sync::Arc;
 
 use anyhow::{Context as _, Result};
 
-#[doc(hidden)]
 pub use self::stack::Stack;
-#[doc(hidden)]
 pub use crate::compose::IN_PLACE;
 use crate::compose::{ComposeFile, Containers};
 use crate::deployment::Deployment;
@@ -60,7 +58,6 @@ impl FileTarget {
     }
 
     /// Reads the file and applies the options. A compose file also takes options such as `driver` and [`IN_PLACE`].
-    #[doc(hidden)]
     pub fn open(path: &Path, options: &TargetOptions) -> Result<FileTarget> {
         let (own, options) = options.split(|key| ComposeFile::takes(key) && is_compose(path));
         FileTarget::read_with(path, &own)?.with_options(&options)
@@ -89,7 +86,6 @@ impl FileTarget {
     }
 
     /// The target for a running application of which squall knows only the addresses.
-    #[doc(hidden)]
     pub fn application() -> Result<FileTarget> {
         FileTarget::new(Spec::default(), ".".into(), Containers::default())
     }

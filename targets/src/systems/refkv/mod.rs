@@ -65,7 +65,7 @@ const ELECTION_MS: u32 = 400;
 const QUICK: [&str; 3] = ["--election-timeout-ms=150", "--heartbeat-ms=25", "--request-timeout-ms=1000"];
 
 /// The reference key-value store.
-pub struct RefKv {
+pub(crate) struct RefKv {
     /// The words that start the server.
     program: Vec<String>,
     design: String,
@@ -91,7 +91,7 @@ impl RefKv {
     ///
     /// # Errors
     /// If `timeout-ms` is not a number, or `idempotency-keys` is neither yes nor no, or `versions` is not `1,2`.
-    pub fn new(options: &TargetOptions) -> Result<RefKv> {
+    pub(crate) fn new(options: &TargetOptions) -> Result<RefKv> {
         let timeout = match options.last("timeout-ms") {
             None => None,
             Some(text) => Some(Duration::from_millis(

@@ -16,7 +16,6 @@ use squall_workloads::{Client, Node, Op};
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
-#[doc(hidden)]
 pub use self::containers::Containers;
 use self::following::Following;
 use crate::agent::Spawn;
@@ -60,7 +59,6 @@ pub struct Running {
 }
 
 /// The roles of the nodes in a compose stack.
-#[doc(hidden)]
 #[derive(Clone, Debug, Default)]
 pub struct Roles {
     /// The positions of the nodes to which no client connects.
@@ -164,7 +162,6 @@ fn position(node: &Node) -> Option<usize> {
 }
 
 /// The client address of a node by now, given the `first` addresses of all nodes.
-#[doc(hidden)]
 pub fn present_address(node: &Node, first: &[SocketAddr], containers: &Containers) -> Option<SocketAddr> {
     let at = position(node)?;
     let mut address = *first.get(at)?;

@@ -61,7 +61,7 @@ impl Generator for RetryingClient {
 }
 
 /// Jobs that clients retry and that must run exactly once; op set `jobs`.
-pub fn idempotent_retry(options: &Options) -> Workload {
+pub(crate) fn idempotent_retry(options: &Options) -> Workload {
     let read = forever(Op::new("read")).stagger(READ_INTERVAL);
     Workload::new("idempotent-retry", any([RetryingClient::default().each_thread().boxed(), read.boxed()]))
         .op_set("jobs")

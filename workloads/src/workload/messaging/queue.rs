@@ -28,7 +28,7 @@ pub fn queue(options: &Options) -> Workload {
 }
 
 /// A queue that is linearizable, first in, first out; op set `queue-fifo`.
-pub fn queue_fifo(options: &Options) -> Workload {
+pub(crate) fn queue_fifo(options: &Options) -> Workload {
     workload("queue-fifo", options).built_in()
 }
 

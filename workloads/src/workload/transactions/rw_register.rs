@@ -16,6 +16,6 @@ use super::{Keys, transactions};
 use crate::workload::{Options, Workload};
 
 /// Transactions over registers; op set `txn-register`.
-pub fn rw_register(options: &Options) -> Workload {
+pub(crate) fn rw_register(options: &Options) -> Workload {
     transactions("rw-register", "w", Keys::any, options).op_set("txn-register").built_in()
 }

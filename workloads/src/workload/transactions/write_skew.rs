@@ -16,7 +16,7 @@ use crate::generator::from_fn;
 use crate::workload::{Options, Workload};
 
 /// Transactions that can cause write skew; op set `txn-register`.
-pub fn write_skew(options: &Options) -> Workload {
+pub(crate) fn write_skew(options: &Options) -> Workload {
     let (mut done, share) = (0_u64, options.ops_per_key.max(1) as u64);
     let main = from_fn(move |ctx| {
         let pair = done / share * 2;

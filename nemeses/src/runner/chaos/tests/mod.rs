@@ -16,12 +16,21 @@ use squall_history::Phase;
 use squall_targets::Unavailable;
 
 use super::*;
+use crate::injection::Injection;
 use crate::journal::{open_faults, read};
+use crate::kinds::disk::Disk;
+use crate::kinds::flags::Flags;
+use crate::kinds::kill::Kill;
+use crate::kinds::membership::Membership;
+use crate::kinds::partition::Partition;
+use crate::kinds::pause::Pause;
+use crate::kinds::power::Power;
+use crate::kinds::replace::Replace;
+use crate::kinds::restart::Restart;
+use crate::kinds::term::Term;
+use crate::kinds::throttle::{Lack, Throttle};
 use crate::nemesis::Plan;
 use crate::testing::{Calls, FakeTarget, cluster, take};
-use crate::{
-    Disk, Flags, Kill, Lack, Membership, Noop, Partition, Pause, Power, Replace, Restart, Term, Throttle,
-};
 
 struct Stage {
     chaos: Chaos,
@@ -103,13 +112,39 @@ impl Scripted {
     }
 }
 
+/// A nemesis that injects no fault, and says so in its receipts.
+struct Noop;
+
+#[async_trait]
+impl Nemesis for Noop {
+    fn fault(&self) -> &str {
+        "noop"
+    }
+
+    fn effects(&self) -> Effects {
+        Effects::empty()
+    }
+
+    async fn plan(&mut self, _: &Injection, _: &Scene<'_>, _: &mut ChaCha8Rng) -> Result<Plan> {
+        Ok(Plan { what: "nothing".to_owned(), nodes: Vec::new(), args: Value::Null })
+    }
+
+    async fn inject(&mut self, _: &Plan, _: &Scene<'_>) -> Result<Receipt> {
+        Ok(Receipt::unconfirmed("nothing was done"))
+    }
+
+    async fn heal(&mut self, _: &Scene<'_>) -> Result<Receipt> {
+        Ok(Receipt::unconfirmed("nothing was done"))
+    }
+}
+
 #[async_trait]
 impl Nemesis for Scripted {
     fn fault(&self) -> &str {
         "scripted"
     }
 
-    async fn plan(&mut self, _: &crate::Injection, on: &Scene<'_>, _: &mut ChaCha8Rng) -> Result<Plan> {
+    async fn plan(&mut self, _: &Injection, on: &Scene<'_>, _: &mut ChaCha8Rng) -> Result<Plan> {
         Ok(Plan::on(on.cluster.names()))
     }
 

@@ -20,7 +20,6 @@ impl Watched {
     }
 
     /// Narrows the match with a [`Test::OneOf`].
-    #[doc(hidden)]
     #[must_use]
     pub fn only(mut self, argument: usize, mask: u32, values: &[u32]) -> Watched {
         self.tests.push(Test::OneOf { argument, mask, values: values.to_vec() });
@@ -28,7 +27,6 @@ impl Watched {
     }
 
     /// Whether a filter would select this call. Shared with `squall-determinism`; not stable.
-    #[doc(hidden)]
     pub fn matches(&self, number: i64, args: &[u64; 6]) -> bool {
         let passes = |test: &Test| match test {
             Test::OneOf { argument, mask, values } => values.contains(&(args[*argument] as u32 & mask)),
@@ -75,7 +73,6 @@ pub(super) fn program(watched: &[Watched]) -> Vec<sock_filter> {
 
 /// A filter that stops a process for its tracer at the `watched` calls, and at all whose numbers are not `allowed`.
 /// Calls of other architectures fail with ENOSYS. Shared with `squall-determinism`; not stable.
-#[doc(hidden)]
 pub fn tracing_filter(watched: &[Watched], allowed: &[i64]) -> Vec<sock_filter> {
     let refusal = verdict(libc::SECCOMP_RET_ERRNO | libc::ENOSYS as u32);
     let mut program = selecting(watched, libc::SECCOMP_RET_TRACE, refusal);

@@ -25,7 +25,6 @@ use nix::sys::uio::{RemoteIoVec, process_vm_readv, process_vm_writev};
 use nix::unistd::Pid;
 
 pub(crate) use self::filter::one_user_filter;
-#[doc(hidden)]
 pub use self::filter::tracing_filter;
 pub use self::filter::{Test, Watched};
 pub(super) use self::users::ImitatedUsers;

@@ -22,7 +22,6 @@ const PEM_MAX: u64 = 16 << 10;
 const COPY_MAX: Duration = Duration::from_secs(15);
 
 /// The result of a copy. Shared with `squall`; not a stable interface.
-#[doc(hidden)]
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct CopiedData {

@@ -33,7 +33,6 @@ pub fn unix_ns() -> i64 {
 }
 
 /// Records timestamps for the logs in some folders until it is dropped. Shared with `squall`; not a stable interface.
-#[doc(hidden)]
 pub struct LogStamps(Option<(UnixStream, JoinHandle<()>)>);
 
 impl LogStamps {

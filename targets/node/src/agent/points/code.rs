@@ -10,7 +10,6 @@ use super::golang::GoTable;
 use super::module::{Module, bases};
 
 /// An executable or a shared library. All addresses are link-time addresses.
-#[doc(hidden)]
 pub struct Code(Module);
 
 impl Code {
@@ -19,10 +18,12 @@ impl Code {
         Module::open(path, file).map(Code)
     }
 
+    /// The name of its file.
     pub fn name(&self) -> &str {
         &self.0.name
     }
 
+    /// Whether it was written in Go.
     pub fn is_go(&self) -> bool {
         GoTable::of(&self.0.elf).is_some()
     }
@@ -40,6 +41,7 @@ impl Code {
         self.0.elf.section_place(".text")
     }
 
+    /// The bytes at these addresses.
     pub fn bytes(&self, range: &Range<u64>) -> Option<&[u8]> {
         self.0.elf.bytes_at(range.start, range.end.checked_sub(range.start)?)
     }

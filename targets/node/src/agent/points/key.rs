@@ -17,7 +17,6 @@ pub(super) fn tail(file: &str) -> &str {
 }
 
 /// The current form of a key that an earlier version has printed, which kept those groups of a UUID that have no digit.
-#[doc(hidden)]
 pub fn current_key(stored: &str) -> String {
     replace_uuids(stored, "N-N-N-N-N")
 }

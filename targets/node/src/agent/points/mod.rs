@@ -42,7 +42,6 @@ pub use self::remote::CallPattern;
 use self::request::Stage;
 pub use self::request::{Arm, Break, Peer, Peers, Point, PointCount, PointsRequest, Status};
 use self::site::{Site, Sites};
-#[doc(hidden)]
 pub use self::stack::functions_of_stopped;
 use self::stack::{Stack, Stacks};
 use self::watching::Watching;
@@ -71,7 +70,6 @@ impl Recording {
     }
 
     /// The most that nodes record which were prepared for these kinds.
-    #[doc(hidden)]
     pub fn among(prepared: &[String]) -> Option<Recording> {
         prepared.iter().filter_map(|kind| Recording::named(kind)).max()
     }

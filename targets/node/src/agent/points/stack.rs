@@ -113,7 +113,6 @@ impl Stacks {
 }
 
 /// The functions on the stack of a traced thread that has stopped before an instruction, innermost first.
-#[doc(hidden)]
 pub fn functions_of_stopped(thread: i32) -> Vec<String> {
     let stack = Thread::open(thread).and_then(|mut thread| {
         // The counter of a frame is taken for a return address, which lies after its instruction.

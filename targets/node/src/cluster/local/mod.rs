@@ -10,7 +10,6 @@
 //! Interfaces in the cell: the bridge [`BRIDGE`], which has the controller's addresses, and one port for each node,
 //! named after its number (`n1`). A node sees `lo` and `eth0`.
 
-#[doc(hidden)]
 pub mod forward;
 mod ports;
 mod probe;
@@ -22,14 +21,12 @@ use std::env;
 pub use crate::isolation::TCP_RTO_MAX_MS;
 pub use crate::isolation::cell::{Place, enter};
 pub use crate::isolation::node::LocalNode;
-#[doc(hidden)]
 pub use crate::wiring::NodeLayout;
 pub use crate::wiring::{CONTROLLER_IP, CONTROLLER_IP6, NODES_MAX, ip, ip6};
-#[doc(hidden)]
 pub use ports::Port;
 pub use probe::{Probe, probe};
-pub use start::{BRIDGE, LocalCluster};
-#[doc(hidden)]
+pub(crate) use start::BRIDGE;
+pub use start::LocalCluster;
 pub use visit::visit;
 
 /// `PATH` plus the system folders, because `nft` and similar tools may not be on an ordinary user's path.

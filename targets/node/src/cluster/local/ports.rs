@@ -8,7 +8,6 @@ use crate::isolation::rtnl::Rtnl;
 use crate::wiring::{CONTROLLER_IP, NODES_MAX, ip, ip6, numbered};
 
 /// The interface in the cell that leads to one node. Shared with `squall-faults`; not a stable interface.
-#[doc(hidden)]
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Port {

@@ -26,7 +26,7 @@ use crate::supervision;
 use crate::wiring::{CONTROLLER_IP, CONTROLLER_IP6, NODES_MAX, NodeLayout, Wiring, ip, ip6, numbered};
 
 /// The bridge that connects the nodes, in the cell.
-pub const BRIDGE: &str = "squall";
+pub(crate) const BRIDGE: &str = "squall";
 /// The data directory, which is a separate file system in each node.
 pub(super) const NODE_DATA: &str = "/run/data";
 /// Names the node in the environment of its agent, so that `squall shell` can find the node.
@@ -60,7 +60,6 @@ impl LocalCluster {
 
     /// Like `start`, for nodes with these names and networks. `<log_dir>/n1` links to the logs of the first node.
     /// Temporary nodes are left to [`start_temporary`](LocalCluster::start_temporary).
-    #[doc(hidden)]
     pub async fn start_as(layout: &[NodeLayout], log_dir: &Path, prepare: &[String]) -> Result<Cluster> {
         if !cell::inside() {
             bail!("a local cluster needs the cell: call local::enter first thing in main");

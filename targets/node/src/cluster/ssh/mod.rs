@@ -118,36 +118,18 @@ impl Deref for Access {
     }
 }
 
-/// The ssh environment.
-pub struct SshCluster;
-
-impl SshCluster {
-    /// Starts an agent on each node, for a run with this id. When the cluster is closed, logs are fetched to
-    /// `<log_dir>/<node>/`. The cluster has no switch, so in a partition each node drops incoming packets itself. The
-    /// faults of the kinds in `prepare` are prepared on every node: see [`Setup`].
-    ///
-    /// # Errors
-    /// [`Unavailable`], which names the unusable node, the reason and a remedy. Agents that have started are shut down.
-    pub async fn start(
-        options: &SshOptions,
-        run: &str,
-        log_dir: &Path,
-        prepare: &[String],
-    ) -> Result<Cluster> {
-        Access::from(options.clone()).start(run, log_dir, prepare).await
-    }
-}
-
 impl Access {
     /// A copy that covers only the node at index `at`. The node keeps its name.
     pub fn only(&self, at: usize) -> Access {
         Access { ssh: self.ssh.only(at), ..self.clone() }
     }
 
-    /// Starts an agent on each node: see [`SshCluster::start`].
+    /// Starts an agent on each node, for a run with this id. When the cluster is closed, logs are fetched to
+    /// `<log_dir>/<node>/`. The cluster has no switch, so in a partition each node drops incoming packets itself. The
+    /// faults of the kinds in `prepare` are prepared on every node: see [`Setup`].
     ///
     /// # Errors
-    /// The same as for [`SshCluster::start`].
+    /// [`Unavailable`], which names the unusable node, the reason and a remedy. Agents that have started are shut down.
     pub async fn start(&self, run: &str, log_dir: &Path, prepare: &[String]) -> Result<Cluster> {
         let started = self.start_agents(run, log_dir, prepare).await;
         if started.is_err() && self.service.is_some() {

@@ -118,7 +118,6 @@ pub fn of_start(log: &Path) -> Vec<String> {
 /// The error that keeps a running process from serving. `healthy` is the output of processes that did serve, `log` the
 /// process's own since the first fault, and `healed` the offset in it at which all faults were over. The error must
 /// repeat after that, or be the last thing that a process has logged that `is_silent` to clients.
-#[doc(hidden)]
 pub fn persistent_error(healthy: &str, log: &str, healed: usize, is_silent: bool) -> Option<String> {
     let usual = kinds(&entries(healthy.as_bytes()));
     let all = entries(log.as_bytes());
