@@ -9,7 +9,7 @@ use squall_history::{Effects, Unknown};
 use crate::entry::{Entry, Setting};
 use crate::injection::{Injection, Place};
 use crate::kinds::call::{self, CallAct};
-use crate::nodes::{EVENT, NodeChoice, NodeNames, majority, minority};
+use crate::nodes::{NodeChoice, NodeNames, majority, minority};
 
 /// A fault: `disk:eio-fsync=5%@all` has the kind `disk`, the settings `eio-fsync=5%` and the nodes `all`. Any text has
 /// these parts; [`resolve`](FaultSpec::resolve) finds the nemesis that gives them a meaning.
@@ -26,7 +26,7 @@ impl From<&str> for FaultSpec {
     fn from(text: &str) -> FaultSpec {
         let (kind, rest) = text.split_at(text.find([':', '@']).unwrap_or(text.len()));
         let mut injection = match rest.strip_prefix(':') {
-            Some(EVENT) => Injection::of_nodes(Place::Event),
+            
             Some(parameter) => parameter.into(),
             None if rest.is_empty() => Injection::default(),
             None => rest.into(),
@@ -134,7 +134,7 @@ impl FaultSpec {
 
     /// Whether the fault is aimed at the node that an event came from.
     pub(crate) fn names_event(&self) -> bool {
-        self.injection.nodes() == Some(&Place::Event)
+        !self.is_at_call() && self.nodes() == Some(Place::Event)
     }
 
     /// The fault as it is injected if its step's event comes from the first node.
@@ -142,7 +142,10 @@ impl FaultSpec {
         if !self.names_event() {
             return self.clone();
         }
-        FaultSpec::of(&self.kind, self.injection.moved_to(Place::numbered(0)))
+        match self.injection.nodes() {
+Some(_) => self.on(Place::numbered(0)),
+None => FaultSpec::of(&self.kind, Injection::of_nodes(Place::numbered(0))),
+}
     }
 
     /// Whether it is a fault at a call to a service.

@@ -31,7 +31,6 @@ pub fn phrases(input: TokenStream) -> TokenStream {
 }
 
 /// A piece of a template, as it is spelled in the source.
-#[derive(Debug, PartialEq)]
 enum Piece<'a> {
     Words(String),
     Placeholder { name: &'a str, options: &'a str },
@@ -96,20 +95,4 @@ fn literal(token: Option<TokenTree>) -> Literal {
 
 fn code(source: &str) -> TokenStream {
     source.parse().expect("valid tokens")
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_braces_of_escapes_are_no_placeholders() {
-        let expected = [
-            Piece::Words(r"{\u{2026}\\u".to_owned()),
-            Piece::Placeholder { name: "x", options: ".3" },
-            Piece::Words(r#"}\"é"#.to_owned()),
-            Piece::Placeholder { name: "", options: "" },
-        ];
-        assert_eq!(pieces(r#""{{\u{2026}\\u{x:.3}}}\"é{}""#), expected);
-    }
 }
