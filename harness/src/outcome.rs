@@ -116,12 +116,14 @@ impl TestOutcome {
         let worst = verdict.all_anomalies().first().copied();
         let points = worst.map(|worst| PointHit::before(worst, data));
         let determinism = data.config.determinism();
-        let folder = report.as_deref().filter(|_| is_ours).and_then(|report| Path::new(report).parent());
+        let folder =
+            if is_ours { report.as_deref().and_then(|report| Path::new(report).parent()) } else { None };
         Ok(TestOutcome {
             log_mentions: folder.map(|folder| Run::at(folder).log_mentions(data)).unwrap_or_default(),
-            hold_at_s: worst
-                .filter(|_| determinism.is_some())
-                .and_then(|worst| last_invocation_s(worst, &data.history)),
+            hold_at_s: match worst {
+                Some(worst) if determinism.is_some() => last_invocation_s(worst, &data.history),
+                _ => None,
+            },
             determinism,
             word: verdict.valid.word().to_owned(),
             id: data.id.clone(),

@@ -31,24 +31,31 @@ pub(crate) fn parse_sentence(text: &str) -> Sentence {
 ///
 /// Sentences read `what: how`, or `key 7: what: how`.
 fn halves(sentence: &str) -> (&str, &str) {
-    let colon = |from: usize| {
-        let mut quoted = false;
-        let mut before = ' ';
-        sentence[from..].char_indices().find_map(|(at, c)| {
-            quoted ^= c == '"' && before != '\\';
-            let colon = c == ':' && !quoted && sentence[from + at..].starts_with(": ");
-            before = c;
-            colon.then_some(from + at)
-        })
-    };
-    let key = colon(0).filter(|&at| sentence.starts_with("key ") && !sentence[..at].contains(" is "));
-    let at = key.and_then(|at| colon(at + 1)).or_else(|| colon(0));
+    let first = colon(sentence, 0);
+    let key = first.filter(|&at| sentence.starts_with("key ") && !sentence[..at].contains(" is "));
+    let at = key.and_then(|at| colon(sentence, at + 1)).or(first);
     at.map_or((sentence, ""), |at| (&sentence[..at], &sentence[at + 2..]))
+}
+
+/// The position of the first `: ` outside quotes, starting at `from`.
+fn colon(sentence: &str, from: usize) -> Option<usize> {
+    let mut quoted = false;
+    let mut before = ' ';
+    for (at, c) in sentence[from..].char_indices() {
+        quoted ^= c == '"' && before != '\\';
+        if !quoted && sentence[from + at..].starts_with(": ") {
+            return Some(from + at);
+        }
+        before = c;
+    }
+    None
 }
 
 /// Divides a text at each `process 7` and `process 7's transaction` outside of quoted values.
 fn processes(text: &str) -> Vec<Fragment> {
-    let (mut parts, mut words, mut at) = (Vec::new(), 0, 0);
+    let mut parts = Vec::new();
+    let mut words = 0;
+    let mut at = 0;
     while let Some(found) = text[at..].find(['"', 'p', 'P']) {
         let (before, from) = text.split_at(at + found);
         if from.starts_with('"') {
@@ -56,8 +63,10 @@ fn processes(text: &str) -> Vec<Fragment> {
             continue;
         }
         at = before.len() + 1;
-        let begins_word = !before.ends_with(|c: char| c.is_alphanumeric() || c == '-');
-        let Some(number) = from[1..].strip_prefix("rocess ").filter(|_| begins_word) else { continue };
+        if before.ends_with(|c: char| c.is_alphanumeric() || c == '-') {
+            continue;
+        }
+        let Some(number) = from[1..].strip_prefix("rocess ") else { continue };
         let rest = number.trim_start_matches(|c: char| c.is_ascii_digit());
         let Ok(id) = number[..number.len() - rest.len()].parse() else { continue };
         let rest = rest.strip_prefix("'s ").map_or(rest, |noun| noun.trim_start_matches(|c| c != ' '));
@@ -95,10 +104,10 @@ fn leading_value(text: &str) -> Option<Value> {
 /// Whether a proof step only restates an operation: `1.000 s: invoke …` or `… by process 1 from …`.
 fn is_operation(step: &str) -> bool {
     let event = step.split_once(" s: ").filter(|(time, _)| time.parse::<f64>().is_ok());
-    let is_event =
-        |event: &str| ["invoke ", "ok ", "fail ", "info "].iter().any(|kind| event.starts_with(kind));
+    let kinds = ["invoke ", "ok ", "fail ", "info "];
+    let is_event = event.is_some_and(|(_, event)| kinds.iter().any(|kind| event.starts_with(kind)));
     let is_call = step.split_once(" by process ").is_some_and(|(_, rest)| rest.contains(" from "));
-    event.is_some_and(|(_, event)| is_event(event)) || is_call
+    is_event || is_call
 }
 
 #[cfg(test)]

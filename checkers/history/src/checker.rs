@@ -248,8 +248,8 @@ pub fn check_all(name: &str, checkers: &[Box<dyn Checker>], history: &History, b
 }
 
 fn check_guarded(checker: &dyn Checker, history: &History, budget: &Budget) -> Verdict {
-    let check = || finished(checker.check_within(history, budget), history);
-    catch_unwind(AssertUnwindSafe(check)).unwrap_or_else(|panic| {
+    let checked = catch_unwind(AssertUnwindSafe(|| finished(checker.check_within(history, budget), history)));
+    checked.unwrap_or_else(|panic| {
         let what = panic
             .downcast_ref::<&str>()
             .map(ToString::to_string)

@@ -203,7 +203,8 @@ impl History {
 
     /// The number of client processes.
     pub fn client_count(&self) -> usize {
-        let (mut is_known, mut others) = (vec![false; self.len()], HashSet::new());
+        let mut is_known = vec![false; self.len()];
+        let mut others = HashSet::new();
         // Completions name no further clients, but skipping them would cost a mispredicted branch.
         for record in self.records.iter().filter(|record| record.process != u32::MAX) {
             match is_known.get_mut(record.process as usize) {
@@ -291,8 +292,10 @@ impl History {
 
     /// Whether the operations carry keys, and any events that contradict this.
     pub fn keying(&self) -> Keying {
-        let decide = || self.about.keyed.map_or_else(|| Keying::of(self), Keying::told);
-        *self.keying.get_or_init(decide)
+        *self.keying.get_or_init(|| match self.about.keyed {
+            Some(keyed) => Keying::told(keyed),
+            None => Keying::of(self),
+        })
     }
 
     /// The value of each object before the first operation, unless that is null.
@@ -370,9 +373,9 @@ impl History {
     /// history. Out-of-range indices are ignored. A timestamp that goes backwards is raised to the previous one.
     pub fn witness(&self, events: &[usize]) -> History {
         let pairs = self.pairs();
-        let with = |&event: &usize| [Some(event), pairs.of(event)].into_iter().flatten();
+        let known = events.iter().filter(|&&event| event < self.len());
         let mut events: Vec<usize> =
-            events.iter().filter(|&&event| event < self.len()).flat_map(with).collect();
+            known.flat_map(|&event| [Some(event), pairs.of(event)]).flatten().collect();
         events.sort_unstable();
         events.dedup();
         let mut witness = self.only(&events);

@@ -27,7 +27,8 @@ impl<'a> OpRef<'a> {
 
     /// The argument, the result and the error of the operation whose last event this is.
     pub fn values_text(self, pairs: &Pairs) -> String {
-        let (argument, result) = (pairs.of(self.index).map(|at| self.history.get(at).value()), self.value());
+        let argument = pairs.of(self.index).map(|at| self.history.get(at).value());
+        let result = self.value();
         let argument = argument.filter(|argument| *argument != result && !argument.is_null());
         let argument = argument.map(|argument| format!("{argument} → ")).unwrap_or_default();
         let error = self.error().map(|error| format!(" ({error})")).unwrap_or_default();

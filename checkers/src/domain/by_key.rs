@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::history::Quota;
-use crate::history::{Raw, split_input};
+use crate::history::{OpRef, Raw, split_input};
 use crate::{
     Anomaly, Budget, Checker, Count, History, Properties, Sentence, Spent, Type, Valid, Value, Verdict,
     sentence,
@@ -35,15 +35,10 @@ impl<C: Checker> Checker for ByKey<C> {
 
     fn check_within(&self, history: &History, budget: &Budget) -> Verdict {
         let history = history.canonical();
-        let invocations = || history.iter().filter(|event| event.is_client() && event.kind() == Type::Invoke);
-        let inputs = || invocations().map(|event| (event, split_input(true, event.f(), event.raw())));
-        let names_key =
-            || inputs().any(|(event, input)| event.f() != "delete" && matches!(input, (Some(_), Raw::Null)));
-        let is_told = || history.keys_are_stated() && inputs().all(|(_, input)| input.0.is_some());
-        if !history.is_keyed() || !(names_key() || is_told()) {
+        if !history.is_keyed() || !(names_key(history) || are_keys_told(history)) {
             return self.0.check_within(history, budget);
         }
-        if let Some((event, _)) = inputs().find(|(_, (key, _))| key.is_none()) {
+        if let Some((event, _)) = inputs(history).find(|(_, (key, _))| key.is_none()) {
             let reason = format!(
                 "{}: {} has no key, but other operations have one; for a single object, use --key no",
                 event.name(),
@@ -54,6 +49,22 @@ impl<C: Checker> Checker for ByKey<C> {
         each_key(&self.0, history, budget)
             .unwrap_or_else(|spent| Verdict::unknown(self.name(), spent.to_string()))
     }
+}
+
+/// The invocations of clients, each with its input split into a key and the rest.
+fn inputs(history: &History) -> impl Iterator<Item = (OpRef<'_>, (Option<Raw<'_>>, Raw<'_>))> {
+    let invocations = history.iter().filter(|event| event.is_client() && event.kind() == Type::Invoke);
+    invocations.map(|event| (event, split_input(true, event.f(), event.raw())))
+}
+
+/// Whether some invocation other than a `delete` has only a key.
+fn names_key(history: &History) -> bool {
+    inputs(history).any(|(event, input)| event.f() != "delete" && matches!(input, (Some(_), Raw::Null)))
+}
+
+/// Whether keys were declared, and every invocation has one.
+fn are_keys_told(history: &History) -> bool {
+    history.keys_are_stated() && inputs(history).all(|(_, (key, _))| key.is_some())
 }
 
 /// The worst verdict of all keys, with their counts added up.

@@ -93,9 +93,9 @@ fn judge(name: &'static str, dirty_reads: bool, calls: &Calls<'_>) -> Result<Ver
     };
     let _held = calls.run(&mut works)?;
     let undecided = works.finish(dirty_reads);
-    let count = |is: &dyn Fn(&Work) -> bool| works.works.iter().filter(|work| is(work)).count();
-    let submitted = count(&|work| work.submit != NONE);
-    let (acknowledged, done) = (count(&|work| work.acknowledged != NONE), count(&|work| work.done()));
+    let submitted = works.works.iter().filter(|work| work.submit != NONE).count();
+    let acknowledged = works.works.iter().filter(|work| work.acknowledged != NONE).count();
+    let done = works.works.iter().filter(|work| work.done()).count();
     let lost = works.found.count("lost");
     let summary = sentence!("{submitted} submitted, {acknowledged} acknowledged, {done} done, {lost} lost");
     let verdict = works.found.verdict(summary, undecided);
@@ -171,7 +171,8 @@ impl<'a> Pass<'a> for Works<'a> {
             "submit" => {
                 let work = self.work(call.input());
                 if work.acknowledged == NONE {
-                    (work.by, work.acknowledged) = (call.at(), event.index() as u32);
+                    work.by = call.at();
+                    work.acknowledged = event.index() as u32;
                 }
             }
             "process" => {
@@ -179,8 +180,9 @@ impl<'a> Pass<'a> for Works<'a> {
                 self.process(call.at(), id);
             }
             _ => {
-                let list = || Stop::shape(event, "a read returns the list of what was done");
-                let ids = told.items().ok_or_else(list)?;
+                let ids = told
+                    .items()
+                    .ok_or_else(|| Stop::shape(event, "a read returns the list of what was done"))?;
                 self.reads.push(call.at());
                 self.seen = true;
                 ids.for_each(|id| self.read(call.at(), event.index() as u32, id));
@@ -213,7 +215,8 @@ impl<'a> Works<'a> {
         }
         let kind = if work.failed == NONE { "phantom" } else { "aborted" };
         self.found.add(kind, None, |calls| {
-            let (did, id) = (calls.did(at), brief(id));
+            let did = calls.did(at);
+            let id = brief(id);
             if work.failed == NONE {
                 return (sentence!("{did} has {id}, which no client had submitted"), vec![at]);
             }
@@ -233,7 +236,9 @@ impl<'a> Works<'a> {
         }
         let first = work.processed;
         self.found.add("duplicate", None, |calls| {
-            let (did, again, id) = (calls.did(first), calls.did(at), brief(id));
+            let did = calls.did(first);
+            let again = calls.did(at);
+            let id = brief(id);
             (sentence!("{id} was done twice{Detail}{did} and {again}"), vec![first, at])
         });
     }
@@ -242,13 +247,15 @@ impl<'a> Works<'a> {
         let number = self.reads.len() as u32;
         let work = self.work(id);
         if work.seen == number {
-            let sentence = |calls: &Calls<'_>| sentence!("{} has {} twice", calls.did(at), brief(id));
-            self.found.add("duplicate", None, |calls| (sentence(calls), vec![at]));
+            self.found.add("duplicate", None, |calls| {
+                (sentence!("{} has {} twice", calls.did(at), brief(id)), vec![at])
+            });
             return;
         }
         work.seen = number;
         if work.reader == NONE {
-            (work.reader, work.read) = (at, end);
+            work.reader = at;
+            work.read = end;
         }
         self.submitted(at, id);
     }
@@ -270,7 +277,8 @@ impl<'a> Works<'a> {
         let is_final = phase.is_final(last, calls.call(last).acknowledged(), self.unanswered);
         let mut finals = std::mem::take(&mut self.reads);
         finals.retain(|&read| read == last || phase.is_in_last_round(read));
-        let (mut doubt, mut reported) = (None, vec![false; self.works.len()]);
+        let mut doubt = None;
+        let mut reported = vec![false; self.works.len()];
         for read in finals {
             let has = self.final_ids(read);
             for (id, work) in self.works.iter().enumerate().filter(|&(id, _)| !has[id]) {
@@ -291,12 +299,14 @@ impl<'a> Works<'a> {
                 self.found.add(if is_acknowledged { "lost" } else { "dirty-read" }, None, |calls| {
                     let did = calls.did(read);
                     if is_acknowledged {
-                        let (by, end) = (calls.by(work.by), calls.end(work.by));
+                        let by = calls.by(work.by);
+                        let end = calls.end(work.by);
                         let sentence =
                             sentence!("{value} was acknowledged to {by} at {end}, but {did} lacks it");
                         return (sentence, vec![work.by, read]);
                     }
-                    let (by, reader) = (calls.by(work.submit), calls.did(work.reader));
+                    let by = calls.by(work.submit);
+                    let reader = calls.did(work.reader);
                     let why = sentence!(
                         "its submission by {by} was never acknowledged, {reader} has it, and {did} lacks it"
                     );

@@ -134,11 +134,10 @@ pub(super) fn judged_minimal(
     budget: &Budget,
     judge: fn(&Calls<'_>) -> Result<Verdict, Stop>,
 ) -> Verdict {
-    let judge = &|history: &History| judged(name, order, history, budget, judge);
-    let mut verdict = judge(history);
+    let mut verdict = judged(name, order, history, budget, judge);
     for anomaly in &mut verdict.anomalies {
         while budget.ask().is_ok()
-            && let Some(smaller) = smaller(anomaly, history, judge)
+            && let Some(smaller) = smaller(anomaly, history, &|part| judged(name, order, part, budget, judge))
         {
             *anomaly = smaller;
         }
@@ -154,30 +153,39 @@ pub(super) fn judged_minimal(
 
 /// An anomaly of the same kind whose witness is a proper subset of this one's.
 fn smaller(anomaly: &Anomaly, history: &History, judge: &dyn Fn(&History) -> Verdict) -> Option<Anomaly> {
-    let bytes = |&at: &usize| if let Raw::Text(text) = history.get(at).raw() { text.len() } else { 0 };
-    if anomaly.witness.iter().map(bytes).sum::<usize>() > SHRUNK_MAX {
+    let mut bytes = 0;
+    for &at in &anomaly.witness {
+        if let Raw::Text(text) = history.get(at).raw() {
+            bytes += text.len();
+        }
+    }
+    if bytes > SHRUNK_MAX {
         return None;
     }
-    let cut = |events: &[usize]| {
-        let mut cut: History = events.iter().map(|&at| history.get(at).to_op()).collect();
-        cut.set_real_time(history.has_real_time());
-        cut
-    };
-    let whole = cut(&anomaly.witness);
+    let whole = cut(history, &anomaly.witness);
     let pairs = whole.pairs();
     let invocations = whole.iter().filter(|event| event.kind() == Type::Invoke);
     invocations.map(|event| event.index()).find_map(|left_out| {
-        let stays = |&at: &usize| at != left_out && Some(at) != pairs.of(left_out);
-        let events: Vec<usize> = (0..whole.len()).filter(stays).map(|at| anomaly.witness[at]).collect();
-        let found = judge(&cut(&events)).anomalies.into_iter().find(|found| found.kind == anomaly.kind)?;
+        let staying = (0..whole.len()).filter(|&at| at != left_out && Some(at) != pairs.of(left_out));
+        let events: Vec<usize> = staying.map(|at| anomaly.witness[at]).collect();
+        let found =
+            judge(&cut(history, &events)).anomalies.into_iter().find(|found| found.kind == anomaly.kind)?;
         let witness = found.witness.iter().map(|&at| events[at]).collect();
         Some(Anomaly { witness, ..found })
     })
 }
 
+/// A history that consists of these events alone.
+fn cut(history: &History, events: &[usize]) -> History {
+    let mut cut: History = events.iter().map(|&at| history.get(at).to_op()).collect();
+    cut.set_real_time(history.has_real_time());
+    cut
+}
+
 fn step(history: &History, at: usize) -> Sentence {
     let event = history.get(at);
-    let (kind, f) = (event.kind().name(), event.f());
+    let kind = event.kind().name();
+    let f = event.f();
     sentence!("{Operation}{}: {kind} {f} {} by {}", history.moment(at), brief(event.raw()), event.actor())
 }
 
@@ -209,6 +217,7 @@ pub(super) fn percentiles(times_ns: &mut [u64]) -> Value {
     if times_ns.is_empty() {
         return Value::Null;
     }
-    let mut at = |percent| quantile(times_ns, percent).map(|ns| ns as f64 / 1e6);
-    json!({"p50": at(50), "p95": at(95), "p99": at(99), "max": at(100)})
+    let [p50, p95, p99, max] =
+        [50, 95, 99, 100].map(|percent| quantile(times_ns, percent).map(|ns| ns as f64 / 1e6));
+    json!({"p50": p50, "p95": p95, "p99": p99, "max": max})
 }

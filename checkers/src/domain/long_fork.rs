@@ -80,9 +80,12 @@ fn judge(calls: &Calls<'_>) -> Result<Verdict, Stop> {
     // Without real-time order, a read counts as aborted only if every write of the key failed: any other write may have
     // preceded the read.
     let real_time = calls.history.has_real_time();
-    let aborted = |key: u32| real_time || txns.keys[key as usize].writer == NONE;
-    for &(at, key) in txns.aborted.iter().filter(|(_, key)| aborted(*key)) {
-        let (writer, key) = (txns.keys[key as usize].failed, txns.ids.value(key));
+    for &(at, key) in &txns.aborted {
+        if !real_time && txns.keys[key as usize].writer != NONE {
+            continue;
+        }
+        let writer = txns.keys[key as usize].failed;
+        let key = txns.ids.value(key);
         found.add("aborted-read", None, |calls| {
             let advice = "if that may have taken effect, record it as info";
             let by = calls.by(writer);
@@ -105,7 +108,9 @@ fn judge(calls: &Calls<'_>) -> Result<Verdict, Stop> {
         }
         txns.judge(group, &mut found);
     }
-    let (reads, groups, forks) = (reads.len(), txns.ends.len(), found.count("long-fork"));
+    let reads = reads.len();
+    let groups = txns.ends.len();
+    let forks = found.count("long-fork");
     let summary = sentence!("{reads} reads of {groups} groups of keys, {forks} long forks");
     let undecided = txns.undecided(reads);
     let verdict = found.verdict(summary, undecided);
@@ -170,7 +175,8 @@ fn end(scan: &mut Scan<'_>) -> Option<()> {
 }
 
 /// The key and the value of a transaction that consists of a single write.
-fn only_write<'a>(mut scan: Scan<'a>) -> Option<(Raw<'a>, Raw<'a>)> {
+fn only_write(txn: Raw<'_>) -> Option<(Raw<'_>, Raw<'_>)> {
+    let mut scan = mops(txn)?;
     if scan.begin_mop()? != Does::Write {
         return None;
     }
@@ -182,11 +188,10 @@ fn only_write<'a>(mut scan: Scan<'a>) -> Option<(Raw<'a>, Raw<'a>)> {
 
 impl<'a> Pass<'a> for Txns {
     fn invoke(&mut self, call: Call<'a>) -> Result<(), Stop> {
-        let write = |txn| mops(txn).and_then(only_write);
-        let Some((id, mut value)) = write(call.input()) else { return Ok(()) };
+        let Some((id, mut value)) = only_write(call.input()) else { return Ok(()) };
         if value == Raw::Null {
             // The server chooses the value of a write that is invoked with null, so take it from the completion.
-            value = call.complete().and_then(|end| write(end.raw())).map_or(value, |chosen| chosen.1);
+            value = call.complete().and_then(|end| only_write(end.raw())).map_or(value, |chosen| chosen.1);
         }
         self.writes += 1;
         let failed = call.kind() == Type::Fail;
@@ -280,22 +285,26 @@ impl Txns {
 
     fn note_twice(&mut self, id: u32) {
         let key = self.ids.value(id);
-        let why = || sentence!("key {key} was written more than once: the order of its values is not known");
-        self.twice.get_or_insert_with(why);
+        self.twice.get_or_insert_with(|| {
+            sentence!("key {key} was written more than once: the order of its values is not known")
+        });
     }
 
     /// The reason for an unknown verdict, which applies if no anomaly was found.
     fn undecided(&self, reads: usize) -> Option<Sentence> {
-        let unwritten = |key: &Key| key.value != NONE && key.writer == NONE && key.failed == NONE;
-        let nowhere = || {
-            let at = self.keys.iter().position(unwritten)? as u32;
-            let (key, value) = (self.ids.value(at), self.values.value(self.keys[at as usize].value));
-            Some(sentence!(
+        if self.twice.is_some() {
+            return self.twice.clone();
+        }
+        let unwritten =
+            self.keys.iter().position(|key| key.value != NONE && key.writer == NONE && key.failed == NONE);
+        if let Some(at) = unwritten {
+            let key = self.ids.value(at as u32);
+            let value = self.values.value(self.keys[at].value);
+            return Some(sentence!(
                 "key {key} has the value {value}, which no transaction of one write is known to have written"
-            ))
-        };
-        let unread = || (reads == 0).then(|| sentence!("no read was acknowledged"));
-        self.twice.clone().or_else(nowhere).or_else(unread)
+            ));
+        }
+        (reads == 0).then(|| sentence!("no read was acknowledged"))
     }
 
     /// Adds the current read (`row`) to its group.
@@ -312,9 +321,9 @@ impl Txns {
         }
         self.ends[group as usize] += 1;
         self.reads.push(Read { group, at, bits: self.bits.len() });
-        let word =
-            |row: &[(u32, bool)]| row.iter().rev().fold(0, |word, (_, has)| word << 1 | u64::from(*has));
-        self.bits.extend(self.row.chunks(64).map(word));
+        for chunk in self.row.chunks(64) {
+            self.bits.push(chunk.iter().rev().fold(0, |word, (_, has)| word << 1 | u64::from(*has)));
+        }
     }
 
     /// The reads, group by group.
@@ -335,23 +344,34 @@ impl Txns {
     /// Sorts the reads of a group by the number of writes that they saw, and compares each with the next.
     fn judge(&self, group: &mut [Read], found: &mut Findings<'_>) {
         let keys = self.groups.text(group[0].group).as_chunks().0;
-        // The bit set of the keys that a read saw as written.
-        let has = |read: Read| &self.bits[read.bits..][..keys.len().div_ceil(64)];
-        group.sort_by_cached_key(|read| has(*read).iter().map(|word| word.count_ones()).sum::<u32>());
+        let words = keys.len().div_ceil(64);
+        group.sort_by_cached_key(|read| {
+            self.seen(*read, words).iter().map(|word| word.count_ones()).sum::<u32>()
+        });
         for pair in group.windows(2) {
-            let (a, b) = (pair[0], pair[1]);
-            let (Some(only_a), Some(only_b)) = (without(has(a), has(b)), without(has(b), has(a))) else {
+            let a = pair[0];
+            let b = pair[1];
+            let seen_a = self.seen(a, words);
+            let seen_b = self.seen(b, words);
+            let (Some(only_a), Some(only_b)) = (without(seen_a, seen_b), without(seen_b, seen_a)) else {
                 continue;
             };
-            let key = |at: usize| self.ids.value(u32::from_ne_bytes(keys[at]));
-            let (x, y): (Value, Value) = (key(only_a), key(only_b));
+            let x: Value = self.ids.value(u32::from_ne_bytes(keys[only_a]));
+            let y: Value = self.ids.value(u32::from_ne_bytes(keys[only_b]));
             found.add("long-fork", None, |calls| {
-                let (first, second) = (calls.did(a.at), calls.did(b.at));
-                let (key_x, key_y) = (Sentence::key(&x), Sentence::key(&y));
+                let first = calls.did(a.at);
+                let second = calls.did(b.at);
+                let key_x = Sentence::key(&x);
+                let key_y = Sentence::key(&y);
                 let sentence = sentence!("{first} has {key_x} but not {y}, {second} has {key_y} but not {x}");
                 (sentence, vec![a.at, b.at])
             });
         }
+    }
+
+    /// The bit set of the keys that a read saw as written.
+    fn seen(&self, read: Read, words: usize) -> &[u64] {
+        &self.bits[read.bits..][..words]
     }
 }
 

@@ -87,7 +87,8 @@ impl Queue {
         };
         let _held = calls.run(&mut items)?;
         let undecided = if self.total { items.lost() } else { items.nothing() };
-        let (enqueues, dequeues) = (items.enqueues.len(), items.dequeues);
+        let enqueues = items.enqueues.len();
+        let dequeues = items.dequeues;
         let recovered: u32 =
             items.items.iter().map(|item| item.dequeued.saturating_sub(item.acknowledged)).sum();
         let attempts: u32 = items.items.iter().map(|item| item.attempts).sum();
@@ -199,8 +200,9 @@ impl<'a> Pass<'a> for Items<'a> {
             }
             ("dequeue", Type::Ok) if event.raw() != Raw::Null => self.dequeue(call, event.raw()),
             ("drain", Type::Ok) => {
-                let list = || Stop::shape(event, "a drain returns a list");
-                event.raw().items().ok_or_else(list)?.for_each(|element| self.dequeue(call, element));
+                let elements =
+                    event.raw().items().ok_or_else(|| Stop::shape(event, "a drain returns a list"))?;
+                elements.for_each(|element| self.dequeue(call, element));
                 self.empty(call);
             }
             ("dequeue", Type::Ok) => self.empty(call),
@@ -234,7 +236,8 @@ impl<'a> Items<'a> {
     }
 
     fn dequeue(&mut self, call: Call<'a>, element: Raw<'a>) {
-        let (at, total) = (call.at(), self.total);
+        let at = call.at();
+        let total = self.total;
         self.dequeues += 1;
         let item = self.item(element);
         if item.attempts == 0 {
@@ -252,10 +255,12 @@ impl<'a> Items<'a> {
             self.duplicates += 1;
             if !total {
                 self.found.add("duplicate-dequeue", None, |calls| {
-                    let twice = |out: u32| drained(calls.call(out)).filter(|out| *out == element).count() > 1;
-                    let whole = [at, item.first_out].into_iter().find(|&out| twice(out));
+                    let whole = [at, item.first_out]
+                        .into_iter()
+                        .find(|&out| drained(calls.call(out)).filter(|out| *out == element).count() > 1);
                     let (first, at) = whole.map_or((item.first_out, at), |out| (out, out));
-                    let (out, again) = (calls.did(first), calls.did(at));
+                    let out = calls.did(first);
+                    let again = calls.did(at);
                     let element = brief(element);
                     let sentence = sentence!(
                         "{out} returned {element}, and so did {again}{Detail}more than were enqueued"
@@ -300,8 +305,8 @@ impl<'a> Items<'a> {
         let calls = self.found.calls();
         let end = emptied.complete().map_or(NONE, |event| event.index() as u32);
         if !FinalPhase::of(calls.history).is_final(emptied.at(), end, self.failed) {
-            let (elements, did) =
-                (crate::history::text::count(lost.len(), "element"), calls.did(emptied.at()));
+            let elements = crate::history::text::count(lost.len(), "element");
+            let did = calls.did(emptied.at());
             return Some(sentence!(
                 "the {did} found the queue empty with {elements} outstanding, but the attempts to drain it at the \
                  end failed"
@@ -314,7 +319,9 @@ impl<'a> Items<'a> {
                 let out = drained(emptied).filter(|out| out.to_value() == element).count();
                 let before = same.filter(|&at| calls.call(at).acknowledged() < emptied.at());
                 let witness = before.take(out + 1).chain([emptied.at()]).collect();
-                let (by, end, emptied) = (calls.by(at), calls.end(at), calls.did(emptied.at()));
+                let by = calls.by(at);
+                let end = calls.end(at);
+                let emptied = calls.did(emptied.at());
                 (
                     sentence!(
                         "{element} was enqueued by {by} at {end} and never dequeued, though {emptied} \
@@ -329,8 +336,8 @@ impl<'a> Items<'a> {
 
     /// A reason for an unknown verdict, if elements that were acknowledged after the queue was emptied are still in it.
     fn left(&self, owed: &[i64]) -> Option<Sentence> {
-        let left = |(item, owed): (&Item, &i64)| item.acknowledged > item.dequeued && *owed <= 0;
-        let left = self.items.iter().zip(owed).any(left);
+        let left =
+            self.items.iter().zip(owed).any(|(item, &owed)| item.acknowledged > item.dequeued && owed <= 0);
         left.then(|| sentence!("elements are left that were enqueued after the queue was last emptied"))
     }
 
@@ -345,7 +352,8 @@ fn drained(call: Call<'_>) -> impl Iterator<Item = Raw<'_>> {
 }
 
 fn phantom(calls: &Calls<'_>, element: Raw<'_>, at: u32, failed: u32) -> (Sentence, Vec<u32>) {
-    let (did, element) = (calls.did(at), brief(element));
+    let did = calls.did(at);
+    let element = brief(element);
     if failed == NONE {
         return (sentence!("{did} returned {element}, which no client had tried to enqueue"), vec![at]);
     }

@@ -41,14 +41,13 @@ pub(super) fn waits(checker: &dyn Checker) -> bool {
 
 fn are_all_late(parts: &[Verdict]) -> bool {
     let mut invalid = parts.iter().filter(|part| part.valid == Valid::False).peekable();
-    // A checker that is not built in does not say which of its anomalies may pass.
-    let is_late = |part: &Verdict| {
-        let row = models::decided_by(&part.checker);
-        part.anomalies
-            .iter()
-            .all(|anomaly| row.is_none_or(|row| row.may_pass.contains(&anomaly.kind.as_str())))
-    };
     invalid.peek().is_some() && invalid.all(is_late)
+}
+
+fn is_late(part: &Verdict) -> bool {
+    // A checker that is not built in does not say which of its anomalies may pass.
+    let Some(row) = models::decided_by(&part.checker) else { return true };
+    part.anomalies.iter().all(|anomaly| row.may_pass.contains(&anomaly.kind.as_str()))
 }
 
 /// Adds the deadline to the sentences about missing data, if the history records one.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::history::sentence::Mark::Detail;
 use crate::history::text::{count, one_line, printable};
-use crate::history::{Evaluation, OpRef, RuleKind, RuleTotals, Standing, Truth};
+use crate::history::{Evaluation, RuleKind, RuleTotals, Standing, Truth};
 use crate::{Anomaly, History, Sentence, Type, Valid, Verdict, sentence};
 
 /// The `f` of the event that records a failure of the test itself, and the name of the verdict on it.
@@ -27,9 +27,10 @@ pub(super) fn judge(history: &History) -> Option<Verdict> {
     let mut parts = Vec::new();
     let mut by_rule = BTreeMap::<_, Vec<_>>::new();
     for (event, evaluation) in &evaluations {
-        let earlier = by_rule.entry(evaluation.rule.id()).or_default();
-        let is_same = |other: &&Evaluation| other.breaks_rule() && other.assertion == evaluation.assertion;
-        if evaluation.breaks_rule() && !earlier.iter().any(is_same) {
+        let earlier: &mut Vec<&Evaluation> = by_rule.entry(evaluation.rule.id()).or_default();
+        if evaluation.breaks_rule()
+            && !earlier.iter().any(|other| other.breaks_rule() && other.assertion == evaluation.assertion)
+        {
             let mut anomaly = anomaly(history, *event, evaluation, parts.len() < EXPLAINED_MAX);
             // A rule from a file may be a command that cannot succeed at all.
             let is_of_file = evaluation.rule.source.is_none() && !earlier.is_empty();
@@ -43,7 +44,8 @@ pub(super) fn judge(history: &History) -> Option<Verdict> {
     for ((name, _), results) in by_rule {
         parts.extend(doubt(&results, history.is_cut_off()).map(|why| Verdict::unknown(name, why)));
     }
-    if history.is_cut_off() && evaluations.iter().all(|(_, it)| it.result == Truth::Declared) {
+    if history.is_cut_off() && evaluations.iter().all(|(_, evaluation)| evaluation.result == Truth::Declared)
+    {
         parts.push(Verdict::unknown(RuleTotals::PART, "the run was cut off before any rule was evaluated"));
     }
     let mut verdict = Verdict::compose(RuleTotals::PART, parts);
@@ -67,13 +69,15 @@ pub(super) fn has_evaluated(part: &Verdict) -> bool {
 
 /// Why the events of one rule leave open whether it holds, if they do.
 fn doubt(results: &[&Evaluation], is_cut_off: bool) -> Option<String> {
-    let last = results.iter().rfind(|it| it.result != Truth::Declared).or(results.last())?;
-    let (name, error) = (printable(&last.rule.name), details(last));
-    let is_undecided = |it: &&Evaluation| matches!(it.result, Truth::Declared | Truth::Unknown);
-    if last.result == Truth::Unknown && results.iter().all(is_undecided) {
+    let last = results.iter().rfind(|evaluation| evaluation.result != Truth::Declared).or(results.last())?;
+    let name = printable(&last.rule.name);
+    let error = details(last);
+    if last.result == Truth::Unknown
+        && results.iter().all(|evaluation| matches!(evaluation.result, Truth::Declared | Truth::Unknown))
+    {
         return Some(format!("the rule \"{name}\" could not be evaluated even once: {error}"));
     }
-    if let Some(end) = results.iter().find(|it| it.result == Truth::Unknown && it.deadline_s.is_some()) {
+    if let Some(end) = results.iter().find(|end| end.result == Truth::Unknown && end.deadline_s.is_some()) {
         let when =
             if end.rule.kind == RuleKind::Eventually { "at its deadline" } else { "after the recovery" };
         let place = end.node.as_ref().map(|node| format!(" on {}", printable(node))).unwrap_or_default();
@@ -91,7 +95,7 @@ fn summary(totals: &[RuleTotals]) -> String {
     let held = totals.iter().filter(|rule| rule.standing() == Standing::Held).count();
     let evaluations = totals
         .iter()
-        .fold(0, |sum: u64, it| sum.saturating_add(it.true_count).saturating_add(it.false_count));
+        .fold(0, |sum: u64, rule| sum.saturating_add(rule.true_count).saturating_add(rule.false_count));
     let mut summary = format!("{} held in {}", count(held, "rule"), count(evaluations, "evaluation"));
     for standing in [Standing::NeverTrue, Standing::NeverReached] {
         match totals.iter().filter(|rule| rule.is_gap() && rule.standing() == standing).count() {
@@ -129,9 +133,12 @@ fn anomaly(history: &History, event: usize, evaluation: &Evaluation, with_mentio
         sentence.push(sentence!("{Detail}{details}"));
     }
     let pairs = history.pairs();
-    let is_last = |event: &OpRef<'_>| event.kind() != Type::Invoke || pairs.of(event.index()).is_none();
-    let has_begun = |last: &OpRef<'_>| pairs.of(last.index()).unwrap_or(last.index()) < event;
-    let operations = history.iter().filter(|event| event.is_client()).filter(is_last).filter(has_begun);
+    // The last event of each operation that began before the rule was broken.
+    let operations = history
+        .iter()
+        .filter(|event| event.is_client())
+        .filter(|event| event.kind() != Type::Invoke || pairs.of(event.index()).is_none())
+        .filter(|last| pairs.of(last.index()).unwrap_or(last.index()) < event);
     let texts = operations.map(|last| (last.index(), last.values_text(&pairs)));
     let mentions = if with_mentions { evaluation.mentions(texts, MENTIONS_MAX) } else { Vec::new() };
     let events = mentions.iter().flat_map(|&last| pairs.of(last).into_iter().chain([last]));

@@ -73,12 +73,16 @@ impl Describer<'_> {
 
     /// Names an operation, such as `write of 7 to key 2 by process 3 at 1.204 s`.
     pub(crate) fn name(&self, op: u32) -> Sentence {
-        let key = |preposition| self.kv.registers.key_phrase(preposition, self.kv.ops[op as usize].key);
+        let registers = &self.kv.registers;
+        let access = &self.kv.ops[op as usize];
         let at = self.at(self.event(op));
-        let what = match self.kv.ops[op as usize] {
-            ref op_ if op_.wrote == NONE => sentence!("read of {}{}", self.read(op), key("from")),
-            ref op_ if op_.read == NONE => sentence!("write of {}{}", self.wrote(op), key("to")),
-            _ => sentence!("cas of {} to {}{}", self.read(op), self.wrote(op), key("at")),
+        let what = if access.wrote == NONE {
+            sentence!("read of {}{}", self.read(op), registers.key_phrase("from", access.key))
+        } else if access.read == NONE {
+            sentence!("write of {}{}", self.wrote(op), registers.key_phrase("to", access.key))
+        } else {
+            let key = registers.key_phrase("at", access.key);
+            sentence!("cas of {} to {}{key}", self.read(op), self.wrote(op))
         };
         sentence!("{what} by {} at {at}", self.process(op))
     }
@@ -156,7 +160,7 @@ impl Describer<'_> {
             let mut before = Vec::new();
             for op in layer {
                 let counts = self.within.is_none_or(|key| self.kv.ops[op as usize].key == key);
-                let source = self.kv.source(op).filter(|_| counts);
+                let source = if counts { self.kv.source(op) } else { None };
                 let steps = [(self.kv.previous(op), Relation::Session), (source, Relation::ReadsFrom)];
                 for (step, kind) in steps {
                     if let Some(step) = step.filter(|step| *step != to && !next.contains_key(step)) {

@@ -52,7 +52,8 @@ impl ClientArgs {
     pub(super) fn check_running(&self) -> Result<()> {
         let text = file_of(&self.target).and_then(|file| std::fs::read_to_string(file).ok());
         let Some(Ok(Some((spec, says_more)))) = text.map(|text| Spec::read(&text)) else { return Ok(()) };
-        let (file, address) = (&self.target, &spec.clients[0]);
+        let file = &self.target;
+        let address = &spec.clients[0];
         if !says_more {
             bail!(BadArgument(format!(
                 "{file} does not say which system runs there: name it, as in squall client etcd --running \
@@ -311,7 +312,8 @@ impl Trial<'_> {
                 ))
             }
             (Type::Ok, Type::Ok) if self.in_step && !CHOSEN.contains(&self.op_set) => {
-                let (answer, expected) = (answer.value.as_ref()?, expected.value.as_ref()?);
+                let answer = answer.value.as_ref()?;
+                let expected = expected.value.as_ref()?;
                 let left = match self.runs_already {
                     true => "; if an earlier run left this, put SQUALL_RUN into your keys",
                     false => "",

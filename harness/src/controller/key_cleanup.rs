@@ -76,16 +76,17 @@ impl OwnKeys {
     /// The file cannot be written. The run must then not start.
     pub(crate) fn write(&self, run: &Run) -> Result<KeysFile> {
         let path = run.dir().join(FILE);
-        let write = || {
-            let mut file = File::create_new(&path)?;
-            // Until it is locked the file is empty, and other processes ignore an empty file.
-            file.lock()?;
-            file.write_all(toml::to_string(self).map_err(std::io::Error::other)?.as_bytes())?;
-            file.sync_all()?;
-            std::io::Result::Ok(file)
-        };
-        let lock = write().with_context(|| format!("writing {}", path.display()))?;
+        let lock = self.write_locked(&path).with_context(|| format!("writing {}", path.display()))?;
         Ok(KeysFile { path, _lock: lock })
+    }
+
+    fn write_locked(&self, path: &Path) -> std::io::Result<File> {
+        let mut file = File::create_new(path)?;
+        // Until it is locked the file is empty, and other processes ignore an empty file.
+        file.lock()?;
+        file.write_all(toml::to_string(self).map_err(std::io::Error::other)?.as_bytes())?;
+        file.sync_all()?;
+        Ok(file)
     }
 
     /// The keys that a run left behind, if squall was killed before it could remove them.
@@ -116,12 +117,15 @@ impl OwnKeys {
     }
 
     fn left_on(store: &Store, nodes: &[SocketAddr]) -> Vec<String> {
-        let is_there = |run: &Run| {
-            let left = OwnKeys::left_by(run).ok().flatten();
-            left.is_some_and(|(keys, _)| keys.clients.iter().any(|address| nodes.contains(address)))
-        };
-        let runs = store.runs().unwrap_or_default();
-        runs.iter().filter(|run| is_there(run)).map(|run| run.id().to_owned()).collect()
+        let mut ids = Vec::new();
+        for run in &store.runs().unwrap_or_default() {
+            if let Ok(Some((keys, _))) = OwnKeys::left_by(run)
+                && keys.clients.iter().any(|address| nodes.contains(address))
+            {
+                ids.push(run.id().to_owned());
+            }
+        }
+        ids
     }
 
     /// Removes the keys of the run named `run`, using a target built from this record. Returns whether the target's
@@ -172,7 +176,8 @@ impl KeysFile {
 /// # Errors
 /// The removal failed or timed out on some node.
 pub(crate) async fn remove(client: &dyn Client, nodes: impl Iterator<Item = &Node>) -> Result<bool> {
-    let (mut is_clean, mut why) = (false, None);
+    let mut is_clean = false;
+    let mut why = None;
     for node in nodes {
         let removing = async {
             let mut client = client.open(node).await?;

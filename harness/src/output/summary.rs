@@ -91,9 +91,11 @@ pub(crate) fn steps_line(determinism: &Determinism) -> String {
 
 /// The line that says whether ordinary runs show the finding of the deterministic run in `folder`, and how to try that.
 pub(crate) fn ordinary_line(ordinary: &Ordinary, folder: Option<&Path>) -> String {
-    match folder.filter(|_| !ordinary.is_seen()) {
-        Some(folder) => format!("real?    {ordinary}; to try: squall rerun {} --ordinary\n", name(folder)),
-        None => format!("real?    {ordinary}\n"),
+    match folder {
+        Some(folder) if !ordinary.is_seen() => {
+            format!("real?    {ordinary}; to try: squall rerun {} --ordinary\n", name(folder))
+        }
+        _ => format!("real?    {ordinary}\n"),
     }
 }
 
@@ -139,16 +141,19 @@ impl TestOutcome {
         }
         if let Some(again) = &self.again {
             let _ = writeln!(text, "again    {again}");
-            if let Some(folder) = self.folder().filter(|_| verdict.valid == Valid::False) {
+            if let Some(folder) = self.folder()
+                && verdict.valid == Valid::False
+            {
                 let _ = writeln!(text, "why?     squall logs {} --around anomaly-1", name(folder));
-                let repeats = self.determinism.as_ref().is_some_and(|it| it.repeats == Some(true));
-                let _ = match self.hold_at_s.filter(|_| repeats) {
-                    Some(at_s) => {
+                let repeats =
+                    self.determinism.as_ref().is_some_and(|determinism| determinism.repeats == Some(true));
+                let _ = match self.hold_at_s {
+                    Some(at_s) if repeats => {
                         writeln!(text, "debug    squall rerun {} --hold-at {at_s:.3}s", name(folder))
                     }
                     // Only its script can repeat a scenario.
-                    None if verdict.checker == squall_checkers::history::Origin::SCENARIO => Ok(()),
-                    None => writeln!(text, "often?   squall rerun {}", name(folder)),
+                    _ if verdict.checker == squall_checkers::history::Origin::SCENARIO => Ok(()),
+                    _ => writeln!(text, "often?   squall rerun {}", name(folder)),
                 };
                 if self.determinism.is_some() {
                     text += &ordinary_line(&Ordinary::of_run(&Run::at(folder)), Some(folder));
@@ -169,9 +174,10 @@ impl TestOutcome {
             let _ = writeln!(text, "rules    {}", standings(&rules));
         }
         let gaps = Vec::from_iter(rules.iter().filter(|rule| rule.is_gap()));
-        let named =
-            |gap: &&RuleTotals| format!("\"{}\" {}", one_line(&gap.rule.name), gap.standing().words());
-        let mut names = Vec::from_iter(gaps.iter().take(GAPS_MAX).map(named));
+        let mut names = Vec::new();
+        for gap in gaps.iter().take(GAPS_MAX) {
+            names.push(format!("\"{}\" {}", one_line(&gap.rule.name), gap.standing().words()));
+        }
         names.extend((gaps.len() > GAPS_MAX).then(|| format!("and {} more", gaps.len() - GAPS_MAX)));
         if !names.is_empty() {
             let _ = writeln!(text, "gaps     {}", names.join("; "));
@@ -191,10 +197,10 @@ impl TestOutcome {
 
     /// Appends the messages per operation and the stable latencies, if the run's target counts messages.
     fn figures(&self, text: &mut String) {
-        let part = |stat: &str| self.verdict.parts.iter().find(|part| part.stats.contains_key(stat));
-        let Some(messages) = part("per_op") else { return };
+        let parts = &self.verdict.parts;
+        let Some(messages) = parts.iter().find(|part| part.stats.contains_key("per_op")) else { return };
         let _ = writeln!(text, "messages {}", messages.summary.as_str());
-        let latencies = part("visible_ms").map(|part| &part.stats["visible_ms"]);
+        let latencies = parts.iter().find_map(|part| part.stats.get("visible_ms"));
         let ms = ["p50", "p95", "p99", "max"].map(|name| latencies?[name].as_f64());
         if let [Some(median), Some(p95), Some(p99), Some(max)] = ms {
             let _ = writeln!(
@@ -210,7 +216,12 @@ impl TestOutcome {
 
     fn invalid(&self, text: &mut String, worst: &Sentence, anomalies: usize) {
         let (what, how) = worst.halves();
-        let rule = self.verdict.all_anomalies().first().copied().filter(|it| it.kind == RuleTotals::ANOMALY);
+        let rule = self
+            .verdict
+            .all_anomalies()
+            .first()
+            .copied()
+            .filter(|anomaly| anomaly.kind == RuleTotals::ANOMALY);
         text.push_str(&if rule.is_some() { one_line(what) } else { what.to_owned() });
         let how = if how.is_empty() { self.calls.clause().unwrap_or_default() } else { self.calls.told(how) };
         if !how.is_empty() {

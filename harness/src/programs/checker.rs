@@ -94,7 +94,9 @@ impl CommandChecker {
         let mut process = self.0.start(input.into())?;
         let allowance = Duration::from_secs(PER_EVENT.mul_f64(history.len() as f64).as_secs());
         let wait = wait(self.0.timeout.saturating_add(allowance), budget);
-        let (mut findings, pairs, is_cut_off) = (Findings::default(), history.pairs(), history.is_cut_off());
+        let mut findings = Findings::default();
+        let pairs = history.pairs();
+        let is_cut_off = history.is_cut_off();
         while let Some(line) = process.next::<Line>(b"", FORM, &wait)? {
             findings.add(line, history, &pairs, is_cut_off).map_err(|what| process.failure(what))?;
         }
@@ -110,13 +112,16 @@ impl CommandChecker {
 fn events(history: &History, budget: &Budget) -> io::Result<File> {
     let mut out = BufWriter::new(tempfile::tempfile()?);
     for event in history.iter() {
-        let (index, time, kind) = (event.index(), event.time_ns(), event.kind().name());
+        let index = event.index();
+        let time = event.time_ns();
+        let kind = event.kind().name();
         if index % 1024 == 0 {
             budget.ask().map_err(io::Error::other)?;
         }
         let process =
             if let Process::Client(id) = event.process() { id.into() } else { Value::from("nemesis") };
-        let (f, error) = (Value::from(event.f()), Value::from(event.error()));
+        let f = Value::from(event.f());
+        let error = Value::from(event.error());
         let value = big_integers::unquoted(&event.value().to_string());
         write!(out, r#"{{"index":{index},"time":{time},"process":{process},"type":"{kind}","#)?;
         writeln!(out, r#""f":{f},"value":{value},"error":{error}}}"#)?;
@@ -172,8 +177,8 @@ impl Findings {
 }
 
 fn validate(name: &str, witness: &[usize], events: usize) -> Result<(), String> {
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_');
-    if name.is_empty() || name.len() > NAME_CHARS || !name.chars().all(is_plain) {
+    let is_plain = name.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_'));
+    if name.is_empty() || name.len() > NAME_CHARS || !is_plain {
         return Err(format!(
             "named an anomaly `{}`: use up to {NAME_CHARS} letters, digits, `-` and `_`, and put the rest into \
              its message",
@@ -194,17 +199,18 @@ fn validate(name: &str, witness: &[usize], events: usize) -> Result<(), String> 
 
 /// An anomaly whose witness has both events of each operation that the checker has named.
 fn anomaly(name: &str, message: String, named: &[usize], history: &History, pairs: &Pairs) -> Anomaly {
-    let both = |&at: &usize| [at].into_iter().chain(pairs.of(at));
-    let mut witness = Vec::from_iter(named.iter().take(WITNESS_MAX).flat_map(both));
+    let mut witness = Vec::new();
+    for &at in named.iter().take(WITNESS_MAX) {
+        witness.push(at);
+        witness.extend(pairs.of(at));
+    }
     witness.sort_unstable();
     witness.dedup();
     let firsts = witness.iter().filter(|&&at| pairs.of(at).is_none_or(|other| other > at));
-    let step = |&at: &usize| {
+    let mut steps = Vec::new();
+    for &at in firsts.take(STEPS_MAX) {
         let last = history.get(pairs.of(at).unwrap_or(at));
-        sentence!("{}{}", Mark::Operation, last.proof_step(pairs))
-    };
-    Anomaly {
-        steps: firsts.take(STEPS_MAX).map(step).collect(),
-        ..Anomaly::new(name, sentence!("{message}"), witness)
+        steps.push(sentence!("{}{}", Mark::Operation, last.proof_step(pairs)));
     }
+    Anomaly { steps, ..Anomaly::new(name, sentence!("{message}"), witness) }
 }

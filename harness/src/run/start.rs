@@ -66,8 +66,8 @@ impl Connected {
     ) -> Interpreter {
         if run.system.target.roster().is_some() && !self.are_pinned {
             let nodes = self.nodes.iter().filter_map(|node| cluster.node(&node.name)).cloned().collect();
-            interpreter =
-                interpreter.following(nodes, OpSet::find(&run.op_set).is_none_or(|it| !it.holds_locks()));
+            let holds_locks = OpSet::find(&run.op_set).is_some_and(|op_set| op_set.holds_locks());
+            interpreter = interpreter.following(nodes, !holds_locks);
         }
         if run.system.spec.sticky || self.are_pinned { interpreter.sticky() } else { interpreter }
     }
@@ -93,7 +93,8 @@ pub(super) async fn start<'a>(
     record: &mut Record,
 ) -> Result<(OpenCluster<'a>, Ready)> {
     let Plan { workload, mut schedule, overtime, actions, .. } = plan;
-    let (target, mut config) = (run.system.target.as_ref(), run.config.clone());
+    let target = run.system.target.as_ref();
+    let mut config = run.config.clone();
     allow_open_files(&config)?;
     crate::sys::return_large_blocks();
     supervised::record(&run.folder)?;
@@ -129,8 +130,10 @@ pub(super) async fn start<'a>(
             record.notes.extend(record_version(target, &open.cluster, &mut config).await);
             let config = config
                 .with_client_nodes(|position| clients.nodes.contains(&open.cluster.nodes[position].node));
-            let workload =
-                clients.commands.as_ref().map_or(workload, |it| it.workload(config.concurrency as usize));
+            let workload = clients
+                .commands
+                .as_ref()
+                .map_or(workload, |commands| commands.workload(config.concurrency as usize));
             let owed = Owed::list(run, &schedule, &actions);
             Ok((open, Ready { config, workload, schedule, overtime, clients, rules, owed }))
         }
@@ -149,19 +152,20 @@ pub(super) async fn start<'a>(
 /// install it to the error.
 fn with_missing_file(error: anyhow::Error, run: &Context) -> anyhow::Error {
     let applies = error.is::<NothingRan>() && run.system.environment.is_local();
-    match run.system.target.facts().missing_files.first().filter(|_| applies) {
-        Some((file, how)) => {
+    match run.system.target.facts().missing_files.first() {
+        Some((file, how)) if applies => {
             Unavailable::new(format!("{file} does not exist, and {error:#}"), format!("install it: {how}"))
                 .into()
         }
-        None => error,
+        _ => error,
     }
 }
 
 /// Raises the limit on open files for the pipes to the agents and the clients' connections: the usual soft limit of
 /// 1,024 is too low for 100 nodes. The limit is raised no further than needed, because the nodes inherit it.
 fn allow_open_files(config: &RunConfig) -> Result<()> {
-    let (nodes, clients) = (config.nodes.len() as u64, u64::from(config.concurrency));
+    let nodes = config.nodes.len() as u64;
+    let clients = u64::from(config.concurrency);
     let wanted = 256 + 16 * nodes + 6 * clients;
     let allowed = crate::sys::allow_open_files(wanted).context("raising the limit on open files")?;
     if allowed < 32 + 4 * nodes + clients {
@@ -175,7 +179,9 @@ fn allow_open_files(config: &RunConfig) -> Result<()> {
 
 /// Starts the target, and waits until it answers.
 async fn start_system(run: &Context, open: &OpenCluster<'_>) -> Result<()> {
-    let (target, cluster, logs) = (run.system.target.as_ref(), &open.cluster, run.logs());
+    let target = run.system.target.as_ref();
+    let cluster = &open.cluster;
+    let logs = run.logs();
     if let Some(running) = run.system.environment.running() {
         running.accepts_clients().await?;
     }
@@ -192,9 +198,9 @@ async fn start_system(run: &Context, open: &OpenCluster<'_>) -> Result<()> {
 
 /// Starts the test program, unless there is none or it is running. Returns all rules that squall evaluates.
 async fn start_rules(run: &Context, open: &mut OpenCluster<'_>, commands: Option<&Session>) -> Result<Rules> {
-    let (system, failed) = (&run.system, |error: Error| NothingRan(format!("{error:#}")));
+    let system = &run.system;
     let mut rules = match &system.test.declared {
-        Some(declared) => declared.rules(&open.cluster, &open.serving(), &run.logs()).map_err(failed)?,
+        Some(declared) => declared.rules(&open.cluster, &open.serving(), &run.logs()).map_err(nothing_ran)?,
         None => Vec::new(),
     };
     if system.test.program.is_some() {
@@ -213,7 +219,7 @@ async fn start_rules(run: &Context, open: &mut OpenCluster<'_>, commands: Option
     if let Some(session) = &open.program {
         tokio::select! {
             done = session.set_up(system.target.ready_within()) => {
-                done.context("the set-up of the test program failed").map_err(failed)?;
+                done.context("the set-up of the test program failed").map_err(nothing_ran)?;
             }
             () = run.stop.requested() => bail!("interrupted during the set-up of the test program"),
         }
@@ -222,11 +228,15 @@ async fn start_rules(run: &Context, open: &mut OpenCluster<'_>, commands: Option
     if let Some(commands) = commands {
         tokio::select! {
             biased;
-            of_suites = commands.rules_of_suites() => rules.extend(of_suites.map_err(failed)?),
+            of_suites = commands.rules_of_suites() => rules.extend(of_suites.map_err(nothing_ran)?),
             () = run.stop.requested() => bail!("interrupted while the suites ran without faults"),
         }
     }
     Ok(Rules::new(rules, run.ledger.clone(), procedures::gate(run).cloned().unwrap_or_default()))
+}
+
+fn nothing_ran(error: Error) -> NothingRan {
+    NothingRan(format!("{error:#}"))
 }
 
 /// Sets up the workload's data, and opens a client for each thread.

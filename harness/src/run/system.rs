@@ -315,9 +315,9 @@ fn target_options(spec: &TestSpec, environment: &Environment) -> Result<TargetOp
 /// Checks that the chosen design of the reference KV exists, and that the bugs belong to that design.
 fn check_design(options: &TargetOptions, bugs: &[String]) -> Result<(), String> {
     let Some(design) = options.last("design") else { return Ok(()) };
-    let names = || squall_refkv::catalog::DESIGNS.iter().map(|design| design.name);
-    if !names().any(|name| name == design) {
-        return Err(Unknown::new("design", design, names()).to_string());
+    let designs = &squall_refkv::catalog::DESIGNS;
+    if !designs.iter().any(|known| known.name == design) {
+        return Err(Unknown::new("design", design, designs.iter().map(|known| known.name)).to_string());
     }
     let other = BUGS.iter().find(|bug| bugs.iter().any(|name| name == bug.name) && bug.design != design);
     match other {
@@ -327,6 +327,10 @@ fn check_design(options: &TargetOptions, bugs: &[String]) -> Result<(), String> 
 }
 
 pub(crate) fn find_bug(name: &str) -> Result<&'static squall_refkv::catalog::Bug> {
-    let unknown = || BadArgument(Unknown::new("bug", name, BUGS.iter().map(|bug| bug.name)).to_string());
-    Ok(BUGS.iter().find(|bug| bug.name == name).ok_or_else(unknown)?)
+    match BUGS.iter().find(|bug| bug.name == name) {
+        Some(bug) => Ok(bug),
+        None => {
+            Err(BadArgument(Unknown::new("bug", name, BUGS.iter().map(|bug| bug.name)).to_string()).into())
+        }
+    }
 }

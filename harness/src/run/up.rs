@@ -8,7 +8,7 @@ use std::time::SystemTime;
 
 use anyhow::{Result, anyhow};
 use serde_json::json;
-use squall_results::{Evidence, Run, RunConfig, RunData, Store, Timestamp};
+use squall_results::{Evidence, Run, RunConfig, Store, Timestamp};
 use squall_targets::Cluster;
 use squall_targets::agent::LogStamps;
 use squall_targets::target::{Published, RunContext};
@@ -44,7 +44,8 @@ pub(crate) struct Up<'a> {
 impl Up<'_> {
     /// Starts the system, publishes these ports, and holds it until the stop.
     pub(crate) async fn run(&self, ports: Vec<(Published, TcpListener)>, stop: Stop) -> Result<()> {
-        let (system, run) = (self.system, &self.folder);
+        let system = self.system;
+        let run = &self.folder;
         let mut config = RunConfig {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             started: Timestamp::now(),
@@ -79,7 +80,8 @@ impl Up<'_> {
 
     /// Starts the target with the stand-ins of its outside services.
     async fn start(&self, cluster: &Cluster, log_watch: LogWatch, ledger: &Ledger) -> Result<Warm> {
-        let (target, logs) = (self.system.target.as_ref(), warm::hold(&self.logs()).ok());
+        let target = self.system.target.as_ref();
+        let logs = warm::hold(&self.logs()).ok();
         let lasting = logs.as_ref().map_or_else(|| self.logs(), warm::path_of);
         if let Some(test_calls) = cluster.test_calls() {
             test_calls.exclude_programs();
@@ -100,7 +102,8 @@ impl Up<'_> {
         ports: Vec<(Published, TcpListener)>,
         mut stop: Stop,
     ) -> Result<()> {
-        let (System { target, environment, .. }, ledger) = (self.system, Ledger::default());
+        let System { target, environment, .. } = self.system;
+        let ledger = Ledger::default();
         hold::prepare(cluster, environment).await;
         let mut stamps = self.stamp_logs(cluster).await;
         let started = tokio::select! {
@@ -110,7 +113,9 @@ impl Up<'_> {
         let warnings = target.warnings();
         print_warnings(&warnings);
         let Some(mut warm) = started? else { return Ok(()) };
-        let (run, nemeses, prepared) = (&self.folder, &self.squall.nemeses, self.prepared);
+        let run = &self.folder;
+        let nemeses = &self.squall.nemeses;
+        let prepared = self.prepared;
         let held = &Held { cluster, target, environment, run, nemeses, prepared, of_run: None };
         let control = &mut Control::open(run.dir())?;
         self.announce(held, control, ports)?;
@@ -131,7 +136,9 @@ impl Up<'_> {
             }
             stamps = self.stamp_logs(cluster).await;
         }
-        print_warnings(&Vec::from_iter(target.warnings().into_iter().filter(|it| !warnings.contains(it))));
+        let mut new_warnings = target.warnings();
+        new_warnings.retain(|warning| !warnings.contains(warning));
+        print_warnings(&new_warnings);
         Ok(())
     }
 
@@ -149,19 +156,21 @@ impl Up<'_> {
         }
         let nodes = &held.cluster.nodes;
         if self.json {
-            let nodes = Vec::from_iter(nodes.iter().map(|it| json!({ "name": it.name(), "ip": it.node.ip })));
+            let nodes = Vec::from_iter(
+                nodes.iter().map(|handle| json!({ "name": handle.name(), "ip": handle.node.ip })),
+            );
             let ports = published
                 .iter()
-                .map(|(at, it)| json!({ "service": it.service, "port": it.port, "address": at }));
+                .map(|(at, port)| json!({ "service": port.service, "port": port.port, "address": at }));
             let folder = std::path::absolute(self.folder.dir())?.display().to_string();
             // One line, because the reader cannot wait for the end of the output.
             println!("{}", json!({ "folder": folder, "nodes": nodes, "ports": Vec::from_iter(ports) }));
         } else {
             let width = nodes.iter().map(|handle| handle.name().len()).fold(8, usize::max);
             nodes.iter().for_each(|handle| println!("{:<width$} {}", handle.name(), handle.node.ip));
-            published
-                .iter()
-                .for_each(|(at, it)| println!("port     {at} leads to {}:{}", it.service, it.port));
+            for (at, port) in &published {
+                println!("port     {at} leads to {}:{}", port.service, port.port);
+            }
             println!("folder   {}", self.folder.dir().display());
         }
         held.introduce(&[]);
@@ -176,10 +185,8 @@ impl Up<'_> {
         stop: Stop,
         ledger: &Ledger,
     ) -> Result<Option<(Warm, Stop)>> {
-        let (plan, options) = (
-            scenario.plan(self.squall, self.system, self.store)?,
-            Options { quiet: true, ..Options::default() },
-        );
+        let plan = scenario.plan(self.squall, self.system, self.store)?;
+        let options = Options { quiet: true, ..Options::default() };
         let (run, mut record): (_, Record) =
             Context::new(&plan, options, self.store, stop, ledger.clone(), warm.past.clone())?;
         let mut open = match start_and_record(&run, plan, Some(warm), Some(scenario), &mut record).await {
@@ -195,11 +202,11 @@ impl Up<'_> {
             false => None,
         };
         let lines = RefCell::new(Vec::new());
-        let print = |data: &RunData, report, _| {
-            summary::told(data, report, None, scenario.wants_json)
-                .map(|text| lines.borrow_mut().push(text.trim_end().to_owned()))
-        };
-        let exit = store::finish(&run, record, &verdict, Evidence::default(), None, &print)?;
+        let exit = store::finish(&run, record, &verdict, Evidence::default(), None, &|data, report, _| {
+            let text = summary::told(data, report, None, scenario.wants_json)?;
+            lines.borrow_mut().push(text.trim_end().to_owned());
+            Ok(())
+        })?;
         scenario.answer(Ok((lines.take(), exit))).await;
         Ok(warm.map(|warm| (warm, run.stop)))
     }

@@ -93,8 +93,8 @@ impl Case {
             done.verdicts.push(said);
             return;
         }
-        let is_wanted = |kind: &String| self.finds.iter().any(|find| find == ANY_ANOMALY || find == kind);
-        let found = child.exit == Some(Exit::Invalid) && kinds.iter().any(is_wanted);
+        let found = child.exit == Some(Exit::Invalid)
+            && kinds.iter().any(|kind| self.finds.iter().any(|find| find == ANY_ANOMALY || find == kind));
         let is_right = match self.finds.as_slice() {
             [] => child.exit == Some(Exit::Valid) && (!self.strict || warnings.is_empty()),
             _ => found,

@@ -41,7 +41,12 @@ impl Swarm {
             true => stream(seed, "swarm"),
             false => stream(seed, &format!("swarm/{round}/{phase}")),
         };
-        let mut on: Vec<usize> = self.of.iter().copied().filter(|_| rng.random()).collect();
+        let mut on = Vec::new();
+        for &fault in &self.of {
+            if rng.random() {
+                on.push(fault);
+            }
+        }
         if on.is_empty() && !self.of.is_empty() {
             on.push(self.of[rng.random_range(0..self.of.len())]);
         }

@@ -43,10 +43,9 @@ pub(crate) struct Found<'a> {
 impl Found<'_> {
     /// Whether the anomaly is a cycle, and the operation that starts at event `first` supports it without being in it.
     pub(crate) fn is_outside_cycle(&self, first: u32) -> bool {
-        let is_continued = |&(_, to): &(u32, u32)| self.edges.iter().any(|&(from, _)| from == to);
         !self.edges.is_empty()
             && self.edges.iter().all(|&(from, to)| from != first && to != first)
-            && self.edges.iter().all(is_continued)
+            && self.edges.iter().all(|&(_, to)| self.edges.iter().any(|&(from, _)| from == to))
     }
 
     /// Whether the anomaly or an edge of its cycle mentions this key. The proof's first steps describe the edges.
@@ -112,18 +111,26 @@ pub(crate) fn find<'a>(
     ops: &Ops,
     bands: &'a [Fault],
 ) -> Vec<Found<'a>> {
-    let (history, effects) = (&data.history, JournalEffects::new(&data.faults));
-    let (mut found, crashes) = (Vec::new(), Crash::all(history));
+    let history = &data.history;
+    let effects = JournalEffects::new(&data.faults);
+    let mut found = Vec::new();
+    let crashes = Crash::all(history);
     for verdict in with_parts(verdict) {
         for anomaly in &verdict.anomalies {
             let rows = ops.witness(anomaly);
             let faults = blame::faults(history, &effects, anomaly, &rows, bands);
-            let first = |event| ops.of_event(event).map(|row| row.first);
-            let edges =
-                anomaly.edges.iter().filter_map(|edge| first(edge.from).zip(first(edge.to))).collect();
+            let mut edges = Vec::new();
+            for edge in &anomaly.edges {
+                if let Some(from) = ops.of_event(edge.from)
+                    && let Some(to) = ops.of_event(edge.to)
+                {
+                    edges.push((from.first, to.first));
+                }
+            }
             let crash =
-                crashes.iter().find(|(event, _)| anomaly.witness == [*event]).map(|(_, it)| it.clone());
-            let (checker, nodes) = (&verdict.checker, &data.config.nodes);
+                crashes.iter().find(|(event, _)| anomaly.witness == [*event]).map(|(_, crash)| crash.clone());
+            let checker = &verdict.checker;
+            let nodes = &data.config.nodes;
             let rule = broken_evaluation(history, anomaly);
             let calls = CallStory::before(anomaly, data);
             found.push(Found { checker, anomaly, rows, edges, faults, calls, crash, rule, nodes });

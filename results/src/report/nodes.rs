@@ -56,33 +56,28 @@ fn holders(config: &RunConfig, history: &History, anomaly: &Anomaly) -> Option<S
     if !crate::anomalies::reports_missing_element(&anomaly.kind) {
         return None;
     }
-    let value = |event: OpRef<'_>| match (&anomaly.key, event.value()) {
-        (Some(key), Value::Array(pair)) if pair.len() == 2 && pair[0] == *key => Some(pair[1].clone()),
-        (Some(_), _) => None,
-        (None, value) => Some(value),
-    };
-    let events = || anomaly.witness.iter().filter(|&&at| at < history.len()).map(|&at| history.get(at));
-    let element = value(events().find(|event| event.f() == "add")?)?;
-    let known = events().find(|event| event.kind() == Type::Ok)?.index();
+    let key = anomaly.key.as_ref();
+    let mut events = anomaly.witness.iter().filter(|&&at| at < history.len()).map(|&at| history.get(at));
+    let element = value_at(key, events.clone().find(|event| event.f() == "add")?)?;
+    let known = events.find(|event| event.kind() == Type::Ok)?.index();
     // For each node, the completion of the read that began last.
     let mut last: BTreeMap<&str, OpRef<'_>> = BTreeMap::new();
     for read in client_operations(history).filter(|op| op.begun.f() == "read" && op.begun.index() > known) {
-        let ok = read.ok().filter(|&ok| value(ok).is_some());
+        let ok = read.ok().filter(|&ok| value_at(key, ok).is_some());
         last.extend(config.node_of(read.begun.process()).zip(ok));
     }
-    let has = |&read: &OpRef<'_>| {
-        value(read).is_some_and(|set| set.as_array().is_some_and(|set| set.contains(&element)))
-    };
     let mut last = Vec::from_iter(last);
     last.sort_by_key(|(node, _)| node_names::order(node));
-    let (with, without): (Vec<_>, Vec<_>) = last.into_iter().partition(|(_, read)| has(read));
-    let [with, without] =
-        [with, without].map(|nodes| nodes.into_iter().map(|(node, _)| node).collect::<Vec<_>>());
-    let says = |nodes: &[&str], [one, many]: [&str; 2]| {
-        let names = if nodes.len() > node_names::FEW { node_names::brief(nodes, ", ") } else { list(nodes) };
-        format!("{names} {} it", if nodes.len() == 1 { one } else { many })
-    };
-    let [have, lack] = [says(&with, ["has", "have"]), says(&without, ["lacks", "lack"])];
+    let mut with = Vec::new();
+    let mut without = Vec::new();
+    for (node, read) in last {
+        match value_at(key, read) {
+            Some(Value::Array(set)) if set.contains(&element) => with.push(node),
+            _ => without.push(node),
+        }
+    }
+    let have = clause(&with, "has", "have");
+    let lack = clause(&without, "lacks", "lack");
     // The anomaly's sentence already says that one node lacks the element.
     Some(match (with.len(), without.len()) {
         (0, 0 | 1) => return None,
@@ -90,6 +85,21 @@ fn holders(config: &RunConfig, history: &History, anomaly: &Anomaly) -> Option<S
         (_, 0) => have,
         _ => format!("{have}, {lack}"),
     })
+}
+
+/// The value of an event. Given a key, the event must have the value `[key, value]`.
+fn value_at(key: Option<&Value>, event: OpRef<'_>) -> Option<Value> {
+    match (key, event.value()) {
+        (Some(key), Value::Array(pair)) if pair.len() == 2 && pair[0] == *key => Some(pair[1].clone()),
+        (Some(_), _) => None,
+        (None, value) => Some(value),
+    }
+}
+
+/// A clause such as `n1 and n2 have it`, with the form of the verb that suits the number of nodes.
+fn clause(nodes: &[&str], one: &str, many: &str) -> String {
+    let names = if nodes.len() > node_names::FEW { node_names::brief(nodes, ", ") } else { list(nodes) };
+    format!("{names} {} it", if nodes.len() == 1 { one } else { many })
 }
 
 #[cfg(test)]

@@ -144,13 +144,16 @@ impl Wiring {
             IpAddr::V4(address) => address.octets()[3],
             IpAddr::V6(address) => address.octets()[15],
         };
-        let chosen = || self.0.iter().find(|node| node.ips().any(|it| it == address)).map(|node| node.number);
-        (address == ip(last) || address == ip6(last)).then_some(last).or_else(chosen)
+        if address == ip(last) || address == ip6(last) {
+            return Some(last);
+        }
+        self.0.iter().find(|node| node.ips().any(|own| own == address)).map(|node| node.number)
     }
 
     /// The source address of a connection from one node to an address of another, unless there is no route.
     pub fn source(&self, from: u8, to: IpAddr) -> Option<IpAddr> {
-        let (node, owner) = (self.node(from), self.owner(to)?);
+        let node = self.node(from);
+        let owner = self.owner(to)?;
         if node.is_some_and(|node| node.separated_from.contains(&owner)) {
             return None;
         }

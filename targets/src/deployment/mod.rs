@@ -109,8 +109,10 @@ impl Deployment {
     /// A command with the name and the variables of a process. Those of an image are set with its container.
     pub(crate) fn spawn_of(&self, process: &Process, argv: Vec<String>, node: &Node) -> Spawn {
         let places = self.places(node);
-        let env = process.env.iter().filter(|_| process.image.is_none());
-        let env = env.map(|(name, value)| (name.clone(), places.fill(value))).collect();
+        let env = match process.image {
+            Some(_) => Default::default(),
+            None => process.env.iter().map(|(name, value)| (name.clone(), places.fill(value))).collect(),
+        };
         Spawn { name: process.name.clone(), argv, env }
     }
 
@@ -120,8 +122,9 @@ impl Deployment {
         run: &str,
         logs: Option<&Path>,
     ) -> Result<Box<dyn Client>> {
-        let Some(client) = self.spec.client.as_ref().filter(|_| self.op_sets.contains(&op_set)) else {
-            bail!(Unknown::new("op set of this target", op_set, self.op_sets.iter().copied()));
+        let client = match &self.spec.client {
+            Some(client) if self.op_sets.contains(&op_set) => client,
+            _ => bail!(Unknown::new("op set of this target", op_set, self.op_sets.iter().copied())),
         };
         if let Some(driver) = &client.driver {
             return (drivers::find(driver)?.client)(self.purpose(op_set, run));
@@ -173,13 +176,15 @@ impl Deployment {
 
     /// The placeholders on a node of a cluster with these members.
     pub(crate) fn places_among(&self, node: &Node, members: &[Node]) -> Places {
-        let (known, alone) = (self.nodes.locked().clone(), std::slice::from_ref(node));
+        let known = self.nodes.locked().clone();
+        let alone = std::slice::from_ref(node);
         // The target may not have been started on this node yet.
         let lists = if known.contains(node) { [&known[..], members] } else { [alone; 2] };
         // Probes use the same addresses as clients.
-        let seen = |node: &Node| self.as_reached(node);
-        let [all, members] = lists.map(|nodes| nodes.iter().map(seen).collect::<Vec<_>>());
-        let places = Places::of(&seen(node), [&all, &members], &self.spec.cluster, &self.options_on(node));
+        let [all, members] =
+            lists.map(|nodes| nodes.iter().map(|node| self.as_reached(node)).collect::<Vec<_>>());
+        let places =
+            Places::of(&self.as_reached(node), [&all, &members], &self.spec.cluster, &self.options_on(node));
         self.with_state(places, node).with("folder", self.folder.display().to_string())
     }
 
@@ -206,7 +211,7 @@ impl Deployment {
             return self.spec.client.as_ref()?.port.or(drivers::find(driver).ok().map(|driver| driver.port));
         }
         // If the file lists the client addresses itself, the ports in its probes are meant literally.
-        let ready = self.spec.ready.probe.as_ref().filter(|_| self.spec.running.is_none());
+        let ready = if self.spec.running.is_none() { self.spec.ready.probe.as_ref() } else { None };
         self.spec.client.as_ref().and_then(|client| client.port).or_else(|| ready?.port())
     }
 
@@ -238,7 +243,10 @@ impl Deployment {
         (process.needs_preparation() || !files.is_empty()).then(|| Prepare {
             name: process.name.clone(),
             files: files.into_iter().map(|(name, text)| (places.fill(&name), places.fill(&text))).collect(),
-            user: process.user.as_ref().filter(|_| process.image.is_none()).map(|user| places.fill(user)),
+            user: match &process.user {
+                Some(user) if process.image.is_none() => Some(places.fill(user)),
+                _ => None,
+            },
             path: places.fill(&process.path),
             init: self.command(&process.init, node),
             env: process.env.iter().map(|(name, value)| (name.clone(), places.fill(value))).collect(),

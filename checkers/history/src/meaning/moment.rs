@@ -16,7 +16,8 @@ fn seconds(ns: u64, digits: u32) -> String {
 }
 
 fn rounded(ns: u64, digits: u32) -> (u64, u64) {
-    let (unit, one) = (10_u64.pow(9 - digits), 10_u64.pow(digits));
+    let unit = 10_u64.pow(9 - digits);
+    let one = 10_u64.pow(digits);
     let units = ns / unit + u64::from(ns % unit >= unit.div_ceil(2));
     (units / one, units % one)
 }
@@ -50,9 +51,11 @@ impl History {
 
     /// The times of two events, with enough digits to distinguish them.
     pub fn moments(&self, first: usize, second: usize) -> [Sentence; 2] {
-        let ns = |index: usize| self.get(index).time_ns();
-        let apart = |&digits: &u32| rounded(ns(first), digits) != rounded(ns(second), digits);
-        let digits = DIGITS.into_iter().find(apart).unwrap_or(DIGITS[0]);
+        let first_ns = self.get(first).time_ns();
+        let second_ns = self.get(second).time_ns();
+        let apart =
+            DIGITS.into_iter().find(|&digits| rounded(first_ns, digits) != rounded(second_ns, digits));
+        let digits = apart.unwrap_or(DIGITS[0]);
         [first, second].map(|index| self.at(index, digits))
     }
 
@@ -67,22 +70,35 @@ impl History {
     /// The fewest digits that distinguish an event from the events of other operations of its process.
     fn digits(&self, index: usize) -> Option<u32> {
         let event = self.get(index);
-        let close = |other: &OpRef<'_>| other.time_ns().abs_diff(event.time_ns()) < 1_000_000;
-        let own = |other: &OpRef<'_>| other.process() == event.process();
-        let before = (0..index).rev().take(NEAR).map(|at| self.get(at)).take_while(close).filter(own);
-        let after = (index + 1..self.len()).take(NEAR).map(|at| self.get(at)).take_while(close).filter(own);
+        let before = self.near_in_process(event, (0..index).rev());
+        let after = self.near_in_process(event, index + 1..self.len());
         // Skip the nearest event on one side: it is the other event of the same operation.
         let invocation = event.kind() == Type::Invoke;
         let others = before.skip(usize::from(!invocation)).chain(after.skip(usize::from(invocation)));
         // The next operation may start exactly when this one ends. That is not ambiguous if both are identified by
         // their completion times.
-        let differs = |other: &OpRef<'_>| {
-            other.time_ns() != event.time_ns() || (other.kind() == Type::Invoke) == invocation
-        };
-        let others: Vec<u64> = others.filter(differs).map(OpRef::time_ns).collect();
-        let unique =
-            |digits: &u32| others.iter().all(|&ns| rounded(ns, *digits) != rounded(event.time_ns(), *digits));
-        DIGITS.into_iter().find(unique)
+        let others: Vec<u64> = others
+            .filter(|other| {
+                other.time_ns() != event.time_ns() || (other.kind() == Type::Invoke) == invocation
+            })
+            .map(OpRef::time_ns)
+            .collect();
+        DIGITS
+            .into_iter()
+            .find(|&digits| others.iter().all(|&ns| rounded(ns, digits) != rounded(event.time_ns(), digits)))
+    }
+
+    /// The events at `indices` that belong to the process of `event`, as long as they are within a millisecond of it.
+    fn near_in_process<'a>(
+        &'a self,
+        event: OpRef<'a>,
+        indices: impl Iterator<Item = usize>,
+    ) -> impl Iterator<Item = OpRef<'a>> {
+        indices
+            .take(NEAR)
+            .map(|at| self.get(at))
+            .take_while(move |other| other.time_ns().abs_diff(event.time_ns()) < 1_000_000)
+            .filter(move |other| other.process() == event.process())
     }
 }
 

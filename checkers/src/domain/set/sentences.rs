@@ -49,10 +49,12 @@ pub(super) fn lost(
     later: Later,
 ) -> (Sentence, Vec<u32>) {
     let (known, witness) = known(calls, element, read);
-    let seen = seen.filter(|_| later != Later::HasIt);
-    let seen = seen.map_or_else(Sentence::default, |at| {
-        sentence!(", {} last read it at {}", calls.by(at), calls.end(at))
-    });
+    let seen = match seen {
+        Some(at) if later != Later::HasIt => {
+            sentence!(", {} last read it at {}", calls.by(at), calls.end(at))
+        }
+        _ => Sentence::default(),
+    };
     (sentence!("{value} is lost{Detail}{known}{seen}, and {}", without(calls, read, later)), witness)
 }
 
@@ -65,7 +67,8 @@ pub(super) fn dirty(
     later: Later,
 ) -> (Sentence, Vec<u32>) {
     let (known, witness) = known(calls, element, read);
-    let (by, without) = (calls.by(element.tried), without(calls, read, later));
+    let by = calls.by(element.tried);
+    let without = without(calls, read, later);
     let why = sentence!("its add by {by} was never acknowledged, {known}, and {without}");
     (sentence!("{value} was read and then vanished{Detail}{why}"), witness)
 }

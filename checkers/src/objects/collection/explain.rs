@@ -27,12 +27,10 @@ impl Explainer<'_> {
         let (insert, remove) = self.kind.words();
         let ops: Vec<Op> =
             object.ops.iter().filter(|op| op.value == value && is_of_value(op)).copied().collect();
-        let of =
-            |acts: &[Effect]| ops.iter().filter(|op| acts.contains(&op.act)).copied().collect::<Vec<Op>>();
-        let (inserts, removals) = (of(&[Effect::Insert]), of(&[Effect::Remove]));
-        let seen = of(&[Effect::Remove, Effect::Peek]);
+        let inserts = with_effect(&ops, &[Effect::Insert]);
+        let removals = with_effect(&ops, &[Effect::Remove]);
+        let seen = with_effect(&ops, &[Effect::Remove, Effect::Peek]);
         let first_seen: Vec<Op> = seen.iter().min_by_key(|op| op.end).copied().into_iter().collect();
-        let says = |ops: &[Op]| ops.first().map_or_else(Sentence::default, |op| self.says(object, op));
         let (kind, ops, sentence) = match flaw {
             Flaw::Nowhere => {
                 let advice = first_seen.first().and_then(|op| self.failed_insert(object, op)).map_or_else(
@@ -49,7 +47,7 @@ impl Explainer<'_> {
                 (
                     format!("{remove}-from-nowhere"),
                     first_seen.clone(),
-                    sentence!("{}, but {advice}", says(&first_seen)),
+                    sentence!("{}, but {advice}", self.first_says(object, &first_seen)),
                 )
             }
             Flaw::Twice => {
@@ -61,13 +59,17 @@ impl Explainer<'_> {
                 )
             }
             Flaw::Early => {
-                let sentence = sentence!("{} was over before {} began", says(&first_seen), says(&inserts));
+                let seen = self.first_says(object, &first_seen);
+                let sentence =
+                    sentence!("{seen} was over before {} began", self.first_says(object, &inserts));
                 (format!("{remove}-before-{insert}"), [inserts, first_seen].concat(), sentence)
             }
             Flaw::Late => {
-                let last: Vec<Op> =
-                    of(&[Effect::Peek]).into_iter().max_by_key(|op| op.start).into_iter().collect();
-                let sentence = sentence!("{} began after {} was over", says(&last), says(&removals));
+                let peeks = with_effect(&ops, &[Effect::Peek]);
+                let last: Vec<Op> = peeks.into_iter().max_by_key(|op| op.start).into_iter().collect();
+                let peek = self.first_says(object, &last);
+                let sentence =
+                    sentence!("{peek} began after {} was over", self.first_says(object, &removals));
                 ("stale-peek".to_owned(), [inserts, removals, last].concat(), sentence)
             }
         };
@@ -78,25 +80,25 @@ impl Explainer<'_> {
     pub(crate) fn core(&self, core: &Core) -> Anomaly {
         let object = &core.object;
         let (_, remove) = self.kind.words();
-        let removed = |value: u32| object.ops.iter().any(|op| op.act == Effect::Remove && op.value == value);
-        let lost = (0..object.values).find(|&value| !removed(value));
+        let lost = (0..object.values)
+            .find(|&value| !object.ops.iter().any(|op| op.act == Effect::Remove && op.value == value));
         let inserts: Vec<&Op> = object.ops.iter().filter(|op| op.act == Effect::Insert).collect();
         let values = list(inserts.iter().map(|op| self.value(object, op)));
-        let of = |op: &&Op| self.says(object, op);
         let (kind, sentence) = if let Some(empty) = object.ops.iter().find(|op| op.act == Effect::Empty) {
             let one = if inserts.len() == 1 { "" } else { "one of " };
-            let sentence =
-                sentence!("{}, but {one}{values} was in the collection the whole time", of(&empty));
+            let empty = self.says(object, empty);
+            let sentence = sentence!("{empty}, but {one}{values} was in the collection the whole time");
             ("false-empty".to_owned(), sentence)
         } else if let (Kind::PriorityQueue { .. }, Some(peek)) =
             (self.kind, object.ops.iter().find(|op| op.act == Effect::Peek))
         {
             (
                 "priority-violation".to_owned(),
-                sentence!("{}, but another of {values} came before it", of(&peek)),
+                sentence!("{}, but another of {values} came before it", self.says(object, peek)),
             )
         } else if let Some(lost) = lost {
-            let inserted = inserts.iter().find(|op| op.value == lost).map(of).unwrap_or_default();
+            let insert = inserts.iter().find(|op| op.value == lost);
+            let inserted = insert.map(|op| self.says(object, op)).unwrap_or_default();
             let sentence = sentence!(
                 "{inserted} was never followed by a {remove} that returned it, though elements due after it \
                  were returned"
@@ -117,10 +119,9 @@ impl Explainer<'_> {
     /// The anomaly for a set element whose operations are not linearizable.
     pub(crate) fn element(&self, object: &Object, ops: &[u32]) -> Anomaly {
         let ops: Vec<Op> = ops.iter().map(|&at| object.ops[at as usize]).collect();
-        let find = |acts: &[Effect]| ops.iter().find(|op| acts.contains(&op.act));
-        let add = find(&[Effect::Insert]);
-        let found = find(&[Effect::Present, Effect::RemovePresent]);
-        let absent = find(&[Effect::Absent]);
+        let add = ops.iter().find(|op| op.act == Effect::Insert);
+        let found = ops.iter().find(|op| matches!(op.act, Effect::Present | Effect::RemovePresent));
+        let absent = ops.iter().find(|op| op.act == Effect::Absent);
         let kind = match (add, found, absent) {
             (None, ..) => "element-from-nowhere",
             (Some(add), Some(found), _) if found.end < add.start => "element-from-nowhere",
@@ -172,9 +173,16 @@ impl Explainer<'_> {
     /// The value that an operation inserted or returned.
     fn value(&self, object: &Object, op: &Op) -> String {
         let call = self.call(object, op);
-        let value =
-            output(&call).filter(|_| matches!(op.act, Effect::Remove | Effect::Peek)).unwrap_or(call.input);
+        let value = match op.act {
+            Effect::Remove | Effect::Peek => output(&call).unwrap_or(call.input),
+            _ => call.input,
+        };
         value.to_value().to_string()
+    }
+
+    /// Describes the first of `ops`, if there is one.
+    fn first_says(&self, object: &Object, ops: &[Op]) -> Sentence {
+        ops.first().map_or_else(Sentence::default, |op| self.says(object, op))
     }
 
     /// Describes an operation, such as `pop -> 3 by process 1 from 0.100 s to 0.200 s`.
@@ -231,6 +239,10 @@ impl Explainer<'_> {
 
 fn output<'a>(call: &RawCall<'a>) -> Option<Raw<'a>> {
     if let Outcome::Ok(output) = call.outcome { Some(output) } else { None }
+}
+
+fn with_effect(ops: &[Op], effects: &[Effect]) -> Vec<Op> {
+    ops.iter().filter(|op| effects.contains(&op.act)).copied().collect()
 }
 
 fn is_of_value(op: &Op) -> bool {

@@ -207,7 +207,8 @@ impl Explainer<'_> {
             [] => sentence!("None of them can come first."),
             names => sentence!("The longest order that fits: {before}{}.", Sentence::join(names, ", then ")),
         };
-        let cannot = |&at: &usize| {
+        let mut steps = vec![first];
+        for at in next {
             let entry = &problem.entries[at];
             let why = match (problem.register(entry).and_then(RegisterOp::observes), names.last()) {
                 (Some(_), _) => {
@@ -216,9 +217,9 @@ impl Explainer<'_> {
                 (None, Some(last)) => sentence!("it is not possible after {last}"),
                 (None, None) => sentence!("it is not possible in the initial state"),
             };
-            sentence!("In real time {} could come next, but {why}.", self.named(entry))
-        };
-        std::iter::once(first).chain(next.iter().map(cannot)).collect()
+            steps.push(sentence!("In real time {} could come next, but {why}.", self.named(entry)));
+        }
+        steps
     }
 
     /// Names an operation, such as `write 15 by process 2`.

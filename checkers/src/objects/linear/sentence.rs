@@ -15,8 +15,8 @@ impl Explainer<'_> {
     /// Describes an impossible read, such as
     /// `process 7 read the old value 12 at 14.203 s, after process 2 had written 15 and got ok at 13.880 s`.
     pub(super) fn misread(&self, part: &Part<'_>, misread: &BadRead, fate: WriteOutcome) -> Sentence {
-        let entry = |at: usize| &part.problem.entries[at];
-        let reader = entry(misread.reader());
+        let entries = &part.problem.entries;
+        let reader = &entries[misread.reader()];
         let found = self.found(&part.problem, reader);
         let at = self.history.moment(reader.complete as usize);
         match *misread {
@@ -30,20 +30,21 @@ impl Explainer<'_> {
                 Some(failed) => sentence!("{found} at {at}, {}", self.refused(failed)),
             },
             BadRead::Future { write, .. } => {
-                let begun = entry(write).invoke as usize;
+                let begun = entries[write].invoke as usize;
                 let [at, later] = self.history.moments(reader.complete as usize, begun);
-                let who = self.who(entry(write));
+                let who = self.who(&entries[write]);
                 sentence!(
                     "{found} at {at}, but {who} began to write it only at {later}{}",
                     self.at_first(part, reader)
                 )
             }
             BadRead::Stale { later, .. } => {
-                let other = entry(later);
+                let other = &entries[later];
                 let [at, then] = self.history.moments(reader.complete as usize, other.complete as usize);
                 let old = self.old(&part.problem, reader);
                 let new = misread::set_or_seen(&part.problem, other);
-                let (by, new) = (self.who(other), new.map_or_else(String::new, |new| self.text(new)));
+                let by = self.who(other);
+                let new = new.map_or_else(String::new, |new| self.text(new));
                 let deletes = self.history.get(other.invoke as usize).f() == "delete";
                 match misread::sets(&part.problem, other) {
                     false => sentence!("{old} at {at}, after {by} had read {new} at {then}"),
@@ -65,8 +66,8 @@ impl Explainer<'_> {
                         let reads = last_read.map_or(sentence!("no later read"), |last| {
                             sentence!("no read after {}", self.history.moment(last as usize))
                         });
-                        let (is, until) =
-                            if is_cut_off { ("seems", " before the run was stopped") } else { ("is", "") };
+                        let is = if is_cut_off { "seems" } else { "is" };
+                        let until = if is_cut_off { " before the run was stopped" } else { "" };
                         sentence!(
                             "{new} {is} lost: {by} wrote it and got ok at {then}, and {reads} returned it{until}; \
                              {found} at {at}"
@@ -79,53 +80,59 @@ impl Explainer<'_> {
 
     /// Describes a common pattern of contradiction, such as `two cas from 42 both succeeded: …`.
     pub(super) fn shape(&self, problem: &Problem<'_>, shape: Shape) -> Sentence {
-        let entry = |at: usize| &problem.entries[at];
-        let value = |at: usize| self.value(problem, entry(at));
-        let at = |entry: &Entry| self.history.moment(entry.complete as usize);
+        let entries = &problem.entries;
         match shape {
             Shape::TwoCas(both) => {
                 let [one, other] = both.map(|cas| {
-                    let entry = entry(cas);
+                    let entry = &entries[cas];
                     let new = problem.register(entry).and_then(RegisterOp::sets);
                     let new = new.map_or_else(String::new, |new| self.text(new));
-                    sentence!("one to {new} by {} at {}", self.who(entry), at(entry))
+                    sentence!("one to {new} by {} at {}", self.who(entry), self.completion(entry))
                 });
-                let old = value(both[0]);
+                let old = self.value(problem, &entries[both[0]]);
                 sentence!("two cas from {old} both succeeded: {one}, and {other}; nothing wrote {old} again")
             }
             Shape::Apart { found, known } => {
-                let [one, other] = found
-                    .map(|found| sentence!("{} at {}", self.found(problem, entry(found)), at(entry(found))));
-                let known = at(entry(known));
+                let [one, other] = found.map(|found| {
+                    let entry = &entries[found];
+                    sentence!("{} at {}", self.found(problem, entry), self.completion(entry))
+                });
+                let known = self.completion(&entries[known]);
                 sentence!(
                     "{one} and {other}, but both values had been written by {known}: one had replaced the other"
                 )
             }
             Shape::Back { before, between, again } => {
-                let did = |at: usize| {
-                    let entry = entry(at);
-                    match problem.register(entry).and_then(RegisterOp::observes) {
-                        Some(_) => self.found(problem, entry),
-                        None => sentence!("{} wrote {}", self.who(entry), value(at)),
-                    }
-                };
-                let [before_at, between_at, again_at] = [before, between, again].map(|op| at(entry(op)));
-                let old = value(again);
+                let ops = [before, between, again].map(|at| &entries[at]);
+                let [before_at, between_at, again_at] = ops.map(|entry| self.completion(entry));
+                let old = self.value(problem, &entries[again]);
+                let [before, between, again] = ops.map(|entry| self.did(problem, entry));
                 sentence!(
-                    "{old} came back: {} at {before_at}, then {} at {between_at}, then {} at {again_at}; \
-                     nothing wrote {old} again",
-                    did(before),
-                    did(between),
-                    did(again),
+                    "{old} came back: {before} at {before_at}, then {between} at {between_at}, then {again} at \
+                     {again_at}; nothing wrote {old} again"
                 )
             }
+        }
+    }
+
+    /// The time at which an operation completed.
+    fn completion(&self, entry: &Entry) -> Sentence {
+        self.history.moment(entry.complete as usize)
+    }
+
+    /// Describes what an operation observed, or else wrote.
+    fn did(&self, problem: &Problem<'_>, entry: &Entry) -> Sentence {
+        match problem.register(entry).and_then(RegisterOp::observes) {
+            Some(_) => self.found(problem, entry),
+            None => sentence!("{} wrote {}", self.who(entry), self.value(problem, entry)),
         }
     }
 
     /// Describes a stale operation: `process 7 read the old value 12`, or
     /// `process 7 replaced the old value 12 with 15`.
     fn old(&self, problem: &Problem<'_>, entry: &Entry) -> Sentence {
-        let (who, value) = (self.who(entry), self.value(problem, entry));
+        let who = self.who(entry);
+        let value = self.value(problem, entry);
         match problem.register(entry) {
             Some(RegisterOp::Cas(_, new)) => {
                 sentence!("{who} replaced the old value {value} with {}", self.text(new))
@@ -136,7 +143,8 @@ impl Explainer<'_> {
 
     /// Describes what an operation observed: `process 7 read 12`, or `process 7 replaced 12 with 15`.
     fn found(&self, problem: &Problem<'_>, entry: &Entry) -> Sentence {
-        let (who, value) = (self.who(entry), self.value(problem, entry));
+        let who = self.who(entry);
+        let value = self.value(problem, entry);
         match problem.register(entry) {
             Some(RegisterOp::Cas(_, new)) => sentence!("{who} replaced {value} with {}", self.text(new)),
             _ => sentence!("{who} read {value}"),
@@ -161,8 +169,7 @@ impl Explainer<'_> {
     /// A hint to pass `--initial`, if the value may have been the initial one because no write had completed when
     /// `reader` began.
     fn at_first(&self, part: &Part<'_>, reader: &Entry) -> String {
-        let is_before = |entry: &&Entry| entry.complete < reader.invoke;
-        let mut before = part.problem.entries.iter().filter(is_before);
+        let mut before = part.problem.entries.iter().filter(|entry| entry.complete < reader.invoke);
         if self.history.initial().is_some() || before.any(|entry| misread::sets(&part.problem, entry)) {
             return String::new();
         }
@@ -187,7 +194,8 @@ impl Explainer<'_> {
 
     /// The explanation for a value whose write failed. A cas that failed on its comparison is not blamed on the client.
     fn refused(&self, failed: usize) -> Sentence {
-        let (event, at) = (self.history.get(failed), self.history.moment(failed));
+        let event = self.history.get(failed);
+        let at = self.history.moment(failed);
         let by = event.actor();
         match event.refusal() {
             Some(Refusal::Mismatch) => {

@@ -143,25 +143,21 @@ fn conflict(describer: &Describer, anomaly: &mut Anomaly, from: u32, to: u32, re
 pub(crate) fn ops(kv: &Kv, pattern: &Pattern) -> Vec<u32> {
     let describer = Describer { kv, within: None };
     let mut ops = Vec::new();
-    let mut way = |from: u32, to: u32| {
-        ops.extend([from, to]);
-        ops.extend(describer.path(from, to).iter().map(|&(op, _)| op));
-    };
     match *pattern {
         Pattern::ThinAirRead { read } | Pattern::AbortedRead { read, .. } => ops.push(read),
         Pattern::WriteCoInitRead { write, read } | Pattern::WriteHbInitRead { write, read } => {
-            way(write, read)
+            ops.extend(way(&describer, write, read));
         }
         Pattern::WriteCoRead { old, new, read } => {
-            way(old, new);
-            way(new, read);
+            ops.extend(way(&describer, old, new));
+            ops.extend(way(&describer, new, read));
         }
         Pattern::CyclicCo(ref circle) => circle.iter().for_each(|&(read, write)| ops.extend([read, write])),
         Pattern::CyclicCf(ref steps) | Pattern::CyclicHb(ref steps) => {
             for step in steps {
                 match *step {
-                    Step::Causal { from, to } => way(from, to),
-                    Step::Conflict { from, read, .. } => way(from, read),
+                    Step::Causal { from, to } => ops.extend(way(&describer, from, to)),
+                    Step::Conflict { from, read, .. } => ops.extend(way(&describer, from, read)),
                 }
             }
         }
@@ -169,14 +165,20 @@ pub(crate) fn ops(kv: &Kv, pattern: &Pattern) -> Vec<u32> {
     ops
 }
 
+/// Two operations, and those on the causal path between them.
+fn way(describer: &Describer<'_>, from: u32, to: u32) -> impl Iterator<Item = u32> {
+    [from, to].into_iter().chain(describer.path(from, to).into_iter().map(|(op, _)| op))
+}
+
 /// The session whose view a bad pattern of CM or PRAM violates.
 pub(crate) fn session(kv: &Kv, pattern: &Pattern) -> u32 {
-    let conflict = |step: &Step| match *step {
-        Step::Conflict { read, .. } => Some(read),
-        Step::Causal { .. } => None,
-    };
     let read = match *pattern {
-        Pattern::CyclicHb(ref steps) | Pattern::CyclicCf(ref steps) => steps.iter().find_map(conflict),
+        Pattern::CyclicHb(ref steps) | Pattern::CyclicCf(ref steps) => {
+            steps.iter().find_map(|step| match *step {
+                Step::Conflict { read, .. } => Some(read),
+                Step::Causal { .. } => None,
+            })
+        }
         Pattern::CyclicCo(ref circle) => circle.first().map(|&(read, _)| read),
         Pattern::WriteHbInitRead { read, .. }
         | Pattern::WriteCoInitRead { read, .. }

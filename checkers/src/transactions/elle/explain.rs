@@ -3,7 +3,7 @@
 use super::cycles::Cycle;
 use super::deps::{PROCESS, REALTIME, RW, RWI, WR, WW};
 use super::direct_anomalies::DirectAnomaly;
-use super::lists::{External, Orders};
+use super::lists::Orders;
 use super::registers::Registers;
 use crate::graph::Arc;
 use crate::history::COMPARED_TWICE;
@@ -42,7 +42,8 @@ impl Describer<'_> {
                         (format!("it had to be {}", self.value(expected[0])), self.value(got[0]))
                     }
                 };
-                let (name, object) = (self.name(txn), self.txns.object(key));
+                let name = self.name(txn);
+                let object = self.txns.object(key);
                 let sentence =
                     sentence!("{name} read {got} from {object}, but by its own operations {expected}");
                 self.anomaly("internal", key, sentence, &[txn])
@@ -57,7 +58,8 @@ impl Describer<'_> {
                 self.anomaly("future-read", self.key_of(element), sentence, &[txn])
             }
             DirectAnomaly::ThinAir { txn, element } | DirectAnomaly::Unwritten { txn, element } => {
-                let (name, element_name) = (self.name(txn), self.element(element));
+                let name = self.name(txn);
+                let element_name = self.element(element);
                 let written = if matches!(self.known, Known::Lists(_)) { "appended" } else { "written" };
                 let sentence = sentence!("{name} read {element_name}, which was never {written}");
                 let kind = if matches!(fault, DirectAnomaly::ThinAir { .. }) {
@@ -70,7 +72,8 @@ impl Describer<'_> {
             }
             DirectAnomaly::Aborted { txn, element } => {
                 let aborted = self.txns.elements[element as usize].aborted;
-                let (history, list) = (self.txns.history, &self.txns.list);
+                let history = self.txns.history;
+                let list = &self.txns.list;
                 let began = list[aborted as usize].invoke;
                 let is_later = list[txn as usize].complete().is_some_and(|end| end < began);
                 let advice = if is_later && history.has_real_time() {
@@ -115,7 +118,8 @@ impl Describer<'_> {
     fn order_fault(&self, fault: &DirectAnomaly) -> Anomaly {
         match *fault {
             DirectAnomaly::DirtyUpdate { aborted, committed, reader } => {
-                let (failed, writer) = (self.txns.elements[aborted as usize].aborted, self.writer(committed));
+                let failed = self.txns.elements[aborted as usize].aborted;
+                let writer = self.writer(committed);
                 let sentence = sentence!(
                     "{} appended after {}, which the failed {} had appended",
                     self.name(writer),
@@ -192,26 +196,31 @@ impl Describer<'_> {
 
     /// The first position, counted from 1, at which two transactions read different elements, and what each read there.
     fn difference(&self, txn: u32, other: u32, key: u32) -> Option<(usize, u32, u32)> {
-        let lists = |txn: u32| {
-            self.txns.mops(txn).iter().filter_map(move |mop| match *mop {
-                Mop::Read { key: of, list } if of == key => Some(self.txns.read(list)),
-                _ => None,
-            })
-        };
-        let pairs = lists(txn).flat_map(|got| lists(other).map(move |known| (got, known)));
-        pairs.into_iter().find_map(|(got, known)| {
-            let at = got.iter().zip(known).position(|(got, known)| got != known)?;
-            Some((at + 1, got[at], known[at]))
+        for got in self.lists_read(txn, key) {
+            for known in self.lists_read(other, key) {
+                if let Some(at) = got.iter().zip(known).position(|(got, known)| got != known) {
+                    return Some((at + 1, got[at], known[at]));
+                }
+            }
+        }
+        None
+    }
+
+    /// The lists that a transaction read from a key.
+    fn lists_read(&self, txn: u32, key: u32) -> impl Iterator<Item = &[u32]> {
+        self.txns.mops(txn).iter().filter_map(move |mop| match *mop {
+            Mop::Read { key: of, list } if of == key => Some(self.txns.read(list)),
+            _ => None,
         })
     }
 
     fn cyclic_versions(&self, key: u32, versions: &[(u32, u32)]) -> Anomaly {
-        let next = |at: usize| versions[(at + 1) % versions.len()].0;
-        let step = |(at, &(element, because)): (usize, &(u32, u32))| {
-            let (before, after) = (self.value(element), self.value(next(at)));
-            sentence!("{before} came before {after} for {}", self.name(because))
-        };
-        let steps: Vec<Sentence> = versions.iter().enumerate().map(step).collect();
+        let mut steps = Vec::new();
+        for (at, &(element, because)) in versions.iter().enumerate() {
+            let before = self.value(element);
+            let after = self.value(versions[(at + 1) % versions.len()].0);
+            steps.push(sentence!("{before} came before {after} for {}", self.name(because)));
+        }
         let sentence = sentence!(
             "the version order of {} has a cycle{Detail}{}",
             self.txns.object(key),
@@ -228,9 +237,11 @@ impl Describer<'_> {
         let mut shown = vec![txn, other];
         if let Known::Lists(orders) = self.known {
             let placed = self.txns.written(txn, key).any(|element| orders.position[element as usize] != NONE);
-            let same =
-                |read: &External| orders.reads_of(other, key).any(|overwritten| overwritten.len == read.len);
-            if placed && !orders.reads_of(txn, key).any(same) {
+            let mut reads = orders.reads_of(txn, key);
+            if placed
+                && !reads
+                    .any(|read| orders.reads_of(other, key).any(|overwritten| overwritten.len == read.len))
+            {
                 shown.push(orders.keys[key as usize].reader);
             }
         }
@@ -290,7 +301,8 @@ impl Describer<'_> {
         let object = self.txns.object(missed.via);
         let [wrote, read] = [missed.to, missed.from].map(|txn| self.txns.history.get(self.event(txn)));
         let [acknowledged, at] = self.txns.history.moments(wrote.index(), read.index());
-        let (writer, reader) = (wrote.actor(), read.actor());
+        let writer = wrote.actor();
+        let reader = read.actor();
         Some(match self.known {
             Known::Lists(orders) => {
                 let value = self.value(self.missed(orders, missed)?);
@@ -321,14 +333,15 @@ impl Describer<'_> {
     /// The version of a register that a transaction read, from writer `by` if that is given.
     fn seen(&self, registers: &Registers, txn: u32, key: u32, by: Option<u32>) -> Option<u32> {
         let first = registers.reads.partition_point(|read| read.txn < txn);
-        let mut reads = registers.reads[first..].iter().take_while(|read| read.txn == txn);
-        let from = |element: u32| by.is_none_or(|by| element != NONE && self.writer(element) == by);
-        reads.find(|read| read.key == key && from(read.element)).map(|read| read.element)
+        let reads = registers.reads[first..].iter().take_while(|read| read.txn == txn);
+        let mut elements = reads.filter(|read| read.key == key).map(|read| read.element);
+        elements.find(|&element| by.is_none_or(|by| element != NONE && self.writer(element) == by))
     }
 
     /// Explains why the edge's source comes before its target.
     fn step(&self, arc: &Arc) -> Sentence {
-        let (from, to) = (self.name(arc.from), self.name(arc.to));
+        let from = self.name(arc.from);
+        let to = self.name(arc.to);
         match arc.label {
             PROCESS => sentence!("{from} came before {to} in the same process"),
             REALTIME => sentence!("{from} had completed before {to} began"),
@@ -341,10 +354,9 @@ impl Describer<'_> {
 
     fn list_step(&self, orders: &Orders, arc: &Arc, from: Sentence, to: Sentence) -> Sentence {
         let key = arc.via;
-        let position = |element: &u32| orders.position[*element as usize];
         if arc.label == WR {
-            let list = |len: u32| orders.elements(key)[..len as usize].iter().rev().copied();
-            let mut seen = orders.reads_of(arc.to, key).flat_map(|read| list(read.len));
+            let lists = orders.reads_of(arc.to, key).map(|read| &orders.elements(key)[..read.len as usize]);
+            let mut seen = lists.flat_map(|list| list.iter().rev().copied());
             let element = seen.find(|&element| self.writer(element) == arc.from);
             let element = element.map_or_else(|| self.txns.object(key), |e| self.element(e));
             return sentence!("{to} saw {element}, which {from} appended");
@@ -354,9 +366,10 @@ impl Describer<'_> {
             let missed = self.missed(orders, arc).map_or_else(|| "something".to_owned(), |e| self.value(e));
             return sentence!("{from} read {object} without {missed}, which {to} appended");
         }
-        let placed = self.txns.written(arc.from, key).map(|e| position(&e)).filter(|&p| p != NONE);
+        let placed =
+            self.txns.written(arc.from, key).map(|e| orders.position[e as usize]).filter(|&p| p != NONE);
         let start = placed.min().unwrap_or(0);
-        let later = self.txns.written(arc.to, key).find(|e| position(e) >= start);
+        let later = self.txns.written(arc.to, key).find(|&e| orders.position[e as usize] >= start);
         let element = later.map_or_else(|| object.clone(), |e| self.element(e));
         sentence!("{from} appended to {object} before {to} appended {element}")
     }
@@ -364,32 +377,29 @@ impl Describer<'_> {
     fn register_step(&self, registers: &Registers, arc: &Arc, from: Sentence, to: Sentence) -> Sentence {
         let key = arc.via;
         let object = self.txns.object(key);
-        let seen = |txn: u32, by: Option<u32>| self.seen(registers, txn, key, by);
-        let written =
-            |txn: u32| self.txns.written(txn, key).last().map_or_else(String::new, |e| self.value(e));
-        let why = || match (arc.label, seen(arc.to, None).filter(|&element| element != NONE)) {
+        if arc.label == WR {
+            let seen = self.seen(registers, arc.to, key, Some(arc.from));
+            let value = seen.map_or_else(|| self.last_written(arc.from, key), |e| self.value(e));
+            return sentence!("{to} read {object} as {value}, which {from} wrote");
+        }
+        let newer = self.last_written(arc.to, key);
+        let why = match (arc.label, self.seen(registers, arc.to, key, None)) {
+            (WW | RW, Some(NONE) | None) => String::new(),
             (WW | RW, Some(element)) => format!(" after it had read {}", self.value(element)),
-            (WW | RW, None) => String::new(),
             _ => ", which is newer in real time".to_owned(),
         };
-        match arc.label {
-            WR => {
-                let value = seen(arc.to, Some(arc.from)).map_or_else(|| written(arc.from), |e| self.value(e));
-                sentence!("{to} read {object} as {value}, which {from} wrote")
-            }
-            RW | RWI => {
-                let value = seen(arc.from, None).map_or_else(|| "null".to_owned(), |e| self.value(e));
-                sentence!("{from} read {object} as {value}, and {to} wrote {}{}", written(arc.to), why())
-            }
-            _ => {
-                sentence!(
-                    "{from} wrote {} to {object}, and {to} wrote {}{}",
-                    written(arc.from),
-                    written(arc.to),
-                    why()
-                )
-            }
+        if matches!(arc.label, RW | RWI) {
+            let seen = self.seen(registers, arc.from, key, None);
+            let value = seen.map_or_else(|| "null".to_owned(), |e| self.value(e));
+            return sentence!("{from} read {object} as {value}, and {to} wrote {newer}{why}");
         }
+        let older = self.last_written(arc.from, key);
+        sentence!("{from} wrote {older} to {object}, and {to} wrote {newer}{why}")
+    }
+
+    /// The last value that a transaction wrote to a key.
+    fn last_written(&self, txn: u32, key: u32) -> String {
+        self.txns.written(txn, key).last().map_or_else(String::new, |e| self.value(e))
     }
 
     fn anomaly(&self, kind: &str, key: u32, sentence: Sentence, txns: &[u32]) -> Anomaly {

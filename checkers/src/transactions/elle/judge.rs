@@ -27,7 +27,8 @@ pub(super) fn spent(name: &str, txns: &Txns, spent: Spent) -> Verdict {
 impl Judge<'_> {
     pub(super) fn verdict(&self, faults: &DirectAnomalies, found: &Found, edges: usize) -> Verdict {
         let describer = Describer { txns: self.txns, known: self.known };
-        let (mut against, mut beside) = (Vec::new(), Vec::new());
+        let mut against = Vec::new();
+        let mut beside = Vec::new();
         let faults_told = faults.shown.iter().map(|fault| (fault.phenomenon(), describer.fault(fault)));
         let cycles_told = found.cycles.iter().map(|cycle| (cycle.phenomenon, describer.cycle(cycle)));
         for (phenomenon, anomaly) in faults_told.chain(cycles_told) {
@@ -37,10 +38,11 @@ impl Judge<'_> {
         }
         let all = self.sure(faults.found.with(found.phenomena));
         let (not, also_not) = boundary(all);
-        let names = |models: &[Consistency]| models.iter().map(|model| model.name()).collect::<Vec<_>>();
         let mut verdict = self.without_stats(against, &beside, &not, found.open);
         if !not.is_empty() {
-            verdict = verdict.stat("not", names(&not)).stat("also_not", names(&also_not));
+            let not: Vec<_> = not.iter().map(|model| model.name()).collect();
+            let also_not: Vec<_> = also_not.iter().map(|model| model.name()).collect();
+            verdict = verdict.stat("not", not).stat("also_not", also_not);
         }
         if !beside.is_empty() {
             let notes: Vec<&str> = beside.iter().map(|anomaly| anomaly.sentence.as_str()).collect();
@@ -56,11 +58,14 @@ impl Judge<'_> {
     }
 
     fn forbids(&self, found: Phenomena) -> bool {
-        let unordered = || {
-            let found = found.closed();
-            found.contains(Phenomenon::AcausalProcess) || found.contains(Phenomenon::G1cProcess)
-        };
-        self.model.forbids(found) || self.sessions && unordered()
+        if self.model.forbids(found) {
+            return true;
+        }
+        if !self.sessions {
+            return false;
+        }
+        let found = found.closed();
+        found.contains(Phenomenon::AcausalProcess) || found.contains(Phenomenon::G1cProcess)
     }
 
     /// For registers, reclassifies G0 and cyclic versions as G1c. Their inferred version order assumes that no

@@ -49,7 +49,8 @@ impl<'a> Explainer<'a> {
             SO => Relation::Session.name().to_owned(),
             CO => {
                 let Forced { by, key, .. } = forced[arc.via as usize];
-                let (by, key) = (self.describer.name(plan.origin[by as usize]), self.txns.object(key));
+                let by = self.describer.name(plan.origin[by as usize]);
+                let key = self.txns.object(key);
                 format!("commit order because {} read {} from the later", by.as_str(), key.as_str())
             }
             _ => Relation::ReadsFrom.on(self.txns.object(arc.via).as_str()),
@@ -125,10 +126,10 @@ impl<'a> Explainer<'a> {
 
     /// The version of `key` that `txn` read from `writer`, as text.
     fn seen(&self, txn: u32, writer: u32, key: u32) -> Sentence {
-        let of =
-            |element: u32| self.txns.elements.get(element as usize).map_or(NONE, |element| element.writer);
         let read = self.txns.mops(txn).iter().find_map(|mop| match *mop {
-            Mop::Get { key: of_key, element } if of_key == key && of(element) == writer => Some(element),
+            Mop::Get { key: of_key, element } if of_key == key && self.txns.writer_of(element) == writer => {
+                Some(element)
+            }
             _ => None,
         });
         self.describer.version(key, read.unwrap_or(NONE))

@@ -50,9 +50,14 @@ pub(super) fn disorder(
     if !witness.minimal {
         anomaly.steps.push(sentence!("the budget ran out before the witness was fully minimized"));
     }
-    let event = |txn: u32| describer.event(part.entries[txn as usize].id);
-    let edge = |arrow: &Arrow| arrow.kind.edge(event(arrow.from), event(arrow.to));
-    anomaly.edges = arrows.iter().map(edge).collect();
+    anomaly.edges = arrows
+        .iter()
+        .map(|arrow| {
+            let from = describer.event(part.entries[arrow.from as usize].id);
+            let to = describer.event(part.entries[arrow.to as usize].id);
+            arrow.kind.edge(from, to)
+        })
+        .collect();
     anomaly
 }
 
@@ -90,23 +95,16 @@ impl Proof<'_> {
             .map(|(at, _)| at)
             .map(|at| (problem.reads[at as usize].version, at))
             .collect();
-        let same = |a: &(u32, u32), b: &(u32, u32)| a.0 == b.0 && a.1 < b.1;
-        let pairs = updates.iter().flat_map(|a| updates.iter().map(move |b| (a, b)));
-        let (&(version, a), &(_, b)) = pairs.into_iter().find(|(a, b)| same(a, b))?;
+        let mut pairs = updates.iter().flat_map(|a| updates.iter().map(move |b| (a, b)));
+        let (&(version, a), &(_, b)) = pairs.find(|(a, b)| a.0 == b.0 && a.1 < b.1)?;
         let [a, b] = [a, b].map(|read| problem.reads[read as usize].txn);
-        let key = problem.versions[version as usize].key;
         let sentence = sentence!(
             "{} and {} both read {}, and both overwrote it{Detail}one of the two updates is lost",
             self.name(a),
             self.name(b),
             self.version(version)
         );
-        let arrow = |from: u32, to: u32| {
-            let (reader, writer) = (self.name(from), self.name(to));
-            let text = sentence!("{reader} read {}, which {writer} overwrote", self.version(version));
-            Arrow { from, to, kind: Relation::Rw, key, text }
-        };
-        let arrows = vec![arrow(a, b), arrow(b, a)];
+        let arrows = vec![self.anti_dependency(a, b, version), self.anti_dependency(b, a, version)];
         let steps = arrows.iter().map(|arrow| arrow.text.clone()).collect();
         Some(("lost-update".to_owned(), sentence, arrows, steps))
     }
@@ -138,7 +136,6 @@ impl Proof<'_> {
     }
 
     fn by_cases(&self, known: &Known, solver: &Solver, cycles: &[Cycle]) -> Explanation {
-        let pair = |literal: u32| solver.pair(literal);
         let mut keys: Vec<u32> = Vec::new();
         let mut steps = Vec::new();
         for cycle in cycles.iter().take(CASES) {
@@ -149,21 +146,23 @@ impl Proof<'_> {
             let assumed: Vec<Sentence> = literals
                 .iter()
                 .map(|&literal| {
-                    let (a, b) = pair(literal);
+                    let (a, b) = solver.pair(literal);
                     let key = self.problem.common(a, b).next().map(|(version, _)| version);
                     let key = key.map_or(NONE, |version| self.problem.versions[version as usize].key);
                     keys.push(key);
                     sentence!("{} wrote {} before {}", self.name(a), self.object(key), self.name(b))
                 })
                 .collect();
-            let arrows = self.arrows(known, cycle, &pair);
-
+            let arrows = self.arrows(known, cycle, &|literal| solver.pair(literal));
             steps.push(sentence!("if {}: {}", Sentence::join(&assumed, " and "), chain(&arrows)));
         }
         if cycles.len() > CASES {
             steps.push(sentence!("and likewise for {} more cases", cycles.len() - CASES));
         }
-        let first = cycles.first().map(|cycle| self.arrows(known, cycle, &pair)).unwrap_or_default();
+        let first = cycles
+            .first()
+            .map(|cycle| self.arrows(known, cycle, &|literal| solver.pair(literal)))
+            .unwrap_or_default();
         steps.extend(self.reasons(known, cycles.iter().take(CASES).flatten().copied().collect()));
         keys.sort_unstable();
         keys.dedup();
@@ -181,15 +180,15 @@ impl Proof<'_> {
     /// shows one. An edge that points back to the writer of a read's version, because another writer preceded the read,
     /// is replaced by an anti-dependency from the read to that other writer.
     fn unrolled(&self, known: &Known, cycle: &Cycle) -> Cycle {
-        let overwritten = |&(_, _, tag): &(u32, u32, u32)| match known.edges[tag as usize].why {
-            Why::Overwritten(read) => Some((tag, read)),
-            _ => None,
-        };
-        let found: Vec<(u32, u32)> = cycle.iter().filter_map(overwritten).collect();
-        let initial = |&&(tag, _): &&(u32, u32)| known.layout.txn(known.edges[tag as usize].to) == Some(INIT);
+        let mut found = Vec::new();
+        for &(_, _, tag) in cycle {
+            if let Why::Overwritten(read) = known.edges[tag as usize].why {
+                found.push((tag, read));
+            }
+        }
         let one = match found.as_slice() {
             [one] if self.model == PolygraphModel::ParallelSnapshotIsolation => Some(one),
-            _ => found.iter().find(initial),
+            _ => found.iter().find(|&&(tag, _)| known.layout.txn(known.edges[tag as usize].to) == Some(INIT)),
         };
         let Some(&(tag, read)) = one else { return cycle.clone() };
         let begin = known.layout.begin(self.problem.reads[read as usize].txn);
@@ -219,62 +218,67 @@ impl Proof<'_> {
     }
 
     fn arrow(&self, known: &Known, from: u32, to: u32, tag: u32, pair: &dyn Fn(u32) -> (u32, u32)) -> Arrow {
-        let (a, b) = (self.name(from), self.name(to));
-        let made = |kind, key, text| Arrow { from, to, kind, key, text };
-        let version_of = |read: u32| self.problem.reads[read as usize].version;
-        let key_of = |version: u32| self.problem.versions[version as usize].key;
-        let anti = |version: u32| {
-            let text = sentence!("{a} read {}, which {b} overwrote", self.version(version));
-            made(Relation::Rw, key_of(version), text)
-        };
+        let a = self.name(from);
+        let b = self.name(to);
         if tag & LITERAL != 0 {
-            let (first, _) = pair(tag & !LITERAL);
-            let common = || self.problem.common(pair(tag & !LITERAL).0, pair(tag & !LITERAL).1);
+            let (first, second) = pair(tag & !LITERAL);
+            let mut common = self.problem.common(first, second).map(|(version, _)| version);
             if first == from {
-                let key = common().next().map_or(NONE, |(version, _)| key_of(version));
-                return made(Relation::Ww, key, sentence!("{a} wrote {} before {b}", self.object(key)));
+                let key = common.next().map_or(NONE, |version| self.key_of(version));
+                let text = sentence!("{a} wrote {} before {b}", self.object(key));
+                return Arrow { from, to, kind: Relation::Ww, key, text };
             }
-            let read =
-                |version: u32| self.problem.readers(version).iter().any(|&read| self.reader(read) == from);
-            let version = common().map(|(version, _)| version).find(|&version| read(version));
-            return version
-                .map_or_else(|| made(Relation::Rw, NONE, sentence!("{a} read before {b} wrote")), anti);
+            for version in common {
+                if self.problem.readers(version).iter().any(|&read| self.reader(read) == from) {
+                    return self.anti_dependency(from, to, version);
+                }
+            }
+            let text = sentence!("{a} read before {b} wrote");
+            return Arrow { from, to, kind: Relation::Rw, key: NONE, text };
         }
         if tag & READ != 0 {
-            return anti(version_of(tag & !READ));
+            return self.anti_dependency(from, to, self.version_of(tag & !READ));
         }
-        match known.edges[tag as usize].why {
+        let (kind, key, text) = match known.edges[tag as usize].why {
             Why::Read(read) => {
-                let version = version_of(read);
-                made(
-                    Relation::Wr,
-                    key_of(version),
-                    sentence!("{b} read {}, which {a} wrote", self.version(version)),
-                )
+                let version = self.version_of(read);
+                let text = sentence!("{b} read {}, which {a} wrote", self.version(version));
+                (Relation::Wr, self.key_of(version), text)
             }
             Why::Overwritten(read) => {
-                let (version, reader) = (version_of(read), self.name(self.reader(read)));
+                let version = self.version_of(read);
+                let key = self.key_of(version);
+                let reader = self.name(self.reader(read));
                 let text = sentence!(
                     "{a} wrote {} before {b}, for {reader} read {} after it",
-                    self.object(key_of(version)),
+                    self.object(key),
                     self.version(version)
                 );
-                made(Relation::Ww, key_of(version), text)
+                (Relation::Ww, key, text)
             }
-            Why::Unread(read) => anti(version_of(read)),
+            Why::Unread(read) => return self.anti_dependency(from, to, self.version_of(read)),
             Why::Overlap(version) => {
-                let key = key_of(version);
+                let key = self.key_of(version);
                 let text =
                     sentence!("{a} wrote {} before {b}, for it began before {b} committed", self.object(key));
-                made(Relation::Ww, key, text)
+                (Relation::Ww, key, text)
             }
             Why::RealTime | Why::Link => {
-                made(Relation::RealTime, NONE, sentence!("{a} had completed before {b} began"))
+                (Relation::RealTime, NONE, sentence!("{a} had completed before {b} began"))
             }
             Why::Own | Why::Session => {
-                made(Relation::Session, NONE, sentence!("{a} came before {b} in the same process"))
+                (Relation::Session, NONE, sentence!("{a} came before {b} in the same process"))
             }
-        }
+        };
+        Arrow { from, to, kind, key, text }
+    }
+
+    /// The edge from a reader of `version` to a transaction that overwrote it.
+    fn anti_dependency(&self, from: u32, to: u32, version: u32) -> Arrow {
+        let reader = self.name(from);
+        let writer = self.name(to);
+        let text = sentence!("{reader} read {}, which {writer} overwrote", self.version(version));
+        Arrow { from, to, kind: Relation::Rw, key: self.key_of(version), text }
     }
 
     /// Explains each inferred edge by the path that implies it, recursively.
@@ -289,8 +293,7 @@ impl Proof<'_> {
             let Some((from, to, before)) = core::ground(known, edge) else { continue };
             let path = core::path(known, from, to, before);
             let arrows = self.arrows(known, &path, &|_| unreachable!("nothing is assumed"));
-            let initial = |arrow: &Arrow| arrow.from == INIT || arrow.to == INIT;
-            if !arrows.is_empty() && !arrows.iter().any(initial) {
+            if !arrows.is_empty() && !arrows.iter().any(|arrow| arrow.from == INIT || arrow.to == INIT) {
                 let [from, to] = [from, to].map(|node| known.layout.txn(node).unwrap_or(INIT));
                 told.push(sentence!(
                     "{} comes before {}: {}",
@@ -306,6 +309,14 @@ impl Proof<'_> {
 
     fn reader(&self, read: u32) -> u32 {
         self.problem.reads[read as usize].txn
+    }
+
+    fn version_of(&self, read: u32) -> u32 {
+        self.problem.reads[read as usize].version
+    }
+
+    fn key_of(&self, version: u32) -> u32 {
+        self.problem.versions[version as usize].key
     }
 
     fn name(&self, txn: u32) -> Sentence {
@@ -348,20 +359,22 @@ fn class(arrows: &[Arrow], writes: impl Fn(u32) -> bool) -> String {
     if fork.iter().any(|fork| kinds == fork) {
         return "long-fork".to_owned();
     }
-    let count = |kind: Relation| kinds.iter().filter(|&&other| other == kind).count();
+    let anti_dependencies = kinds.iter().filter(|&&kind| kind == Relation::Rw).count();
     let adjacent =
         (0..kinds.len()).any(|at| kinds[at] == Relation::Rw && kinds[(at + 1) % kinds.len()] == Relation::Rw);
-    let class = match (count(Relation::Rw), count(Relation::Wr)) {
-        (0, 0) => "G0",
-        (0, _) => "G1c",
-        (1, _) => "G-single",
+    let class = match anti_dependencies {
+        0 if kinds.contains(&Relation::Wr) => "G1c",
+        0 => "G0",
+        1 => "G-single",
         _ if adjacent => "G2-item",
         _ => "G-nonadjacent",
     };
-    let suffix = match (count(Relation::RealTime), count(Relation::Session)) {
-        (0, 0) => "",
-        (0, _) => "-process",
-        _ => "-realtime",
+    let suffix = if kinds.contains(&Relation::RealTime) {
+        "-realtime"
+    } else if kinds.contains(&Relation::Session) {
+        "-process"
+    } else {
+        ""
     };
     format!("{class}{suffix}")
 }

@@ -12,35 +12,36 @@ pub(crate) struct Describer<'a> {
 impl Describer<'_> {
     /// Converts a misread into an anomaly.
     pub(crate) fn misread(&self, misread: &BadRead) -> Anomaly {
-        let of = |element: u32| self.txns.elements[element as usize];
+        let elements = &self.txns.elements;
         let (kind, key, txn, others, what) = match *misread {
             BadRead::ThinAir { txn, element } => {
                 let what = sentence!("read {}, which was never written", self.element(element));
-                ("thin-air-read", of(element).key, txn, [NONE; 2], what)
+                ("thin-air-read", elements[element as usize].key, txn, [NONE; 2], what)
             }
             BadRead::Aborted { txn, element } => {
-                let failed = of(element).aborted;
-                let (value, writer) = (self.element(element), self.name(failed));
+                let failed = elements[element as usize].aborted;
+                let value = self.element(element);
+                let writer = self.name(failed);
                 let what = sentence!("read {value}, which only {writer} wrote, and that failed");
-                ("G1a", of(element).key, txn, [failed, NONE], what)
+                ("G1a", elements[element as usize].key, txn, [failed, NONE], what)
             }
             BadRead::Intermediate { txn, element } => {
-                let writer = of(element).writer;
-                let (value, name) = (self.element(element), self.name(writer));
+                let writer = elements[element as usize].writer;
+                let value = self.element(element);
+                let name = self.name(writer);
                 let what = sentence!("read {value}, but {name} overwrote that before it committed");
-                ("G1b", of(element).key, txn, [writer, NONE], what)
+                ("G1b", elements[element as usize].key, txn, [writer, NONE], what)
             }
             BadRead::Future { txn, element } => {
                 let what = sentence!("read {} before it wrote it", self.element(element));
-                ("future-read", of(element).key, txn, [NONE; 2], what)
+                ("future-read", elements[element as usize].key, txn, [NONE; 2], what)
             }
             BadRead::Internal { txn, key, expected, got, own } => {
                 let did = if own { "written" } else { "read" };
-                let (got_name, expected_name) = (self.version(key, got), self.version(key, expected));
+                let got_name = self.version(key, got);
+                let expected_name = self.version(key, expected);
                 let what = sentence!("read {got_name}, although it had itself {did} {expected_name} before");
-                let writer =
-                    |element: u32| self.txns.elements.get(element as usize).map_or(NONE, |e| e.writer);
-                ("internal", key, txn, [writer(expected), writer(got)], what)
+                ("internal", key, txn, [self.txns.writer_of(expected), self.txns.writer_of(got)], what)
             }
         };
         self.anomaly(kind, key, sentence!("{} {what}", self.name(txn)), &[txn, others[0], others[1]])
@@ -67,7 +68,8 @@ impl Describer<'_> {
     /// history has no timestamps.
     pub(crate) fn name(&self, txn: u32) -> Sentence {
         let event = self.txns.history.get(self.event(txn));
-        let (history, index) = (self.txns.history, event.index());
+        let history = self.txns.history;
+        let index = event.index();
         let transaction = Sentence::transaction(event.process());
         match history.has_real_time() && history.is_timed() {
             true => sentence!("{transaction} of {}", history.own_moment(index)),

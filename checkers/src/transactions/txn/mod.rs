@@ -22,7 +22,7 @@ pub(crate) use title::title;
 
 use crate::intern::Interner;
 pub(crate) use crate::outcome::Outcome;
-use crate::{Anomaly, Budget, History, Lease, Sentence, Valid, Value, Verdict, sentence};
+use crate::{Budget, History, Lease, Sentence, Valid, Value, Verdict, sentence};
 
 /// Means "no transaction", "no element" or "no position".
 pub(crate) const NONE: u32 = u32::MAX;
@@ -174,17 +174,16 @@ impl<'a> Txns<'a> {
     /// written a value that was read.
     pub(crate) fn of_all(&self, verdict: Verdict) -> Verdict {
         let (count, first) = self.left_out;
-        let is_phantom = |anomaly: &Anomaly| anomaly.kind == "thin-air-read";
         let is_excused = verdict.valid == Valid::False
-            && verdict.anomalies.iter().all(is_phantom)
+            && verdict.anomalies.iter().all(|anomaly| anomaly.kind == "thin-air-read")
             && self.phantoms_are_left_out();
         if verdict.valid != Valid::True && !is_excused || count == 0 || self.list.is_empty() {
             return verdict;
         }
         let first = self.history.get(first);
         let what = if self.shape == Shape::Lists { "lists" } else { "registers" };
-        let (were, of) =
-            if count == 1 { ("operation was", "") } else { ("operations were", " the first of them") };
+        let were = if count == 1 { "operation was" } else { "operations were" };
+        let of = if count == 1 { "" } else { " the first of them" };
         let reason = format!(
             "{count} {were} left out,{of} {} ({} {}), which is not a transaction over {what}; nothing else is \
              wrong with the {} transactions",
@@ -199,9 +198,12 @@ impl<'a> Txns<'a> {
     /// Whether the left-out operations can account for every value that no transaction wrote: each such value is the
     /// value of one of those operations, or an item in it.
     fn phantoms_are_left_out(&self) -> bool {
-        let with_items = |value: Value| value.as_array().cloned().into_iter().flatten().chain([value]);
-        let values: HashSet<Value> =
-            self.left_out_writes.iter().flat_map(|&at| with_items(self.history.get(at).value())).collect();
+        let mut values: HashSet<Value> = HashSet::new();
+        for &at in &self.left_out_writes {
+            let value = self.history.get(at).value();
+            values.extend(value.as_array().into_iter().flatten().cloned());
+            values.insert(value);
+        }
         let mut phantoms = self.elements.iter().filter(|element| element.writer(true) == NONE);
         phantoms.all(|element| values.contains(&self.values.value(element.value)))
     }
@@ -215,8 +217,17 @@ impl<'a> Txns<'a> {
     /// The micro-operations of successive transactions. The range may extend beyond the last one.
     #[inline]
     pub(crate) fn mops_of(&self, txns: Range<u32>) -> &[Mop] {
-        let first = |txn: u32| self.list.get(txn as usize).map_or(self.mops.len(), |txn| txn.first as usize);
-        &self.mops[first(txns.start)..first(txns.end)]
+        &self.mops[self.first_mop(txns.start)..self.first_mop(txns.end)]
+    }
+
+    #[inline]
+    fn first_mop(&self, txn: u32) -> usize {
+        self.list.get(txn as usize).map_or(self.mops.len(), |txn| txn.first as usize)
+    }
+
+    /// The transaction that wrote an element, or `NONE` for the initial value.
+    pub(crate) fn writer_of(&self, element: u32) -> u32 {
+        self.elements.get(element as usize).map_or(NONE, |element| element.writer)
     }
 
     /// The elements of a list that was read.
@@ -255,8 +266,7 @@ impl<'a> Txns<'a> {
     /// These transactions plus, for each one with an unknown outcome, the readers that prove that it committed.
     pub(crate) fn with_readers(&self, txns: &[u32]) -> Vec<u32> {
         let mut all = txns.to_vec();
-        let unknown = |txn: u32| self.list[txn as usize].outcome == Outcome::Unknown;
-        if !txns.iter().any(|&txn| unknown(txn)) {
+        if !txns.iter().any(|&txn| self.list[txn as usize].outcome == Outcome::Unknown) {
             return all;
         }
         let mut shown_by = vec![NONE; self.list.len()];
@@ -269,7 +279,9 @@ impl<'a> Txns<'a> {
                 self.each_read(reader, |element| {
                     let element = &self.elements[element as usize];
                     let writer = element.writer;
-                    let new = writer != NONE && !element.twice && unknown(writer);
+                    let new = writer != NONE
+                        && !element.twice
+                        && self.list[writer as usize].outcome == Outcome::Unknown;
                     if new && shown_by[writer as usize] == NONE {
                         shown_by[writer as usize] = reader;
                         open.push(writer);
@@ -314,10 +326,10 @@ impl<'a> Txns<'a> {
     /// A message about a value that was written twice to one key, if there is one. Reads of such a value are ambiguous.
     pub(crate) fn written_twice(&self) -> Option<Sentence> {
         let (key, &(first, second, value)) = self.twice.iter().min()?;
-        let invoke = |txn: u32| self.list[txn as usize].invoke as usize;
+        let [first, second] = [first, second].map(|txn| self.list[txn as usize].invoke as usize);
         Some(sentence!(
             "{} both write {} to {}; write each value to a key once",
-            self.history.event_names(invoke(first), invoke(second)),
+            self.history.event_names(first, second),
             self.values.value(value),
             self.object(*key)
         ))

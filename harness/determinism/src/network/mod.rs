@@ -161,7 +161,8 @@ impl Network {
     /// Creates the successor of a socket that could not connect, with the same options and the same bound address.
     pub(crate) fn renew(&mut self, old: SocketId) -> SocketId {
         let Socket { host, key, is_ipv6, bound, ref options, .. } = self.sockets[old];
-        let (options, fresh) = (options.clone(), Socket::new(host, mix(key, 0), is_ipv6));
+        let options = options.clone();
+        let fresh = Socket::new(host, mix(key, 0), is_ipv6);
         self.sockets.push(Socket { bound, local: bound, options, ..fresh });
         self.sockets.len() - 1
     }
@@ -183,7 +184,8 @@ impl Network {
         mut to: SocketAddr,
         around: &mut SendContext<'_>,
     ) -> nix::Result<()> {
-        let (host, bound) = (self.sockets[id].host, self.sockets[id].local);
+        let host = self.sockets[id].host;
+        let bound = self.sockets[id].local;
         let source = host.source_for(&self.wiring, to.ip()).ok_or(Errno::ENETUNREACH)?;
         if to.ip().is_unspecified() {
             to.set_ip(source);
@@ -192,8 +194,10 @@ impl Network {
         let port = bound.map_or_else(|| self.ephemeral_port(host), |at| at.port());
         let filled = self.fill(theirs)?;
         let socket = &mut self.sockets[id];
-        (socket.local, socket.remote) = (Some(SocketAddr::new(source, port)), Some(to));
-        (socket.stage, socket.owes_connect_result) = (Stage::Connecting(filled), true);
+        socket.local = Some(SocketAddr::new(source, port));
+        socket.remote = Some(to);
+        socket.stage = Stage::Connecting(filled);
+        socket.owes_connect_result = true;
         self.update_interest(id);
         self.send(id, Segment::Syn, around);
         Ok(())

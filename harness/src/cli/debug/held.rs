@@ -69,21 +69,24 @@ pub(in crate::cli) fn up(squall: &Squall, args: &UpArgs, store: &Store, json: bo
 fn listen(ports: Vec<Published>) -> Result<Vec<(Published, TcpListener)>> {
     let other_way = "`squall port NODE PORT` publishes any port under a free number";
     ensure!(!ports.is_empty(), BadArgument(format!("--publish: the target has no `ports`; {other_way}")));
-    let listen = |port: Published| {
+    let mut listening = Vec::new();
+    for port in ports {
         let number = port.on_host.unwrap_or(0);
-        let why = |error| {
+        let listener = local::forward::on_loopback(number).map_err(|error| {
             Unavailable::new(format!("{} cannot have 127.0.0.1:{number}: {error}", port.service), other_way)
-        };
-        let listener = local::forward::on_loopback(number).map_err(why)?;
-        Ok((port, listener))
-    };
-    ports.into_iter().map(listen).collect()
+        })?;
+        listening.push((port, listener));
+    }
+    Ok(listening)
+}
+
+/// The paths in a folder, as far as it can be read.
+fn below(folder: PathBuf) -> impl Iterator<Item = PathBuf> {
+    std::fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path())
 }
 
 /// Sends a request to the cluster named by `--cluster`, or else to the only held cluster.
 fn ask(held: &ClusterArg, store: &Store, request: &Request) -> Result<(Reply, Option<i32>)> {
-    let below =
-        |folder: PathBuf| std::fs::read_dir(folder).into_iter().flatten().flatten().map(|it| it.path());
     let mut folders: Vec<PathBuf> = match &held.cluster {
         Some(folder) => vec![folder.clone()],
         None => below(store.dir().to_owned()).chain(below(store.dir().join(run::up::FOLDER))).collect(),
@@ -92,9 +95,10 @@ fn ask(held: &ClusterArg, store: &Store, request: &Request) -> Result<(Reply, Op
     runtime()?.block_on(async {
         let mut live = Vec::new();
         for folder in &folders {
-            let unreachable =
-                |error| BadArgument(format!("cannot reach the cluster in {}: {error}", folder.display()));
-            live.extend(socket::connect(folder).await.map_err(unreachable)?.map(|stream| (folder, stream)));
+            let stream = socket::connect(folder).await.map_err(|error| {
+                BadArgument(format!("cannot reach the cluster in {}: {error}", folder.display()))
+            })?;
+            live.extend(stream.map(|stream| (folder, stream)));
         }
         if live.len() > 1 {
             let names = live.iter().map(|(folder, _)| {
@@ -104,12 +108,12 @@ fn ask(held: &ClusterArg, store: &Store, request: &Request) -> Result<(Reply, Op
             bail!(BadArgument(format!("several clusters are held; choose one:{}", String::from_iter(names))));
         }
         let place = held.cluster.as_deref().unwrap_or(store.dir()).display();
-        let none = || {
+        let (_, stream) = live.pop().ok_or_else(|| {
             NothingRan(format!(
                 "no cluster is held in {place}: start one with squall up or squall test --hold"
             ))
-        };
-        socket::ask(live.pop().ok_or_else(none)?.1, request).await
+        })?;
+        socket::ask(stream, request).await
     })
 }
 

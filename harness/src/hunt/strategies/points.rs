@@ -241,20 +241,15 @@ impl Points {
         for (_, seen) in &left {
             *stacks.entry((&seen.call, &seen.file)).or_default() += 1.0;
         }
-        // A kill at a random time already covers crashes at frequent calls, and lost messages are common anyway. Points
-        // with the same call and file but different stacks mostly leave the same state behind. Many points of one kind
-        // that have not recurred yet may never do so.
-        let card = |(key, seen): &&(&str, &Seen)| {
-            let doubtful = self.once_like(nodes, seen).len() as f64 / FLEETING_MIN as f64;
-            let alike = stacks[&(&*seen.call, &*seen.file)].sqrt().max(doubtful);
-            let weight = if seen.call == "send" { 0.3 } else { 1.0 } / alike;
-            let weight = if seen.is_hit { weight } else { weight * UNTIL_HIT };
-            (format!("{nodes} {key}"), if seen.calls > 200 { weight / 2.0 } else { weight })
-        };
         let mut options = None;
         let mut steps = Vec::new();
         while steps.len() < ARMED_MAX
-            && let Some(&(key, seen)) = dealer.deal("points", &left, card, rng)
+            && let Some(&(key, seen)) = dealer.deal(
+                "points",
+                &left,
+                |(key, seen)| (format!("{nodes} {key}"), self.weight(nodes, seen, &stacks)),
+                rng,
+            )
         {
             let options = options.get_or_insert_with(|| seen.options.clone());
             left.retain(|(_, other)| {
@@ -282,6 +277,18 @@ impl Points {
             });
         }
         Some((options?, steps))
+    }
+
+    /// The weight with which a point is dealt. `stacks` holds the number of points for each call and file.
+    fn weight(&self, nodes: usize, seen: &Seen, stacks: &BTreeMap<(&str, &str), f64>) -> f64 {
+        // A kill at a random time already covers crashes at frequent calls, and lost messages are common anyway. Points
+        // with the same call and file but different stacks mostly leave the same state behind. Many points of one kind
+        // that have not recurred yet may never do so.
+        let doubtful = self.once_like(nodes, seen).len() as f64 / FLEETING_MIN as f64;
+        let alike = stacks[&(&*seen.call, &*seen.file)].sqrt().max(doubtful);
+        let weight = if seen.call == "send" { 0.3 } else { 1.0 } / alike;
+        let weight = if seen.is_hit { weight } else { weight * UNTIL_HIT };
+        if seen.calls > 200 { weight / 2.0 } else { weight }
     }
 }
 

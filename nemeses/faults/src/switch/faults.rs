@@ -154,14 +154,15 @@ impl SwitchPackets {
 
     /// Splits a receipt of this fault into one receipt per node, in the order of `names`.
     pub fn by_node(receipt: &Receipt, names: &[String]) -> Result<Vec<(String, Receipt)>> {
-        let of = |name: &String| {
+        let mut receipts = Vec::new();
+        for name in names {
             let own = receipt
                 .measured
                 .get(name)
                 .with_context(|| format!("the switch gave no receipt for {name}"))?;
-            Ok((name.clone(), Receipt::deserialize(own)?))
-        };
-        names.iter().map(of).collect()
+            receipts.push((name.clone(), Receipt::deserialize(own)?));
+        }
+        Ok(receipts)
     }
 
     fn on_each<'a>(
@@ -170,7 +171,8 @@ impl SwitchPackets {
         act: impl Fn(&str, &mut Packets) -> Result<Receipt>,
     ) -> Result<Receipt> {
         let mut nodes = self.nodes.locked();
-        let (mut measured, mut confirmed) = (Map::new(), 0_usize);
+        let mut measured = Map::new();
+        let mut confirmed = 0_usize;
         for name in names {
             if !nodes.contains_key(name) {
                 let mut layers = self.switch.packets_of(name)?;
@@ -203,8 +205,9 @@ impl NodeFault for SwitchPackets {
 
     fn inject(&mut self, args: &Value, pids: &[i32]) -> Result<Receipt> {
         let receivers = args.as_object().context("the arguments must map each receiver to its flows")?;
-        let inject = |name: &str, packets: &mut Packets| packets.inject(&receivers[name], pids);
-        self.switch.running()?.batch(|| self.on_each(receivers.keys(), inject))
+        let switch = self.switch.running()?;
+        switch
+            .batch(|| self.on_each(receivers.keys(), |name, packets| packets.inject(&receivers[name], pids)))
     }
 
     fn heal(&mut self, pids: &[i32]) -> Result<Receipt> {

@@ -36,7 +36,7 @@ pub(super) fn section(coverage: &Coverage) -> Markup {
     let links = coverage.links();
     let Some(sentence) = coverage.calls() else { return html! {} };
     let used: BTreeSet<&str> =
-        links.values().flat_map(|it| it.values().flat_map(BTreeMap::keys)).copied().collect();
+        links.values().flat_map(|calls| calls.values().flat_map(BTreeMap::keys)).copied().collect();
     let mut acts = Vec::from_iter(used);
     acts.sort_by_key(|act| rank(act));
     let is_open = links.values().map(BTreeMap::len).sum::<usize>() <= OPEN_CALLS_MAX;
@@ -68,19 +68,6 @@ fn share(calls: &LinkCalls<'_>) -> (usize, usize) {
 }
 
 fn table(calls: &LinkCalls<'_>, acts: &[&str]) -> Markup {
-    let cell = |reach: Option<&Reach>| {
-        let (class, symbol, meaning) = STATES[match reach {
-            Some(Reach { reached: 1.., .. }) => 0,
-            Some(Reach { tried: 1.., .. }) => 1,
-            Some(_) => 2,
-            None => 3,
-        }];
-        let runs = reach
-            .filter(|it| it.tried > 0)
-            .map(|it| format!(": {} of {}", it.reached, count(it.tried, "run")));
-        let title = meaning.to_owned() + &runs.unwrap_or_default();
-        html! { td.(class) title=(title) aria-label=(title) { (symbol) } }
-    };
     html! {
         table {
             thead { tr { th { "call" } @for act in acts { th { (printable(&act.replace('+', " +"))) } } } }
@@ -90,6 +77,28 @@ fn table(calls: &LinkCalls<'_>, acts: &[&str]) -> Markup {
             } } }
         }
     }
+}
+
+fn cell(reach: Option<&Reach>) -> Markup {
+    let (class, symbol, meaning) = STATES[match reach {
+        Some(Reach { reached: 1.., .. }) => 0,
+        Some(Reach { tried: 1.., .. }) => 1,
+        Some(_) => 2,
+        None => 3,
+    }];
+    let mut title = meaning.to_owned();
+    if let Some(reach) = reach
+        && reach.tried > 0
+    {
+        title += &format!(": {} of {}", reach.reached, count(reach.tried, "run"));
+    }
+    html! { td.(class) title=(title) aria-label=(title) { (symbol) } }
+}
+
+/// Adds a slot to a column. `sizes` holds the number of slots in each column.
+fn add_slot(sizes: &mut [usize], column: usize) -> Slot {
+    sizes[column] += 1;
+    (column, sizes[column] - 1)
 }
 
 /// A place on the map: a column, and an index in it.
@@ -120,16 +129,13 @@ impl<'a> Map<'a> {
             }
         }
         let mut sizes = vec![0; depths.values().max().map_or(0, |depth| depth + 2)];
-        let mut slot = |column: usize| {
-            sizes[column] += 1;
-            (column, sizes[column] - 1)
-        };
         let services: BTreeMap<&str, Slot> =
-            depths.iter().map(|(&service, &depth)| (service, slot(depth))).collect();
+            depths.iter().map(|(&service, &depth)| (service, add_slot(&mut sizes, depth))).collect();
         let mut routes = Vec::new();
         for (&[left, right], [from, _]) in forward.iter().zip(links.keys()) {
-            let (start, end) = (services[left], services[right]);
-            let crossed = (start.0 + 1..end.0.max(start.0 + 2)).map(&mut slot);
+            let start = services[left];
+            let end = services[right];
+            let crossed = (start.0 + 1..end.0.max(start.0 + 2)).map(|column| add_slot(&mut sizes, column));
             routes.push((Vec::from_iter([start].into_iter().chain(crossed).chain([end])), left != *from));
         }
         sizes.retain(|&size| size > 0);
@@ -145,19 +151,26 @@ impl<'a> Map<'a> {
 
     /// Orders a column by the mean row of each slot's neighbours in these other columns, and centres it.
     fn arrange(&mut self, column: usize, others: &[usize]) {
-        let mean = |index: usize| {
-            let steps = self.routes.iter().flat_map(|(route, _)| route.windows(2));
-            let near = steps.filter(|step| step.contains(&(column, index))).flatten();
-            let rows =
-                Vec::from_iter(near.filter(|it| others.contains(&it.0)).map(|it| self.rows[it.0][it.1]));
-            (rows.iter().sum::<usize>() * 100).checked_div(rows.len()).unwrap_or(0)
-        };
         let mut order = Vec::from_iter(0..self.rows[column].len());
-        order.sort_by_cached_key(|&index| mean(index));
+        order.sort_by_cached_key(|&index| self.mean_row((column, index), others));
         let top = self.height() - order.len();
         for (nth, index) in order.into_iter().enumerate() {
             self.rows[column][index] = top + 2 * nth;
         }
+    }
+
+    /// The mean row, in hundredths, of the neighbours of a slot that lie in one of `columns`.
+    fn mean_row(&self, slot: Slot, columns: &[usize]) -> usize {
+        let steps = self.routes.iter().flat_map(|(route, _)| route.windows(2));
+        let near = steps.filter(|step| step.contains(&slot)).flatten();
+        let near = near.filter(|(column, _)| columns.contains(column));
+        let rows = Vec::from_iter(near.map(|&(column, index)| self.rows[column][index]));
+        (rows.iter().sum::<usize>() * 100).checked_div(rows.len()).unwrap_or(0)
+    }
+
+    /// A link meets a service a little towards its next slot, so that the ends of several links stay apart.
+    fn port(&self, y: usize, next: Slot) -> usize {
+        ((5 * y + self.centre(next).1) / 6).clamp(y - PORTS, y + PORTS)
     }
 
     /// The number of slots in the fullest column.
@@ -173,21 +186,23 @@ impl<'a> Map<'a> {
     fn path(&self, route: &[Slot]) -> String {
         let (x, y) = self.centre(route[0]);
         if route.first() == route.last() {
-            let ((far, level), near) = (self.centre(route[1]), x + SERVICE);
-            let (bend, [above, below]) = ((near + far) / 2, [y - 7, y + 7]);
+            let (far, level) = self.centre(route[1]);
+            let near = x + SERVICE;
+            let bend = (near + far) / 2;
+            let above = y - 7;
+            let below = y + 7;
             return format!(
                 "M{near} {above}Q{bend} {} {far} {level}Q{bend} {} {near} {below}",
                 level - 14,
                 level + 14
             );
         }
-        // A link meets a service a little towards its next slot, so that the ends of several links stay apart.
-        let port = |y: usize, next: Slot| ((5 * y + self.centre(next).1) / 6).clamp(y - PORTS, y + PORTS);
-        let mut last = (x + SERVICE, port(y, route[1]));
+        let mut last = (x + SERVICE, self.port(y, route[1]));
         let mut path = format!("M{} {}", last.0, last.1);
         for (nth, &slot) in route.iter().enumerate().skip(1) {
-            let ((x, y), half) = (self.centre(slot), if slot.0.is_multiple_of(2) { SERVICE } else { LABEL });
-            let y = if nth + 1 == route.len() { port(y, route[nth - 1]) } else { y };
+            let (x, y) = self.centre(slot);
+            let half = if slot.0.is_multiple_of(2) { SERVICE } else { LABEL };
+            let y = if nth + 1 == route.len() { self.port(y, route[nth - 1]) } else { y };
             let bend = (last.0 + x - half) / 2;
             path += &format!("C{bend} {} {bend} {y} {} {y}", last.1, x - half);
             last = (x + half, y);
@@ -197,8 +212,8 @@ impl<'a> Map<'a> {
     }
 
     fn draw(&self, links: &CallLinks<'_>) -> Markup {
-        let (width, height) =
-            (2 * SERVICE + 2 + COLUMN * self.rows.len().saturating_sub(1), self.height() * ROW);
+        let width = 2 * SERVICE + 2 + COLUMN * self.rows.len().saturating_sub(1);
+        let height = self.height() * ROW;
         html! {
             svg.call-map viewBox=(format!("0 0 {width} {height}")) width=(width) height=(height) role="group"
                 aria-label="The services and their links" {
@@ -209,7 +224,8 @@ impl<'a> Map<'a> {
                         marker-end=[(!is_reversed).then_some("url(#head)")] {}
                 }
                 @for ((nth, ([from, to], calls)), (route, _)) in (1..).zip(links).zip(&self.routes) {
-                    @let ((injected, all), (x, y)) = (share(calls), self.centre(route[1]));
+                    @let (injected, all) = share(calls);
+                    @let (x, y) = self.centre(route[1]);
                     a.whole[injected == all].partial[injected < all] href=(format!("#link-{nth}")) {
                         title {
                             (printable(from)) " → " (printable(to)) ": " (injected) " of " (count(all, "fault"))

@@ -65,13 +65,14 @@ impl Links {
 impl Hunt {
     /// The result in a few words: `1 new finding, 2 known, 1 gone`.
     pub fn headline(&self, findings: &[Finding]) -> String {
-        let number = |status| findings.iter().filter(|finding| finding.status == status).count();
-        let mut text = match number(Status::New) {
+        let mut text = match number_with(findings, Status::New) {
             0 => "no new finding".to_owned(),
             new => count(new, "new finding"),
         };
-        for status in [Status::Known, Status::Gone].into_iter().filter(|&status| number(status) > 0) {
-            text += &format!(", {} {status}", number(status));
+        for status in [Status::Known, Status::Gone] {
+            if let number @ 1.. = number_with(findings, status) {
+                text += &format!(", {number} {status}");
+            }
         }
         if let gaps @ 1.. = self.gaps().len() {
             text += &format!(", {} in the test", count(gaps, "gap"));
@@ -118,7 +119,8 @@ impl Hunt {
     }
 
     fn hero(&self, headline: &str, assessment: &Assessment) -> Markup {
-        let (header, reach) = (&self.header, assessment.reach());
+        let header = &self.header;
+        let reach = assessment.reach();
         let facts = [
             (
                 if self.runs.iter().any(|run| run.trial) { "runs and trials" } else { "runs" },
@@ -204,12 +206,6 @@ impl Hunt {
 
     fn rules_table(&self, findings: &[Finding]) -> Markup {
         let all = self.rules();
-        let link = |name: &str| {
-            let finding = findings
-                .iter()
-                .find(|finding| finding.with_variants().any(|it| it.signature.rule() == Some(name)))?;
-            Some(format!("#finding-{}", finding.signature.id()))
-        };
         html! {
             @if !all.is_empty() {
                 section.card #rules {
@@ -228,10 +224,12 @@ impl Hunt {
                             th.n { "true" } th.n { "false" } th.n { "errors" }
                         } }
                         tbody { @for rule in all.iter().take(table::ROWS_MAX) { tr {
-                            @let it = &rule.totals;
-                            (table::cells(it, link(&it.rule.name).filter(|_| it.broken)))
+                            @let totals = &rule.totals;
+                            @let link = if totals.broken { link_of_rule(findings, &totals.rule.name) } else { None };
+                            (table::cells(totals, link))
                             @let runs = [rule.held_runs, rule.broken_runs];
-                            @for n in runs.into_iter().chain([it.true_count, it.false_count, it.unknown_count]) {
+                            @let results = [totals.true_count, totals.false_count, totals.unknown_count];
+                            @for n in runs.into_iter().chain(results) {
                                 td.n { (thousands(n)) }
                             }
                         } } }
@@ -246,7 +244,10 @@ impl Hunt {
 
     /// Stacked bars of the runs that ended in each period.
     fn chart(&self, findings: &[Finding]) -> Markup {
-        let (width, height, left, top) = (1000.0, 130.0, 36.0, 8.0);
+        let width = 1000.0;
+        let height = 130.0;
+        let left = 36.0;
+        let top = 8.0;
         let seconds = self.runs.iter().map(|run| run.after_s).fold(self.header.elapsed_s, f64::max) as u64;
         let steps = [1, 2, 5, 10, 30, 60, 120, 300, 600, 1800, 3600];
         let step = steps.into_iter().find(|step| seconds / step < BARS_MAX).unwrap_or(seconds / BARS_MAX + 1);
@@ -266,17 +267,15 @@ impl Hunt {
         }
         let most = bars.iter().map(|bar| bar.iter().sum::<usize>()).max().unwrap_or(1);
         let slot = (width - left) / bars.len() as f64;
-        let (x, y) = (
-            |bar: usize| left + slot * bar as f64,
-            |runs: usize| top + height * (1.0 - runs as f64 / most as f64),
-        );
-        let total = |series: usize| bars.iter().map(|bar| bar[series]).sum::<usize>();
-        let px = |value: f64| format!("{value:.1}");
+        let x = |bar: usize| left + slot * bar as f64;
+        let y = |runs: usize| top + height * (1.0 - runs as f64 / most as f64);
+        let totals: [usize; SERIES.len()] =
+            std::array::from_fn(|series| bars.iter().map(|bar| bar[series]).sum());
         html! {
             div.legend {
                 span { "Runs that ended in each period of " (duration(step)) }
-                @for (series, (class, label)) in SERIES.iter().enumerate().filter(|&(series, _)| total(series) > 0) {
-                    span { i.swatch.(class) {} (label) ": " (thousands(total(series))) }
+                @for ((class, label), total) in SERIES.iter().zip(totals).filter(|&(_, total)| total > 0) {
+                    span { i.swatch.(class) {} (label) ": " (thousands(total)) }
                 }
             }
             div.scroll tabindex="0" {
@@ -381,9 +380,25 @@ fn report_link(occurrence: &Occurrence<'_>, links: Links) -> Markup {
     html! { @if occurrence.kept.is_some() { " " a href=(links.report(occurrence)) { "Report" } } }
 }
 
+fn number_with(findings: &[Finding], status: Status) -> usize {
+    findings.iter().filter(|finding| finding.status == status).count()
+}
+
+/// The link to the finding in which the rule of this name was broken.
+fn link_of_rule(findings: &[Finding], name: &str) -> Option<String> {
+    let finding = findings
+        .iter()
+        .find(|finding| finding.with_variants().any(|variant| variant.signature.rule() == Some(name)))?;
+    Some(format!("#finding-{}", finding.signature.id()))
+}
+
+fn px(value: f64) -> String {
+    format!("{value:.1}")
+}
+
 fn coverage(coverage: &Coverage) -> Markup {
-    let is_listed = |group: &str| ![Coverage::LEFT_OUT, Coverage::CALLS, Coverage::PAUSES].contains(&group);
-    let groups = Vec::from_iter(coverage.groups().filter(|(group, _)| is_listed(group)));
+    let unlisted = [Coverage::LEFT_OUT, Coverage::CALLS, Coverage::PAUSES];
+    let groups = Vec::from_iter(coverage.groups().filter(|(group, _)| !unlisted.contains(group)));
     html! {
         @if !groups.is_empty() {
             section.card #coverage {
@@ -420,18 +435,13 @@ fn coverage(coverage: &Coverage) -> Markup {
 
 /// The page of a suite, for a file in the folder `suites` of a store.
 pub fn suite_page(title: &str, headline: &str, tests: &[TestRecord]) -> String {
-    let word = |test: &TestRecord| match () {
-        () if test.skipped.is_some() => ("incomplete", "skipped"),
-        () if test.right => ("right", "right"),
-        () if test.runs == 0 => ("unknown", "not run"),
-        () => ("wrong", "wrong"),
-    };
     let body = html! {
         section.hero { h1 { "Suite " (title) ": " (headline) } }
         section.card { div.scroll tabindex="0" { table {
             thead { tr { th {} th { "test" } th { "expected" } th { "verdicts" } th.n { "took" } } }
             tbody { @for test in tests { tr {
-                td { span.word.(word(test).0) { (word(test).1) } }
+                @let (class, word) = class_and_word(test);
+                td { span.word.(class) { (word) } }
                 td {
                     @if test.run.is_empty() { (test.name) }
                     @else { a href=(format!("../{}/report.html", percent_encoded(&test.run))) { (test.name) } }
@@ -443,6 +453,18 @@ pub fn suite_page(title: &str, headline: &str, tests: &[TestRecord]) -> String {
         } } }
     };
     frame(&format!("{headline} · {title}"), "", Links::Files, &body)
+}
+
+fn class_and_word(test: &TestRecord) -> (&'static str, &'static str) {
+    if test.skipped.is_some() {
+        ("incomplete", "skipped")
+    } else if test.right {
+        ("right", "right")
+    } else if test.runs == 0 {
+        ("unknown", "not run")
+    } else {
+        ("wrong", "wrong")
+    }
 }
 
 /// The list of hunts for `squall serve`.

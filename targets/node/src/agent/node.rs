@@ -188,7 +188,8 @@ impl Node {
                 Ok(Reply::Done)
             }
             Request::Container(mut container) => {
-                let (name, data) = (container.name.clone(), self.data.to_string_lossy());
+                let name = container.name.clone();
+                let data = self.data.to_string_lossy();
                 container.env.values_mut().for_each(|value| *value = value.replace(DATA_DIR, &data));
                 let earlier = self.manners.of(&name).root.as_ref();
                 earlier.filter(|root| !root.has_image(&container.image)).map(Root::discard).transpose()?;
@@ -209,19 +210,23 @@ impl Node {
                 Ok(Reply::Observed { what: failure.into() })
             }
             Request::Output { command, limit_ms } => {
-                let (manner, limit) = (self.manners.of(&command.name), Duration::from_millis(limit_ms));
+                let manner = self.manners.of(&command.name);
+                let limit = Duration::from_millis(limit_ms);
                 Ok(Reply::Observed { what: output(manner, &command, &self.data, limit)?.into() })
             }
             Request::WatchLogs { patterns, ignore, exit_messages } => {
                 self.crashes.exit_messages = exit_messages;
-                (self.crashes.patterns, self.crashes.ignore) = (patterns, ignore);
+                self.crashes.patterns = patterns;
+                self.crashes.ignore = ignore;
                 Ok(Reply::Done)
             }
             Request::Crashes { last } => {
                 let mut report = self.crashes.take(last, |name| self.restarts.policies.contains_key(name));
                 if self.has_spoilt_connection() {
-                    let is_about_it = |line: &String| line.to_lowercase().contains("certificate");
-                    report.crashes.retain(|(_, crash)| crash.is_exit() || !crash.log.iter().any(is_about_it));
+                    report.crashes.retain(|(_, crash)| {
+                        crash.is_exit()
+                            || !crash.log.iter().any(|line| line.to_lowercase().contains("certificate"))
+                    });
                 }
                 for (_, crash) in report.crashes.iter_mut().chain(&mut report.exits) {
                     crash.after_io_error |= self.has_met_io_error();
@@ -231,7 +236,9 @@ impl Node {
             Request::HasMetIoError => Ok(Reply::Observed { what: self.has_met_io_error().into() }),
             Request::Policy { name, restart } => {
                 let is_new = self.restarts.policies.insert(name.clone(), restart).is_none();
-                if let Some(exit) = self.crashes.exit_of(&name).filter(|_| is_new) {
+                if let Some(exit) = self.crashes.exit_of(&name)
+                    && is_new
+                {
                     self.restarts.ended(&name, exit.exit_code == Some(0));
                 }
                 Ok(Reply::Done)
@@ -369,7 +376,11 @@ impl Node {
     /// Empties the data directory, which may be a mount point.
     fn wipe(&mut self) -> Result<()> {
         self.end_spared()?;
-        self.manners.by_name.values().filter_map(|it| it.root.as_ref()).try_for_each(Root::discard)?;
+        self.manners
+            .by_name
+            .values()
+            .filter_map(|manner| manner.root.as_ref())
+            .try_for_each(Root::discard)?;
         for entry in fs::read_dir(&self.data).with_context(|| format!("reading {}", self.data.display()))? {
             let path = entry?.path();
             remove(&path).with_context(|| format!("deleting {}", path.display()))?;

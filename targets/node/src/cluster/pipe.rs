@@ -104,10 +104,10 @@ impl PipeLink {
         loop {
             let busy = self.waiting.locked().as_ref().and_then(|waiting| {
                 let first = waiting.values().find(|sent| !sent.is_patient)?;
-                let (since, what) = (first.at.elapsed(), &first.request);
-                let error =
-                    || anyhow!("{}: the agent has hung for {} s in {what}", self.node, since.as_secs());
-                (since > HANGS).then(error)
+                let since = first.at.elapsed();
+                let what = &first.request;
+                (since > HANGS)
+                    .then(|| anyhow!("{}: the agent has hung for {} s in {what}", self.node, since.as_secs()))
             });
             match busy {
                 None => return Ok(()),

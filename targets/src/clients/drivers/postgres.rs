@@ -5,7 +5,6 @@ use std::io::{Error, ErrorKind};
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use async_trait::async_trait;
 use reqwest::Method;
-use serde_json::Value;
 use squall_workloads::{Client, Completion, Node, Op};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::ToSocketAddrs;
@@ -109,18 +108,17 @@ impl Connection {
             kind == 0 || login.password.is_some(),
             "the server wants a password: -o user=NAME -o password-env=VARIABLE"
         );
-        let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-        let ended = |text: &str| [text.as_bytes(), &[0]].concat();
+        let text = String::from_utf8_lossy(asked);
         let answer = match kind {
             0 => return Ok(()),
-            3 => ended(login.password()),
-            5 => ended(&scram::by_md5(user, login.password(), asked)),
-            10 if text(asked).split('\0').any(|way| way == SCRAM) => {
+            3 => with_nul(login.password()),
+            5 => with_nul(&scram::by_md5(user, login.password(), asked)),
+            10 if text.split('\0').any(|way| way == SCRAM) => {
                 let first = scram.first();
-                [&ended(SCRAM)[..], &(first.len() as u32).to_be_bytes(), first.as_bytes()].concat()
+                [&with_nul(SCRAM)[..], &(first.len() as u32).to_be_bytes(), first.as_bytes()].concat()
             }
-            11 => scram.client_final(&text(asked))?.into_bytes(),
-            12 => return scram.check(&text(asked)),
+            11 => scram.client_final(&text)?.into_bytes(),
+            12 => return scram.check(&text),
             _ => bail!("unsupported authentication method ({kind})"),
         };
         let length = (answer.len() as u32 + 4).to_be_bytes();
@@ -144,27 +142,27 @@ const DEFINITE: [&str; 8] = [
 
 /// The SQLSTATE and the message of an error response.
 fn said(body: &[u8]) -> String {
-    let fields: Vec<&[u8]> = body.split(|&byte| byte == 0).collect();
-    let field = |name: u8| {
-        let found = fields.iter().find(|field| field.first() == Some(&name));
-        found.map(|field| String::from_utf8_lossy(&field[1..]).into_owned()).unwrap_or_default()
-    };
-    format!("{} {}", field(b'C'), field(b'M'))
+    format!("{} {}", field(body, b'C'), field(body, b'M'))
+}
+
+/// The field of an error message that has this one-byte name, or an empty text.
+fn field(body: &[u8], name: u8) -> String {
+    let found = body.split(|&byte| byte == 0).find(|field| field.first() == Some(&name));
+    found.map(|field| String::from_utf8_lossy(&field[1..]).into_owned()).unwrap_or_default()
+}
+
+fn with_nul(text: &str) -> Vec<u8> {
+    [text.as_bytes(), &[0]].concat()
 }
 
 /// The values of a row, as text.
 fn row(mut body: &[u8]) -> Option<Vec<Option<String>>> {
-    let mut take = |length: usize| {
-        let (taken, rest) = body.split_at_checked(length)?;
-        body = rest;
-        Some(taken)
-    };
-    let columns = u16::from_be_bytes(take(2)?.try_into().ok()?);
+    let columns = u16::from_be_bytes(body.split_off(..2)?.try_into().ok()?);
     let mut values = Vec::new();
     for _ in 0..columns {
-        let length = i32::from_be_bytes(take(4)?.try_into().ok()?);
+        let length = i32::from_be_bytes(body.split_off(..4)?.try_into().ok()?);
         values.push(match usize::try_from(length) {
-            Ok(length) => Some(String::from_utf8_lossy(take(length)?).into_owned()),
+            Ok(length) => Some(String::from_utf8_lossy(body.split_off(..length)?).into_owned()),
             Err(_) => None,
         });
     }
@@ -184,7 +182,9 @@ impl Session for Connection {
         query.extend((statement.len() as u32 + 5).to_be_bytes());
         query.extend(statement.bytes().chain([0]));
         self.stream.write_all(&query).await?;
-        let (mut answer, mut refusal, mut has_columns) = (Answer::default(), None, false);
+        let mut answer = Answer::default();
+        let mut refusal = None;
+        let mut has_columns = false;
         loop {
             match self.message().await? {
                 (b'T', _) => has_columns = true,
@@ -194,7 +194,7 @@ impl Session for Connection {
                     let tag = String::from_utf8_lossy(&body);
                     let last = tag.trim_end_matches('\0').rsplit(' ').next();
                     let counts = sql::COUNTING.iter().any(|verb| tag.starts_with(verb));
-                    answer.changed = last.filter(|_| counts).and_then(|number| number.parse().ok());
+                    answer.changed = if counts { last.and_then(|number| number.parse().ok()) } else { None };
                     answer.is_query = std::mem::take(&mut has_columns);
                 }
                 (b'E', body) => match said(&body) {
@@ -213,11 +213,11 @@ impl Session for Connection {
 async fn primary(patroni: &Http, node: &Node) -> Result<(String, u16)> {
     let answer = patroni.call(Method::GET, node, &["cluster"], None, None).await;
     let cluster = answer.map_err(|failure| anyhow!("patroni: {failure}"))?;
-    let leads = |member: &&Value| member["role"] == "leader" || member["role"] == "master";
-    let leader = cluster["members"].as_array().and_then(|members| members.iter().find(leads));
+    let mut members = cluster["members"].as_array().into_iter().flatten();
+    let leader = members.find(|member| member["role"] == "leader" || member["role"] == "master");
     let leader = leader.context("patroni names no primary")?;
-    let (host, port) =
-        (leader["host"].as_str(), leader["port"].as_u64().and_then(|port| port.try_into().ok()));
+    let host = leader["host"].as_str();
+    let port = leader["port"].as_u64().and_then(|port| port.try_into().ok());
     Ok((host.context("a primary without a host")?.to_owned(), port.unwrap_or(PORT)))
 }
 
@@ -232,7 +232,8 @@ impl Protocol for Postgres {
     async fn connect(&self, node: &Node) -> Result<Connection> {
         let mut connection = match &self.patroni {
             None => {
-                let (address, host) = (self.purpose.address(node, PORT), self.purpose.endpoints.host(node));
+                let address = self.purpose.address(node, PORT);
+                let host = self.purpose.endpoints.host(node);
                 Connection::open(address, &host, &self.purpose.login).await?
             }
             Some(patroni) => {

@@ -36,21 +36,22 @@ impl Target for FileTarget {
     }
 
     fn facts(&self) -> Facts {
-        let (spec, containers) = (self.spec(), &self.servers.containers);
+        let spec = self.spec();
+        let containers = &self.servers.containers;
         Facts {
             layout: containers.layout().or_else(|| spec.layout()),
             is_stack: containers.stack.is_some(),
             stop_grace: spec
                 .process
                 .iter()
-                .filter_map(|it| Some(it.service.as_ref()?.stop_grace))
+                .filter_map(|process| Some(process.service.as_ref()?.stop_grace))
                 .max()
                 .unwrap_or_default(),
             without_policy: spec
                 .process
                 .iter()
-                .filter(|it| it.restart == Restart::Never)
-                .map(|it| it.name.clone())
+                .filter(|process| process.restart == Restart::Never)
+                .map(|process| process.name.clone())
                 .collect(),
             has_images: spec.has_images(),
             has_probes_on_nodes: spec.probes().any(Step::is_on_node),

@@ -107,7 +107,6 @@ impl RefKv {
             Some(text) if text != VERSIONS.join(",") => bail!("the versions of refkv are 1,2, not {text:?}"),
             given => given.is_some(),
         };
-        let all = |key| options.all(key).map(str::to_owned).collect();
         let endpoints = Endpoints::default();
         let design = options.last("design").unwrap_or("raft").to_owned();
         let served = promises::of(&design);
@@ -121,8 +120,8 @@ impl RefKv {
             design,
             has_versions,
             sends_idempotency_keys,
-            bugs: all("bug"),
-            flags: all("flag"),
+            bugs: options.all("bug").map(str::to_owned).collect(),
+            flags: options.all("flag").map(str::to_owned).collect(),
             timeout,
             run: Mutex::default(),
             members: Http::new(CLIENT_PORT, timeout.unwrap_or(MEMBERS_TIMEOUT))?.at(endpoints.clone()),
@@ -199,7 +198,8 @@ impl RefKv {
     ) -> Vec<(String, Value)> {
         let mut asked = JoinSet::new();
         for handle in nodes {
-            let (http, node) = (self.status.clone(), handle.node.clone());
+            let http = self.status.clone();
+            let node = handle.node.clone();
             asked.spawn(async move {
                 let answer = http.call(Method::GET, &node, path, None, None).await;
                 Some((node.name, answer.ok()?))
@@ -220,11 +220,11 @@ impl RefKv {
 fn last_of_each<'a>(words: impl Iterator<Item = &'a String>) -> Vec<String> {
     let mut flags: Vec<Vec<String>> = Vec::new();
     for word in words {
-        match flags.last_mut().filter(|_| !word.starts_with('-')) {
-            Some(flag) => flag.push(word.clone()),
-            None => {
-                let name = |word: &str| word.split('=').next().map(str::to_owned);
-                flags.retain(|flag| name(&flag[0]) != name(word));
+        match flags.last_mut() {
+            Some(flag) if !word.starts_with('-') => flag.push(word.clone()),
+            _ => {
+                let name = word.split('=').next();
+                flags.retain(|flag| flag[0].split('=').next() != name);
                 flags.push(vec![word.clone()]);
             }
         }
@@ -300,8 +300,12 @@ impl Target for RefKv {
 
     fn hunt_hints(&self) -> HuntHints {
         // The timing is given here, so that a hunt can begin without measuring it.
-        let flag = |flag: &String| flag.strip_prefix("--election-timeout-ms=")?.parse::<u32>().ok();
-        let election_ms = self.flags.iter().rev().find_map(flag).unwrap_or(ELECTION_MS);
+        let given = self
+            .flags
+            .iter()
+            .rev()
+            .find_map(|flag| flag.strip_prefix("--election-timeout-ms=")?.parse::<u32>().ok());
+        let election_ms = given.unwrap_or(ELECTION_MS);
         let quick = if self.is_raft() { &QUICK[..] } else { &[] };
         HuntHints {
             latency: Some(Duration::from_millis(20)),

@@ -239,18 +239,16 @@ impl Target for Running {
 
     fn warnings(&self) -> Vec<String> {
         let survivors = self.survivors.locked();
-        let warning = |address| {
-            format!(
+        let mut warnings = Vec::new();
+        for address in survivors.iter() {
+            warnings.push(format!(
                 "{address} still accepted connections after its node was killed: unless a proxy listens there, \
                  [running] names another server, and the faults tested nothing."
-            )
-        };
-        survivors
-            .iter()
-            .map(warning)
-            .chain(self.containers.warnings())
-            .chain(self.target.warnings())
-            .collect()
+            ));
+        }
+        warnings.extend(self.containers.warnings());
+        warnings.extend(self.target.warnings());
+        warnings
     }
 
     fn eventually_within(&self) -> Duration {

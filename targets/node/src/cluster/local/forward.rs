@@ -4,7 +4,7 @@
 //! the cell is entered, or by another process, which hands it over.
 
 use std::io::{self, ErrorKind};
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::os::fd::{AsFd as _, AsRawFd as _};
 use std::time::Duration;
 
@@ -27,11 +27,10 @@ pub struct Forwards(JoinSet<()>);
 impl Forwards {
     /// Publishes a port on `localhost` of the cell.
     pub fn publish_in_cell(&mut self, port: u16, replicas: &[SocketAddr]) -> io::Result<()> {
-        let bind = |ip: IpAddr| std::net::TcpListener::bind((ip, port));
+        let ipv4 = std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, port))?;
         // The kernel may have no IPv6.
-        for listener in
-            [bind(Ipv4Addr::LOCALHOST.into())?].into_iter().chain(bind(Ipv6Addr::LOCALHOST.into()))
-        {
+        let ipv6 = std::net::TcpListener::bind((Ipv6Addr::LOCALHOST, port));
+        for listener in [ipv4].into_iter().chain(ipv6) {
             self.add(listener, replicas.to_vec(), None)?;
         }
         replicas.first().inspect(|first| wiring::note_published(port, **first));
@@ -75,7 +74,8 @@ impl Forwards {
         handle: impl Fn(TcpStream, usize) -> F + Send + 'static,
     ) -> io::Result<()> {
         listener.set_nonblocking(true)?;
-        let (listener, mut connections) = (TcpListener::from_std(listener)?, JoinSet::new());
+        let listener = TcpListener::from_std(listener)?;
+        let mut connections = JoinSet::new();
         self.0.spawn(async move {
             for turn in 0.. {
                 match listener

@@ -15,7 +15,6 @@ mod remote;
 mod said;
 mod via;
 
-use std::net::IpAddr;
 use std::ops::Deref;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -160,7 +159,8 @@ impl Access {
         let mut starting = JoinSet::new();
         let bound = Arc::new(Semaphore::new(AT_A_TIME));
         for (at, (machine, node)) in machines.into_iter().zip(nodes).enumerate() {
-            let (bound, logs) = (bound.clone(), log_dir.join(&node.name));
+            let bound = bound.clone();
+            let logs = log_dir.join(&node.name);
             let scratch = machine.dir.join("runs").join(run).join(&node.name);
             let service = self.service.as_ref().map(|service| filled(service, &machine.remote));
             let setup = Setup {
@@ -176,7 +176,8 @@ impl Access {
                 start_agent(machine, node, setup, service, logs).await.map(|handle| (at, handle))
             });
         }
-        let (mut handles, mut failed) = (Vec::new(), None);
+        let mut handles = Vec::new();
+        let mut failed = None;
         while let Some(started) = starting.join_next().await {
             match started.context("starting an agent")? {
                 Ok(handle) => handles.push(handle),
@@ -197,10 +198,13 @@ impl Access {
 
 /// The service's commands, with the placeholders filled in for one node.
 fn filled(service: &Service, node: &Remote) -> Service {
-    let fill = |text: &String| node.filled(text);
-    let Service { pids, address, start, stop, .. } = service;
-    let (pids, address) = (fill(pids), fill(address));
-    Service { pids, address, start: fill(start), stop: fill(stop), ..service.clone() }
+    Service {
+        pids: node.filled(&service.pids),
+        address: node.filled(&service.address),
+        start: node.filled(&service.start),
+        stop: node.filled(&service.stop),
+        ..service.clone()
+    }
 }
 
 /// Prepares every node for its agent, a few at a time.
@@ -211,7 +215,8 @@ async fn make_ready(options: &Access) -> Result<Vec<Machine>> {
     let mut preparing = JoinSet::new();
     for (at, address) in options.nodes.iter().cloned().enumerate() {
         let remote = Remote { name: options.name(at), address, options: options.clone() };
-        let (binary, bound) = (binary.clone(), bound.clone());
+        let binary = binary.clone();
+        let bound = bound.clone();
         preparing.spawn(async move {
             let _turn = bound.acquire().await;
             (at, Machine::prepare(remote, &binary).await)
@@ -242,17 +247,17 @@ fn warn_of_missing_rights(machine: &Machine) {
 /// The node's name, and the addresses at which other nodes reach it.
 fn node(machine: &Machine, of: usize) -> Result<Node> {
     let Remote { name, address, .. } = &machine.remote;
-    let remedy = || format!("append the address at which the other nodes reach it: {address}/10.0.0.1");
+    let remedy = format!("append the address at which the other nodes reach it: {address}/10.0.0.1");
     let (ip, other_ips) = match (address.ips.split_first(), machine.ip) {
         (Some((&ip, others)), _) => (ip, others.to_vec()),
         (None, Some(ip)) if of == 1 || !ip.is_loopback() => (ip, Vec::new()),
         (None, Some(ip)) => {
             let what = format!("{name} ({address}) is reached at {ip}, where no other node can reach it");
-            return Err(Unavailable::new(what, remedy()).into());
+            return Err(Unavailable::new(what, remedy).into());
         }
         (None, None) => {
             let what = format!("{name} ({address}) does not report its own IP address");
-            return Err(Unavailable::new(what, remedy()).into());
+            return Err(Unavailable::new(what, remedy).into());
         }
     };
     Ok(Node { name: name.clone(), ip, other_ips })
@@ -260,13 +265,14 @@ fn node(machine: &Machine, of: usize) -> Result<Node> {
 
 fn distinct(nodes: &[Node]) -> Result<()> {
     for (at, node) in nodes.iter().enumerate() {
-        let same = |ip: IpAddr| nodes[..at].iter().find(move |other| other.ips().any(|theirs| theirs == ip));
-        if let Some((ip, other)) = node.ips().find_map(|ip| Some((ip, same(ip)?))) {
-            return Err(Unavailable::new(
-                format!("{} and {} are the same machine: both are {ip}", other.name, node.name),
-                "name each machine once, or tell their addresses apart: HOST/IP",
-            )
-            .into());
+        for ip in node.ips() {
+            if let Some(other) = nodes[..at].iter().find(|other| other.ips().any(|theirs| theirs == ip)) {
+                return Err(Unavailable::new(
+                    format!("{} and {} are the same machine: both are {ip}", other.name, node.name),
+                    "name each machine once, or tell their addresses apart: HOST/IP",
+                )
+                .into());
+            }
         }
     }
     Ok(())
@@ -283,8 +289,9 @@ async fn start_agent(
     let running = machine.start_agent().await?;
     let said = running.said.clone();
     let last = said.clone();
-    let exit_reason = move || format!("ssh: {}", last.last());
-    let link = PipeLink::over(node.name.clone(), running.child, running.output, exit_reason);
+    let link = PipeLink::over(node.name.clone(), running.child, running.output, move || {
+        format!("ssh: {}", last.last())
+    });
     let first = match service {
         Some(service) => Request::Adopt { setup, service },
         None => Request::Setup(setup),

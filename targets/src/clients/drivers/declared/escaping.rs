@@ -96,7 +96,8 @@ impl Syntax {
 }
 
 fn is_in_json_string(json: &str) -> bool {
-    let (mut bytes, mut is_inside) = (json.bytes(), false);
+    let mut bytes = json.bytes();
+    let mut is_inside = false;
     while let Some(byte) = bytes.next() {
         match byte {
             b'\\' => drop(bytes.next()),
