@@ -26,7 +26,6 @@ impl From<&str> for FaultSpec {
     fn from(text: &str) -> FaultSpec {
         let (kind, rest) = text.split_at(text.find([':', '@']).unwrap_or(text.len()));
         let mut injection = match rest.strip_prefix(':') {
-            
             Some(parameter) => parameter.into(),
             None if rest.is_empty() => Injection::default(),
             None => rest.into(),
@@ -143,9 +142,9 @@ impl FaultSpec {
             return self.clone();
         }
         match self.injection.nodes() {
-Some(_) => self.on(Place::numbered(0)),
-None => FaultSpec::of(&self.kind, Injection::of_nodes(Place::numbered(0))),
-}
+            Some(_) => self.on(Place::numbered(0)),
+            None => FaultSpec::of(&self.kind, Injection::of_nodes(Place::numbered(0))),
+        }
     }
 
     /// Whether it is a fault at a call to a service.

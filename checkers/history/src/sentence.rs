@@ -375,6 +375,13 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_template_is_read_like_that_of_format() {
+        let share = 0.5;
+        let sentence = sentence!("{{\u{2026}\\u{share:.3}}}\"é{}", 7);
+        assert_eq!(sentence.as_str(), format!("{{\u{2026}\\u{share:.3}}}\"é{}", 7));
+    }
+
+    #[test]
     fn only_a_process_gets_a_node() {
         let transaction = Sentence::transaction(Process::Client(1));
         let named = sentence!("{transaction} failed with: process 2 is gone").with_nodes(|_| Some("n1"));

@@ -463,7 +463,8 @@ impl Generator for Player {
         } else if event.f == FIND_LEADER
             && let Some(current) = &mut self.current
         {
-            let names = current.awaited.take().zip(event.value.as_str()).filter(|(role, leader)| role != leader);
+            let names =
+                current.awaited.take().zip(event.value.as_str()).filter(|(role, leader)| role != leader);
             current.exchange = names.map(|(role, leader)| Exchange([role, leader.to_owned()]));
             current.begun_ns = event.time_ns;
         } else if let Some(lane) = self.acting.take() {
