@@ -74,13 +74,9 @@ mod compare;
 mod controller;
 mod debug_log;
 mod environment;
-#[doc(hidden)]
-pub mod event;
 mod exit;
 mod explain;
 mod hunt;
-#[doc(hidden)]
-pub mod interpreter;
 mod long_run;
 mod outcome;
 mod output;

@@ -6,14 +6,13 @@ use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use async_trait::async_trait;
-use squall::event::{Event, Sink};
-use squall::interpreter::{Crew, Interpreter};
 use squall_checkers::history::validate;
 use squall_checkers::{Budget, History, Op, Process, Type, Valid};
 use squall_workloads::client::{AtomClient, NoopClient, TimeoutClient};
 use squall_workloads::generator::{
     GeneratorExt as _, Threads, clients, clients_and_nemesis, forever, log, ops, sleep,
 };
+use squall_workloads::interpreter::{Crew, Event, Interpreter, Sink};
 use squall_workloads::{Client, Completion, Context, Generator, Next, Node, Options};
 use tokio::sync::watch;
 

@@ -44,7 +44,7 @@ pub use {
     stats::figures::Figures,
     stats::totals::Totals,
     store::clocks::ClockSample,
-    store::config::{RunConfig, client_node, seed_hex},
+    store::config::{RunConfig, seed_hex},
     store::data::{RunData, RunFile},
     store::determinism::Determinism,
     store::evidence::line_kinds::line_kind,

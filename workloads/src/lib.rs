@@ -5,6 +5,8 @@
 
 pub mod client;
 pub mod generator;
+#[doc(hidden)]
+pub mod interpreter;
 pub mod op_set;
 pub mod workload;
 

@@ -6,4 +6,4 @@ pub mod secrets;
 pub mod shell;
 pub mod units;
 
-pub use node::Node;
+pub use node::{Node, client_node};

@@ -24,3 +24,13 @@ impl Node {
         std::iter::once(self.ip).chain(self.other_ips.iter().copied())
     }
 }
+
+/// The position of the node that a client process talks to. Threads are assigned to nodes round-robin, and each new
+/// process of a thread moves on to the next node.
+///
+/// # Panics
+/// Panics if `concurrency` or `nodes` is zero.
+pub fn client_node(process: u32, concurrency: u32, nodes: usize) -> usize {
+    let (thread, generation) = (process % concurrency, process / concurrency);
+    (thread as usize + generation as usize) % nodes
+}

@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use crate::{History, Label, OpRef, Type, Verdict};
+use crate::{History, Label, OpRef, Type};
 
 /// The operations of clients that an excerpt leaves out, as far as they have one function and one outcome.
 #[derive(Clone, Debug)]
@@ -67,16 +67,6 @@ impl History {
             .get(index)
             .copied()
             .unwrap_or_else(|| index - numbers.len() + numbers.last().map_or(0, |last| last + 1))
-    }
-
-    /// Turns the positions in a verdict on this history into indices in its run.
-    pub fn with_indices_in_run(&self, verdict: Verdict) -> Verdict {
-        verdict.renumbered(|at| Some(self.index_in_run(at)))
-    }
-
-    /// The inverse of [`History::with_indices_in_run`]. Events that this history lacks are dropped.
-    pub fn with_positions(&self, verdict: Verdict) -> Verdict {
-        verdict.renumbered(|index| self.position_of(index))
     }
 
     /// The position of the event that has this index in its run, if this history holds the event.

@@ -5,10 +5,10 @@ use std::thread::spawn;
 use std::time::{Duration, Instant};
 
 use squall_checkers::{Budget, Judge, LiveJudge, LiveVerdict};
+use squall_workloads::interpreter::{Event, Sink};
 use tokio::sync::watch;
 
 use super::event_queue::{Receiver, Sender, queue};
-use crate::event::{Event, Sink};
 
 /// The shortest time between two checks.
 pub(crate) const EVERY: Duration = Duration::from_millis(250);

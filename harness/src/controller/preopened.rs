@@ -5,9 +5,9 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
 use async_trait::async_trait;
+use squall_base::client_node;
 use squall_checkers::Op;
 use squall_checkers::parallel::Locked;
-use squall_results::client_node;
 use squall_workloads::{Client, Completion, Node};
 use tokio::task::JoinSet;
 

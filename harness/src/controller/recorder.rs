@@ -9,9 +9,9 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, ensure};
 use squall_checkers::History;
 use squall_checkers::history::{JsonlWriter, Origin, read_file};
+use squall_workloads::interpreter::{Event, Sink};
 
 use super::event_queue::{Flusher, Receiver, Sender, queue};
-use crate::event::{Event, Sink};
 
 /// The interval between flushes, which limits how much of the history a crash can lose.
 const FLUSH_EVERY: Duration = Duration::from_secs(1);

@@ -6,8 +6,7 @@ use std::path::Path;
 
 use anyhow::{Context as _, Result};
 use squall_checkers::Process;
-
-use crate::event::{Event, Sink};
+use squall_workloads::interpreter::{Event, Sink};
 
 /// Writes phases and the nemesis' operations. Client operations are in the history.
 pub(crate) struct RunLog {

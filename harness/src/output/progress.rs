@@ -6,8 +6,7 @@ use std::time::Duration;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use squall_checkers::history::text::thousands;
 use squall_checkers::{Op, Process, Type, Value};
-
-use crate::event::{Event, Sink};
+use squall_workloads::interpreter::{Event, Sink};
 
 /// The minimum interval between updates of the line's text. The progress bar limits redrawing separately.
 const REFRESH_NS: u64 = 100_000_000;

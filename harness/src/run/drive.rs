@@ -9,6 +9,7 @@ use squall_nemeses::{Chaos, Composition, Journal};
 use squall_targets::Cluster;
 use squall_targets::user_test::commands::Session;
 use squall_workloads::generator::{GeneratorExt as _, clients, clients_and_nemesis, seq};
+use squall_workloads::interpreter::{Crew, Event, Interpreter, Sink};
 use squall_workloads::{Client, Generator};
 use tokio::task::JoinHandle;
 
@@ -22,8 +23,6 @@ use crate::controller::readiness::{NemesisClient, RecoveryWait};
 use crate::controller::rules::Rules;
 use crate::controller::write_probe::Operations;
 use crate::environment::supervised;
-use crate::event::{Event, Sink};
-use crate::interpreter::{Crew, Interpreter};
 use crate::programs::checker_event;
 use crate::secrets;
 

@@ -7,6 +7,7 @@ use futures_util::future::join_all;
 use squall_checkers::{Anomaly, Valid, Verdict};
 use squall_results::{Evidence, KeptData};
 use squall_targets::Cluster;
+use squall_workloads::interpreter::{Event, Sink as _};
 
 use super::cluster::OpenCluster;
 use super::rereads::Readers;
@@ -14,7 +15,6 @@ use super::{Context, Print, Record, store, warn};
 use crate::Squall;
 use crate::controller::hold::Held;
 use crate::environment::Feature;
-use crate::event::{Event, Sink as _};
 
 /// A hold that has ended.
 pub(super) struct Hold {

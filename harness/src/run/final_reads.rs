@@ -7,11 +7,11 @@ use anyhow::Result;
 use squall_checkers::{Budget, Judge, final_round_event, read_file};
 use squall_workloads::Generator;
 use squall_workloads::generator::{GeneratorExt as _, clients, sleep};
+use squall_workloads::interpreter::Event;
 
 use super::JUDGE_MAX;
 use super::drive::Driver;
 use crate::controller::event_queue::Flusher;
-use crate::event::Event;
 use crate::long_run;
 
 /// How long one round of final reads may take.

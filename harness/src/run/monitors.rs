@@ -6,6 +6,7 @@ use squall_checkers::Op;
 use squall_nemeses::{Chaos, Effects, Schedule, Triggers};
 use squall_targets::Cluster;
 use squall_targets::user_test::program::ACTIONS;
+use squall_workloads::interpreter::Interpreter;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::{JoinHandle, JoinSet};
 
@@ -18,7 +19,6 @@ use crate::controller::readiness::NemesisClient;
 use crate::controller::rules::{self, Rules};
 use crate::controller::watcher::Watcher;
 use crate::environment::Feature;
-use crate::interpreter::Interpreter;
 
 /// The monitors of a run. Dropping this ends them.
 pub(super) struct Monitors {

@@ -3,6 +3,7 @@
 
 use anyhow::Result;
 use squall_nemeses::{Effects, network};
+use squall_workloads::interpreter::{All, Sink};
 
 use super::cluster::OpenCluster;
 use super::drive::Driver;
@@ -17,7 +18,6 @@ use crate::controller::recorder::Recorder;
 use crate::controller::results_disk;
 use crate::controller::run_log::RunLog;
 use crate::environment::{Feature, supervised};
-use crate::event::{All, Sink};
 use crate::secrets::Hiding;
 
 /// Runs the phases that make the history. A failure in one of them is put into [`Record::broken`].

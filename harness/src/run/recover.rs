@@ -10,6 +10,7 @@ use squall_nemeses::{Chaos, RECOVER, forgotten};
 use squall_targets::user_test::program::ACTIONS;
 use squall_workloads::Generator;
 use squall_workloads::generator::{GeneratorExt as _, clients, nemesis, once, sleep};
+use squall_workloads::interpreter::Event;
 
 use super::cluster::not_healed;
 use super::drive::Driver;
@@ -18,7 +19,6 @@ use crate::controller::event_queue::Flusher;
 use crate::controller::own_operations::TIMEOUT;
 use crate::controller::readiness::{NemesisClient, RecoveryWait};
 use crate::controller::{late_removals, write_probe};
-use crate::event::Event;
 
 /// How long an action or a load that has stopped working is tried again, in a run without faults.
 const RETRIES_MAX: Duration = Duration::from_secs(5);

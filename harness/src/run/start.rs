@@ -6,11 +6,13 @@ use std::time::Duration;
 use anyhow::{Context as _, Error, Result, bail};
 use squall_nemeses::{Scene, Schedule};
 use squall_results::RunConfig;
+use squall_targets::NodeHandle;
 use squall_targets::target::RunContext;
 use squall_targets::user_test::commands::{COMMANDS, Session};
 use squall_targets::user_test::program::{self, ACTIONS};
 use squall_targets::{Cluster, Unavailable};
 use squall_workloads::client::{MovingClient, TimeoutClient, ValidatedClient};
+use squall_workloads::interpreter::{Event, Interpreter, Sink as _};
 use squall_workloads::op_set::{Clients, OpSet};
 use squall_workloads::{Client, Node, Op, Workload};
 
@@ -25,9 +27,7 @@ use crate::controller::readiness::{
 use crate::controller::rules::Rules;
 use crate::controller::{crashes, hold, port_owner};
 use crate::environment::supervised;
-use crate::event::{Event, Sink as _};
 use crate::exit::NothingRan;
-use crate::interpreter::Interpreter;
 use crate::output::progress::Display;
 
 /// The clients and the faults of a run whose target answers.
@@ -65,9 +65,13 @@ impl Connected {
         cluster: &Cluster,
     ) -> Interpreter {
         if run.system.target.roster().is_some() && !self.are_pinned {
-            let nodes = self.nodes.iter().filter_map(|node| cluster.node(&node.name)).cloned().collect();
+            let nodes: Vec<NodeHandle> =
+                self.nodes.iter().filter_map(|node| cluster.node(&node.name)).cloned().collect();
             let holds_locks = OpSet::find(&run.op_set).is_some_and(|op_set| op_set.holds_locks());
-            interpreter = interpreter.following(nodes, !holds_locks);
+            interpreter = interpreter.following(
+                Box::new(move |position| nodes.get(position).is_none_or(NodeHandle::is_member)),
+                !holds_locks,
+            );
         }
         if run.system.spec.sticky || self.are_pinned { interpreter.sticky() } else { interpreter }
     }

@@ -21,11 +21,11 @@ use squall_checkers::Process;
 use squall_results::RunConfig;
 use squall_targets::systems::file::file_of;
 use squall_targets::target::{Target, TargetOptions};
+use squall_workloads::interpreter::{Event, Sink};
 
 pub(crate) use self::files::{LogWatch, hide_in_logs, hide_in_run};
 pub(crate) use self::finder::Secrets;
 use self::values::Values;
-use crate::event::{Event, Sink};
 
 static SECRETS: OnceLock<Secrets> = OnceLock::new();
 

@@ -1,33 +1,17 @@
 //! The value of `--branch`.
 
-use std::fmt;
-use std::str::FromStr;
-use std::time::Duration;
-
 use squall_results::seed_hex;
+use squall_workloads::interpreter::Branch;
 
 use super::values::{format_duration, parse_duration_or_zero, parse_seed};
 
-/// A time of a deterministic run's history from which another seed decides.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Branch {
-    pub(crate) at: Duration,
-    pub(crate) seed: u64,
+pub(super) fn parse(text: &str) -> Result<Branch, String> {
+    let (at, seed) = text.split_once(':').ok_or("must be a time and a seed, such as 2.5s:7f3a91c2")?;
+    Ok(Branch { at: parse_duration_or_zero(at)?, seed: parse_seed(seed)? })
 }
 
-impl FromStr for Branch {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Branch, String> {
-        let (at, seed) = text.split_once(':').ok_or("must be a time and a seed, such as 2.5s:7f3a91c2")?;
-        Ok(Branch { at: parse_duration_or_zero(at)?, seed: parse_seed(seed)? })
-    }
-}
-
-impl fmt::Display for Branch {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}:{}", format_duration(self.at), seed_hex(self.seed))
-    }
+pub(super) fn format(branch: &Branch) -> String {
+    format!("{}:{}", format_duration(branch.at), seed_hex(branch.seed))
 }
 
 impl super::TestSpec {

@@ -15,8 +15,8 @@ use std::time::Duration;
 
 use squall_checkers::history::pauses::Choice;
 use squall_targets::cluster::ssh::{SshOptions, Via};
+use squall_workloads::interpreter::Branch;
 
-pub(crate) use self::branch::Branch;
 pub(crate) use self::flag::{Flag, Group};
 pub(crate) use self::table::FLAGS;
 pub use self::text::SpecError;

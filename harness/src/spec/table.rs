@@ -8,6 +8,7 @@ use squall_checkers::history::pauses::Choice;
 use squall_results::seed_hex;
 use squall_targets::cluster::ssh::Via;
 use squall_targets::systems::maelstrom;
+use squall_workloads::interpreter::Branch;
 
 use self::Group::{Clients, Debugging, Maelstrom, Nodes, Running, System, Verdict};
 use super::flag::{Field, Flag, Group, Syntax, field, utf8};
@@ -15,7 +16,7 @@ use super::values::{
     format_duration, format_size, parse_availability, parse_bug, parse_cap, parse_count, parse_duration,
     parse_duration_or_zero, parse_rate, parse_seconds, parse_seed,
 };
-use super::{Branch, Faults, Network, TestSpec};
+use super::{Faults, Network, TestSpec, branch};
 
 const TEXT: Syntax<String> = Syntax(|text| utf8(text).map(Into::into), String::clone);
 const PATH: Syntax<PathBuf> = Syntax(
@@ -37,7 +38,7 @@ const SIZE: Syntax<u64> = Syntax(|text| parse_cap(utf8(text)?), |&bytes| format_
 const SEED: Syntax<u64> = Syntax(|text| parse_seed(utf8(text)?), |&seed| seed_hex(seed));
 const BUG: Syntax<String> = Syntax(|text| parse_bug(utf8(text)?), String::clone);
 const PAUSE: Syntax<String> = Syntax(|text| utf8(text)?.parse::<Choice>().and(TEXT.0(text)), String::clone);
-const BRANCH: Syntax<Branch> = Syntax(|text| utf8(text)?.parse(), Branch::to_string);
+const BRANCH: Syntax<Branch> = Syntax(|text| branch::parse(utf8(text)?), branch::format);
 const VIA: Syntax<Via> = Syntax(|text| utf8(text)?.parse(), Via::to_string);
 const NETWORK: Syntax<Network> =
     Syntax(|text| Network::parse(utf8(text)?), |network| network.name().to_owned());

@@ -89,7 +89,8 @@ impl Schedule {
     }
 }
 
-/// The name of the node that a word of a journal stands for. A journal may have the numbers of nodes that have names now.
+/// The name of the node that a word of a journal stands for. A journal may have the numbers of nodes that have names
+/// now.
 fn name_now(word: &str, names: &[String]) -> Option<String> {
     let index = node_names::resolve(word, names)?[0];
     (names[index] == word || node_names::numbered(index) == word).then(|| names[index].clone())

@@ -1,6 +1,7 @@
 //! The configuration of a run: `run.toml`.
 
 use serde::{Deserialize, Serialize};
+use squall_base::client_node;
 use squall_base::shell::shell_quoted;
 use squall_history::{Origin, Process, node_names};
 
@@ -321,16 +322,6 @@ impl RunConfig {
         let name = serving.get(client_node(id, self.concurrency, serving.len().max(1)))?;
         self.nodes.iter().position(|node| node == name)
     }
-}
-
-/// The position of the node that a client process talks to. Threads are assigned to nodes round-robin, and each new
-/// process of a thread moves on to the next node.
-///
-/// # Panics
-/// Panics if `concurrency` or `nodes` is zero.
-pub fn client_node(process: u32, concurrency: u32, nodes: usize) -> usize {
-    let (thread, generation) = (process % concurrency, process / concurrency);
-    (thread as usize + generation as usize) % nodes
 }
 
 /// A name that is safe as part of a file name everywhere.

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use serde_json::Value;
+use squall_base::client_node;
 use squall_checkers::history::Subject;
 use squall_checkers::parallel::Locked as _;
 use squall_checkers::{Op, Process, Type};
-use squall_results::client_node;
 use squall_targets::user_test::Obligations;
 use squall_targets::user_test::commands::{KILLED_AT_END, Retry};
 use squall_workloads::Context;

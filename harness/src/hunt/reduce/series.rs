@@ -14,6 +14,7 @@ use squall_checkers::history::RuleTotals;
 use squall_checkers::history::text::{count, list, thousands};
 use squall_results::hunt::{Cause, NeededFaults, Symptom};
 use squall_results::{Run, Store, one_line, seed_hex};
+use squall_workloads::interpreter::Branch;
 
 use crate::chance::{clean_runs_needed, rate_ruled_out};
 use crate::exit::Exit;
@@ -21,7 +22,7 @@ use crate::hunt::tally::record;
 use crate::output::summary;
 use crate::run::Shortcuts;
 use crate::runner::{Caller, ChildRun, RunError, Runner, Terms};
-use crate::spec::Branch;
+
 use crate::{Squall, TestSpec};
 
 /// The limits of a series of runs.

@@ -302,13 +302,14 @@ impl Rounds<'_> {
                 .map(Place::from)
                 .choose(self.rng)?
                 .clone();
-        let fault = match self.rng.random_range(0..10) {
-            0..6 => FaultSpec::new("packets", format!("delay={milliseconds}ms")).on(links),
-            6 if change != Change::DiskError => {
-                FaultSpec::new("disk", format!("slow-fsync={}ms", milliseconds.min(50.0))).on(NodeChoice::All)
-            }
-            _ => return None,
-        };
+        let tenth = self.rng.random_range(0..10);
+        if tenth > 6 || (tenth == 6 && change == Change::DiskError) {
+            return None;
+        }
+        let of_packets = FaultSpec::new("packets", format!("delay={milliseconds}ms")).on(links);
+        let of_disks =
+            FaultSpec::new("disk", format!("slow-fsync={}ms", milliseconds.min(50.0))).on(NodeChoice::All);
+        let fault = if tenth < 6 { of_packets } else { of_disks };
         (self.allowed)(&fault).then_some(fault)
     }
 }

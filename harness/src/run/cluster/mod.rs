@@ -11,13 +11,13 @@ use squall_targets::Cluster;
 use squall_targets::agent::LogStamps;
 use squall_targets::user_test::program::{ACTIONS, Session};
 use squall_workloads::Client;
+use squall_workloads::interpreter::{Event, Sink as _};
 
 use super::{Context, Record};
 use crate::controller::key_cleanup::{self, KeysFile};
 use crate::controller::readiness::RecoveryWait;
 use crate::controller::run_log::RunLog;
 use crate::environment::Feature;
-use crate::event::{Event, Sink as _};
 use crate::output::progress::Display;
 use crate::secrets::LogWatch;
 

@@ -5,12 +5,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
+use squall_base::client_node;
 use squall_checkers::history::CLIENT_MISTAKE;
 use squall_checkers::{Op, Process, Type};
-use squall_results::client_node;
-use squall_workloads::{Client, Completion, Node};
+
 use tokio::sync::mpsc;
 use tokio::time::Instant;
+
+use crate::{Client, Completion, Node};
 
 /// Time limit for closing a client.
 const CLOSE_MAX: Duration = Duration::from_secs(1);
@@ -61,6 +63,12 @@ impl Clients {
 }
 
 impl Worker {
+    /// A worker for this thread, and its queue.
+    pub(crate) fn new(thread: usize, done: &mpsc::Sender<Done>) -> (mpsc::Sender<Op>, Worker) {
+        let (queue, ops) = mpsc::channel(1);
+        (queue, Worker { thread, ops, done: done.clone() })
+    }
+
     /// Performs operations, with a fresh client for each process, until the queue closes.
     pub(crate) async fn serve_client(mut self, clients: Clients) {
         let mut client: Option<Box<dyn Client>> = None;

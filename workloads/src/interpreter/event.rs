@@ -28,6 +28,8 @@ pub struct All<'a>(pub Vec<&'a mut dyn Sink>);
 
 impl Sink for All<'_> {
     fn event(&mut self, event: Event<'_>) {
-        self.0.iter_mut().for_each(|sink| sink.event(event));
+        for sink in &mut self.0 {
+            sink.event(event);
+        }
     }
 }

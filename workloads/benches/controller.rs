@@ -1,17 +1,16 @@
 //! Measures the controller's overhead: operations per second on one core, with a client that does nothing.
 //!
-//! `cargo bench -p squall --bench controller`; an operation is an invocation with its completion.
+//! `cargo bench -p squall-workloads --bench controller`; an operation is an invocation with its completion.
 
 use std::sync::Arc;
 use std::time::Instant;
 
-use squall::event::{Event, Sink};
-use squall::interpreter::{Crew, Interpreter};
 use squall_checkers::{History, Op};
 use squall_testkit::timing::print_time_per_item;
 use squall_workloads::Node;
 use squall_workloads::client::NoopClient;
 use squall_workloads::generator::{GeneratorExt as _, clients, from_fn};
+use squall_workloads::interpreter::{Crew, Event, Interpreter, Sink};
 
 const OPS: usize = 100_000;
 

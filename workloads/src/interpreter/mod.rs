@@ -5,35 +5,44 @@
 //! really was, and false concurrency hides anomalies. Jepsen's interpreter does the same.
 //!
 //! A process is one client at one node. When a process ends, its thread continues as the next process, at the next node
-//! ([`client_node`](squall_results::client_node)), so that clients move away from a node that does not answer.
+//! ([`client_node`](squall_base::client_node)), so that clients move away from a node that does not answer.
 
+mod event;
 mod worker;
 
 use std::collections::BTreeSet;
-use std::panic::AssertUnwindSafe;
+
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail, ensure};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{RngCore as _, SeedableRng as _};
+use squall_base::client_node;
 use squall_checkers::{Op, Process, Type};
-use squall_results::client_node;
-use squall_targets::NodeHandle;
-use squall_workloads::generator::Threads;
-use squall_workloads::{Client, Context, Generator, Next, Node};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
-use crate::event::{Event, Sink};
-use crate::interpreter::worker::{Clients, Done, Worker};
-use crate::spec::Branch;
+pub use self::event::{All, Event, Sink};
+use self::worker::{Clients, Done, Worker};
+use crate::generator::Threads;
+use crate::{Client, Context, Generator, Next, Node};
 
 /// The interval between the ticks that sinks receive even while the run is idle.
 const TICK: Duration = Duration::from_millis(100);
 
 /// After a stop, how long in-flight operations may still take once all faults are healed.
 const LAST_OPS_MAX: Duration = Duration::from_secs(1);
+
+/// Says whether the clients' node at a position is a member of the cluster now.
+pub type IsMember = Box<dyn Fn(usize) -> bool + Send + Sync>;
+
+/// A time of a deterministic run's history from which another seed decides.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Branch {
+    pub at: Duration,
+    pub seed: u64,
+}
 
 /// The workers, processes and clock of a run. It runs one generator per phase, one after the other.
 pub struct Interpreter {
@@ -55,8 +64,7 @@ pub struct Interpreter {
     nodes: u32,
     /// Whether a thread's next process talks to the same node again.
     sticky: bool,
-    /// The clients' nodes, if they may leave the cluster. They are only read.
-    handles: AssertUnwindSafe<Vec<NodeHandle>>,
+    is_member: IsMember,
     /// Whether a client that works may be replaced.
     may_reconnect: bool,
     /// The threads that have avoided the node with which they began, because it was no member.
@@ -97,13 +105,9 @@ impl Interpreter {
         let mut workers = JoinSet::new();
         let mut queues = Vec::with_capacity(concurrency + 1);
         let mut threads = Threads::all(concurrency);
-        let hire = |thread: usize| {
-            let (queue, ops) = mpsc::channel(1);
-            (queue, Worker { thread, ops, done: done_sender.clone() })
-        };
         match crew.nemesis {
             Some(nemesis) => {
-                let (queue, worker) = hire(Threads::NEMESIS);
+                let (queue, worker) = Worker::new(Threads::NEMESIS, &done_sender);
                 workers.spawn(worker.serve_nemesis(nemesis));
                 queues.push(Some(queue));
             }
@@ -116,7 +120,7 @@ impl Interpreter {
         let clients =
             Clients { prototype: crew.client, nodes: crew.nodes.into(), concurrency: concurrency as u32 };
         for index in 0..concurrency {
-            let (queue, worker) = hire(index + 1);
+            let (queue, worker) = Worker::new(index + 1, &done_sender);
             workers.spawn(worker.serve_client(clients.clone()));
             queues.push(Some(queue));
         }
@@ -133,7 +137,7 @@ impl Interpreter {
             processes: (0..concurrency as u32).collect(),
             nodes,
             sticky: false,
-            handles: AssertUnwindSafe(Vec::new()),
+            is_member: Box::new(|_| true),
             may_reconnect: false,
             displaced: BTreeSet::new(),
             next_index: 0,
@@ -152,10 +156,11 @@ impl Interpreter {
 
     /// Makes the clients follow the members among their nodes: they skip a node that is none and, if they
     /// `may_reconnect`, return when it has joined.
-    pub(crate) fn following(self, handles: Vec<NodeHandle>, may_reconnect: bool) -> Interpreter {
-        let mut this = Interpreter { handles: AssertUnwindSafe(handles), may_reconnect, ..self };
-        // The first process ids are small, so they cannot run out.
-        (1..=this.processes.len()).for_each(|thread| drop(this.advance(thread, 0)));
+    pub fn following(self, is_member: IsMember, may_reconnect: bool) -> Interpreter {
+        let mut this = Interpreter { is_member, may_reconnect, ..self };
+        for thread in 1..=this.processes.len() {
+            this.advance(thread, 0).expect("the first process ids are small");
+        }
         this
     }
 
@@ -166,22 +171,22 @@ impl Interpreter {
     }
 
     /// Chooses the operations with another seed from the time of each branch on.
-    pub(crate) fn branching(self, branches: &[Branch]) -> Interpreter {
+    pub fn branching(self, branches: &[Branch]) -> Interpreter {
         Interpreter { branches: branches.to_vec(), ..self }
     }
 
     /// Also asks the generator after each of these signals.
-    pub(crate) fn woken_by(self, news: watch::Receiver<()>) -> Interpreter {
+    pub fn woken_by(self, news: watch::Receiver<()>) -> Interpreter {
         Interpreter { news, ..self }
     }
 
     /// Also records these events, which no generator sees.
-    pub(crate) fn observing(self, events: mpsc::UnboundedReceiver<Op>) -> Interpreter {
+    pub fn observing(self, events: mpsc::UnboundedReceiver<Op>) -> Interpreter {
         Interpreter { observed: Some(events), ..self }
     }
 
     /// Records the observed events that have arrived.
-    pub(crate) fn record_observed(&mut self, sink: &mut dyn Sink) {
+    pub fn record_observed(&mut self, sink: &mut dyn Sink) {
         while let Some(event) = self.observed.as_mut().and_then(|events| events.try_recv().ok()) {
             self.record(&mut event.at(self.now_ns()), sink);
         }
@@ -208,7 +213,7 @@ impl Interpreter {
     /// Whether the node of a process is a member of the cluster.
     fn has_member(&self, process: u32) -> bool {
         let at = client_node(process, self.processes.len() as u32, self.nodes as usize);
-        self.handles.get(at).is_none_or(NodeHandle::is_member)
+        (self.is_member)(at)
     }
 
     /// Gives every thread a new process at the same node, and so a new connection: an old connection may lead to a
@@ -216,7 +221,7 @@ impl Interpreter {
     ///
     /// # Errors
     /// If the process ids run out.
-    pub(crate) fn renew_clients(&mut self) -> Result<()> {
+    pub fn renew_clients(&mut self) -> Result<()> {
         let threads: Vec<usize> = self.free.and(&Threads::clients()).iter().collect();
         threads.into_iter().try_for_each(|thread| self.advance(thread, self.nodes))
     }
@@ -230,7 +235,11 @@ impl Interpreter {
             while let Ok(done) = self.done.try_recv() {
                 self.complete(done, generator, sink)?;
             }
-            let next = if *self.stop.borrow() { Next::Done } else { generator.next(&mut self.context()) };
+            let next = if *self.stop.borrow() {
+                Next::Done
+            } else {
+                generator.next(&mut self.context(self.now_ns()))
+            };
             let until = match next {
                 Next::Op(op) => {
                     self.begin(op, generator, sink)?;
@@ -272,12 +281,18 @@ impl Interpreter {
         Instant::now() >= *self.abandon_at.get_or_insert_with(|| Instant::now() + LAST_OPS_MAX)
     }
 
-    fn context(&mut self) -> Context<'_> {
-        let time_ns = self.now_ns();
-        for branch in self.branches.extract_if(.., |branch| branch.at <= Duration::from_nanos(time_ns)) {
+    /// Moves the random stream on at each branch that is due.
+    fn take_branches(&mut self, now: Duration) {
+        for branch in self.branches.extract_if(.., |branch| branch.at <= now) {
             // Generators with random sources of their own follow a change of the stream.
             let stream = self.rng.next_u64() ^ branch.seed;
             self.rng.set_stream(stream);
+        }
+    }
+
+    fn context(&mut self, time_ns: u64) -> Context<'_> {
+        if !self.branches.is_empty() {
+            self.take_branches(Duration::from_nanos(time_ns));
         }
         Context {
             time_ns,
@@ -295,14 +310,14 @@ impl Interpreter {
             self.record(&mut op, sink);
             return Ok(());
         }
-        let thread = self.context().thread(op.process).filter(|&thread| self.free.contains(thread));
+        let thread = self.context(op.time_ns).thread(op.process).filter(|&thread| self.free.contains(thread));
         let Some(thread) = thread else {
             bail!("the generator gave an operation to process {}, which is not free: {op}", op.process)
         };
         ensure!(op.kind == Type::Invoke, "the generator gave a completion instead of an invocation: {op}");
         self.free.remove(thread);
         self.record(&mut op, sink);
-        generator.update(&mut self.context(), &op);
+        generator.update(&mut self.context(op.time_ns), &op);
         let queue = self.queues[thread].as_ref().expect("a thread of the context has a worker");
         queue.try_send(op).map_err(|_| anyhow::anyhow!("worker {thread} is gone"))
     }
@@ -313,7 +328,7 @@ impl Interpreter {
         op.time_ns = self.now_ns();
         self.free.insert(thread);
         self.record(&mut op, sink);
-        generator.update(&mut self.context(), &op);
+        generator.update(&mut self.context(op.time_ns), &op);
         match op.process {
             Process::Client(_) if op.kind == Type::Info || lost_node && !self.sticky => {
                 self.advance(thread, if self.sticky { self.nodes } else { 1 })
@@ -332,12 +347,12 @@ impl Interpreter {
     /// Advances a thread's process id by `generations` times the number of client threads, so that ids stay unique.
     /// It advances further if that leads to a node that is no member.
     fn advance(&mut self, thread: usize, generations: u32) -> Result<()> {
-        let (process, threads) = (self.processes[thread - 1], self.processes.len() as u32);
-        let after = |generations: u32| process.checked_add(generations.checked_mul(threads)?);
-        let next =
-            (generations..generations + self.nodes).filter_map(after).find(|&next| self.has_member(next));
-        self.processes[thread - 1] =
-            next.or(after(generations)).ok_or_else(|| anyhow::anyhow!("process ids ran out"))?;
+        let process = self.processes[thread - 1];
+        let threads = self.processes.len() as u32;
+        let candidates = (generations..generations + self.nodes)
+            .filter_map(|generations| process.checked_add(generations.checked_mul(threads)?));
+        let next = candidates.clone().find(|&next| self.has_member(next)).or_else(|| candidates.min());
+        self.processes[thread - 1] = next.ok_or_else(|| anyhow::anyhow!("process ids ran out"))?;
         if !self.has_member(thread as u32 - 1) {
             self.displaced.insert(thread);
         }
