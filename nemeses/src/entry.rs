@@ -193,9 +193,10 @@ pub(crate) fn given_or<T: Into<String> + 'static>(
 /// `among`.
 pub(crate) fn nodes(asked: &Injection, among: &'static [NodeChoice], setting: &Setting) -> Result<Draw> {
     let Setting { nodes, primaries, .. } = *setting;
-    let given = asked.parse_nodes(&setting.node_names())?.injection;
-    Ok(match given.nodes() {
-        Some(given) => constant(Injection::of_nodes(given.clone())),
+    let names = setting.node_names();
+    Ok(match asked.parse_nodes(&names)?.nodes {
+        Some(NodeChoice::Nodes(given)) => constant(Injection::of_nodes(NodeChoice::exactly(given, &names))),
+        Some(keyword) => constant(Injection::of_nodes(keyword)),
         None => Box::new(move |rng| Injection::of_nodes(NodeChoice::random(among, nodes, primaries, rng))),
     })
 }

@@ -132,8 +132,8 @@ mod tests {
     fn nodes_are_exchanged_both_ways_and_inside_ranges() {
         for (fault, value) in [
             ("kill:n1", "n3"),
-            ("kill@n10+n3", "n10+n1"),
-            ("kill@n1..n3", "n1..n3"),
+            ("kill@n3+n10", "n1+n10"),
+            ("clock@n1..n3", "@n1..n3"),
             ("clock:n1", "n3"),
             ("term:1.5s@n5+n2..n4", "1.5s@n5+n2+n1+n4"),
             ("packets:delay=1ms@n2+n3>n1", "delay=1ms@n2+n1>n3"),
