@@ -114,17 +114,11 @@ fn every_dependency_has_a_licence_that_we_accept() {
 #[test]
 fn the_release_build_is_optimized_throughout() {
     let text = include_str!("../../../Cargo.toml");
+    let levels = text.lines().filter(|line| line.contains("opt-level")).count();
+    assert!(levels <= 20, "Cargo.toml has {levels} lines with opt-level");
     let manifest: toml::Table = text.parse().expect("TOML");
-    let release = &manifest["profile"]["release"];
-    let packages = release["package"].as_table().expect("a table");
-    assert!(packages.len() <= 12, "`release` has settings for {} packages", packages.len());
-    for settings in packages.values().chain([release]) {
-        let level = settings["opt-level"].to_string();
-        assert!(
-            ["3", "\"s\""].contains(&level.as_str()),
-            "`release` optimizes for speed or size, not at {level}"
-        );
-    }
+    let release = manifest["profile"]["release"].to_string();
+    assert!(!release.contains("opt-level"), "`release` keeps cargo's level for every package: {release}");
 }
 
 /// README's two commands share one build only if the tests turn on no further feature of the product's dependencies.
