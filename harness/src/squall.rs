@@ -41,7 +41,7 @@ impl Squall {
     /// The command with only the built-in components.
     pub fn new() -> Squall {
         Squall {
-            targets: target::ALL.to_vec(),
+            targets: target::BUILT_IN.to_vec(),
             workloads: workload::ALL.to_vec(),
             maelstrom: workload::MAELSTROM.to_vec(),
             variants: workload::VARIANTS.to_vec(),

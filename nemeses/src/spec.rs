@@ -133,7 +133,7 @@ impl FaultSpec {
 
     /// Whether the fault is aimed at the node that an event came from.
     pub(crate) fn names_event(&self) -> bool {
-        !self.is_at_call() && self.nodes() == Some(Place::Event)
+        self.injection.nodes() == Some(&Place::Event)
     }
 
     /// The fault as it is injected if its step's event comes from the first node.
@@ -141,10 +141,7 @@ impl FaultSpec {
         if !self.names_event() {
             return self.clone();
         }
-        match self.injection.nodes() {
-            Some(_) => self.on(Place::numbered(0)),
-            None => FaultSpec::of(&self.kind, Injection::of_nodes(Place::numbered(0))),
-        }
+        FaultSpec::of(&self.kind, self.injection.moved_to(Place::numbered(0)))
     }
 
     /// Whether it is a fault at a call to a service.
@@ -200,8 +197,10 @@ impl FaultSpec {
             },
             _ => None,
         };
+        let entry = self.entry(known)?;
         Ok(KnownFault {
-            entry: *self.entry(known)?,
+            kind: entry.name,
+            effects: entry.effects(),
             settings: settings.filter(|name| !name.is_empty()).map(str::to_owned).collect(),
             nodes,
         })
@@ -218,7 +217,8 @@ impl FaultSpec {
 /// A fault together with its nemesis.
 #[derive(Clone, Debug)]
 pub struct KnownFault {
-    entry: Entry,
+    kind: &'static str,
+    effects: Effects,
     /// The names of the settings, without their values.
     settings: Vec<String>,
     /// `None` if the nemesis chooses the nodes, or has its own way to name them.
@@ -228,13 +228,13 @@ pub struct KnownFault {
 impl KnownFault {
     /// The effects that the nemesis declares.
     pub fn effects(&self) -> Effects {
-        self.entry.effects()
+        self.effects
     }
 
     /// Whether this fault could do what `other` does, or worse, in a cluster of this size.
     pub fn could_be(&self, other: &KnownFault, size: usize) -> bool {
         // A process that runs out of memory also ends without warning.
-        let is_kill = self.effects().kills() || self.effects().contains(Effects::LIMITS_MEMORY);
+        let is_kill = self.effects.kills() || self.effects.contains(Effects::LIMITS_MEMORY);
         let is_open = self.settings.is_empty() && self.nodes.is_none();
         let has_nodes = match other.nodes {
             None => true,
@@ -247,7 +247,7 @@ impl KnownFault {
 
     /// Whether this fault is no more severe than `other` in a cluster of this size.
     pub fn is_within(&self, other: &KnownFault, size: usize) -> bool {
-        let is_kill = self.effects().kills() && Effects::KILL.contains(self.effects());
+        let is_kill = self.effects.kills() && Effects::KILL.contains(self.effects);
         self.has_kind_of(other, is_kill)
             && self.has_settings_of(other)
             && self.reach(size) <= other.reach(size)
@@ -255,7 +255,7 @@ impl KnownFault {
 
     /// Whether both faults are of one kind, or `other` is a plain kill and this fault counts as one.
     fn has_kind_of(&self, other: &KnownFault, is_kill: bool) -> bool {
-        self.entry.name == other.entry.name || (is_kill && other.effects() == Effects::KILL)
+        self.kind == other.kind || (is_kill && other.effects == Effects::KILL)
     }
 
     fn has_settings_of(&self, other: &KnownFault) -> bool {

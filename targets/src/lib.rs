@@ -38,7 +38,7 @@ pub mod target {
         BroughtUp, Endpoint, Flags, HuntHints, Maintenance, MaintenanceJob, Membership, Primaries,
         RunContext, Settling, Target, TargetOptions, Transfer, bring_up,
     };
-    pub use crate::registry::{ALL, Entry, find};
+    pub use crate::registry::{BUILT_IN, Entry, find};
 }
 
 pub use cluster::{Cluster, NodeHandle, Unavailable};

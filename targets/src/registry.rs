@@ -27,7 +27,7 @@ macro_rules! shipped {
 }
 
 /// The targets, in the order in which they are listed.
-pub static ALL: &[Entry] = &[
+pub static BUILT_IN: &[Entry] = &[
     Entry {
         name: refkv::NAME,
         about: "the reference key-value store: designs with known guarantees, and bugs to switch on",
@@ -164,8 +164,8 @@ const ISOLATION: &str = "repeatable-read, serializable or read-committed";
 /// # Errors
 /// If there is no such target. The error suggests the closest name.
 pub fn find(name: &str) -> Result<&'static Entry, Unknown> {
-    let found = ALL.iter().find(|entry| entry.name == name);
-    found.ok_or_else(|| Unknown::new("target", name, ALL.iter().map(|entry| entry.name)))
+    let found = BUILT_IN.iter().find(|entry| entry.name == name);
+    found.ok_or_else(|| Unknown::new("target", name, BUILT_IN.iter().map(|entry| entry.name)))
 }
 
 impl Entry {

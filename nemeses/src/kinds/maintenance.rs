@@ -161,12 +161,10 @@ impl Nemesis for Operator {
         for name in &operations {
             operation(name)?;
             let default = default_nodes(maintenance, name);
-            if !default.may_be_in(&self.names) {
-                default
-                    .resolved(&self.names)
-                    .with_context(|| format!("the nodes of the maintenance operation {name}"))?;
-            } else if !self.has_nodes {
-                default.resolved(&self.names).with_context(|| format!("the maintenance operation {name}"))?;
+            // A name that no node can have is a mistake in the target file, even if the fault names other nodes.
+            if !self.has_nodes || !default.may_be_in(&self.names) {
+                let resolved = default.resolved(&self.names);
+                resolved.with_context(|| format!("the nodes of the maintenance operation {name}"))?;
             }
         }
         Ok(())

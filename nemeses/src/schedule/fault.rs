@@ -87,9 +87,8 @@ impl Fault {
             },
             Source::Event => match occasion.place(&Place::Event) {
                 Place::Event => drawn.on(Place::Event).shortened(),
-                node if node.choice(occasion.names).is_ok() => drawn.moved_to(node),
-                // The event came from the test, or from a node that is spared.
-                _ => drawn,
+                // The nemesis refuses the test itself, and a node that is spared.
+                node => drawn.moved_to(node),
             },
             Source::HeldCall => drawn.on(occasion.place(&Place::Event)),
             Source::Replayed { plan, origin } => {

@@ -78,7 +78,7 @@ pub fn missing(name: &str) -> Vec<(String, String)> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::registry::ALL;
+    use crate::registry::BUILT_IN;
     use crate::systems::file::make;
 
     /// Regression test: a set with local reads was checked as a register, and the verdict was unknown.
@@ -95,7 +95,7 @@ mod tests {
     #[test]
     fn every_file_makes_a_target_with_the_options_that_are_listed() {
         for (name, text) in FILES {
-            let entry = ALL.iter().find(|entry| entry.name == *name).unwrap();
+            let entry = BUILT_IN.iter().find(|entry| entry.name == *name).unwrap();
             assert!(!entry.make(&TargetOptions::default()).unwrap().op_sets().is_empty());
             let spec = Spec::parse(text).unwrap();
             let listed: Vec<&str> = entry.options.iter().map(|(key, _)| *key).collect();

@@ -32,8 +32,8 @@ pub(super) fn document(view: &HuntView<'_>, behaviour: Option<usize>) -> Value {
         "coverage": hunt.header.coverage,
         "gaps": hunt.header.coverage.gaps(),
     });
-    if !hunt.header.rules.is_empty() {
-        document["rules"] = hunt.rules().into_iter().map(rule).collect();
+    if !view.rules.is_empty() {
+        document["rules"] = view.rules.iter().copied().map(rule).collect();
     }
     document
 }

@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use squall_checkers::history::text::{markdown, printable};
-use squall_results::hunt::{FindingView, Hunt, Outcome, Seen, Status};
+use squall_results::hunt::{FindingView, HuntRule, Outcome, Seen, Status};
 use squall_results::standings;
 
 use super::{ERRORS_MAX, HuntView, Outputs, rule_result, totals};
@@ -12,7 +12,7 @@ use super::{ERRORS_MAX, HuntView, Outputs, rule_result, totals};
 const RULES_MAX: usize = 200;
 
 pub(super) fn summary(view: &HuntView<'_>, outputs: &Outputs<'_>) -> String {
-    let HuntView { hunt, findings, assessment, headline, warnings } = view;
+    let HuntView { hunt, findings, assessment, headline, warnings, .. } = view;
     let target = markdown(hunt.header.name());
     let shard = hunt.header.shard.as_ref().map(|shard| format!(", shard {shard}")).unwrap_or_default();
     let mut text = format!("## Hunt in {target}{shard}: {headline} ({})\n\n", assessment.conclusion);
@@ -31,7 +31,7 @@ pub(super) fn summary(view: &HuntView<'_>, outputs: &Outputs<'_>) -> String {
             text += &section(finding, seen, outputs);
         }
     }
-    text += &rules(hunt);
+    text += &rules(&view.rules);
     let errors = hunt.runs_with(Outcome::Error).take(ERRORS_MAX);
     let mut troubles = Vec::from_iter(errors.map(|run| format!("a run without a verdict: {}", run.reason)));
     troubles.extend_from_slice(warnings);
@@ -66,8 +66,7 @@ fn section(finding: &FindingView<'_>, seen: &Seen<'_>, outputs: &Outputs<'_>) ->
     text + "\n"
 }
 
-fn rules(hunt: &Hunt) -> String {
-    let rules = hunt.rules();
+fn rules(rules: &[&HuntRule]) -> String {
     if rules.is_empty() {
         return String::new();
     }

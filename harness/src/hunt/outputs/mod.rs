@@ -36,6 +36,7 @@ pub(crate) struct Outputs<'a> {
 struct HuntView<'a> {
     hunt: &'a Hunt,
     findings: Vec<FindingView<'a>>,
+    rules: Vec<&'a HuntRule>,
     assessment: Assessment,
     headline: String,
     warnings: Vec<String>,
@@ -54,9 +55,10 @@ impl Outputs<'_> {
         let view = HuntView {
             hunt,
             findings: findings.iter().map(|finding| finding.view(hunt)).collect(),
+            rules: hunt.rules(),
             headline: hunt.headline_with_runs(findings, &assessment),
             assessment,
-            warnings: warnings(hunt),
+            warnings: warnings(hunt, findings),
         };
         if self.json {
             println!("{:#}", json::document(&view, behaviour));
@@ -116,13 +118,13 @@ fn totals(hunt: &Hunt) -> String {
     format!("{runs}: {}, {} took effect", count(hunt.ops(), "operation"), count(hunt.faults(), "fault"))
 }
 
-fn warnings(hunt: &Hunt) -> Vec<String> {
+fn warnings(hunt: &Hunt, findings: &[Finding]) -> Vec<String> {
     let mut warnings = hunt.header.warnings.clone();
     warnings.extend(hunt.failed_maintenance());
     warnings.extend(hunt.unread_links());
     warnings.extend(hunt.header.unanswered.clone());
     warnings.extend(hunt.ids_in_rules());
-    for finding in hunt.findings() {
+    for finding in findings {
         if let Some(best) = finding.inquiries(hunt).next()
             && best.hits == 0
             && best.trials > 0

@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use squall_checkers::history::text::{count, printable, thousands};
-use squall_results::hunt::{FindingView, Hunt, Outcome, Seen, Status};
+use squall_results::hunt::{FindingView, Outcome, Seen, Status};
 use squall_results::{Run, one_line, standings};
 
 use super::{ERRORS_MAX, HuntView, Outputs, rule_result, totals};
@@ -35,7 +35,7 @@ pub(super) fn text(view: &HuntView<'_>, outputs: &Outputs<'_>) -> String {
     for what in hunt.avoided() {
         let _ = writeln!(text, "avoided  {}", printable(&what));
     }
-    text += &rules(hunt);
+    text += &rules(view);
     for warning in &view.warnings {
         let _ = writeln!(text, "warning  {warning}");
     }
@@ -116,8 +116,8 @@ fn next_steps(finding: &FindingView<'_>, seen: &Seen<'_>, outputs: &Outputs<'_>)
     text
 }
 
-fn rules(hunt: &Hunt) -> String {
-    let rules = hunt.rules();
+fn rules(view: &HuntView<'_>) -> String {
+    let HuntView { hunt, rules, .. } = view;
     if rules.is_empty() {
         return String::new();
     }

@@ -18,10 +18,22 @@ pub(crate) struct Exclusions<'a> {
     squall: &'a Squall,
     /// A cluster that has every capability, and the names by which entries may choose nodes.
     anything: Setting,
-    /// Faults and workloads, each with the reason.
-    without: Vec<(FaultSpec, &'static str)>,
-    /// The only faults that are allowed, if the target lists them.
-    survives: Option<Vec<FaultSpec>>,
+    without: Vec<Excluded>,
+    survives: Option<Survived>,
+}
+
+/// A fault or a workload that is left out.
+struct Excluded {
+    spec: FaultSpec,
+    /// `None` for a workload.
+    fault: Option<KnownFault>,
+    why: &'static str,
+}
+
+/// The only faults that are allowed, if the target lists them.
+struct Survived {
+    specs: Vec<FaultSpec>,
+    faults: Vec<KnownFault>,
 }
 
 impl<'a> Exclusions<'a> {
@@ -47,8 +59,10 @@ impl<'a> Exclusions<'a> {
             exclusions.add(exclusions.parse("[hunt] without:", text)?, "not promised");
         }
         if let Some(texts) = &hints.survives {
-            let faults = texts.iter().map(|text| exclusions.parse("[hunt] survives:", text));
-            exclusions.survives = Some(faults.collect::<Result<_, _>>()?);
+            let specs = texts.iter().map(|text| exclusions.parse("[hunt] survives:", text));
+            let specs = specs.collect::<Result<Vec<_>, _>>()?;
+            let faults = specs.iter().filter_map(|spec| exclusions.resolve(spec)).collect();
+            exclusions.survives = Some(Survived { specs, faults });
         }
         Ok(exclusions)
     }
@@ -79,15 +93,16 @@ impl<'a> Exclusions<'a> {
         &self.anything.names
     }
 
-    pub(crate) fn add(&mut self, fault: FaultSpec, why: &'static str) {
-        if self.without.iter().all(|(known, _)| *known != fault) {
-            self.without.push((fault, why));
+    pub(crate) fn add(&mut self, spec: FaultSpec, why: &'static str) {
+        if self.without.iter().all(|excluded| excluded.spec != spec) {
+            let fault = self.resolve(&spec);
+            self.without.push(Excluded { spec, fault, why });
         }
     }
 
     /// Whether an entry is this name, such as that of a workload.
     pub(crate) fn names(&self, name: &str) -> bool {
-        self.without.iter().any(|(known, _)| known.is(name))
+        self.without.iter().any(|excluded| excluded.spec.is(name))
     }
 
     /// Each entry with its reason: `power (--without)`.
@@ -95,8 +110,8 @@ impl<'a> Exclusions<'a> {
         let others = self
             .survives
             .iter()
-            .map(|faults| format!("faults other than {} (not promised)", name_of(faults)));
-        self.without.iter().map(|(fault, why)| format!("{fault} ({why})")).chain(others)
+            .map(|survived| format!("faults other than {} (not promised)", name_of(&survived.specs)));
+        self.without.iter().map(|Excluded { spec, why, .. }| format!("{spec} ({why})")).chain(others)
     }
 
     /// Whether a fault may be injected into a cluster of this size.
@@ -104,15 +119,12 @@ impl<'a> Exclusions<'a> {
         let Some(fault) = self.resolve(fault) else { return false };
         if let Some(survived) = &self.survives
             && fault.effects() != Effects::MAINTAINS
-            && !survived
-                .iter()
-                .filter_map(|other| self.resolve(other))
-                .any(|other| fault.is_within(&other, size))
+            && !survived.faults.iter().any(|other| fault.is_within(other, size))
         {
             return false;
         }
-        let mut excluded = self.without.iter().filter_map(|(other, _)| self.resolve(other));
-        !excluded.any(|other| fault.could_be(&other, size))
+        let mut excluded = self.without.iter().filter_map(|excluded| excluded.fault.as_ref());
+        !excluded.any(|other| fault.could_be(other, size))
     }
 
     /// `None` for a workload.

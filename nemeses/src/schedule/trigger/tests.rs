@@ -109,6 +109,16 @@ fn a_fault_hits_the_node_that_became_leader_but_not_too_early_nor_too_often() {
     assert!(missed.is_empty(), "{missed:?}");
 }
 
+/// Regression: the fault hit the first node, which had nothing to do with the event.
+#[test]
+fn a_fault_for_an_event_of_the_test_is_not_moved_to_a_node() {
+    let text = "[[step]]\nwhen = 'leader'\nfor = '1s'\nfault = 'kill@event'";
+    let reports: [Report; 2] =
+        [(1000, |board, at| board.leads(at, "n1")), (2000, |board, at| board.leads(at, "test"))];
+    let (done, _) = played(text, &reports);
+    assert_eq!(done[0].2["inject"], "@test");
+}
+
 #[test]
 fn steps_wait_for_log_lines_and_recoveries_of_their_phase_and_report_missing_events() {
     let text = r#"
