@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashSet};
 use std::ops::Range;
 
-use aho_corasick::AhoCorasick;
+use aho_corasick::{AhoCorasick, AhoCorasickKind};
 use anyhow::Result;
 use squall_base::secrets::is_secret;
 
@@ -18,6 +18,10 @@ const CONTEXT_MAX: usize = 40;
 /// The marks of a text that was cut, and the least length of a part of a secret that is hidden beside one.
 const ELLIPSES: [&str; 2] = ["…", "..."];
 const PART_MIN: usize = 5;
+
+/// The longest spelling for which the library may choose its fastest automaton. The time to build that one grows with
+/// the square of the length of a value that repeats itself.
+const FAST_MAX: usize = 256;
 
 /// Where a value is hidden.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -52,9 +56,11 @@ impl Secrets {
         }
         let anywhere = values.iter().filter(|(_, reach)| *reach == Reach::Anywhere);
         let windows = anywhere.clone().flat_map(|(value, _)| value.as_bytes().windows(PART_MIN));
+        let is_long = reaches.keys().any(|spelling| spelling.len() > FAST_MAX);
+        let kind = is_long.then_some(AhoCorasickKind::ContiguousNFA);
         Ok(Secrets {
             parts: windows.filter_map(<[u8]>::first_chunk).copied().collect(),
-            spellings: Some(AhoCorasick::new(reaches.keys())?),
+            spellings: Some(AhoCorasick::builder().kind(kind).build(reaches.keys())?),
             reaches: reaches.into_values().collect(),
             values: anywhere.map(|(value, _)| (*value).to_owned()).collect(),
         })
@@ -205,6 +211,15 @@ mod tests {
     fn a_secret_is_hidden_where_a_line_was_cut_within_it() {
         let hidden = only("hünter2").hidden("a hünter2, a hünt… …nter2, hünt...nter2 and a hü…".to_owned());
         assert_eq!(hidden, "a ***, a ***… …***, ***...*** and a hü…");
+    }
+
+    /// Regression: every run with such a value spent seconds on building a DFA.
+    #[test]
+    fn a_long_secret_is_found_without_a_dfa() {
+        let long = "x".repeat(20_000);
+        let secrets = only(&long);
+        assert_eq!(secrets.spellings.as_ref().unwrap().kind(), AhoCorasickKind::ContiguousNFA);
+        assert_eq!(secrets.hidden(format!("<{long}>")), "<***>");
     }
 
     #[test]
