@@ -47,7 +47,7 @@ impl Https {
             return Ok(client.clone());
         }
         let client = builder(self.timeouts, Policy::none())
-            .use_preconfigured_tls(self.tls.config())
+            .use_preconfigured_tls(self.tls.config_for(host)?)
             .resolve(host, address)
             .build()?;
         clients.insert(server, client.clone());

@@ -9,7 +9,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::{fmt, io};
 
 use anyhow::{Context, Result};
-use reqwest::header::{HOST, HeaderMap, TRANSFER_ENCODING};
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+use reqwest::header::{HOST, HeaderMap, HeaderValue, TRANSFER_ENCODING};
 use reqwest::redirect::Policy;
 use reqwest::{ClientBuilder, Method, Request, RequestBuilder, Response, StatusCode, Url};
 use serde::Deserialize;
@@ -296,6 +297,11 @@ impl Http {
         };
         Failure { definite: error.is_connect(), status: None, error: text }
     }
+}
+
+/// The header `Authorization` for `USER:PASSWORD`.
+pub(crate) fn basic_login(credentials: &[u8]) -> HeaderValue {
+    format!("Basic {}", BASE64_STANDARD.encode(credentials)).parse().expect("base64 is printable")
 }
 
 /// The settings of all clients. None repeats a request, because the server might apply it twice.

@@ -26,7 +26,10 @@ use super::stream::Stream;
 
 /// The trusted authorities and the client's own certificate. Cheap to clone.
 #[derive(Clone)]
-pub(crate) struct Tls(TlsConnector);
+pub(crate) struct Tls {
+    connector: TlsConnector,
+    verifier: Arc<Verifier>,
+}
 
 impl Tls {
     /// Trusts the authorities in the file `ca`, or else those of the machine. `identity` names the files with the
@@ -43,27 +46,35 @@ impl Tls {
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let verifier = Arc::new(Verifier::new(trusted, provider.signature_verification_algorithms));
         let builder = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;
-        let builder = builder.dangerous().with_custom_certificate_verifier(verifier);
+        let builder = builder.dangerous().with_custom_certificate_verifier(verifier.clone());
         let mut config = match identity {
             Some((cert, key)) => builder.with_client_cert_resolver(Arc::new(client_identity(cert, key)?)),
             None => builder.with_no_client_auth(),
         };
         // Disable session resumption, because sessions are cached by host name, which several nodes may share.
         config.resumption = Resumption::disabled();
-        Ok(Tls(Arc::new(config).into()))
+        Ok(Tls { connector: Arc::new(config).into(), verifier })
     }
 
     /// Encrypts a connection to a server whose certificate must be valid for `host`, a name or an IP address.
     pub(crate) async fn encrypt(&self, stream: TcpStream, host: &str) -> Result<Stream> {
-        let name = ServerName::try_from(host.to_owned()).with_context(|| format!("TLS with {host}"))?;
-        let stream = self.0.connect(name, stream).await.map_err(|error| anyhow!(explain(&error, host)))?;
+        let stream = self.connector.connect(server_name(host)?, stream).await;
+        let stream = stream.map_err(|error| anyhow!(explain(&error, host)))?;
         Ok(Stream::Encrypted(Box::new(stream)))
     }
 
-    /// The settings, for a client that makes its own connections.
-    pub(crate) fn config(&self) -> ClientConfig {
-        ClientConfig::clone(self.0.config())
+    /// The settings for a client that makes its own connections, at any address, to a server whose certificate must be
+    /// valid for `host`.
+    pub(crate) fn config_for(&self, host: &str) -> Result<ClientConfig> {
+        let verifier = self.verifier.expecting(server_name(host)?);
+        let mut config = ClientConfig::clone(self.connector.config());
+        config.dangerous().set_certificate_verifier(Arc::new(verifier));
+        Ok(config)
     }
+}
+
+fn server_name(host: &str) -> Result<ServerName<'static>> {
+    ServerName::try_from(host.to_owned()).with_context(|| format!("TLS with {host}"))
 }
 
 /// Says why a handshake with `host` has failed.

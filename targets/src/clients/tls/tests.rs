@@ -33,6 +33,7 @@ const CERTIFICATES: &str = r#"set -e
     own self localhost -newkey rsa:2048 -nodes -days 36500 -addext basicConstraints=critical,CA:TRUE
     own self-ip db $ec -addext subjectAltName=IP:127.0.0.1
     issue names other ca subjectAltName=DNS:localhost,IP:127.0.0.1
+    issue moved other ca subjectAltName=IP:127.0.0.9
     issue bare localhost ca ''
     issue wild '*.db.test' ca basicConstraints=CA:FALSE
     issue forged localhost twin ''
@@ -81,7 +82,7 @@ impl Files {
         version: &'static SupportedProtocolVersion,
         mutual: bool,
     ) -> ServerConfig {
-        let provider = self.client("ca", "", "").unwrap().0.config().crypto_provider().clone();
+        let provider = self.client("ca", "", "").unwrap().connector.config().crypto_provider().clone();
         let builder =
             ServerConfig::builder_with_provider(provider.clone()).with_protocol_versions(&[version]).unwrap();
         let mut roots = RootCertStore::empty();
@@ -211,13 +212,14 @@ async fn a_server_without_tls_is_reported() {
 /// `close_notify`. Returns the result and the number of requests that have arrived.
 async fn call_https(
     files: &Files,
+    certificate: &str,
     host: &str,
     answer: &'static str,
     secure: fn(Http, Option<Tls>) -> Http,
 ) -> (Result<Value, Failure>, usize) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
-    let acceptor = TlsAcceptor::from(Arc::new(files.server("wild", "wild", &TLS13, false)));
+    let acceptor = TlsAcceptor::from(Arc::new(files.server(certificate, certificate, &TLS13, false)));
     let mut requests = 0;
     let serve = async {
         loop {
@@ -248,10 +250,10 @@ async fn an_https_call_is_sent_once_and_fails_definitely_only_in_its_handshake()
     const WITHOUT_LENGTH: &str = "HTTP/1.0 200 OK\r\n\r\n12";
     let Some(files) = Files::new_or_skip() else { return };
     for secure in [Http::over, Http::plain_then_over] {
-        assert_eq!(call_https(&files, HOST, WITHOUT_LENGTH, secure).await, (Ok(json!(12)), 1));
+        assert_eq!(call_https(&files, "wild", HOST, WITHOUT_LENGTH, secure).await, (Ok(json!(12)), 1));
     }
     for (host, reason) in [("other.test", "hostname mismatch"), ("127.0.0.1", "IP address mismatch")] {
-        let (result, requests) = call_https(&files, host, WITHOUT_LENGTH, Http::over).await;
+        let (result, requests) = call_https(&files, "wild", host, WITHOUT_LENGTH, Http::over).await;
         let Failure { definite, error, .. } = result.unwrap_err();
         assert!(error.starts_with(&format!("connect: TLS with {host}: {reason}")), "{error}");
         assert!(definite && requests == 0);
@@ -261,9 +263,19 @@ async fn an_https_call_is_sent_once_and_fails_definitely_only_in_its_handshake()
         "HTTP/1.1 200 OK\r\nContent-Length: 3\r\n\r\n12",
         "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\n12\r\n",
     ] {
-        let (result, requests) = call_https(&files, HOST, cut_off, Http::over).await;
+        let (result, requests) = call_https(&files, "wild", HOST, cut_off, Http::over).await;
         assert!(!result.unwrap_err().definite && requests == 1, "{cut_off}");
     }
+}
+
+/// Regression: after a container had come back at another address, its certificate was checked against that one.
+#[tokio::test]
+async fn https_checks_the_address_that_was_given_and_not_the_one_that_it_connects_to() {
+    const ANSWER: &str = "HTTP/1.0 200 OK\r\n\r\n12";
+    let Some(files) = Files::new_or_skip() else { return };
+    assert_eq!(call_https(&files, "moved", "127.0.0.9", ANSWER, Http::over).await, (Ok(json!(12)), 1));
+    let (result, _) = call_https(&files, "names", "127.0.0.9", ANSWER, Http::over).await;
+    assert!(result.unwrap_err().error.contains("IP address mismatch"));
 }
 
 #[test]

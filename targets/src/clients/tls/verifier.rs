@@ -11,6 +11,8 @@
 //! trusted authority itself nor key usages, so this module does. Errors have the wording of OpenSSL, which users can
 //! search for.
 
+use std::sync::Arc;
+
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls13_signature_with_raw_key};
 use rustls::pki_types::{CertificateDer, ServerName, SignatureVerificationAlgorithm, UnixTime};
@@ -20,10 +22,12 @@ use webpki::{EndEntityCert, KeyUsage, RawPublicKeyEntity};
 use super::certificate::Certificate;
 
 /// Verifies server certificates, and reports a rejection as [`Error::General`] with the reason.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Verifier {
-    trusted: Vec<(CertificateDer<'static>, Certificate)>,
+    trusted: Arc<[(CertificateDer<'static>, Certificate)]>,
     algorithms: WebPkiSupportedAlgorithms,
+    /// The name that a certificate must have, whichever name the connection was opened with.
+    name: Option<ServerName<'static>>,
 }
 
 impl Verifier {
@@ -32,7 +36,11 @@ impl Verifier {
         algorithms: WebPkiSupportedAlgorithms,
     ) -> Verifier {
         let trusted = trusted.into_iter().filter_map(|der| Certificate::parse(&der).map(|it| (der, it)));
-        Verifier { trusted: trusted.collect(), algorithms }
+        Verifier { trusted: trusted.collect(), algorithms, name: None }
+    }
+
+    pub(super) fn expecting(&self, name: ServerName<'static>) -> Verifier {
+        Verifier { name: Some(name), ..self.clone() }
     }
 
     fn has_signed(&self, root: &Certificate, cert: &Certificate) -> bool {
@@ -54,7 +62,9 @@ impl ServerCertVerifier for Verifier {
     ) -> Result<ServerCertVerified, Error> {
         use webpki::Error::{CaUsedAsEndEntity, UnknownIssuer, UnsupportedCertVersion};
 
-        let (cert, modern) = (parse(der)?, EndEntityCert::try_from(der));
+        let name = self.name.as_ref().unwrap_or(name);
+        let cert = parse(der)?;
+        let modern = EndEntityCert::try_from(der);
         // A trusted certificate that is not a CA is trusted only as the server's own certificate.
         let can_sign = |it: &Certificate| it.is_authority() && it.validity().contains(&now.as_secs());
         let (fit, unfit): (Vec<_>, Vec<_>) =

@@ -6,8 +6,6 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow, ensure};
 use async_trait::async_trait;
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD as BASE64;
 use reqwest::Url;
 use reqwest::header::{AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderValue};
 use serde_json::Value;
@@ -20,7 +18,7 @@ use super::answers::{Answer, select, shortened};
 use super::request::{Meaning, Request, Requests, header, leading_placeholder};
 use super::{CLEAN, Call, SETUP, Syntax, Table, scalar, undeclared};
 use crate::clients::attempts::{SET_UP_MAX, repeat};
-use crate::clients::http::{Failure, Http};
+use crate::clients::http::{Failure, Http, basic_login};
 use crate::clients::timeouts::Timeouts;
 
 pub(in crate::clients::drivers) const NAME: &str = "http";
@@ -212,8 +210,8 @@ impl HttpClient {
             headers.insert(CONTENT_TYPE, HeaderValue::from_static(kind));
         }
         if login.user.is_some() || login.password.is_some() {
-            let credentials = BASE64.encode(format!("{}:{}", login.user_or(""), login.password()));
-            headers.insert(AUTHORIZATION, format!("Basic {credentials}").parse()?);
+            let credentials = format!("{}:{}", login.user_or(""), login.password());
+            headers.insert(AUTHORIZATION, basic_login(credentials.as_bytes()));
         }
         for (name, value) in self.purpose.declared.headers.iter().chain(&request.headers) {
             let (name, value) = header(name, &call.fill(value, Syntax::Plain))?;
