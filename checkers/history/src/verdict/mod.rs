@@ -304,9 +304,18 @@ impl Verdict {
         }
     }
 
-    /// Adds a statistic to the verdict.
+    /// Adds a statistic to the verdict. A number with the name of a [`Count`] sets that count, as it does on disk.
     pub fn stat(mut self, name: impl Into<String>, value: impl Into<Value>) -> Verdict {
-        self.stats.insert(name.into(), value.into());
+        let name = name.into();
+        let value = value.into();
+        let count = Count::ALL.into_iter().find(|count| count.name() == name);
+        if let Some(count) = count
+            && let Some(number) = value.as_u64()
+        {
+            self.counts.insert(count, number);
+        } else {
+            self.stats.insert(name, value);
+        }
         self
     }
 

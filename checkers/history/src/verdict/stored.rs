@@ -170,6 +170,14 @@ mod tests {
         }
     }
 
+    /// Regression: a checker that reported no operations in this way was not held to have judged nothing.
+    #[test]
+    fn a_statistic_with_the_name_of_a_count_is_that_count() {
+        let verdict = Verdict::valid("own", "fine").stat("ops", 0);
+        assert!(verdict.judged_nothing());
+        assert_eq!(stored_and_loaded(&verdict).1, verdict);
+    }
+
     #[test]
     fn the_other_fields_are_stored_among_the_statistics() {
         let mut verdict = Verdict::valid("set", "fine").count(Count::Ops, 9).also_at([4, 7]).stat("reads", 2);
