@@ -13,7 +13,7 @@ use crate::injection::Injection;
 use crate::nemesis::Nemesis;
 use crate::nodes::{Exchange, NodeChoice, NodeNames};
 
-/// Chooses the settings and the nodes of an injection.
+/// Chooses the settings and the nodes of an injection. Nodes follow the leader of a phase only if they have their `@`.
 pub type Draw = Box<dyn Fn(&mut ChaCha8Rng) -> Injection + Send + Sync>;
 
 /// Builds a package for the settings and the nodes of a fault. Returns `None` if no fault is to be injected.

@@ -133,7 +133,7 @@ impl FaultSpec {
 
     /// Whether the fault is aimed at the node that an event came from.
     pub(crate) fn names_event(&self) -> bool {
-        self.injection.nodes() == Some(&Place::Event)
+        !self.is_at_call() && self.nodes() == Some(Place::Event)
     }
 
     /// The fault as it is injected if its step's event comes from the first node.
@@ -141,7 +141,10 @@ impl FaultSpec {
         if !self.names_event() {
             return self.clone();
         }
-        FaultSpec::of(&self.kind, self.injection.moved_to(Place::numbered(0)))
+        match self.injection.nodes() {
+            Some(_) => self.on(Place::numbered(0)),
+            None => FaultSpec::of(&self.kind, Injection::of_nodes(Place::numbered(0))),
+        }
     }
 
     /// Whether it is a fault at a call to a service.
@@ -318,6 +321,14 @@ mod tests {
         }
         let list = FaultSpec::list("partition:{n1,n2|n3}+reset, kill");
         assert_eq!(list, ["partition:{n1,n2|n3}+reset", "kill"].map(FaultSpec::from));
+    }
+
+    /// Regression: a maintenance operation named `event` was taken for a choice of nodes.
+    #[test]
+    fn the_bare_word_event_is_left_to_the_nemesis() {
+        let fault = FaultSpec::from("maintenance:event");
+        assert_eq!((fault.injection().settings(), fault.injection().nodes()), (Some("event"), None));
+        assert_eq!(FaultSpec::from("kill:event").with_event_on_first_node().to_string(), "kill:n1");
     }
 
     #[test]

@@ -54,6 +54,9 @@ impl AgentLink for FakeAgent {
             Request::Probe { fault, .. } if fault == "clock" => {
                 return Err(Unavailable::new("there is no vDSO", "use another machine").into());
             }
+            Request::Probe { args, .. } if args == squall_faults::CORRUPT => {
+                return Err(Unavailable::new("there is no netfilter queue", "use another machine").into());
+            }
             Request::Probe { .. } => return Ok(Reply::Done),
             Request::Inject { fault, args } => {
                 (format!("inject {fault} {args}"), Receipt::confirmed("in force"))

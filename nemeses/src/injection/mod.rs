@@ -8,7 +8,7 @@ use anyhow::Result;
 use serde::{Deserialize, Serialize};
 
 pub use self::place::Place;
-use crate::nodes::{EVENT, Exchange, NodeChoice, NodeNames, SPECS};
+use crate::nodes::{Exchange, NodeChoice, NodeNames, SPECS};
 
 /// The settings that move a network fault to the links of the clients: both ways, from them, and to them.
 pub(crate) const FOR_CLIENTS: [&str; 3] = ["clients", "from-clients", "to-clients"];
@@ -148,7 +148,6 @@ impl From<&str> for Injection {
     fn from(text: &str) -> Injection {
         match text.split_once('@') {
             Some((settings, nodes)) => Injection::with_settings(settings).on(nodes),
-            None if text == EVENT => Injection::of_nodes(Place::Event),
             None => Injection { settings: Some(text.to_owned()), ..Injection::default() },
         }
     }

@@ -48,6 +48,17 @@ async fn named_plan(text: &str) -> anyhow::Result<Plan> {
     plan_on(&names, text, registry::BUILT_IN).await
 }
 
+/// Regression: after n2 had left, `n2` meant the second member, which is n3.
+#[tokio::test]
+async fn a_number_means_the_same_node_whichever_nodes_are_members() {
+    let (cluster, target, _) = cluster_of(&names(3), true);
+    cluster.nodes[1].set_member(false);
+    let on = Scene::new(&cluster, target.as_ref());
+    let rng = &mut ChaCha8Rng::seed_from_u64(1);
+    let (nodes, _) = on.pick(Some("n2".into()), &[], rng).await.unwrap();
+    assert_eq!(nodes, ["n2"]);
+}
+
 #[tokio::test]
 async fn mistakes_in_faults_on_clients_and_ports_are_explained() {
     for (text, part) in [

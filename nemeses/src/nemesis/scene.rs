@@ -116,8 +116,9 @@ impl<'a> Scene<'a> {
         let led = matches!(spec, NodeChoice::Primaries | NodeChoice::Followers);
         let primaries = if led { self.primaries().await } else { Vec::new() };
         let live = self.faultable().await;
-        // A minority is one of the members. A name may be that of any node.
-        let members = self.cluster.members().names();
+        // A minority is one of the members. A name or a number may be that of any node.
+        let is_named = matches!(spec, NodeChoice::Nodes(_));
+        let members = if is_named { names.clone() } else { self.cluster.members().names() };
         let among_members = spec.choose_live(&live, &members, &primaries, rng);
         among_members.or_else(|_| spec.choose_live(&live, &names, &primaries, rng))
     }

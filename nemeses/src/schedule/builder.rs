@@ -225,7 +225,7 @@ impl<'a> Builder<'a> {
             _ => plain,
         };
         let spec = FaultSpec::of(kind, injection.clone());
-        self.add(spec, Package { draw: constant(injection.clone()), ..package }, Source::Drawn)
+        self.add(spec, Package { draw: constant(injection.clone()), ..package }, Source::Remainder)
     }
 
     /// The nemesis of a kind of fault, and its package without a parameter.

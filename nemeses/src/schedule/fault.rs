@@ -34,6 +34,8 @@ pub(super) struct Fault {
 pub(super) enum Source {
     /// Its draw.
     Drawn,
+    /// The draw of a run that ended before this fault. Its nemesis draws other settings if these cannot work here.
+    Remainder,
     /// The step's event: `kill@event`. The draw is for the first node.
     Event,
     /// The call that the step waits for. The node that holds it may be the test itself.
@@ -80,7 +82,7 @@ impl Fault {
     pub(super) fn value(&self, occasion: Occasion<'_>, rng: &mut ChaCha8Rng) -> InjectValue {
         let drawn = (self.draw)(rng);
         let injection = match &self.source {
-            Source::Drawn => match (occasion.exchange, &self.exchanged) {
+            Source::Drawn | Source::Remainder => match (occasion.exchange, &self.exchanged) {
                 (Some(exchange), Some(exchanged)) => exchanged(exchange),
                 (Some(exchange), None) => drawn.exchanged(exchange, occasion.names),
                 (None, _) => drawn,

@@ -36,7 +36,7 @@ use squall_workloads::Generator;
 use squall_workloads::generator::{nemesis, ops};
 
 use self::builder::Builder;
-use self::fault::Fault;
+use self::fault::{Fault, Source};
 pub use self::forecast::{ActKind, Forecast, Foreseen};
 pub use self::load::{Load, Symptom};
 pub use self::manual::ManualFault;
@@ -321,7 +321,11 @@ impl Schedule {
         let mut left_out = Vec::new();
         let mut available: Vec<FaultSpec> = Vec::new();
         for fault in self.plot.used_faults(seed) {
-            let spec = self.plot.faults[fault].spec.clone();
+            let Fault { spec, source, .. } = &self.plot.faults[fault];
+            let spec = match source {
+                Source::Remainder => FaultSpec::new(spec.kind(), ""),
+                _ => spec.clone(),
+            };
             if available.contains(&spec) {
                 continue;
             }

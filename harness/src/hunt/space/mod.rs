@@ -391,8 +391,9 @@ impl<'a> Space<'a> {
             return false;
         }
         let entry = self.squall.nemeses.iter().find(|entry| entry.name == fault.kind());
-        let is_restore = entry.is_some_and(|entry| entry.effects().contains(Effects::RESTORES));
-        if self.is_running || (is_restore && self.target.backups().is_some()) {
+        let is_restore = self.target.backups().is_some()
+            && entry.is_some_and(|entry| entry.effects().contains(Effects::RESTORES));
+        if self.is_running || is_restore {
             let mut spec = self.base.clone().nemesis(fault.to_string());
             if !self.is_given("nodes") {
                 spec = spec.nodes(nodes);

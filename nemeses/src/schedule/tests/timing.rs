@@ -234,3 +234,18 @@ fn a_journal_that_was_cut_off_goes_on_as_planned() {
     let times = Vec::from_iter(schedule.forecast(1, Duration::from_secs(20)).acts.iter().map(|act| act.at_s));
     assert_eq!(times, [1.0, 2.5, 5.5, 7.5, 9.5, 11.5]);
 }
+
+/// Regression: the replay was refused for a preset that the first run would have drawn again.
+#[tokio::test]
+async fn the_presets_of_a_remainder_need_not_be_available() {
+    let (cluster, target, _) = crate::testing::cluster(3, false);
+    let on = Scene::new(&cluster, target.as_ref());
+    let mut planned = file(
+        "step = [{ at = '1s', for = '1s', fault = 'packets:loss' }, { at = '3s', fault = 'packets:corrupt' }]",
+    );
+    let remainder = Remainder::of(&planned, 1, Duration::from_secs(12));
+    assert!(planned.probe(1, &on).await.unwrap_err().is::<Unavailable>());
+    let mut replay = Schedule::of_journal(&[], Some(&remainder), &SETTING, registry::BUILT_IN).unwrap();
+    assert_eq!(replay.kinds(1), ["packets"]);
+    replay.probe(1, &on).await.unwrap();
+}

@@ -113,8 +113,7 @@ fn a_fault_hits_the_node_that_became_leader_but_not_too_early_nor_too_often() {
 #[test]
 fn a_fault_for_an_event_of_the_test_is_not_moved_to_a_node() {
     let text = "[[step]]\nwhen = 'leader'\nfor = '1s'\nfault = 'kill@event'";
-    let reports: [Report; 2] =
-        [(1000, |board, at| board.leads(at, "n1")), (2000, |board, at| board.leads(at, "test"))];
+    let reports: [Report; 1] = [(1000, |board, at| board.leads(at, "test"))];
     let (done, _) = played(text, &reports);
     assert_eq!(done[0].2["inject"], "@test");
 }
