@@ -114,11 +114,12 @@ fn every_dependency_has_a_licence_that_we_accept() {
 #[test]
 fn the_release_build_is_optimized_throughout() {
     let text = include_str!("../../../Cargo.toml");
-    let levels = text.lines().filter(|line| line.contains("opt-level")).count();
-    assert!(levels <= 20, "Cargo.toml has {levels} lines with opt-level");
     let manifest: toml::Table = text.parse().expect("TOML");
-    let release = manifest["profile"]["release"].to_string();
-    assert!(!release.contains("opt-level"), "`release` keeps cargo's level for every package: {release}");
+    let release = &manifest["profile"]["release"];
+    assert!(release.get("opt-level").is_none(), "`release` keeps cargo's level: {release}");
+    for (name, settings) in release["package"].as_table().expect("a table") {
+        assert_eq!(settings["opt-level"].as_str(), Some("s"), "{name} is optimized for size at least");
+    }
 }
 
 /// README's two commands share one build only if the tests turn on no further feature of the product's dependencies.
