@@ -105,6 +105,9 @@ fn shrinking_ends_at_one_run_that_repeats() {
 
 #[test]
 fn the_finding_of_a_hunt_repeats() {
+    if !runs_long_tests() {
+        return;
+    }
     let folder = Folder::new();
     let found = folder
         .squall_once(&format!("hunt {BUG} -w register -n partition:primaries --seed 1 --jobs 1 --trials 0"))

@@ -7,7 +7,7 @@ use std::process::{Child, Command};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::json;
-use squall_testkit::has;
+use squall_testkit::{has, runs_long_tests};
 
 use super::running::{self, Nodes};
 use crate::images::builder::Images;
@@ -263,11 +263,17 @@ fn local_nodes_do_as_the_table_says() {
 #[cfg(target_arch = "x86_64")]
 #[test]
 fn deterministic_runs_do_as_the_table_says() {
+    if !runs_long_tests() {
+        return;
+    }
     visit_local_nodes("deterministic", Some("--deterministic"));
 }
 
 #[test]
 fn ssh_nodes_do_as_the_table_says() {
+    if !runs_long_tests() {
+        return;
+    }
     sshd::in_namespaces("environments::abilities::ssh_nodes_do_as_the_table_says", || {
         let machines = Machines::start(3);
         let test = |args: &str| machines.command(&format!("test {args}"));

@@ -50,6 +50,9 @@ fn assert_found(images: &Images, bug: &str, faults: &[&str], details: &[&str]) {
 
 #[test]
 fn the_shop_is_valid_until_it_charges_twice() {
+    if !runs_long_tests() {
+        return;
+    }
     let Some(images) = shop_or_skip() else { return };
     let has_shipped = |_: &Said| images.folder.latest().holds("nodes/worker-1/worker.log", "is charged");
     let said = test(&images, "-o var.BUG=none", &[], has_shipped).code(0);

@@ -3,7 +3,7 @@
 mod built_in;
 
 use squall_checkers::history::faults;
-use squall_testkit::{find_program, has};
+use squall_testkit::{find_program, has, runs_long_tests};
 
 use crate::documented::example;
 use crate::squall::{Folder, RunDir};
@@ -86,6 +86,9 @@ fn etcd_grows_and_its_clients_follow_the_members() {
 #[cfg(target_arch = "x86_64")]
 #[test]
 fn procedures_repeat_exactly_in_a_deterministic_run() {
+    if !runs_long_tests() {
+        return;
+    }
     if !has(&["etcd", "etcdctl"]) {
         return;
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde_json::Value;
-use squall_testkit::{has, has_fuse};
+use squall_testkit::{has, has_fuse, runs_long_tests};
 
 use super::{json_lines, make_certificate, points};
 use crate::squall::Folder;
@@ -97,6 +97,9 @@ fn each_fault_looks_as_if_the_other_side_had_really_failed_so() {
 #[test]
 #[cfg(target_arch = "x86_64")]
 fn also_in_a_deterministic_run() {
+    if !runs_long_tests() {
+        return;
+    }
     faults_are_those_of_real_peers(DETERMINISTIC);
     let Some(folder) = folder_or_skip() else { return };
     let scenes = ["refused", "mapped", "bound", "garbage", "unreachable", "tls", "tls-old"];
