@@ -117,10 +117,12 @@ impl<'a> Scene<'a> {
         let primaries = if led { self.primaries().await } else { Vec::new() };
         let live = self.faultable().await;
         // A minority is one of the members. A name or a number may be that of any node.
-        let is_named = matches!(spec, NodeChoice::Nodes(_));
-        let members = if is_named { names.clone() } else { self.cluster.members().names() };
-        let among_members = spec.choose_live(&live, &members, &primaries, rng);
-        among_members.or_else(|_| spec.choose_live(&live, &names, &primaries, rng))
+        if !matches!(spec, NodeChoice::Nodes(_))
+            && let Ok(chosen) = spec.choose_live(&live, &self.cluster.members().names(), &primaries, rng)
+        {
+            return Ok(chosen);
+        }
+        spec.choose_live(&live, &names, &primaries, rng)
     }
 
     /// The nodes where a fault has an effect now: the target runs there, and no other fault pauses it.
