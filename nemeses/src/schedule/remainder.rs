@@ -76,8 +76,10 @@ impl Remainder {
                 continue;
             };
             delay = step.at.saturating_sub(planned.at);
-            // A fault that was healed before the last one began had its full length.
-            if step.when.is_some()
+            // A fault that was healed before the last one began had its full length. A killed run heals nothing.
+            if step.lasts.is_none() {
+                step.lasts = planned.lasts;
+            } else if step.when.is_some()
                 || step.lasts.is_some_and(|lasts| step.at + step.took + lasts >= last_start)
             {
                 step.lasts = step.lasts.zip(planned.lasts).map(|(recorded, planned)| recorded.max(planned));

@@ -230,9 +230,12 @@ fn a_journal_that_was_cut_off_goes_on_as_planned() {
         .map(|(id, from, to)| [event(id, from, Progress::Intent), event(id, to, Progress::Healed)])
         .concat();
     let remainder = Remainder::of(&file(steps), 1, Duration::from_secs(12));
-    let schedule = Schedule::of_journal(&journal, Some(&remainder), &SETTING, registry::BUILT_IN).unwrap();
-    let times = Vec::from_iter(schedule.forecast(1, Duration::from_secs(20)).acts.iter().map(|act| act.at_s));
-    assert_eq!(times, [1.0, 2.5, 5.5, 7.5, 9.5, 11.5]);
+    // If the run was killed, its journal lacks that healing.
+    for journal in [&journal[..], &journal[..3]] {
+        let schedule = Schedule::of_journal(journal, Some(&remainder), &SETTING, registry::BUILT_IN).unwrap();
+        let acts = schedule.forecast(1, Duration::from_secs(20)).acts;
+        assert_eq!(Vec::from_iter(acts.iter().map(|act| act.at_s)), [1.0, 2.5, 5.5, 7.5, 9.5, 11.5]);
+    }
 }
 
 /// Regression: the replay was refused for a preset that the first run would have drawn again.
