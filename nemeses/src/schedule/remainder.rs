@@ -77,12 +77,10 @@ impl Remainder {
             };
             delay = step.at.saturating_sub(planned.at);
             // A fault that was healed before the last one began had its full length. A killed run heals nothing.
-            if step.lasts.is_none() {
-                step.lasts = planned.lasts;
-            } else if step.when.is_some()
-                || step.lasts.is_some_and(|lasts| step.at + step.took + lasts >= last_start)
-            {
-                step.lasts = step.lasts.zip(planned.lasts).map(|(recorded, planned)| recorded.max(planned));
+            let is_cut_short = step.lasts.is_none_or(|lasts| step.at + step.took + lasts >= last_start);
+            if step.when.is_some() || is_cut_short {
+                let recorded = step.lasts.unwrap_or_default();
+                step.lasts = planned.lasts.map(|planned| recorded.max(planned));
             }
         }
         for planned in missing.into_iter().filter(|planned| planned.at + delay >= last_start) {
