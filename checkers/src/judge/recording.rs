@@ -3,7 +3,7 @@
 
 use crate::history::text::list;
 use crate::history::{Does, OpRef, Raw, Scan, split_output, stores};
-use crate::{History, Type};
+use crate::{History, Type, Valid};
 
 /// A reason to distrust an imported history, if there is one. Histories of squall runs are exempt, because a run
 /// validates each answer as it records it.
@@ -15,6 +15,21 @@ pub(super) fn doubt(history: &History) -> Option<String> {
     missing_values(history).or_else(|| (!history.has_derived_invocations()).then(|| other_steps(history))?)
 }
 
+/// The reason why a checker's result may be wrong, if it may depend on a field that the reader has skipped.
+pub(super) fn misreading(history: &History, result: Valid, needs_real_time: bool) -> Option<String> {
+    let likely = history.likely_fields();
+    let (field, name, sign) = match (&likely.time, &likely.key, &likely.process) {
+        (Some(name), ..) if needs_real_time => ("time", name, "times that contradict the order of the lines"),
+        (_, Some(name), _) if result == Valid::False => ("key", name, "the keys of several objects"),
+        (.., Some(name)) if result == Valid::True && !needs_real_time && likely.value.is_none() => {
+            ("process", name, "the process of each event")
+        }
+        _ => return None,
+    };
+    let flag = likely.flag();
+    Some(format!("the skipped field \"{name}\" seems to hold {sign}; if so: {flag}; if not: --field {field}="))
+}
+
 /// Reports a history in which no event has a value, although some operation stores one or the parser skipped a field.
 fn missing_values(history: &History) -> Option<String> {
     let events =
@@ -23,11 +38,14 @@ fn missing_values(history: &History) -> Option<String> {
     if !is_null(events().next()?) || !events().all(is_null) {
         return None;
     }
-    if let skipped @ [first, ..] = history.skipped_fields() {
+    if let skipped @ [_, ..] = history.skipped_fields() {
         let names = list(skipped.iter().map(|name| format!("\"{name}\"")));
-        return Some(format!(
-            "no event has a value, and {names} was skipped; if that holds the values: --field value={first}"
-        ));
+        let likely = history.likely_fields();
+        let advice = match &likely.value {
+            Some(name) => format!("if \"{name}\" holds the values: {}", likely.flag()),
+            None => "say which holds the values: --field value=NAME, or input=NAME,output=NAME".to_owned(),
+        };
+        return Some(format!("no event has a value, and squall skipped {names}; {advice}"));
     }
     let f = events().map(OpRef::f).find(|f| stores(f))?;
     Some(format!("no event has a value, not even a {f}: the history has lost its values"))

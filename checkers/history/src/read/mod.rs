@@ -6,6 +6,7 @@ pub(crate) mod fields;
 pub(crate) mod file_order;
 pub(crate) mod formats;
 pub(crate) mod frames;
+pub(crate) mod guesses;
 pub(crate) mod lines;
 pub(crate) mod loader;
 mod options;
@@ -130,7 +131,13 @@ fn read_any(source: &mut dyn Read, name: &str, options: &ReadOptions) -> Result<
         Some(format) => format,
         None => {
             let names = FileFormat::ALL.iter().map(|format| format.name()).collect::<Vec<_>>().join(", ");
-            let misread = Cursor::new(&head).misread(format!("a history in one of the formats {names}"));
+            let mut expected = format!("a history in one of the formats {names}");
+            if let Some(columns) = csv::plain_header(first_line) {
+                expected += &format!(
+                    " (if {columns} are the columns of a table, say which is which: --field type=NAME,f=NAME)"
+                );
+            }
+            let misread = Cursor::new(&head).misread(expected);
             return Err(misread.locate(name, &head, 1));
         }
     };

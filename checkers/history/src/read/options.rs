@@ -57,7 +57,7 @@ impl ReadOptions {
     }
 
     /// Whether the user has specified which of the file's fields holds `field`.
-    fn is_stated(&self, field: Field) -> bool {
+    pub(super) fn is_stated(&self, field: Field) -> bool {
         self.roles
             .iter()
             .any(|(role, _)| role.field() == field && !matches!(role, Role::Input | Role::Output))
@@ -116,6 +116,13 @@ pub(super) enum Role {
     Output,
 }
 
+/// The names of a time, each also with a unit.
+#[rustfmt::skip]
+const TIME_NAMES: [&str; 16] = [
+    "time", "timens", "timeus", "timems", "t", "tns", "tus", "tms", "ts", "tsns", "tsus", "tsms",
+    "timestamp", "timestampns", "timestampus", "timestampms",
+];
+
 /// The accepted names of each role, with the standard name first.
 const ROLES: [(Role, &[&str]); 12] = [
     (
@@ -130,7 +137,7 @@ const ROLES: [(Role, &[&str]); 12] = [
     (Role::Output, &["output", "result", "ret", "return", "response"]),
     (Role::Error, &["error"]),
     (Role::Index, &["index"]),
-    (Role::Time, &["time", "t", "ts", "timens", "timeus", "timems", "timestamp"]),
+    (Role::Time, &TIME_NAMES),
     (Role::Start, &["start", "starttime", "startns", "startus", "startms", "begin", "call", "calltime"]),
     (Role::End, &["end", "endtime", "endns", "endus", "endms", "finish", "returntime"]),
 ];

@@ -78,8 +78,8 @@ impl Usage {
         Type::Info
     }
 
-    pub(super) fn has_skipped(&self) -> bool {
-        !self.skipped.is_empty()
+    pub(super) fn skipped(&self) -> &[String] {
+        &self.skipped
     }
 
     /// The alternative names and the names of the skipped fields.
@@ -126,16 +126,23 @@ impl Synonyms {
         self.0.is_empty()
     }
 
-    /// Fills in the standard fields that the event lacks from its alternatively named fields.
-    pub(super) fn fill(self, mut event: Event<'_, '_>, options: &ReadOptions, usage: &mut Usage) {
-        let (mut found, mut skipped) = (Vec::new(), Vec::new());
+    /// Fills in the standard fields that the event lacks from its alternatively named fields. Returns the
+    /// fields of a client's event whose names mean nothing.
+    pub(super) fn fill(
+        self,
+        mut event: Event<'_, '_>,
+        options: &ReadOptions,
+        usage: &mut Usage,
+    ) -> Vec<(String, Value)> {
+        let (mut found, mut unknown) = (Vec::new(), Vec::new());
         for (name, value) in self.unnested(&mut event, options) {
             match options.role_of(&name).or_else(|| nested_role(&name, options)) {
                 Some(role) => found.push((role, name, value)),
                 None if matches!(&*name, "final" | "final?") && value == true => event.fields.mark_final(),
-                None => skipped.push(name),
+                None => unknown.push((name, value)),
             }
         }
+        let mut skipped = Vec::from_iter(unknown.iter().map(|(name, _)| name.clone()));
         // Porcupine calls the time of a completion `Return`.
         if found.iter().any(|(role, name, _)| *role == Role::Start && name.eq_ignore_ascii_case("call")) {
             let returns = found.iter_mut().filter(|(_, name, _)| name.eq_ignore_ascii_case("return"));
@@ -153,10 +160,11 @@ impl Synonyms {
         }
         if event.fields.process == Some(Process::Nemesis) {
             event.fields.needs_parser |= !values.is_empty() || !skipped.is_empty();
-            return;
+            return Vec::new();
         }
         skipped.extend(event.take_values(values, options, usage));
         skipped.into_iter().for_each(|name| usage.skip(name));
+        unknown
     }
 
     /// Returns the fields, flattening an object into its entries if the user has named one of those entries, or if the

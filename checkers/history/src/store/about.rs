@@ -52,6 +52,8 @@ pub(crate) struct About {
     pub(crate) format: Option<crate::FileFormat>,
     /// The fields of that file that were not read.
     pub(crate) skipped: std::sync::Arc<[String]>,
+    /// The skipped fields that probably hold something which the events lack.
+    pub(crate) likely: std::sync::Arc<crate::LikelyFields>,
     /// The time of the first read that is marked as final.
     pub(crate) final_reads_ns: Option<u64>,
     /// The run that recorded the history.

@@ -46,6 +46,77 @@ fn values_under_an_unknown_field_are_unknown_until_the_field_is_named() {
     assert_eq!(squall_checkers::check(&history).valid, Valid::False);
 }
 
+/// Operations in turn, each with a process, a function, a value, and further fields for its two events.
+fn with_fields(operations: &[(u32, &str, Value, [Value; 2])]) -> String {
+    let mut text = String::new();
+    for (process, f, value, more) in operations {
+        for (kind, more) in ["invoke", "ok"].into_iter().zip(more) {
+            let value = if kind == "invoke" && *f == "read" { &Value::Null } else { value };
+            let mut event = json!({"process": process, "type": kind, "f": f, "value": value});
+            event.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+            text += &format!("{event}\n");
+        }
+    }
+    text
+}
+
+fn assert_unknown(verdict: &Verdict, hint: &str) {
+    assert!(verdict.valid == Valid::Unknown && format!("{verdict:?}").contains(hint), "{hint}: {verdict:#?}");
+}
+
+/// The joined files of two clients were judged by the order of their lines, because their times were skipped.
+#[test]
+fn a_skipped_time_that_contradicts_the_lines_is_named() {
+    let joined = |name: &str, times: [[u64; 2]; 3]| {
+        let [first, second, third] = times.map(|times| times.map(|time| json!({name: time})));
+        with_fields(&[(0, "write", json!(1), first), (0, "write", json!(2), second), (1, "read", json!(1), third)])
+    };
+    let (early, late) = ([[10, 20], [50, 60], [30, 40]], [[10, 20], [30, 40], [50, 60]]);
+    assert_eq!(verdict(&joined("t_ns", early), None).valid, Valid::True);
+    assert_unknown(&verdict(&joined("at", early), None), "--field time=at");
+    assert_eq!(verdict(&joined("at", late), None).valid, Valid::False);
+    assert_eq!(verdict(&joined("seq", [[0, 1], [2, 3], [0, 1]]), None).valid, Valid::False);
+    assert_eq!(verdict(&joined("id", [[7, 7], [9, 9], [8, 8]]), None).valid, Valid::False);
+    for (name, valid) in [("at", Valid::True), ("", Valid::False)] {
+        let history = parse(&joined("at", early), &ReadOptions::default().field("time", name).unwrap()).history;
+        assert_eq!(squall_checkers::check(&history).valid, valid);
+    }
+}
+
+#[test]
+fn a_skipped_key_is_named_and_a_node_is_no_key() {
+    let history = |name: &str, [first, second, third]: [&str; 3]| {
+        let of = |id| [json!({name: id}), json!({name: id})];
+        let writes = [(0, "write", json!(1), of(first)), (0, "write", json!(2), of(second))];
+        with_fields(&writes) + &with_fields(&[(1, "read", json!(1), of(third))])
+    };
+    assert_unknown(&verdict(&history("x", ["a", "b", "a"]), None), "--field key=x");
+    for (name, ids) in [("x", ["a", "b", "b"]), ("x", ["a", "b", "c"]), ("node", ["a", "b", "a"])] {
+        assert_eq!(verdict(&history(name, ids), None).valid, Valid::False, "{name} {ids:?}");
+    }
+}
+
+/// The hint named the first skipped field as the value, whatever it held.
+#[test]
+fn hints_name_the_fields_that_fit() {
+    let csv = "p,type,f,k,v\n0,invoke,write,a,1\n0,ok,write,a,1\n1,invoke,read,a,\n1,ok,read,a,2\n";
+    assert_unknown(&verdict(csv, None), "--field process=p,value=v");
+    let edn = "{:c 0 :type :invoke :f :write :value 1} {:c 0 :type :ok :f :write :value 1}
+        {:c 0 :type :invoke :f :read} {:c 0 :type :ok :f :read :value nil}";
+    assert_unknown(&verdict(edn, Some("sequential")), "--field process=c");
+    let refused = [
+        (r#"{"process":0,"n":7,"e":"invoke","f":"read"}"#, "--field type=e"),
+        (r#"{"process":0,"type":"invoke","a":"x","o":"read"}"#, "--field f=o"),
+        (r#"{"process":0,"f":"read","t0":1,"t1":2}"#, "--field start=NAME,end=NAME"),
+        ("x,type,f\n0,invoke,read\n1,invoke,read", "--field process=x"),
+        ("p,e,o,v\n0,invoke,read,", "p, e, o and v are the columns"),
+    ];
+    for (text, hint) in refused {
+        let error = read_with(format!("{text}\n").as_bytes(), "h", &ReadOptions::default()).unwrap_err();
+        assert!(error.to_string().contains(hint), "{error}");
+    }
+}
+
 #[test]
 fn a_stated_field_replaces_the_usual_one_and_may_be_nested() {
     let text = r#"{"process":0,"type":"invoke","value":"noise","request":{"verb":"store","body":7}}"#;

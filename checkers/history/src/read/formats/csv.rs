@@ -14,7 +14,7 @@ use crate::read::synonyms::Synonyms;
 use crate::syntax::cursor::{Cursor, DEPTH_MAX};
 use crate::syntax::error::{LineCounter, Parse};
 use crate::syntax::json;
-use crate::text::looks_like_formula;
+use crate::text::{list, looks_like_formula};
 
 /// The cell separators that spreadsheets use.
 const SEPARATORS: [u8; 3] = [b',', b';', b'\t'];
@@ -37,6 +37,16 @@ pub(crate) fn separator_with(line: &[u8], options: &ReadOptions) -> Option<u8> {
         };
         has(Role::F) && (has(Role::Type) || has(Role::Start))
     })
+}
+
+/// The cells of a line as a list for messages, if they are at least three words, as in the header of a table.
+pub(crate) fn plain_header(line: &[u8]) -> Option<String> {
+    let is_word = |cell: &&str| {
+        cell.starts_with(char::is_alphabetic) && cell.chars().all(|c| c.is_alphanumeric() || "_-".contains(c))
+    };
+    let cells = str::from_utf8(line).ok()?.split(SEPARATORS.map(char::from));
+    let cells = Vec::from_iter(cells.map(|cell| cell.trim().trim_matches('"')));
+    (cells.len() >= 3 && cells.iter().all(is_word)).then(|| list(cells))
 }
 
 /// Reads the whole text.

@@ -10,6 +10,7 @@ use serde_json::Value;
 
 use super::fields::{Field, Fields};
 use super::file_order::{FileOrder, by_start, by_time};
+use super::guesses::Guesses;
 use super::options::{ReadOptions, Role};
 use super::parsed::ParsedAhead;
 use super::process_names::Names;
@@ -21,6 +22,7 @@ use crate::meaning::refusal::Refusal;
 use crate::meaning::validate::{Problem, Rules};
 use crate::store::value::PackedValue;
 use crate::syntax::error::{Parse, ParseError, ReadError};
+use crate::text::list;
 use crate::{EVENTS_MAX, FileFormat, History, Process, Type};
 
 /// Assembles events into a history and enforces the well-formedness rules.
@@ -61,6 +63,7 @@ pub(crate) struct Loader {
     /// The indices at which runs of events with a separate key field start and end, alternately.
     key_changes: Vec<usize>,
     pub(super) synonyms: Usage,
+    guesses: Guesses,
 }
 
 /// State for events without a process, as in Elle's hand-written examples. An invocation is paired with the next
@@ -104,6 +107,7 @@ impl Loader {
             keyless: false,
             key_changes: Vec::new(),
             synonyms: Usage::default(),
+            guesses: Guesses::default(),
         }
     }
 
@@ -120,12 +124,26 @@ impl Loader {
         format!("{} to be {holds}", self.key(name))
     }
 
-    fn missing(&self, name: &str, fields: &Fields<'_>) -> Box<ParseError> {
-        let got = match self.synonyms.has_skipped() {
-            true => format!("one without; if it has another name, say --field {name}=NAME"),
-            false => "one without".to_owned(),
-        };
-        ParseError::new(fields.at, format!("an operation with {}", self.key(name)), got)
+    fn missing(&self, field: Field, fields: &Fields<'_>) -> Box<ParseError> {
+        let expected = format!("an operation with {}", self.key(field.name()));
+        ParseError::new(fields.at, expected, self.one_without(field))
+    }
+
+    /// Describes an event that lacks this field, and names the skipped fields, one of which may hold it.
+    fn one_without(&self, field: Field) -> String {
+        let skipped = self.synonyms.skipped();
+        if skipped.is_empty() {
+            return "one without".to_owned();
+        }
+        let (names, wanted) = (list(skipped.iter().map(|name| self.key(name))), field.name());
+        match self.guesses.required(field) {
+            Some(name) => format!("one with {names}; if {} is that, say --field {wanted}={name}", self.key(name)),
+            None if field == Field::Type && !self.invoked && skipped.len() > 1 => format!(
+                "one with {names}; if one of them is that, say --field type=NAME, or if each record is a whole \
+                 operation, --field start=NAME,end=NAME"
+            ),
+            None => format!("one with {names}; if it has another name, say --field {wanted}=NAME"),
+        }
     }
 
     /// The field that this name denotes in every event; `None` if the name is unknown or depends on the event.
@@ -164,15 +182,18 @@ impl Loader {
         synonyms: Synonyms,
     ) {
         let mut values = Values { key, value, input: Value::Null };
+        let mut unknown = Vec::new();
         if !synonyms.is_empty() {
             let (index, has_invocations) = (self.history.len(), self.invoked);
             let event = Event { fields, values: &mut values, named, index, has_invocations };
-            synonyms.fill(event, &self.options, &mut self.synonyms);
+            unknown = synonyms.fill(event, &self.options, &mut self.synonyms);
             let of_times = self.synonyms.used.iter().filter(|used| used.role.field() == Field::Time);
             of_times.take(usize::from(index == 0)).for_each(|used| self.times.note_name(&used.name));
         }
         let Values { key, value, input } = values;
         fields.keyed = key.as_ref().is_some_and(|key| !key.is_null());
+        let is_followed = self.guesses.note(fields, &value, unknown, &self.options);
+        fields.needs_parser |= is_followed;
         if fields.is_whole {
             fields.input = self.value(key.clone(), input);
         }
@@ -190,7 +211,7 @@ impl Loader {
         if fields.is_whole {
             return self.push_whole(fields, function(self.f(fields)?), line);
         }
-        let kind = fields.kind.ok_or_else(|| self.missing("type", fields))?;
+        let kind = fields.kind.ok_or_else(|| self.missing(Field::Type, fields))?;
         let process = self.process(fields, kind)?;
         let f = function(self.f(fields)?);
         if self.has_whole_operations && process != Process::Nemesis {
@@ -355,7 +376,7 @@ impl Loader {
                 *open = kind == Type::Invoke;
                 Ok(Process::Client(*unnamed - u32::from(*unnamed > 0)))
             }
-            None => Err(self.missing("process", fields)),
+            None => Err(self.missing(Field::Process, fields)),
             Some(_) => {
                 let expected = format!("no {}, as on the lines before", self.key("process"));
                 Err(ParseError::new(fields.at, expected, "an operation with one"))
@@ -368,7 +389,7 @@ impl Loader {
         match &fields.f {
             Some(f) => Ok(f),
             None if self.history.arena.is_array(fields.value) => Ok("txn"),
-            None => Err(self.missing("f", fields)),
+            None => Err(self.missing(Field::F, fields)),
         }
     }
 
@@ -399,7 +420,7 @@ impl Loader {
         match problem {
             Problem::NotInvoked { .. } | Problem::StillOpen { .. } if self.anonymous.unnamed > 0 => misread(
                 format!("an operation with {}, since several are concurrent", self.key("process")),
-                "one without".into(),
+                self.one_without(Field::Process),
             ),
             Problem::NotInvoked { process, .. } => misread(
                 format!("process {} to invoke an operation before it completes one", self.names.of(process)),
@@ -532,6 +553,7 @@ impl Loader {
             self.history.about.final_reads_ns = Some(first.time_ns);
         }
         self.finish_order();
+        self.history.about.likely = self.guesses.finish(&self.history, &self.options).into();
         if let Some((problem, line)) = self.time_problem.take() {
             let more = match self.time_problems - 1 {
                 0 => String::new(),
