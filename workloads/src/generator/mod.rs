@@ -54,6 +54,7 @@
 
 mod choice;
 mod context;
+mod coverage;
 mod ext;
 mod fork;
 mod keys;
@@ -69,6 +70,8 @@ mod validate;
 
 pub use choice::{Any, Mix, any, mix, mix_weighted};
 pub use context::{Context, Threads};
+#[doc(hidden)]
+pub use coverage::{Coverage, Gaps};
 pub use ext::GeneratorExt;
 pub(crate) use keys::concurrent_keys;
 pub use keys::{SequentialKeys, sequential_keys};
@@ -115,6 +118,12 @@ pub trait Generator: Send {
     fn next_round(&self) -> Option<Box<dyn Generator>> {
         None
     }
+
+    /// The keys that a final phase must read, if it is that of a built-in workload with keys.
+    #[doc(hidden)]
+    fn written_keys(&self) -> Option<Box<dyn Coverage>> {
+        None
+    }
 }
 
 impl Generator for Box<dyn Generator> {
@@ -128,6 +137,10 @@ impl Generator for Box<dyn Generator> {
 
     fn next_round(&self) -> Option<Box<dyn Generator>> {
         (**self).next_round()
+    }
+
+    fn written_keys(&self) -> Option<Box<dyn Coverage>> {
+        (**self).written_keys()
     }
 }
 

@@ -22,17 +22,14 @@
 //! Clients of `session` go to the next node every three operations, as behind a load balancer, and take their session
 //! along ([`Client::move_to`](crate::Client::move_to)).
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
-
 use rand::Rng as _;
 use serde_json::json;
 use squall_checkers::Op;
 
-use super::register::last_reads;
+use super::final_reads::{Shape, WrittenKeys};
 use super::{Options, Workload};
 use crate::Generator;
-use crate::generator::{GeneratorExt as _, from_fn};
+use crate::generator::from_fn;
 
 /// Keys in use at a time.
 const WINDOW: u64 = 4;
@@ -60,12 +57,8 @@ pub fn staleness(options: &Options) -> Workload {
 /// A register workload in which `writes` is the fraction of writes. It ends with final reads, on which a store that
 /// only guarantees convergence is judged.
 fn workload(name: &str, options: &Options, writes: f64) -> Workload {
-    let keys = Arc::new(AtomicU64::new(0));
-    let begun = keys.clone();
-    let main = registers(options, WINDOW, writes).on_update(move |event| {
-        keys.fetch_max(event.value[0].as_u64().map_or(0, |key| key + 1), Ordering::Relaxed);
-    });
-    Workload::new(name, main).op_set("register").repeating(move || last_reads(begun.clone()))
+    let keys = WrittenKeys::new(Shape::Registers, options).reporting_losses();
+    Workload::new(name, registers(options, WINDOW, writes)).op_set("register").covering_repeatedly(keys)
 }
 
 /// Reads and writes of unique values on `window` keys at a time. `writes` is the fraction of writes.

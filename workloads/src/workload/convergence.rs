@@ -19,10 +19,11 @@ use rand::Rng as _;
 use serde_json::json;
 use squall_checkers::Op;
 
+use super::final_reads::{Shape, WrittenKeys};
 use super::parts::last;
 use super::{Options, Workload};
 use crate::Generator;
-use crate::generator::{GeneratorExt as _, from_fn, ops, sleep};
+use crate::generator::{Coverage as _, GeneratorExt as _, from_fn, sleep};
 
 /// The pause in which replicas can synchronize.
 const QUIET: Duration = Duration::from_secs(3);
@@ -64,13 +65,9 @@ pub(crate) fn convergence_register(options: &Options) -> Workload {
         written += 1;
         Op::new("write").value(json!([ctx.rng.random_range(0..KEYS), written]))
     });
-    let options = options.clone();
-    let reads = move || {
-        let reads = ops((0..KEYS).map(|key| Op::new("read").value(json!([key, null])))).repeat(2);
-        reads.delay(Duration::from_millis(100)).each_thread().on_threads(options.final_readers())
-    };
+    let keys = WrittenKeys::new(Shape::Registers, options).reporting_losses();
     let workload = Workload::new("convergence-register", main).op_set("register");
-    workload.finally(quiet(reads())).repeating(reads).built_in()
+    workload.finally(quiet(keys.reads())).covering_repeatedly(keys).built_in()
 }
 
 fn quiet(reads: impl Generator + 'static) -> impl Generator + 'static {

@@ -7,7 +7,9 @@ use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
 use serde_json::{Value, json};
 use squall_checkers::history::{self, JsonlWriter, Origin};
-use squall_checkers::{Budget, History, Judge, Op, Process, RecordedBy, StoredRun, Type, Valid, Verdict};
+use squall_checkers::{
+    Budget, History, Judge, Op, Process, RecordedBy, StoredRun, Type, Valid, Verdict, final_round_event,
+};
 
 use super::ALL;
 use super::testing::{simulate, test_options};
@@ -71,16 +73,24 @@ fn compare(workload: &str, events: &[Op], is_cut_off: bool) -> Verdict {
     verdict
 }
 
+/// The events of a run with this many operations in its main phase, and the mark that begins its final reads.
+fn marked(mut events: Vec<Op>, ops: usize) -> Vec<Op> {
+    events.insert(2 * ops, final_round_event().at(events[2 * ops - 1].time_ns));
+    events
+}
+
 /// Compares the verdicts on a valid run of a workload, and on one with a rare fault. Each is also judged without its
-/// final reads, which keep old keys for the last part.
+/// final reads.
 fn is_judged_in_parts(workload: &str, ops: usize, fault: Fault, parts_min: u64) {
-    let valid = events(workload, Fault::None, ops);
-    assert_eq!(compare(workload, &valid, false).valid, Valid::True);
+    let valid = marked(events(workload, Fault::None, ops), ops);
+    let complete = compare(workload, &valid, false);
+    assert_eq!(complete.valid, Valid::True);
     let cut_off = compare(workload, &valid[..2 * ops - 100], true);
     if parts_min > 1 {
         assert!(cut_off.parts[0].stats["parts"].as_u64() >= Some(parts_min), "{cut_off:#?}");
+        assert!(complete.parts[0].stats["parts"].as_u64() >= Some(parts_min.min(5)), "{complete:#?}");
     }
-    let invalid = events(workload, fault, ops);
+    let invalid = marked(events(workload, fault, ops), ops);
     assert_eq!(compare(workload, &invalid, false).valid, Valid::False);
     compare(workload, &invalid[..2 * ops - 100], workload == "log");
 }
@@ -115,7 +125,7 @@ fn queues_and_sets_are_judged_in_parts() {
 
 #[test]
 fn a_final_read_is_judged_with_the_old_writes_of_its_key() {
-    let mut events = events("register", Fault::None, 10_000);
+    let mut events = marked(events("register", Fault::None, 10_000), 10_000);
     let is_old_read = |event: &&mut Op| {
         event.kind == Type::Ok
             && event.f == "read"

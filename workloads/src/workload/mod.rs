@@ -27,6 +27,7 @@ mod causal;
 mod convergence;
 mod coordination;
 mod counter;
+mod final_reads;
 mod herd;
 #[cfg(test)]
 mod long_runs;

@@ -7,7 +7,8 @@
 //! **How.** For two seconds, clients read and write as fast as they can and `--rate` allows. Then, for one second, they
 //! perform fifty operations in total.
 //!
-//! **The end.** After the cluster is healed, three seconds of light load follow, which must be served.
+//! **The end.** After the cluster is healed, every written key is read. Then three seconds of light load follow, which
+//! must be served.
 //!
 //! **Judged by** `linearizable` (a failed operation must have no effect), and by `answered`.
 
@@ -17,8 +18,9 @@ use serde_json::json;
 use squall_checkers::Op;
 
 use super::causal::registers;
+use super::final_reads::{Shape, WrittenKeys};
 use super::{Options, Workload};
-use crate::generator::{Context, GeneratorExt as _};
+use crate::generator::{Context, Coverage as _, GeneratorExt as _};
 use crate::{Generator, Next};
 
 /// The durations of a surge and of the light load that follows it.
@@ -70,8 +72,10 @@ pub fn overload(options: &Options) -> Workload {
         }
         op
     });
+    let keys = WrittenKeys::new(Shape::Registers, options);
     Workload::new("overload", Surges { ops: surges, due_ns: 0 })
         .op_set("register")
-        .finally(calm.delay(PAUSE).time_limit(END))
+        .finally(keys.reads().then(calm.delay(PAUSE).time_limit(END)))
+        .covering(keys)
         .built_in()
 }

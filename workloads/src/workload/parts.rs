@@ -66,13 +66,6 @@ impl UntilEmpty {
     }
 }
 
-impl UntilEmpty {
-    /// Whether the generator has nothing to do now, because it is done or waiting to retry.
-    pub(super) fn is_over(&self, ctx: &Context<'_>) -> bool {
-        self.done || ctx.time_ns < self.not_before_ns
-    }
-}
-
 impl Generator for UntilEmpty {
     fn next(&mut self, ctx: &mut Context<'_>) -> Next {
         if self.done {

@@ -26,8 +26,8 @@
 //!
 //! # The end
 //!
-//! After the cluster is healed, two more clients read every key (at most the newest 1,000). This detects lost writes
-//! that no earlier read observed, and replicas that disagree.
+//! After the cluster is healed, every written key is read again. This detects lost writes that no earlier read
+//! observed, and replicas that disagree.
 //!
 //! # Deletes
 //!
@@ -36,13 +36,12 @@
 //! up deleted, so a deleted value that reappears is detected. A deleted key reads as `null`, like one that was never
 //! written, and a `cas` may expect `null` too. The checkers work out which delete a `null` came from.
 
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 
 use squall_checkers::parallel::Locked;
 use squall_checkers::{Op, Type, Value};
 
+use super::final_reads::{Shape, WrittenKeys};
 use super::{Options, Workload};
 use crate::Generator;
 use crate::generator::{
@@ -58,8 +57,6 @@ const LOOK_BACK: [usize; 4] = [0, 0, 1, 2];
 
 /// The maximum number of threads on one key. The cost of checking grows exponentially with their number.
 const GROUP_MAX: usize = 18;
-/// The maximum number of keys that are read at the end.
-const FINAL_KEYS_MAX: u64 = 1000;
 
 /// The generator's state for one key.
 #[derive(Debug, Default)]
@@ -162,25 +159,12 @@ fn workload(options: &Options, deletes: bool) -> Workload {
     let threads = options.concurrency.clamp(1, (2 * options.nodes.len()).clamp(4, GROUP_MAX));
     let apart = threads > 1 && options.nodes.len() > 1;
     let ops_per_key = options.ops_per_key.max(1);
-    let begun = Arc::new(AtomicU64::new(0));
-    let count = begun.clone();
-    let keys = (0_u64..).inspect(move |key| count.store(key + 1, Ordering::Relaxed));
-    let main =
-        concurrent_keys(threads, keys, move |key| one_key(threads, apart, key, deletes).limit(ops_per_key));
-    Workload::new("register", main).repeating(move || last_reads(begun.clone())).built_in()
-}
-
-/// Final reads with two threads per key, so that disagreement can show. Each thread tries until it succeeds, at most
-/// five times.
-pub(super) fn last_reads(begun: Arc<AtomicU64>) -> impl Generator {
-    let mut left = None;
-    let keys = std::iter::from_fn(move || {
-        let end = begun.load(Ordering::Relaxed);
-        left.get_or_insert(end.saturating_sub(FINAL_KEYS_MAX)..end).next()
+    let main = concurrent_keys(threads, 0_u64.., move |key| {
+        one_key(threads, apart, key, deletes).limit(ops_per_key)
     });
-    concurrent_keys(2, keys, |_| {
-        forever(Op::new("read")).delay(Duration::from_millis(200)).until_ok().limit(5).each_thread()
-    })
+    Workload::new("register", main)
+        .covering_repeatedly(WrittenKeys::new(Shape::Registers, options))
+        .built_in()
 }
 
 #[cfg(test)]
@@ -244,14 +228,6 @@ mod tests {
         let schedule = play(10, 5);
         let count = |kind| schedule.events.iter().filter(|op| op.f == "cas" && op.kind == kind).count();
         assert!(count(Type::Ok) > 100 && count(Type::Fail) > 50, "{} {}", count(Type::Ok), count(Type::Fail));
-    }
-
-    #[test]
-    fn every_key_is_read_at_the_end() {
-        let schedule = play(3, 5);
-        let last: Vec<&Value> = schedule.invocations().skip(2000).map(|op| &op.value[0]).collect();
-        assert!(last.len() >= 40, "each by two clients");
-        assert_eq!(last.iter().collect::<HashSet<_>>().len(), 20);
     }
 
     #[test]

@@ -87,13 +87,14 @@ impl Judge {
         let Some(division) = division.filter(|&division| division != Division::Whole) else {
             return Ok(None);
         };
-        let Some(survey) = Survey::of(stored, division, budget) else { return Ok(None) };
+        let Some(mut survey) = Survey::of(stored, division, budget) else { return Ok(None) };
         if survey.bytes <= stored.bytes_max {
             return Ok(None);
         }
         let stored = &StoredRun { is_cut_off: stored.is_cut_off || survey.is_cut_off, ..stored.clone() };
         let (mut sum, mut is_plain) = (Sum::default(), true);
-        parts::visit(stored, division, &survey, &mut |part| {
+        let final_reads = std::mem::take(&mut survey.final_reads);
+        parts::visit(stored, division, &survey, final_reads, &mut |part| {
             let can_show_violation = parts::can_show_violation(division, part);
             // Conventions are inferred from the whole history, and other operations may choose another checker.
             is_plain =

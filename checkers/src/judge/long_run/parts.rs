@@ -11,18 +11,20 @@ use crate::judge::division;
 use crate::{Division, History, Type};
 
 /// Calls `judge` with each part, until it breaks. A part also has all events of the nemesis so far, with which checkers
-/// explain a violation.
+/// explain a violation, and the `final_reads` of its keys.
 pub(super) fn visit(
     stored: &StoredRun<'_>,
     division: Division,
     survey: &Survey,
+    mut final_reads: Events,
     judge: &mut dyn FnMut(&History) -> ControlFlow<()>,
 ) -> Result<(), ReadError> {
     let (mut window, mut kept_bytes) = (Events::default(), 0);
     let mut flow = ControlFlow::Continue(());
+    // The file of a run that is in progress has grown since the survey.
+    let end = final_reads.indices.first().copied().unwrap_or(survey.events);
     visit_events(stored.path, &mut |index, event| {
-        // The file of a run that is in progress has grown since the survey.
-        if index == survey.events {
+        if index == end {
             return ControlFlow::Break(());
         }
         if division == Division::SetElements && event.kind() == Type::Ok && event.f() == "read" {
@@ -31,8 +33,12 @@ pub(super) fn visit(
         } else {
             window.push(index, event);
         }
-        if window.history.memory_bytes() >= stored.part_bytes().max(2 * kept_bytes) {
+        // Each split copies the kept events and the final reads, so it waits for as many new events.
+        let full_bytes = stored.part_bytes().max(2 * kept_bytes).max(final_reads.history.memory_bytes());
+        if window.history.memory_bytes() >= full_bytes {
+            window.append(std::mem::take(&mut final_reads));
             let part = window.split(division, survey, index + 1);
+            final_reads = window.split_off(end);
             kept_bytes = window.history.memory_bytes();
             if part.history.iter().any(OpRef::is_client) {
                 flow = judge(&part.into_history(stored));
@@ -41,6 +47,7 @@ pub(super) fn visit(
         flow
     })?;
     if flow.is_continue() {
+        window.append(final_reads);
         if let Division::QueueElements | Division::SetElements = division {
             window.split(division, survey, survey.events);
         }
@@ -55,7 +62,7 @@ pub(super) fn visit(
 }
 
 /// Some events of a run, with their indices in it.
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub(super) struct Events {
     history: History,
     indices: Vec<usize>,
@@ -79,6 +86,33 @@ impl Events {
     pub(super) fn push(&mut self, index: usize, event: OpRef<'_>) {
         self.history.push_event(event);
         self.indices.push(index);
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.indices.is_empty()
+    }
+
+    fn append(&mut self, later: Events) {
+        for (event, &index) in later.history.iter().zip(&later.indices) {
+            self.push(index, event);
+        }
+    }
+
+    /// Takes out the events from the index `first` on.
+    fn split_off(&mut self, first: usize) -> Events {
+        let mut later = Events::default();
+        if self.indices.last().is_none_or(|&last| last < first) {
+            return later;
+        }
+        let all = std::mem::take(self);
+        for (event, &index) in all.history.iter().zip(&all.indices) {
+            if index < first {
+                self.push(index, event);
+            } else {
+                later.push(index, event);
+            }
+        }
+        later
     }
 
     pub(super) fn into_history(mut self, stored: &StoredRun<'_>) -> History {
@@ -128,7 +162,8 @@ impl Events {
         part
     }
 
-    /// A key stays if it may be used again, or if it shares an operation with a key that stays.
+    /// A key stays if it may be used again, or if it shares an operation with a key that stays. The operations
+    /// from `now` on are final reads.
     fn fates_by_key(
         &self,
         operations: &[Operation<'_>],
@@ -137,6 +172,7 @@ impl Events {
         now: usize,
     ) -> Vec<Fate> {
         let mut staying = HashSet::<i64, FastBuild>::default();
+        let mut begun = HashSet::<i64, FastBuild>::default();
         // The keys of all operations, and where those of each one begin.
         let (mut keys, mut starts) = (Vec::new(), vec![0]);
         for operation in operations {
@@ -144,7 +180,13 @@ impl Events {
                 division::keys_of(division, event, |key| {
                     keys.push(key);
                     let used = self.indices[event.index()];
-                    if operation.completion.is_none() || survey.keys.may_be_used_again(key, used, now) {
+                    let is_ahead = if used < now {
+                        begun.insert(key);
+                        survey.keys.may_be_used_again(key, used, now)
+                    } else {
+                        !begun.contains(&key)
+                    };
+                    if operation.completion.is_none() || is_ahead {
                         staying.insert(key);
                     }
                 });

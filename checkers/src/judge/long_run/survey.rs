@@ -3,9 +3,11 @@
 use std::collections::HashMap;
 use std::ops::ControlFlow;
 
+use super::parts::Events;
 use super::queue::QueueSurvey;
 use super::set::SetSurvey;
 use super::{RecordedBy, StoredRun, import};
+use crate::final_phase::ROUND;
 use crate::history::{OpRef, Raw, visit_events};
 use crate::intern::{FastBuild, Interner};
 use crate::judge::coverage::has_write;
@@ -23,7 +25,11 @@ pub(super) struct Survey {
     pub(super) bytes: usize,
     pub(super) end_ns: u64,
     pub(super) is_cut_off: bool,
+    /// The uses of keys before the final reads.
     pub(super) keys: KeyUses,
+    /// The events from the start of the final reads on, if the division is by keys. They return to every key, so the
+    /// second pass needs them early, or no part would be complete before the end.
+    pub(super) final_reads: Events,
     pub(super) queue: QueueSurvey,
     pub(super) set: SetSurvey,
     /// The operations that never complete, by process: the index of the invocation, and its value if it is an integer.
@@ -49,6 +55,9 @@ impl Survey {
             (survey.events, survey.end_ns) = (index + 1, event.time_ns());
             survey.bytes += event.memory_bytes();
             survey.keys.forget_idle_keys(index);
+            if !survey.final_reads.is_empty() || survey.begins_final_reads(event, division) {
+                survey.final_reads.push(index, event);
+            }
             goes_on &= !event.is_client() || survey.note(index, event, division).is_some();
             goes_on &= index % CHECK_INTERVAL != 0 || budget.ask().is_ok();
             survey.is_cut_off |= event.marks_cut_off();
@@ -62,8 +71,15 @@ impl Survey {
         goes_on.then_some(survey)
     }
 
+    fn begins_final_reads(&self, event: OpRef<'_>, division: Division) -> bool {
+        let is_by_keys = matches!(division, Division::Keys | Division::Transactions | Division::Logs);
+        is_by_keys && !event.is_client() && event.f() == ROUND && self.open.is_empty()
+    }
+
     fn note(&mut self, index: usize, event: OpRef<'_>, division: Division) -> Option<()> {
-        division::keys_of(division, event, |key| self.keys.note(key, index));
+        if self.final_reads.is_empty() {
+            division::keys_of(division, event, |key| self.keys.note(key, index));
+        }
         let (invocation, argument) = match event.kind() {
             Type::Invoke if !division::fits(division, event) => return None,
             Type::Invoke => {
@@ -111,7 +127,7 @@ impl Survey {
     }
 }
 
-/// Finds the keys that are used again after a long pause, as they are by final reads.
+/// Finds the keys that are used again after a long pause.
 #[derive(Debug, Default)]
 pub(super) struct KeyUses {
     /// A key is idle after one to two periods of this many events without a use.

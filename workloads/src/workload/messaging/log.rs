@@ -8,8 +8,8 @@
 //! lost. After every 5,000 messages four new logs take over, so that such a client can catch up, and a long history can
 //! be checked in parts.
 //!
-//! **The end.** After the cluster is healed, two threads per node poll the 16 newest logs until a poll is empty. A
-//! message that is still missing, although a later one was read, is lost.
+//! **The end.** After the cluster is healed, new clients poll every log until a poll is empty. A message that is still
+//! missing, although a later one was read, is lost. If the last messages of a log are missing, the verdict is unknown.
 //!
 //! **Judged by** `kafka`.
 
@@ -18,44 +18,32 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use rand::Rng as _;
 use serde_json::json;
-use squall_checkers::{Op, Process, Type, Value};
+use squall_checkers::{Op, Process, Type};
 
 use crate::generator::{Context, GeneratorExt as _};
-use crate::workload::parts::UntilEmpty;
+use crate::workload::final_reads::{LOGS, Shape, WrittenKeys};
 use crate::workload::{Options, Workload};
 use crate::{Generator, Next};
-
-/// The number of logs in use at a time.
-const LOGS: u64 = 4;
 
 /// The number of messages after which new logs take over.
 const EPOCH_MESSAGES: u64 = 5_000;
 
-/// The maximum number of logs that are read at the end.
-const FINAL_LOGS: u64 = 16;
-
 /// Operations between two assignments, on average.
 const ASSIGN_EVERY: u32 = 50;
 
-/// A client that sends and polls, or, in the final phase, only polls until it has read everything.
+/// A client that sends and polls.
 #[derive(Clone, Debug)]
 struct Client {
     /// The process for which an `assign` last succeeded.
     assigned: Option<Process>,
     messages: Arc<AtomicU64>,
-    /// In the final phase, the generator that polls until the logs are exhausted.
-    last: Option<UntilEmpty>,
 }
 
 impl Client {
     fn assign(&self, ctx: &mut Context<'_>) -> Op {
         let first = first_log(self.messages.load(Ordering::Relaxed));
-        let logs: Vec<u64> = if self.last.is_some() {
-            ((first + LOGS).saturating_sub(FINAL_LOGS)..first + LOGS).collect()
-        } else {
-            let some = ctx.rng.random_range(1..1_u64 << LOGS);
-            (0..LOGS).filter(|log| some & 1 << log != 0).map(|log| first + log).collect()
-        };
+        let some = ctx.rng.random_range(1..1_u64 << LOGS);
+        let logs: Vec<u64> = (0..LOGS).filter(|log| some & 1 << log != 0).map(|log| first + log).collect();
         Op::new("assign").value(logs)
     }
 }
@@ -68,12 +56,7 @@ fn first_log(message: u64) -> u64 {
 impl Generator for Client {
     fn next(&mut self, ctx: &mut Context<'_>) -> Next {
         let Some(thread) = ctx.free.nth(0) else { return Next::Pending(None) };
-        if let Some(last) = &mut self.last
-            && (self.assigned == Some(ctx.process(thread)) || last.is_over(ctx))
-        {
-            return last.next(ctx);
-        }
-        let again = self.last.is_none() && ctx.rng.random_ratio(1, ASSIGN_EVERY);
+        let again = ctx.rng.random_ratio(1, ASSIGN_EVERY);
         let op = if self.assigned != Some(ctx.process(thread)) || again {
             self.assign(ctx)
         } else if ctx.rng.random_bool(0.5) {
@@ -84,37 +67,21 @@ impl Generator for Client {
                 message
             ]]))
         } else {
-            poll()
+            Op::new("poll").value(json!([["poll"]]))
         };
         ctx.fill(op).map_or(Next::Pending(None), Next::Op)
     }
 
-    fn update(&mut self, ctx: &mut Context<'_>, event: &Op) {
+    fn update(&mut self, _: &mut Context<'_>, event: &Op) {
         if event.f == "assign" && event.kind == Type::Ok {
             self.assigned = Some(event.process);
-        }
-        if let Some(last) = &mut self.last {
-            last.update(ctx, event);
         }
     }
 }
 
-fn poll() -> Op {
-    Op::new("poll").value(json!([["poll"]]))
-}
-
-/// Whether a poll returned no message.
-fn is_empty(polled: &Value) -> bool {
-    polled[0][1]
-        .as_object()
-        .is_none_or(|logs| logs.values().all(|log| log.as_array().is_none_or(Vec::is_empty)))
-}
-
 /// Messages to four logs, and their consumers; op set `log`.
 pub fn log(options: &Options) -> Workload {
-    let client = Client { assigned: None, messages: Arc::default(), last: None };
-    let last = Client { last: Some(UntilEmpty::new(poll(), is_empty)), ..client.clone() };
-    Workload::new("log", client.each_thread())
-        .finally(last.each_thread().on_threads(options.final_readers()))
-        .built_in()
+    let client = Client { assigned: None, messages: Arc::default() };
+    let keys = WrittenKeys::new(Shape::Logs, options).reporting_losses();
+    Workload::new("log", client.each_thread()).covering(keys).built_in()
 }

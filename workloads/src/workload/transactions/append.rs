@@ -24,8 +24,8 @@
 //!
 //! # The end
 //!
-//! After the cluster is healed, two threads per node read the 32 newest keys in one transaction, each until it succeeds
-//! or has tried ten times. This detects the loss of appends acknowledged late in the run, and nodes that disagree.
+//! After the cluster is healed, every written key is read again. This detects the loss of appends that no earlier read
+//! observed, the loss of cold keys, and nodes that disagree.
 //!
 //! # Short transactions
 //!
@@ -49,7 +49,7 @@ pub(crate) fn append_short(options: &Options) -> Workload {
 mod tests {
     use std::collections::{HashMap, HashSet};
 
-    use squall_checkers::{Op, Valid, Verdict};
+    use squall_checkers::{Valid, Verdict};
 
     use super::*;
     use crate::client::{AtomClient, Fault};
@@ -74,21 +74,6 @@ mod tests {
                 3.000 2 1 txn [[\"append\",13,2]]
             ",
         );
-    }
-
-    #[test]
-    fn each_thread_reads_the_youngest_keys_at_the_end() {
-        let workload = append(&test_options(2, 3, 4));
-        let all = clients(workload.generator.limit(100).then(workload.final_generator.unwrap()));
-        let schedule = Simulation::new(2).run(all).unwrap();
-        let last: Vec<&Op> = schedule.invocations().skip(100).collect();
-        assert_eq!(last.len(), 2);
-        assert_eq!(last[0].value, last[1].value);
-        let keys: Vec<u64> =
-            last[0].value.as_array().unwrap().iter().map(|mop| mop[1].as_u64().unwrap()).collect();
-        assert_eq!(keys.len(), 32);
-        let youngest = schedule.invocations().take(100).flat_map(|op| op.value.as_array().unwrap());
-        assert!(youngest.map(|mop| mop[1].as_u64().unwrap()).max() <= keys.last().copied());
     }
 
     #[test]

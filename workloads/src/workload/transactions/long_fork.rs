@@ -7,6 +7,8 @@
 //! both keys of a recent pair in one transaction. If one reader has the first key without the second and another the
 //! second without the first, no order of the two writes explains both.
 //!
+//! **The end.** When the cluster is healed, every written key is read again.
+//!
 //! **Judged by** `long-fork`.
 
 use std::sync::Arc;
@@ -17,6 +19,7 @@ use rand::seq::SliceRandom as _;
 
 use super::{mop, read, txn};
 use crate::generator::{GeneratorExt as _, from_fn, mix_weighted};
+use crate::workload::final_reads::{Shape, WrittenKeys};
 use crate::workload::{Options, Workload};
 
 /// The number of keys that are read together.
@@ -26,7 +29,7 @@ const GROUP: u64 = 2;
 const RECENT: u64 = 3;
 
 /// Writes of fresh keys and reads of pairs; op set `txn-register`.
-pub fn long_fork(_: &Options) -> Workload {
+pub fn long_fork(options: &Options) -> Workload {
     let next = Arc::new(AtomicU64::new(0));
     let last = next.clone();
     let write = from_fn(move |_| txn([mop("w", next.fetch_add(1, Ordering::Relaxed), 1)]));
@@ -39,5 +42,6 @@ pub fn long_fork(_: &Options) -> Workload {
     });
     Workload::new("long-fork", mix_weighted([(1, write.boxed()), (2, read_group.boxed())]))
         .op_set("txn-register")
+        .covering(WrittenKeys::new(Shape::Transactions, options).reporting_losses())
         .built_in()
 }

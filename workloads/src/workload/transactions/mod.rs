@@ -7,16 +7,13 @@ pub(crate) mod multi_register;
 pub(crate) mod rw_register;
 pub(crate) mod write_skew;
 
-use std::sync::{Arc, Mutex};
-use std::time::Duration;
-
 use rand::Rng as _;
 use rand::seq::SliceRandom as _;
-use squall_checkers::parallel::Locked;
 use squall_checkers::{Op, Value};
 
+use super::final_reads::{KEYS_PER_TXN, Shape, WrittenKeys};
 use super::{Options, Workload};
-use crate::generator::{Context, GeneratorExt as _, from_fn};
+use crate::generator::{Context, from_fn};
 
 /// The number of active keys.
 const WINDOW: u64 = 10;
@@ -26,9 +23,6 @@ pub(super) const MOPS_MAX: usize = 4;
 
 /// The maximum number of writes to a key.
 const WRITES_MAX: u64 = 256;
-
-/// The number of keys that are read at the end.
-const FINAL_KEYS: u64 = 32;
 
 /// After this many transactions all keys are replaced at once. No transaction links the old keys with the new ones, so
 /// a long history can be checked in parts.
@@ -69,6 +63,8 @@ impl Keys {
     fn txn(&mut self, draw: Draw, ctx: &mut Context<'_>) -> Op {
         self.txns += 1;
         if self.txns.is_multiple_of(EPOCH_TXNS) {
+            // A final read must not link the old keys with the new ones either.
+            self.next = self.next.next_multiple_of(KEYS_PER_TXN);
             self.active = (self.next..self.next + WINDOW).map(|key| (key, 0)).collect();
             self.next += WINDOW;
         }
@@ -91,10 +87,6 @@ impl Keys {
             _ => txn(slots.map(|slot| read(self.active[slot].0))),
         }
     }
-
-    fn read_youngest(&self) -> Op {
-        txn((self.next.saturating_sub(FINAL_KEYS)..self.next).map(read))
-    }
 }
 
 /// A transaction of these micro-operations.
@@ -112,14 +104,11 @@ pub(super) fn read(key: u64) -> Value {
     Value::Array(vec!["r".into(), key.into(), Value::Null])
 }
 
-/// A workload of random transactions that write with this micro-operation. It ends by reading the newest keys.
+/// A workload of random transactions that write with this micro-operation. It ends by reading every written key.
 fn transactions(name: &str, write: &'static str, draw: Draw, options: &Options) -> Workload {
     let writes_max = (options.ops_per_key as u64 / 2).clamp(1, WRITES_MAX);
     let active = (0..WINDOW).map(|key| (key, 0)).collect();
-    let keys = Arc::new(Mutex::new(Keys { write, active, next: WINDOW, writes_max, txns: 0 }));
-    let end = keys.clone();
-    let main = from_fn(move |ctx| keys.locked().txn(draw, ctx));
-    let last = from_fn(move |_| end.locked().read_youngest());
-    let last = last.delay(Duration::from_millis(500)).until_ok().limit(10).each_thread();
-    Workload::new(name, main).finally(last.on_threads(options.final_readers()))
+    let mut keys = Keys { write, active, next: WINDOW, writes_max, txns: 0 };
+    let main = from_fn(move |ctx| keys.txn(draw, ctx));
+    Workload::new(name, main).covering(WrittenKeys::new(Shape::Transactions, options))
 }

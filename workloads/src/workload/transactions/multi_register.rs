@@ -6,6 +6,8 @@
 //! **How.** Keys come in groups of three. Half of the transactions write some keys of a group, and half read all of
 //! them. After its share of operations a group is replaced by a new one.
 //!
+//! **The end.** When the cluster is healed, every written key is read again.
+//!
 //! **Judged by** `rw-register`, which gives the same result as a linearizability search on the group as a single
 //! object, but scales to long histories.
 
@@ -13,6 +15,7 @@ use rand::Rng as _;
 
 use super::{mop, read, txn};
 use crate::generator::from_fn;
+use crate::workload::final_reads::{Shape, WrittenKeys};
 use crate::workload::{Options, Workload};
 
 /// The number of registers in a group.
@@ -31,5 +34,6 @@ pub fn multi_register(options: &Options) -> Workload {
         let some = ctx.rng.random_range(1..1_u64 << GROUP);
         txn(keys.filter(|key| some & 1 << (key - first) != 0).map(|key| mop("w", key, done)))
     });
-    Workload::new("multi-register", main).op_set("txn-register").built_in()
+    let keys = WrittenKeys::new(Shape::Transactions, options);
+    Workload::new("multi-register", main).op_set("txn-register").covering(keys).built_in()
 }

@@ -8,7 +8,7 @@
 //! earlier ones. That order is inferred, and where it cannot be, a solver searches for an order that explains all
 //! reads.
 //!
-//! **The end.** When the cluster is healed, every node reads the 32 youngest keys in one transaction.
+//! **The end.** When the cluster is healed, every written key is read again.
 //!
 //! **Judged by** `rw-register`.
 

@@ -7,12 +7,15 @@
 //! **How.** Each transaction reads both keys of a pair and writes a unique value to one of them. All clients work on
 //! the same pair until it has had its share of operations, so that transactions overlap.
 //!
+//! **The end.** When the cluster is healed, every written key is read again.
+//!
 //! **Judged by** `rw-register-serializable`: write skew is `G2-item`.
 
 use rand::Rng as _;
 
 use super::{mop, read, txn};
 use crate::generator::from_fn;
+use crate::workload::final_reads::{Shape, WrittenKeys};
 use crate::workload::{Options, Workload};
 
 /// Transactions that can cause write skew; op set `txn-register`.
@@ -24,5 +27,6 @@ pub(crate) fn write_skew(options: &Options) -> Workload {
         let written = pair + ctx.rng.random_range(0..2);
         txn([read(pair), read(pair + 1), mop("w", written, done)])
     });
-    Workload::new("write-skew", main).op_set("txn-register").built_in()
+    let keys = WrittenKeys::new(Shape::Transactions, options).reporting_losses();
+    Workload::new("write-skew", main).op_set("txn-register").covering(keys).built_in()
 }
