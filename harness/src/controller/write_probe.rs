@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use squall_checkers::parallel::Locked;
 use squall_checkers::{Op, Type};
+use squall_workloads::client::ClientStarts;
 use squall_workloads::generator::{GeneratorExt as _, clients};
 use squall_workloads::{Context, Generator, Next};
 
@@ -12,7 +13,7 @@ use squall_workloads::{Context, Generator, Next};
 pub(crate) const RATE_HZ: f64 = 100.0;
 
 /// The error of an `acquire` on a lock that another client holds.
-const HELD: &str = "held";
+pub(super) const HELD: &str = "held";
 
 /// A workload's generator, used first in the main phase and then in the [probe](Operations::probe). Clones share it.
 #[derive(Clone)]
@@ -39,12 +40,13 @@ impl Operations {
     }
 
     /// Continues the workload for up to `within`, until a write succeeds. Does nothing if the workload has no writes,
-    /// or if none of them ever succeeded.
-    pub(crate) fn probe(&self, within: Duration) -> impl Generator + use<> {
+    /// or if none of them ever succeeded. The time in which clients start does not count.
+    pub(crate) fn probe(&self, within: Duration, starts: &ClientStarts) -> impl Generator + use<> {
         let mut state = self.0.locked();
         state.probe = Some(Probed { over: state.writes == 0, error: None });
         drop(state);
-        clients(self.clone().rate(RATE_HZ).time_limit(within))
+        let generator = self.clone().rate(RATE_HZ);
+        clients(ServerTimeLimit { generator, within, starts: starts.clone(), began: None })
     }
 
     /// The number of operations that have changed data so far.
@@ -89,6 +91,35 @@ impl Generator for Operations {
     }
 }
 
+/// A time limit that is extended by the time in which clients start, up to that of the slowest start allowed.
+struct ServerTimeLimit<G> {
+    generator: G,
+    within: Duration,
+    starts: ClientStarts,
+    /// The time of the first poll, and how long operations had waited for their clients by then.
+    began: Option<(u64, Duration)>,
+}
+
+impl<G: Generator> Generator for ServerTimeLimit<G> {
+    fn next(&mut self, ctx: &mut Context<'_>) -> Next {
+        let waited = self.starts.waited();
+        let (began_ns, waited_before) = *self.began.get_or_insert((ctx.time_ns, waited));
+        let limit = self.within.saturating_add((waited - waited_before).min(ClientStarts::MAX));
+        let end_ns = began_ns.saturating_add(u64::try_from(limit.as_nanos()).unwrap_or(u64::MAX));
+        if ctx.time_ns >= end_ns {
+            return Next::Done;
+        }
+        match self.generator.next(ctx) {
+            Next::Pending(until) => Next::Pending(Some(until.map_or(end_ns, |until| until.min(end_ns)))),
+            next => next,
+        }
+    }
+
+    fn update(&mut self, ctx: &mut Context<'_>, event: &Op) {
+        self.generator.update(ctx, event);
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::json;
@@ -112,7 +143,9 @@ mod tests {
             tried += usize::from(op.f == "txn");
             if op.f == "read" || tried > failures { Reply::ok() } else { Reply::fail() }
         };
-        let probed = simulation.run_with(operations.probe(Duration::from_secs(10)), reply).unwrap();
+        let probed = simulation
+            .run_with(operations.probe(Duration::from_secs(10), &ClientStarts::default()), reply)
+            .unwrap();
         (probed.invocations().count(), operations.end_probe())
     }
 
@@ -129,7 +162,9 @@ mod tests {
     #[test]
     fn the_write_probe_does_nothing_if_no_write_ever_succeeded() {
         let operations = operations();
-        let none = Simulation::new(5).run(operations.probe(Duration::from_secs(10))).unwrap();
+        let none = Simulation::new(5)
+            .run(operations.probe(Duration::from_secs(10), &ClientStarts::default()))
+            .unwrap();
         assert_eq!(none.invocations().count(), 0);
         assert_eq!(operations.end_probe(), None);
     }

@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::fmt;
 use std::io::{self, Write};
+use std::os::fd::{AsFd as _, OwnedFd};
 use std::process::{ExitStatus, Stdio};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -36,21 +37,56 @@ pub async fn next_line(input: &mut (impl AsyncBufRead + Unpin), partial: &mut Ve
 
 /// Spawns a task that writes lines in order, until all senders are dropped or a write fails. Each line must end with
 /// its newline. A sender never waits for the reader, and one that is cancelled never leaves half a line.
-pub fn write_lines(mut to: impl AsyncWrite + Send + Unpin + 'static) -> UnboundedSender<String> {
+pub fn write_lines(to: impl AsyncWrite + Send + Unpin + 'static) -> UnboundedSender<String> {
+    write_counted(to, Intake::default())
+}
+
+fn write_counted(
+    mut to: impl AsyncWrite + Send + Unpin + 'static,
+    intake: Intake,
+) -> UnboundedSender<String> {
     let (lines, mut queue) = unbounded_channel::<String>();
     tokio::spawn(async move {
         while let Some(line) = queue.recv().await {
             if to.write_all(line.as_bytes()).await.is_err() || to.flush().await.is_err() {
-                break;
+                return;
             }
+            intake.0.locked().written += line.len();
         }
+        // The reader sees the end of its input only when all copies of the pipe are closed.
+        intake.0.locked().copy = None;
     });
     lines
+}
+
+/// Shows whether a program has begun to read its input. Clones share their state.
+#[derive(Clone, Default)]
+pub struct Intake(Arc<Mutex<Pipe>>);
+
+#[derive(Default)]
+struct Pipe {
+    /// A copy of the end to which lines are written, until the program has read from the other.
+    copy: Option<OwnedFd>,
+    written: usize,
+}
+
+impl Intake {
+    /// Whether the program has read anything so far.
+    pub fn has_begun(&self) -> bool {
+        let mut pipe = self.0.locked();
+        let Some(copy) = &pipe.copy else { return true };
+        let is_untouched = crate::sys::unread_bytes(copy.as_fd()).is_ok_and(|unread| unread >= pipe.written);
+        if !is_untouched {
+            pipe.copy = None;
+        }
+        !is_untouched
+    }
 }
 
 /// A running program that prints lines. Dropping this kills it.
 pub struct LineProgram {
     child: Child,
+    intake: Intake,
     output: BufReader<ChildStdout>,
     partial: Vec<u8>,
     /// The end of its standard error.
@@ -85,12 +121,20 @@ impl LineProgram {
     ) -> io::Result<(LineProgram, UnboundedSender<String>)> {
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = command.kill_on_drop(true).spawn()?;
-        let input = write_lines(child.stdin.take().expect("stdin should be piped"));
+        let stdin = child.stdin.take().expect("stdin should be piped");
+        let intake = Intake::default();
+        intake.0.locked().copy = Some(stdin.as_fd().try_clone_to_owned()?);
+        let input = write_counted(stdin, intake.clone());
         let output = BufReader::new(child.stdout.take().expect("stdout should be piped"));
         let stderr = child.stderr.take().expect("stderr should be piped");
         let errors = Arc::new(Mutex::new(VecDeque::new()));
         let error_reader = tokio::spawn(read_errors(stderr, log, errors.clone(), kept));
-        Ok((LineProgram { child, output, partial: Vec::new(), errors, error_reader }, input))
+        Ok((LineProgram { child, intake, output, partial: Vec::new(), errors, error_reader }, input))
+    }
+
+    /// The state of the program's input.
+    pub fn intake(&self) -> Intake {
+        self.intake.clone()
     }
 
     /// The next line without trailing white space, or `None` at the end of the output. Cancel-safe.

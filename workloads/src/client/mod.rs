@@ -6,12 +6,15 @@
 mod atom;
 mod moving;
 mod noop;
+mod starts;
 mod timeout;
 mod validated;
 
 pub use atom::{AtomClient, Fault};
 pub use moving::MovingClient;
 pub use noop::NoopClient;
+#[doc(hidden)]
+pub use starts::{ClientStarts, Loading};
 pub use timeout::TimeoutClient;
 
 pub use validated::ValidatedClient;
@@ -74,6 +77,13 @@ pub trait Client: Send + Sync {
     /// If the client will never be ready.
     async fn ready(&mut self) -> anyhow::Result<()> {
         Ok(())
+    }
+
+    /// For a client that is a program: a test of whether that is still starting. It stays true if the program ends
+    /// before it has read a request, and for a client that is not open.
+    #[doc(hidden)]
+    fn loading(&self) -> Option<Loading> {
+        None
     }
 
     /// Performs an operation. `Err` is recorded as `info`; return `fail` only if the operation certainly had no effect.

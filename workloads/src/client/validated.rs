@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use squall_checkers::history::CLIENT_MISTAKE;
 use squall_checkers::{Op, Type, Value};
 
-use super::{Client, Completion, Node};
+use super::{Client, Completion, Loading, Node};
 use crate::op_set::OpSet;
 
 /// A client whose completions are validated. A malformed completion becomes an [`InvalidCompletion`] error, so the
@@ -55,6 +55,10 @@ impl Client for ValidatedClient {
 
     async fn move_to(&mut self, node: &Node) -> anyhow::Result<()> {
         self.client.move_to(node).await
+    }
+
+    fn loading(&self) -> Option<Loading> {
+        self.client.loading()
     }
 
     fn lost_node(&self) -> bool {

@@ -33,6 +33,14 @@ pub(crate) fn fork_single_threaded() -> io::Result<ForkResult> {
     Ok(unsafe { fork() }?)
 }
 
+/// The number of bytes in a pipe that have not been read. Either end may be asked.
+pub(crate) fn unread_bytes(pipe: BorrowedFd<'_>) -> io::Result<usize> {
+    let mut bytes: libc::c_int = 0;
+    // SAFETY: FIONREAD writes one int, to a variable that outlives the call.
+    Errno::result(unsafe { libc::ioctl(pipe.as_raw_fd(), libc::FIONREAD, &raw mut bytes) })?;
+    Ok(bytes as usize)
+}
+
 /// Ignores a signal.
 pub(crate) fn ignore(signal: Signal) -> io::Result<()> {
     set_handler(signal, SigHandler::SigIgn)
