@@ -35,9 +35,11 @@ fn sentence(crash: &Crash) -> Sentence {
     let what = match (&crash.signal, crash.exit_code) {
         (Some(signal), _) => format!("died of {signal}"),
         (None, Some(code)) => format!("exited with code {code}"),
+        (None, None) if crash.has_vanished => "ended by itself".to_owned(),
         (None, None) => "logged a crash".to_owned(),
     };
     let cause = match crash.quoted().as_slice() {
+        [] if crash.has_vanished => "squall did not start it, so only its own log says why".to_owned(),
         [] => "its log is empty".to_owned(),
         lines => format!("{process}.log says: {}", lines.join(" | ")),
     };

@@ -77,7 +77,7 @@ const TABLE: [(Feature, &str, [Ability; 4]); 22] = [
     (Feature::Hold, "--hold",
         [Yes, No("use squall rerun RUN --hold-at TIME after the run"), Yes, No("its faults would stay in force")]),
     (Feature::Shell, "squall shell and exec", [Yes, Partly("with --hold-at"), NO_SHELL, NO_SHELL]),
-    (Feature::CrashDetection, "crash detection", [Yes, Yes, Yes, NOT_STARTED]),
+    (Feature::CrashDetection, "crash detection", [Yes, Yes, Yes, Partly("of ends, in runs with faults")]),
     (Feature::DataCopies, "copies of data", [Yes, Yes, Yes, NOT_STARTED]),
     (Feature::BoundedMemory, "long runs in bounded memory",
         [Yes, No("its hash covers the whole history"), Yes, Yes]),

@@ -27,9 +27,12 @@ pub struct Crash {
     /// The signal that ended the process, such as `SIGSEGV`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub signal: Option<String>,
-    /// The code with which the process exited. With neither a code nor a signal, only the log shows the crash.
+    /// The code with which the process exited. Unless it [has ended](Crash::is_exit), only the log shows the crash.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub exit_code: Option<i32>,
+    /// Whether the process has ended with an unknown status, because squall is not its parent.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_vanished: bool,
     /// The first lines of the report, or else the last error or the last lines of the log.
     pub log: Vec<String>,
     /// The log line that names the root cause; empty if no line does. `None` in histories from earlier versions.
@@ -58,14 +61,15 @@ pub struct Restarted {
 impl Crash {
     /// Whether the process has ended.
     pub fn is_exit(&self) -> bool {
-        self.signal.is_some() || self.exit_code.is_some()
+        self.signal.is_some() || self.exit_code.is_some() || self.has_vanished
     }
 
-    /// Whether the program chose to exit with a code, and that code does not pass on a fatal signal.
+    /// Whether the program chose to exit with a code, and that code does not pass on a fatal signal. An unknown
+    /// status may be such a code.
     pub fn is_ordinary_exit(&self) -> bool {
         /// The codes with which a shell or an init reports SIGTRAP and SIGABRT.
         const ABORTED: [i32; 2] = [133, 134];
-        self.exit_code.is_some_and(|code| !ABORTED.contains(&code)) && self.trap().is_none()
+        self.exit_code.map_or(self.has_vanished, |code| !ABORTED.contains(&code)) && self.trap().is_none()
     }
 
     /// The signal, if the program did not choose to stop but executed something invalid. A runtime may catch that

@@ -169,6 +169,8 @@ impl Visit<'_> {
                 rerun.args(["rerun", &self.run("", &[]).id(), "--hold-at", "200ms"]);
                 self.holds(rerun, "exec n1 -- true", 0);
             }
+            // The module `sabotage` shows it on a server that squall did not start.
+            "crash detection" if cell != "yes" => {}
             "crash detection" => assert!(self.crash().stdout.contains("exited with code 3")),
             "copies of data" => {
                 let report = self.folder.path().join(self.crash().line("report"));

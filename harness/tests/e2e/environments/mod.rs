@@ -10,4 +10,5 @@ mod own_keys;
 mod processes;
 mod rights;
 mod running;
+mod sabotage;
 mod ssh;

@@ -361,15 +361,15 @@ const KILL: &str = "test -t refkv --time-limit 3s --schedule kill.toml --running
 
 /// Regression: kills of a server that the clients did not use were confirmed, and the run was valid.
 #[test]
-fn kills_of_another_server_are_refused_or_warned_of() {
-    in_namespaces("environments::running::kills_of_another_server_are_refused_or_warned_of", || {
+fn kills_of_another_server_are_refused_or_doubted() {
+    in_namespaces("environments::running::kills_of_another_server_are_refused_or_doubted", || {
         let folder = servers_here();
         let wrong = HERE.replace(r#", "127.0.0.1:8082", "127.0.0.1:8083""#, "").replace("{id}", "2");
         folder.write("wrong.toml", &wrong);
         let said = folder.squall(&format!("{KILL} wrong.toml")).code(4);
         assert!(said.stderr.contains("127.0.0.1:8081, which belongs to none"), "{said:#?}");
         folder.write("proxy.toml", format!("{wrong}proxy = true"));
-        let said = folder.squall(&format!("{KILL} proxy.toml"));
+        let said = folder.squall(&format!("{KILL} proxy.toml")).code(2);
         assert!(format!("{said:?}").contains("127.0.0.1:8081 still accepted"), "{said:#?}");
     });
 }

@@ -33,6 +33,8 @@ const KNOWN_FOR: [Duration; 2] = [Duration::from_secs(2), Duration::from_millis(
 /// The time limit for starting the system. It is below the controller's timeout of 30 s.
 const START_MAX: Duration = Duration::from_secs(25);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// For this long after a start, processes may give way to others: a server detaches, or a script launches it.
+const HANDOVER_MAX: Duration = Duration::from_secs(2);
 
 /// The adopted system, if the agent acts on one instead of on processes that it started.
 static ADOPTED: Mutex<Option<Adopted>> = Mutex::new(None);
@@ -45,17 +47,33 @@ pub(super) struct Adopted {
     down: PathBuf,
     pids: Vec<i32>,
     looked: Option<Instant>,
+    /// The processes that were last seen alive. The system has ended when all of them are gone.
+    watched: Vec<i32>,
+    /// The end of the time in which the processes of the last start may give way to others.
+    handover_until: Option<Instant>,
+    /// The ends that have not been reported yet.
+    ends: Vec<End>,
+}
+
+/// An end of the adopted system that squall did not cause.
+#[derive(Clone)]
+pub(super) struct End {
+    pub(super) at: Instant,
+    /// Whether something other than squall has started the system again.
+    pub(super) is_restarted: bool,
 }
 
 impl Adopted {
     /// `data` is the node's data directory.
     pub(super) fn new(service: Service, data: &Path) -> Adopted {
-        Adopted { service, down: data.with_file_name("service-is-down"), pids: Vec::new(), looked: None }
+        let down = data.with_file_name("service-is-down");
+        let (pids, looked, watched, handover_until, ends) = Default::default();
+        Adopted { service, down, pids, looked, watched, handover_until, ends }
     }
 
     /// Adopts this system: from now on, faults act on its processes.
     pub(super) fn adopt(&self) {
-        *ADOPTED.locked() = Some(self.clone());
+        ADOPTED.locked().insert(self.clone()).watch(false);
         process_table::act_on(|| ADOPTED.locked().as_mut().map(Adopted::look).unwrap_or_default());
     }
 
@@ -92,6 +110,29 @@ impl Adopted {
         }
         let above = process_table::above(getpid().as_raw());
         self.pids.iter().copied().filter(|pid| *pid != 1 && !above.contains(pid)).collect()
+    }
+
+    /// Notes whether the system has ended by itself, or is back since. With `is_last`, no handover is waited for.
+    fn watch(&mut self, is_last: bool) {
+        if self.down.exists() {
+            return;
+        }
+        let mut present = self.look();
+        present.retain(|&pid| process_table::lives(pid));
+        if !self.watched.is_empty() && !self.watched.iter().any(|&pid| process_table::lives(pid)) {
+            let is_handover = self.handover_until.is_some_and(|until| Instant::now() < until);
+            if is_handover && present.is_empty() && !is_last {
+                return;
+            }
+            if !is_handover || present.is_empty() {
+                self.ends.push(End { at: Instant::now(), is_restarted: false });
+            }
+            self.watched.clear();
+        }
+        if !present.is_empty() {
+            self.ends.iter_mut().for_each(|end| end.is_restarted = true);
+            self.watched = present;
+        }
     }
 
     /// Resumes the system's processes, and starts the system if squall has stopped it.
@@ -162,6 +203,8 @@ pub(super) fn pids() -> Vec<i32> {
 /// Records that squall is about to stop the adopted system. Does nothing if no system is adopted.
 pub(super) fn goes_down() -> Result<()> {
     if let Some(adopted) = ADOPTED.locked().as_mut() {
+        adopted.watch(true);
+        adopted.watched.clear();
         let start = &adopted.service.start;
         ensure!(!start.is_empty(), "the system is not stopped, because no start command is configured");
         fs::write(&adopted.down, adopted.service.start_script())
@@ -191,12 +234,25 @@ pub(super) fn stop(within: Duration) -> Result<bool> {
     Ok(true)
 }
 
-/// Starts the adopted system again.
-pub(super) fn start(log: File) -> Result<i32> {
+/// Takes the ends of the adopted system. While it is down, its manager may still restart it, so the last end is held
+/// back, unless this `is_last` chance to report it.
+pub(super) fn take_ends(is_last: bool) -> Vec<End> {
+    let mut adopted = ADOPTED.locked();
+    let Some(adopted) = adopted.as_mut() else { return Vec::new() };
+    adopted.watch(is_last);
+    adopted.ends.extract_if(.., |end| is_last || end.is_restarted).collect()
+}
+
+/// Starts the adopted system again. Only a system that `may_hand_over` can replace its first process.
+pub(super) fn start(log: File, may_hand_over: bool) -> Result<i32> {
     // The lock is not held during the start, so faults that watch the system's processes keep running.
     let Some(mut service) = ADOPTED.locked().clone() else { bail!("no system was adopted") };
     let started = service.start(Some(log));
-    ADOPTED.locked().iter_mut().for_each(|adopted| adopted.looked = None);
+    if let Some(adopted) = ADOPTED.locked().as_mut() {
+        adopted.looked = None;
+        adopted.watched = Vec::from_iter(started.as_ref().ok().copied());
+        adopted.handover_until = may_hand_over.then(|| Instant::now() + HANDOVER_MAX);
+    }
     started
 }
 

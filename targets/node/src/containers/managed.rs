@@ -44,6 +44,13 @@ impl ManagedContainer {
         Ok(())
     }
 
+    /// Whether the engine may restart the container when it has ended by itself.
+    pub(crate) fn has_policy(&self) -> bool {
+        let format = "{{.HostConfig.RestartPolicy.Name}}";
+        let policy = self.engine.run(&["container", "inspect", "--format", format, "--", &self.name]);
+        policy.is_ok_and(|policy| !["", "no"].contains(&policy.trim()))
+    }
+
     /// Kills the container through its engine, which then does not apply the container's restart policy.
     pub(crate) fn kill(&self) -> Result<()> {
         self.engine.run(&["kill", "--", &self.name]).map(drop)

@@ -10,9 +10,8 @@ use std::sync::{Arc, Mutex};
 use anyhow::{Context as _, Result};
 use async_trait::async_trait;
 use serde_json::Value;
-use squall_history::Receipt;
 use squall_history::parallel::Locked;
-use squall_history::text::count;
+use squall_history::{Doubt, Receipt, Subject};
 use squall_node::containers::Engine;
 
 use crate::agent::{Reply, Request};
@@ -48,6 +47,8 @@ struct State {
     nodes: BTreeMap<usize, Followed>,
     /// Maps each original address to the current one.
     addresses: BTreeMap<IpAddr, IpAddr>,
+    /// The network faults that could not be injected again.
+    doubts: Vec<Doubt>,
 }
 
 struct Followed {
@@ -59,9 +60,8 @@ struct Followed {
     has_lost_address: bool,
     /// The container's pids at the last check; empty right after squall has started it.
     pids: Vec<i32>,
-    /// The number of starts by squall, and the number of restarts by something else.
+    /// The number of starts so far.
     starts: u64,
-    foreign_starts: u64,
 }
 
 impl State {
@@ -119,7 +119,6 @@ impl Containers {
                         has_lost_address: false,
                         pids: Vec::new(),
                         starts: 0,
-                        foreign_starts: 0,
                     },
                 );
                 Arc::new(Link { containers: self.clone(), at, inner })
@@ -162,7 +161,6 @@ impl Containers {
             return Ok(false);
         }
         let was_restarted = !node.pids.is_empty() && !pids.iter().any(|pid| node.pids.contains(pid));
-        node.foreign_starts += u64::from(was_restarted);
         node.pids = pids;
         Ok(was_restarted)
     }
@@ -182,13 +180,8 @@ impl Containers {
         agent.call(Request::Manage { container }).await.map(drop)
     }
 
-    pub(super) fn warnings(&self) -> Vec<String> {
-        let state = self.0.state.locked();
-        let warning = |(at, node): (&usize, &Followed)| {
-            let (name, times) = (&node.name, count(node.foreign_starts, "time"));
-            format!("{name} (n{}) ended by itself and was restarted, {times}: see its container.log.", at + 1)
-        };
-        state.nodes.iter().filter(|(_, node)| node.foreign_starts > 0).map(warning).collect()
+    pub(super) fn doubts(&self) -> Vec<Doubt> {
+        self.0.state.locked().doubts.clone()
     }
 
     /// The address at which clients reach a container of a compose stack.
@@ -229,7 +222,8 @@ impl Containers {
         }
         for (agent, name, request) in renewed {
             if let Reply::Error { message } = agent.call(request).await? {
-                eprintln!("warning  a network fault of {name} has ended early: {message}");
+                let sentence = format!("a network fault of {name} has ended early, at a restart: {message}");
+                self.0.state.locked().doubts.push(Doubt::new(Subject::Setup, &name, sentence));
             }
         }
         Ok(())

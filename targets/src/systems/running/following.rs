@@ -7,6 +7,7 @@ use std::sync::Arc;
 use anyhow::Result;
 use async_trait::async_trait;
 use squall_history::Op;
+use squall_workloads::client::Loading;
 use squall_workloads::{Client, Completion, Node};
 
 /// Returns a node's current address.
@@ -59,6 +60,10 @@ impl Client for Following {
     async fn move_to(&mut self, node: &Node) -> Result<()> {
         self.opened = Some((node.clone(), (self.locate)(node)));
         self.inner.move_to(node).await
+    }
+
+    fn loading(&self) -> Option<Loading> {
+        self.inner.loading()
     }
 
     fn lost_node(&self) -> bool {

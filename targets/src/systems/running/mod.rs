@@ -12,6 +12,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 use async_trait::async_trait;
 use futures_util::future::join_all;
 use squall_history::parallel::Locked;
+use squall_history::{Doubt, Remark, Subject};
 use squall_workloads::{Client, Node, Op};
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
@@ -237,18 +238,21 @@ impl Target for Running {
         self.target.redirects_clients()
     }
 
-    fn warnings(&self) -> Vec<String> {
-        let survivors = self.survivors.locked();
-        let mut warnings = Vec::new();
-        for address in survivors.iter() {
-            warnings.push(format!(
+    fn doubts(&self) -> Vec<Doubt> {
+        let mut doubts = self.target.doubts();
+        for address in self.survivors.locked().iter() {
+            let sentence = format!(
                 "{address} still accepted connections after its node was killed: unless a proxy listens there, \
-                 [running] names another server, and the faults tested nothing."
-            ));
+                 [running] names another server, and the faults tested nothing"
+            );
+            doubts.push(Doubt::new(Subject::Setup, &address.to_string(), sentence));
         }
-        warnings.extend(self.containers.warnings());
-        warnings.extend(self.target.warnings());
-        warnings
+        doubts.extend(self.containers.doubts());
+        doubts
+    }
+
+    fn remarks(&self) -> Vec<Remark> {
+        self.target.remarks()
     }
 
     fn eventually_within(&self) -> Duration {

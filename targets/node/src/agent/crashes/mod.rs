@@ -368,6 +368,14 @@ impl Crashes {
         self.waiting.push((Instant::now(), crash, exit.name.is_some() && status.code().is_some()));
     }
 
+    /// Records the end of a process that is no child of the agent.
+    pub(super) fn vanished(&mut self, name: &str, at: Instant, is_restarted: bool) {
+        let mut crash = crash(name, Vec::new());
+        crash.has_vanished = true;
+        crash.restart = is_restarted.then(Restarted::default);
+        self.waiting.push((at, crash, false));
+    }
+
     /// How the process of this name has ended by itself since its last start.
     pub(super) fn exit_of(&self, name: &str) -> Option<&Crash> {
         self.exits.get(name)
