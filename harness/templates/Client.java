@@ -103,6 +103,20 @@ public class Client {
         return "\"type\":\"ok\",\"value\":" + value;
     }
 
+    /** The rest of the answer to an operation that has thrown an error. */
+    static String failed(String f, Throwable error) {
+        String why = error.toString().replaceAll("[\"\\\\\\p{Cntrl}]", " ");
+        // This client has thrown such an error itself, and not the connection or a driver.
+        if (error.getClass().getName().matches("java\\.(lang|util)\\.\\w+") && error.getCause() == null) {
+            // The store may have sent nonsense. With these words the run cannot be valid.
+            return "\"type\":\"info\",\"error\":\"mistake in the client: " + why + "\"";
+        }
+        // A read that brings nothing had no effect, nor had what was never asked. Of all else nobody knows, and "fail" would be
+        // a lie. After lost_node the next client talks to another node.
+        boolean harmless = f.equals("read") || error instanceof ConnectException;
+        return "\"type\":\"" + (harmless ? "fail" : "info") + "\",\"error\":\"" + why + "\",\"lost_node\":true";
+    }
+
     /** Enough JSON for these operations. Take a library for yours. */
     static final Pattern OPERATION = Pattern.compile("\"id\":(\\d+),\"f\":\"([^\"]+)\",\"value\":(.*),\"client\":(\\d+)");
     static final Pattern WORD = Pattern.compile("\"[^\"]*\"|[^\\[\\],\\s]+");
@@ -135,12 +149,8 @@ public class Client {
                 try {
                     if (!stores.containsKey(client)) stores.put(client, new Store());
                     answer = perform(stores.get(client), f, words);
-                } catch (Exception error) {
-                    // A read that brings nothing had no effect, nor had what was never asked. Of all else nobody knows, and
-                    // "fail" would be a lie. After lost_node the next client talks to another node.
-                    boolean harmless = f.equals("read") || error instanceof ConnectException;
-                    String why = error.toString().replace('"', '\'').replace('\\', '/');
-                    answer = "\"type\":\"" + (harmless ? "fail" : "info") + "\",\"error\":\"" + why + "\",\"lost_node\":true";
+                } catch (Throwable error) {
+                    answer = failed(f, error);
                     stores.remove(client);
                 }
                 System.out.println("{\"id\":" + id + "," + answer + "}");

@@ -15,6 +15,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"strconv"
 	"strings"
 	"sync"
 	"syscall"
@@ -156,6 +157,12 @@ type operation struct {
 	Client int
 }
 
+// isMistake reports whether this client could not parse an answer. squall treats a panic in the same way.
+func isMistake(err error) bool {
+	return errors.As(err, new(*json.SyntaxError)) || errors.As(err, new(*json.UnmarshalTypeError)) ||
+		errors.As(err, new(*strconv.NumError))
+}
+
 // serve performs the operations of one client on a connection of its own.
 func serve(operations <-chan operation, answers chan<- answer) {
 	var s *system
@@ -179,7 +186,10 @@ func serve(operations <-chan operation, answers chan<- answer) {
 			// A read that brings nothing had no effect, nor had what was never asked. Of all else nobody knows, and fail would be
 			// a lie.
 			a = answer{Type: "info", Error: err.Error(), LostNode: true}
-			if op.F == "read" || errors.Is(err, syscall.ECONNREFUSED) {
+			if isMistake(err) {
+				// The store may have sent nonsense. With these words the run cannot be valid.
+				a = answer{Type: "info", Error: "mistake in the client: " + err.Error()}
+			} else if op.F == "read" || errors.Is(err, syscall.ECONNREFUSED) {
 				a.Type = "fail"
 			}
 			disconnect()

@@ -27,7 +27,7 @@ async function connect() {
   const lines = readline.createInterface({ input: socket });
   lines.on('line', (line) => {
     socket.setTimeout(0); // an idle connection stays open
-    answered(JSON.parse(line));
+    if (!socket.readableEnded) answered(line); // or else the line was cut off
   });
   // An unhandled error would end the program, and with it the other clients.
   for (const source of [socket, lines]) source.on('error', (error) => failed && failed(error));
@@ -40,7 +40,7 @@ async function connect() {
         [answered, failed] = [resolve, reject];
         socket.setTimeout(TIMEOUT_MS);
         socket.write(`${[command, ...words.map((word) => JSON.stringify(word))].join(' ')}\n`);
-      }),
+      }).then(JSON.parse),
   };
 }
 
@@ -96,6 +96,9 @@ async function perform(system, f, value) {
   return { type: 'fail', error: `this client does not support ${f}` };
 }
 
+// Whether this client has thrown an error itself, and not the connection or a driver. `fetch` gives its TypeError a cause.
+const isMistake = (error) => /^(Type|Range|Reference|Syntax|Assertion)Error$/.test(error.name) && !error.cause;
+
 // Performs one operation of a client, which has a connection of its own.
 async function serve(client, { id, f, value }) {
   let answer;
@@ -108,6 +111,8 @@ async function serve(client, { id, f, value }) {
     const refused = error.code === 'ECONNREFUSED';
     // After `lost_node` the next client talks to another node.
     answer = { type: refused || f === 'read' ? 'fail' : 'info', error: String(error), lost_node: true };
+    // The store may have sent nonsense. With these words the run cannot be valid.
+    if (isMistake(error)) answer = { type: 'info', error: `mistake in the client: ${error}` };
     client.system?.close();
     client.system = null;
   }

@@ -32,7 +32,7 @@ class System:
     def ask(self, command, *arguments):
         print(command, *map(json.dumps, arguments), file=self.lines, flush=True)
         answer = self.lines.readline()
-        if not answer:
+        if not answer.endswith("\n"):
             raise ConnectionResetError("the store ended the connection")
         return json.loads(answer)
 
@@ -87,6 +87,12 @@ def perform(system, f, value):
     return {"type": "fail", "error": f"this client does not support {f}"}
 
 
+def is_mistake(error):
+    """Whether this client has raised an error itself, and not the connection or a driver."""
+    is_of_python = isinstance(error, ValueError) or type(error).__module__ == "builtins"
+    return is_of_python and not isinstance(error, (OSError, EOFError))
+
+
 def serve(operations, output):
     """Performs the operations of one client on a connection of its own, until it gets None."""
     system = None
@@ -98,9 +104,13 @@ def serve(operations, output):
             # Nothing was asked, so nothing was done.
             answer = {"type": "fail", "error": str(error), "lost_node": True}
         except Exception as error:
-            # A read that brings nothing had no effect. Of all else nobody knows, and `fail` would be a lie.
-            answer = {"type": "fail" if op["f"] == "read" else "info", "error": repr(error)}
-            answer["lost_node"] = isinstance(error, OSError)  # the next client talks to another node
+            if is_mistake(error):
+                # The store may have sent nonsense. With these words the run cannot be valid.
+                answer = {"type": "info", "error": f"mistake in the client: {error!r}"}
+            else:
+                # A read that brings nothing had no effect. Of all else nobody knows, and `fail` would be a lie.
+                answer = {"type": "fail" if op["f"] == "read" else "info", "error": repr(error)}
+                answer["lost_node"] = isinstance(error, OSError)  # the next client talks to another node
             system = None
         with output:
             print(json.dumps({"id": op["id"], **answer}), flush=True)

@@ -24,6 +24,10 @@ def key(name):
     return base64.b64encode(f"{PREFIX}/{name}".encode()).decode()
 
 
+class EtcdError(Exception):
+    """etcd has answered with an error."""
+
+
 class Etcd:
     def __init__(self, ip):
         self.ip = ip
@@ -43,7 +47,7 @@ class Etcd:
             self.connection = None
             raise
         if response.status != 200:
-            raise RuntimeError(json.loads(text).get("error", text.decode()))
+            raise EtcdError(text.decode(errors="replace").strip())
         return json.loads(text)
 
     def get(self, name):
@@ -97,11 +101,14 @@ def main():
         except ConnectionRefusedError as error:
             # No connection was made, so nothing was asked.
             answer = {"type": "fail", "error": str(error), "lost_node": True}
-        except Exception as error:
+        except (OSError, http.client.HTTPException, EtcdError) as error:
             # A read that brings nothing had no effect; of anything else nobody knows.
             answer = {"type": "fail" if op["f"] == "read" else "info", "error": repr(error)}
             # A time-out or a reset, rather than an error that etcd returned.
             answer["lost_node"] = isinstance(error, OSError)
+        except Exception as error:
+            # etcd may have sent nonsense. With these words the run cannot be valid.
+            answer = {"type": "info", "error": f"mistake in the client: {error!r}"}
         print(json.dumps({"id": op["id"], **answer}), flush=True)
 
 

@@ -5,7 +5,8 @@ use std::future::pending;
 use std::time::Duration;
 
 use anyhow::Result;
-use squall_checkers::history::{Evaluation, Origin, Rule, RuleKind, Subject, Truth};
+use squall_checkers::history::{DoubtName, Evaluation, Origin, Rule, RuleKind, Subject, Truth};
+use squall_nemeses::FaultSpec;
 use squall_results::Store;
 use squall_workloads::generator::{GeneratorExt as _, clients, nothing, sleep};
 
@@ -27,6 +28,12 @@ pub(super) struct Scenario<'a> {
     /// The request that awaits its answer: first the one to begin, and then the one to end.
     pub(super) asking: Option<Connection>,
     pub(super) wants_json: bool,
+}
+
+/// Whether the script has accepted that a fault has no effect. It may have spelt the fault in another way.
+fn is_accepted(fault: &FaultSpec, accepted: &[DoubtName]) -> bool {
+    let mut names = accepted.iter().filter(|name| name.subject == Subject::Fault);
+    names.any(|name| name.which.is_empty() || FaultSpec::from(name.which.as_str()) == *fault)
 }
 
 impl Scenario<'_> {
@@ -68,17 +75,16 @@ impl Scenario<'_> {
             ended = self.control.serve(&mut faults, Stage::Scenario, driver.ending.stop.clone()) => ended,
             failed = recording => return failed,
         };
-        if let Some((Request::End { failed, json }, connection)) = ended {
+        if let Some((Request::End { failed, accepted, json }, connection)) = ended {
             (self.asking, self.wants_json) = (Some(connection), json);
             let rule = Rule::new(format!("{} passes", self.name), RuleKind::Always);
             let mut result = Evaluation::new(rule, if failed.is_some() { Truth::False } else { Truth::True });
             result.details = failed.into();
             ledger.record(result);
-            for item in faults.unhealed() {
-                // The next phase tries again to heal, and reports a failure.
-                if let Ok(Err(why)) = faults.heal_one(&item).await {
-                    ledger.obligations().lack(Subject::Fault, &item, &why);
-                }
+            // The next phase tries again to heal, and reports a failure.
+            let _ = faults.heal_each().await;
+            for (fault, why) in faults.missed.iter().filter(|(fault, _)| !is_accepted(fault, &accepted)) {
+                ledger.obligations().lack(Subject::Fault, &fault.to_string(), why);
             }
         } else {
             driver.record.doubt = Some(format!("the scenario {} was not ended", self.name));

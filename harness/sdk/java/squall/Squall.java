@@ -112,12 +112,11 @@ public class Squall {
             }
         }
 
-        /** Ends this call, and makes its rule false, unless the condition is true. So does any AssertionError. */
+        /** Unless the condition is true, makes the rule of this call false and throws. Catching changes nothing. */
         public void check(boolean condition, String details) {
             if (condition) return;
             AssertionError error = new AssertionError(details);
-            // A future keeps its error to itself unless somebody asks.
-            if (Thread.currentThread() != scope.thread) scope.note(error);
+            scope.note(error);
             throw error;
         }
 
@@ -225,7 +224,6 @@ public class Squall {
     /** One call with the threads that it starts. Their failed assertions count as its own. */
     private static class Scope {
         static final ThreadLocal<Scope> CURRENT = new InheritableThreadLocal<>();
-        final Thread thread = Thread.currentThread();
         private final Set<Throwable> seen = Collections.newSetFromMap(new IdentityHashMap<>());
         private final String f, name;
         private Object broken;

@@ -47,7 +47,10 @@ class _Stacks:
 @dataclass
 class _Scenario:
     stack: Stack
+    # pytest makes the reports of subtests while their test is running.
+    is_running: bool = False
     has_run: bool = False
+    is_skipped: bool = False
     failure: str | None = None
     is_valid: bool = False
     verdict: str = ""
@@ -59,6 +62,8 @@ class _Scenario:
             raise pytest.fail.Exception(f"{name} cannot be judged: {error}", pytrace=False) from None
 
     def end(self) -> None:
+        if self.is_skipped:
+            self.stack.waive_faults()
         try:
             self.is_valid, self.verdict = self.stack.end(self.failure)
         except SquallError as error:
@@ -81,9 +86,16 @@ def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line("markers", "squall(flags): the flags of `squall up` for the fixture `stack` of this test")
 
 
+def _flags_of(marker: pytest.Mark) -> list[str]:
+    texts = [*marker.args, *marker.kwargs.values()]
+    if set(marker.kwargs) - {"flags"} or not all(isinstance(text, str) for text in texts):
+        pytest.fail('the marker squall takes only flags, as text: squall(flags="-t FILE")', pytrace=False)
+    return shlex.split(" ".join(texts))
+
+
 def _flags(request: pytest.FixtureRequest) -> tuple[str, ...]:
     marker, root = request.node.get_closest_marker("squall"), request.config.rootpath
-    flags = shlex.split(" ".join(marker.args)) if marker else request.config.getini("squall_up")
+    flags = _flags_of(marker) if marker else request.config.getini("squall_up")
     flags = flags or next((["-t", name] for name in COMPOSE_FILES if (root / name).exists()), [])
     if not flags:
         pytest.fail(f"{root} has no compose file: add `squall_up = -t FILE` to the settings of pytest", pytrace=False)
@@ -119,26 +131,41 @@ def stack(request: pytest.FixtureRequest, _squall_stacks: _Stacks) -> Iterator[S
             stacks.running.pop(flags).close()
 
 
-@pytest.hookimpl(hookwrapper=True, tryfirst=True)
-def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) -> Generator[None, Any, None]:
+@pytest.hookimpl(hookwrapper=True)
+def pytest_runtest_call(item: pytest.Item) -> Generator[None, Any, None]:
+    scenario = item.stash.get(_SCENARIO, None)
+    if scenario:
+        scenario.is_running = True
+    yield
+    if scenario:
+        scenario.is_running = False
+
+
+# This must follow the hook of pytest that finds the errors of a unittest.TestCase, so it cannot be a wrapper.
+def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) -> pytest.TestReport | None:
     """Makes the verdict a part of the test's own result. In the fixture it would be a separate error."""
-    scenario, error, verdict = item.stash.get(_SCENARIO, None), call.excinfo, ""
-    if scenario and not scenario.has_run and (call.when == "call" or error):
-        scenario.has_run = True
-        if error and not error.errisinstance(pytest.skip.Exception):
-            scenario.failure = error.exconly(tryshort=True)
-        if not scenario.stack.open_faults:
-            scenario.end()
-        verdict = scenario.verdict
-        if verdict and not scenario.is_valid and scenario.failure is None:
-            with pytest.raises(pytest.fail.Exception) as call.excinfo:
-                pytest.fail(verdict, pytrace=False)
-            verdict = ""
-    report = (yield).get_result()
-    if verdict and hasattr(report.longrepr, "addsection"):
-        report.longrepr.addsection("squall", verdict)
-    elif verdict:
-        report.sections.append(("squall", verdict))
+    scenario, error = item.stash.get(_SCENARIO, None), call.excinfo
+    if not scenario or scenario.has_run or not (call.when == "call" or error):
+        return None
+    has_failed = error is not None and not error.errisinstance(pytest.skip.Exception)
+    if error and has_failed:
+        scenario.failure = scenario.failure or error.exconly(tryshort=True)
+    if scenario.is_running:
+        return None
+    scenario.has_run, scenario.is_skipped = True, error is not None and not has_failed
+    if scenario.stack.open_faults:
+        return None
+    scenario.end()
+    if not scenario.is_valid and not has_failed:
+        with pytest.raises(pytest.fail.Exception) as call.excinfo:
+            pytest.fail(scenario.verdict, pytrace=False)
+        return None
+    report = pytest.TestReport.from_item_and_call(item, call)
+    if add_section := getattr(report.longrepr, "addsection", None):
+        add_section("squall", scenario.verdict)
+    else:
+        report.sections.append(("squall", scenario.verdict))
+    return report
 
 
 def pytest_collect_file(file_path: Path, parent: pytest.Collector) -> pytest.Collector | None:

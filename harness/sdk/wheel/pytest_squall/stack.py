@@ -54,6 +54,9 @@ class Stack:
         self.cluster: str = described["folder"]
         self.nodes: list[str] = [node["name"] for node in described["nodes"]]
         self.open_faults = 0
+        # For each fault of this scenario that is owed, the reason why it has not taken effect.
+        self._owed: dict[object, str] = {}
+        self._accepted: list[str] = []
         self._addresses: dict[tuple[str, int], tuple[str, int]] = {}
 
     def address(self, service: str, port: int) -> tuple[str, int]:
@@ -70,10 +73,19 @@ class Stack:
         host, number = self.address(service, port)
         return f"http://{host}:{number}{path}"
 
-    @contextlib.contextmanager
-    def fault(self, fault: str, required: bool = True) -> Iterator[None]:
+    def fault(self, fault: str, required: bool = True) -> contextlib.AbstractContextManager[None]:
         """Injects one fault of `squall test -n` for a block. If it is `required`, it must take effect."""
+        key = object()
+        self._owed[key] = f"stack.fault({fault!r}) injects nothing without `with`: write `with stack.fault(…):`"
+        return self._inject(fault.strip(), required, key)
+
+    @contextlib.contextmanager
+    def _inject(self, fault: str, required: bool, key: object) -> Iterator[None]:
         __tracebackhide__ = True
+        self._owed[key] = f"the fault {fault} could not be injected and healed"
+        if not required:
+            del self._owed[key]
+            self._accepted.append(f"fault:{fault}")
         if "," in re.sub(r"{.*?}", "", fault):
             raise ValueError(f"{fault!r} is several faults: give each its own stack.fault()")
         self._ask("fault", fault)
@@ -82,18 +94,32 @@ class Stack:
             yield
         finally:
             self.open_faults -= 1
-            code, receipt = self._ask("fault", f"heal:{fault.strip()}")
-        if code != VALID and required:
+            code, receipt = self._ask("fault", f"heal:{fault}")
+            if code != VALID and required:
+                self._owed[key] = receipt
+            else:
+                self._owed.pop(key, None)
+        if key in self._owed:
             raise AssertionError(receipt)
+
+    def waive_faults(self) -> None:
+        """Lets the scenario end without the effect of any fault so far, as that of a skipped test may."""
+        self._owed.clear()
+        self._accepted.append("fault")
 
     def begin(self, name: str) -> None:
         """Begins a scenario."""
+        self._owed.clear()
+        self._accepted.clear()
         self._ask("fault", f"--begin={name}")
 
     def end(self, failure: str | None = None) -> tuple[bool, str]:
         """Ends the scenario. Returns whether it is valid, and its verdict with the path of its report."""
+        # The test may have caught the error of a fault that it has named in vain.
+        failure = failure or "; ".join(self._owed.values()) or None
         failed = [] if failure is None else ["--failed", failure[:ARGUMENT_MAX].replace("\0", "")]
-        code, verdict = self._ask("fault", "--end", *failed)
+        accepted = [f"--accept={doubt}" for doubt in self._accepted]
+        code, verdict = self._ask("fault", "--end", *failed, *accepted)
         return code == VALID, verdict
 
     def close(self) -> str:

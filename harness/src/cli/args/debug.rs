@@ -4,6 +4,7 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 
 use clap::Args;
+use squall_checkers::history::DoubtName;
 use squall_results::Around;
 
 use super::spec::{OfSystem, SpecArgs};
@@ -118,6 +119,9 @@ pub(crate) struct FaultArgs {
     /// With --end, record that the script has failed.
     #[arg(long, value_name = "MESSAGE", requires = "end", allow_hyphen_values = true)]
     pub(crate) failed: Option<String>,
+    /// With --end, accept that a fault never took effect, as `fault:kill:db`.
+    #[arg(long, value_name = "DOUBT", requires = "end")]
+    pub(crate) accept: Vec<DoubtName>,
     #[command(flatten)]
     pub(crate) held: ClusterArg,
 }

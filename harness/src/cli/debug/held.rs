@@ -168,7 +168,7 @@ pub(in crate::cli) fn port(args: PortArgs, store: &Store) -> Result<Ended> {
 pub(in crate::cli) fn fault(args: &FaultArgs, store: &Store, json: bool) -> Result<Ended> {
     if args.end {
         let failed = args.failed.as_ref().map(|message| shortened(message, FAILURE_CHARS));
-        return tell(&args.held, store, &Request::End { failed, json });
+        return tell(&args.held, store, &Request::End { failed, accepted: args.accept.clone(), json });
     }
     let mut requests = Vec::from_iter(args.begin.clone().map(Request::Begin));
     for item in args.faults.iter().flat_map(|list| FaultSpec::list(list)) {

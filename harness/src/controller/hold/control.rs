@@ -100,6 +100,7 @@ impl Control {
             Request::Describe => faults.in_force().await,
             Request::Enter => environment.require(Feature::Shell).map(|()| Vec::new())?,
             Request::Inject(item) => vec![faults.inject(&item).await?],
+            Request::Heal if stage == Stage::Scenario => faults.heal_each().await?,
             Request::Heal => faults.heal(true).await?,
             Request::HealOne(item) => match faults.heal_one(&item).await? {
                 Ok(receipt) => vec![receipt],

@@ -24,6 +24,8 @@ pub(crate) struct ManualFaults<'a> {
     kinds: BTreeMap<String, Chaos>,
     /// The faults that are armed or in force, each with the error of an injection at its call.
     open: Vec<(ManualFault, Option<String>)>,
+    /// The healed faults that never took effect, each with the reason.
+    pub(crate) missed: Vec<(FaultSpec, String)>,
     points: Option<Points>,
     pub(super) triggers: Triggers,
     /// The task that follows the agents, unless a run does.
@@ -54,9 +56,9 @@ impl<'a> ManualFaults<'a> {
         of_scenario: Option<Chaos>,
         points: Option<Points>,
     ) -> ManualFaults<'a> {
-        let (kinds, open, following) = Default::default();
+        let (kinds, open, missed, following) = Default::default();
         let triggers = points.as_ref().map(|points| points.triggers.clone()).unwrap_or_default();
-        ManualFaults { held, start, of_scenario, kinds, open, points, triggers, following }
+        ManualFaults { held, start, of_scenario, kinds, open, missed, points, triggers, following }
     }
 
     fn all_nemeses(&self) -> impl Iterator<Item = &Chaos> {
@@ -152,7 +154,7 @@ impl<'a> ManualFaults<'a> {
     }
 
     /// The faults that have not been healed, as they were written.
-    pub(crate) fn unhealed(&self) -> Vec<String> {
+    pub(super) fn unhealed(&self) -> Vec<String> {
         self.open.iter().map(|(fault, _)| fault.spec().to_string()).collect()
     }
 
@@ -174,7 +176,7 @@ impl<'a> ManualFaults<'a> {
 
     /// Heals one fault, and waits until the nodes answer. Returns its receipt, or else a sentence that
     /// says why it never took effect.
-    pub(crate) async fn heal_one(&mut self, item: &str) -> Result<Result<String, String>> {
+    pub(super) async fn heal_one(&mut self, item: &str) -> Result<Result<String, String>> {
         let spec = FaultSpec::from(item);
         let at = self.open.iter().rposition(|(fault, _)| *fault.spec() == spec);
         let (mut fault, failure) = self.open.remove(at.with_context(|| format!("{item} was not injected"))?);
@@ -199,7 +201,18 @@ impl<'a> ManualFaults<'a> {
             }
             (None, _) => failure.unwrap_or_default(),
         };
-        Ok(Err(format!("the fault {item} never took effect: {why}")))
+        let sentence = format!("the fault {item} never took effect: {why}");
+        self.missed.push((spec, sentence.clone()));
+        Ok(Err(sentence))
+    }
+
+    /// Heals the faults one by one, so that each shows whether it took effect. Returns a line about each.
+    pub(crate) async fn heal_each(&mut self) -> Result<Vec<String>> {
+        let mut healed = Vec::new();
+        for item in self.unhealed() {
+            healed.push(self.heal_one(&item).await);
+        }
+        healed.into_iter().map(|result| Ok(result?.unwrap_or_else(|why| why))).collect()
     }
 
     /// Heals the manual faults and, with `also_of_run`, the run's faults. Returns the receipts.

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use serde::{Deserialize, Serialize};
+use squall_checkers::history::DoubtName;
 use squall_targets::Cluster;
 use squall_targets::cluster::local::forward;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -47,6 +48,7 @@ pub(crate) enum Request {
     /// Ends the scenario, whose script may have `failed`, and asks for its verdict.
     End {
         failed: Option<String>,
+        accepted: Vec<DoubtName>,
         json: bool,
     },
 }

@@ -4,7 +4,7 @@ use squall_testkit::has;
 use std::fs;
 
 use crate::servers::Server;
-use crate::squall::{Folder, ended};
+use crate::squall::{Folder, Said, ended};
 
 /// Generates a client, and runs the commands that `squall new client` prints as the next steps.
 fn works_at_once(language: &str, program: &str) {
@@ -78,6 +78,45 @@ fn mistakes_in_a_client_are_explained() {
     }
 }
 
+/// Regression: the templates recorded an exception in a read as `fail`, which hid the store's garbled answers.
+#[test]
+fn an_exception_in_a_new_client_is_a_doubt() {
+    let languages = [
+        ("python", "python3", "client.py", "{answer}\\n", "{answer.replace('3', 'x')}\\n"),
+        ("javascript", "node", "client.js", "(word))))}", "(word)))).replace('3', 'x')}"),
+        ("go", "go", "client.go", "string(text))", "strings.Replace(string(text), \"3\", \"x\", 1))"),
+        (
+            "java",
+            "javac",
+            "Client.java",
+            "return answer;",
+            "return answer.substring(answer.equals(\"3\") ? 2 : 0);",
+        ),
+    ];
+    let tried = if squall_testkit::runs_long_tests() { 4 } else { 2 };
+    for (language, program, file, right, wrong) in languages.into_iter().take(tried) {
+        if !has(&[program]) {
+            continue;
+        }
+        let folder = Folder::new();
+        folder.squall(&format!("new client --lang {language}")).code(0);
+        let text = fs::read_to_string(folder.path().join(file)).unwrap();
+        folder.write(file, text.replace(right, wrong));
+        compile(&folder, language);
+        let has_mistake = |said: &Said| said.stdout.contains("client:read");
+        let said = folder.squall_until("test -t system.toml --rate 200 --time-limit 1s", has_mistake);
+        said.code(2).says("client:read");
+    }
+}
+
+fn compile(folder: &Folder, language: &str) {
+    if language == "go" {
+        ended(folder.command("go").args(["build", "client.go"])).code(0);
+    } else if language == "java" {
+        ended(folder.command("javac").args(["-d", "classes", "Client.java"])).code(0);
+    }
+}
+
 /// Regression: `within` was ignored in an `after` step, and the time-out counted as an internal error of squall.
 #[test]
 fn after_times_out_by_its_own_limit() {
@@ -128,11 +167,7 @@ fn runs_have_their_own_keys_and_remove_them(language: &str, program: &str, toy: 
     for workload in if is_whole { &all[..] } else { &all[..1] } {
         let folder = Folder::new();
         folder.squall(&format!("new client --lang {language} -w {workload}")).code(0);
-        if language == "go" {
-            ended(folder.command("go").args(["build", "client.go"])).code(0);
-        } else if language == "java" {
-            ended(folder.command("javac").args(["-d", "classes", "Client.java"])).code(0);
-        }
+        compile(&folder, language);
         let text = fs::read_to_string(folder.path().join("system.toml")).unwrap();
         folder.write("system.toml", text.replace("\"client.py", "\"{folder}/client.py"));
         folder.write("toy.sh", format!("SQUALL_PORT=$1 exec {toy} toy"));

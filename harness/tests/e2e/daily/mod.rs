@@ -2,6 +2,7 @@
 
 mod outside;
 mod packages;
+mod sabotage;
 mod scenarios;
 mod suites;
 

@@ -15,7 +15,7 @@ use crate::images::builder::Images;
 use crate::leftovers::{MARKER, marked};
 use crate::squall::{Folder, SQUALL, said, until};
 
-fn plugin_or_skip() -> Option<Folder> {
+pub(super) fn plugin_or_skip() -> Option<Folder> {
     let folder = has(&["python3", "pytest"]).then(checkout)?;
     prepare(&folder, "cp -R \"$CLONE/harness/sdk/wheel/pytest_squall\" .").code(0);
     folder.write("conftest.py", "pytest_plugins = ['pytest_squall']");
@@ -112,7 +112,7 @@ fn a_port_for_all_addresses_is_published_only_on_loopback() {
     assert!(images.squall("fault --begin early").code(254).stderr.contains("begins without faults"));
     assert_eq!([ask("incr n"), ask("incr n")], ["", "2\n"]);
     images.squall("fault heal:call:lose-reply@test>db").code(0).says("receipt");
-    images.squall("fault --begin idle call:lose-reply@test>db").code(0);
+    images.squall("fault --begin idle call:lose-reply@test>db heal").code(0);
     assert_eq!(images.squall("fault --end --json").code(2).json()["word"], "UNKNOWN");
     drop(up.stdin.take());
     said(up).code(0);

@@ -68,10 +68,10 @@ def test_a_fixture_holds_a_fault(stack, outage):
 
 
 def test_faults_that_cannot_be_healed_one_by_one_are_refused(stack):
-    with pytest.raises(ValueError), stack.fault("kill:api,pause:payments"):
+    with pytest.raises(ValueError), stack.fault("kill:api,pause:payments", required=False):
         pass
     outer = stack.fault("partition:api", required=False)
-    with outer, pytest.raises(Exception, match="would replace"), stack.fault("partition:payments"):
+    with outer, pytest.raises(Exception, match="would replace"), stack.fault("partition:payments", required=False):
         pass
 
 

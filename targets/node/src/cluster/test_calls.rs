@@ -16,6 +16,7 @@ use async_trait::async_trait;
 use serde_json::Value;
 use squall_base::Node;
 use squall_history::call_acts::TEST_NODE;
+use squall_history::exchanges::Exchanges;
 use squall_history::parallel::Locked as _;
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
@@ -81,6 +82,16 @@ impl TestCalls {
             self.watcher.calls.watch(command)?;
         }
         Ok(())
+    }
+
+    /// The number of connections that the programs on the controller have attempted.
+    pub fn connections(&self) -> u64 {
+        self.watcher.points.connections()
+    }
+
+    /// Their calls on the connections after this many.
+    pub fn calls_after(&self, connections: u64) -> Exchanges {
+        self.watcher.points.calls_after(connections)
     }
 
     /// Watches the calls of a client outside of the cell, for which this process has connected to the `server`.

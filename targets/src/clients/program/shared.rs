@@ -9,12 +9,13 @@ use anyhow::{Result, anyhow};
 use serde_json::Value;
 use squall_history::Op;
 use squall_history::parallel::Locked;
+use squall_node::lines::Intake;
 use squall_workloads::Node;
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
-use super::{Answer, Probe, Program};
+use super::{Answer, Broken, Probe, Program};
 
 /// The request that is sent when a client closes. No response is expected.
 const CLOSE: &str = "close";
@@ -48,6 +49,10 @@ pub(crate) struct Seat {
 }
 
 impl Seat {
+    pub(crate) fn intake(&self) -> Intake {
+        self.program.intake.clone()
+    }
+
     /// Sends an operation and waits for the response.
     pub(crate) async fn ask(&self, op: &Op) -> Result<Answer> {
         self.program.ask(Some(self.client), &op.f, &op.value).await
@@ -80,6 +85,7 @@ impl Listener for OnlyAnswers {
 /// A running program that answers several requests at a time. Dropping this kills it.
 pub(crate) struct SharedProgram {
     lines: UnboundedSender<String>,
+    intake: Intake,
     asked: AtomicU64,
     state: Arc<Mutex<State>>,
     attendant: JoinHandle<()>,
@@ -90,21 +96,21 @@ struct State {
     /// The callers that wait for a response, by request id.
     waiting: HashMap<u64, oneshot::Sender<Answer>>,
     /// The reason why the program stopped responding, once it has.
-    ended: Option<String>,
+    ended: Option<Broken>,
 }
 
 impl State {
     fn why_ended(&self) -> anyhow::Error {
-        anyhow!("{}", self.ended.as_deref().unwrap_or("the client ended"))
+        self.ended.clone().map_or_else(|| anyhow!("the client ended"), anyhow::Error::from)
     }
 }
 
 impl SharedProgram {
     pub(crate) fn new(program: Program, listener: impl Listener) -> SharedProgram {
-        let lines = program.input.clone();
+        let (lines, intake) = (program.input.clone(), program.intake());
         let state: Arc<Mutex<State>> = Arc::default();
         let attendant = tokio::spawn(deliver_answers(program, listener, state.clone()));
-        SharedProgram { lines, asked: AtomicU64::new(0), state, attendant }
+        SharedProgram { lines, intake, asked: AtomicU64::new(0), state, attendant }
     }
 
     /// Sends a request and waits for the response.
@@ -142,7 +148,7 @@ impl Drop for SharedProgram {
 /// Hands each response to its caller, until the program exits or prints an invalid response.
 async fn deliver_answers(mut program: Program, mut listener: impl Listener, state: Arc<Mutex<State>>) {
     let why = loop {
-        match program.next_line().await.and_then(|line| listener.line(&line)) {
+        match program.next_line().await.and_then(|line| listener.line(&line).map_err(Broken::mistake)) {
             Ok(Some(answer)) => {
                 if let Some(caller) = state.locked().waiting.remove(&answer.id) {
                     // The caller may have timed out.
@@ -153,8 +159,7 @@ async fn deliver_answers(mut program: Program, mut listener: impl Listener, stat
             Err(error) => break error,
         }
     };
-    let why = format!("{why:#}");
-    listener.ended(&why);
+    listener.ended(&why.to_string());
     let mut state = state.locked();
     state.ended = Some(why);
     state.waiting.clear();

@@ -1,10 +1,10 @@
-//! A load that is an existing test suite. Its tests may fail during faults, but those that passed before the faults
-//! must pass again after them.
+//! A load that is an existing test suite. Its tests may fail with their requests during faults, but those that passed
+//! before the faults must pass again after them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
@@ -16,7 +16,9 @@ use squall_history::{Evaluation, Rule, RuleKind, Subject, Truth};
 use squall_workloads::Completion;
 use tokio::time::sleep;
 
-use super::{Session, State};
+use super::assertions::{Assertions, Failure, Pass, Requests, Test, Tests, Unexplained};
+use super::{Role, Session, State};
+use crate::cluster::{Cluster, TestCalls};
 use crate::step::{Job, Outcome, Step};
 use crate::user_test::host::Task;
 use crate::user_test::polled::{Polled, Timing};
@@ -27,8 +29,13 @@ const TIMEOUT: Duration = Duration::from_secs(600);
 /// The length at which the message of a failed test is cut.
 const MESSAGE_CHARS: usize = 300;
 
-/// The result of each test that was not skipped. The command as a whole is one more, with an empty name.
-type Tests = BTreeMap<String, Result<(), String>>;
+/// After the faults, a suite is as reliable as before once it has this many good passes in a row, unless this many bad
+/// ones come first.
+const GOOD_PASSES: u32 = 4;
+const BAD_PASSES: u32 = 3;
+
+/// A suite whose tests have not failed since the faults gets only this long for those passes.
+const CONFIRMING_MAX: Duration = Duration::from_secs(2);
 
 /// The times of a suite's rule.
 pub(in crate::user_test) fn timing(step: &Step) -> Timing {
@@ -41,11 +48,15 @@ pub(in crate::user_test) fn timing(step: &Step) -> Timing {
 }
 
 impl Session {
-    /// Runs each suite without faults, and returns the rules that their tests pass again.
+    /// Runs each suite without faults, and returns the rules that their tests pass again. The commands
+    /// `are_workload` unless they run beside another one.
     ///
     /// # Errors
     /// No test of a suite passes.
-    pub async fn rules_of_suites(&self) -> Result<Vec<Polled>> {
+    pub async fn rules_of_suites(&self, cluster: &Cluster, are_workload: bool) -> Result<Vec<Polled>> {
+        if are_workload && self.is_one_suite() {
+            self.0.progress().suite_calls = cluster.local().and_then(|local| local.suite_calls()).cloned();
+        }
         let (mut rules, mut seen) = (Vec::new(), BTreeSet::new());
         for command in self.0.commands.iter().filter(|it| it.is_suite && seen.insert(&it.task.name)) {
             let task = &command.task;
@@ -56,18 +67,33 @@ impl Session {
         Ok(rules)
     }
 
+    /// Whether all commands are one copy of one suite, which runs on the controller.
+    fn is_one_suite(&self) -> bool {
+        let Some(first) = self.0.commands.first() else { return false };
+        let is_single = first.is_suite && first.role == Role::Load(1) && first.task.process.is_none();
+        is_single && self.0.commands.iter().all(|command| command.task.name == first.task.name)
+    }
+
     fn rule(&self, task: Task, passing: BTreeSet<String>) -> Polled {
         let rule = Rule::new(format!("the tests of {} pass again", task.name), RuleKind::Eventually);
-        let (state, open) = (self.0.clone(), Arc::new(Mutex::new(passing)));
+        let (state, open) = (self.0.clone(), Arc::new(Mutex::new(passing.clone())));
+        let (judged, has_failed) = (Arc::new(passing), Arc::new(AtomicBool::new(false)));
         state.sdk.ledger().record(Evaluation::new(rule.clone(), Truth::True));
         state.sdk.ledger().obligations().show(Subject::Command, &task.name);
         state.sdk.ledger().obligations().owe(Subject::Rule, &rule.name);
         Polled::new(rule.clone(), timing(&task.step), vec![Vec::new()], move |_, _| {
             let (state, task, rule, open) = (state.clone(), task.clone(), rule.clone(), open.clone());
+            let (judged, has_failed) = (judged.clone(), has_failed.clone());
             async move {
                 let patience = state.progress().by_name[&task.name].patience_with_suite();
-                let tests = state.run_suite(&task, patience).await?;
-                evaluate(rule, &mut open.locked(), &tests)
+                let pass = state.run_suite(&task, patience).await?;
+                let evaluation = evaluate(rule, &mut open.locked(), &pass.tests)?;
+                if evaluation.result == Truth::True {
+                    state.confirm(&task, &judged, has_failed.load(Ordering::Relaxed)).await;
+                } else {
+                    has_failed.store(true, Ordering::Relaxed);
+                }
+                Ok(evaluation)
             }
         })
     }
@@ -75,11 +101,12 @@ impl Session {
 
 /// Removes the tests that have passed from the `open` ones. The rule holds once none is left.
 fn evaluate(rule: Rule, open: &mut BTreeSet<String>, tests: &Tests) -> Result<Evaluation> {
-    open.retain(|name| tests.get(name).is_none_or(Result::is_err));
+    open.retain(|name| tests.get(name).is_none_or(|test| test.failure.is_some()));
     // The command as a whole sorts first, so this is a named test if there is one.
     let Some(example) = open.last() else { return Ok(Evaluation::new(rule, Truth::True)) };
     // A suite that fails while it collects its tests reports that under another name.
-    let has_none = named(&*open).all(|name| !tests.contains_key(name)) && tests.values().all(Result::is_err);
+    let has_none =
+        named(&*open).all(|name| !tests.contains_key(name)) && failures(tests).count() == tests.len();
     let (name, failure) = failures(tests)
         .find(|(name, _)| has_none || open.contains(*name))
         .with_context(|| format!("{example} did not run"))?;
@@ -98,66 +125,152 @@ fn named<'a>(names: impl IntoIterator<Item = &'a String>) -> impl Iterator<Item 
 /// The failed tests, each with a clause about it. The command as a whole comes last.
 fn failures(tests: &Tests) -> impl Iterator<Item = (&String, String)> {
     let all = tests.iter().filter(|(name, _)| !name.is_empty()).chain(tests.get_key_value(""));
-    all.filter_map(|(name, result)| {
-        let message = one_line(result.as_ref().err()?, MESSAGE_CHARS);
-        Some((name, format!("{} fails: {message}", if name.is_empty() { "the command" } else { name })))
-    })
+    all.filter_map(|(name, test)| Some((name, clause(name, &test.failure.as_ref()?.message))))
+}
+
+fn clause(test: &str, message: &str) -> String {
+    let subject = if test.is_empty() { "the command" } else { test };
+    format!("{subject} fails: {}", one_line(message, MESSAGE_CHARS))
+}
+
+/// The rule that the tests of a suite break by an assertion that no fault explains.
+fn rule_of_assertions(suite: &str) -> Rule {
+    Rule::new(format!("the tests of {suite} pass if their requests succeed"), RuleKind::Always)
 }
 
 impl State {
     /// The tests that pass twice. One that passes only on empty data would otherwise be blamed on the faults.
     async fn passing_tests(&self, task: &Task) -> Result<BTreeSet<String>> {
         let (began, limit) = (Instant::now(), timing(&task.step).timeout);
-        let (first, mut tests) = (self.run_suite(task, limit).await?, self.run_suite(task, limit).await?);
+        let (first, mut second) = (self.run_suite(task, limit).await?, self.run_suite(task, limit).await?);
         self.progress().by_name.entry(task.name.clone()).or_default().longest_success =
             Some(began.elapsed() / 2);
+        let tests = &mut second.tests;
         // The name of a test may have a random parameter.
-        for (_, result) in tests.iter_mut().filter(|(name, _)| !first.contains_key(*name)) {
-            *result = Err("the first pass had no test of this name".to_owned());
-        }
-        tests.extend(first.into_iter().filter(|(_, result)| result.is_err()));
-        let passing =
-            BTreeSet::from_iter(tests.iter().filter(|(_, it)| it.is_ok()).map(|(name, _)| name.clone()));
-        let example = failures(&tests).next().map(|(_, failure)| failure);
+        let renamed = Vec::from_iter(tests.keys().filter(|name| !first.tests.contains_key(*name)).cloned());
+        tests.retain(|name, _| first.tests.contains_key(name));
+        tests.extend(first.tests.into_iter().filter(|(_, test)| test.failure.is_some()));
+        let passing = tests.iter().filter(|(_, test)| test.failure.is_none()).map(|(name, _)| name.clone());
+        let passing = BTreeSet::from_iter(passing);
         ensure!(
             !passing.is_empty(),
             "no test passes twice without faults; {}",
-            example.as_deref().unwrap_or("none ran")
+            failures(tests).next().map_or("none ran".to_owned(), |(_, failure)| failure)
         );
-        if let Some(example) = example {
-            let (name, all, judged) =
-                (&task.name, count(named(tests.keys()).count(), "test"), named(&passing).count());
-            let judged = format!("squall judges the {judged} that passed twice without faults");
-            self.sdk.warn(format!("Of the {all} of {name}, {judged}; {example}"));
-        }
+        self.doubt_unjudged(&task.name, tests, &renamed);
+        self.progress().assertions.insert(task.name.clone(), Assertions::new(second));
+        self.sdk.ledger().record(Evaluation::new(rule_of_assertions(&task.name), Truth::True));
         Ok(passing)
     }
 
-    async fn run_suite(&self, task: &Task, limit: Duration) -> Result<Tests> {
-        let (outcome, xml) = self.run_for_xml(task, sleep(limit)).await;
-        let whole = match outcome? {
-            Outcome::Succeeded(_) => Ok(()),
-            Outcome::Failed(status, last) => Err(format!("{status}: {last}")),
-            Outcome::Unexpected(answer) => Err(answer),
-            Outcome::Unanswered(error) => return Err(error),
-            Outcome::Stopped => bail!("it did not end within {} s", limit.as_secs()),
-            Outcome::NodeIsDown | Outcome::KilledByFault => bail!("{} is down", task.node.name()),
+    /// Each of the `judged` tests has passed again, but one that mostly fails does so too. So this repeats the suite, and
+    /// raises a doubt if they keep failing.
+    async fn confirm(&self, task: &Task, judged: &BTreeSet<String>, has_failed: bool) {
+        let (usual, patience) = {
+            let results = &self.progress().by_name[&task.name];
+            (results.longest_success.unwrap_or_default(), results.patience_with_suite())
         };
-        let tests = xml.map(|xml| tests_in(&xml)).transpose().context("its XML")?;
-        let has_none = tests.as_ref().is_some_and(Tests::is_empty);
-        let whole = whole.and(if has_none { Err("it ran no test".to_owned()) } else { Ok(()) });
-        Ok(tests.into_iter().flatten().chain([(String::new(), whole)]).collect())
+        let (began, mut good, mut bad) = (Instant::now(), 1, 0);
+        while good < GOOD_PASSES && (has_failed || bad > 0 || began.elapsed() + usual < CONFIRMING_MAX) {
+            let failure = match self.run_suite(task, patience).await {
+                Ok(pass) => {
+                    failures(&pass.tests).find(|(name, _)| judged.contains(*name)).map(|(_, clause)| clause)
+                }
+                Err(error) => Some(format!("{error:#}")),
+            };
+            let Some(failure) = failure else {
+                good += 1;
+                continue;
+            };
+            good = 0;
+            bad += 1;
+            if bad == BAD_PASSES {
+                let sentence =
+                    format!("the tests of {} pass only now and then since the faults: {failure}", task.name);
+                return self.sdk.ledger().obligations().lack(Subject::Recovery, &task.name, &sentence);
+            }
+        }
     }
 
-    /// Runs a suite once. Also returns the XML, if it has written any.
-    pub(super) async fn run_for_xml(
+    /// Raises a doubt about each test that has failed without faults, and one about all that have no lasting name.
+    fn doubt_unjudged(&self, suite: &str, tests: &Tests, renamed: &[String]) {
+        let has_failed_test = failures(tests).any(|(name, _)| !name.is_empty());
+        for (name, failure) in failures(tests).filter(|(name, _)| !name.is_empty() || !has_failed_test) {
+            let sentence = format!(
+                "a test of {suite} is not judged, because it does not pass twice without faults; make it repeatable, \
+                 or skip it: {failure}"
+            );
+            self.doubt(suite, name, &sentence);
+        }
+        if let Some(example) = renamed.first() {
+            let tests = count(renamed.len(), "test");
+            let sentence = format!(
+                "{tests} of {suite} ran in only one of two passes, such as {example}: give them fixed names"
+            );
+            self.doubt(suite, "", &sentence);
+        }
+    }
+
+    /// Raises the doubt `tests:SUITE:TEST`, or `tests:SUITE` for the command as a whole.
+    fn doubt(&self, suite: &str, test: &str, sentence: &str) {
+        let which = if test.is_empty() { suite.to_owned() } else { format!("{suite}:{test}") };
+        self.sdk.ledger().obligations().lack(Subject::Tests, &which, sentence);
+    }
+
+    async fn run_suite(&self, task: &Task, limit: Duration) -> Result<Pass> {
+        let (outcome, pass) = self.run_pass(task, sleep(limit)).await;
+        match outcome? {
+            Outcome::Succeeded(_) | Outcome::Failed(..) | Outcome::Unexpected(_) => pass,
+            Outcome::Unanswered(error) => Err(error),
+            Outcome::Stopped => bail!("it did not end within {} s", limit.as_secs()),
+            Outcome::NodeIsDown | Outcome::KilledByFault => bail!("{} is down", task.node.name()),
+        }
+    }
+
+    /// Runs a suite once while faults may act, and judges its failed assertions.
+    pub(super) async fn run_as_load(
         &self,
         task: &Task,
         stop: impl Future<Output = ()>,
-    ) -> (Result<Outcome>, Option<String>) {
+    ) -> (Result<Outcome>, Option<Pass>) {
+        let (outcome, pass) = self.run_pass(task, stop).await;
+        let pass = pass.ok();
+        let has_ended = matches!(outcome, Ok(Outcome::Succeeded(_) | Outcome::Failed(..)));
+        if let Some(assertions) = self.progress().assertions.get_mut(&task.name) {
+            match &pass {
+                Some(pass) if has_ended => self.report(&task.name, assertions.judge(pass)),
+                _ => assertions.note_unfinished(),
+            }
+        }
+        (outcome, pass)
+    }
+
+    fn report(&self, suite: &str, failed: Vec<Unexplained<'_>>) {
+        if failed.is_empty() {
+            self.sdk.ledger().record(Evaluation::new(rule_of_assertions(suite), Truth::True));
+        }
+        for Unexplained { test, message, doubt } in failed {
+            let failure = clause(test, message);
+            if let Some(doubt) = doubt {
+                self.doubt(
+                    suite,
+                    test,
+                    &format!("an assertion of {suite} may have found a bug; {doubt}; {failure}"),
+                );
+            } else {
+                let mut evaluation = Evaluation::new(rule_of_assertions(suite), Truth::False);
+                (evaluation.assertion, evaluation.details) = (test.to_owned(), failure.into());
+                self.sdk.ledger().record(evaluation);
+            }
+        }
+    }
+
+    /// Runs a suite once.
+    async fn run_pass(&self, task: &Task, stop: impl Future<Output = ()>) -> (Result<Outcome>, Result<Pass>) {
         // The copies of a load run at the same time.
         let (mut file, pass) = (PathBuf::new(), self.passes.fetch_add(1, Ordering::Relaxed));
-        let name_file = |job: &mut Job, folder: &Path| {
+        let watcher = self.progress().suite_calls.clone();
+        let prepare = |job: &mut Job, folder: &Path| {
             file = folder.join(format!(".{}-{pass}.xml", task.name));
             let given =
                 std::env::var("PYTEST_ADDOPTS").ok().filter(|_| task.process.is_none()).unwrap_or_default();
@@ -167,18 +280,46 @@ impl State {
                 ("PYTEST_ADDOPTS", given + " --junitxml=$SQUALL_JUNIT"),
             ];
             job.site.env.extend(variables.map(|(name, value)| (name.to_owned(), value)));
+            job.site.test_calls = watcher.clone().or(job.site.test_calls.take());
         };
-        let outcome = task.run_with(&self.sdk, &self.logs, stop, name_file).await;
-        (outcome, fs::read_to_string(&file).and_then(|xml| fs::remove_file(&file).map(|()| xml)).ok())
+        let (began, before) = (Instant::now(), watcher.as_ref().map_or(0, TestCalls::connections));
+        let outcome = task.run_with(&self.sdk, &self.logs, stop, prepare).await;
+        let whole = Test { failure: outcome.as_ref().ok().and_then(failure_of), took: began.elapsed() };
+        let requests =
+            watcher.and_then(|it| Requests::of(&it.calls_after(before), it.connections() - before));
+        let xml = fs::read_to_string(&file).and_then(|xml| fs::remove_file(&file).map(|()| xml)).ok();
+        (outcome, all_tests(whole, xml).map(|tests| Pass { tests, requests }))
     }
 }
 
+/// The failure of a command that has ended by itself.
+fn failure_of(outcome: &Outcome) -> Option<Failure> {
+    match outcome {
+        Outcome::Failed(status, last) => Some(Failure::of_class("", format!("{status}: {last}"))),
+        Outcome::Unexpected(answer) => Some(Failure::error(answer)),
+        _ => None,
+    }
+}
+
+/// The tests in the XML, if the command has written any, and the command as a `whole`.
+fn all_tests(mut whole: Test, xml: Option<String>) -> Result<Tests> {
+    let mut tests = Tests::new();
+    if let Some(xml) = xml {
+        tests = tests_in(&xml).context("its XML")?;
+        if tests.is_empty() {
+            whole.failure.get_or_insert(Failure::error("it ran no test"));
+        }
+    }
+    tests.insert(String::new(), whole);
+    Ok(tests)
+}
+
 /// The completion of a pass in which some test has passed. The others may fail, also without any fault.
-pub(super) fn completion(mut value: Value, xml: &str) -> Option<Completion> {
-    let tests = tests_in(xml).ok()?;
-    let failed = failures(&tests).count();
-    (value["passed"], value["failed"]) = ((tests.len() - failed).into(), failed.into());
-    (failed < tests.len()).then(|| Completion { value: Some(value), ..Completion::ok() })
+pub(super) fn completion(mut value: Value, tests: &Tests) -> Option<Completion> {
+    let failed = named(failures(tests).map(|(name, _)| name)).count();
+    let passed = named(tests.keys()).count() - failed;
+    (value["passed"], value["failed"]) = (passed.into(), failed.into());
+    (passed > 0).then(|| Completion { value: Some(value), ..Completion::ok() })
 }
 
 /// Reads JUnit's XML. A name may occur twice, as when a test passes and its clean-up fails.
@@ -191,16 +332,25 @@ fn tests_in(xml: &str) -> Result<Tests> {
             .filter_map(|key| case.attribute(key))
             .filter(|it| !it.is_empty());
         let name = Vec::from_iter(words).join(".");
-        if let Some(failure) = part("failure").or(part("error")) {
-            tests.insert(
-                name,
-                Err(failure.attribute("message").or(failure.text()).unwrap_or_default().to_owned()),
-            );
+        let seconds = case.attribute("time").and_then(|time| time.parse().ok()).unwrap_or_default();
+        let took = Duration::try_from_secs_f64(seconds).unwrap_or_default();
+        if let Some(element) = part("failure").or(part("error")) {
+            tests.insert(name, Test { failure: Some(failure_in(element)), took });
         } else if part("skipped").is_none() {
-            tests.entry(name).or_insert(Ok(()));
+            tests.entry(name).or_insert(Test { failure: None, took });
         }
     }
     Ok(tests)
+}
+
+fn failure_in(element: roxmltree::Node<'_, '_>) -> Failure {
+    // The reporters for Go have this message for every failure.
+    let message = element.attribute("message").filter(|message| *message != "Failed");
+    let message = message.or(element.text()).unwrap_or_default().to_owned();
+    match element.has_tag_name("failure") {
+        true => Failure::of_class(element.attribute("type").unwrap_or_default(), message),
+        false => Failure::error(message),
+    }
 }
 
 #[cfg(test)]
@@ -211,7 +361,8 @@ mod tests {
     #[test]
     fn a_pass_is_ok_if_any_test_passes() {
         let of = |other| {
-            completion(Value::Null, &format!("<s><testcase name='a'><failure/></testcase>{other}</s>"))
+            let xml = format!("<s><testcase name='a'><failure/></testcase>{other}</s>");
+            completion(Value::Null, &tests_in(&xml).unwrap())
         };
         assert_eq!(
             of("<testcase name='b'/>").unwrap().value,
@@ -222,8 +373,8 @@ mod tests {
 
     #[test]
     fn a_command_that_has_succeeded_must_do_so_again_even_if_its_tests_pass() {
-        let tests =
-            Tests::from([(String::new(), Err("exit status: 1".to_owned())), ("a".to_owned(), Ok(()))]);
+        let whole = Test { failure: Some(Failure::error("exit status: 1")), ..Test::default() };
+        let tests = all_tests(whole, Some("<testcase name='a'/>".to_owned())).unwrap();
         let result =
             evaluate(Rule::new("", RuleKind::Eventually), &mut tests.keys().cloned().collect(), &tests);
         assert_eq!(result.unwrap().details, "the command fails: exit status: 1");

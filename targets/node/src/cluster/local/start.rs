@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use anyhow::{Context, Result, bail, ensure};
 use squall_base::Node;
@@ -13,6 +13,7 @@ use tokio::process::Command;
 use tokio::task::JoinSet;
 
 use super::LocalNode;
+use crate::agent::calls::Calls;
 use crate::agent::points::Recording;
 use crate::agent::{self, Reply, Request, Setup};
 use crate::cluster::{AgentLink, Cluster, NodeHandle, PipeLink, TestCalls};
@@ -39,9 +40,17 @@ pub struct LocalCluster {
     log_dir: PathBuf,
     /// `None` unless the run watches calls.
     pub(in crate::cluster) test_calls: Option<TestCalls>,
+    /// The watcher for suites in a run that does not.
+    suite_calls: OnceLock<Option<TestCalls>>,
 }
 
 impl LocalCluster {
+    /// A watcher for the calls of an existing test suite, unless this machine or a deterministic run allows none.
+    pub fn suite_calls(&self) -> Option<&TestCalls> {
+        let start = || Calls::probe().and_then(|()| TestCalls::start(&self.wiring)).ok();
+        self.test_calls.as_ref().or_else(|| self.suite_calls.get_or_init(start).as_ref())
+    }
+
     /// Starts nodes `n1`, `n2` …, each a set of namespaces with an agent as its init, connected by a bridge, and an
     /// agent for the switch between them. Logs go to `<log_dir>/<node>/`. One cluster at a time in a cell.
     ///
@@ -70,7 +79,7 @@ impl LocalCluster {
         build_bridge(&wiring)?;
         supervision::tell(&supervision::Request::Wire(wiring.clone()))?;
         let test_calls = if watches_calls(prepare) { Some(TestCalls::start(&wiring)?) } else { None };
-        let local = LocalCluster { wiring, log_dir, test_calls };
+        let local = LocalCluster { wiring, log_dir, test_calls, suite_calls: OnceLock::new() };
 
         let mut starting = JoinSet::new();
         let is_taken = layout.iter().any(|node| node.name == "switch");

@@ -189,6 +189,10 @@ impl Links {
         self.last_number.fetch_add(1, Ordering::Relaxed) + 1
     }
 
+    pub(in crate::agent::points) fn last_number(&self) -> u64 {
+        self.last_number.load(Ordering::Relaxed)
+    }
+
     pub(super) fn add(&self, link: Link) -> io::Result<()> {
         self.insert(&mut self.state.locked(), link)
     }
