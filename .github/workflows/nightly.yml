@@ -36,7 +36,8 @@ jobs:
       # Correct designs are searched for violations: a finding fails the job, and its run is in the artifact.
       - run: |
           for design in $(target/release/squall list designs --json | jq -r '.[].name'); do
-            cargo run --release --locked -- hunt --for 2m --keep-going -o "design=$design" | tee -a "$GITHUB_STEP_SUMMARY"
+            cargo run --release --locked -- hunt --for 2m --keep-going --accept inconclusive -o "design=$design" |
+              tee -a "$GITHUB_STEP_SUMMARY"
           done
         shell: bash # with pipefail
       - run: cargo run --release --locked -- runs trend --html

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use squall_history::text::{count, thousands};
+use squall_history::text::{count, list, thousands};
 
 use crate::calls::parts;
 
@@ -128,6 +128,7 @@ impl Coverage {
         let in_vain = |reach: Reach| reach.tried > 0 && reach.reached == 0;
         let sentences = [
             self.calls(),
+            self.positions(),
             self.leader_changes(),
             self.names(Self::FAULTS, in_vain, " or ").map(|names| format!("no {names} fault took effect")),
             self.names(Self::FAULTS, untried, ", ").map(|names| format!("faults not tried: {names}")),
@@ -155,6 +156,23 @@ impl Coverage {
             }
         }
         links
+    }
+
+    /// The links whose calls are known only by their positions, as `api>db`, each with those calls.
+    pub(crate) fn unread_links(&self) -> BTreeMap<String, LinkCalls<'_>> {
+        let mut unread = BTreeMap::new();
+        for ([from, to], mut calls) in self.links() {
+            calls.retain(|name, _| name.starts_with("send "));
+            if !calls.is_empty() {
+                unread.insert(format!("{from}>{to}"), calls);
+            }
+        }
+        unread
+    }
+
+    fn positions(&self) -> Option<String> {
+        let links = self.unread_links();
+        (!links.is_empty()).then(|| format!("calls on {} are known only by position", list(links.keys())))
     }
 
     /// For example `61 of 90 faults at 14 calls on 5 links were injected`. `None` if no call was seen.

@@ -6,7 +6,7 @@ use std::path::Path;
 use clap::builder::Resettable;
 use clap::error::ErrorKind;
 use clap::parser::ValueSource;
-use clap::{Arg, ArgMatches, Command, CommandFactory as _};
+use clap::{Arg, ArgAction, ArgMatches, Command, CommandFactory as _, Id};
 use squall_results::Store;
 
 use super::args::Cli;
@@ -34,19 +34,25 @@ fn apply_text(mut command: Command, text: &str) -> Result<Command, clap::Error> 
         let toml::Value::Table(table) = table else {
             return Err(wrong(format!("{name} must be a table: [{name}]")));
         };
-        let flags: Vec<String> =
-            known.get_arguments().filter_map(|arg| arg.get_long().map(str::to_owned)).collect();
+        let named =
+            known.get_arguments().filter_map(|arg| Some((arg.get_long()?.to_owned(), arg.get_id().clone())));
+        let (flags, ids): (Vec<String>, Vec<Id>) = named.unzip();
+        let repeated = known.get_arguments().filter(|arg| matches!(arg.get_action(), ArgAction::Append));
+        let repeated = Vec::from_iter(repeated.filter_map(Arg::get_long).map(str::to_owned));
         for (flag, value) in table {
-            if !flags.contains(&flag) {
+            let Some(at) = flags.iter().position(|other| *other == flag) else {
                 return Err(wrong(format!("[{name}] has no flag --{flag}; it has --{}", flags.join(", --"))));
-            }
-            let value = match value {
-                toml::Value::String(text) => text,
-                other => other.to_string(),
             };
-            let id = flag.replace('-', "_");
+            let text = |value: toml::Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+            let values = match value {
+                toml::Value::Array(items) => items.into_iter().map(text).collect(),
+                other => vec![text(other)],
+            };
+            if values.len() != 1 && !repeated.contains(&flag) {
+                return Err(wrong(format!("[{name}] {flag} takes one value, not a list")));
+            }
             command =
-                command.mut_subcommand(&name, |sub| sub.mut_arg(id, |arg| arg.default_value(value.clone())));
+                command.mut_subcommand(&name, |sub| sub.mut_arg(&ids[at], |arg| arg.default_values(values)));
         }
     }
     Ok(command)
@@ -131,6 +137,7 @@ mod tests {
         assert!(nodes("[tset]\nnodes = 3", &["squall", "test"]).unwrap_err().contains("[tset]"));
         assert!(nodes("[test]\nnode = 3", &["squall", "test"]).unwrap_err().contains("--node;"));
         assert!(nodes("[test]\nnodes = 120", &["squall", "test"]).unwrap_err().contains("120"));
+        assert!(nodes("[test]\nnodes = [3, 5]", &["squall", "test"]).unwrap_err().contains("one value"));
         assert!(nodes("[test", &["squall", "test"]).unwrap_err().contains("squall.toml"));
     }
 }

@@ -8,6 +8,7 @@ use futures_util::future::join_all;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng as _;
 use squall_base::shell::shell_quoted;
+use squall_checkers::history::Subject;
 use squall_checkers::history::text::count;
 use squall_results::hunt::{Header, Hunt, Ordinary, Sought};
 use squall_results::{Reruns, Run, Store, Timestamp, seed_hex};
@@ -51,6 +52,9 @@ pub(super) fn hunt(squall: &Squall, args: HuntArgs, store: &Store, json: bool, q
         return Err(BadArgument(what.to_owned()).into());
     }
     let (given_seed, keep_going) = (base.seed.take(), std::mem::take(&mut base.keep_going));
+    // These names concern only the hunt, so they stay out of the commands of its runs.
+    let mut accepted =
+        Vec::from_iter(base.accept.extract_if(.., |name| name.subject == Subject::Inconclusive));
     let environment = Environment::of(&base)?;
     if jobs.is_some_and(|jobs| jobs > 1) {
         environment.require(Feature::ParallelRuns).context("--jobs")?;
@@ -63,6 +67,7 @@ pub(super) fn hunt(squall: &Squall, args: HuntArgs, store: &Store, json: bool, q
     // Report invalid arguments once, before the first run.
     let space = Space::new(squall, store, base, given, &without)?;
     let (target, project) = (space.target_name().to_owned(), space.project());
+    accepted.extend_from_slice(&space.accepted);
     let planner = Planner::new(space, &strategies)?;
     let mut known = known::entries(squall, stored.known.as_deref())?.unwrap_or_default();
     known.retain(|known| known.applies_to(&target));
@@ -76,6 +81,7 @@ pub(super) fn hunt(squall: &Squall, args: HuntArgs, store: &Store, json: bool, q
         job: shard::job(),
         keep_per_finding: (!keep_runs).then_some(stored.keep_per_finding as usize),
         known,
+        accepted,
         fail_on_gaps: stored.fail_on_gaps,
         ..Header::default()
     };

@@ -5,8 +5,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
+use squall_checkers::FaultEvent;
 use squall_checkers::history::call_acts::covers;
-use squall_nemeses::{FaultSpec, Injections, Length, Mention, ScheduleSpec};
+use squall_nemeses::{FaultSpec, Injections, Length, Mention, PhaseSpec, ScheduleSpec};
 use squall_results::CallFault;
 use squall_results::hunt::Need;
 
@@ -131,18 +132,33 @@ impl Candidate {
         Some(copy)
     }
 
-    /// A copy that owes each of its faults, and so has only those at calls that a run has `injected`.
-    pub(crate) fn requiring(&self, injected: &[CallFault]) -> Candidate {
-        let mut copy = self.clone();
+    /// A copy that owes each of its faults, and so has only those that are in the `journal` of a run.
+    pub(crate) fn requiring(&self, journal: &[FaultEvent]) -> Candidate {
+        let (mut copy, at_calls) = (self.clone(), CallFault::all(journal));
         if let Some(schedule) = copy.schedule.as_mut().filter(|schedule| schedule.skips_unavailable) {
             schedule.edit(|entry| {
-                let was_met = entry.call.is_none() || injected.iter().any(|seen| is_seen_as(&entry, seen));
+                let was_met = match entry.call {
+                    Some(_) => at_calls.iter().any(|seen| is_seen_as(&entry, seen)),
+                    None => {
+                        entry.fault.is("all") || journal.iter().any(|event| event.fault == entry.fault.kind())
+                    }
+                };
                 was_met.then_some(entry.fault)
             });
             schedule.skips_unavailable = false;
         }
         if copy.schedule.take_if(|schedule| schedule.is_empty()).is_some() {
             copy.spec = copy.spec.nemesis(listed(&[]));
+        }
+        copy
+    }
+
+    /// A copy whose clients act for this long before its phases begin.
+    pub(crate) fn with_lead_in(&self, time: Duration) -> Candidate {
+        let mut copy = self.clone();
+        copy.spec.time_limit += time;
+        if let Some(schedule) = copy.schedule.as_mut().filter(|schedule| !schedule.phases.is_empty()) {
+            schedule.phases.insert(0, PhaseSpec { length: Length::For(time), ..PhaseSpec::default() });
         }
         copy
     }

@@ -17,6 +17,9 @@ pub(crate) trait Executor {
     /// The test could not be started.
     async fn run(&self, spec: TestSpec, terms: Terms) -> Result<ChildRun>;
 
+    /// Ends the active runs that are far from their verdict, and lets the others finish.
+    fn wind_down(&self);
+
     /// The request that ends all active runs.
     fn stop(&self) -> &Stop;
 }
@@ -24,6 +27,10 @@ pub(crate) trait Executor {
 impl Executor for Runner<'_> {
     async fn run(&self, spec: TestSpec, terms: Terms) -> Result<ChildRun> {
         self.run_once(spec, &terms).await
+    }
+
+    fn wind_down(&self) {
+        self.winding_down.request();
     }
 
     fn stop(&self) -> &Stop {

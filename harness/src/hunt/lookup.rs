@@ -1,7 +1,7 @@
 //! Looks a finding up among the stored hunts.
 
 use squall_results::Store;
-use squall_results::hunt::{Finding, Hunt, Status};
+use squall_results::hunt::{Finding, Hunt};
 
 use crate::exit::BadArgument;
 
@@ -14,7 +14,7 @@ pub(crate) fn finding(id: &str, store: &Store) -> Result<(Hunt, Finding), BadArg
     });
     let none = || BadArgument(format!("no hunt in {} has a finding {id:?}", store.dir().display()));
     let (newest, is_seen) =
-        (found.next().ok_or_else(none)?, |it: &(Hunt, Vec<Finding>)| it.1[0].status != Status::Gone);
+        (found.next().ok_or_else(none)?, |it: &(Hunt, Vec<Finding>)| it.1[0].status.is_seen());
     let (hunt, mut findings) = if is_seen(&newest) { newest } else { found.find(is_seen).unwrap_or(newest) };
     match findings.len() {
         1 => Ok((hunt, findings.remove(0))),

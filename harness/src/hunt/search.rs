@@ -1,5 +1,5 @@
 //! `squall hunt`: makes short concurrent runs, each generated from its own seed, until one produces a new finding and
-//! its cause has been examined.
+//! its cause has been examined, the time is up, or the hunt can conclude.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -19,7 +19,7 @@ use super::executor::{Clock, Executor};
 use super::planner::Planner;
 use super::reduce::{Cases, Trial};
 use super::table::Table;
-use super::tally::{Tally, record};
+use super::tally::{Tally, record, separate_missed};
 use super::under_way;
 use crate::TestSpec;
 use crate::exit::Exit;
@@ -45,13 +45,18 @@ const SKIPS_MAX: usize = 10;
 /// A hunt ends once it has more new findings than this. Nobody reads them, and each slows the grouping of the next.
 const FINDINGS_MAX: usize = 100;
 
+/// A hunt estimates its length once this many runs have ended, or after this time with fewer.
+const ESTIMATE_RUNS: u32 = 3;
+const ESTIMATE_AFTER: Duration = Duration::from_secs(20);
+
 /// The parameters of a hunt.
 pub(crate) struct Plan<'a> {
     pub(crate) planner: Planner<'a>,
     /// The seed of all random choices.
     pub(crate) seed: u64,
-    /// The time limit, including the time before a resume. At the limit no new run starts and active runs are stopped.
-    pub(crate) max: Duration,
+    /// The time limit, including the time before a resume. At the limit no new run starts, and those that are far from
+    /// their verdict are stopped. Without one, the hunt goes on until it can conclude.
+    pub(crate) max: Option<Duration>,
     /// Limits the number of concurrent runs.
     pub(crate) capacity: Capacity,
     /// Whether the hunt continues after the first new finding.
@@ -114,11 +119,14 @@ struct Search<'a> {
     troubled: usize,
     /// The time at which a hunt that stops at a finding gives up examining it.
     examines_until: Option<Duration>,
+    /// The further runs after which the hunt can conclude, by the latest estimate.
+    runs_left: usize,
     /// Stops the active runs of the search, but no trial.
     search_stop: Rc<Stop>,
 }
 
-/// Searches until something new is found or the time is up. Returns the exit code of a signal that ended the search.
+/// Searches until something new is found, the time is up or the hunt can conclude. Returns the exit code of a signal
+/// that ended the search.
 pub(crate) async fn hunt(
     plan: Plan<'_>,
     tally: &mut Tally,
@@ -132,8 +140,11 @@ pub(crate) async fn hunt(
     let mut result = Ok(());
     loop {
         let began = clock.elapsed();
-        if search.is_over(began) || began >= search.plan.max || result.is_err() {
+        let is_time_up = search.plan.max.is_some_and(|max| began >= max);
+        if search.is_over(began) || is_time_up && search.has_found() || result.is_err() {
             stop.request();
+        } else if is_time_up {
+            executor.wind_down();
         }
         if search.plan.planner.space.is_application() {
             search.plan.capacity.expect_heavy_runs(search.plan.planner.space.pace.processors);
@@ -143,6 +154,7 @@ pub(crate) async fn hunt(
             }
         }
         while !stop.is_requested()
+            && !is_time_up
             && result.is_ok()
             && (search.has_urgent_trial() || search.plan.capacity.admits(children.len()))
         {
@@ -175,7 +187,10 @@ pub(crate) async fn hunt(
                 search.spent[purpose.index()].0 -= 1;
                 result = result.and(child.and_then(|child| search.learn(purpose, &child, began, now)));
             }
-            None => search.plan.capacity.look(),
+            None => {
+                search.plan.capacity.look();
+                search.estimate(now);
+            }
         }
         if now - saved >= SAVE_EVERY {
             result = result.and(search.save(now, State::Running));
@@ -219,7 +234,30 @@ impl<'a> Search<'a> {
         cases.resume(hunt);
         cases.open(tally);
         let (avoidance, spent, searched, troubled, examines_until, search_stop) = Default::default();
-        Search { plan, tally, cases, avoidance, rng, spent, searched, troubled, examines_until, search_stop }
+        let runs_left = tally.stored.hunt.assessment(&[]).runs_left();
+        Search {
+            plan,
+            tally,
+            cases,
+            avoidance,
+            rng,
+            spent,
+            searched,
+            troubled,
+            examines_until,
+            runs_left,
+            search_stop,
+        }
+    }
+
+    /// Estimates when the hunt can conclude. An active run counts as half done.
+    fn estimate(&mut self, now: Duration) {
+        let (active, spent) = self.spent[0];
+        let has_pace = self.searched >= ESTIMATE_RUNS || self.searched > 0 && now >= ESTIMATE_AFTER;
+        if has_pace && active > 0 {
+            let usual = spent * 2 / (2 * self.searched + active);
+            self.tally.estimate = (self.runs_left > 0).then(|| now + usual * self.runs_left as u32 / active);
+        }
     }
 
     /// Whether the hunt has a finding at which it stops.
@@ -254,14 +292,16 @@ impl<'a> Search<'a> {
     /// store half of the places.
     fn next(&mut self, now: Duration) -> Result<Option<(Purpose, TestSpec)>> {
         let [(searching, searched), (trying, tried)] = self.spent;
-        let has_found = self.has_found();
+        // An active run may still call for more, so a hunt that can conclude only waits for it.
+        let is_done = self.has_found() || self.plan.max.is_none() && self.runs_left == 0;
         // Charge the active runs in advance, so that trials do not take every place at once.
         let usual = searched / self.searched.max(1) / 2;
         // A run of an application that the time limit will cut off only takes the processors from those that can end.
-        let is_late = self.plan.planner.space.is_application() && now + 3 * usual / 2 > self.plan.max;
+        let is_late = self.plan.planner.space.is_application()
+            && self.plan.max.is_some_and(|max| now + 3 * usual / 2 > max);
         // Otherwise a late finding would stop the search for as long as it had run.
         let has_place = trying <= searching || self.plan.planner.space.is_application();
-        if (has_found
+        if (is_done
             || is_late
             || self.has_urgent_trial()
             || has_place && tried + usual * trying <= searched + usual * searching)
@@ -270,7 +310,7 @@ impl<'a> Search<'a> {
             return Ok(Some((Purpose::Trial(trial), spec)));
         }
         let is_early = !self.plan.keep_going && !self.plan.capacity.admits_search(searching, self.searched);
-        if has_found || is_early || is_late && searching + trying > 0 { Ok(None) } else { self.draw() }
+        if is_done || is_early || is_late && searching + trying > 0 { Ok(None) } else { self.draw() }
     }
 
     fn terms(&self, purpose: &Purpose, spec: &TestSpec) -> Terms {
@@ -319,7 +359,7 @@ impl<'a> Search<'a> {
     /// Learns from a run that has ended, and records it.
     fn learn(&mut self, purpose: Purpose, child: &ChildRun, began: Duration, ended: Duration) -> Result<()> {
         let (name, trial) = (purpose.name(&child.spec), purpose.index() == 1);
-        let run = HuntRun { trial, strategy: purpose.strategy().to_owned(), ..record(child, ended) };
+        let mut run = HuntRun { trial, strategy: purpose.strategy().to_owned(), ..record(child, ended) };
         let is_invalid = run.outcome == Outcome::Invalid;
         let counts = match purpose {
             Purpose::Search(_, traits) => {
@@ -327,11 +367,12 @@ impl<'a> Search<'a> {
                 if counts {
                     self.troubled = if run.outcome == Outcome::Error { self.troubled + 1 } else { 0 };
                 }
-                if child.is_decided() {
+                separate_missed(&mut run, &child.spec, &self.plan.planner.space.handlers);
+                if child.has_worked() {
                     self.avoidance.add(run.id.clone(), traits);
                 }
                 self.searched += 1;
-                self.tally.stored.hunt.header.warnings.extend(child.warning.clone());
+                self.tally.stored.hunt.header.doubts.extend(child.unconfirmed.clone());
                 self.tally.sweep = self.plan.planner.progress();
                 self.tally.stored.hunt.header.warnings.append(&mut self.plan.planner.space.warnings);
                 counts
@@ -349,7 +390,7 @@ impl<'a> Search<'a> {
                     let _ = std::fs::remove_file(trial.schedule);
                 }
                 // A smaller test may not work at all, which says nothing about the system.
-                is_fair && child.is_decided()
+                is_fair && child.has_worked()
             }
         };
         if counts {
@@ -360,6 +401,10 @@ impl<'a> Search<'a> {
             child.forget();
         }
         under_way::end(&self.tally.stored.hunt, &name);
+        // A long hunt need not assess all its runs after each one.
+        if self.plan.max.is_none() || self.runs_left > 0 {
+            self.runs_left = self.tally.stored.hunt.assessment(&[]).runs_left();
+        }
         if !self.has_too_many_findings() && (is_invalid || trial) {
             self.cases.open(self.tally);
         }

@@ -12,11 +12,14 @@ use super::tally::Tally;
 /// How often a search prints its progress when there is no terminal.
 const PRINT_EVERY: Duration = Duration::from_secs(60);
 
+/// The estimate of a hunt's length is rounded up to this many seconds.
+const ESTIMATE_STEP_S: u64 = 10;
+
 /// Shows the progress of a search: a table on a terminal, otherwise one line per finding and one per minute.
 pub(crate) struct Table {
     bar: ProgressBar,
     title: String,
-    max: Duration,
+    max: Option<Duration>,
     quiet: bool,
     /// The findings and the avoided things that were printed.
     told: BTreeSet<String>,
@@ -24,15 +27,17 @@ pub(crate) struct Table {
     told_at: Duration,
     /// The number of runs when the findings were last compared with those.
     told_runs: usize,
+    has_told_estimate: bool,
 }
 
 impl Table {
-    /// Creates the table for a search that lasts at most `max`.
-    pub(crate) fn new(title: String, max: Duration, quiet: bool) -> Table {
+    /// Creates the table for a search that starts no run after `max`.
+    pub(crate) fn new(title: String, max: Option<Duration>, quiet: bool) -> Table {
         let target = if quiet { ProgressDrawTarget::hidden() } else { ProgressDrawTarget::stderr_with_hz(5) };
         let bar = ProgressBar::with_draw_target(None, target);
         bar.set_style(ProgressStyle::with_template("{msg}").expect("a constant template"));
-        Table { bar, title, max, quiet, told: BTreeSet::new(), told_at: Duration::ZERO, told_runs: 0 }
+        let (told, told_at, told_runs, has_told_estimate) = Default::default();
+        Table { bar, title, max, quiet, told, told_at, told_runs, has_told_estimate }
     }
 
     pub(crate) fn draw(&mut self, tally: &Tally, elapsed: Duration) {
@@ -43,8 +48,9 @@ impl Table {
         let hunt = &tally.stored.hunt;
         let trials = hunt.runs.iter().filter(|run| run.trial).count();
         let of_trials = if trials > 0 { format!("  and {}", count(trials, "trial")) } else { String::new() };
+        let of_max = self.max.map(|max| format!(" of {}", seconds(max))).unwrap_or_default();
         let mut lines = vec![
-            format!("{}  {} of {}", self.title, seconds(elapsed), seconds(self.max)),
+            format!("{}  {}{of_max}", self.title, seconds(elapsed)),
             format!("  runs        {:>10}{of_trials}", thousands(hunt.runs.len() - trials)),
             format!("  operations  {:>10}", thousands(hunt.ops())),
             format!("  faults      {:>10}  took effect", thousands(hunt.faults())),
@@ -61,6 +67,7 @@ impl Table {
         };
         lines.extend(tally.seen().map(line));
         lines.extend(hunt.avoided().iter().map(|what| format!("  avoiding    {what}")));
+        lines.extend(self.estimate(tally).map(|estimate| format!("  {estimate}")));
         self.bar.set_message(printable(&lines.join("\n")).into_owned());
         self.bar.tick();
     }
@@ -70,15 +77,32 @@ impl Table {
         self.bar.finish_and_clear();
     }
 
+    fn estimate(&self, tally: &Tally) -> Option<String> {
+        let time = tally.estimate?;
+        let beyond = if self.max.is_some_and(|max| max < time) { ", which is more than --for" } else { "" };
+        let rounded =
+            Duration::from_secs(time.as_secs().next_multiple_of(ESTIMATE_STEP_S).max(ESTIMATE_STEP_S));
+        Some(format!("a pass will take about {} in all{beyond}", seconds(rounded)))
+    }
+
     fn tell(&mut self, tally: &Tally, elapsed: Duration) {
         let runs = tally.stored.hunt.runs.len();
+        if !self.quiet
+            && !self.has_told_estimate
+            && let Some(estimate) = self.estimate(tally)
+        {
+            self.has_told_estimate = true;
+            eprintln!("{:>5}  {estimate}", seconds(elapsed));
+        }
         if elapsed - self.told_at >= PRINT_EVERY {
             self.told_at = elapsed;
             if !self.quiet {
                 let (runs, findings) =
                     (HuntRun::counted(&tally.stored.hunt.runs), count(tally.seen().count(), "finding"));
                 let sweep = String::from_iter(tally.sweep.iter().map(|sweep| format!("; swept {sweep}")));
-                eprintln!("{:>5}  {runs}, {findings}{sweep}", seconds(elapsed));
+                let estimate =
+                    self.estimate(tally).map(|estimate| format!("; {estimate}")).unwrap_or_default();
+                eprintln!("{:>5}  {runs}, {findings}{sweep}{estimate}", seconds(elapsed));
             }
         }
         if self.quiet || std::mem::replace(&mut self.told_runs, runs) == runs {

@@ -5,10 +5,12 @@ use std::time::Duration;
 
 use anyhow::Result;
 use squall_base::shell::shell_quoted;
-use squall_checkers::Valid;
-use squall_checkers::history::{Obligation, Subject};
+use squall_checkers::history::Subject;
+use squall_checkers::{Doubt, Valid};
 use squall_nemeses::maintenance_errors;
-use squall_results::hunt::{Cause, Finding, Header, HuntRun, HuntWriter, Outcome, Setup, State, Status};
+use squall_results::hunt::{
+    Cause, Finding, Header, HuntRun, HuntWriter, Injected, Outcome, Setup, State, Status,
+};
 use squall_results::{Run, RunData, Store};
 
 use super::behaviour::Behaviour;
@@ -24,6 +26,8 @@ pub(crate) struct Tally {
     pub(crate) news: Duration,
     /// The progress of the sweep, in words.
     pub(super) sweep: Option<String>,
+    /// The expected time from the start of the hunt until it can conclude, once that is known.
+    pub(super) estimate: Option<Duration>,
     /// For each run that was stopped, what it was waiting for if its clients had not begun.
     stopped: Vec<Option<String>>,
     /// The tests of the invalid runs that are kept, by id. Unlike the stored flags, they include secrets.
@@ -37,13 +41,14 @@ impl Tally {
     }
 
     /// Continues the last hunt with the command and the shard of `header`, and with its seed if that was given. `None`
-    /// if there is no such hunt, if it belongs to another job, or if it has finished: after `max`, or with a failure
-    /// that it would only report again. A hunt that did not finish has not reported its findings, however long it ran.
+    /// if there is no such hunt, if it belongs to another job, or if it has finished: after `max`, with enough runs if
+    /// there is no `max`, or with a failure that it would only report again. A hunt that did not finish has not
+    /// reported its findings, however long it ran.
     pub(crate) fn resume(
         store: &Store,
         header: &Header,
         has_seed: bool,
-        max: Duration,
+        max: Option<Duration>,
         keep_going: bool,
     ) -> Result<Option<Tally>> {
         let part = |header: &Header| header.shard.as_ref().map(ToString::to_string);
@@ -55,17 +60,21 @@ impl Tally {
         // Another job may have begun the same hunt in this store since.
         let is_own = |other: &Header| is_same(other) && (header.job.is_none() || other.job == header.job);
         let Some(mut hunt) = store.hunts(is_own).next() else { return Ok(None) };
-        let Header { known, shard, keep_per_finding, fail_on_gaps, .. } = header.clone();
+        let Header { known, shard, keep_per_finding, fail_on_gaps, accepted, .. } = header.clone();
         hunt.header.known = known;
         let has_failed = hunt.runs_with(Outcome::Error).next().is_some()
             || (!keep_going && hunt.findings().iter().any(|finding| finding.status == Status::New));
-        if hunt.header.state == State::Finished && (has_failed || hunt.header.elapsed_s >= max.as_secs_f64())
-        {
+        let is_over = match max {
+            Some(max) => hunt.header.elapsed_s >= max.as_secs_f64(),
+            None => hunt.assessment(&[]).runs_left() == 0,
+        };
+        if hunt.header.state == State::Finished && (has_failed || is_over) {
             return Ok(None);
         }
         let mut hunt = hunt.reread()?;
         let (resumed, state) = (hunt.header.resumed + 1, State::Running);
-        hunt.header = Header { shard, keep_per_finding, fail_on_gaps, resumed, state, ..hunt.header };
+        hunt.header =
+            Header { shard, keep_per_finding, fail_on_gaps, accepted, resumed, state, ..hunt.header };
         Ok(Some(Tally::of(HuntWriter::open(hunt)?)))
     }
 
@@ -79,6 +88,7 @@ impl Tally {
             stored,
             news,
             sweep: None,
+            estimate: None,
             stopped: Vec::new(),
             specs: BTreeMap::new(),
         }
@@ -86,7 +96,7 @@ impl Tally {
 
     /// The findings that a run of this hunt has shown.
     pub(super) fn seen(&self) -> impl Iterator<Item = &Finding> {
-        self.stored.findings.iter().filter(|finding| finding.status != Status::Gone)
+        self.stored.findings.iter().filter(|finding| finding.status.is_seen())
     }
 
     /// The deterministic runs that stand for the new findings, each with its test.
@@ -137,9 +147,11 @@ impl Tally {
         }
     }
 
-    /// Stores the [`record`] of a run. Removes the folder of a valid or unknown run unless `keep` is set.
+    /// Stores the [`record`] of a run. Removes the folder of a valid or unknown run, unless `keep` is set or the run
+    /// is the first with one of its doubts.
     pub(super) fn add(&mut self, child: &ChildRun, record: HuntRun, keep: bool) -> Result<()> {
         if matches!(child.outcome, Err(RunError::Stopped)) {
+            self.stored.hunt.header.stopped += 1;
             self.stopped.extend(child.run.as_ref().map(|_| child.not_begun.clone()));
             child.forget();
             return Ok(());
@@ -149,7 +161,10 @@ impl Tally {
             self.news = Duration::from_secs_f64(record.after_s);
         }
         let record = HuntRun { behaviour, ..record };
-        if matches!(record.outcome, Outcome::Valid | Outcome::Unknown) && !keep {
+        if matches!(record.outcome, Outcome::Valid | Outcome::Unknown)
+            && !keep
+            && !self.has_new_doubt(&record)
+        {
             child.forget();
         } else if record.outcome == Outcome::Invalid {
             let hunt = &self.stored.hunt;
@@ -167,19 +182,36 @@ impl Tally {
         {
             header.warnings.push(format!("in the run {}, {error}", record.id));
         }
-        let warnings =
-            child.outcome.iter().flat_map(|outcome| &outcome.verdict.remarks).map(|remark| &remark.0);
-        let unanswered = warnings.filter(|it| squall_targets::user_test::outside::is_warning(it));
-        header.unanswered = unanswered.chain(&header.unanswered).max_by_key(|it| it.len()).cloned();
         let broke_new_rule = child.outcome.as_ref().is_ok_and(|outcome| header.count_rules(&outcome.verdict));
         self.stored.add([record])?;
         // The table of a hunt that is killed must not say that a rule of one of its findings held.
         if broke_new_rule { self.stored.save() } else { Ok(()) }
     }
+
+    fn has_new_doubt(&self, run: &HuntRun) -> bool {
+        let earlier = || self.stored.hunt.searched().flat_map(|other| &other.doubts);
+        !run.trial && run.doubts.iter().any(|doubt| earlier().all(|other| other.name != doubt.name))
+    }
+}
+
+/// Separates the doubts of a run about evidence that another run may supply.
+pub(super) fn separate_missed(run: &mut HuntRun, spec: &TestSpec, handlers: &[String]) {
+    let is_stressed = run.faults > 0 || spec.rate == Some(0.0);
+    let has_damage = run.injected.has_damage();
+    let is_missed = |doubt: &mut Doubt| match doubt.name.subject {
+        Subject::Fault | Subject::Action | Subject::Load | Subject::Command | Subject::Procedure => true,
+        Subject::Outside => handlers.contains(&doubt.name.which),
+        Subject::Errors => is_stressed,
+        Subject::Rule | Subject::Recovery | Subject::Exit | Subject::Health => has_damage,
+        _ => false,
+    };
+    run.missed = run.doubts.extract_if(.., is_missed).collect();
 }
 
 /// The record of a run that ended at time `after` in the hunt.
 pub(super) fn record(child: &ChildRun, after: Duration) -> HuntRun {
+    let judged = child.run.as_ref().filter(|_| child.outcome.is_ok());
+    let journal = judged.and_then(|run| run.load_without_history().ok()).unwrap_or_default().faults;
     let run = HuntRun {
         id: child.run.iter().map(|run| run.id()).collect(),
         workload: child.spec.workload.clone().unwrap_or_default(),
@@ -188,10 +220,8 @@ pub(super) fn record(child: &ChildRun, after: Duration) -> HuntRun {
         cpu_s: child.cpu.map(|cpu| cpu.as_millis() as f64 / 1e3),
         ops: child.totals.ops,
         faults: child.totals.faults_confirmed,
-        maintenance: match (child.run.as_ref().map(Run::load_without_history), &child.outcome) {
-            (Some(Ok(data)), Ok(_)) => maintenance_errors(&data.faults),
-            _ => BTreeMap::new(),
-        },
+        injected: Injected::of(&journal),
+        maintenance: maintenance_errors(&journal),
         ..HuntRun::default()
     };
     let verdict = match &child.outcome {
@@ -201,19 +231,21 @@ pub(super) fn record(child: &ChildRun, after: Duration) -> HuntRun {
     match verdict.valid {
         Valid::True => HuntRun { outcome: Outcome::Valid, ..run },
         // An action that is refused for good shows a bug of either the system or the test.
-        Valid::Unknown
-            if child.test_error().is_some() || Obligation::is_lacking(verdict, Subject::Acceptance) =>
-        {
+        Valid::Unknown if child.test_error().is_some() || verdict.lacks(Subject::Refusals) => HuntRun {
+            outcome: Outcome::Error,
+            again: child.again().to_owned(),
+            reason: verdict.summary.to_string(),
+            ..run
+        },
+        Valid::Unknown => {
+            let (has_worked, doubts) = (child.has_worked(), verdict.open_doubts().cloned().collect());
             HuntRun {
-                outcome: Outcome::Error,
-                again: child.again().to_owned(),
+                outcome: Outcome::Unknown,
                 reason: verdict.summary.to_string(),
+                has_worked,
+                doubts,
                 ..run
             }
-        }
-        Valid::Unknown => {
-            let lacks_faults = child.lacks_only_faults();
-            HuntRun { outcome: Outcome::Unknown, reason: verdict.summary.to_string(), lacks_faults, ..run }
         }
         Valid::False => {
             // If the run's files cannot be loaded, the cause is derived from the anomaly alone.
@@ -250,7 +282,7 @@ mod tests {
             earlier.add([HuntRun { outcome, causes, ..HuntRun::default() }]).unwrap();
             drop(earlier);
             // An error also counts as resumed: a process forked by another test may still hold the hunt's lock.
-            !matches!(Tally::resume(&store, &header, false, Duration::MAX, false), Ok(None))
+            !matches!(Tally::resume(&store, &header, false, Some(Duration::MAX), false), Ok(None))
         };
         assert!(resumes(Outcome::Valid, State::Running, of_job("1")));
         assert!(!resumes(Outcome::Valid, State::Running, of_job("2")));
@@ -269,7 +301,8 @@ mod tests {
             let dir = tempfile::tempdir().unwrap();
             let store = Store::open(dir.path());
             drop(HuntWriter::create(&store, Header { state, elapsed_s: 9.0, ..Header::default() }).unwrap());
-            let resumed = Tally::resume(&store, &Header::default(), false, Duration::from_secs(5), true);
+            let resumed =
+                Tally::resume(&store, &Header::default(), false, Some(Duration::from_secs(5)), true);
             assert_eq!(!matches!(resumed, Ok(None)), resumes, "{state:?}");
         }
     }

@@ -6,8 +6,9 @@ use std::process::Output;
 use std::time::Duration;
 
 use nix::sys::signal::Signal;
-use squall_checkers::history::{FinalRecovery, Obligation, Subject};
-use squall_checkers::{Anomaly, Judge, Valid, Verdict};
+use squall_checkers::history::{FinalRecovery, Subject};
+use squall_checkers::{Anomaly, Doubt, Judge, Valid, Verdict};
+use squall_results::hunt::HuntRun;
 use squall_results::{Run, Store, Totals};
 
 use super::repetition;
@@ -78,8 +79,8 @@ pub(crate) struct ChildRun {
     pub(crate) not_begun: Option<String>,
     /// The kind of fault that could not be injected here, if the run failed for that reason.
     pub(crate) refused_fault: Option<String>,
-    /// A sentence on an earlier attempt, on a warm stack, whose failure this run has not confirmed.
-    pub(crate) warning: Option<String>,
+    /// The doubt about an earlier attempt, on a warm stack, whose failure this run has not confirmed.
+    pub(crate) unconfirmed: Option<Doubt>,
 }
 
 impl ChildRun {
@@ -127,7 +128,7 @@ impl ChildRun {
             outcome,
             not_begun,
             refused_fault,
-            warning: None,
+            unconfirmed: None,
         }
     }
 
@@ -137,7 +138,7 @@ impl ChildRun {
     }
 
     /// Whether the run was judged valid or invalid.
-    pub(crate) fn is_decided(&self) -> bool {
+    pub(super) fn is_decided(&self) -> bool {
         self.verdict(Valid::True).or(self.verdict(Valid::False)).is_some()
     }
 
@@ -146,30 +147,24 @@ impl ChildRun {
         matches!(self.outcome, Err(RunError::Failed(Exit::Environment, _)))
     }
 
-    /// Whether the run would have been valid if all its faults had been in force.
-    pub(crate) fn lacks_only_faults(&self) -> bool {
-        self.verdict(Valid::Unknown).is_some_and(Obligation::lacks_only_faults)
-    }
-
-    /// Whether the run found nothing wrong, but a kind of fault that it was asked for never took effect.
+    /// Whether the run would have been valid if all its faults had taken effect.
     pub(crate) fn has_missed_a_fault(&self) -> bool {
-        let is_missed = |owed: &Obligation| owed.subject == Subject::Fault && owed.missing.is_some();
-        let has_warning = self.outcome.as_ref().is_ok_and(|outcome| !outcome.verdict.remarks.is_empty());
-        let valid_run = self.run.as_ref().filter(|_| has_warning && self.exit == Some(Exit::Valid));
-        let data = valid_run.and_then(|run| run.load().ok());
-        self.lacks_only_faults()
-            || data.is_some_and(|data| Obligation::all(&data.history).iter().any(is_missed))
+        self.verdict(Valid::Unknown).is_some_and(|verdict| verdict.lacks_only(&[Subject::Fault]))
     }
 
-    /// Whether the system and its test have worked well enough to be judged, whether or not the faults did.
+    /// Whether the system and its test have worked well enough to show a violation, whatever doubts remain.
     pub(crate) fn has_worked(&self) -> bool {
-        self.is_decided() || self.lacks_only_faults()
+        self.is_decided()
+            || self.verdict(Valid::Unknown).is_some_and(|verdict| verdict.lacks_only(HuntRun::TOLERATED))
     }
 
     /// Whether the run failed as it would if earlier runs had used up what the set-up of the test provides.
     pub(super) fn may_be_worn_out(&self) -> bool {
         match self.verdict(Valid::False) {
             Some(verdict) => verdict.all_anomalies().iter().all(|it| it.kind == FinalRecovery::ANOMALY),
+            None if self.verdict(Valid::Unknown).is_some_and(|verdict| verdict.lacks(Subject::Recovery)) => {
+                true
+            }
             None => !self.has_worked() && !matches!(self.outcome, Err(RunError::Stopped)),
         }
     }
@@ -181,11 +176,13 @@ impl ChildRun {
         let Some(outcome) = warm.outcome.as_ref().ok().filter(|_| !confirms) else {
             return warm.forget();
         };
-        self.warning = Some(format!(
-            "the run {} failed on a stack that earlier runs had used, and no fresh stack has confirmed it: {}",
+        let sentence = format!(
+            "the run {} failed on a stack that earlier runs had used, and no fresh stack has confirmed it, so look for \
+             a leak, or let the set-up provide more: {}",
             outcome.id,
             outcome.verdict.summary.as_str()
-        ));
+        );
+        self.unconfirmed = Some(Doubt::new(Subject::Recovery, "warm-stack", sentence));
     }
 
     /// The failure of the user's test in this run, if there was one.

@@ -16,10 +16,11 @@ use std::io;
 use std::os::unix::process::CommandExt as _;
 use std::process::{Command, Stdio};
 use std::rc::Rc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
 use futures_util::future::join_all;
+use squall_checkers::Valid;
 use squall_results::{Determinism, Run, Store};
 
 pub(crate) use self::child_run::ChildRun;
@@ -39,6 +40,9 @@ const TIMEOUT: &str = "SQUALL_RUN_TIMEOUT";
 
 /// The time limit of a child whose spec fails to plan in this process. The child is expected to report the same error.
 const REFUSAL_MAX: Duration = Duration::from_secs(3600);
+
+/// When a runner winds down, it lets a run go on whose clients have at most this much of their time left.
+const REST_MAX: Duration = Duration::from_secs(15);
 
 const CANNOT_RUN: &str = "cannot run squall test";
 
@@ -73,6 +77,8 @@ pub(crate) struct Runner<'a> {
     caller: Caller,
     /// When this stop is requested, all children heal their faults and exit.
     pub(crate) stop: Stop,
+    /// When this stop is requested, the children that are far from their verdict exit, and the others finish.
+    pub(crate) winding_down: Stop,
     /// The children whose stacks await another test.
     warm: RefCell<Vec<(StackKind, Process)>>,
     /// Whether a test has failed on a warm stack and worked on a fresh one.
@@ -91,7 +97,8 @@ impl<'a> Runner<'a> {
             Caller::Batch => Stop::on_signal("healing faults and saving the runs", SecondSignal::Exit)?,
             Caller::Library => Stop::default(),
         };
-        Ok(Runner { squall, store, caller, stop, warm: RefCell::default(), wears_out: Cell::new(false) })
+        let (winding_down, warm, wears_out) = Default::default();
+        Ok(Runner { squall, store, caller, stop, winding_down, warm, wears_out })
     }
 
     /// Runs a test until it ends, exceeds its time limit, or is stopped. An invalid deterministic run is then repeated,
@@ -149,7 +156,11 @@ impl<'a> Runner<'a> {
             plan.filter(|_| terms.shares_stack && !self.wears_out.get()).and_then(|plan| plan.stack_kind());
         let finish = async |process: Process| {
             let stop = async {
-                tokio::select! { () = self.stop.requested() => {}, () = terms.stop.requested() => {} }
+                tokio::select! {
+                    () = self.stop.requested() => {}
+                    () = terms.stop.requested() => {}
+                    () = self.too_late(&spec, Instant::now()) => {}
+                }
             };
             let (ended, left) = process.supervise(limit, self.grace(), stop).await.context(CANNOT_RUN)?;
             self.warm.borrow_mut().extend(kind.clone().zip(left));
@@ -162,22 +173,41 @@ impl<'a> Runner<'a> {
             && process.send(&spec.flags()).await.is_ok()
         {
             let child = finish(process).await?;
-            if !child.may_be_worn_out() {
+            // No fresh run follows while the runner winds down. A violation then remains as a doubt.
+            let stands = self.winding_down.is_requested() && child.verdict(Valid::False).is_none();
+            if !child.may_be_worn_out() || stands {
                 return Ok(child);
             }
             doubtful = Some(child);
         }
-        let mut fresh = match self.stop.is_requested() || terms.stop.is_requested() {
+        let is_unwanted =
+            [&self.stop, &self.winding_down, &terms.stop].iter().any(|stop| stop.is_requested());
+        let mut fresh = match is_unwanted {
             true => ChildRun::new(spec.clone(), self.store, ProcessEnd::stopped()),
             false => {
-                finish(self.spawn(&spec, terms, shares_errors, kind.is_some()).context(CANNOT_RUN)?).await?
+                let process = self.spawn(&spec, terms, shares_errors, kind.is_some()).context(CANNOT_RUN)?;
+                finish(process).await?
             }
         };
         if let Some(doubtful) = doubtful {
             fresh.replace(&doubtful);
-            self.wears_out.set(self.wears_out.get() || fresh.warning.is_some());
+            self.wears_out.set(self.wears_out.get() || fresh.unconfirmed.is_some());
         }
         Ok(fresh)
+    }
+
+    /// Completes when the runner winds down, unless the run that was `started` is past its faults, or soon will be.
+    async fn too_late(&self, spec: &TestSpec, started: Instant) {
+        self.winding_down.requested().await;
+        if spec.time_limit.saturating_sub(started.elapsed()) <= REST_MAX && self.have_clients_begun(spec) {
+            std::future::pending().await
+        }
+    }
+
+    fn have_clients_begun(&self, spec: &TestSpec) -> bool {
+        let runs = self.store.runs().unwrap_or_default();
+        let mut configs = runs.iter().filter(|run| run.is_running()).filter_map(|run| run.config().ok());
+        configs.any(|config| Some(config.seed) == spec.seed && config.zero_unix_ns().is_some())
     }
 
     fn spawn(

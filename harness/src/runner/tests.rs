@@ -135,8 +135,7 @@ fn a_violation_in_a_stopped_run_counts_unless_the_run_is_deterministic() {
 async fn a_failure_on_a_warm_stack_is_reported_unless_a_fresh_one_fails_as_badly() {
     let failed = Verdict::of("recovered", vec![Anomaly::new("not-recovered", "no action succeeds", [])]);
     let valid = Verdict::of("recovered", Vec::new());
-    let mut unknown = valid.clone();
-    unknown.valid = Valid::Unknown;
+    let unknown = Verdict::compose("run", vec![Verdict::unknown("coverage", "too few operations")]);
     let ended =
         async |verdict| run(&format!("echo '{}'", document(verdict)), NEVER, NEVER, &Stop::default()).await;
     for (warm, fresh, warns) in [
@@ -147,6 +146,6 @@ async fn a_failure_on_a_warm_stack_is_reported_unless_a_fresh_one_fails_as_badly
     ] {
         let mut repetition = ended(fresh).await;
         repetition.replace(&ended(warm).await);
-        assert_eq!(repetition.warning.is_some(), warns, "{:?} then {:?}", warm.valid, fresh.valid);
+        assert_eq!(repetition.unconfirmed.is_some(), warns, "{:?} then {:?}", warm.valid, fresh.valid);
     }
 }

@@ -97,8 +97,7 @@ impl Hunts {
         // A hunt ends slightly after its time limit; findings made after the limit do not count.
         let in_time = |run: &&HuntRun| self.is_control || run.after_s <= self.limit.as_secs_f64();
         let found = runs.iter().filter(in_time).find(|run| self.bug.is_shown_by(run));
-        let judged =
-            runs.iter().filter(|run| matches!(run.outcome, Outcome::Valid | Outcome::Invalid)).count();
+        let judged = runs.iter().filter(|run| run.is_clean() || run.outcome == Outcome::Invalid).count();
         let mut said = match (found, &child.error) {
             (Some(run), _) => format!("found after {:.0} s", run.after_s),
             (None, Some(error)) => error.clone(),

@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 
 use serde_json::{Map, Value};
+use squall_checkers::Valid;
+use squall_checkers::history::{Rule, RuleTotals};
 use squall_results::{ANY_ANOMALY, TestRecord};
 use squall_targets::target::TargetOptions;
 
@@ -26,6 +28,8 @@ pub(super) struct Case {
     /// At least one run must find one of these anomalies; `any` matches every anomaly. If empty, every run must be
     /// valid.
     pub(super) finds: Vec<String>,
+    /// A rule without which a valid run is wrong.
+    pub(super) rule: Option<String>,
     /// The maximum number of runs.
     pub(super) runs: u32,
     /// How many further runs may replace those in which a fault never took effect.
@@ -82,11 +86,13 @@ impl Case {
         let kinds = Vec::from_iter(anomalies.map(|anomaly| anomaly.kind.clone()).collect::<BTreeSet<_>>());
         let seconds = outcome.map_or(0.0, |outcome| outcome.seconds);
         let remarks = outcome.iter().flat_map(|outcome| &outcome.verdict.remarks);
-        let warnings = Vec::from_iter(remarks.map(|remark| remark.0.clone()));
-        let said = match (&child.outcome, if kinds.is_empty() { &warnings[..] } else { &kinds }) {
-            (Err(error), _) => error.to_string(),
-            (Ok(outcome), []) => outcome.word.clone(),
-            (Ok(outcome), details) => format!("{} ({})", outcome.word, details.join(", ")),
+        let warnings = Vec::from_iter(remarks.map(ToString::to_string));
+        let idle_rule = self.idle_rule(child);
+        let said = match (&child.outcome, idle_rule, if kinds.is_empty() { &warnings[..] } else { &kinds }) {
+            (Err(error), ..) => error.to_string(),
+            (_, Some(rule), _) => format!("UNKNOWN (the rule \"{rule}\" was never evaluated)"),
+            (Ok(outcome), _, []) => outcome.word.clone(),
+            (Ok(outcome), _, details) => format!("{} ({})", outcome.word, details.join(", ")),
         };
         // A run that is replaced is listed among the verdicts, but not counted.
         if done.verdicts.len() < done.runs + self.spare_runs as usize && child.has_missed_a_fault() {
@@ -96,7 +102,11 @@ impl Case {
         let found = child.exit == Some(Exit::Invalid)
             && kinds.iter().any(|kind| self.finds.iter().any(|find| find == ANY_ANOMALY || find == kind));
         let is_right = match self.finds.as_slice() {
-            [] => child.exit == Some(Exit::Valid) && (!self.strict || warnings.is_empty()),
+            [] => {
+                child.exit == Some(Exit::Valid)
+                    && idle_rule.is_none()
+                    && (!self.strict || warnings.is_empty())
+            }
             _ => found,
         };
         if found {
@@ -129,6 +139,14 @@ impl Case {
         done.verdicts.push(said);
     }
 
+    /// The rule of the test, if a run is valid without having evaluated it. Ids in its name may differ.
+    fn idle_rule(&self, child: &ChildRun) -> Option<&str> {
+        let (name, rules) = (self.rule.as_deref()?, RuleTotals::in_verdict(child.verdict(Valid::True)?));
+        let mut namesakes =
+            rules.iter().filter(|it| Rule::without_ids(&it.rule.name) == Rule::without_ids(name));
+        namesakes.all(RuleTotals::is_gap).then_some(name)
+    }
+
     /// Whether the test needs no more runs.
     pub(super) fn is_over(&self, done: &TestRecord) -> bool {
         let is_found = !self.finds.is_empty() && done.as_expected > 0;
@@ -143,9 +161,9 @@ pub(super) fn redacted(words: &[String]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use squall_checkers::history::{History, Obligation, Subject, write_jsonl};
-    use squall_checkers::{Anomaly, Verdict};
-    use squall_results::{Run, RunData};
+    use squall_checkers::history::Subject;
+    use squall_checkers::{Anomaly, Doubt, Remark, Verdict};
+    use squall_results::RunData;
 
     use super::*;
     use crate::{RunError, TestOutcome};
@@ -169,7 +187,7 @@ mod tests {
             cpu: None,
             not_begun: None,
             refused_fault: None,
-            warning: None,
+            unconfirmed: None,
         }
     }
 
@@ -210,13 +228,7 @@ mod tests {
     #[test]
     fn a_warning_fails_a_strict_test_alone() {
         let mut warned = output(0, "", 1.0);
-        warned
-            .outcome
-            .as_mut()
-            .unwrap()
-            .verdict
-            .remarks
-            .push(squall_checkers::Remark("No fault was injected.".into()));
+        warned.outcome.as_mut().unwrap().verdict.remarks.push(Remark::RulesMerged);
         assert!(!tried(&[], std::slice::from_ref(&warned)).right);
         let case = Case { runs: 1, ..Case::default() };
         let mut done = case.begin();
@@ -226,21 +238,12 @@ mod tests {
 
     #[test]
     fn a_spare_run_replaces_only_one_in_which_a_fault_never_took_effect() {
-        let folder = tempfile::tempdir().unwrap();
-        let run = Run::at(folder.path());
         let tried = |code, kind, subject, spare_runs| {
-            let mut owed = Obligation::new(subject, "upgrade");
-            (owed.missing, owed.waived) = (Some("it never took effect".to_owned()), true);
-            let history = History::from_iter([Obligation::event(&[owed])]);
-            write_jsonl(&history, std::fs::File::create(run.history_path()).unwrap()).unwrap();
-            let mut missed = ChildRun { run: Some(run.clone()), ..output(code, kind, 1.0) };
-            missed
-                .outcome
-                .as_mut()
-                .unwrap()
-                .verdict
-                .remarks
-                .push(squall_checkers::Remark("It never took effect.".into()));
+            let mut missed = output(code, kind, 1.0);
+            let mut owed = Verdict::unknown("obligations", "it never took effect");
+            owed.doubts.push(Doubt::new(subject, "upgrade", "it never took effect"));
+            let verdict = &mut missed.outcome.as_mut().unwrap().verdict;
+            *verdict = Verdict::compose("run", vec![verdict.clone(), owed]);
             let case = Case { runs: 1, spare_runs, strict: true, ..Case::default() };
             let mut done = case.begin();
             for child in [&missed, &missed, &output(0, "", 2.0)] {
@@ -250,9 +253,9 @@ mod tests {
             }
             (done.right, done.verdicts.len())
         };
-        assert_eq!(tried(0, "", Subject::Fault, 2), (true, 3));
-        assert_eq!(tried(0, "", Subject::Fault, 1), (false, 2));
-        assert_eq!(tried(0, "", Subject::Action, 2), (false, 1));
+        assert_eq!(tried(2, "", Subject::Fault, 2), (true, 3));
+        assert_eq!(tried(2, "", Subject::Fault, 1), (false, 2));
+        assert_eq!(tried(2, "", Subject::Action, 2), (false, 1));
         assert_eq!(tried(1, "lost-write", Subject::Fault, 2), (false, 1));
     }
 

@@ -7,6 +7,7 @@ use std::path::Path;
 
 use anyhow::{Context as _, Result};
 use squall_checkers::Unknown;
+use squall_results::hunt::reports_successes;
 use squall_results::{ANY_ANOMALY, Store};
 use squall_targets::target::TargetOptions;
 use toml::de::{DeTable, DeValue};
@@ -21,7 +22,7 @@ use crate::exit::{BadArgument, Exit};
 use crate::run::plan;
 
 /// Keys that are not flags of `squall test`.
-const OWN: [&str; 6] = ["name", "expect", "runs", "strict", "test", "options"];
+const OWN: [&str; 7] = ["name", "expect", "rule", "runs", "strict", "test", "options"];
 
 /// Alternative keys for flags, mostly plurals that suit a list of values.
 const ALIASES: [(&str, &str); 9] = [
@@ -44,6 +45,9 @@ const FILES: [&str; 4] = ["target", "schedule", "running", "test"];
 
 /// The maximum number of tests that the lists of one table may expand into.
 const MATRIX_MAX: usize = 10_000;
+
+/// The first line of a regression test. The second quotes the finding.
+pub(crate) const REGRESSION: &str = "# A regression test for `squall suite` and pytest. The finding was:";
 
 /// One value on an axis of the matrix: its label, if the axis has several values, and its flags.
 type Choice = (Option<String>, Vec<String>);
@@ -98,16 +102,18 @@ fn with_schedule_file(mut case: Case, store: &Store) -> Result<Case> {
     Ok(case)
 }
 
-/// The text of a suite in `folder` with one test, which must be valid in all its runs. `schedule` may be empty.
+/// The text of a suite in `folder` with one test, which must be valid in all its runs, and evaluate `rule` in each.
+/// `rule` and `schedule` may be empty.
 pub(crate) fn of_test(
     name: &str,
+    rule: &str,
     spec: &TestSpec,
     schedule: &str,
     runs: u32,
     folder: &Path,
 ) -> Result<String> {
     let repeated = |value: Value| if value.is_array() { Value::Array(vec![value]) } else { value };
-    let mut table = Table::from_iter([("runs".to_owned(), runs.into())]);
+    let mut table = Table::from_iter([("rule".to_owned(), rule.into()), ("runs".to_owned(), runs.into())]);
     for (flag, value) in (TestSpec { options: Vec::new(), ..spec.clone() }).to_toml().parse::<Table>()? {
         let file =
             value.as_str().filter(|_| FILES.contains(&flag.as_str())).and_then(|it| seen_from(folder, it));
@@ -144,6 +150,9 @@ fn seen_from(folder: &Path, file: &str) -> Option<String> {
 fn parse(text: &str, folder: &Path) -> Result<Vec<Case>, String> {
     let mut common: Table = text.parse().map_err(|error: toml::de::Error| error.to_string())?;
     refuse_hexadecimal_seeds(text)?;
+    if let Some(rule) = quoted_rule(text, &common) {
+        common.entry("rule").or_insert(rule.into());
+    }
     let tests = match common.remove("test") {
         None => vec![Table::new()],
         Some(Value::Array(tests)) => {
@@ -175,6 +184,17 @@ fn parse(text: &str, folder: &Path) -> Result<Vec<Case>, String> {
     }
     make_distinct(&mut cases);
     Ok(cases.into_iter().zip(words).map(|(case, words)| Case { words, ..case }).collect())
+}
+
+/// The rule of a regression test that names it only in its comment, as those without the key `rule` do. The comment may
+/// have shortened the name.
+fn quoted_rule(text: &str, common: &Table) -> Option<String> {
+    let finding = text.strip_prefix(REGRESSION)?.lines().nth(1)?;
+    let (_, rest) = finding.split_once("rule \"")?;
+    let quoted = rest.split(['"', '…']).next()?;
+    let name = common.get("name").and_then(Value::as_str).filter(|name| name.starts_with(quoted));
+    let is_reported = reports_successes(quoted) && !rest.contains("must never be reached");
+    is_reported.then(|| name.unwrap_or(quoted).to_owned())
 }
 
 /// Rejects seeds with a radix prefix. A seed's digits are always read as hexadecimal, but TOML would convert `0xbeef`
@@ -218,6 +238,7 @@ fn matrix(table: &Table, folder: &Path) -> Result<Vec<Case>, String> {
         table.get(key).map(|value| value.as_str().ok_or(format!("{key} must be a string"))).transpose()
     };
     let name = text("name")?.map(str::to_owned);
+    let rule = text("rule")?.filter(|rule| !rule.is_empty()).map(str::to_owned);
     let finds = table.get("expect").map(expected_anomalies).transpose()?.unwrap_or_default();
     let runs = match table.get("runs") {
         None => default_runs(&finds),
@@ -240,6 +261,7 @@ fn matrix(table: &Table, folder: &Path) -> Result<Vec<Case>, String> {
         },
         words,
         finds: finds.clone(),
+        rule: rule.clone(),
         runs,
         until_found: true,
         strict,
@@ -309,6 +331,9 @@ fn axes(table: &Table, folder: &Path) -> Result<Vec<Vec<Choice>>, String> {
         if let Value::Table(_) = value {
             return Err(format!("{key} must not be a table; options of the target go under [options]"));
         }
+        // A test accepts all the doubts of a list.
+        let is_list = value.as_array().is_some_and(|items| !items.iter().any(Value::is_array));
+        let value = if flag == "accept" && is_list { &Value::Array(vec![value.clone()]) } else { value };
         axes.push(choices(value, key, |text| match text {
             "true" if is_switch => vec![format!("--{flag}")],
             "false" if is_switch => Vec::new(),
@@ -451,12 +476,28 @@ mod tests {
             "--test t.py --sticky --checker a --checker b -o profile=a -o profile=b -o var.A=1 --seed 1f";
         let (spec, schedule) =
             (TestSpec::from_flags(flags.split(' ')).unwrap(), "[[step]]\nfault = \"kill\"\n");
-        let [case] = &cases(&of_test("a \"b\"", &spec, schedule, 2, Path::new(".")).unwrap())[..] else {
+        let [case] = &cases(&of_test("a \"b\"", "c", &spec, schedule, 2, Path::new(".")).unwrap())[..] else {
             panic!()
         };
         assert_eq!(TestSpec::from_flags(&case.words).unwrap(), spec);
         assert_eq!((&*case.name, case.runs, case.schedule.as_deref()), ("a \"b\"", 2, Some(schedule)));
+        assert_eq!(case.rule.as_deref(), Some("c"));
         assert_eq!(seen_from(Path::new("src/cli"), "Cargo.toml").unwrap(), "../../Cargo.toml");
+    }
+
+    #[test]
+    fn an_older_regression_test_owes_the_rule_of_its_comment() {
+        for (finding, keys, rule) in [
+            ("broken rule \"paid once\" after a kill", "", Some("paid once")),
+            ("the rule \"paid once\" was broken at 1 s", "name = 'renamed'", Some("paid once")),
+            ("broken rule \"paid once\"", "rule = ''", None),
+            ("broken rule \"the assertions of pay hold\"", "", None),
+            ("lost-write after a kill", "", None),
+        ] {
+            let text = format!("{REGRESSION}\n# {finding}\n\nrate = 1\naccept = ['errors', 'exit']\n{keys}");
+            let [case] = &cases(&text)[..] else { panic!("{text}") };
+            assert_eq!(case.rule.as_deref(), rule, "{text}");
+        }
     }
 
     #[test]

@@ -1,12 +1,13 @@
-//! How much a hunt has tested, and whether that is enough to call it a pass. Every output of a hunt takes its headline
-//! from an [`Assessment`]. Exit codes do not depend on it.
+//! How much a hunt has tested, and whether that is enough to call it a pass. A hunt takes its headline and its exit
+//! code from an [`Assessment`].
 
 use std::collections::HashSet;
 use std::fmt;
 use std::time::Duration;
 
-use serde::Serialize;
+use serde::{Serialize, Serializer};
 use squall_history::text::{count, thousands};
+use squall_history::{Doubt, Subject};
 
 use super::{Finding, Hunt, HuntRun, Outcome, State, Status};
 use crate::Coverage;
@@ -14,6 +15,12 @@ use crate::Coverage;
 /// The number of valid runs that a pass needs. A bug that shows in one run of ten passes them all with a probability
 /// below 5 %.
 const VALID_RUNS_MIN: usize = 30;
+
+/// From this many valid runs on, a hunt passes although behaviour is still growing, as it may do for ever.
+const VALID_RUNS_AMPLE: usize = 100;
+
+/// A hunt without a time limit gives up after this many runs.
+const RUNS_MAX: usize = 300;
 
 /// A pass has at most one undecided run in this many.
 const UNDECIDED_ONE_IN: usize = 3;
@@ -34,7 +41,8 @@ pub enum Conclusion {
     Invalid,
     /// The hunt is under way, or was interrupted.
     Incomplete,
-    /// A run or a shard failed, no run was decided, or a gap in the rules fails the hunt.
+    /// A run or a shard failed, no run was decided, no fault was in force, a doubt is open that more runs would not
+    /// remove, or a gap in the rules fails the hunt.
     Unknown,
     /// There is no new finding, but too little was tested.
     Inconclusive,
@@ -66,9 +74,16 @@ impl fmt::Display for Conclusion {
 #[non_exhaustive]
 pub struct Assessment {
     pub conclusion: Conclusion,
-    /// Why too little was tested for a pass, one sentence each. Empty if there is a new finding.
-    pub doubts: Vec<String>,
+    /// The open doubts keep the hunt from passing. Beside a new finding, none says that too little was tested.
+    #[serde(serialize_with = "open_sentences")]
+    pub doubts: Vec<Doubt>,
+    /// Whether no run or record has failed, a run was decided, and every doubt is accepted.
+    #[serde(skip)]
+    pub is_sound: bool,
     runs: usize,
+    /// The runs that count towards a pass.
+    #[serde(skip)]
+    valid: usize,
     /// The runs whose verdict is valid or invalid.
     decided: usize,
     /// The decided runs in which a fault took effect.
@@ -77,6 +92,10 @@ pub struct Assessment {
     plan: Vec<Planned>,
     /// `None` if the nodes logged nothing, or the hunt did not record their behaviour.
     behaviour: Option<Growth>,
+}
+
+fn open_sentences<S: Serializer>(doubts: &[Doubt], serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.collect_seq(doubts.iter().filter(|doubt| !doubt.accepted).map(|doubt| &doubt.sentence))
 }
 
 /// A group of the coverage, and how many of its items took effect.
@@ -167,41 +186,99 @@ impl Assessment {
         }
     }
 
-    fn find_doubts(&self, hunt: &Hunt, valid: usize) -> Vec<String> {
+    /// One line for each doubt, with the name by which it is accepted.
+    pub fn doubt_lines(&self) -> Vec<String> {
+        let line = |doubt: &Doubt| {
+            format!("{}{}: {}", doubt.name, if doubt.accepted { " (accepted)" } else { "" }, doubt.sentence)
+        };
+        self.doubts.iter().map(line).collect()
+    }
+
+    /// Whether the hunt has passed, or is inconclusive only in ways that the user accepts.
+    pub fn is_success(&self) -> bool {
+        self.is_sound && matches!(self.conclusion, Conclusion::Passed | Conclusion::Inconclusive)
+    }
+
+    /// An estimate of the further runs after which the hunt can conclude. It is 0 if the hunt has tested enough for a
+    /// pass, or if it is no use going on.
+    pub fn runs_left(&self) -> usize {
+        if self.runs >= VALID_RUNS_MIN && self.valid * RUNS_MAX < self.runs * VALID_RUNS_MIN {
+            return 0;
+        }
+        // Until a few runs have ended, assume that the next ones will be valid.
+        let mut needed =
+            (VALID_RUNS_MIN.saturating_sub(self.valid) * (self.runs + 1)).div_ceil(self.valid + 1);
+        let (planned, reached) = self.planned();
+        if reached * 2 < planned {
+            let missing = planned.div_ceil(2) - reached;
+            // A group that is complete adds no more.
+            let growing = self.plan.iter().filter(|it| it.reached < it.planned);
+            let gained = growing.map(|it| it.reached).sum::<usize>().max(1);
+            needed = needed.max((missing * self.runs).div_ceil(gained)).max(1);
+        }
+        // The first few runs always show new behaviour.
+        if self.growth().is_some() && self.runs > 2 * PARTS {
+            needed = needed.max(VALID_RUNS_AMPLE - self.valid);
+        }
+        needed.min(RUNS_MAX.saturating_sub(self.runs))
+    }
+
+    /// The number of faults that the hunt meant to inject, and of those that took effect.
+    fn planned(&self) -> (usize, usize) {
+        (self.plan.iter().map(|it| it.planned).sum(), self.plan.iter().map(|it| it.reached).sum())
+    }
+
+    /// The behaviour, if its growth prevents a pass.
+    fn growth(&self) -> Option<&Growth> {
+        self.behaviour.as_ref().filter(|growth| growth.still_appearing && self.valid < VALID_RUNS_AMPLE)
+    }
+
+    /// The doubts that more runs may remove.
+    fn shortfalls(&self, hunt: &Hunt) -> Vec<Doubt> {
         let mut doubts = Vec::new();
+        let mut raise =
+            |which, sentence: String| doubts.push(Doubt::new(Subject::Inconclusive, which, sentence));
         let undecided = self.runs - self.decided;
         if undecided * UNDECIDED_ONE_IN > self.runs {
-            doubts.push(format!(
-                "{} of {} had no definite verdict",
-                thousands(undecided),
-                count(self.runs, "run")
-            ));
+            let (undecided, runs) = (thousands(undecided), count(self.runs, "run"));
+            raise(
+                "undecided",
+                format!("{undecided} of {runs} had no definite verdict: --keep-runs keeps them"),
+            );
         }
-        if valid < VALID_RUNS_MIN {
-            let mut doubt = format!("a pass needs {VALID_RUNS_MIN} valid runs, and this hunt has {valid}");
-            let minutes = (hunt.header.elapsed_s * VALID_RUNS_MIN as f64 / valid as f64 / 60.0).ceil();
+        if self.valid < VALID_RUNS_MIN {
+            let mut sentence =
+                format!("a pass needs {VALID_RUNS_MIN} valid runs, and this hunt has {}", self.valid);
+            let minutes = (hunt.header.elapsed_s * VALID_RUNS_MIN as f64 / self.valid as f64 / 60.0).ceil();
             if let Ok(time) = Duration::try_from_secs_f64(minutes * 60.0).map(humantime::format_duration)
                 && minutes > 0.0
             {
-                doubt += &format!("; at its pace they take about {time}");
+                sentence += &format!("; at its pace they take about {time}");
             }
-            doubts.push(doubt);
+            if self.decided > 2 * self.valid {
+                sentence += "; most runs ended at a known finding, so fix it or leave out its fault";
+            }
+            raise("runs", sentence);
         }
-        let [planned, reached] = self
-            .plan
-            .iter()
-            .fold([0, 0], |[planned, reached], it| [planned + it.planned, reached + it.reached]);
+        let (planned, reached) = self.planned();
         if reached * 2 < planned {
-            doubts.push("fewer than half of the planned faults took effect".to_owned());
+            let advice = "hunt for longer, or leave out with --without those that cannot";
+            raise("faults", format!("fewer than half of the planned faults took effect: {advice}"));
         } else if planned == 0 && self.decided_with_faults * 2 < self.decided && hunt.header.wants_faults() {
-            doubts.push("in most runs no fault took effect".to_owned());
+            raise(
+                "faults",
+                "in most runs no fault took effect: raise --time-limit, or choose other faults".into(),
+            );
         }
-        if let Some(growth) = self.behaviour.as_ref().filter(|growth| growth.still_appearing) {
+        if let Some(growth) = self.growth() {
             let (new, kinds) = (thousands(growth.new_in_last_runs), count(growth.kinds, "kind"));
-            doubts.push(format!(
-                "{new} of {kinds} of behaviour in the logs first appeared in {}",
-                growth.last()
-            ));
+            let last = growth.last();
+            raise(
+                "behaviour",
+                format!(
+                    "{new} of {kinds} of behaviour in the logs first appeared in {last}: hunt for longer"
+                ),
+            );
         }
         doubts
     }
@@ -210,8 +287,8 @@ impl Assessment {
 impl Hunt {
     /// Assesses the hunt, whose [`findings`](Hunt::findings) these are.
     pub fn assessment(&self, findings: &[Finding]) -> Assessment {
-        let runs = Vec::from_iter(self.runs.iter().filter(|run| !run.trial));
-        let decided = runs.iter().filter(|run| matches!(run.outcome, Outcome::Valid | Outcome::Invalid));
+        let runs = Vec::from_iter(self.searched());
+        let decided = runs.iter().filter(|run| run.is_decided());
         let plan = [Coverage::CALLS, Coverage::SETTINGS].map(|group| {
             let items = || self.header.coverage.items(group);
             let reached = items().filter(|(_, reach)| reach.reached > 0).count();
@@ -219,28 +296,41 @@ impl Hunt {
         });
         let mut it = Assessment {
             conclusion: Conclusion::Invalid,
-            doubts: Vec::new(),
+            doubts: self.lasting_doubts(),
+            is_sound: false,
             runs: runs.len(),
+            // A run ends at its first violation, so one with a known finding has not tested the rest.
+            valid: runs.iter().filter(|run| run.counts_as_valid()).count(),
             decided: decided.clone().count(),
             decided_with_faults: decided.clone().filter(|run| run.faults > 0).count(),
             plan: plan.into_iter().filter(|group| group.planned > 0).collect(),
             behaviour: Growth::of(&runs),
         };
-        if findings.iter().any(|finding| finding.status == Status::New) {
-            return it;
+        let has_found = findings.iter().any(|finding| finding.status == Status::New);
+        if !has_found && it.decided > 0 {
+            let shortfalls = it.shortfalls(self);
+            it.doubts.extend(shortfalls);
         }
-        if it.decided > 0 {
-            // A run ends at its first violation, so one with a known finding has not tested the rest.
-            it.doubts = it.find_doubts(self, decided.filter(|run| run.outcome == Outcome::Valid).count());
+        for doubt in &mut it.doubts {
+            doubt.accepted = doubt.name.is_among(&self.header.accepted);
         }
-        let is_whole = self.header.warnings.is_empty() && self.runs_with(Outcome::Error).next().is_none();
+        let has_fault = decided.clone().any(|run| run.faults > 0 && run.strategy != HuntRun::CALIBRATION);
+        if !has_found && !has_fault && it.decided > 0 && self.header.wants_faults() {
+            let sentence = "no fault took effect in a run that came to a verdict, which cannot be accepted: hunt for \
+                            longer, choose other faults, or give -n none";
+            it.doubts.push(Doubt::new(Subject::Fault, "", sentence));
+        }
+        let has_failed = !self.header.warnings.is_empty() || self.runs_with(Outcome::Error).next().is_some();
+        let is_whole = !has_failed && (has_found || it.decided > 0);
+        let is_short = |doubt: &Doubt| doubt.name.subject == Subject::Inconclusive;
+        let has_lasting_doubt = it.doubts.iter().any(|doubt| !doubt.accepted && !is_short(doubt));
+        it.is_sound = is_whole && it.doubts.iter().all(|doubt| doubt.accepted);
         it.conclusion = match () {
+            () if has_found => Conclusion::Invalid,
             () if self.header.state != State::Finished => Conclusion::Incomplete,
-            () if !is_whole || self.fails_on_gaps() || self.lacks_faults() || it.decided == 0 => {
-                Conclusion::Unknown
-            }
-            () if it.doubts.is_empty() => Conclusion::Passed,
-            () => Conclusion::Inconclusive,
+            () if !is_whole || has_lasting_doubt || self.fails_on_gaps() => Conclusion::Unknown,
+            () if it.doubts.iter().any(is_short) => Conclusion::Inconclusive,
+            () => Conclusion::Passed,
         };
         it
     }
@@ -282,11 +372,54 @@ mod tests {
         hunt.assessment(&[]).line("nothing found")
     }
 
+    fn open_doubts(hunt: &Hunt) -> Vec<String> {
+        let doubts = hunt.assessment(&[]).doubts;
+        doubts.iter().filter(|doubt| !doubt.accepted).map(|doubt| doubt.name.to_string()).collect()
+    }
+
+    #[test]
+    fn only_a_short_hunt_with_a_fault_can_be_accepted() {
+        let mut short = hunt(3, 0);
+        assert!(!short.assessment(&[]).is_success());
+        short.header.accepted = vec!["inconclusive".parse().unwrap(), "fault".parse().unwrap()];
+        assert!(short.assessment(&[]).is_success() && line(&short).starts_with("inconclusive"));
+        short.runs.iter_mut().for_each(|run| run.strategy = HuntRun::CALIBRATION.to_owned());
+        assert!(!short.assessment(&[]).is_success());
+    }
+
+    #[test]
+    fn other_runs_make_up_for_missed_evidence_but_not_for_other_doubts() {
+        let mut hunt = hunt(1, 39);
+        for run in &mut hunt.runs[1..] {
+            (run.has_worked, run.missed) =
+                (true, vec![Doubt::new(Subject::Fault, "pause", "it met nothing")]);
+        }
+        assert!(line(&hunt).starts_with("passed"));
+        hunt.runs[5].doubts.push(Doubt::new(Subject::Exit, "worker", "it ended"));
+        hunt.runs[6].maintenance.insert("compact".into(), "no such command".into());
+        hunt.header.coverage.add(Coverage::CALLS, "lose-reply@api>db send 1", false);
+        hunt.header.coverage.add(Coverage::CALLS, "lose-reply@api>mail send 1", true);
+        hunt.runs.remove(0);
+        assert_eq!(open_doubts(&hunt), ["fault:pause", "exit:worker", "procedure:compact", "setup:api>db"]);
+        assert!(line(&hunt).starts_with("unknown"));
+        hunt.header.accepted = open_doubts(&hunt).iter().map(|name| name.parse().unwrap()).collect();
+        assert!(line(&hunt).starts_with("passed"));
+    }
+
+    #[test]
+    fn a_hunt_goes_on_until_it_can_pass_or_has_no_prospect() {
+        let left = |hunt: Hunt| hunt.assessment(&[]).runs_left();
+        assert_eq!([hunt(0, 0), hunt(29, 0), hunt(30, 0), hunt(2, 28)].map(left), [30, 1, 0, 0]);
+        assert_eq!(left(planned(hunt(40, 0), Coverage::SETTINGS, 12, 36)), 20);
+        assert_eq!(left(planned(hunt(300, 0), Coverage::SETTINGS, 12, 36)), 0);
+        assert_eq!([40, 100].map(|runs| left(behaving(hunt(runs, 0), 100..150))), [60, 0]);
+    }
+
     #[test]
     fn ten_runs_are_no_pass_on_any_page() {
         let few = planned(hunt(10, 0), Coverage::RUNS, 7, 7);
         let doubt = "a pass needs 30 valid runs, and this hunt has 10; at its pace they take about 12m";
-        assert_eq!(few.assessment(&[]).doubts, [doubt]);
+        assert_eq!(few.assessment(&[]).doubt_lines(), [format!("inconclusive:runs: {doubt}")]);
         let page = few.page(&[], Links::Files);
         assert!(page.contains("7 of 7, 7 only once or twice") && page.contains(doubt));
         for page in [page, list_page(&[few])] {
@@ -300,7 +433,7 @@ mod tests {
     fn undecided_runs_do_not_count() {
         let expected = "inconclusive: nothing found in 8 decided runs of 22; faults took effect in 8 runs";
         assert_eq!(line(&hunt(8, 14)), expected);
-        assert_eq!(hunt(80, 140).assessment(&[]).doubts, ["140 of 220 runs had no definite verdict"]);
+        assert_eq!(open_doubts(&hunt(80, 140)), ["inconclusive:undecided"]);
         assert!(line(&hunt(80, 40)).starts_with("passed: nothing found in 80 decided runs of 120"));
         assert_eq!(line(&hunt(0, 3)), "unknown: no verdict in 3 runs");
         assert_eq!(line(&hunt(0, 0)), "unknown: nothing found in 0 runs");
@@ -320,9 +453,7 @@ mod tests {
     fn given_faults_must_take_effect_unless_there_are_none() {
         let mut given = hunt(40, 0);
         given.runs.iter_mut().for_each(|run| run.faults = 0);
-        for (flag, word) in
-            [("-n clock", "inconclusive"), ("-n none", "passed"), ("--nemesis=none", "passed")]
-        {
+        for (flag, word) in [("-n clock", "unknown"), ("-n none", "passed"), ("--nemesis=none", "passed")] {
             given.header.command = format!("squall hunt {flag}");
             assert_eq!(line(&given), format!("{word}: nothing found in 40 runs; no fault took effect"));
         }

@@ -31,13 +31,22 @@ pub enum Status {
     New,
     /// Seen, and marked as known.
     Known,
-    /// Marked as known or seen in the previous hunt, and not seen now.
+    /// Marked as known or seen in the previous hunt, and not seen now, in too few runs with its faults and its rule.
+    Untested,
+    /// The same after enough such runs.
     Gone,
+}
+
+impl Status {
+    /// Whether a run of the hunt has shown the finding.
+    pub fn is_seen(self) -> bool {
+        matches!(self, Status::New | Status::Known)
+    }
 }
 
 impl fmt::Display for Status {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(["new", "known", "gone"][*self as usize])
+        f.pad(["new", "known", "untested", "gone"][*self as usize])
     }
 }
 
@@ -98,7 +107,7 @@ impl Finding {
         self.hits.iter().map(|&(run, cause)| (&hunt.runs[run], &hunt.runs[run].causes[cause])).collect()
     }
 
-    /// The simplest run whose folder exists, or else the simplest. `None` for a finding that is gone.
+    /// The simplest run whose folder exists, or else the simplest. `None` for a finding that was not seen.
     pub fn example<'a>(&self, hunt: &'a Hunt) -> Option<(&'a HuntRun, &'a Cause)> {
         let runs = self.runs(hunt);
         runs.iter().find(|(run, _)| hunt.kept(run).is_some()).or(runs.first()).copied()
@@ -164,7 +173,7 @@ impl Finding {
 type Hit = (usize, usize);
 
 impl Hunt {
-    /// The findings: new ones first, then known ones, then those that are gone.
+    /// The findings: new ones first, then known ones, then those that were not seen.
     ///
     /// A violation belongs to a known finding if one matches, and else to the finding whose trials explain it.
     /// The others are taken in the order of their number of suspect faults, since a run with few faults says most about
@@ -210,7 +219,7 @@ impl Hunt {
         };
         for signature in self.header.previous.iter().filter(|signature| !may_be_seen(signature)) {
             if !findings.iter().any(|finding| finding.signature == *signature) {
-                findings.push(Finding::unseen(signature.clone(), Status::Gone));
+                findings.push(Finding::unseen(signature.clone(), Status::Untested));
             }
         }
         findings.iter_mut().for_each(|finding| self.put_in_order(finding, &evidence));
@@ -308,7 +317,7 @@ impl Hunt {
         let mut seen = BTreeSet::new();
         finding.hits.retain(|hit| seen.insert(hit.0));
         if finding.hits.is_empty() {
-            finding.status = Status::Gone;
+            finding.status = self.status_of_unseen(&finding.signature);
         }
     }
 }

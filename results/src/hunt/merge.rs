@@ -101,6 +101,7 @@ fn merged_header(parts: &[Hunt], known: Option<Vec<Known>>) -> Result<Header> {
         started: Timestamp::now(),
         state: State::Finished,
         calibration: first.calibration.clone(),
+        accepted: first.accepted.clone(),
         ..Header::default()
     };
     let mut recorded: Vec<Known> = Vec::new();
@@ -113,6 +114,10 @@ fn merged_header(parts: &[Hunt], known: Option<Vec<Known>>) -> Result<Header> {
         own.avoided.iter().for_each(|(what, runs)| *header.avoided.entry(what.clone()).or_default() += runs);
         header.fail_on_gaps |= own.fail_on_gaps;
         header.warnings.extend(own.warnings.iter().cloned());
+        header.doubts.extend(own.doubts.iter().cloned());
+        header.unanswered = header.unanswered.or(own.unanswered.clone());
+        header.accepted.retain(|name| name.is_among(&own.accepted));
+        header.stopped = header.stopped.saturating_add(own.stopped);
         let is_retry = |other: &Hunt| other.header.shard == own.shard && other.header.started > own.started;
         if own.shard.is_none() || !parts.iter().any(is_retry) {
             header.warnings.extend((own.state != State::Finished).then(|| format!("{id} did not finish")));

@@ -6,6 +6,7 @@
 
 mod assessment;
 mod cause;
+mod doubts;
 mod findings;
 mod inquiry;
 mod kept;
@@ -22,16 +23,18 @@ mod store;
 mod symptom;
 #[cfg(test)]
 mod tests;
+mod unseen;
 mod variants;
 mod view;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fmt;
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 use squall_base::shell::shell_words;
 use squall_history::text::{count, list};
+use squall_history::{Doubt, DoubtName, Subject};
 
 pub use self::assessment::{Assessment, Conclusion};
 pub use self::cause::Cause;
@@ -43,11 +46,12 @@ pub use self::need::Need;
 pub use self::ordinary::Ordinary;
 pub use self::page::suite_page;
 pub(crate) use self::page::{Links, list_page};
-pub use self::rules::HuntRule;
+pub use self::rules::{HuntRule, reports_successes};
 pub use self::signature::{Signature, fault_classes};
 pub use self::sought::{NeededFaults, Sought};
 pub use self::store::HuntWriter;
 pub use self::symptom::Symptom;
+pub use self::unseen::{Injected, Trigger};
 pub use self::view::{FindingView, Occurrence, Seen, Variant};
 pub use crate::setup::Setup;
 use crate::{Coverage, Timestamp};
@@ -100,7 +104,15 @@ pub struct Header {
     /// The reasons why the result is incomplete, such as a missing shard.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
-    /// The warning of a run about outside names for which nothing answered.
+    /// The doubts that the search has raised, besides those of its runs.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub doubts: Vec<Doubt>,
+    /// The doubts that the user accepts.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub accepted: Vec<DoubtName>,
+    /// The number of runs that were stopped before their verdict, and so are not recorded.
+    pub stopped: usize,
+    /// In older hunts: the warning of a run about outside names for which nothing answered.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unanswered: Option<String>,
     /// The maximum number of runs to keep per finding; `None` keeps all.
@@ -114,6 +126,9 @@ pub struct Header {
     pub known: Vec<Known>,
     /// The findings of the previous hunt of the target.
     pub previous: Vec<Signature>,
+    /// The triggers of those findings, by their ids. Older hunts lack them.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub triggers: BTreeMap<String, Trigger>,
     /// The experiments on the causes of findings.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub inquiries: Vec<Inquiry>,
@@ -158,7 +173,7 @@ pub enum State {
     Running,
     /// A signal or an error ended the hunt.
     Interrupted,
-    /// The time was up, or the hunt stopped at a new finding.
+    /// The time was up, the hunt could conclude, or it stopped at a new finding.
     Finished,
 }
 
@@ -215,6 +230,9 @@ pub struct HuntRun {
     pub ops: u64,
     /// The number of faults that took effect.
     pub faults: u64,
+    /// Their classes and their places. Older hunts lack them.
+    #[serde(skip_serializing_if = "Injected::is_empty")]
+    pub injected: Injected,
     /// The hashes of the kinds of log line, and of pairs of them, that this run was the first of its hunt or shard to
     /// show. `None` if they were not recorded.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -228,9 +246,15 @@ pub struct HuntRun {
     /// Why the run is unknown or has no verdict.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub reason: String,
-    /// Whether the run is unknown only because faults were never in force.
+    /// Whether the run is unknown only because of [tolerated](Self::TOLERATED) doubts.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub lacks_faults: bool,
+    pub has_worked: bool,
+    /// The open doubts that no other run can remove, such as a process that ended by itself.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub doubts: Vec<Doubt>,
+    /// The open doubts about evidence that another run may supply, such as a fault that met nothing.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub missed: Vec<Doubt>,
     /// The violations of an invalid run.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub causes: Vec<Cause>,
@@ -240,6 +264,43 @@ pub struct HuntRun {
 }
 
 impl HuntRun {
+    /// Stands in place of a strategy's name for the runs that measure the system.
+    pub const CALIBRATION: &str = "calibration";
+
+    /// The doubts despite which a run would have shown a violation. A search learns from such a run as from a valid
+    /// one.
+    pub const TOLERATED: &[Subject] = &[
+        Subject::Client,
+        Subject::Fault,
+        Subject::Load,
+        Subject::Recovery,
+        Subject::Errors,
+        Subject::Exit,
+        Subject::Health,
+        Subject::Tests,
+        Subject::Outside,
+        Subject::Setup,
+    ];
+
+    /// Whether the run was judged to its end, and showed no violation.
+    pub fn is_clean(&self) -> bool {
+        self.outcome == Outcome::Valid || self.has_worked
+    }
+
+    /// Whether the run counts towards a pass. It may have missed some of its faults and handlers, but nothing else.
+    fn counts_as_valid(&self) -> bool {
+        let is_partial = |doubt: &Doubt| match doubt.name.subject {
+            Subject::Fault => self.faults > 0,
+            subject => subject == Subject::Outside,
+        };
+        self.is_clean() && self.missed.iter().all(is_partial)
+    }
+
+    /// Whether the run is invalid, or counts as valid.
+    pub fn is_decided(&self) -> bool {
+        self.outcome == Outcome::Invalid || self.counts_as_valid()
+    }
+
     /// The set-up of an invalid run.
     pub fn setup(&self) -> Setup {
         let old = || Setup::of_old_command(&self.again);
@@ -281,9 +342,9 @@ impl Hunt {
         self.runs.iter().filter(move |run| run.outcome == outcome)
     }
 
-    /// Whether runs were meant to have faults, and no fault of any run was in force.
-    pub fn lacks_faults(&self) -> bool {
-        self.faults() == 0 && self.runs.iter().any(|run| run.lacks_faults)
+    /// The runs of the search, without the trials.
+    pub fn searched(&self) -> impl Iterator<Item = &HuntRun> {
+        self.runs.iter().filter(|run| !run.trial)
     }
 
     /// The total number of operations in all runs.
@@ -296,35 +357,17 @@ impl Hunt {
         self.runs.iter().map(|run| run.faults).sum()
     }
 
+    /// A sentence on the runs that were stopped, if there are any.
+    pub fn stopped(&self) -> Option<String> {
+        let runs = count(self.header.stopped, "run");
+        (self.header.stopped > 0).then(|| format!("the end of the hunt cut off {runs} before a verdict"))
+    }
+
     /// A sentence for each thing that the hunt has avoided.
     pub fn avoided(&self) -> Vec<String> {
         let sentence = |(what, &runs): (&String, &u64)| {
             format!("{what} in {}, because a frequent finding needs it", count(runs, "run"))
         };
         self.header.avoided.iter().map(sentence).collect()
-    }
-
-    /// A warning that names the links whose calls were swept only by their positions.
-    pub fn unread_links(&self) -> Option<String> {
-        let items = self.header.coverage.items(Coverage::CALLS);
-        let links = BTreeSet::from_iter(
-            items.filter_map(|(item, _)| Some(item.split_once('@')?.1.split_once(" send ")?.0)),
-        );
-        let remedy = "if that is because of TLS, `squall test --points` gives the remedy";
-        (!links.is_empty()).then(|| format!("calls on {} could not be read; {remedy}", list(links)))
-    }
-
-    /// A warning for each maintenance operation that was started but never succeeded in any run.
-    pub fn failed_maintenance(&self) -> Vec<String> {
-        let mut errors: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-        for (name, error) in self.runs.iter().flat_map(|run| &run.maintenance) {
-            errors.entry(name).or_default().push(error);
-        }
-        let warning = |(name, errors): (&str, Vec<&str>)| {
-            let (runs, last) = (count(errors.len(), "run"), errors.last()?);
-            (!errors.contains(&""))
-                .then(|| format!("the maintenance operation {name} never succeeded in {runs}: {last}"))
-        };
-        errors.into_iter().filter_map(warning).collect()
     }
 }

@@ -13,6 +13,12 @@ const RULES_MAX: usize = 10_000;
 /// From this many rules on whose names differ only in ids, a hunt advises against them.
 const SIMILAR_MIN: usize = 20;
 
+/// Whether a run shows that it has evaluated the rule of this name. The libraries for test programs report the plain
+/// assertions of an action only when they fail, as one rule.
+pub fn reports_successes(rule: &str) -> bool {
+    !rule.starts_with("the assertions of ")
+}
+
 /// The evaluations of one rule in the runs of a hunt.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -66,7 +72,7 @@ impl Hunt {
         self.rules().into_iter().map(|rule| &rule.totals).filter(|totals| totals.is_gap()).collect()
     }
 
-    /// A warning if the names of many rules differ only in ids.
+    /// Advice, if the names of many rules differ only in ids.
     pub fn ids_in_rules(&self) -> Option<String> {
         let mut similar = BTreeMap::<_, usize>::new();
         for rule in &self.header.rules {

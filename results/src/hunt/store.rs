@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, Result, bail, ensure};
 use squall_history::text::count;
 
-use super::{FORMAT, Finding, Header, Hunt, HuntRun, Links, Outcome, Signature, State, Status};
+use super::{FORMAT, Finding, Header, Hunt, HuntRun, Links, Outcome, State, Trigger};
 use crate::store::config::slug;
 use crate::store::files;
 use crate::{Run, Store};
@@ -157,16 +157,14 @@ impl Store {
         Hunt::load(&entries.find(|entry| entry.file_name() == id)?.path()).ok()
     }
 
-    /// The findings of the last hunt of the same target that has runs. A shard is compared with the same shard.
-    fn previous_findings(&self, header: &Header) -> Vec<Signature> {
+    /// The last hunt of the same target that has runs. A shard is compared with the same shard.
+    fn previous_hunt(&self, header: &Header) -> Option<Hunt> {
         let part = |header: &Header| header.shard.as_ref().map(|shard| (shard.index, shard.count));
         // Merging the same shards again must not compare them with themselves.
         let is_same = |other: &Header| other.merged.iter().any(|id| header.merged.contains(id));
         let mut earlier = self
             .hunts(|other| other.target == header.target && part(other) == part(header) && !is_same(other));
-        let previous = earlier.find(|hunt| !hunt.runs.is_empty() && !header.merged.contains(&hunt.id()));
-        let findings = previous.iter().flat_map(Hunt::findings);
-        findings.filter(|finding| finding.status != Status::Gone).map(|finding| finding.signature).collect()
+        earlier.find(|hunt| !hunt.runs.is_empty() && !header.merged.contains(&hunt.id()))
     }
 }
 
@@ -186,7 +184,12 @@ impl HuntWriter {
     /// The store cannot be written.
     pub fn create(store: &Store, mut header: Header) -> Result<HuntWriter> {
         (header.format, header.version) = (FORMAT, env!("CARGO_PKG_VERSION").to_owned());
-        header.previous = store.previous_findings(&header);
+        if let Some(previous) = store.previous_hunt(&header) {
+            for finding in previous.findings().into_iter().filter(|finding| finding.status.is_seen()) {
+                header.triggers.insert(finding.signature.id(), Trigger::of(&finding, &previous));
+                header.previous.push(finding.signature);
+            }
+        }
         let parent = store.dir().join(DIR);
         fs::create_dir_all(&parent).with_context(|| format!("cannot create {}", parent.display()))?;
         let part = match &header.shard {
@@ -245,6 +248,9 @@ impl HuntWriter {
                 // Ignore errors: a leftover folder is harmless.
                 let _ = fs::remove_dir_all(run.dir());
             }
+        }
+        for finding in self.findings.iter_mut().filter(|finding| !finding.status.is_seen()) {
+            finding.status = self.hunt.status_of_unseen(&finding.signature);
         }
         Ok(())
     }

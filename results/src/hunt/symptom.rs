@@ -152,10 +152,15 @@ impl Signature {
 
     /// Whether a violation came after a fault at the crash point or the call of this signature, if it has one.
     pub(super) fn has_point_in(&self, cause: &Cause) -> bool {
+        Signature::is_point_among(&self.point, &cause.points)
+    }
+
+    /// Whether the point of a signature is empty, or stands for one of these keys.
+    pub(super) fn is_point_among(point: &str, keys: &[String]) -> bool {
         let is_at_point = |key: &String| {
-            key.strip_prefix(&self.point).is_some_and(|rest| rest.is_empty() || rest.starts_with(':'))
+            key.strip_prefix(point).is_some_and(|rest| rest.is_empty() || rest.starts_with(':'))
         };
-        self.point.is_empty() || cause.points.iter().any(is_at_point)
+        point.is_empty() || keys.iter().any(is_at_point)
     }
 }
 

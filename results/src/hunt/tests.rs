@@ -72,7 +72,7 @@ fn one_missing_fsync_is_one_finding_and_a_stale_read_is_another() {
     let others = ["new 2: stale-read after a network fault", "new 1: lost-write after a kill or restart"];
     assert_eq!(findings(&runs, ""), [&["new 3: lost-write after a power failure"], &others[..]].concat());
     let known = "anomaly='lost-write';faults=['power']\nanomaly='duplicate';faults=['restart']";
-    let rest = ["known 3: lost-write after a power failure", "gone 0: duplicate after a kill or restart"];
+    let rest = ["known 3: lost-write after a power failure", "untested 0: duplicate after a kill or restart"];
     assert_eq!(findings(&runs, known), [others, rest].concat());
 }
 
@@ -243,7 +243,35 @@ fn a_finding_keeps_the_shortest_of_like_runs_and_a_line_that_was_cut_off_loses_n
     assert_eq!(Hunt::load(&folder).unwrap().runs.len(), 4);
 
     let next = stored(&store, Header::default(), &[]);
-    assert_eq!(next.hunt.headline(&next.findings), "no new finding, 1 gone");
+    assert_eq!(next.hunt.headline(&next.findings), "no new finding, 1 untested");
+}
+
+/// Regression: a finding was gone after a hunt that had neither its fault nor its rule.
+#[test]
+fn a_finding_is_gone_only_after_enough_runs_with_its_fault_its_workload_and_its_rule() {
+    let status_after = |runs: usize, fault: &str, workload: &str| {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::open(dir.path());
+        let found = HuntRun { workload: "set".into(), ..run(&data("lost-write", &[("kill", 12, 13)])) };
+        HuntWriter::create(&store, Header::default()).unwrap().add([found]).unwrap();
+        let mut journal = data("", &[(fault, 1, 2)]).faults;
+        journal.iter_mut().for_each(|event| event.receipt = Some(Receipt::confirmed("")));
+        let clean = HuntRun {
+            outcome: Outcome::Valid,
+            workload: workload.into(),
+            faults: 1,
+            injected: Injected::of(&journal),
+            ..HuntRun::default()
+        };
+        let known = vec![Known::new("", Signature::of_rule("not in this test"), "reported")];
+        let mut next = HuntWriter::create(&store, Header { known, ..Header::default() }).unwrap();
+        next.add(vec![clean; runs]).unwrap();
+        next.hunt.headline(&next.findings)
+    };
+    assert_eq!(status_after(10, "power", "set"), "no new finding, 1 untested, 1 gone");
+    for (runs, fault, workload) in [(9, "kill", "set"), (30, "pause", "set"), (30, "kill", "echo")] {
+        assert_eq!(status_after(runs, fault, workload), "no new finding, 2 untested");
+    }
 }
 
 #[test]

@@ -19,7 +19,7 @@ pub struct FindingView<'a> {
     /// The number of these runs in words, with trials apart.
     pub counted: String,
     pub variants: Vec<Variant<'a>>,
-    /// `None` for a finding that is gone.
+    /// `None` for a finding that was not seen.
     pub seen: Option<Seen<'a>>,
 }
 

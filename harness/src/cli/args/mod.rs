@@ -76,7 +76,7 @@ A default for any flag can be set in squall.toml, in a table [test], or by SQUAL
     #[command(
         mut_args = search::drawn_unless_given,
         after_help = "Examples:
-  squall hunt                        in the reference KV, for ten minutes at most
+  squall hunt                        in the reference KV, until it can conclude
   squall hunt --bug lost-term-check  one of its bugs
   squall hunt -t my-db.toml --for 1h --keep-going
   squall hunt -w append -n partition --nodes 3

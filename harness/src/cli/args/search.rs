@@ -13,9 +13,9 @@ use crate::spec::values::{parse_duration, parse_duration_or_zero, parse_rate, pa
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Search")]
 pub(crate) struct HuntArgs {
-    /// Time limit of the search.
-    #[arg(long = "for", env = "SQUALL_FOR", value_name = "TIME", default_value = "10m", value_parser = parse_duration)]
-    pub(crate) max: Duration,
+    /// Start no more runs after this time. By default the hunt goes on until it has tested enough for a pass.
+    #[arg(long = "for", env = "SQUALL_FOR", value_name = "TIME", value_parser = parse_duration)]
+    pub(crate) max: Option<Duration>,
     /// Number of parallel runs; by default 3 to 12 per processor, depending on free resources, and one over ssh.
     #[arg(long, short, env = "SQUALL_JOBS", value_name = "N", value_parser = clap::value_parser!(u32).range(1..=64))]
     pub(crate) jobs: Option<u32>,
@@ -63,8 +63,8 @@ pub(crate) struct StoredHuntArgs {
     /// array job, `auto/N` from a Kubernetes indexed Job.
     #[arg(long, env = "SQUALL_SHARD", value_name = "I/N")]
     pub(crate) shard: Option<String>,
-    /// Continue the last hunt that had the same flags until its total time reaches --for; if there is none, start a new
-    /// one.
+    /// Continue the last hunt that had the same flags until its total time reaches --for, or until it can conclude; if
+    /// there is none, start a new one.
     #[arg(long)]
     pub(crate) resume: bool,
 }
@@ -338,6 +338,6 @@ pub(super) fn drawn_unless_given(arg: Arg) -> Arg {
         return arg.hide(true);
     }
     let counts =
-        arg.get_default_values().is_empty() || ["max", "target", "ssh_dir"].contains(&arg.get_id().as_str());
+        arg.get_default_values().is_empty() || ["target", "ssh_dir"].contains(&arg.get_id().as_str());
     if counts { arg } else { arg.hide_default_value(true) }
 }

@@ -2,17 +2,22 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use clap::Args;
+use rand_chacha::ChaCha8Rng;
+use rand_chacha::rand_core::SeedableRng as _;
 use squall_base::shell::shell_quoted;
+use squall_checkers::history::exchanges::FIRST_NUMBER;
 use squall_checkers::history::text::one_line;
-use squall_results::hunt::{Finding, Hunt, Status};
-use squall_results::{CallFault, Run, Store};
+use squall_checkers::history::{RuleKind, RuleTotals};
+use squall_results::hunt::{Cause, Finding, Hunt, Status, Symptom, reports_successes};
+use squall_results::{Run, RunData, Store};
 
 use crate::chance::clean_runs_needed;
 use crate::exit::{BadArgument, Exit};
-use crate::hunt::{self, Candidate};
+use crate::hunt::{self, Candidate, Until};
 use crate::spec::{Faults, TestSpec};
 use crate::{Squall, run, suite};
 
@@ -21,6 +26,9 @@ const SUFFIX: &str = ".squall.toml";
 
 /// The most runs of a test.
 const RUNS_MAX: usize = 20;
+
+/// The runs that try the test of a violation on a warm stack. They run at the same time.
+const TRIES: usize = 4;
 
 /// The most words in the name of a file.
 const WORDS_MAX: usize = 8;
@@ -42,6 +50,7 @@ struct Violation {
     /// The broken rule, or the kind of anomaly.
     name: String,
     title: String,
+    symptom: Symptom,
     /// The repetitions of the run that have shown it, and all of them.
     rate: (usize, usize),
 }
@@ -63,7 +72,7 @@ pub(in crate::cli) fn write(squall: &Squall, args: &RegressionArgs, store: &Stor
     };
     fs::create_dir_all(&args.folder)
         .map_err(|error| BadArgument(format!("{}: {error}", args.folder.display())))?;
-    for violation in violations {
+    for mut violation in violations {
         let text = violation.suite(squall, &args.folder, store)?;
         let path = violation.path(&args.folder, &text);
         fs::write(&path, text).with_context(|| format!("writing {}", path.display()))?;
@@ -81,10 +90,14 @@ pub(in crate::cli) fn write(squall: &Squall, args: &RegressionArgs, store: &Stor
 impl Violation {
     fn of_finding(hunt: &Hunt, finding: &Finding) -> Result<Violation> {
         let title = finding.title(hunt);
-        let run = finding.example(hunt).and_then(|(run, _)| hunt.kept(run));
+        let Some((run, cause)) =
+            finding.example(hunt).and_then(|(run, cause)| Some((hunt.kept(run)?, cause)))
+        else {
+            bail!(BadArgument(format!("no run is left of the finding {title}: hunt again")));
+        };
         Ok(Violation {
-            run: run
-                .ok_or_else(|| BadArgument(format!("no run is left of the finding {title}: hunt again")))?,
+            run,
+            symptom: Symptom::of(cause),
             name: finding.signature.rule().unwrap_or(&finding.signature.anomaly).to_owned(),
             rate: finding.inquiries(hunt).next().map(|it| (it.hits, it.runs)).unwrap_or_default(),
             title,
@@ -93,12 +106,13 @@ impl Violation {
 
     fn of_run(run: Run) -> Result<Violation> {
         let data = run.load()?;
-        let Some(worst) = data.verdict.as_ref().and_then(|it| it.all_anomalies().first().copied()) else {
+        let worst = data.verdict.as_ref().and_then(|it| it.all_anomalies().first().copied());
+        let Some((worst, symptom)) = worst.zip(Cause::of_run(&data).first().map(Symptom::of)) else {
             bail!(BadArgument(format!("the run {} has no violation", run.id())));
         };
         let name = squall_results::broken_evaluation(&data.history, worst)
             .map_or(worst.kind.clone(), |it| it.rule.name);
-        Ok(Violation { run, name, title: worst.sentence.to_string(), rate: (0, 0) })
+        Ok(Violation { run, name, title: worst.sentence.to_string(), symptom, rate: (0, 0) })
     }
 
     /// The first name that no file with another text has.
@@ -110,7 +124,7 @@ impl Violation {
         names.map(|name| folder.join(name + SUFFIX)).find(is_free).unwrap_or_default()
     }
 
-    fn suite(&self, squall: &Squall, folder: &Path, store: &Store) -> Result<String> {
+    fn suite(&mut self, squall: &Squall, folder: &Path, store: &Store) -> Result<String> {
         let data = self.run.load_without_history()?;
         let spec = TestSpec::of_run(&data.config).filter(|spec| !matches!(spec.faults, Faults::Replay(_)));
         let spec = spec.ok_or_else(|| {
@@ -126,14 +140,65 @@ impl Violation {
         {
             spec.environment.nodes = None;
         }
-        let test =
-            Candidate::with_schedule(spec, &data.config.schedule)?.requiring(&CallFault::all(&data.faults));
-        let body =
-            suite::file::of_test(&self.name, &test.spec, &test.schedule_text(), runs_for(self.rate), folder)?;
-        Ok(format!(
-            "# A regression test for `squall suite` and pytest. The finding was:\n# {}\n\n{body}",
-            one_line(&self.title, 300)
-        ))
+        let mut test = Candidate::with_schedule(spec, &data.config.schedule)?.requiring(&data.faults);
+        if data.config.earlier_faults().is_some() {
+            test = self.on_fresh_stack(&test, squall, store)?;
+        }
+        let (rule, runs) =
+            (if self.is_owed_rule(&data) { self.name.as_str() } else { "" }, runs_for(self.rate));
+        let body = suite::file::of_test(&self.name, rule, &test.spec, &test.schedule_text(), runs, folder)?;
+        Ok(format!("{}\n# {}\n\n{body}", suite::file::REGRESSION, one_line(&self.title, 300)))
+    }
+
+    /// Whether the violation is that of a rule which also reports when it holds.
+    fn is_owed_rule(&self, data: &RunData) -> bool {
+        let mut rules = data.verdict.iter().flat_map(RuleTotals::in_verdict);
+        reports_successes(&self.name)
+            && rules.any(|it| it.rule.name == self.name && it.rule.kind != RuleKind::Never)
+    }
+
+    /// A test that shows the violation of a run which took over a stack, and so may need the data of earlier runs. It
+    /// begins with as many actions as those had. Measures its rate.
+    fn on_fresh_stack(&mut self, test: &Candidate, squall: &Squall, store: &Store) -> Result<Candidate> {
+        let (data, id) = (self.run.load()?, self.run.id());
+        let first = data.history.iter().filter(|op| op.is_client()).find_map(|op| op.value().as_u64());
+        let earlier = first.unwrap_or_default().saturating_sub(FIRST_NUMBER);
+        let totals = self.run.totals().unwrap_or_default();
+        let acted = test.spec.time_limit.min(Duration::from_nanos(totals.duration_ns));
+        let seconds = acted.as_secs_f64() * earlier as f64 / totals.ops.max(1) as f64;
+        let test = test.with_lead_in(Duration::from_secs(seconds as u64 + 1));
+        eprintln!(
+            "trying   {id} took over a stack, so its test is tried on fresh ones, with {earlier} more actions"
+        );
+        let spec = test.written_to(&self.run.schedule_path())?;
+        let until = Until {
+            hits: TRIES,
+            runs: TRIES,
+            deadline: None,
+            jobs: TRIES,
+            first_seed: spec.seed,
+            from: None,
+        };
+        let rng = &mut ChaCha8Rng::seed_from_u64(crate::seed::fresh());
+        let sought = (Some(&self.symptom), None);
+        let series = crate::cli::runtime()?.block_on(hunt::series(
+            &spec,
+            sought,
+            until,
+            rng,
+            squall,
+            store,
+            |_| {},
+        ))?;
+        ensure!(
+            !series.hits.is_empty(),
+            BadArgument(format!(
+                "no fresh stack has shown the violation of {id}, so its test would pass with the bug present: hunt \
+                 again with more --trials, or write a test with the faults of the earlier runs too"
+            ))
+        );
+        self.rate = (series.hits.len(), series.runs);
+        Ok(test)
     }
 }
 

@@ -8,8 +8,9 @@ use super::HuntView;
 
 pub(super) fn document(view: &HuntView<'_>, behaviour: Option<usize>) -> Value {
     let hunt = view.hunt;
-    let (gone, seen): (Vec<_>, Vec<_>) =
-        view.findings.iter().partition(|finding| finding.status == Status::Gone);
+    let findings = |statuses: &[Status]| {
+        Value::from_iter(view.findings.iter().filter(|it| statuses.contains(&it.status)).map(finding))
+    };
     let trouble = hunt.runs_with(Outcome::Error).map(|run| json!({"again": run.again, "why": run.reason}));
     let mut document = json!({
         "id": hunt.id(),
@@ -18,14 +19,17 @@ pub(super) fn document(view: &HuntView<'_>, behaviour: Option<usize>) -> Value {
         "shard": hunt.header.shard,
         "runs": hunt.runs.len(),
         "unknown": hunt.runs_with(Outcome::Unknown).count(),
+        "stopped": hunt.header.stopped,
         "ops": hunt.ops(),
         "faults": hunt.faults(),
         "behaviour": behaviour,
         "trials": hunt.runs.iter().filter(|run| run.trial).count(),
         "avoided": hunt.header.avoided,
         "assessment": view.assessment,
-        "findings": Value::from_iter(seen.into_iter().map(finding)),
-        "gone": Value::from_iter(gone.into_iter().map(finding)),
+        "doubts": view.assessment.doubts,
+        "findings": findings(&[Status::New, Status::Known]),
+        "untested": findings(&[Status::Untested]),
+        "gone": findings(&[Status::Gone]),
         "trouble": Value::from_iter(trouble),
         "warnings": view.warnings,
         "calibration": hunt.header.calibration,

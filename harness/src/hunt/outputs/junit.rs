@@ -2,7 +2,7 @@
 
 use squall_checkers::history::RuleTotals;
 use squall_checkers::history::text::count;
-use squall_results::hunt::{FindingView, Hunt, Outcome};
+use squall_results::hunt::{FindingView, Hunt, Outcome, Status};
 use squall_results::{TestRecord, one_line};
 
 use super::HuntView;
@@ -16,11 +16,13 @@ pub(super) fn tests(view: &HuntView<'_>, has_worked: bool) -> Vec<Test> {
     tests
 }
 
-/// A new finding is a failed test, a known finding is skipped, and one that no longer appears passes.
+/// A new finding is a failed test, a known or an untested one is skipped, and one that is gone passes.
 fn finding(finding: &FindingView<'_>) -> Test {
     let name = finding.test_name();
     let Some(seen) = &finding.seen else {
-        let record = TestRecord { name, right: true, ..TestRecord::default() };
+        let right = finding.status == Status::Gone;
+        let skipped = (!right).then(|| "untested: too few runs had its faults and its rule".to_owned());
+        let record = TestRecord { name, right, skipped, ..TestRecord::default() };
         return Test { record, sentence: None, report: None };
     };
     let record = TestRecord {
@@ -52,11 +54,14 @@ fn gap(hunt: &Hunt, gap: &RuleTotals) -> Test {
 fn itself(view: &HuntView<'_>, has_worked: bool) -> Test {
     let hunt = view.hunt;
     let error = hunt.runs_with(Outcome::Error).next();
+    let mut reasons = Vec::from_iter(error.map(|run| run.reason.clone()));
+    reasons.extend_from_slice(&view.warnings);
+    reasons.extend(view.assessment.doubt_lines());
     let record = TestRecord {
         name: "the hunt completes its runs".to_owned(),
         right: has_worked,
         unable: true,
-        verdicts: error.iter().map(|run| &run.reason).chain(&view.warnings).cloned().collect(),
+        verdicts: reasons,
         took_s: hunt.header.elapsed_s,
         run: error.map_or_else(|| hunt.id(), |run| run.id.clone()),
         again: error.map_or(&hunt.header.command, |run| &run.again).clone(),

@@ -6,7 +6,7 @@ use squall_checkers::history::text::{markdown, printable};
 use squall_results::hunt::{FindingView, HuntRule, Outcome, Seen, Status};
 use squall_results::standings;
 
-use super::{ERRORS_MAX, HuntView, Outputs, rule_result, totals};
+use super::{ERRORS_MAX, HuntView, Outputs, rule_result, totals, undecided};
 
 /// The most rules that are listed.
 const RULES_MAX: usize = 200;
@@ -21,8 +21,11 @@ pub(super) fn summary(view: &HuntView<'_>, outputs: &Outputs<'_>) -> String {
         let _ = writeln!(text, "- {reach}");
     }
     let _ = writeln!(text, "- {}", totals(hunt));
-    for doubt in &assessment.doubts {
-        let _ = writeln!(text, "- **too little tested**: {doubt}");
+    for sentence in undecided(hunt).into_iter().chain(hunt.stopped()) {
+        let _ = writeln!(text, "- {}", markdown(&sentence));
+    }
+    for doubt in assessment.doubt_lines() {
+        let _ = writeln!(text, "- **doubt** {}", markdown(&doubt));
     }
     text.push('\n');
     text += &table(findings);

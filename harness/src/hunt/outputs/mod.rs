@@ -13,7 +13,7 @@ use squall_checkers::history::Standing;
 use squall_checkers::history::text::count;
 use squall_results::Store;
 use squall_results::hunt::{
-    Assessment, Finding, FindingView, Hunt, HuntRule, HuntRun, HuntWriter, Outcome, State, Status,
+    Assessment, Conclusion, Finding, FindingView, Hunt, HuntRule, HuntRun, HuntWriter, Outcome, State, Status,
 };
 
 use crate::exit::Exit;
@@ -66,7 +66,7 @@ impl Outputs<'_> {
             print!("{}", terminal::text(&view, self));
         }
         let title = format!("hunt in {}", hunt.header.target);
-        let tests = junit::tests(&view, exit_of_runs(hunt, signalled) == Exit::Valid);
+        let tests = junit::tests(&view, signalled.is_none() && view.assessment.is_sound);
         if ci::annotates() {
             for test in tests.iter().filter(|test| test.record.is_wrong()) {
                 eprintln!("{}", ci::annotation(&title, test));
@@ -77,7 +77,7 @@ impl Outputs<'_> {
         let summary = self.summary.map(|path| ci::write_summary(path, &markdown::summary(&view, self)));
         junit.transpose()?;
         summary.transpose()?;
-        Ok(exit(hunt, findings, signalled))
+        Ok(exit(hunt, &view.assessment, signalled))
     }
 
     /// A command that takes the id of a finding.
@@ -118,13 +118,10 @@ fn totals(hunt: &Hunt) -> String {
     format!("{runs}: {}, {} took effect", count(hunt.ops(), "operation"), count(hunt.faults(), "fault"))
 }
 
+/// The reasons why the result is incomplete, and the caveats on new findings. None comes with the exit code 0.
 fn warnings(hunt: &Hunt, findings: &[Finding]) -> Vec<String> {
     let mut warnings = hunt.header.warnings.clone();
-    warnings.extend(hunt.failed_maintenance());
-    warnings.extend(hunt.unread_links());
-    warnings.extend(hunt.header.unanswered.clone());
-    warnings.extend(hunt.ids_in_rules());
-    for finding in findings {
+    for finding in findings.iter().filter(|finding| finding.status == Status::New) {
         if let Some(best) = finding.inquiries(hunt).next()
             && best.hits == 0
             && best.trials > 0
@@ -142,10 +139,6 @@ fn warnings(hunt: &Hunt, findings: &[Finding]) -> Vec<String> {
     if let Some(more @ 1..) = hunt.runs_with(Outcome::Error).count().checked_sub(ERRORS_MAX) {
         warnings.push(format!("{} had no verdict", count(more, "more run")));
     }
-    if let Some(last) = hunt.runs_with(Outcome::Unknown).last() {
-        let runs = count(hunt.runs_with(Outcome::Unknown).count(), "run");
-        warnings.push(format!("{runs} undecided; the last: {}", last.reason));
-    }
     if hunt.header.state == State::Interrupted {
         warnings.push("the hunt was interrupted; the same command with --resume continues it".to_owned());
     } else if hunt.runs.is_empty() && hunt.header.warnings.is_empty() {
@@ -154,25 +147,20 @@ fn warnings(hunt: &Hunt, findings: &[Finding]) -> Vec<String> {
     warnings
 }
 
-fn exit(hunt: &Hunt, findings: &[Finding], signalled: Option<Exit>) -> Exit {
-    if findings.iter().any(|finding| finding.status == Status::New) {
-        return Exit::Invalid;
-    }
-    match exit_of_runs(hunt, signalled) {
-        Exit::Valid if hunt.fails_on_gaps() => Exit::Unknown,
-        exit => exit,
-    }
+/// A sentence on the unknown runs that do not count, if there are any.
+fn undecided(hunt: &Hunt) -> Option<String> {
+    let runs =
+        Vec::from_iter(hunt.searched().filter(|run| run.outcome == Outcome::Unknown && !run.is_decided()));
+    Some(format!("{} did not count; the last: {}", count(runs.len(), "run"), runs.last()?.reason))
 }
 
-/// The exit code apart from findings and gaps.
-fn exit_of_runs(hunt: &Hunt, signalled: Option<Exit>) -> Exit {
-    let errors = hunt.runs_with(Outcome::Error).count();
-    let unknown = hunt.runs_with(Outcome::Unknown).count();
+fn exit(hunt: &Hunt, assessment: &Assessment, signalled: Option<Exit>) -> Exit {
+    let has_only_errors = hunt.runs.iter().all(|run| run.outcome == Outcome::Error);
     match signalled {
+        _ if assessment.conclusion == Conclusion::Invalid => Exit::Invalid,
         Some(exit) => exit,
-        None if errors == hunt.runs.len() && hunt.ops() == 0 => Exit::NothingRan,
-        None if errors > 0 || unknown == hunt.runs.len() || !hunt.header.warnings.is_empty() => Exit::Unknown,
-        None if hunt.lacks_faults() => Exit::Unknown,
-        None => Exit::Valid,
+        None if assessment.is_success() => Exit::Valid,
+        None if has_only_errors && hunt.ops() == 0 => Exit::NothingRan,
+        None => Exit::Unknown,
     }
 }

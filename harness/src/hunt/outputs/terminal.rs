@@ -3,10 +3,10 @@
 use std::fmt::Write as _;
 
 use squall_checkers::history::text::{count, printable, thousands};
-use squall_results::hunt::{FindingView, Outcome, Seen, Status};
+use squall_results::hunt::{Conclusion, FindingView, Outcome, Seen, Status};
 use squall_results::{Run, one_line, standings};
 
-use super::{ERRORS_MAX, HuntView, Outputs, rule_result, totals};
+use super::{ERRORS_MAX, HuntView, Outputs, rule_result, totals, undecided};
 use crate::output::summary;
 
 /// The most rules that are listed.
@@ -21,8 +21,14 @@ pub(super) fn text(view: &HuntView<'_>, outputs: &Outputs<'_>) -> String {
     for finding in &view.findings {
         let name = format!("{} [{}]", finding.title, finding.id);
         text += &match (&finding.seen, finding.reason) {
-            (None, Some(_)) => format!("gone     {name}: known, and not seen now\n"),
-            (None, None) => format!("gone     {name}: in the previous hunt, and not seen now\n"),
+            (None, reason) => {
+                let origin = if reason.is_some() { "known" } else { "in the previous hunt" };
+                let now = match finding.status {
+                    Status::Gone => "not seen now",
+                    _ => "too few runs had its faults and its rule",
+                };
+                format!("{:<9}{name}: {origin}, and {now}\n", finding.status)
+            }
             (Some(_), Some(reason)) => format!("known    {name}, in {}: {reason}\n", finding.counted),
             (Some(seen), None) => {
                 format!("INVALID  {name}\n{}{}", details(finding, seen), next_steps(finding, seen, outputs))
@@ -39,6 +45,12 @@ pub(super) fn text(view: &HuntView<'_>, outputs: &Outputs<'_>) -> String {
     for warning in &view.warnings {
         let _ = writeln!(text, "warning  {warning}");
     }
+    if let Some(sentence) = undecided(hunt) {
+        let _ = writeln!(text, "unknown  {sentence}");
+    }
+    if let Some(sentence) = hunt.stopped().filter(|_| view.assessment.conclusion != Conclusion::Invalid) {
+        let _ = writeln!(text, "stopped  {sentence}");
+    }
     if let Some(calibration) = &hunt.header.calibration {
         let _ = writeln!(text, "system   {calibration}");
     }
@@ -49,8 +61,12 @@ pub(super) fn text(view: &HuntView<'_>, outputs: &Outputs<'_>) -> String {
     }
     let _ = writeln!(text, "total    {}", totals(hunt));
     let _ = writeln!(text, "hunt     {}", hunt.page_path().display());
-    for doubt in &view.assessment.doubts {
+    for doubt in view.assessment.doubt_lines() {
         let _ = writeln!(text, "doubt    {doubt}");
+    }
+    if view.assessment.conclusion == Conclusion::Inconclusive && !view.assessment.is_success() {
+        text +=
+            "next     leave out --for to hunt until a pass, or give --accept inconclusive for a short test\n";
     }
     let _ = writeln!(text, "{}", view.assessment.line(&found(&view.findings)));
     text
@@ -131,6 +147,9 @@ fn rules(view: &HuntView<'_>) -> String {
     }
     if let Some(more @ 1..) = rules.len().checked_sub(RULES_MAX) {
         let _ = writeln!(text, "  and {} more on the hunt's page", thousands(more));
+    }
+    if let Some(advice) = hunt.ids_in_rules() {
+        let _ = writeln!(text, "names    {advice}");
     }
     if let gaps @ 1.. = hunt.gaps().len() {
         let consequence = match (hunt.fails_on_gaps(), hunt.header.fail_on_gaps) {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use squall_checkers::Valid;
-use squall_checkers::history::{FaultSummary, Obligation, RuleTotals, Subject, faults};
+use squall_checkers::history::{FaultSummary, RuleTotals, Subject, faults};
 use squall_nemeses::Aim;
 use squall_results::hunt::Cause;
 use squall_results::{Coverage, Run, RunData};
@@ -103,15 +103,14 @@ impl Planner<'_> {
         let Ok(outcome) = &child.outcome else { return false };
         let Some(Ok(data)) = child.run.as_ref().map(Run::load) else { return false };
         let anomalies = outcome.verdict.all_anomalies();
-        let lacks_action = outcome.verdict.valid == Valid::Unknown
-            && Obligation::is_lacking(&outcome.verdict, Subject::Action);
+        let lacks_action = outcome.verdict.valid == Valid::Unknown && outcome.verdict.lacks(Subject::Action);
         if drawn.outline.measures == Some(Measurement::Survey) {
             let has_only_rules = anomalies.iter().all(|anomaly| anomaly.kind == RuleTotals::ANOMALY);
             if has_only_rules && !space.is_given("rate") && space.pace.repeats_survey(&data.history) {
                 return true;
             } else if lacks_action {
                 space.leave_out(&data.history, &outcome.verdict.summary);
-            } else if !child.is_decided() {
+            } else if !child.has_worked() {
                 space.pace.lengthen_runs(&data.history);
             }
             space.pace.end_survey(&data.history);

@@ -21,7 +21,7 @@ use rand_chacha::ChaCha8Rng;
 use squall_checkers::Unknown;
 use squall_checkers::history::text::list;
 use squall_results::Coverage;
-use squall_results::hunt::Hunt;
+use squall_results::hunt::{Hunt, HuntRun};
 
 use self::extra_turns::ExtraTurns;
 use self::pauses::Pauses;
@@ -31,9 +31,6 @@ use crate::hunt::space::outline::Outline;
 use crate::hunt::space::{Shape, Space};
 use crate::hunt::strategies::{self, Drawn, Strategy, Turn};
 use crate::spec::TestSpec;
-
-/// Stands in place of a strategy's name for the runs that measure the system.
-const CALIBRATION: &str = "calibration";
 
 /// The strategies of a hunt, and its runs that have not ended yet.
 pub(crate) struct Planner<'a> {
@@ -144,7 +141,7 @@ impl<'a> Planner<'a> {
         let turn = &mut Turn { space, active, dealer, rng, nodes: space.usual_size() };
         let urgent = shares.iter().map(|&(at, _)| at).find(|&at| strategies[at].is_urgent(turn));
         if let Some(outline) = measure::next(turn, urgent.is_some()) {
-            return Some((CALIBRATION, outline));
+            return Some((HuntRun::CALIBRATION, outline));
         }
         if space.awaits_speed || space.shape == Shape::Unknown {
             return None;
@@ -191,7 +188,7 @@ impl<'a> Planner<'a> {
     /// because it measures the system.
     pub(super) fn discard(&mut self, spec: &TestSpec) -> bool {
         let seed = spec.seed.unwrap_or_default();
-        if self.active.get(&seed).is_some_and(|run| run.strategy == CALIBRATION) {
+        if self.active.get(&seed).is_some_and(|run| run.strategy == HuntRun::CALIBRATION) {
             return false;
         }
         if let Some(schedule) = self.active.remove(&seed).and_then(|run| run.schedule) {

@@ -6,8 +6,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::Result;
-use squall_checkers::history::FinalRecovery;
 use squall_checkers::history::pauses::Choice;
+use squall_checkers::history::{FinalRecovery, Subject};
 use squall_nemeses::{Effects, Mention};
 use squall_results::hunt::{Cause, HuntRun, Inquiry, Need, Outcome, Symptom};
 use squall_results::{CallFault, Store, Suspicion};
@@ -381,7 +381,10 @@ impl Case {
             // Another violation may have ended the trial early. The next ones go on after it.
             Outcome::Invalid => trial >= *self.keeps_going_from.get_or_insert(experiments.begun()),
             // Without one fault, the event for which another waits may never come.
-            Outcome::Unknown => run.lacks_faults,
+            Outcome::Unknown => {
+                let doubts_recovery = run.doubts.iter().any(|doubt| doubt.name.subject == Subject::Recovery);
+                run.has_worked && !(self.tests_recovery && doubts_recovery)
+            }
             Outcome::Error => false,
         };
         if experiments.rate().0 == 0 || *experiments.test(trial) != experiments.best {

@@ -20,7 +20,7 @@ use squall_checkers::Valid;
 use squall_checkers::history::pauses::Choice;
 use squall_checkers::history::{RuleKind, RuleTotals, Standing};
 use squall_results::hunt::{
-    Cause, Finding, Header, Hunt, HuntRun, HuntWriter, Inquiry, Need, Outcome, Sighting, Status, Symptom,
+    Cause, Finding, Header, Hunt, HuntRun, HuntWriter, Inquiry, Need, Sighting, Status, Symptom,
 };
 use squall_results::{Run, Store, seed_hex};
 
@@ -145,7 +145,7 @@ impl<'a> Cases<'a> {
     /// Notes the operations of a run that can serve as a control.
     pub(super) fn remember(&mut self, run: &HuntRun, child: &ChildRun) {
         let mut count = |rule| *self.valid_ops.entry((work(&child.spec), rule)).or_default() += run.ops;
-        if run.outcome == Outcome::Valid {
+        if run.is_clean() {
             count(None);
         }
         let is_whole = child.spec.keep_going && run.causes.iter().all(|it| it.signature.rule().is_some());
@@ -306,7 +306,7 @@ impl<'a> Cases<'a> {
         let is_worth = |run: &HuntRun, cause: &Cause| match finding.status {
             _ if must_wait && !origins.iter().all(|(_, other)| cause.is_traced_apart_from(other)) => false,
             // A known finding is examined only to learn how to avoid it.
-            Status::Known | Status::Gone => cause.earlier.is_empty() && runs.len() > 1,
+            Status::Known | Status::Untested | Status::Gone => cause.earlier.is_empty() && runs.len() > 1,
             Status::New if earlier.is_empty() => !(run.trial && is_under_examination(cause)),
             Status::New if run.trial => false,
             Status::New if !finding.is_established => true,

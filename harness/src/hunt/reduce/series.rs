@@ -10,8 +10,8 @@ use rand::Rng as _;
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 use squall_checkers::Valid;
-use squall_checkers::history::RuleTotals;
 use squall_checkers::history::text::{count, list, thousands};
+use squall_checkers::history::{DoubtName, RuleTotals, Subject};
 use squall_results::hunt::{Cause, NeededFaults, Symptom};
 use squall_results::{Run, Store, one_line, seed_hex};
 use squall_workloads::interpreter::Branch;
@@ -119,6 +119,8 @@ pub(crate) struct Series {
     pub(crate) shown: BTreeSet<String>,
     /// Why clean runs do not count.
     pub(crate) untested: Vec<String>,
+    /// The open doubts of the clean runs that count, by their names.
+    pub(crate) doubts: BTreeMap<DoubtName, String>,
     /// The exit code of the signal that ended the series, if any.
     pub(crate) signalled: Option<Exit>,
     /// The number of steps, if the series is a single run that reproduced a deterministic run exactly.
@@ -195,7 +197,7 @@ impl Series {
             self.trouble.push(why.to_string());
             return;
         }
-        if let Some(verdict) = child.verdict(Valid::Unknown).filter(|_| !child.lacks_only_faults()) {
+        if let Some(verdict) = child.verdict(Valid::Unknown).filter(|_| !child.has_worked()) {
             self.trouble.push(format!("unknown: {}", verdict.summary.as_str()));
             return child.forget();
         }
@@ -203,8 +205,16 @@ impl Series {
             let journal =
                 child.run.as_ref().and_then(|run| run.load_without_history().ok()).unwrap_or_default().faults;
             let shown = NeededFaults::shown_by(&journal);
-            let unknown = child.verdict(Valid::Unknown).map(|verdict| verdict.summary.to_string());
-            let rules = child.verdict(Valid::True).map(RuleTotals::in_verdict).unwrap_or_default();
+            // Of a violation whose faults are known, only those are demanded.
+            let missed = child.verdict(Valid::Unknown).filter(|verdict| {
+                verdict.lacks(Subject::Fault) && (needed.in_each_run.is_empty() || shown.is_empty())
+            });
+            let unknown = missed.map(|verdict| verdict.summary.to_string());
+            let rules = child
+                .outcome
+                .as_ref()
+                .map(|outcome| RuleTotals::in_verdict(&outcome.verdict))
+                .unwrap_or_default();
             let is_idle =
                 |name: &&String| !rules.iter().any(|it| it.rule.name == **name && it.true_count > 0);
             let idle = needed
@@ -219,6 +229,10 @@ impl Series {
             self.shown.extend(shown);
         }
         self.runs += 1;
+        let doubts = child.verdict(Valid::Unknown).into_iter().flat_map(|verdict| verdict.open_doubts());
+        for doubt in doubts.filter(|doubt| doubt.name.subject != Subject::Fault) {
+            self.doubts.insert(doubt.name.clone(), doubt.sentence.clone());
+        }
         let mut causes = record(&child, Duration::ZERO).causes;
         match sought.map_or(Some(0), |sought| sought.position_in(&causes)) {
             _ if causes.is_empty() => child.forget(),
@@ -245,12 +259,12 @@ impl Series {
         }
     }
 
-    /// The verdict on all runs together. It is unknown if none counts, if one had no verdict or ended at
-    /// another violation, or if a possible cause was never tried.
+    /// The verdict on all runs together. It is unknown if none counts, if one had no verdict, left a doubt or
+    /// ended at another violation, or if a possible cause was never tried.
     pub(crate) fn valid(&self) -> Valid {
         match self.hits.is_empty() {
             false => Valid::False,
-            true if self.untried().is_some() => Valid::Unknown,
+            true if self.untried().is_some() || !self.doubts.is_empty() => Valid::Unknown,
             true if self.trouble.is_empty() && self.others.is_empty() && self.runs > 0 => Valid::True,
             true => Valid::Unknown,
         }
@@ -311,6 +325,9 @@ impl Series {
         if let Some(why) = self.untested.last() {
             let _ = writeln!(text, "skipped  {} did not count: {why}", count(self.untested.len(), "run"));
         }
+        for (name, sentence) in &self.doubts {
+            let _ = writeln!(text, "doubt    {name}: {sentence}");
+        }
         text += &self.others.text();
         for why in &self.trouble {
             let _ = writeln!(text, "error    a run without a verdict: {why}");
@@ -338,6 +355,10 @@ impl Series {
         });
         if !self.others.is_empty() {
             document["others"] = self.others.document();
+        }
+        if !self.doubts.is_empty() {
+            let doubt = |(name, sentence): (&DoubtName, &String)| json!({"name": name, "sentence": sentence});
+            document["doubts"] = self.doubts.iter().map(doubt).collect();
         }
         if let Some(steps) = self.exact_steps {
             (document["exact_steps"], document["clean_runs_needed"]) = (steps.into(), Value::Null);

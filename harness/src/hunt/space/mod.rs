@@ -27,6 +27,7 @@ use rand_chacha::ChaCha8Rng;
 use squall_checkers::History;
 use squall_checkers::history::node_names::FEW;
 use squall_checkers::history::text::list;
+use squall_checkers::history::{DoubtName, Subject};
 
 use squall_nemeses::{ANY_CALL, CallAct, Effects, FaultSpec, NodeChoice, Place, Schedule, Setting, Theme};
 use squall_results::{Coverage, Store};
@@ -119,6 +120,10 @@ pub(crate) struct Space<'a> {
     pub(super) earlier: Coverage,
     /// Facts that keep the hunt from being a pass.
     pub(super) warnings: Vec<String>,
+    /// The doubts that the flags and the target's file accept.
+    pub(crate) accepted: Vec<DoubtName>,
+    /// The names of the test's handlers for outside services.
+    pub(super) handlers: Vec<String>,
     /// The index of this shard from 0, and the number of shards.
     pub(super) shard: (usize, usize),
 }
@@ -153,6 +158,11 @@ impl<'a> Space<'a> {
         let names = first.actions.iter().map(|action| action_name(action).to_owned());
         let pace = Pace::new(names.collect(), first.system.shortest_within());
         let has_one_workload = has_one_workload(&first);
+        let accepted = first.system.accepted();
+        let owed = first.system.test.subjects().into_iter();
+        let handlers =
+            owed.filter(|(subject, _)| *subject == Subject::Outside).map(|(_, name)| name.to_owned());
+        let handlers = Vec::from_iter(handlers);
         let target = first.system.target;
         let name = first.config.target;
         let nodes = first.config.nodes.len();
@@ -198,6 +208,8 @@ impl<'a> Space<'a> {
             coverage: Coverage::default(),
             earlier: Coverage::default(),
             warnings: Vec::new(),
+            accepted,
+            handlers,
         };
         space.check_without(without)?;
         space.check_maintenance()?;

@@ -76,7 +76,7 @@ impl Strategy for PausedCommits {
 
     fn rejects(&mut self, child: &ChildRun, _: &Outline, coverage: &mut Coverage) -> bool {
         let has_paused = || child.run.as_ref().is_some_and(|run| !run.pauses().pauses.is_empty());
-        let works = *self.works.get_or_insert_with(|| child.is_decided() && has_paused());
+        let works = *self.works.get_or_insert_with(|| child.has_worked() && has_paused());
         if !works {
             coverage
                 .expect(Coverage::LEFT_OUT, "paused commits (a deterministic run failed, or synced nothing)");

@@ -58,8 +58,12 @@ impl Executor for Fake<'_> {
             outcome,
             not_begun: None,
             refused_fault: None,
-            warning: None,
+            unconfirmed: None,
         })
+    }
+
+    fn wind_down(&self) {
+        self.stop.request();
     }
 
     fn stop(&self) -> &Stop {

@@ -45,8 +45,11 @@ impl FakeHunt {
 
     /// Hunts until this many seconds have passed in all, and loads the stored hunt.
     async fn until(&self, seconds: u64) -> Result<Hunt> {
-        let (squall, store, max) =
-            (&Squall::new(), &Store::open(self.folder.path()), Duration::from_secs(seconds));
+        self.with_limit(Some(Duration::from_secs(seconds))).await
+    }
+
+    async fn with_limit(&self, max: Option<Duration>) -> Result<Hunt> {
+        let (squall, store) = (&Squall::new(), &Store::open(self.folder.path()));
         let space = Space::new(
             squall,
             store,
@@ -108,6 +111,13 @@ async fn a_correct_system_is_hunted_with_every_strategy_until_the_time_is_up() {
     assert_eq!(strategies(&hunt), expected.split(',').collect());
     assert!(hunt.runs.iter().all(|run| run.cpu_s == Some(0.25) && hunt.kept(run).is_none()));
     assert_eq!(hunt.schedules_dir().read_dir().unwrap().count(), 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn without_a_time_limit_a_hunt_ends_when_it_has_passed() {
+    let hunt = FakeHunt::new(&[]).with_limit(None).await.unwrap();
+    let assessment = hunt.assessment(&[]);
+    assert!(assessment.is_success() && hunt.header.stopped == 0, "{assessment:#?}");
 }
 
 #[tokio::test(start_paused = true)]

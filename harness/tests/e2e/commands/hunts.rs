@@ -103,7 +103,7 @@ fn a_hunt_leaves_out_the_operation_that_a_loud_bug_needs() {
 }
 
 #[test]
-fn a_finding_is_new_then_known_then_gone() {
+fn a_finding_is_new_then_known_then_untested() {
     let folder = Folder::new();
     let found = folder.squall_once(&format!("{STALE} --junit new.xml --summary new.md")).code(1).json();
     let finding = &found["findings"][0];
@@ -145,7 +145,8 @@ fn a_finding_is_new_then_known_then_gone() {
     let header = fs::read(hunts(&folder, "second")[0].join("hunt.json")).unwrap();
     let header: Value = serde_json::from_slice(&header).unwrap();
     let seconds = header["elapsed_s"].as_f64().unwrap() as u64 + 1;
-    let finished = folder.squall_once(&format!("{args} --results second --resume --for {seconds}s")).code(0);
+    let resumed = format!("{args} --results second --resume --for {seconds}s --accept inconclusive");
+    let finished = folder.squall_once(&resumed).code(0);
     assert_eq!(
         (&finished.json()["id"], &finished.json()["findings"][0]["status"]),
         (&again["id"], &"known".into())
@@ -157,7 +158,7 @@ fn a_finding_is_new_then_known_then_gone() {
     });
     let fixed = fixed.json();
     assert_eq!(fixed["findings"], Value::Array(Vec::new()));
-    assert!(fixed["gone"].as_array().unwrap().iter().any(|gone| gone["id"] == id), "{fixed:#}");
+    assert!(fixed["untested"].as_array().unwrap().iter().any(|it| it["id"] == id), "{fixed:#}");
 
     folder.write("squall-known.toml", known + "faults = [\"partiton\"]\n");
     assert!(folder.squall_once(CLEAN).code(254).stderr.contains("did you mean `partition`"));
@@ -241,7 +242,7 @@ fn a_killed_shard_is_resumed_and_merged_with_the_other() {
 /// Regression: `merge` said "nothing found" if a shard with a finding ran again, or if its record was damaged.
 #[test]
 fn merge_loses_no_finding_to_a_second_attempt_or_to_damage() {
-    const VALID: &str = r#"{"outcome": "valid"}"#;
+    const VALID: &str = r#"{"outcome": "valid", "faults": 1}"#;
     const INVALID: &str = r#"{"outcome": "invalid", "causes": [{"signature": {"anomaly": "lost-write"}}]}"#;
     // The files of a first attempt, which a valid one follows.
     let merge = |shard: &str, header: Option<&str>, runs: &str| {
@@ -250,7 +251,8 @@ fn merge_loses_no_finding_to_a_second_attempt_or_to_damage() {
             fs::create_dir_all(folder.path().join("in/hunts").join(name)).unwrap();
             let started = format!("2026-01-01T00:0{minute}:00.000Z");
             let own = format!(
-                r#"{{"format": 1, "state": "finished", "started": "{started}", {shard} "job": "7"}}"#
+                r#"{{"format": 1, "state": "finished", "started": "{started}", {shard} "job": "7",
+                "accepted": ["inconclusive"]}}"#
             );
             folder
                 .write(&format!("in/hunts/{name}/hunt.json"), header.filter(|_| minute == 0).unwrap_or(&own));

@@ -63,7 +63,9 @@ fn a_hunt_keeps_to_the_flags_that_are_given_and_leaves_nothing_of_clean_runs() {
         let (folder, each) = (Folder::new(), seconds / 4);
         // At the default interval, a run of 1 s ends before its first pause and has no verdict.
         let test = "-w set -n pause --interval 200ms --nodes 1 -c 2";
-        let hunt = format!("hunt {test} -j 2 --time-limit {each}s --for {seconds}s --seed 7 --json");
+        let hunt = format!(
+            "hunt {test} -j 2 --time-limit {each}s --for {seconds}s --seed 7 --json --accept inconclusive"
+        );
         let said = folder.squall_once(&hunt);
         let hunted = said.json();
         assert_ne!(said.code, 1, "{said:#?}");

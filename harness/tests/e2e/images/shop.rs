@@ -138,8 +138,8 @@ fn a_shop_that_exits_on_every_error_and_relies_on_its_policies_has_no_finding() 
         sed -i 's/print(f"starting again.*/raise/' app/worker.py
         sed -i 's/contextlib.suppress(OSError), //' app/api.py"#,
     );
-    let mut hunt =
-        images.with_cache(images.folder.command(SQUALL), "hunt -t compose.yaml --for 10m --keep-runs");
+    let args = "hunt -t compose.yaml --for 10m --keep-runs --accept inconclusive";
+    let mut hunt = images.with_cache(images.folder.command(SQUALL), args);
     let output = hunt.output().unwrap();
     println!("{}", String::from_utf8_lossy(&output.stdout));
     assert!(output.status.success(), "{output:?}");

@@ -49,7 +49,7 @@ fn a_known_assertion_stays_known_when_it_moves_and_accepts_no_other() {
     accept(&folder, hunt(&folder, "-n none --trials 0 --json"))
         .says("accepts every failure of this assertion");
     with("\nprice, paid = 0, 1");
-    hunt(&folder, "-n none --for 6s").code(0).says("known broken rule");
+    hunt(&folder, "-n none --for 6s --accept inconclusive").code(0).says("known broken rule");
     with("price, paid = 1, 0");
     hunt(&folder, "-n none --trials 0").code(1).says("assert paid");
 }

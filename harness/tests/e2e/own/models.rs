@@ -338,8 +338,9 @@ fn a_hunt_finds_the_anomaly_of_a_checker_and_can_know_it() {
     assert!(fs::read_to_string(folder.path().join("j.xml")).unwrap().contains("any-ok"));
     says(&folder.squall_once("rerun latest --runs 1").code(1), "any-ok");
     folder.write("known.toml", "[[known]]\nanomaly = \"any-ok\"\nreason = \"planted\"\n");
+    let accepting = "--known known.toml --accept inconclusive";
     let mut hunts = squall_testkit::tries([3, 10, 30], "no run ended in time")
-        .map(|seconds| folder.squall_once(&format!("{hunt} --known known.toml --for {seconds}s")));
+        .map(|seconds| folder.squall_once(&format!("{hunt} {accepting} --for {seconds}s")));
     says(&hunts.find(|said| said.code != 2).unwrap().code(0), "any-ok");
 }
 

@@ -351,7 +351,7 @@ run()
         "hunt -t app.toml --for 8m -j 1 --trials 0 --recover-within 3s --strategies single-calls --json";
     let hunt = folder.squall_once(args).code(1).json();
     assert!(!hunt["findings"].to_string().contains("not-recovered"), "{hunt:#}");
-    assert!(hunt["warnings"].to_string().contains("no fresh stack has confirmed it"), "{hunt:#}");
+    assert!(hunt["doubts"].to_string().contains("no fresh stack has confirmed it"), "{hunt:#}");
 }
 
 #[test]

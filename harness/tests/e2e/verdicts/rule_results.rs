@@ -78,7 +78,7 @@ fn gaps_fail_a_merged_hunt_unless_one_of_its_shards_closes_them() {
         // A busy machine may need longer to finish a run.
         let hunts = tries(["4s", "15s", "60s"], "no run of the hunt had a verdict").map(|time| {
             folder.squall_once(&format!(
-                "hunt {FLAGS} --for {time} -j 1 --fail-on-gaps --shard {nth}/2 --resume --json"
+                "hunt {FLAGS} --for {time} -j 1 --fail-on-gaps --shard {nth}/2 --resume --json --accept inconclusive"
             ))
         });
         hunts.into_iter().find(|said| said.json()["runs"] != said.json()["unknown"]).unwrap().code(0).json()

@@ -69,7 +69,7 @@ impl Hunt {
             0 => "no new finding".to_owned(),
             new => count(new, "new finding"),
         };
-        for status in [Status::Known, Status::Gone] {
+        for status in [Status::Known, Status::Untested, Status::Gone] {
             if let number @ 1.. = number_with(findings, status) {
                 text += &format!(", {number} {status}");
             }
@@ -139,8 +139,8 @@ impl Hunt {
                 @if !reach.is_empty() { p.lead { (capitalized(&reach)) "." } }
                 @if !assessment.doubts.is_empty() {
                     div.warning {
-                        "Too little was tested to call this a pass:"
-                        (lines(assessment.doubts.clone()))
+                        "Doubts:"
+                        (lines(assessment.doubt_lines()))
                     }
                 }
                 @if let Some(calibration) = &header.calibration { p.coverage { "Calibrated for: " (calibration) } }
@@ -150,7 +150,7 @@ impl Hunt {
                     State::Finished => {},
                 }
                 @for warning in &header.warnings { p.warning { "Incomplete: " (warning) "." } }
-                @for warning in self.failed_maintenance() { p.warning { "Warning: " (printable(&warning)) "." } }
+                @if let Some(sentence) = self.stopped() { p.coverage { (capitalized(&sentence)) "." } }
                 (command(&header.command))
                 dl.facts {
                     @for (name, value) in facts { div { dt { (name) } dd { (value) } } }
@@ -179,6 +179,7 @@ impl Hunt {
                 } @else {
                     p.quiet {
                         "Not seen in " (count(self.runs.len(), "run")) "."
+                        @if finding.status == Status::Untested { " Too few of them had its faults and its rule." }
                         @if finding.reason.is_none() { " The previous hunt saw it." }
                     }
                 }

@@ -397,7 +397,7 @@ fn a_hunt_stops_drawing_only_the_faults_that_were_refused_in_a_run() {
         let outline = Outline { cards: vec![power.clone()], ..outline };
         planner.active.insert(1, Drawn { strategy, outline, options: Vec::new(), schedule: None });
         let child = ChildRun {
-            warning: None,
+            unconfirmed: None,
             cpu: None,
             spec: TestSpec::new("refkv").seed(1),
             exit: Some(Exit::Environment),

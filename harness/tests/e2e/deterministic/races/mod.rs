@@ -137,7 +137,7 @@ fn only_the_racy_mode_is_accused(folder: &Folder) {
     run_with(folder, &["racy"]);
     assert!(folder.squall_once(&format!("{hunt} --for 10m")).code(1).stdout.contains("an update is lost"));
     run_with(folder, &["correct"]);
-    folder.squall_once(&format!("{hunt} --for 1m")).code(0);
+    folder.squall_once(&format!("{hunt} --for 1m --accept inconclusive")).code(0);
 }
 
 #[test]
