@@ -90,8 +90,8 @@ use squall_history::intern;
 #[doc(inline)]
 pub use squall_history::read_file;
 pub use squall_history::{
-    Anomaly, Budget, Checker, Count, Division, Edge, Fault, FaultEvent, FaultSummary, History, Lease, Op,
-    Phase, Process, Properties, Receipt, Recovery, Remark, Sentence, Spent, Type, Unknown, Valid, Value,
+    Anomaly, Budget, Checker, Count, Division, Doubt, Edge, Fault, FaultEvent, FaultSummary, History, Lease,
+    Op, Phase, Process, Properties, Receipt, Recovery, Remark, Sentence, Spent, Type, Unknown, Valid, Value,
     Verdict, checker, from_fn, oks_by_key, sentence, unknown, verdict,
 };
 pub use stats::Stats;

@@ -1,12 +1,16 @@
 //! The check that a cluster came back once all faults were healed.
 
+use serde::Deserialize as _;
+use serde_json::Value;
+
 use crate::history::sentence::Mark::Detail;
 use crate::history::text::list;
 use crate::history::{ErrorLine, Expected, FinalRecovery, Silence, node_names};
 use crate::{Anomaly, Budget, Checker, History, Recovery, Verdict, sentence};
 
 /// Checks that the cluster recovered after the last fault was healed. Invalid if, within the time limit, a node does
-/// not answer clients, no data can be written, or an action or a load that worked before does not succeed.
+/// not answer clients, no data can be written, or an action or a load that worked before does not succeed, or
+/// fails far more often.
 ///
 /// Only the nemesis's last `recover` event is checked, and only if it states what was [`Expected`]. An excuse, such as
 /// damaged data, covers one node. The other nodes need not serve if so many excused nodes do not that the rest is no
@@ -56,15 +60,8 @@ impl Checker for Recovered {
             node_names::first_texts(failures.clone(), |rest| format!("also not recovered: {rest}"));
         let mut failures: Vec<String> = failures.into_iter().map(|(_, failure)| failure).collect();
         if let Some(error) = &expected.write_error {
-            let within_s = expected.within_s;
-            let failing = history.get(event).value().get(FinalRecovery::FAILING).cloned().unwrap_or_default();
-            let lack = match serde_json::from_value::<Vec<String>>(failing) {
-                Ok(failing) => format!("{} worked before, but did not succeed", list(failing)),
-                Err(_) => "no operation that changes data has succeeded".to_owned(),
-            };
-            let failure = format!(
-                "{lack} for {within_s} s since the last fault was healed; the last error was: {error}"
-            );
+            let lack = lack(&history.get(event).value(), expected.within_s);
+            let failure = format!("{lack}; the last error was: {error}");
             failures.push(with_line(failure, of_any));
             summary.extend(failures.last().cloned());
         }
@@ -102,6 +99,18 @@ impl Checker for Recovered {
     }
 }
 
+/// Describes the operations that did not recover, from the value of the event.
+fn lack(recover: &Value, within_s: f64) -> String {
+    let since = format!("for {within_s} s since the last fault was healed");
+    if let Ok(failing) = Vec::<String>::deserialize(&recover[FinalRecovery::FAILING]) {
+        format!("{} worked before, but did not succeed {since}", list(failing))
+    } else if let Some(degraded) = recover[FinalRecovery::DEGRADED].as_str() {
+        degraded.to_owned()
+    } else {
+        format!("no operation that changes data has succeeded {since}")
+    }
+}
+
 /// Describes a node that did not recover: what it reported, for how long, and since which event.
 fn silence(node: &str, said: &str, expected: &Expected) -> String {
     let since = expected.since.get(node).map_or("the last fault was healed", String::as_str);
@@ -120,7 +129,7 @@ fn silence(node: &str, said: &str, expected: &Expected) -> String {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::{Value, json};
+    use serde_json::json;
 
     use super::*;
     use crate::{Op, Process, Type, Valid};

@@ -72,24 +72,27 @@ pub struct TestOutcome {
     pub check: Option<CheckDetails>,
 }
 
-/// The two keys of the document that hold a verdict.
+/// The keys of the document that hold a verdict.
 mod printed {
     use serde::{Deserialize, Deserializer, Serialize, Serializer};
-    use squall_checkers::{Remark, Verdict};
+    use squall_checkers::{Doubt, Remark, Verdict};
 
     #[derive(Serialize, Deserialize)]
     struct Keys {
         warnings: Vec<Remark>,
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        doubts: Vec<Doubt>,
         verdict: Verdict,
     }
 
     pub(super) fn serialize<S: Serializer>(verdict: &Verdict, serializer: S) -> Result<S::Ok, S::Error> {
-        Keys { warnings: verdict.remarks.clone(), verdict: verdict.clone().without_meanings() }
+        let doubts = verdict.all_doubts().cloned().collect();
+        Keys { warnings: verdict.remarks.clone(), doubts, verdict: verdict.clone().without_meanings() }
             .serialize(serializer)
     }
 
     pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Verdict, D::Error> {
-        let Keys { warnings, verdict } = Keys::deserialize(deserializer)?;
+        let Keys { warnings, verdict, .. } = Keys::deserialize(deserializer)?;
         Ok(Verdict { remarks: warnings, ..verdict })
     }
 }
@@ -143,7 +146,7 @@ impl TestOutcome {
             recovery: FinalRecovery::last(&data.history),
 
             verdict: Verdict {
-                remarks: outline.warnings.into_iter().map(Remark).collect(),
+                remarks: outline.warnings.into_iter().map(Remark::Stored).collect(),
                 ..data.history.with_indices_in_run(verdict)
             },
             check: None,

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Deserialize as _;
-use squall_history::{Crash, Effects, FaultEvent, Phase, node_names};
+use squall_history::{Crash, Effects, FaultEvent, Phase, Remark, node_names};
 
 use crate::faults::{Act, DiskProfile, FilesArgs};
 
@@ -60,9 +60,9 @@ pub fn awaiting_restart(journal: &[FaultEvent]) -> BTreeSet<String> {
     awaiting
 }
 
-/// A warning that so many nodes silently lost saved data that two majorities may no longer share an intact node. No
+/// A remark that so many nodes silently lost saved data that two majorities may no longer share an intact node. No
 /// system that relies on majorities survives that. `None` if fewer nodes lost data.
-pub fn forgotten(journal: &[FaultEvent], nodes: usize) -> Option<String> {
+pub fn forgotten(journal: &[FaultEvent], nodes: usize) -> Option<Remark> {
     let mut forgetful: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
     for event in journal {
         let Some(act) =
@@ -86,11 +86,7 @@ pub fn forgotten(journal: &[FaultEvent], nodes: usize) -> Option<String> {
     (all.len() >= shared && !all.is_empty()).then(|| {
         let faults: Vec<&str> = forgetful.keys().copied().collect();
         let all: Vec<&str> = all.into_iter().collect();
-        format!(
-            "{} took saved data from {}: no system that needs a majority of {nodes} nodes survives that.",
-            faults.join(" and "),
-            node_names::brief(&all, ", ")
-        )
+        Remark::DataForgotten { faults: faults.join(" and "), from: node_names::brief(&all, ", "), nodes }
     })
 }
 
@@ -343,7 +339,7 @@ mod tests {
         let restored = |changed: u64| {
             files(json!({"restore": 64}), [json!({"file": "wal", "bytes": 9}), json!({"changed": changed})])
         };
-        let told = forgotten(&journal(&[restored(5)]), 3).unwrap();
+        let told = forgotten(&journal(&[restored(5)]), 3).unwrap().to_string();
         assert_eq!(
             told,
             "files:restore took saved data from n1: no system that needs a majority of 3 nodes survives that."
@@ -351,7 +347,7 @@ mod tests {
         assert_eq!(forgotten(&journal(&[restored(5)]), 4), None, "3 and 3 of 4 share two");
         assert_eq!(forgotten(&journal(&[restored(0)]), 3), None, "nothing had changed");
         let cut = files(json!({"truncate": 64}), [json!({"file": "wal"}), Value::Null]);
-        assert!(forgotten(&journal(&[cut]), 3).unwrap().starts_with("files:truncate took"));
+        assert!(forgotten(&journal(&[cut]), 3).unwrap().to_string().starts_with("files:truncate took"));
         let flipped = files(json!({"flip": 8}), [json!({"file": "wal"}), Value::Null]);
         assert_eq!(forgotten(&journal(&[flipped]), 3), None);
         assert_eq!(forgotten(&[], 3), None);

@@ -50,8 +50,9 @@ pub use {
     recovery::{RECOVER, await_ready, ended, recovery},
     runner::chaos::{Attempts, Chaos},
     schedule::{
-        ActKind, CannotRun, Composition, Forecast, Foreseen, Injections, Length, Load, ManualFault, Mention,
-        PhaseSpec, Remainder, Repeat, Schedule, ScheduleSpec, StepSpec, Symptom, Theme, Trigger, Triggers,
+        ActKind, CannotRun, Composition, Fate, Forecast, Foreseen, FurtherTries, Injections, Length, Load,
+        ManualFault, Mention, Part, Parts, PhaseSpec, Remainder, Repeat, Schedule, ScheduleSpec, StepSpec,
+        Symptom, Theme, Trigger, Triggers,
     },
     spec::{FaultSpec, KnownFault},
     squall_faults as faults,

@@ -61,6 +61,7 @@ use std::sync::OnceLock;
 pub use budget::Budget;
 pub use checker::{Checker, Division, Properties, from_fn};
 pub use format::FileFormat;
+pub use journal::doubt::{Doubt, DoubtName, Subject};
 pub use journal::effects::Effects;
 pub use journal::event::Receipt;
 pub use op::{Op, Process, Type};
@@ -86,7 +87,7 @@ pub use {
     journal::crash::{Crash, Restarted},
     journal::event::{FaultEvent, Phase},
     journal::faults::{Fault, FaultCount, FaultSummary, JournalEffects, faults},
-    journal::obligation::{Obligation, Subject},
+    journal::obligation::Obligation,
     journal::recovery::{ErrorLine, Expected, FinalRecovery, Recovery, Silence},
     journal::rule::{Evaluation, Rule, RuleKind, RuleTotals, Standing, Truth},
     journal::{call_acts, exchanges, fault_names},
@@ -96,6 +97,7 @@ pub use {
     meaning::validate::{Problem, validate},
     quantile::quantile,
     read::events::visit_events,
+    read::guesses::LikelyFields,
     read::{read_from, read_in, read_with},
     store::about::Origin,
     store::intern,
@@ -246,6 +248,12 @@ impl History {
     /// The names of the fields in the history's file that the reader ignored.
     pub fn skipped_fields(&self) -> &[String] {
         &self.about.skipped
+    }
+
+    /// The skipped fields that probably hold something which the events lack.
+    #[doc(hidden)]
+    pub fn likely_fields(&self) -> &LikelyFields {
+        &self.about.likely
     }
 
     /// Whether the events are in the order of the file's lines. The reader may have sorted them by time.

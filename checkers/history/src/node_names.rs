@@ -109,7 +109,7 @@ pub fn expand(range: &str) -> Option<Vec<String>> {
 
 /// One text per node, in numeric order. With more than [`FEW`] nodes, returns the first three texts and the result of
 /// calling `rest` with the remaining names.
-pub fn first_texts(mut texts: Vec<(&str, String)>, rest: impl FnOnce(&str) -> String) -> Vec<String> {
+pub fn first_texts<T>(mut texts: Vec<(&str, T)>, rest: impl FnOnce(&str) -> T) -> Vec<T> {
     texts.sort_by_cached_key(|(name, _)| order(name));
     let others = if texts.len() > FEW { texts.split_off(3) } else { Vec::new() };
     let others: Vec<&str> = others.into_iter().map(|(name, _)| name).collect();

@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use crate::final_phase::FinalPhase;
 use crate::history::text::{count, thousands};
-use crate::history::{CLIENT_MISTAKE, Does, Obligation, Omitted, Subject};
+use crate::history::{CLIENT_MISTAKE, Does, DoubtName, Obligation, Omitted, Subject};
 use crate::{History, Type, Verdict};
 
 /// The minimum number of acknowledged operations for a run to be meaningful.
@@ -109,8 +109,14 @@ impl<'a> Tally<'a> {
         };
         // A load that never ends has no success, however well it works.
         let is_endless = || {
-            let is_waived = |owed: &Obligation| owed.subject == Subject::Load && owed.waived;
-            by_rules && self.ok == 0 && Obligation::all(history).iter().any(is_waived)
+            let all = Obligation::all(history);
+            let doubts = Obligation::doubts(&all);
+            let is_open = |name: &str| {
+                doubts.iter().any(|it| !it.accepted && it.name == DoubtName::new(Subject::Load, name))
+            };
+            by_rules
+                && self.ok == 0
+                && all.iter().any(|owed| owed.subject == Subject::Load && !is_open(&owed.name))
         };
         (is_silent && !has_final_read() && !is_endless()).then(|| {
             let [silence, all] = [silence_ns, self.last_invoke_ns].map(|ns| ns as f64 / 1e9);

@@ -120,7 +120,7 @@ impl Judge {
         }
         parts.extend(demands(history).flat_map(|(_, part)| part));
         parts.extend(messages::summarize(history));
-        let by_rules = self.only_counts() && parts.iter().any(own_rules::has_evaluated);
+        let by_rules = self.only_counts() && parts.iter().any(|part| own_rules::has_evaluated(part, history));
         // The list of errors is unknown if no operation was ok, as when a load runs until it is killed.
         parts.retain(|part| !by_rules || part.checker != UnhandledErrors.name() || part.valid == Valid::True);
         match coverage::judge(history, by_rules) {
@@ -258,6 +258,11 @@ fn run(checkers: &[Box<dyn Checker>], history: &History, budget: &Budget) -> Vec
     });
     let limited = |(checker, part): (&dyn Checker, Verdict)| {
         let needs = models::properties(checker);
+        if !models::only_counts(checker)
+            && let Some(reason) = recording::misreading(history, part.valid, needs.real_time)
+        {
+            return Verdict::unknown(part.checker, reason);
+        }
         match part.valid {
             Valid::Unknown => part,
             _ if needs.real_time && !history.has_real_time() => {

@@ -2,46 +2,57 @@
 
 use std::collections::BTreeMap;
 
-use crate::history::Obligation;
 use crate::history::text::{count, list, printable};
+use crate::history::{Obligation, Subject};
 use crate::{History, Verdict};
 
-/// The most unmet obligations that a verdict names. The history has all.
+/// The most doubts that the reason of a verdict quotes.
 const NAMED_MAX: usize = 3;
 
 /// The verdict on the obligations; `None` if the history records none.
 pub(super) fn judge(history: &History) -> Option<Verdict> {
     let all = Obligation::all(history);
     all.first()?;
-    let (mut unmet, waived) = Obligation::unmet(&all);
-    if unmet.is_empty() {
-        let mut shown = BTreeMap::<_, usize>::new();
-        for owed in all.iter().filter(|owed| owed.missing.is_none()) {
-            *shown.entry(owed.subject).or_default() += 1;
+    let doubts = Obligation::doubts(&all);
+    let open = Vec::from_iter(doubts.iter().filter(|doubt| !doubt.accepted));
+    let verdict = if open.is_empty() {
+        Verdict::valid(Obligation::PART, evidence(&all, doubts.len()))
+    } else {
+        let mut named = Vec::from_iter(open.iter().take(NAMED_MAX).map(|doubt| doubt.sentence.clone()));
+        if open.len() > NAMED_MAX {
+            named.push(format!("and {} more", open.len() - NAMED_MAX));
         }
-        let counts = shown.iter().map(|(subject, number)| count(number, subject.noun()));
-        let shown = (!shown.is_empty()).then(|| format!("evidence of {}", list(counts)));
-        let waived = (!waived.is_empty()).then(|| format!("{} waived", waived.len()));
-        return Some(Verdict::valid(
-            Obligation::PART,
-            shown.into_iter().chain(waived).collect::<Vec<_>>().join("; "),
-        ));
+        Verdict::unknown(Obligation::PART, printable(&named.join("; ")))
+    };
+    Some(Verdict { doubts, ..verdict })
+}
+
+/// The counts of what a run has shown, and of its accepted doubts.
+fn evidence(all: &[Obligation], accepted: usize) -> String {
+    let mut shown = BTreeMap::<_, usize>::new();
+    for owed in all.iter().filter(|owed| owed.missing.is_none()) {
+        *shown.entry(owed.subject).or_default() += 1;
     }
-    unmet.sort_by_key(|owed| owed.waived);
-    let mut named: Vec<String> =
-        unmet.iter().take(NAMED_MAX).filter_map(|owed| owed.missing.clone()).collect();
-    if unmet.len() > NAMED_MAX {
-        named.push(format!("and {} more", unmet.len() - NAMED_MAX));
+    let mut clauses = Vec::new();
+    if !shown.is_empty() {
+        let counts = shown.iter().map(|(subject, number)| match subject {
+            Subject::Outside => count(number, "handler"),
+            _ => count(number, subject.noun()),
+        });
+        clauses.push(format!("evidence of {}", list(counts)));
     }
-    let lacks = unmet.iter().map(|owed| owed.subject).collect();
-    Some(Verdict { lacks, ..Verdict::unknown(Obligation::PART, printable(&named.join("; "))) })
+    if accepted > 0 {
+        clauses.push(format!("{} accepted", count(accepted, "doubt")));
+    }
+    clauses.join("; ")
 }
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
     use crate::Valid;
-    use crate::history::Subject;
 
     fn verdict(all: &[Obligation]) -> Verdict {
         judge(&[Obligation::event(all)].into_iter().collect()).unwrap()
@@ -52,17 +63,19 @@ mod tests {
         let verdict = verdict(&[Obligation::new(Subject::Load, "orders")]);
         assert_eq!(verdict.valid, Valid::Unknown);
         assert_eq!(verdict.summary, "the run has no result for the load \"orders\"");
-        assert!(!Obligation::lacks_only_faults(&Verdict::compose("run", vec![verdict])));
+        assert!(!Verdict::compose("run", vec![verdict]).lacks_only(&[Subject::Fault]));
     }
 
     #[test]
-    fn any_fault_may_be_waived_but_not_all() {
-        let mut faults = ["kill", "pause"].map(|name| Obligation::new(Subject::Fault, name));
-        (faults[0].waived, faults[1].waived) = (true, true);
-        assert!(Obligation::lacks_only_faults(&Verdict::compose("run", vec![verdict(&faults)])));
-        faults[0].missing = None;
-        assert_eq!(verdict(&faults).valid, Valid::True);
-        faults[1].waived = false;
-        assert_eq!(verdict(&faults).valid, Valid::Unknown);
+    fn only_the_user_can_accept_a_run_without_any_fault() {
+        let valid = |owed: serde_json::Value| verdict(&serde_json::from_value::<Vec<_>>(owed).unwrap()).valid;
+        let missed =
+            |key: &str| json!({ "subject": "fault", "name": "kill", "missing": "no kill", key: true });
+        let shown = json!({ "subject": "fault", "name": "pause" });
+        assert_eq!(valid(json!([missed("accepted")])), Valid::True);
+        assert_eq!(valid(json!([missed("other"), shown])), Valid::Unknown);
+        // As 0.4.0 stored it.
+        assert_eq!(valid(json!([missed("waived")])), Valid::Unknown);
+        assert_eq!(valid(json!([missed("waived"), shown])), Valid::True);
     }
 }

@@ -62,9 +62,12 @@ pub(super) fn judge_test(history: &History) -> Option<Verdict> {
     Some(Verdict::unknown(TEST_ERROR, printable(error.as_str()?)))
 }
 
-/// Whether this is the verdict on the rules, and at least one of them was evaluated.
-pub(super) fn has_evaluated(part: &Verdict) -> bool {
+/// Whether this is the verdict on the rules, and at least one of them was evaluated. A rule of the kind `never` reports
+/// only its violation, so its declaration is all that a system shows whose workload is one of its own services.
+pub(super) fn has_evaluated(part: &Verdict, history: &History) -> bool {
+    let has_no_clients = || history.iter().all(|event| !event.is_client());
     part.rules.iter().any(|rule| rule.true_count > 0 || rule.false_count > 0)
+        || part.rules.iter().any(|totals| totals.rule.kind == RuleKind::Never) && has_no_clients()
 }
 
 /// Why the events of one rule leave open whether it holds, if they do.

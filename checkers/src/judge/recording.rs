@@ -27,7 +27,9 @@ pub(super) fn misreading(history: &History, result: Valid, needs_real_time: bool
         _ => return None,
     };
     let flag = likely.flag();
-    Some(format!("the skipped field \"{name}\" seems to hold {sign}; if so: {flag}; if not: --field {field}="))
+    Some(format!(
+        "the skipped field \"{name}\" seems to hold {sign}; if so: {flag}; if not: --field {field}="
+    ))
 }
 
 /// Reports a history in which no event has a value, although some operation stores one or the parser skipped a field.

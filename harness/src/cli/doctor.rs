@@ -253,7 +253,7 @@ impl<'a> Asked<'a> {
         let scene = Scene::new(cluster, target.as_ref());
         let tried = schedule.probe(SEED, &scene).await.map(|left_out| match left_out.is_empty() {
             true => "can act".to_owned(),
-            false => left_out.join(" "),
+            false => Vec::from_iter(left_out.iter().map(ToString::to_string)).join(" "),
         });
         let lost = format!("-n {name}");
         Some(Check::of(on, &format!("nemesis {name}"), &lost, tried, needed))

@@ -69,9 +69,6 @@ pub(super) fn child(squall: &Squall, flags: &[String], store: &Store, shortcuts:
     })
 }
 
-/// The message for a target that cannot report its primaries.
-const PRIMARIES: &str = "this target does not say which nodes lead (in a target file, [primaries] does)";
-
 /// How a test is run and printed.
 #[derive(Clone, Copy)]
 pub(super) struct Mode {
@@ -149,14 +146,8 @@ fn introduce(squall: &Squall, plan: &Plan, spec: &TestSpec, store: &Store, quiet
              follows the leader"
         );
     }
-    if plan.schedule.aims_at_primaries()
-        && plan.config.nodes.len() > 1
-        && plan.system.target.primaries().is_none()
-    {
-        eprintln!("warning  random nodes are used as primaries: {PRIMARIES}");
-    }
     let forecast = plan.forecast(spec.time_limit);
-    forecast.never.iter().for_each(|never| eprintln!("warning  the schedule never reaches {never}"));
+    forecast.never.iter().for_each(|never| eprintln!("note     the schedule never reaches {never}"));
     if !quiet && !plan.config.nemeses.is_empty() {
         forecast.brief().iter().for_each(|line| eprintln!("schedule {line}"));
         if let Some(length) = plan.schedule.length().filter(|&length| length > spec.time_limit) {

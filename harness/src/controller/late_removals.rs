@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use squall_checkers::FaultEvent;
+use squall_checkers::Remark;
 use squall_checkers::history::Fault;
 use squall_targets::{Cluster, Membership, NodeHandle, Target};
 use tokio::time::sleep;
@@ -18,22 +19,19 @@ use super::readiness::member_changes;
 
 const ASK_EVERY: Duration = Duration::from_millis(200);
 
-/// Watches the members until it is dropped. Puts a warning into `warnings` for each node that it asks to add.
+/// Watches the members until it is dropped. Adds to the `remarks` for each node that it asks to add.
 pub(crate) async fn undo(
     target: &dyn Target,
     cluster: &Cluster,
     faults: &[FaultEvent],
-    warnings: &mut BTreeSet<String>,
+    remarks: &mut BTreeSet<Remark>,
 ) -> Infallible {
     let doubtful = cluster.only(|node| may_leave_late(faults, node.name())).nodes;
     let Some(members) = target.membership().filter(|_| !doubtful.is_empty()) else { return pending().await };
     loop {
         for node in &doubtful {
             let Some(via) = member_after_removal(members, cluster, node).await else { continue };
-            let name = node.name();
-            warnings.insert(format!(
-                "The removal of {name} took effect after the healing, so squall asked to add it again."
-            ));
+            remarks.insert(Remark::AddedAgain { node: node.name().to_owned() });
             // Errors are retried in the next round. If they last, the recovery reports that the node does not answer.
             let _ = members.add(via, node).await;
         }

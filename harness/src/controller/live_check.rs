@@ -4,6 +4,7 @@ use std::sync::{Arc, OnceLock};
 use std::thread::spawn;
 use std::time::{Duration, Instant};
 
+use squall_checkers::Remark;
 use squall_checkers::{Budget, Judge, LiveJudge, LiveVerdict};
 use squall_workloads::interpreter::{Event, Sink};
 use tokio::sync::watch;
@@ -44,13 +45,9 @@ impl LiveCheck {
         Some(LiveCheck { ops, fell_behind })
     }
 
-    /// A warning for the user if the checks could not keep up with the run.
-    pub(crate) fn warning(&self) -> Option<String> {
-        Some(format!(
-            "The checks during the run fell behind after {} s, so a violation may not have ended it early. The \
-             verdict covers the whole history.",
-            self.fell_behind.get()?.as_secs()
-        ))
+    /// A remark if the checks could not keep up with the run.
+    pub(crate) fn remark(&self) -> Option<Remark> {
+        Some(Remark::LiveChecksLate { after: *self.fell_behind.get()? })
     }
 }
 
@@ -95,7 +92,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn checks_that_run_out_of_time_give_a_warning() {
+    fn checks_that_run_out_of_time_give_a_remark() {
         let judge = Judge::new(registry::of_workload("counter").unwrap());
         let (ops, receiver) = queue();
         let live_check = LiveCheck { ops, fell_behind: Arc::default() };
@@ -103,12 +100,12 @@ mod tests {
         std::thread::scope(|scope| {
             scope.spawn(move || watch_for_violation(&receiver, live, Duration::ZERO, &behind));
             let live_check = live_check;
-            for process in (0..3000).take_while(|_| live_check.warning().is_none()) {
+            for process in (0..3000).take_while(|_| live_check.remark().is_none()) {
                 let add = Op::new("add").value(1).process(Process::Client(process)).at(7_000_000_000);
                 live_check.ops.send(&add);
                 std::thread::sleep(Duration::from_millis(20));
             }
-            assert!(live_check.warning().unwrap().contains("fell behind after 7 s"));
+            assert!(live_check.remark().unwrap().to_string().contains("fell behind after 7 s"));
         });
     }
 }

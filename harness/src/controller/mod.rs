@@ -1,5 +1,6 @@
 //! The parts that the phases of a run are made of: waits, monitors, sinks and the hold.
 
+pub(crate) mod answers;
 pub(crate) mod clocks;
 pub(crate) mod crashes;
 pub(crate) mod ending;

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
 use futures_util::future::{join_all, try_join_all};
+use squall_checkers::Remark;
 use squall_checkers::history::call_acts::GeneralKeys;
 use squall_checkers::history::exchanges::Exchanges;
 use squall_checkers::history::text::list;
@@ -169,14 +170,14 @@ impl Points {
         join_all(self.callers.iter().map(|node| node.points::<()>(PointsRequest::Disarm))).await;
     }
 
-    /// Writes `points.json`. Returns the calls of a run that `has_actions`. Also returns a warning for each link whose
+    /// Writes `points.json`. Returns the calls of a run that `has_actions`. Also returns a remark for each link whose
     /// calls were not read, for each node whose points are missing, and if the file cannot be written.
     pub(crate) async fn store(
         &self,
         run: &Run,
         faults: &[FaultEvent],
         has_actions: bool,
-    ) -> (Exchanges, Vec<String>) {
+    ) -> (Exchanges, Vec<Remark>) {
         let nodes = &self.callers;
         let lists = self.lists().await;
         let (mut points, mut errors) = (BTreeMap::<String, CrashPoint>::new(), Vec::new());
@@ -221,13 +222,12 @@ impl Points {
             (calls(times.collect(), 0).await, calls(Vec::new(), TRACED_MAX * usize::from(has_actions)).await);
         errors.extend(run.write_points(points.into_values().collect(), CallRecord::all(&around)).err());
         let unread =
-            join_all(nodes.iter().map(|node| node.points::<Vec<String>>(PointsRequest::Unread))).await;
-        let missing =
-            errors.iter().map(|error| format!("Crash points are missing from points.json: {error:#}."));
-        (
-            latest,
-            BTreeSet::from_iter(unread.into_iter().flatten().flatten()).into_iter().chain(missing).collect(),
-        )
+            join_all(nodes.iter().map(|node| node.points::<Vec<[String; 2]>>(PointsRequest::Unread))).await;
+        let unread = BTreeSet::from_iter(unread.into_iter().flatten().flatten());
+        let mut remarks =
+            Vec::from_iter(unread.into_iter().map(|[link, why]| Remark::CallsUnread { link, why }));
+        remarks.extend(errors.iter().map(|error| Remark::not_stored("some crash points", error)));
+        (latest, remarks)
     }
 
     /// The calls that are close to these times, and this many latest of each node, on the clock of the run.

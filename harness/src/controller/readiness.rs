@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Error, Result, bail};
 use async_trait::async_trait;
 use futures_util::future::{TryFutureExt as _, join_all};
+use squall_checkers::history::{Doubt, Remark, Subject};
 use squall_checkers::history::{Expected, Fault, FinalRecovery, JournalEffects, Silence, faults, node_names};
 use squall_checkers::{FaultEvent, Op, Phase, Recovery, Type};
 use squall_nemeses::{
@@ -89,15 +90,15 @@ pub(crate) fn print_warnings(warnings: &[String]) {
     warnings.iter().for_each(|warning| eprintln!("warning  {warning}"));
 }
 
-/// Records the server's version in the run's configuration. Returns a warning if it is unknown.
+/// Records the server's version in the run's configuration. Returns a remark if it is unknown.
 pub(crate) async fn record_version(
     target: &dyn Target,
     cluster: &Cluster,
     config: &mut RunConfig,
-) -> Option<String> {
+) -> Option<Remark> {
     match target.version(cluster).await {
         Ok(version) => config.set_server_version(version),
-        Err(error) => return Some(format!("The server's version is unknown: {error:#}.")),
+        Err(error) => return Some(Remark::not_stored("the server's version", error)),
     }
     None
 }
@@ -204,8 +205,10 @@ pub(crate) struct RecoveryWait {
     pub(crate) within: Duration,
     /// Whether a failure to recover is only a warning.
     pub(crate) allow_unrecovered: bool,
-    /// The nodes that exited by themselves and were restarted, each with a warning.
+    /// The nodes that exited by themselves and were restarted, each with its output.
     pub(crate) restarted: Vec<(String, String)>,
+    /// The doubts about the nodes that squall could not start.
+    pub(crate) doubts: Vec<Doubt>,
 }
 
 impl RecoveryWait {
@@ -268,7 +271,15 @@ impl RecoveryWait {
                 }
                 Ok(_) => {}
                 Err(error) => {
-                    drop(expected.excused.insert(name, format!("it could not be started: {error:#}")))
+                    let why = format!("it could not be started: {error:#}");
+                    if !expected.excused.contains_key(&name) {
+                        self.doubts.push(Doubt::new(
+                            Subject::Recovery,
+                            &name,
+                            format!("{name} is down, because {why}"),
+                        ));
+                    }
+                    expected.excused.insert(name, why);
                 }
             }
         }
@@ -367,46 +378,44 @@ impl RecoveryWait {
         }
     }
 
-    /// Starts the target on a node where it should be running but is not. Records a warning if it had exited by itself.
+    /// Starts the target on a node where it should be running but is not. Notes if it had exited by itself.
     async fn start(&mut self, node: &NodeHandle) -> Result<BroughtUp> {
         let had_ended = !node.was_killed() && node.is_down().await?;
         let output = if had_ended { Some(output(node, &self.logs).await) } else { None };
         let done = bring_up(self.target.as_ref(), &self.cluster, node).await?;
         if let Some([output, _]) = output {
-            let name = node.name();
-            let warning =
-                format!("The target on {name} had ended by itself, and was started again: {output}.");
-            self.restarted.push((name.to_owned(), warning));
+            self.restarted.push((node.name().to_owned(), output));
         }
         Ok(done)
     }
 
-    /// Warnings about nodes that were restarted or do not answer, one sentence each. The verdict separately reports
-    /// silent nodes that have no excuse.
-    pub(crate) async fn notes(&self, last: &FinalRecovery) -> Vec<String> {
-        let restarted = self.restarted.iter().map(|(name, warning)| (name.as_str(), warning.clone()));
-        let restarted = node_names::first_texts(restarted.collect(), |rest| {
-            format!("The target had also ended by itself on {rest}.")
-        });
-        let mut notes = Vec::new();
+    /// Remarks about nodes that were restarted or do not answer. The verdict separately reports silent nodes that
+    /// have no excuse.
+    pub(crate) async fn remarks(&self, last: &FinalRecovery) -> Vec<Remark> {
+        let mut restarted = Vec::new();
+        for (node, output) in &self.restarted {
+            restarted
+                .push((node.as_str(), Remark::NodeRestarted { node: node.clone(), output: output.clone() }));
+        }
+        let mut silent = Vec::new();
         let excused = last.expected.iter().flat_map(|expected| &expected.excused);
         let excused: BTreeMap<_, _> = excused.collect();
         let said =
             |error: &&String| !matches!(Silence::decode(error), Silence::Unsettled(_) | Silence::Unwell(_));
         for (name, error) in last.recovery.silent.iter().filter(|(_, error)| said(error)) {
             let node = self.cluster.node(name).expect("a node that was asked");
-            let why = excused.get(name).map_or_else(String::new, |why| format!(" ({why})"));
+            let excuse = excused.get(name).map_or_else(String::new, |why| format!(" ({why})"));
             let ended = error == Recovery::ENDED || node.is_down().await.unwrap_or(false);
-            let note = if ended {
+            let remark = if ended {
                 let [output, _] = output(node, &self.logs).await;
-                format!("The target on {name} ended by itself, or could not start again{why}: {output}.")
+                Remark::NodeEnded { node: name.clone(), excuse, output }
             } else {
-                let within_s = self.within.as_secs();
-                format!("{name} did not answer within {within_s} s of healing{why}: {error}.")
+                Remark::NodeSilent { node: name.clone(), excuse, within: self.within, error: error.clone() }
             };
-            notes.push((name.as_str(), note));
+            silent.push((name.as_str(), remark));
         }
-        [restarted, node_names::first_texts(notes, |rest| format!("Also not answering: {rest}."))].concat()
+        let first = |all| node_names::first_texts(all, |rest| Remark::MoreNodes { nodes: rest.to_owned() });
+        [restarted, silent].map(first).concat()
     }
 }
 

@@ -5,13 +5,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
-use squall_checkers::history::{Evaluation, Rule, RuleKind, Subject, Truth};
+use squall_checkers::history::{Doubt, Evaluation, Rule, RuleKind, Subject, Truth};
 use squall_checkers::{Judge, Op};
 use squall_nemeses::Chaos;
 use squall_targets::NodeHandle;
 use squall_targets::target::Gate;
 use squall_targets::user_test::{Entry, Ledger, Polled};
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{RwLock, mpsc, watch};
 use tokio::time::sleep;
 
 /// The shortest pause between two attempts after the recovery. Later pauses are a quarter of the time so far.
@@ -42,6 +42,16 @@ pub(crate) fn record(
     });
 }
 
+/// The doubt about a rule that had no result although nothing hindered it. Its error may be its way to say no.
+fn error_without_fault(evaluation: &Evaluation) -> Doubt {
+    let (name, error) = (&evaluation.rule.name, evaluation.details_text());
+    let sentence = format!(
+        "without any fault, the rule \"{name}\" had an error in place of a result; let it assert what must hold, and \
+         catch the errors that it expects: {error}"
+    );
+    Doubt::new(Subject::Errors, name, sentence)
+}
+
 /// The rules that squall evaluates itself. Clones share them.
 #[derive(Clone)]
 pub(crate) struct Rules {
@@ -49,20 +59,34 @@ pub(crate) struct Rules {
     rules: Arc<[(Polled, AtomicU64)]>,
     ledger: Ledger,
     gate: Gate,
+    /// Each evaluation holds this for reading.
+    pause: Arc<RwLock<()>>,
 }
 
 impl Rules {
     pub(crate) fn new(rules: Vec<Polled>, ledger: Ledger, gate: Gate) -> Rules {
         rules.iter().for_each(|it| ledger.record(Evaluation::new(it.rule.clone(), Truth::Declared)));
-        Rules { rules: rules.into_iter().map(|polled| (polled, AtomicU64::new(0))).collect(), ledger, gate }
+        Rules {
+            rules: rules.into_iter().map(|polled| (polled, AtomicU64::new(0))).collect(),
+            ledger,
+            gate,
+            pause: Arc::default(),
+        }
     }
 
     pub(crate) fn is_empty(&self) -> bool {
         self.rules.is_empty()
     }
 
-    /// Evaluates the rules again and again, except those that need hold only eventually.
-    pub(crate) async fn poll(self, chaos: Chaos) {
+    /// Does this work while no rule is evaluated.
+    pub(crate) async fn paused_for(&self, work: impl Future<Output = ()>) {
+        let _paused = self.pause.write().await;
+        work.await;
+    }
+
+    /// Evaluates the rules again and again, except those that need hold only eventually. The cluster `is_fresh` unless
+    /// an earlier run has injected faults into it.
+    pub(crate) async fn poll(self, chaos: Chaos, is_fresh: bool) {
         let poll = async |rule: &(Polled, AtomicU64)| {
             let timing = rule.0.timing;
             loop {
@@ -70,6 +94,11 @@ impl Rules {
                 let evaluation = self.evaluate(rule, None).await;
                 if !timing.during_faults && !chaos.events().await.is_empty() {
                     return;
+                }
+                let has_error =
+                    evaluation.result == Truth::Unknown && evaluation.rule.kind == RuleKind::Always;
+                if has_error && is_fresh && chaos.events().await.is_empty() {
+                    self.ledger.obligations().raise(error_without_fault(&evaluation));
                 }
                 self.ledger.record(evaluation);
             }
@@ -147,6 +176,7 @@ impl Rules {
     }
 
     async fn evaluate(&self, (polled, count): &(Polled, AtomicU64), replica: Option<usize>) -> Evaluation {
+        let _running = self.pause.read().await;
         let evaluation = polled.evaluate(count.fetch_add(1, Ordering::Relaxed), replica);
         let evaluation = self.gate.between_restores(evaluation).await;
         if polled.rule.kind == RuleKind::Sometimes && evaluation.result != Truth::Unknown {

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use squall_checkers::History;
+use squall_checkers::{Doubt, Remark};
 use squall_node::containers::Image;
 use squall_results::{Determinism, Run, RunConfig, Timestamp, seed_hex};
 use squall_targets::agent::points::Recording;
@@ -92,8 +93,16 @@ pub(crate) fn is_recording() -> bool {
     supervision::is_active() && !IS_RECORDED.load(Ordering::Relaxed)
 }
 
-/// Ends the recording of a deterministic run, and stores its hash. Returns warnings.
-pub(crate) fn finish(run: &Run, history: &History) -> Result<Vec<String>> {
+/// The doubts of a deterministic run.
+pub(crate) fn doubts(has_network_faults: bool) -> Result<Vec<Doubt>> {
+    if !supervision::is_active() {
+        return Ok(Vec::new());
+    }
+    supervision::ask(&Request::Doubts { has_network_faults })
+}
+
+/// Ends the recording of a deterministic run, and stores its hash. Returns remarks.
+pub(crate) fn finish(run: &Run, history: &History) -> Result<Vec<Remark>> {
     if !supervision::is_active() {
         return Ok(Vec::new());
     }
@@ -108,7 +117,8 @@ pub(crate) fn finish(run: &Run, history: &History) -> Result<Vec<String>> {
     (determinism.steps, determinism.hash) = (steps, format!("{hash:016x}"));
     config.set_real_ms(real_ms);
     config.set_determinism(&determinism);
-    run.write_config(&config).map(|()| warnings)
+    run.write_config(&config)?;
+    Ok(warnings.into_iter().map(|sentence| Remark::Simulated { sentence }).collect())
 }
 
 /// Adds the unsupported features that programs asked for to the error of a target that did not start.

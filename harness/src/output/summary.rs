@@ -6,7 +6,7 @@ use std::path::Path;
 
 use anyhow::Result;
 use squall_checkers::history::RuleTotals;
-use squall_checkers::{Remark, Sentence, Valid};
+use squall_checkers::{Sentence, Valid};
 
 use squall_checkers::history::text::{count, printable, shortened, thousands};
 use squall_results::hunt::Ordinary;
@@ -31,6 +31,9 @@ pub(crate) const CALLS_MAX: usize = 15;
 /// The maximum numbers of actions, and of log lines, that are listed for a broken rule, and the length of each.
 const MENTIONS_MAX: usize = 4;
 const MENTION_CHARS: usize = 200;
+
+/// The maximum number of doubts that are named.
+const DOUBTS_MAX: usize = 8;
 
 /// The maximum number of gaps that are named.
 const GAPS_MAX: usize = 3;
@@ -117,8 +120,9 @@ impl TestOutcome {
         text.push('\n');
         self.rules(&mut text);
         self.figures(&mut text);
-        for Remark(warning) in &verdict.remarks {
-            let _ = writeln!(text, "warning  {warning}");
+        self.doubts(&mut text);
+        for remark in &verdict.remarks {
+            let _ = writeln!(text, "warning  {remark}");
         }
         if let Some(project) = &self.tested.project {
             let with = if self.tested.variables.is_empty() { "" } else { ", with " };
@@ -164,6 +168,28 @@ impl TestOutcome {
             let _ = writeln!(text, "next     squall explain {}", topic.name);
         }
         text
+    }
+
+    /// Appends the names of the doubts, with the sentences that the first line lacks.
+    fn doubts(&self, text: &mut String) {
+        let reason = self.verdict.reason.as_deref().unwrap_or_default();
+        let doubts = Vec::from_iter(self.verdict.all_doubts());
+        for doubt in doubts.iter().take(DOUBTS_MAX) {
+            let label = if doubt.accepted { "accepted" } else { "doubt" };
+            let _ = write!(text, "{label:<9}{}", printable(&doubt.name.to_string()));
+            if !reason.contains(&doubt.sentence) {
+                let _ = write!(text, " ({})", printable(&doubt.sentence));
+            }
+            text.push('\n');
+        }
+        if doubts.len() > DOUBTS_MAX {
+            let _ = writeln!(text, "{:9}and {} more, which --json lists", "", doubts.len() - DOUBTS_MAX);
+        }
+        if self.verdict.valid == Valid::Unknown && self.verdict.open_doubts().next().is_some() {
+            text.push_str(
+                "meant?   --accept DOUBT, or `accept = [\"DOUBT\"]` in the target file or in squall.toml\n",
+            );
+        }
     }
 
     /// Appends the standing of the user's rules, and names the gaps.
@@ -275,7 +301,10 @@ mod tests {
         let data = RunData { verdict: Some(verdict.clone()), ..RunData::default() };
         TestOutcome {
             coverage: "9 ops in 1.00 s: 9 ok, 0 fail, 0 info; 1 partition, all confirmed".into(),
-            verdict: Verdict { remarks: vec![Remark("Torn.".into())], ..verdict.clone() },
+            verdict: Verdict {
+                remarks: vec![squall_checkers::Remark::Stored("Torn.".into())],
+                ..verdict.clone()
+            },
             during: vec!["partition {n1} | {n2,n3} (receipt: 1,204 packets dropped)".into()],
             ..TestOutcome::of(&data, None).unwrap()
         }

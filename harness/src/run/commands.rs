@@ -65,6 +65,25 @@ pub(super) async fn begin(run: &Context, cluster: &Cluster, serving: &Cluster) -
     }
 }
 
+/// Prepares the user's loads, if the run has another workload.
+pub(super) async fn begin_beside(
+    run: &Context,
+    cluster: &Cluster,
+    serving: &Cluster,
+) -> Result<Option<Session>> {
+    let is_beside = run.op_set != COMMANDS && !run.is_scenario();
+    let Some(declared) = run.system.test.declared.as_ref().filter(|it| is_beside && it.has_loads()) else {
+        return Ok(None);
+    };
+    let session = declared.begin_loads(cluster, serving, run.config.seed, &run.logs()).await;
+    Ok(Some(session.map_err(|error| NothingRan(format!("{error:#}")))?))
+}
+
+/// The number of clients that those loads need.
+pub(super) fn threads_of_loads(run: &Context) -> u32 {
+    run.system.test.declared.as_ref().map_or(0, |declared| declared.threads_min()) as u32
+}
+
 /// Heals all faults and keeps new ones away, whenever a process asks for that.
 pub(super) async fn stop_faults(
     mut requests: watch::Receiver<Option<Instant>>,

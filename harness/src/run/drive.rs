@@ -1,18 +1,20 @@
 //! The main phase of a run: clients and faults act until the time limit.
 
+use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::Result;
-use squall_checkers::Judge;
 use squall_checkers::history::faults;
+use squall_checkers::{Judge, Remark};
 use squall_nemeses::{Chaos, Composition, Journal};
 use squall_targets::Cluster;
 use squall_targets::user_test::commands::Session;
-use squall_workloads::generator::{GeneratorExt as _, clients, clients_and_nemesis, seq};
+use squall_workloads::generator::{GeneratorExt as _, clients, sleep};
 use squall_workloads::interpreter::{Crew, Event, Interpreter, Sink};
 use squall_workloads::{Client, Generator};
 use tokio::task::JoinHandle;
 
+use super::loads::Loads;
 use super::monitors::Monitors;
 use super::obligations::Owed;
 use super::start::{Connected, Ready};
@@ -34,6 +36,8 @@ pub(super) struct Driver<'a> {
     pub(super) record: &'a mut Record,
     pub(super) interpreter: Interpreter,
     pub(super) clients: Connected,
+    /// The loads, if they run beside another workload.
+    pub(super) loads: Option<Loads>,
     /// The parts that the nemesis process acts with.
     pub(super) nemesis: NemesisClient,
     pub(super) has_faults: bool,
@@ -60,7 +64,8 @@ impl<'a> Driver<'a> {
         sink: &'a mut dyn Sink,
         record: &'a mut Record,
     ) -> Result<(Driver<'a>, Generators)> {
-        let Ready { mut config, workload, schedule, overtime, clients: connected, rules, owed } = ready;
+        let Ready { mut config, workload, schedule, overtime, clients: connected, loads, rules, owed } =
+            ready;
         let (spec, target, seed) = (&run.system.spec, &run.system.target, config.seed);
         let mut monitors = Monitors::new(run, cluster, &schedule);
         // This arms the steps at time zero, which the agents must know before the first client starts.
@@ -84,6 +89,7 @@ impl<'a> Driver<'a> {
                 within: run.system.recover_within(),
                 allow_unrecovered: spec.allow_unrecovered,
                 restarted: Vec::new(),
+                doubts: Vec::new(),
             },
             operations: Operations::new(watched),
             start,
@@ -109,8 +115,25 @@ impl<'a> Driver<'a> {
         monitors.start(run, &nemesis, ending, has_faults);
         monitors.watch_rules(run, &nemesis, ending, &rules);
         let main = nemesis.operations.clone().rate(run.config.rate_hz.unwrap_or(0.0)).boxed();
-        let limited = overtime::limited(main, faults, nemesis.time_limit, overtime && has_faults);
-        let main = main_phase(limited, has_faults.then_some(heal), connected.commands.as_ref());
+        let limit = nemesis.time_limit;
+        let (faults, overtime) = if overtime && has_faults {
+            (faults, Some(Arc::new(|| true) as overtime::IsNeeded))
+        } else if owed.faults.may_be_tried_again()
+            && spec.calm_from.is_none()
+            && !target.facts().may_be_silent
+        {
+            let (faults, is_needed) =
+                overtime::with_further_tries(faults, &owed.faults, run.folder.faults_path(), limit);
+            (faults, Some(is_needed))
+        } else {
+            (faults, None)
+        };
+        let limited = overtime::limited(main, faults, limit, overtime);
+        let main = overtime::main_phase(limited, has_faults.then_some(heal), connected.commands.as_ref());
+        let loads = match loads {
+            Some(clients) => Loads::new(run, clients, &owed.loads, start, ending)?,
+            None => None,
+        };
         let driver = Driver {
             run,
             ending,
@@ -118,6 +141,7 @@ impl<'a> Driver<'a> {
             record,
             interpreter,
             clients: connected,
+            loads,
             nemesis,
             has_faults,
             monitors,
@@ -131,61 +155,64 @@ impl<'a> Driver<'a> {
     /// Runs the main phase, until it is over or the run is ended.
     pub(super) async fn drive(&mut self, mut main: Box<dyn Generator>) -> Result<()> {
         self.sink.event(Event::Phase("running"));
-        let driven = self.interpreter.run(main.as_mut(), self.sink).await;
+        let driven = self.interpreter.run(main.as_mut(), self.sink);
+        let driven = match &mut self.loads {
+            Some(loads) => {
+                tokio::try_join!(driven, loads.drive(&self.owed.loads, self.nemesis.time_limit)).map(drop)
+            }
+            None => driven.await,
+        };
         supervised::end_pauses()?;
         self.monitors.end_main_phase().await;
         if let Some(storing) = self.storing_config.take()
             && let Err(error) = storing.await?
         {
-            self.record.notes.push(format!("The wall-clock start time was not stored: {error:#}."));
+            self.record.remarks.push(Remark::not_stored("the wall-clock time of its start", error));
         }
         driven
     }
 
-    /// Ends the monitors, and records their last events.
+    /// The commands of the workload, or the loads beside it.
+    pub(super) fn commands(&self) -> Option<&Session> {
+        self.clients.commands.as_ref().or(self.loads.as_ref().map(|loads| &loads.session))
+    }
+
+    /// Keeps the history and the display going while waiting for `work`. Returns its result, if it was done before the
+    /// `limit` and before the run was ended.
+    pub(super) async fn record_during<T>(
+        &mut self,
+        work: impl Future<Output = T>,
+        limit: Duration,
+    ) -> Result<Option<T>> {
+        let mut idle = clients(sleep(limit));
+        tokio::select! {
+            biased;
+            ended = self.interpreter.run(&mut idle, self.sink) => ended.map(|()| None),
+            done = work => Ok(Some(done)),
+        }
+    }
+
+    /// Ends the monitors, and records their last events and the run's obligations.
     pub(super) async fn finish(mut self) -> Result<()> {
-        if let Some(commands) = self.clients.commands.as_ref().filter(|_| !self.ending.is_stopped()) {
+        let run = self.run;
+        if let Some(commands) = self.commands().filter(|_| !self.ending.is_stopped()) {
             commands.finish(&faults(&self.record.faults, self.interpreter.now_ns()), self.nemesis.start);
         }
-        self.record.notes.extend(self.run.system.test.sdk().iter().flat_map(|sdk| sdk.drain()));
+        self.record.remarks.extend(run.system.test.sdk().iter().flat_map(|sdk| sdk.drain()));
         let events = self.monitors.events.clone();
-        let warnings = self.monitors.finish(self.run, self.record).await?;
-        self.record.notes.extend(warnings.into_iter().chain(self.run.ledger.finish()));
-        if !self.ending.is_stopped()
-            && !self.ending.is_violated()
-            && let Some(event) = self.owed.gather(self.run, &self.nemesis, self.record).await
-        {
+        let exits = self.monitors.exits.clone();
+        self.monitors.finish(run, self.record).await?;
+        self.record.remarks.extend(run.ledger.finish());
+        let is_whole = !self.ending.is_stopped() && !self.ending.is_violated();
+        if let Some(event) = self.owed.gather(run, &self.nemesis, &exits, self.record, is_whole).await? {
             events.send(event)?;
         }
-        super::procedures::failed_restore(self.run).map(|event| events.send(event)).transpose()?;
         self.interpreter.record_observed(self.sink);
-        let stored = super::procedures::store_standings(
-            self.run,
-            &self.nemesis.recovery_wait.cluster,
-            self.nemesis.start,
-        );
-        self.record
-            .notes
-            .extend(stored.err().map(|error| format!("The nodes' versions were not stored: {error:#}.")));
+        let cluster = &self.nemesis.recovery_wait.cluster;
+        if let Err(error) = super::procedures::store_standings(run, cluster, self.nemesis.start) {
+            self.record.remarks.push(Remark::not_stored("the nodes' versions", error));
+        }
         Ok(())
-    }
-}
-
-/// Joins the results of [`overtime::limited`] into one generator. `heal` is `None` in a run without faults.
-fn main_phase(
-    [main, faults, timer]: [Box<dyn Generator>; 3],
-    heal: Option<Box<dyn Generator>>,
-    commands: Option<&Session>,
-) -> Box<dyn Generator> {
-    let main = commands.iter().fold(main, |main, commands| commands.ending_with(main));
-    let generator = match heal {
-        // In-flight operations may block for as long as the faults last, so healing does not wait for them.
-        Some(heal) => clients_and_nemesis(main, seq([faults, heal])).boxed(),
-        None => clients(main).boxed(),
-    };
-    match commands {
-        Some(commands) => overtime::WithTimer { generator, timer: commands.ending_with(timer) }.boxed(),
-        None => generator,
     }
 }
 

@@ -7,6 +7,7 @@ mod drive;
 mod examine;
 mod final_reads;
 mod judge;
+mod loads;
 mod monitors;
 mod obligations;
 mod plan;
@@ -17,7 +18,6 @@ mod rereads;
 mod scenario;
 mod start;
 mod store;
-mod stuck;
 mod system;
 pub(crate) mod up;
 
@@ -28,7 +28,7 @@ use std::time::Duration;
 use anyhow::Result;
 use squall_checkers::history::Origin;
 use squall_checkers::history::exchanges::Exchanges;
-use squall_checkers::{FaultEvent, History, Judge, Valid};
+use squall_checkers::{Doubt, FaultEvent, History, Judge, Remark, Valid};
 use squall_nemeses::Effects;
 use squall_results::{Run, RunConfig, RunData, Store};
 use squall_targets::Unavailable;
@@ -112,7 +112,7 @@ async fn perform(
         Err(error) => return run.abandon(error),
     };
     let verdict = judge::judge(run, &mut cluster, &mut record).await?;
-    debug!(valid = verdict.valid.word(), summary = &*verdict.summary, notes = ?record.notes, "judged");
+    debug!(valid = verdict.valid.word(), summary = &*verdict.summary, remarks = ?record.remarks, "judged");
     if run.system.spec.has_pauses() {
         supervised::store_pauses(&run.folder, verdict.valid == Valid::False).unwrap_or_else(warn);
     }
@@ -215,8 +215,10 @@ struct Record {
     faults: Vec<FaultEvent>,
     /// The latest calls between services, if the run has actions and watches calls.
     calls: Exchanges,
-    /// Warnings for the user.
-    notes: Vec<String>,
+    /// All that is printed with the verdict, and does not change it.
+    remarks: Vec<Remark>,
+    /// The doubts that hold however the run ends.
+    doubts: Vec<Doubt>,
     /// The nemeses that never injected a fault because a machine lacks a feature, each with the missing feature.
     lacking: Vec<(String, Unavailable)>,
     /// Whether a signal or a failure ended the run.
@@ -240,10 +242,10 @@ impl Context {
         let folder = results.create(&plan.config)?;
         let running = folder.hold().ok();
         let (mut config, mut record) = (plan.config.clone(), Record::default());
-        record.notes.extend(past.note());
+        record.remarks.extend(past.remark());
         let [target_file, program] = plan.system.input_files();
         if let Err(error) = folder.keep_inputs(&mut config, target_file.as_deref(), program.as_deref()) {
-            record.notes.push(format!("The run has no copy of its input files: {error:#}."));
+            record.remarks.push(Remark::not_stored("a copy of its input files", error));
         }
         let run = Context {
             system: plan.system.clone(),

@@ -3,6 +3,7 @@
 
 use anyhow::Result;
 use squall_checkers::Op;
+use squall_checkers::Remark;
 use squall_nemeses::{Chaos, Effects, Schedule, Triggers};
 use squall_targets::Cluster;
 use squall_targets::user_test::program::ACTIONS;
@@ -13,6 +14,7 @@ use tokio::task::{JoinHandle, JoinSet};
 use super::{Context, Record, commands};
 use crate::controller::clocks;
 use crate::controller::crashes::CrashWatch;
+use crate::controller::crashes::Exits;
 use crate::controller::ending::Ending;
 use crate::controller::points::Points;
 use crate::controller::readiness::NemesisClient;
@@ -24,6 +26,7 @@ use crate::environment::Feature;
 pub(super) struct Monitors {
     triggers: Triggers,
     pub(super) points: Option<Points>,
+    pub(super) exits: Exits,
     /// Takes events for the history.
     pub(super) events: mpsc::UnboundedSender<Op>,
     /// Turns true when the faults of a run that ends early are healed.
@@ -32,7 +35,7 @@ pub(super) struct Monitors {
     of_main_phase: JoinSet<()>,
     of_whole_run: JoinSet<()>,
     /// The search for crashes, and the sender that asks it for a last look. Dropping the sender does so, too.
-    crashes: Option<(JoinHandle<Vec<String>>, oneshot::Sender<()>)>,
+    crashes: Option<(JoinHandle<Vec<Remark>>, oneshot::Sender<()>)>,
 }
 
 impl Monitors {
@@ -44,7 +47,16 @@ impl Monitors {
         });
         let (events, healed) = (mpsc::unbounded_channel().0, watch::Sender::new(false));
         let (of_main_phase, of_whole_run) = (JoinSet::new(), JoinSet::new());
-        Monitors { triggers, points, events, healed, of_main_phase, of_whole_run, crashes: None }
+        Monitors {
+            triggers,
+            points,
+            exits: Exits::default(),
+            events,
+            healed,
+            of_main_phase,
+            of_whole_run,
+            crashes: None,
+        }
     }
 
     /// Arms the crash points that the first operation of a client may reach.
@@ -106,6 +118,7 @@ impl Monitors {
                 effects: run.faults.clone(),
                 start,
                 allow_unrecovered: run.system.spec.allow_unrecovered,
+                exits: self.exits.clone(),
                 events: self.events.clone(),
                 found: run.options.shortcuts.ends_at_crash.then(|| ending.now.clone()),
             };
@@ -129,7 +142,7 @@ impl Monitors {
         let (events, end) = (self.events.clone(), ending.now.clone());
         rules::record(&run.ledger, nemesis.start, events, end, run.system.spec.keep_going);
         if !polled.is_empty() {
-            self.of_whole_run.spawn(polled.clone().poll(nemesis.chaos.clone()));
+            self.of_whole_run.spawn(polled.clone().poll(nemesis.chaos.clone(), run.past.healing.is_none()));
         }
     }
 
@@ -140,17 +153,18 @@ impl Monitors {
         }
     }
 
-    /// Stores the crash points, and looks for crashes a last time. Returns warnings.
-    pub(super) async fn finish(self, run: &Context, record: &mut Record) -> Result<Vec<String>> {
-        let mut warnings = Vec::new();
+    /// Stores the crash points, and looks for crashes a last time.
+    pub(super) async fn finish(self, run: &Context, record: &mut Record) -> Result<()> {
         if let Some(points) = &self.points {
-            (record.calls, warnings) = points.store(&run.folder, &record.faults, run.op_set == ACTIONS).await;
+            let (calls, remarks) = points.store(&run.folder, &record.faults, run.op_set == ACTIONS).await;
+            record.calls = calls;
+            record.remarks.extend(remarks);
         }
         if let Some((crashes, end)) = self.crashes {
             drop(end);
-            warnings.extend(crashes.await?);
+            record.remarks.extend(crashes.await?);
         }
-        Ok(warnings)
+        Ok(())
     }
 }
 

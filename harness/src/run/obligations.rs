@@ -7,136 +7,167 @@ use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::Read as _;
 
-use squall_checkers::history::text::count;
-use squall_checkers::history::{Obligation, RemoteCall, Subject, faults};
-use squall_checkers::{FaultEvent, Op, Phase};
-use squall_nemeses::{Attempts, PARTIAL, Schedule, Trigger, Triggers};
+use anyhow::Result;
+use squall_checkers::Op;
+use squall_checkers::history::{Doubt, Obligation, Remark, RemoteCall, Subject};
+use squall_nemeses::{Attempts, Effects, Fate, Part, Parts, Schedule, Trigger};
 use squall_results::target_logs;
+use squall_targets::user_test::Obligations;
 use squall_targets::user_test::commands::COMMANDS;
 use squall_targets::user_test::program::ACTIONS;
 
 use super::{Context, Record, procedures};
+use crate::controller::answers::Answers;
+use crate::controller::crashes::Exits;
 use crate::controller::own_operations::OwnOperations;
 use crate::controller::points::{NEAREST, nearest_of};
 use crate::controller::readiness::NemesisClient;
+use crate::environment::supervised;
 use crate::spec::Faults;
 
 /// The part of each log in which such names are sought.
 const LOG_BYTES: u64 = 64 << 10;
 
+/// The effects of the faults that act on a node's data.
+const ON_DISKS: Effects =
+    Effects::LOSES_UNSYNCED.union(Effects::DAMAGES_FILES).union(Effects::WIPES).union(Effects::FAILS_DISK);
+
 /// The obligations of a run that is under way.
 pub(super) struct Owed {
+    /// The actions or the loads that are the workload.
     pub(super) operations: OwnOperations,
-    /// The kinds of fault that must each be in force. Of the faults that squall has chosen, any one suffices.
-    required: BTreeSet<String>,
-    /// The kinds of fault that do not only wait for events.
-    timed: BTreeSet<String>,
-    triggers: Triggers,
+    /// The loads beside another workload.
+    pub(super) loads: OwnOperations,
+    pub(super) answers: Answers,
+    pub(super) faults: Parts,
 }
 
 impl Owed {
     /// `actions` are the operations of the run, as `--actions` lists them.
     pub(super) fn list(run: &Context, schedule: &Schedule, actions: &[String]) -> Owed {
-        let (obligations, mut subjects) = (run.ledger.obligations(), run.system.test.subjects());
+        let mut subjects = run.system.test.subjects();
         if run.op_set == ACTIONS {
             subjects.extend(actions.iter().map(|action| (Subject::Action, super::action_name(action))));
         }
         if run.is_scenario() {
             subjects.retain(|(subject, _)| *subject == Subject::Rule);
+        } else if run.system.spec.actions.is_some() {
+            // The actions that were left out may be the only ones that lead to a handler.
+            subjects.retain(|(subject, _)| *subject != Subject::Outside);
         }
-        let timed = schedule.timed_kinds(run.config.seed);
-        subjects.extend(timed.iter().map(|kind| (Subject::Fault, kind.as_str())));
-        let performed = if run.op_set == COMMANDS { Subject::Load } else { Subject::Action };
         for &(subject, name) in &subjects {
-            obligations.owe(subject, name);
-            if matches!(subject, Subject::Load | Subject::Command) && performed != Subject::Load {
-                let sentence = format!("the load {name} did not run, because loads need -w {COMMANDS}");
-                obligations.waive(subject, name, &sentence);
+            run.ledger.obligations().owe(subject, name);
+            if subject == Subject::Outside {
+                let sentence =
+                    format!("the handler of {name} was never called: check the name that the system uses");
+                run.ledger.obligations().lack(subject, name, &sentence);
             }
         }
-        let names =
-            subjects.iter().filter(|(subject, _)| *subject == performed).map(|(_, name)| (*name).to_owned());
-        let operations = OwnOperations::new(performed, names);
-        // A replay repeats the faults that had no effect, too.
-        let is_replay = matches!(run.system.spec.faults, Faults::Replay(_));
-        let required = if is_replay { BTreeSet::new() } else { schedule.required_kinds() };
-        Owed { operations, required, timed, triggers: schedule.triggers() }
+        let own = |wanted, subjects: &[(Subject, &str)]| {
+            let names = subjects.iter().filter(|(subject, _)| *subject == wanted).map(|(_, name)| *name);
+            OwnOperations::new(wanted, &Vec::from_iter(names), run.system.spec.op_timeout)
+        };
+        let (operations, loads) = match run.op_set == COMMANDS {
+            true => (own(Subject::Load, &subjects), own(Subject::Load, &[])),
+            false => (own(Subject::Action, &subjects), own(Subject::Load, &subjects)),
+        };
+        Owed { operations, loads, answers: Answers::default(), faults: schedule.parts(run.config.seed) }
     }
 
-    /// Gathers the evidence of a run that was not cut off. Returns the event that records it, if anything was owed.
+    /// Gathers the evidence, and returns the event that records it, if anything was owed. A run that was cut off, so
+    /// that it `is_whole` no more, owes nothing, but the doubts about its system may explain its end.
     pub(super) async fn gather(
         &self,
         run: &Context,
         nemesis: &NemesisClient,
+        exits: &Exits,
         record: &mut Record,
-    ) -> Option<Op> {
-        self.operations.show_successes(&run.ledger.obligations());
-        if record.faults.is_empty() {
-            record.notes.extend(self.operations.errors());
+        is_whole: bool,
+    ) -> Result<Option<Op>> {
+        let obligations = if is_whole { run.ledger.obligations() } else { Obligations::default() };
+        let mut doubts = std::mem::take(&mut record.doubts);
+        doubts.extend(of_system(run, nemesis)?);
+        if is_whole {
+            doubts.extend(self.answers.doubts());
+            doubts.extend(exits.doubts());
+            let first_fault_ns = record.faults.first().map_or(u64::MAX, |first| first.time_ns);
+            self.operations.report(first_fault_ns, &obligations);
+            self.loads.report(first_fault_ns, &obligations);
+            self.report_faults(run, &nemesis.chaos.attempts().await, record);
+            procedures::report(run, &nemesis.recovery_wait.cluster, &record.faults);
         }
-        self.report_events(run);
-        // The script of a scenario learns the effect of each fault, and decides whether it needs one.
-        for (kind, attempts) in nemesis.chaos.attempts().await.into_iter().filter(|_| !run.is_scenario()) {
-            self.report_kind(run, &kind, &attempts, &record.faults);
-            if attempts.replaced > 0 && self.required.contains(&kind) {
-                let faults = count(attempts.replaced, "fault");
-                record
-                    .notes
-                    .push(format!("{faults} of the kind {kind} ended early, replaced by the next one."));
-            }
-        }
-        procedures::report(run, &nemesis.recovery_wait.cluster, &record.faults);
-        let mut all = run.ledger.obligations().all();
+        doubts.into_iter().for_each(|doubt| obligations.raise(doubt));
+        let mut all = obligations.all(&run.system.accepted());
         // With `--calm-from`, the user asks for the faults to be left out.
         all.retain(|owed| owed.subject != Subject::Fault || run.system.spec.calm_from.is_none());
-        (!all.is_empty()).then(|| Obligation::event(&all))
+        Ok((!all.is_empty()).then(|| Obligation::event(&all)))
     }
 
-    /// Reports the steps whose events never occurred.
-    fn report_events(&self, run: &Context) {
-        for (nth, (event, faults, has_waited)) in self.triggers.untriggered().into_iter().enumerate() {
-            // A search may have hundreds of such steps, and has not misspelt them.
-            let is_drawn = run.options.shortcuts.discarded && self.required.is_empty() && nth >= NEAREST;
-            let seen = if has_waited && !is_drawn { nearest(run, event) } else { String::new() };
-            let sentence = match has_waited {
-                true => format!("the event `{event}` never occurred: {faults} was not injected{seen}"),
-                false => too_short(faults),
-            };
-            let (name, is_waived) =
-                (format!("step {} at {event}", nth + 1), !has_waited || self.required.is_empty());
-            run.ledger.obligations().explain(Subject::Fault, &name, &sentence, is_waived);
+    /// Each fault that the user has named must take effect. Of those that squall has chosen, any one suffices.
+    fn report_faults(&self, run: &Context, attempts: &[(String, Attempts)], record: &mut Record) {
+        // A replay repeats the faults that had no effect, too.
+        let is_replay = matches!(run.system.spec.faults, Faults::Replay(_));
+        let mut fates = self.faults.fates(&record.faults);
+        for (_, fate) in fates.iter_mut().filter(|_| run.system.target.facts().may_be_silent) {
+            if matches!(fate, Fate::NoEffect { effects, .. } if effects.contains(Effects::CUTS_NETWORK)) {
+                *fate = Fate::TookEffect;
+            }
         }
-    }
-
-    /// Reports whether a kind of fault was ever in force. It need not have met anything: a partition between nodes that
-    /// exchange no messages is still a partition.
-    fn report_kind(&self, run: &Context, kind: &str, attempts: &Attempts, journal: &[FaultEvent]) {
-        let own: Vec<FaultEvent> = journal.iter().filter(|event| event.fault == kind).cloned().collect();
-        let mut receipts =
-            own.iter().filter(|event| event.phase == Phase::Injected).flat_map(|event| &event.receipt);
-        let obligations = run.ledger.obligations();
-        if receipts
-            .any(|receipt| receipt.confirmed || receipt.pending || receipt.measured.contains_key(PARTIAL))
-        {
-            obligations.show(Subject::Fault, kind);
-        } else if let Some(why) =
-            faults(&own, 0).last().map(|last| last.evidence()).or(attempts.obstacle.clone())
-        {
-            let is_waived = !attempts.had_chance || !self.required.contains(kind);
-            obligations.explain(
-                Subject::Fault,
-                kind,
-                &format!("the fault {kind} never took effect: {why}"),
-                is_waived,
-            );
-        } else if self.timed.contains(kind) || self.triggers.untriggered().is_empty() {
-            obligations.waive(Subject::Fault, kind, &too_short(kind));
+        let has_effect = fates.iter().any(|(_, fate)| *fate == Fate::TookEffect);
+        // A search may have hundreds of steps, and a few explain enough.
+        let mut examples = if has_effect { 0 } else { NEAREST };
+        for (part, fate) in &fates {
+            let is_named = part.is_named && !is_replay;
+            if *fate == Fate::TookEffect {
+                run.ledger.obligations().show(Subject::Fault, &part.name);
+            } else if is_named || examples > 0 {
+                examples -= usize::from(!is_named);
+                run.ledger.obligations().lack(Subject::Fault, &part.name, &missed(run, part, fate, attempts));
+            }
+        }
+        if !is_replay && fates.iter().any(|(part, _)| part.is_named) {
+            for (kind, attempts) in attempts.iter().filter(|(_, attempts)| attempts.replaced > 0) {
+                record.remarks.push(Remark::FaultsReplaced { kind: kind.clone(), faults: attempts.replaced });
+            }
         }
     }
 }
 
-fn too_short(fault: &str) -> String {
-    format!("the run was too short for the fault {fault}: raise --time-limit, or let the fault come sooner")
+/// The doubts about the system and about squall's hold on it.
+fn of_system(run: &Context, nemesis: &NemesisClient) -> Result<Vec<Doubt>> {
+    let mut doubts = run.system.doubts();
+    if run.faults.iter().any(|(_, effects)| effects.intersects(ON_DISKS)) {
+        doubts.extend(run.system.target.facts().disk_doubts);
+    }
+    doubts.extend(supervised::doubts(run.faults.iter().any(|(_, effects)| effects.is_on_network()))?);
+    doubts.extend(procedures::failed_restore(run));
+    doubts.extend(nemesis.recovery_wait.doubts.iter().cloned());
+    Ok(doubts)
+}
+
+/// The sentence on a part of the schedule that did not take effect.
+fn missed(run: &Context, part: &Part, fate: &Fate<'_>, attempts: &[(String, Attempts)]) -> String {
+    let fault = &part.name;
+    match fate {
+        Fate::NoEffect { receipts, .. } => {
+            format!(
+                "the fault {fault} never took effect: {receipts}; aim it at what the test uses, or let it last longer"
+            )
+        }
+        Fate::NotBegun(kind) => {
+            let obstacle =
+                attempts.iter().find(|(of, _)| of == kind).and_then(|(_, it)| it.obstacle.as_deref());
+            format!("the fault {fault} never took effect: {}", obstacle.unwrap_or("squall.log says why"))
+        }
+        Fate::NoEvent(event) => {
+            format!("the event `{event}` never occurred: {fault} was not injected{}", nearest(run, event))
+        }
+        Fate::NotDue | Fate::TookEffect => {
+            format!(
+                "the run was too short for the fault {fault}: raise --time-limit, or let the fault come sooner"
+            )
+        }
+    }
 }
 
 /// A clause with the calls, crash points or phrases of the logs that resemble an event.

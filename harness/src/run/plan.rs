@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Result, bail};
 use squall_checkers::Judge;
 use squall_checkers::history::Origin;
 use squall_nemeses::{Forecast, Remainder, Schedule, Setting, journal};
@@ -35,6 +35,9 @@ const RATE_HZ: f64 = 300.0;
 
 /// A longer test of a set has only as many operations as one of this length, unless it names a rate.
 const SET_GROWS_FOR: Duration = Duration::from_secs(30 * 60);
+
+const NO_PRIMARIES: &str = "a fault is aimed at the primaries, but this target does not say which nodes lead: add \
+                            [primaries] to its file, or aim at `one`, which is a random node";
 
 /// The clients of the target cannot perform the operations of the workload. Exit code 254.
 #[derive(Debug)]
@@ -118,15 +121,16 @@ impl Plan {
 
     /// The time after which a run counts as hung. It exceeds the sum of all waits that the run is allowed.
     pub(crate) fn duration_max(&self) -> Duration {
-        // Allow twice the clients' run time, because the time to store and report a history grows with its length.
-        let clients = 2.0 * self.config.time_limit_s + 10.0 * self.system.spec.op_timeout.as_secs_f64();
+        // Faults may be tried again for as long as the clients' run time, and the time to store and report a history
+        // grows with its length.
+        let clients = 3.0 * self.config.time_limit_s + 10.0 * self.system.spec.op_timeout.as_secs_f64();
         // Nodes are awaited one by one at the start, and then all together while they form a cluster, heal and recover,
         // and while a test program sets up.
         let each = self.system.target.ready_within() + self.system.target.facts().stop_grace;
         let nodes = (self.config.nodes.len() + 5) as f64 * each.as_secs_f64();
-        // The final healing, the wait for the nodes to answer, the wait for them to settle and the retries may each
-        // take `recover_within`.
-        let recovery = 4.0 * self.system.recover_within().as_secs_f64();
+        // The final healing, the wait for the nodes to answer, the wait for them to settle and to stay up, and the
+        // retries and comparisons of the actions and of the loads may each take `recover_within`.
+        let recovery = 12.0 * self.system.recover_within().as_secs_f64();
         let rereads = self.system.eventually_within().as_secs_f64() + self.system.rules_max().as_secs_f64();
         // Test commands may outlast the time limit, and a load gets four times its length after the faults.
         let declared = self.system.test.declared.as_ref().filter(|_| self.config.workload == COMMANDS);
@@ -283,6 +287,9 @@ pub(super) fn plan_on(
     }
     system.environment.admit_faults(&schedule.effects(seed))?;
     schedule.check(target.as_ref()).map_err(BadArgument::of)?;
+    if schedule.aims_at_primaries() && nodes.len() > 1 && target.primaries().is_none() {
+        bail!(BadArgument(NO_PRIMARIES.to_owned()));
+    }
     super::procedures::check(&system, &schedule.effects(seed), &workload.op_set)?;
     let mut extra = system.environment.table();
     extra.extend(promise.map(|promise| (RunConfig::MODEL.to_owned(), promise.into())));

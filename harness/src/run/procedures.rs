@@ -7,14 +7,13 @@ use std::time::Instant;
 use anyhow::{Error, Result, bail};
 use futures_util::FutureExt as _;
 use squall_checkers::history::{
-    Fault, FaultEvent, JournalEffects, Obligation, Op, Subject, faults, node_names,
+    Doubt, Fault, FaultEvent, JournalEffects, Remark, Subject, faults, node_names,
 };
 use squall_nemeses::Effects;
 use squall_results::Standing;
 use squall_targets::Cluster;
 use squall_targets::cluster::{ForcedStop, Standing as OfNode};
 use squall_targets::target::{FailedStep, Gate};
-use squall_targets::user_test::Obligations;
 use squall_workloads::op_set::{Clients, OpSet};
 
 use super::{Context, System};
@@ -77,11 +76,10 @@ pub(super) async fn failure(gate: Option<Gate>) -> Error {
     gate.failure().await.context(NotRestored)
 }
 
-/// The event that keeps the history of a run whose restore has failed from being valid by itself.
-pub(super) fn failed_restore(run: &Context) -> Option<Op> {
-    let (failure, owed) = (failure(gate(run).cloned()).now_or_never()?, Obligations::default());
-    owed.lack(Subject::Procedure, "restore", &doubt(run, &failure));
-    Some(Obligation::event(&owed.all()))
+/// The doubt that keeps the history of a run whose restore has failed from being valid by itself.
+pub(super) fn failed_restore(run: &Context) -> Option<Doubt> {
+    let failure = failure(gate(run).cloned()).now_or_never()?;
+    Some(Doubt::new(Subject::Procedure, "restore", doubt(run, &failure)))
 }
 
 /// Why a run has no verdict that ended with this failure of a restore.
@@ -110,33 +108,30 @@ pub(super) fn report(run: &Context, cluster: &Cluster, journal: &[FaultEvent]) {
         let sentence = format!("{node} did not start on the other version, but {}", ForcedStop::EXCUSE);
         obligations.lack(Subject::Procedure, &format!("upgrade of {node}"), &sentence);
     }
+    let has_versions =
+        run.system.target.versions().is_some() && run.system.options.last("versions").is_some();
+    if has_versions && !has(&run.faults, Effects::UPGRADES) {
+        obligations.lack(
+            Subject::Fault,
+            "upgrade",
+            "only the first of the versions was tested: add -n upgrade",
+        );
+    }
     let effects = JournalEffects::new(journal);
     if faults.iter().any(|fault| fault.confirmed && effects.of(fault).contains(Effects::RESTORES)) {
         let sentence =
             "no read has shown that the data was gone before the restore: use a workload such as set";
-        obligations.waive(Subject::Procedure, "wipe", sentence);
+        obligations.lack(Subject::Procedure, "wipe", sentence);
         if gate(run).is_some_and(Gate::has_seen_wipe) {
             obligations.show(Subject::Procedure, "wipe");
         }
     }
 }
 
-/// A warning if an upgrade had to kill nodes.
-pub(super) fn forced_stops(cluster: &Cluster) -> Option<String> {
+/// A remark if an upgrade had to kill nodes.
+pub(super) fn forced_stops(cluster: &Cluster) -> Option<Remark> {
     let nodes = cluster.only(|node| node.forced_stop().is_some()).names();
-    (!nodes.is_empty()).then(|| {
-        format!(
-            "An upgrade killed {} with SIGKILL, because the shutdown took too long: drain a node in `upgrade.before`.",
-            node_names::brief(&nodes, ", ")
-        )
-    })
-}
-
-/// A warning if the run was given versions, and has no fault that uses them.
-pub(super) fn unused(run: &Context) -> Option<String> {
-    let is_given = run.system.target.versions().is_some() && run.system.options.last("versions").is_some();
-    let warning = "Only the first of the versions was tested: add -n upgrade.";
-    (is_given && !has(&run.faults, Effects::UPGRADES)).then(|| warning.to_owned())
+    (!nodes.is_empty()).then(|| Remark::StopForced { nodes: node_names::brief(&nodes, ", ") })
 }
 
 /// Stores the versions and the absences of the nodes in a run that began at `start`.

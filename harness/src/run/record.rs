@@ -2,7 +2,8 @@
 //! checker.
 
 use anyhow::Result;
-use squall_nemeses::{Effects, network};
+use squall_checkers::Remark;
+use squall_nemeses::network;
 use squall_workloads::interpreter::{All, Sink};
 
 use super::cluster::OpenCluster;
@@ -47,7 +48,8 @@ pub(super) async fn record(
         true => None,
         false => LiveCheck::new(&run.judge, ending.now.clone()),
     };
-    let mut sinks = All(vec![&mut recorder, log, &mut open.display]);
+    let mut answers = ready.owed.answers.clone();
+    let mut sinks = All(vec![&mut recorder, log, &mut open.display, &mut answers]);
     sinks.0.extend(live_check.as_mut().map(|live_check| live_check as &mut dyn Sink));
     let mut sinks = Hiding { sink: sinks, keeps_values: run.has_own_checkers() };
     let phases = async {
@@ -74,26 +76,21 @@ pub(super) async fn record(
         }
         ended = phases => ended,
     };
-    record.notes.extend(live_check.and_then(|live_check| live_check.warning()));
-    record.notes.extend(run.system.warnings());
-    let on_disks = Effects::LOSES_UNSYNCED | Effects::DAMAGES_FILES | Effects::WIPES | Effects::FAILS_DISK;
-    if run.faults.iter().any(|(_, effects)| effects.intersects(on_disks)) {
-        record.notes.extend(run.system.target.facts().disk_warning);
-    }
-    record.notes.extend(network::warning(cluster).await);
-    record.notes.extend(procedures::unused(run));
-    record.notes.extend(procedures::forced_stops(cluster));
+    record.remarks.extend(live_check.and_then(|live_check| live_check.remark()));
+    record.remarks.extend(run.system.target.remarks());
+    record.remarks.extend(network::lost_packets(cluster).await);
+    record.remarks.extend(procedures::forced_stops(cluster));
     let mut failure = ending.failure();
     let not_restored = failure.take_if(|error| error.is::<NotRestored>());
     record.doubt = not_restored.map(|error| procedures::doubt(run, &error)).or(record.doubt.take());
     record.is_interrupted = ending.is_stopped() || failure.is_some() || ended.is_err();
     if record.is_interrupted {
-        record.notes.push("The run was interrupted; the verdict covers the recorded part only.".to_owned());
+        record.remarks.push(Remark::Interrupted);
     }
     // A run that ends at a violation has no final reads either.
     let recorded = recorder.finish(record.is_interrupted || ending.is_violated(), bytes_max)?;
     if let Some(history) = &recorded.history {
-        record.notes.extend(supervised::finish(folder, history)?);
+        record.remarks.extend(supervised::finish(folder, history)?);
     }
     // A failure to store the history also breaks the run: a verdict that cannot be rechecked is of little use.
     record.broken = failure.or(ended.err()).or(recorded.on_disk.err());

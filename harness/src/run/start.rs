@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Error, Result, bail};
+use squall_checkers::Remark;
 use squall_nemeses::{Scene, Schedule};
 use squall_results::RunConfig;
 use squall_targets::NodeHandle;
@@ -11,7 +12,7 @@ use squall_targets::target::RunContext;
 use squall_targets::user_test::commands::{COMMANDS, Session};
 use squall_targets::user_test::program::{self, ACTIONS};
 use squall_targets::{Cluster, Unavailable};
-use squall_workloads::client::{MovingClient, TimeoutClient, ValidatedClient};
+use squall_workloads::client::{ClientStarts, MovingClient, TimeoutClient, ValidatedClient};
 use squall_workloads::interpreter::{Event, Interpreter, Sink as _};
 use squall_workloads::op_set::{Clients, OpSet};
 use squall_workloads::{Client, Node, Op, Workload};
@@ -39,6 +40,8 @@ pub(super) struct Ready {
     /// Whether the run goes past its time limit until the schedule is over.
     pub(super) overtime: bool,
     pub(super) clients: Connected,
+    /// The clients of the loads, if these run beside another workload.
+    pub(super) loads: Option<Connected>,
     pub(super) rules: Rules,
     pub(super) owed: Owed,
 }
@@ -46,6 +49,7 @@ pub(super) struct Ready {
 /// The open clients of a run.
 pub(super) struct Connected {
     pub(super) pool: Arc<PreopenedClients>,
+    pub(super) starts: ClientStarts,
     /// The nodes to which clients connect.
     pub(super) nodes: Vec<Node>,
     /// Whether each client is pinned to its node, because its operations depend on its earlier ones.
@@ -113,8 +117,8 @@ pub(super) async fn start<'a>(
             hold::prepare(&open.cluster, &run.system.environment).await;
         }
         let exposed = open.cluster.without_last(target.spared_nodes());
-        record.notes.extend(schedule.probe(config.seed, &Scene::new(&exposed, target)).await?);
-        record.notes.extend(open.start_recording().await?);
+        record.remarks.extend(schedule.probe(config.seed, &Scene::new(&exposed, target)).await?);
+        record.remarks.extend(open.start_recording().await?);
         if !is_warm {
             open.program =
                 run.system.start_stand_ins(&open.cluster, config.seed, &open.lasting_logs(), &run.ledger)?;
@@ -122,16 +126,21 @@ pub(super) async fn start<'a>(
         }
         procedures::verify(run).await?;
         let commands = commands::begin(run, &open.cluster, &open.serving()).await?;
-        let rules = start_rules(run, &mut open, commands.as_ref()).await?;
+        let beside = commands::begin_beside(run, &open.cluster, &open.serving()).await?;
+        let rules = start_rules(run, &mut open, commands.as_ref().or(beside.as_ref())).await?;
+        let loads = match beside {
+            Some(loads) => Some(clients_of_commands(&open, loads, commands::threads_of_loads(run)).await?),
+            None => None,
+        };
         let clients = match commands {
-            Some(commands) => clients_of_commands(run, &open, commands).await?,
+            Some(commands) => clients_of_commands(&open, commands, run.config.concurrency).await?,
             None => start_clients(run, &mut open).await?,
         };
-        anyhow::Ok((clients, rules))
+        anyhow::Ok((clients, loads, rules))
     };
     match started.await {
-        Ok((clients, rules)) => {
-            record.notes.extend(record_version(target, &open.cluster, &mut config).await);
+        Ok((clients, loads, rules)) => {
+            record.remarks.extend(record_version(target, &open.cluster, &mut config).await);
             let config = config
                 .with_client_nodes(|position| clients.nodes.contains(&open.cluster.nodes[position].node));
             let workload = clients
@@ -139,14 +148,16 @@ pub(super) async fn start<'a>(
                 .as_ref()
                 .map_or(workload, |commands| commands.workload(config.concurrency as usize));
             let owed = Owed::list(run, &schedule, &actions);
-            Ok((open, Ready { config, workload, schedule, overtime, clients, rules, owed }))
+            Ok((open, Ready { config, workload, schedule, overtime, clients, loads, rules, owed }))
         }
         Err(error) => {
             // Turn off the progress display, so that no further phases are printed before the error.
             std::mem::replace(&mut open.display, Display::new(Duration::ZERO, true)).finish();
             let mut closing = Record::default();
             open.close(&mut closing).await;
-            print_warnings(&[target.warnings(), closing.notes].concat());
+            let mut warnings = run.system.warnings();
+            warnings.extend(closing.remarks.iter().map(Remark::to_string));
+            print_warnings(&warnings);
             Err(supervised::with_warnings(with_missing_file(error, run)))
         }
     }
@@ -232,7 +243,9 @@ async fn start_rules(run: &Context, open: &mut OpenCluster<'_>, commands: Option
     if let Some(commands) = commands {
         tokio::select! {
             biased;
-            of_suites = commands.rules_of_suites() => rules.extend(of_suites.map_err(nothing_ran)?),
+            of_suites = commands.rules_of_suites(&open.cluster, run.op_set == COMMANDS) => {
+                rules.extend(of_suites.map_err(nothing_ran)?);
+            }
             () = run.stop.requested() => bail!("interrupted while the suites ran without faults"),
         }
     }
@@ -251,7 +264,9 @@ async fn start_clients(run: &Context, open: &mut OpenCluster<'_>) -> Result<Conn
     if run.op_set != ACTIONS {
         client = Box::new(ValidatedClient::of(client, &run.op_set));
     }
-    let mut client: Box<dyn Client> = Box::new(TimeoutClient::new(client, system.spec.op_timeout));
+    let bounded = TimeoutClient::new(client, system.spec.op_timeout);
+    let starts = bounded.starts();
+    let mut client: Box<dyn Client> = Box::new(bounded);
     if let Some(gate) = procedures::gate(run) {
         client = gate.guard(client);
         if let Some(probe) =
@@ -284,6 +299,7 @@ async fn start_clients(run: &Context, open: &mut OpenCluster<'_>) -> Result<Conn
     port_owner::refuse(&open.cluster, &run.faults, &system.environment, system.target.as_ref()).await?;
     Ok(Connected {
         pool,
+        starts,
         nodes,
         are_pinned: placement == Clients::Stay,
         commands: None,
@@ -292,21 +308,21 @@ async fn start_clients(run: &Context, open: &mut OpenCluster<'_>) -> Result<Conn
 }
 
 /// The clients that run commands. They have no time-out, since a command may last for the whole run.
-async fn clients_of_commands(run: &Context, open: &OpenCluster<'_>, commands: Session) -> Result<Connected> {
+async fn clients_of_commands(open: &OpenCluster<'_>, commands: Session, threads: u32) -> Result<Connected> {
     let mut nodes = Vec::from_iter(open.cluster.nodes.iter().map(|handle| handle.node.clone()));
     nodes.retain(|node| commands.nodes().contains(&node.name));
-    let pool = PreopenedClients::open(Arc::new(commands.clone()), &nodes, run.config.concurrency).await?;
-    Ok(Connected { pool: Arc::new(pool), nodes, are_pinned: true, commands: Some(commands), program: None })
+    let pool = PreopenedClients::open(Arc::new(commands.clone()), &nodes, threads).await?;
+    let (pool, starts) = (Arc::new(pool), ClientStarts::default());
+    Ok(Connected { pool, starts, nodes, are_pinned: true, commands: Some(commands), program: None })
 }
 
 /// Removes the keys of an interrupted set-up. A server that has not answered the set-up may not answer this either.
 async fn remove_keys_briefly(open: &mut OpenCluster<'_>) {
     const LIMIT: Duration = Duration::from_secs(2);
     let Some(file) = open.keys_file.take() else { return };
-    let late = "Keys of this run may still be on the cluster. Once it answers, `squall heal` removes them.";
-    let removed = tokio::time::timeout(LIMIT, open.remove_keys(file)).await;
-    if let Some(warning) = removed.unwrap_or_else(|_| Some(late.to_owned())) {
-        eprintln!("warning  {warning}");
+    let late = Remark::KeysRemain { error: Some("it does not answer".to_owned()) };
+    if let Some(remark) = tokio::time::timeout(LIMIT, open.remove_keys(file)).await.unwrap_or(Some(late)) {
+        eprintln!("warning  {remark}");
     }
 }
 

@@ -71,7 +71,7 @@ pub(super) fn write(
     let mut verdict = verdict.clone();
     secrets::hide_in(&mut verdict).unwrap_or_else(warn);
     secrets::hide_in(&mut record.faults).unwrap_or_else(warn);
-    secrets::hide_in(&mut record.notes).unwrap_or_else(warn);
+    let remarks = Vec::from_iter(record.remarks.iter().map(|remark| hidden(remark.to_string())));
     // A run without a verdict counts as killed, and `squall heal` searches it again.
     secrets::hide_in_run(folder, secrets::all());
     folder.write_verdict_on(&verdict, &history, &record.faults).unwrap_or_else(warn);
@@ -84,11 +84,11 @@ pub(super) fn write(
     // notes.
     let noted = std::mem::take(&mut data.config.notes);
     data.notes.retain(|note| !noted.contains(note));
-    if !record.notes.is_empty() || !noted.is_empty() {
-        data.config.notes.clone_from(&record.notes);
+    if !remarks.is_empty() || !noted.is_empty() {
+        data.config.notes.clone_from(&remarks);
         data.config.set_cut_off(record.is_interrupted);
         folder.write_config(&data.config).unwrap_or_else(warn);
-        data.notes.extend(record.notes.iter().cloned());
+        data.notes.extend(remarks);
     }
     let report = has_report.then(|| folder.write_report_of(&data).map_err(warn).ok()).flatten();
     (data, report.map(|path| path.display().to_string()))

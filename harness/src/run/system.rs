@@ -7,6 +7,7 @@ use std::time::Duration;
 use anyhow::{Error, Result, bail};
 use squall_checkers::Unknown;
 use squall_checkers::history::text::list;
+use squall_checkers::history::{Doubt, DoubtName, Origin, Remark, Subject};
 use squall_nemeses::{Effects, FaultSpec};
 use squall_refkv::catalog::BUGS;
 use squall_results::{RunConfig, Tested};
@@ -108,13 +109,13 @@ impl System {
     pub(super) fn admit_test(&self, workload: &str) -> Result<(), BadArgument> {
         let mut uses = vec![(Feature::TestPrograms, self.test.program.is_some())];
         if let Some(declared) = &self.test.declared {
-            let runs_commands = workload == COMMANDS;
+            let runs_loads = workload != Origin::SCENARIO;
             uses.extend([
                 (Feature::Rules, declared.has_rules()),
-                (Feature::Loads, runs_commands && declared.has_loads()),
+                (Feature::Loads, runs_loads && declared.has_loads()),
                 (Feature::TestsOnNodes, declared.has_rules_on_nodes()),
-                (Feature::TestsOnNodes, runs_commands && declared.has_loads_on_nodes()),
-                (Feature::Sdks, runs_commands && declared.uses_sdk()),
+                (Feature::TestsOnNodes, runs_loads && declared.has_loads_on_nodes()),
+                (Feature::Sdks, workload == COMMANDS && declared.uses_sdk()),
             ]);
         }
         uses.into_iter()
@@ -122,9 +123,20 @@ impl System {
             .try_for_each(|(feature, _)| self.environment.require(feature))
     }
 
-    /// The target's warnings, and one if the user's programs cannot distinguish the nodes.
-    pub(crate) fn warnings(&self) -> Vec<String> {
-        let mut warnings = self.target.warnings();
+    /// The doubts that the flags and the target's file accept.
+    pub(crate) fn accepted(&self) -> Vec<DoubtName> {
+        let mut accepted = self.spec.accept.clone();
+        accepted.extend(self.test.declared.iter().flat_map(|declared| declared.accept.clone()));
+        if self.spec.allow_unrecovered {
+            let of_recovery = [Subject::Recovery, Subject::Refusals, Subject::Exit];
+            accepted.extend(of_recovery.map(|subject| DoubtName::new(subject, "")));
+        }
+        accepted
+    }
+
+    /// The target's doubts, and one if the user's programs cannot distinguish the nodes.
+    pub(crate) fn doubts(&self) -> Vec<Doubt> {
+        let mut doubts = self.target.doubts();
         let addresses = self.environment.running().map_or(&[][..], |running| running.addresses());
         let shared = addresses
             .iter()
@@ -132,10 +144,22 @@ impl System {
         if let Some(shared) = shared
             && self.test.has_programs()
         {
-            warnings.push(format!(
-                "Several nodes share {}, and test programs and commands get only IP addresses: they test only the \
-                 nodes whose ports they name.", shared.ip()));
+            let sentence = format!(
+                "several nodes share {}, and test programs and commands get only IP addresses, so they test only the \
+                 nodes whose ports they name: give each node an address of its own",
+                shared.ip()
+            );
+            doubts.push(Doubt::new(Subject::Setup, "address", sentence));
         }
+        doubts
+    }
+
+    /// The remarks and the open doubts so far, for a command that has no verdict to show them.
+    pub(crate) fn warnings(&self) -> Vec<String> {
+        let accepted = self.accepted();
+        let mut warnings = Vec::from_iter(self.target.remarks().iter().map(Remark::to_string));
+        let open = self.doubts().into_iter().filter(|doubt| !doubt.name.is_among(&accepted));
+        warnings.extend(open.map(|doubt| format!("{} (doubt {})", doubt.sentence, doubt.name)));
         warnings
     }
 

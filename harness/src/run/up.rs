@@ -110,7 +110,7 @@ impl Up<'_> {
             started = self.start(cluster, log_watch, &ledger) => started.map(Some),
             () = stop.requested() => Ok(None),
         };
-        let warnings = target.warnings();
+        let warnings = self.system.warnings();
         print_warnings(&warnings);
         let Some(mut warm) = started? else { return Ok(()) };
         let run = &self.folder;
@@ -136,7 +136,7 @@ impl Up<'_> {
             }
             stamps = self.stamp_logs(cluster).await;
         }
-        let mut new_warnings = target.warnings();
+        let mut new_warnings = self.system.warnings();
         new_warnings.retain(|warning| !warnings.contains(warning));
         print_warnings(&new_warnings);
         Ok(())

@@ -13,6 +13,7 @@ use std::fmt::Display;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use squall_checkers::history::DoubtName;
 use squall_checkers::history::pauses::Choice;
 use squall_targets::cluster::ssh::{SshOptions, Via};
 use squall_workloads::interpreter::Branch;
@@ -87,6 +88,8 @@ pub struct TestSpec {
     /// How long the final reads are repeated while data is missing. `None`: as long as the target says.
     pub(crate) eventually_within: Option<Duration>,
     pub(crate) allow_unrecovered: bool,
+    /// The doubts that do not make the verdict unknown.
+    pub(crate) accept: Vec<DoubtName>,
     pub(crate) points: bool,
     pub(crate) pcap: bool,
     /// Whether the nodes' data is on the file system for disk faults, even if no fault needs that.
@@ -207,6 +210,7 @@ impl Default for TestSpec {
             recover_within: None,
             eventually_within: None,
             allow_unrecovered: false,
+            accept: Vec::new(),
             points: false,
             pcap: false,
             fuse: false,

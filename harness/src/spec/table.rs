@@ -4,6 +4,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use squall_checkers::history::DoubtName;
 use squall_checkers::history::pauses::Choice;
 use squall_results::seed_hex;
 use squall_targets::cluster::ssh::Via;
@@ -38,6 +39,10 @@ const SIZE: Syntax<u64> = Syntax(|text| parse_cap(utf8(text)?), |&bytes| format_
 const SEED: Syntax<u64> = Syntax(|text| parse_seed(utf8(text)?), |&seed| seed_hex(seed));
 const BUG: Syntax<String> = Syntax(|text| parse_bug(utf8(text)?), String::clone);
 const PAUSE: Syntax<String> = Syntax(|text| utf8(text)?.parse::<Choice>().and(TEXT.0(text)), String::clone);
+const DOUBT: Syntax<DoubtName> = Syntax(
+    |text| utf8(text)?.parse::<DoubtName>().map_err(|unknown| unknown.to_string()),
+    DoubtName::to_string,
+);
 const BRANCH: Syntax<Branch> = Syntax(|text| branch::parse(utf8(text)?), branch::format);
 const VIA: Syntax<Via> = Syntax(|text| utf8(text)?.parse(), Via::to_string);
 const NETWORK: Syntax<Network> =
@@ -188,6 +193,9 @@ pub(crate) static FLAGS: &[Flag] = &[
          such as an element of a queue. By default the target decides, which is 60 s for most targets"),
     Flag::switch(Verdict, "allow-unrecovered", field!(allow_unrecovered, SWITCH)).help(
         "Only warn if a node or the cluster has not recovered in that time. Without it the run is invalid"),
+    Flag::new(Verdict, "accept", "DOUBT", field!(accept, DOUBT)).repeated().help(
+        "Doubt that does not make the verdict unknown, such as `errors:order`: a run names its doubts. A short hunt \
+         may accept `inconclusive`"),
     Flag::switch(Group::Faults, "points", field!(points, SWITCH)).help(
         "Record the crash points that the nodes reach: `squall points` lists them"),
     Flag::switch(Group::Faults, "fuse", field!(fuse, SWITCH)).help(

@@ -12,7 +12,7 @@ const ALL_FLAGS: &str = "--running db1:1,db2:1 --env ssh --nodes db1,db2 --netwo
     --sticky -o design=raft -o flag=--a=b,c --model causal --checker c.py --consistency-models serializable \
     --availability 0.9 \
     --keep-going --recover-within 8s --eventually-within 0s \
-    --allow-unrecovered --points --fuse --pcap --data-cap 3GiB --deterministic \
+    --allow-unrecovered --accept errors:order --accept exit --points --fuse --pcap --data-cap 3GiB --deterministic \
     --pauses db,libc++.so+0x1a --branch 1s:000000aa --branch 2s500ms:000000bb --calm-from 3s \
     --seed 7f3a91c2";
 

@@ -84,7 +84,8 @@ fn a_run_has_the_names_in_its_faults_its_logs_and_its_replay() {
     "#;
     folder.write("faults.toml", schedule);
     // On a busy machine the phase may end before its last step.
-    folder.squall_with_faults("test -t roles.toml --schedule faults.toml --time-limit 4s", &["kill"]).code(0);
+    let test = "test -t roles.toml --schedule faults.toml --time-limit 4s --accept fault";
+    folder.squall_with_faults(test, &["kill"]).code(0);
     let run = folder.latest();
     // The leader, db, has changed places with copy-2.
     let expected = [

@@ -69,7 +69,7 @@ fn an_upgrade_takes_effect_and_the_store_stays_correct() {
 #[test]
 fn maintenance_restores_and_faults_at_calls_take_effect_and_etcd_stays_correct() {
     if squall_testkit::has(&["etcd", "etcdctl"]) {
-        for nemesis in ["maintenance", "restore", "call"] {
+        for nemesis in ["maintenance", "restore --accept procedure:wipe", "call"] {
             takes_effect_in_some_run(&format!("{nemesis} -t etcd"));
         }
     }

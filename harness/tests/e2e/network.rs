@@ -127,7 +127,7 @@ fn a_reset_connection_confirms_a_partition_that_drops_no_packet() {
         folder.squall_once(args)
     };
     let faults = || squall_checkers::history::faults(&folder.latest().faults(), 0);
-    let args = "test -t idle.toml -w echo --schedule resets.toml --time-limit 2s";
+    let args = "test -t idle.toml -w echo --schedule resets.toml --time-limit 2s --accept fault";
     folder.repeated(args, |_| faults().len() == 2, run);
     // The second partition finds no connection.
     assert_eq!(

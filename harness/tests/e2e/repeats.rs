@@ -6,7 +6,7 @@ use std::panic::Location;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use squall_checkers::history::{Obligation, RuleTotals, Subject};
+use squall_checkers::history::{RuleTotals, Subject};
 use squall_checkers::{History, Type, Valid, history};
 use squall_testkit::retry;
 
@@ -174,10 +174,10 @@ fn is_starved(run: &RunDir) -> bool {
     let schedule: toml::Table = data.config.schedule.parse().unwrap_or_default();
     let mut steps = schedule.get("step").and_then(toml::Value::as_array).into_iter().flatten();
     let awaits_event = steps.any(|step| step.get("when").is_some());
-    if Obligation::is_lacking(&verdict, Subject::Fault) {
-        return !awaits_event;
+    if verdict.lacks(Subject::Fault) {
+        return !awaits_event && !verdict.lacks(Subject::Procedure);
     }
-    has_too_few || oks.values().any(|&oks| oks == 0) || Obligation::is_lacking(&verdict, Subject::Action)
+    has_too_few || oks.values().any(|&oks| oks == 0) || verdict.lacks(Subject::Action)
 }
 
 /// Whether a fault has taken effect after a successful write or, in a run without faults, enough has succeeded.

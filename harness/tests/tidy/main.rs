@@ -10,6 +10,7 @@ mod packages;
 mod ports;
 mod procfs;
 mod product;
+mod remarks;
 mod retries;
 mod skips;
 mod sources;

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use serde_json::{Value, json};
-use squall_history::text::count;
+use squall_history::Remark;
 use squall_targets::{Cluster, NodeHandle};
 
 use crate::faults::{KERNEL, SWITCH, TRAFFIC};
@@ -52,14 +52,10 @@ pub async fn switch_failure(cluster: Cluster) -> anyhow::Error {
     }
 }
 
-/// A warning if the switch lost packets that no fault was meant to drop.
-pub async fn warning(cluster: &Cluster) -> Option<String> {
-    let lost = counters(cluster).await?["overflowed"].as_u64().filter(|&lost| lost > 0)?;
-    Some(format!(
-        "The switch lost {} to full buffers, not to a fault. A quieter machine, a larger \
-         net.core.rmem_max or --network kernel avoids that.",
-        count(lost, "packet")
-    ))
+/// A remark if the switch lost packets that no fault was meant to drop.
+pub async fn lost_packets(cluster: &Cluster) -> Option<Remark> {
+    let packets = counters(cluster).await?["overflowed"].as_u64()?;
+    (packets > 0).then_some(Remark::PacketsLost { packets })
 }
 
 /// Begins to count the packets between local nodes, and to write them to a capture file if one is named. Call it after

@@ -8,6 +8,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 use squall_history::Effects;
 use squall_targets::agent::points::{Pattern, Recording};
 
+use super::evidence::Turns;
 use super::fault::{Fault, Source};
 use super::trigger::{Trigger, Triggers};
 use super::{Kind, Phase, Schedule, ScheduleData, Step};
@@ -295,6 +296,7 @@ impl<'a> Builder<'a> {
                 skips,
                 once_per_action,
                 triggers,
+                turns: Turns::default(),
                 names,
             }),
         }

@@ -5,9 +5,11 @@
 
 mod builder;
 mod drawn;
+mod evidence;
 mod fault;
 mod file;
 mod forecast;
+mod further_tries;
 mod journal;
 mod lane;
 mod load;
@@ -29,15 +31,18 @@ use std::time::Duration;
 
 use anyhow::{Result, bail};
 use squall_faults::DISK;
-use squall_history::{Effects, Op};
+use squall_history::{Effects, Op, Remark};
 use squall_targets::agent::points::Recording;
 use squall_targets::{Target, Unavailable};
 use squall_workloads::Generator;
 use squall_workloads::generator::{nemesis, ops};
 
 use self::builder::Builder;
+use self::evidence::Turns;
+pub use self::evidence::{Fate, Part, Parts};
 use self::fault::{Fault, Source};
 pub use self::forecast::{ActKind, Forecast, Foreseen};
+pub use self::further_tries::FurtherTries;
 pub use self::load::{Load, Symptom};
 pub use self::manual::ManualFault;
 use self::player::Player;
@@ -78,6 +83,7 @@ struct ScheduleData {
     once_per_action: bool,
     /// The events for which steps wait.
     triggers: Triggers,
+    turns: Turns,
     /// The names of the nodes for which the schedule was built.
     names: NodeNames,
 }
@@ -244,27 +250,13 @@ impl Schedule {
         used.map(|kind| (kind.name.clone(), kind.effects)).collect()
     }
 
-    /// The kinds of fault in a run with this seed, as far as they do not only wait for events.
-    pub fn timed_kinds(&self, seed: u64) -> BTreeSet<String> {
-        let steps = self.plot.phases.iter().flat_map(|phase| &phase.steps);
-        let waiting: BTreeSet<_> =
-            steps.filter(|step| step.when.is_some()).flat_map(|step| &step.faults).collect();
-        let timed = self.plot.used_faults(seed).into_iter().filter(|fault| !waiting.contains(fault));
-        timed.map(|fault| self.plot.kind_of(fault).name.clone()).collect()
-    }
-
-    /// The kinds of fault that the schedule requires: it names them outside of swarms, and skips no fault.
-    pub fn required_kinds(&self) -> BTreeSet<String> {
-        let named = (0..self.plot.faults.len()).filter(|&fault| self.plot.is_named(fault));
-        named.map(|fault| self.plot.kind_of(fault).name.clone()).collect()
-    }
-
-    /// Whether a fault is aimed at the `primaries`, so that the target should report its leaders.
+    /// Whether a fault that the schedule requires is aimed at the `primaries`, so that the target must report them.
     pub fn aims_at_primaries(&self) -> bool {
         let shared = self.plot.phases.iter().flat_map(|phase| &phase.steps).flat_map(|step| &step.nodes);
         let mut shared = shared.cloned().map(Injection::of_nodes);
-        shared.any(|nodes| nodes.names_primaries())
-            || self.plot.faults.iter().any(|fault| fault.spec.injection().names_primaries())
+        let mut named = (0..self.plot.faults.len()).filter(|&fault| self.plot.is_named(fault));
+        !self.plot.skips && shared.any(|nodes| nodes.names_primaries())
+            || named.any(|fault| self.plot.faults[fault].spec.injection().names_primaries())
     }
 
     /// Whether a phase has an alias for the leader, or a step waits for a new leader.
@@ -312,12 +304,12 @@ impl Schedule {
     }
 
     /// Checks that each fault of a run with this seed is available here. An unavailable fault is left out if only
-    /// swarms name it or the schedule allows skipping, unless it is the last fault. Returns one sentence per fault that
+    /// swarms name it or the schedule allows skipping, unless it is the last fault. Returns one remark per fault that
     /// was left out.
     ///
     /// # Errors
     /// [`Unavailable`] for the first unavailable fault that cannot be left out.
-    pub async fn probe(&mut self, seed: u64, on: &Scene<'_>) -> Result<Vec<String>> {
+    pub async fn probe(&mut self, seed: u64, on: &Scene<'_>) -> Result<Vec<Remark>> {
         let mut left_out = Vec::new();
         let mut available: Vec<FaultSpec> = Vec::new();
         for fault in self.plot.used_faults(seed) {
@@ -345,7 +337,7 @@ impl Schedule {
             match plot {
                 Some(plot) if error.is::<Unavailable>() && plot.used_faults(seed).len() > 1 => {
                     plot.leave_out(fault);
-                    left_out.push(format!("Left out: {error:#}."));
+                    left_out.push(Remark::FaultLeftOut { why: format!("{error:#}") });
                 }
                 _ => return Err(error),
             }

@@ -15,7 +15,7 @@ use super::{Length, Phase, ScheduleData};
 use crate::nodes::Exchange;
 use crate::recovery::RECOVER;
 use crate::runner::at_point::{AT_POINT, AtPoint, HeldCall, MISSED};
-use crate::runner::chaos::heal_only;
+use crate::runner::chaos::{heal_only, ids_of};
 use crate::runner::roles::FIND_LEADER;
 use crate::runner::values::{TOGETHER, Together};
 use crate::streams::stream;
@@ -59,6 +59,8 @@ pub(super) struct Player {
     arm_ns: u64,
     /// The trigger index and the arm id of each pending operation at a crash point.
     at_points: VecDeque<(usize, u64)>,
+    /// The faults of each pending injection.
+    injecting: VecDeque<Vec<usize>>,
 }
 
 /// The current phase.
@@ -113,6 +115,7 @@ impl Player {
             foresees: false,
             arm_ns: 0,
             at_points: VecDeque::new(),
+            injecting: VecDeque::new(),
         }
     }
 
@@ -357,10 +360,12 @@ impl Player {
         let plot = self.plot.clone();
         match act {
             Act::Inject(fault, value) => {
+                self.injecting.push_back(vec![fault]);
                 self.open[plot.faults[fault].kind] += 1;
                 self.push(Op::new(plot.kind_of(fault).ops.inject.clone()).value(json!(value)));
             }
             Act::Together { nodes, faults, after } => {
+                self.injecting.push_back(faults.iter().map(|(fault, _)| *fault).collect());
                 let mut named = Vec::new();
                 for (fault, value) in faults {
                     self.open[plot.faults[fault].kind] += 1;
@@ -454,6 +459,14 @@ impl Generator for Player {
     fn update(&mut self, _: &mut Context<'_>, event: &Op) {
         if event.process != Process::Nemesis || event.kind != Type::Info {
             return;
+        }
+        let is_injection = [AT_POINT, TOGETHER].contains(&&*event.f)
+            || self.plot.kinds.iter().any(|kind| kind.ops.inject == event.f);
+        if is_injection
+            && let Some(faults) = self.injecting.pop_front()
+            && !self.foresees
+        {
+            self.plot.turns.add(&faults, &ids_of(&event.value));
         }
         if event.f == AT_POINT {
             self.completed_at_point(event);

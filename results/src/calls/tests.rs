@@ -363,7 +363,7 @@ fn coverage_is_a_map_of_links_with_a_table_for_each() {
 #[test]
 fn a_hunt_names_the_links_that_it_could_not_read() {
     let mut hunt = covered();
-    assert_eq!(hunt.unread_links(), None);
+    assert!(hunt.header.coverage.unread_links().is_empty());
     hunt.header.coverage.expect(Coverage::CALLS, "lose-reply@api>vault send 1");
-    assert!(hunt.unread_links().unwrap().starts_with("calls on api>vault could not be read"));
+    assert!(hunt.header.coverage.unread_links().contains_key("api>vault"));
 }

@@ -6,7 +6,6 @@
 
 mod assessment;
 mod cause;
-mod doubts;
 mod findings;
 mod inquiry;
 mod kept;

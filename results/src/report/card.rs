@@ -79,7 +79,7 @@ pub(crate) fn section(
             @if !rest.is_empty() {
                 details.rest { summary { (rest.len()) " more" } @for group in rest { (cause(group)) } }
             }
-            @for note in header::waived(data) { p.quiet { (prose(&note)) } }
+            @for note in header::doubts(data) { p.quiet { (prose(&note)) } }
         }
     }
 }

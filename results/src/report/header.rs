@@ -17,8 +17,8 @@ const FEW: u64 = 10;
 
 /// A headline longer than this many characters uses a smaller font.
 const LONG: usize = 72;
-/// The most waived obligations that get a warning each.
-const WAIVED_MAX: usize = 4;
+/// The most doubts that are shown.
+const DOUBTS_MAX: usize = 8;
 
 /// The maximum number of faults that the header lists.
 const FAULTS: usize = 2;
@@ -123,8 +123,8 @@ pub(crate) fn render(
                     data.id
                 ))) }
             }
-            @let below = if worst.is_some() { waived(data) } else { Vec::new() };
-            @for warning in warnings(data, status, bands).iter().filter(|it| !below.contains(it)) {
+            @let doubts = if worst.is_some() { Vec::new() } else { doubts(data) };
+            @for warning in doubts.iter().chain(&data.notes) {
                 p.warning { (prose(warning)) }
             }
         }
@@ -201,49 +201,21 @@ fn leads(data: &RunData, verdict: Option<&Verdict>, status: RunStatus) -> Vec<St
     leads
 }
 
-/// The parts of the test that did not take place, and did not have to.
-pub(crate) fn waived(data: &RunData) -> Vec<String> {
-    let (obligations, mut warnings) = (Obligation::all(&data.history), Vec::new());
-    let (_, waived) = Obligation::unmet(&obligations);
-    let sentences = waived.iter().take(WAIVED_MAX).flat_map(|owed| &owed.missing);
-    warnings.extend(sentences.map(|sentence| format!("{}.", capitalized(&printable(sentence)))));
-    if let Some(more @ 1..) = waived.len().checked_sub(WAIVED_MAX) {
-        warnings
-            .push(format!("The history's event `obligations` lists {more} more that did not take place."));
+/// A sentence for each doubt of the run, with its name. One that the reason of the verdict quotes is only named.
+pub(crate) fn doubts(data: &RunData) -> Vec<String> {
+    let reason = data.verdict.as_ref().and_then(|verdict| verdict.reason.as_deref()).unwrap_or_default();
+    let doubts = Obligation::doubts(&Obligation::all(&data.history));
+    let mut sentences = Vec::new();
+    for doubt in doubts.iter().take(DOUBTS_MAX) {
+        let label = if doubt.accepted { "Accepted doubt" } else { "Doubt" };
+        let sentence = if reason.contains(&doubt.sentence) { "see above" } else { &doubt.sentence };
+        sentences.push(printable(&format!("{label} `{}`: {sentence}.", doubt.name)).into_owned());
     }
-    warnings
-}
-
-/// Warnings that the run is weaker evidence than its verdict suggests.
-pub(crate) fn warnings(data: &RunData, status: RunStatus, bands: &[Fault]) -> Vec<String> {
-    let mut warnings = data.notes.clone();
-    let asked = !data.config.nemeses.is_empty() || !bands.is_empty();
-    let obligations = Obligation::all(&data.history);
-    warnings.extend(waived(data));
-    if asked && bands.is_empty() && status != RunStatus::Invalid && obligations.is_empty() {
-        warnings.push(
-            "No fault was injected: the run was too short for its --interval, or squall.log says why."
-                .to_owned(),
-        );
-    } else if asked && status == RunStatus::Valid && bands.iter().all(|band| !band.confirmed) {
-        warnings.push(
-            "No fault is proven to have taken effect, so this pass says nothing about behaviour under faults."
-                .to_owned(),
-        );
+    if doubts.len() > DOUBTS_MAX {
+        sentences
+            .push(format!("The history's event `obligations` lists {} more.", doubts.len() - DOUBTS_MAX));
     }
-    let totals = Totals::of(&data.history, &data.faults);
-    if totals.ok * 10 < totals.ops {
-        let usual = data
-            .history
-            .usual_error(|_| true)
-            .map_or_else(String::new, |(error, count)| format!(" {} ended with: {error}", thousands(count)));
-        warnings.push(format!(
-            "Only {} of {} operations were ok.{usual}",
-            thousands(totals.ok),
-            thousands(totals.ops)
-        ));
-    }
-    warnings
+    sentences
 }
 
 fn facts(config: &RunConfig) -> Markup {

@@ -87,7 +87,7 @@ pub struct Report<'a> {
 pub struct Outline {
     /// The run's coverage: `2,391 ops in 60.0 s: 2,301 ok, 60 fail, 30 info; 6 partitions, 4 kills, all confirmed`.
     pub coverage: String,
-    /// Warnings that the run is weaker evidence than its verdict suggests, one sentence each.
+    /// The remarks on the run, one sentence each.
     pub warnings: Vec<String>,
     /// The faults that were in force at the worst anomaly, with their receipts.
     pub during: Vec<String>,
@@ -142,7 +142,7 @@ impl<'a> Report<'a> {
         };
         let outline = Outline {
             coverage: header::coverage(data, &bands, data.history.is_keyed()),
-            warnings: header::warnings(data, header::status(data), &bands),
+            warnings: data.notes.clone(),
             during: worst.iter().filter(|near| near.when == When::During).map(in_force).collect(),
         };
         let nearest = worst.first().filter(|near| near.when != When::During);

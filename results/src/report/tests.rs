@@ -332,17 +332,6 @@ Clients
     assert!(expected.contains(&Report::new(&stale_read()).outline().coverage));
 }
 
-/// Regression test: a run that stopped at a violation before its first fault got a warning that it was too short.
-#[test]
-fn a_run_without_injected_faults_gets_a_warning_unless_it_found_a_violation() {
-    let mut run = stale_read();
-    (run.config.nemeses, run.faults) = (vec!["partition".into()], Vec::new());
-    let warnings = |run: &RunData| Report::new(run).outline().warnings.join("");
-    assert_eq!(warnings(&run), "");
-    run.verdict = Some(Verdict::valid("register", "fine"));
-    assert!(warnings(&run).starts_with("No fault was injected"));
-}
-
 #[test]
 fn the_page_metadata_has_the_witness_and_the_faults() {
     let page = Report::new(&stale_read()).render();

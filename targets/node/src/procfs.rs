@@ -1,6 +1,6 @@
 //! The one reader of `/proc`: processes, their threads, and the machine's load (proc(5)).
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::io::Read as _;
 use std::ops::Range;
@@ -85,6 +85,16 @@ impl Process {
     /// The text of an entry.
     pub fn read(&self, entry: &str) -> io::Result<String> {
         read(self.path(entry))
+    }
+
+    /// The number of TCP connections that were opened from its network namespace, and were not refused.
+    pub fn connections_opened(&self) -> Option<u64> {
+        let snmp = self.read("net/snmp").ok()?;
+        let mut tcp = snmp.lines().filter(|line| line.starts_with("Tcp:")).map(str::split_whitespace);
+        let counters = BTreeMap::from_iter(tcp.next()?.zip(tcp.next()?));
+        let begun: u64 = counters.get("ActiveOpens")?.parse().ok()?;
+        let failed: u64 = counters.get("AttemptFails")?.parse().ok()?;
+        Some(begun.saturating_sub(failed))
     }
 
     /// The words of `cmdline` or `environ`.

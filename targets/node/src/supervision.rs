@@ -77,6 +77,11 @@ pub enum Request {
         /// Whether to look up the function and the source line of each point.
         with_places: bool,
     },
+    /// Returns the [`Doubt`](squall_history::Doubt)s so far.
+    Doubts {
+        /// Whether the run has faults on the network.
+        has_network_faults: bool,
+    },
     /// Ends the recording, and returns a [`Recorded`].
     Finish {
         /// The last line of the recording.

@@ -87,6 +87,17 @@ impl Launcher<'_> {
                 failed_for = began.elapsed();
             }
         }
+        // A service that was slow to start may be healthy by now. If not, its doubt stays.
+        for process in self.by_health(node, false) {
+            if self
+                .containers
+                .unhealthy
+                .locked()
+                .contains_key(&(node.name().to_owned(), process.name.clone()))
+            {
+                let _ = self.check_health(process, node).await;
+            }
+        }
         node.await_steadiness(began + within).await.map(|()| failed_for)
     }
 }

@@ -60,12 +60,13 @@ impl Launcher<'_> {
         for key in prepared.unmet {
             self.containers.unmet.locked().entry(key).or_default().insert(process.name.clone());
         }
+        let shared = lasting.iter().find(|volume| volume.storage == Storage::Shared);
+        // A service with a place for its data has only scratch files in /tmp.
         let has_data = lasting.iter().any(|volume| volume.storage == Storage::Data)
             || argv.iter().any(|word| word.contains("{data}"));
-        let shared = lasting.iter().find(|volume| volume.storage == Storage::Shared);
-        let why = prepared.stray.map(|file| format!("wrote {} outside of its volumes", file.display()));
+        let stray = prepared.stray.filter(|file| !(has_data && file.starts_with("/tmp")));
+        let why = stray.map(|file| format!("wrote {} outside of its volumes", file.display()));
         let why = why.or(shared.map(|volume| format!("shares {}", volume.target.display())));
-        let why = why.or((!has_data).then(|| "has no volume".to_owned()));
         let is_job = process.service.as_ref().is_some_and(|service| service.must_finish);
         let is_exposed =
             !is_job && !process.on.iter().any(|id| self.deployment.spec.spared_nodes.contains(id));
@@ -262,8 +263,7 @@ impl Launcher<'_> {
     pub(crate) fn load_images(&self) -> Result<()> {
         if let Some(stack) = &self.containers.stack {
             for (service, build) in stack.project.builds()? {
-                let warning = build.run().with_context(|| format!("service {service}"))?;
-                warning.into_iter().for_each(|warning| self.containers.note(warning));
+                build.run().with_context(|| format!("service {service}"))?;
                 self.containers.images.locked().remove(&build.image);
             }
         }

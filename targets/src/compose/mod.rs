@@ -17,7 +17,7 @@ use std::sync::{Arc, Mutex};
 
 use anyhow::Result;
 use squall_history::parallel::Locked;
-use squall_history::text;
+use squall_history::{Doubt, Remark, Subject, text};
 use squall_node::containers::{Download, Image, Volume};
 
 pub(crate) use self::file::ComposeFile;
@@ -35,7 +35,7 @@ use crate::spec::service::{Dependency, Service};
 /// The keys of a compose file that squall does not apply, each with the services that have it.
 type Unmet = BTreeMap<String, BTreeSet<String>>;
 
-/// The loaded images, the state and the warnings of a target's containers.
+/// The loaded images, the state, the doubts and the remarks of a target's containers.
 #[derive(Default)]
 pub(crate) struct Containers {
     /// `None` for a target file.
@@ -53,7 +53,10 @@ pub(crate) struct Containers {
     /// For each process, why disk faults may miss its data.
     unprotected: Mutex<BTreeMap<String, String>>,
     unmet: Mutex<Unmet>,
-    notes: Mutex<BTreeSet<String>>,
+    /// The nodes and processes that were not healthy when the stack came up, each with its doubt.
+    unhealthy: Mutex<BTreeMap<(String, String), Doubt>>,
+    doubts: Mutex<BTreeSet<Doubt>>,
+    remarks: Mutex<BTreeSet<Remark>>,
 }
 
 /// A compose project, translated.
@@ -181,47 +184,75 @@ impl Containers {
             .filter(move |it| it.service == service)
     }
 
-    pub(crate) fn note(&self, warning: String) {
-        self.notes.locked().insert(warning);
+    /// Notes a way in which the system does not run as its files describe it.
+    pub(crate) fn doubt_setup(&self, which: &str, sentence: &str) {
+        self.doubts.locked().insert(Doubt::new(Subject::Setup, which, sentence));
     }
 
-    pub(crate) fn warnings(&self) -> Vec<String> {
-        let Some(stack) = &self.stack else { return Vec::from_iter(self.notes.locked().clone()) };
-        let is_ignored = |key: &str| {
-            let is_part = |listed: &String| {
-                key.starts_with(&format!("{listed}.")) || key.split([' ', ':']).any(|it| it == listed)
-            };
-            stack.ignored.iter().any(is_part)
-        };
-        let named = |(key, services): (&String, &BTreeSet<String>)| match services.is_empty() {
-            true => key.clone(),
-            false => format!("{key} ({})", Vec::from_iter(services.iter().cloned()).join(", ")),
-        };
-        let unmet = Vec::from_iter(self.unmet.locked().iter().filter(|(key, _)| !is_ignored(key)).map(named));
-        let unmet = (!unmet.is_empty()).then(|| {
-            format!("squall does not apply {}; x-squall.ignore lists what does not matter", text::list(unmet))
-        });
-        let late = Vec::from_iter(self.handles.locked().iter().flat_map(NodeHandle::late_jobs));
-        let late = late
-            .iter()
-            .map(|name| format!("{name} exited with 0 during the run, and counts as a finished job."));
-        stack
-            .project
-            .warnings
-            .iter()
-            .cloned()
-            .chain(unmet)
-            .chain(self.notes.locked().clone())
-            .chain(late)
-            .collect()
+    fn remark(&self, remark: Remark) {
+        self.remarks.locked().insert(remark);
     }
 
-    /// A sentence about the processes whose data disk faults may miss.
-    pub(crate) fn disk_warning(&self) -> Option<String> {
-        let all = Vec::from_iter(self.unprotected.locked().iter().map(|(name, why)| format!("{name} {why}")));
-        let their = if all.len() == 1 { "its" } else { "their" };
-        (!all.is_empty())
-            .then(|| format!("{}, so power failures and disk faults may miss {their} data", text::list(all)))
+    pub(crate) fn remarks(&self) -> Vec<Remark> {
+        let mut remarks = Vec::from_iter(self.stack.iter().flat_map(|stack| stack.project.remarks.clone()));
+        remarks.extend(self.remarks.locked().clone());
+        remarks
+    }
+
+    pub(crate) fn doubts(&self) -> Vec<Doubt> {
+        let mut doubts = self.unapplied_keys();
+        doubts.extend(self.doubts.locked().clone());
+        let checked = self.checked.locked().clone();
+        for (process, doubt) in self.unhealthy.locked().iter() {
+            if !checked.contains(process) {
+                doubts.push(doubt.clone());
+            }
+        }
+        for job in self.handles.locked().iter().flat_map(NodeHandle::late_jobs) {
+            let sentence = format!(
+                "{job} exited with 0 during the run; if it is a job, let another service depend on it with \
+                 `service_completed_successfully`"
+            );
+            doubts.push(Doubt::new(Subject::Exit, &job, sentence));
+        }
+        doubts
+    }
+
+    /// A doubt about the keys of a stack that squall does not apply, and that `x-squall.ignore` does not list.
+    fn unapplied_keys(&self) -> Vec<Doubt> {
+        let Some(stack) = &self.stack else { return Vec::new() };
+        let mut keys = Vec::new();
+        for (key, services) in self.unmet.locked().iter().filter(|(key, _)| !stack.ignores(key)) {
+            let services = Vec::from_iter(services.iter().cloned()).join(", ");
+            keys.push(if services.is_empty() { key.clone() } else { format!("{key} ({services})") });
+        }
+        if keys.is_empty() {
+            return Vec::new();
+        }
+        let sentence =
+            format!("squall does not apply {}; x-squall.ignore lists what does not matter", text::list(keys));
+        vec![Doubt::new(Subject::Setup, "keys", sentence)]
+    }
+
+    /// A doubt for each process whose data disk faults may miss.
+    pub(crate) fn disk_doubts(&self) -> Vec<Doubt> {
+        let mut doubts = Vec::new();
+        for (name, why) in self.unprotected.locked().iter() {
+            let sentence = format!(
+                "{name} {why}, so power failures and disk faults may miss its data: give it a volume of its own"
+            );
+            doubts.push(Doubt::new(Subject::Setup, &format!("disk of {name}"), sentence));
+        }
+        doubts
+    }
+}
+
+impl Composition {
+    /// Whether `x-squall.ignore` lists this key, or a part of it.
+    fn ignores(&self, key: &str) -> bool {
+        self.ignored.iter().any(|listed| {
+            key.starts_with(&format!("{listed}.")) || key.split([' ', ':']).any(|word| word == listed)
+        })
     }
 }
 

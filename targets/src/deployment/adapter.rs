@@ -24,12 +24,13 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use anyhow::{Context as _, Result, bail};
 use async_trait::async_trait;
-use squall_history::Op;
+use squall_history::{CLIENT_MISTAKE, Op};
+use squall_workloads::client::Loading;
 use squall_workloads::{Client, Completion, Node, OpSet};
 use tokio::process::Command;
 
 use crate::clients::endpoints::Endpoints;
-use crate::clients::program::{Answer, Outcome, Program, Seat, SharedPrograms};
+use crate::clients::program::{Answer, Broken, Outcome, Program, Seat, SharedPrograms};
 use crate::step::places::host_name;
 
 pub(super) struct Adapter {
@@ -158,8 +159,16 @@ impl Client for Adapter {
     }
 
     async fn invoke(&mut self, op: &Op) -> Result<Completion> {
-        let answer = self.program.as_mut().context("the client is not open")?.ask(op).await?;
+        let answer = match self.program.as_mut().context("the client is not open")?.ask(op).await {
+            Err(error) if error.downcast_ref::<Broken>().is_some_and(|broken| broken.is_mistake) => {
+                bail!("{CLIENT_MISTAKE}{error}")
+            }
+            answer => answer?,
+        };
         self.lost_node = answer.lost_node();
+        if let Some(mistake) = answer.mistake() {
+            bail!("{CLIENT_MISTAKE}{mistake}");
+        }
         let value = answer.value(op);
         Ok(Completion { kind: answer.outcome.into(), value, error: answer.error })
     }
@@ -191,6 +200,14 @@ impl Client for Adapter {
     async fn clean_up(&mut self) -> Result<bool> {
         let program = self.program.as_mut().context("the client is not open")?;
         Ok(matches!(program.ask(&Op::new("clean")).await?.outcome, Outcome::Ok))
+    }
+
+    fn loading(&self) -> Option<Loading> {
+        let intake = self.program.as_ref().map(|served| match served {
+            Served::Alone(program) => program.intake(),
+            Served::Shared(seat) => seat.intake(),
+        });
+        Some(Box::new(move || intake.as_ref().is_none_or(|intake| !intake.has_begun())))
     }
 
     fn lost_node(&self) -> bool {
@@ -323,6 +340,34 @@ mod tests {
         assert!(error("read -r a; echo hello").await.contains("a line of JSON, not \"hello\""));
         assert!(error(r#"read -r a; echo '{"id":9,"type":"ok"}'"#).await.contains("id of any request"));
         assert!(error(r#"read -r a; echo '{"id":1,"type":"done"}'"#).await.contains("done"));
+    }
+
+    /// Regression test: a client that died of a garbled value, or reported that as `fail`, hid the store's bug.
+    #[tokio::test]
+    async fn an_exception_is_a_mistake_unless_a_connection_was_lost() {
+        let mut cases = vec![
+            ("kill -SEGV $$", Some("SIGSEGV")),
+            ("kill -KILL $$", None),
+            ("echo no leader >&2; exit 1", None),
+            ("printf 'panic: garbled\n\ngoroutine 7 [running]:\nmain.read()\n' >&2; exit 2", Some("garbled")),
+            (r#"echo '{"id":1,"type":"fail","error":"TypeError(7)"}'"#, Some("TypeError(7)")),
+            (r#"echo '{"id":1,"type":"fail","error":"TypeError: fetch failed"}'"#, None),
+            (r#"echo '{"id":1,"type":"info","error":"NotPrimaryError(7)"}'"#, None),
+        ];
+        if squall_testkit::has(&["python3", "node"]) {
+            cases.extend([
+                ("python3 -c 'raise RuntimeError(\"garbled\")'", Some("RuntimeError: garbled")),
+                ("python3 -c 'raise ConnectionResetError(104)'", None),
+                ("python3 -c 'import json; json.loads(\"\")'", None),
+                ("node -e 'null.size'", Some("TypeError")),
+                ("node -e 'throw new Error(\"read ECONNRESET\")'", None),
+            ]);
+        }
+        for (script, quoted) in cases {
+            let error = ask(script, 1).await.remove(0).err().unwrap_or_default();
+            assert_eq!(error.starts_with(CLIENT_MISTAKE), quoted.is_some(), "{script}: {error}");
+            assert!(error.contains(quoted.unwrap_or_default()), "{script}: {error}");
+        }
     }
 
     /// Regression test: a program that logged to its standard error blocked after 64 KiB.

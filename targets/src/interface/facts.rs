@@ -7,6 +7,7 @@ use std::time::Duration;
 use super::procedures::FailedStep;
 use crate::cluster::Cluster;
 use crate::cluster::local::NodeLayout;
+use squall_history::Doubt;
 
 /// The state of a target at one moment. A wrapper passes it on as a whole.
 #[derive(Clone, Debug, Default)]
@@ -16,6 +17,8 @@ pub struct Facts {
     pub layout: Option<Vec<NodeLayout>>,
     /// Whether the target is a compose stack that squall starts, whose names squall's resolver serves.
     pub is_stack: bool,
+    /// Whether a correct system may do without any message between its nodes, so that a partition need not meet one.
+    pub may_be_silent: bool,
     /// The longest time that a service may take to stop.
     pub stop_grace: Duration,
     /// The processes to which their file could give a restart policy, and does not.
@@ -30,8 +33,8 @@ pub struct Facts {
     pub why_no_client: Option<String>,
     /// The required files that this machine lacks, and how to get each.
     pub missing_files: Vec<(String, String)>,
-    /// A warning that applies only to a run with faults on disks.
-    pub disk_warning: Option<String>,
+    /// The doubts that apply only to a run with faults on disks.
+    pub disk_doubts: Vec<Doubt>,
     /// The steps of procedures that were tried in this run and have never succeeded.
     pub failed_steps: Vec<FailedStep>,
     /// The published ports.

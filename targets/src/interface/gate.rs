@@ -233,6 +233,10 @@ impl Client for Guarded {
         self.client.clean_up().await
     }
 
+    fn loading(&self) -> Option<squall_workloads::client::Loading> {
+        self.client.loading()
+    }
+
     fn lost_node(&self) -> bool {
         self.client.lost_node()
     }

@@ -12,6 +12,7 @@ use std::pin::Pin;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use squall_history::{Doubt, Remark};
 use squall_workloads::{Client, Node, Op};
 
 pub use crate::clients::endpoints::Endpoint;
@@ -137,13 +138,18 @@ pub trait Target: Send + Sync {
         false
     }
 
-    /// Warnings to print with the verdict, one sentence each. Called at the end of a run.
-    fn warnings(&self) -> Vec<String> {
+    /// The reasons why the run has not tested the whole target. Called at the end of a run.
+    fn doubts(&self) -> Vec<Doubt> {
+        Vec::new()
+    }
+
+    /// The remarks to print with the verdict. Called at the end of a run.
+    fn remarks(&self) -> Vec<Remark> {
         Vec::new()
     }
 
     /// The version of the server, which is recorded in the run. Called once, after [`set_up`](Target::set_up). An error
-    /// becomes a warning.
+    /// becomes a remark.
     async fn version(&self, _cluster: &Cluster) -> anyhow::Result<Option<String>> {
         Ok(None)
     }

@@ -71,7 +71,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn only_operations_that_never_succeeded_get_a_warning() {
+    async fn only_operations_that_never_succeeded_are_reported() {
         let target = target(
             r#"named = { run = ['test', '{node} {run.name} {run.op-set}', '=', 'n1 r7 set'] }
                noisy = { run = ['printf', 'no\n\033[2Jway'], contains = 'ok' }
@@ -83,9 +83,10 @@ mod tests {
         let run = async |name, node: &str| target.run(name, &Node::new(node, [127, 0, 0, 1])).await.is_ok();
         assert!(run("named", "n1").await && !run("named", "n2").await);
         assert!(!run("noisy", "n1").await && !run("slow", "n1").await);
-        let [noisy, slow] = target.warnings().try_into().unwrap();
+        let failed = Vec::from_iter(target.facts().failed_steps.into_iter().map(|step| step.sentence));
+        let [noisy, slow] = failed.try_into().unwrap();
         assert!(
-            noisy.ends_with("noisy never succeeded in 1 attempt: unexpected answer: no [2Jway."),
+            noisy.ends_with("noisy never succeeded in 1 attempt: unexpected answer: no [2Jway"),
             "{noisy}"
         );
         assert!(slow.contains("slow never succeeded"), "{slow}");

@@ -63,8 +63,4 @@ impl Outcomes {
         };
         self.0.locked().iter().filter(|(_, tally)| !tally.has_succeeded).map(failure).collect()
     }
-
-    pub(crate) fn warnings(&self) -> Vec<String> {
-        self.failed_steps().into_iter().map(|failed| format!("The {}.", failed.sentence)).collect()
-    }
 }

@@ -112,8 +112,8 @@ impl Servers {
             if let Some(number) = port.on_host
                 && let Err(error) = self.published.locked().publish_in_cell(number, &port.replicas(cluster))
             {
-                self.containers
-                    .note(format!("{} is not published on localhost:{number}: {error}.", port.service));
+                let sentence = format!("{} is not published on localhost:{number}: {error}", port.service);
+                self.containers.doubt_setup(&format!("port {number}"), &sentence);
             }
         }
     }

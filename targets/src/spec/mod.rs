@@ -17,6 +17,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use serde::Deserialize;
+use squall_history::DoubtName;
 use squall_history::Unknown;
 
 use self::hunt::{HuntSpec, Options};
@@ -93,12 +94,15 @@ pub(crate) struct Spec {
     /// Rules of your own, as steps that must succeed.
     #[serde(default)]
     pub(crate) rule: Vec<RuleSpec>,
-    /// Steps that put load on the system, in the workload `commands`.
+    /// Steps that put load on the system, as the workload `commands` or beside another one.
     #[serde(default)]
     pub(crate) load: Vec<LoadSpec>,
     /// The services that stand in for [outside services](../guide/OUTSIDE.md), as `"api.stripe.com" = "payments:8080"`.
     #[serde(default)]
     pub(crate) outside: BTreeMap<String, String>,
+    /// The [doubts](VERDICTS.md#doubts) that do not make a verdict unknown, such as `"errors:order"`.
+    #[serde(default)]
+    pub(crate) accept: Vec<DoubtName>,
     /// Settings for programs that were written for Antithesis.
     #[serde(default)]
     pub(crate) sdk: SdkSpec,

@@ -9,10 +9,10 @@ use anyhow::{Context as _, Result, ensure};
 use futures_util::future::join_all;
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
-use squall_history::{Evaluation, Rule, RuleKind, Truth};
+use squall_history::{DoubtName, Evaluation, Remark, Rule, RuleKind, Truth};
 use tokio::time::{sleep, timeout};
 
-use super::commands::{ALONE_MAX, Session, TEMPLATES, Templates};
+use super::commands::{ALONE_MAX, Command, Session, TEMPLATES, Templates};
 use super::host::{Host, Task, TestContainer};
 use super::load::LoadSpec;
 use super::polled::Polled;
@@ -33,6 +33,8 @@ pub struct Declared {
     pub(crate) loads: Vec<LoadSpec>,
     /// The services that stand in for outside names, as the file writes them.
     pub(crate) outside: BTreeMap<String, String>,
+    /// The doubts that the file accepts.
+    pub accept: Vec<DoubtName>,
     pub(crate) settings: SdkSpec,
     pub(crate) sdk: Sdk,
     pub(crate) host: Arc<dyn Host>,
@@ -95,9 +97,7 @@ impl Declared {
                 let rule = Rule::new(format!("{service} is healthy"), RuleKind::Eventually);
                 self.sdk.ledger().record(Evaluation::new(rule, Truth::True));
             }
-            self.sdk.warn(
-                "Only health checks and crashes were judged, without any load. `squall new test` writes a test, and \
-                 --driver chooses a built-in client.".to_owned());
+            self.sdk.remark(Remark::OnlyHealthChecks);
         }
         cluster.names().into_iter().zip(found).collect()
     }
@@ -147,7 +147,32 @@ impl Declared {
         let templates = Templates::find(&self.host, &containers, &self.sdk).await;
         let templates = templates.with_context(|| format!("listing {TEMPLATES}"))?;
         let mut rng = StdRng::seed_from_u64(seed);
-        let mut commands = templates.choose(&self.settings.templates, &mut rng)?;
+        let commands = templates.choose(&self.settings.templates, &mut rng)?;
+        self.begin_with_loads(commands, cluster, serving, rng, logs).await
+    }
+
+    /// Prepares the loads alone, to run beside another workload.
+    ///
+    /// # Errors
+    /// A load does not fit the cluster.
+    pub async fn begin_loads(
+        &self,
+        cluster: &Cluster,
+        serving: &Cluster,
+        seed: u64,
+        logs: &Path,
+    ) -> Result<Session> {
+        self.begin_with_loads(Vec::new(), cluster, serving, StdRng::seed_from_u64(seed), logs).await
+    }
+
+    async fn begin_with_loads(
+        &self,
+        mut commands: Vec<Command>,
+        cluster: &Cluster,
+        serving: &Cluster,
+        rng: StdRng,
+        logs: &Path,
+    ) -> Result<Session> {
         for load in &self.loads {
             let tasks = self
                 .tasks(&load.name, &load.step, cluster, serving)
@@ -168,11 +193,7 @@ impl Declared {
         let given = self.settings.set_up_within()?;
         let within = given.unwrap_or(self.ready_within);
         if self.uses_sdk() && timeout(within, self.sdk.set_up()).await.is_err() && given.is_none() {
-            self.sdk.warn(format!(
-                "No process signalled within {} s that the set-up is complete, so the run began without it. \
-                 `sdk.set-up-within` changes this wait.",
-                within.as_secs()
-            ));
+            self.sdk.remark(Remark::NoSetUpSignal { within });
         }
         Ok(())
     }

@@ -111,6 +111,14 @@ impl Task {
         self.run_with(sdk, logs, stop, |_, _| ()).await
     }
 
+    /// The number of TCP connections that were opened so far from the place where it runs.
+    pub(super) async fn connections_opened(&self) -> Option<u64> {
+        match self.process {
+            Some(_) => self.node.connections_opened().await.ok()?,
+            None => squall_node::procfs::Process::own().connections_opened(),
+        }
+    }
+
     /// Like `run`. `prepare` may add variables, and is given a folder that both the command and squall see.
     pub(super) async fn run_with(
         &self,

@@ -8,6 +8,7 @@ use serde_json::Value;
 use squall_history::parallel::Locked as _;
 use squall_history::text::{shortened, thousands};
 use squall_history::{Evaluation, Rule, RuleKind, Truth};
+use squall_history::{Remark, Subject};
 
 use super::Obligations;
 
@@ -138,23 +139,22 @@ impl Ledger {
         self.0.locked().has_test_error
     }
 
-    /// Enters the evaluations that were held back. Returns a warning if there were too many rules.
-    pub fn finish(&self) -> Option<String> {
+    /// Enters the evaluations that were held back. Returns a remark if broken rules were merged.
+    pub fn finish(&self) -> Option<Remark> {
         let mut state = self.0.locked();
         let all = state.rules.values_mut().flat_map(BTreeMap::values_mut);
         let mut pending = Vec::from_iter(all.filter_map(|series| series.pending.take()));
         pending.sort_by_key(|evaluation| evaluation.time_ns);
         pending.into_iter().for_each(|evaluation| state.enter(Entry::Evaluation(evaluation)));
-        let problem = match state.dropped {
-            0 => state
-                .has_merged_rules
-                .then(|| "So many rules are broken that some are reported as one".to_owned())?,
-            dropped => {
-                let (rules, dropped) = (thousands(RULES_MAX), thousands(dropped));
-                format!("The run has more than {rules} rules, so {dropped} evaluations were dropped")
-            }
-        };
-        Some(format!("{problem}. {}", Rule::ADVICE))
+        if state.dropped > 0 {
+            let (rules, dropped) = (thousands(RULES_MAX), thousands(state.dropped));
+            let sentence = format!(
+                "the run has more than {rules} rules, so {dropped} evaluations were dropped. {}",
+                Rule::ADVICE.trim_end_matches('.')
+            );
+            state.obligations.lack(Subject::Rule, "too many", &sentence);
+        }
+        state.has_merged_rules.then_some(Remark::RulesMerged)
     }
 }
 
@@ -198,7 +198,8 @@ mod tests {
         let (ledger, (sender, entries)) = (Ledger::default(), std::sync::mpsc::channel());
         record(&ledger);
         ledger.begin(Instant::now(), move |entry| sender.send(entry).unwrap());
-        let warning = ledger.finish();
+        let remark = ledger.finish().map(|remark| remark.to_string());
+        let warning = ledger.obligations().all(&[]).pop().and_then(|owed| owed.missing).or(remark);
         let evaluation =
             |entry| if let Entry::Evaluation(evaluation) = entry { Some(evaluation) } else { None };
         (entries.try_iter().filter_map(evaluation).collect(), warning)

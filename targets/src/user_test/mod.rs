@@ -59,17 +59,20 @@ impl UserTest {
         Ok(UserTest { program, declared, outside })
     }
 
-    /// The rules and loads, for each of which a run owes evidence. The actions depend on the run's mix.
+    /// The rules, handlers and loads, for each of which a run owes evidence. The actions depend on the run's mix.
     pub fn subjects(&self) -> Vec<(Subject, &str)> {
         // These patterns name every field, so that a new part of a test does not compile until it is considered here.
         let UserTest { program, declared, outside: _ } = self;
         let of_program = program.iter().flat_map(TestProgram::rule_names);
         let mut all: Vec<_> = of_program.map(|name| (Subject::Rule, name)).collect();
+        let handlers = program.iter().flat_map(TestProgram::handlers);
+        all.extend(handlers.map(|name| (Subject::Outside, name)));
         if let Some(Declared {
             rules,
             loads,
             program: _,
             outside: _,
+            accept: _,
             settings: _,
             sdk: _,
             host: _,

@@ -4,56 +4,50 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use squall_history::parallel::Locked as _;
-use squall_history::text::one_line;
-use squall_history::{Obligation, Subject};
-
-/// The length at which the sentence on an unmet obligation is cut.
-const SENTENCE_CHARS: usize = 600;
+use squall_history::{Doubt, DoubtName, Obligation, Subject};
 
 /// The obligations of one run. Each is unmet until it is shown, and stays met from then on. Clones share them.
 #[derive(Clone, Default)]
-pub struct Obligations(Arc<Mutex<BTreeMap<(Subject, String), Obligation>>>);
+pub struct Obligations(Arc<Mutex<BTreeMap<DoubtName, Obligation>>>);
 
 impl Obligations {
     /// Notes that the run needs evidence of something.
     pub fn owe(&self, subject: Subject, name: &str) {
-        self.update(subject, name, |_| {});
+        self.update(DoubtName::new(subject, name), |_| {});
     }
 
     /// Notes that the run has that evidence.
     pub fn show(&self, subject: Subject, name: &str) {
-        self.update(subject, name, |owed| (owed.missing, owed.waived) = (None, false));
+        self.update(DoubtName::new(subject, name), |owed| owed.missing = None);
     }
 
-    /// Says what is missing. That `is_waived` if the run had no fair chance to show it.
-    pub fn explain(&self, subject: Subject, name: &str, sentence: &str, is_waived: bool) {
-        self.update(subject, name, |owed| {
+    /// Says what is missing, unless it has been shown.
+    pub fn raise(&self, doubt: Doubt) {
+        self.update(doubt.name, |owed| {
             if owed.missing.is_some() {
-                (owed.missing, owed.waived) = (Some(one_line(sentence, SENTENCE_CHARS)), is_waived);
+                owed.missing = Some(doubt.sentence);
             }
         });
     }
 
-    /// Says why the run cannot be valid.
+    /// Short for [`raise`](Obligations::raise) with a new doubt.
     pub fn lack(&self, subject: Subject, name: &str, sentence: &str) {
-        self.explain(subject, name, sentence, false);
+        self.raise(Doubt::new(subject, name, sentence));
     }
 
-    /// Says what is missing, as a warning.
-    pub fn waive(&self, subject: Subject, name: &str, sentence: &str) {
-        self.explain(subject, name, sentence, true);
+    /// All obligations. The lack of one is accepted only if the user has `accepted` its name.
+    pub fn all(&self, accepted: &[DoubtName]) -> Vec<Obligation> {
+        let mut all = Vec::new();
+        for (name, owed) in self.0.locked().iter() {
+            let mut owed = owed.clone();
+            owed.accepted = owed.missing.is_some() && name.is_among(accepted);
+            all.push(owed);
+        }
+        all
     }
 
-    pub fn all(&self) -> Vec<Obligation> {
-        self.0.locked().values().cloned().collect()
-    }
-
-    fn update(&self, subject: Subject, name: &str, change: impl FnOnce(&mut Obligation)) {
-        change(
-            self.0
-                .locked()
-                .entry((subject, name.to_owned()))
-                .or_insert_with(|| Obligation::new(subject, name)),
-        );
+    fn update(&self, name: DoubtName, change: impl FnOnce(&mut Obligation)) {
+        let new = Obligation::new(name.subject, &name.which);
+        change(self.0.locked().entry(name).or_insert(new));
     }
 }

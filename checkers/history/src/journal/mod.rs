@@ -4,6 +4,7 @@ pub(crate) mod call;
 #[doc(hidden)]
 pub mod call_acts;
 pub(crate) mod crash;
+pub(crate) mod doubt;
 pub(crate) mod effects;
 pub(crate) mod event;
 #[doc(hidden)]

@@ -2,37 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{History, Op, Process, Type};
-
-/// The kind of thing for which a run owes evidence.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
-pub enum Subject {
-    /// A step of a procedure, or a maintenance operation, has succeeded.
-    Procedure,
-    /// A fault was in force.
-    Fault,
-    /// An action has succeeded.
-    Action,
-    /// A load has succeeded.
-    Load,
-    /// A test command has ended by itself.
-    Command,
-    /// An action or a load still worked at the end.
-    Recovery,
-    /// An action that reports its failures on purpose has stopped doing so after the faults.
-    Acceptance,
-    /// A rule was true or false.
-    Rule,
-}
-
-impl Subject {
-    /// The word in sentences.
-    pub fn noun(self) -> &'static str {
-        ["procedure", "fault", "action", "load", "command", "recovery", "acceptance", "rule"][self as usize]
-    }
-}
+use crate::{Doubt, DoubtName, History, Op, Process, Subject, Type};
 
 /// One thing that must have happened in a run for its verdict to be valid.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -45,9 +15,12 @@ pub struct Obligation {
     /// A sentence that says what is missing; `None` once the run has shown it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub missing: Option<String>,
-    /// Whether the run had no fair chance to show it, so that its lack is only a warning.
+    /// Whether the user accepts its lack.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub waived: bool,
+    pub accepted: bool,
+    /// In histories up to 0.4.0: whether squall accepted its lack. That held for any one fault, but not for all.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    waived: bool,
 }
 
 impl Obligation {
@@ -57,7 +30,7 @@ impl Obligation {
     /// An obligation about which nothing has been reported.
     pub fn new(subject: Subject, name: &str) -> Obligation {
         let missing = Some(format!("the run has no result for the {} \"{name}\"", subject.noun()));
-        Obligation { subject, name: name.to_owned(), missing, waived: false }
+        Obligation { subject, name: name.to_owned(), missing, accepted: false, waived: false }
     }
 
     /// The event with which a run that was not cut off records its obligations.
@@ -76,12 +49,16 @@ impl Obligation {
         event.and_then(|event| Vec::deserialize(&event.value()["owed"]).ok()).unwrap_or_default()
     }
 
-    /// Splits the unmet obligations into those that make the verdict unknown, and those that are warnings. Any one
-    /// fault may be waived, but not all of them.
-    pub fn unmet(all: &[Obligation]) -> (Vec<&Obligation>, Vec<&Obligation>) {
-        let mut faults = all.iter().filter(|owed| owed.subject == Subject::Fault);
-        let has_no_fault = faults.all(|owed| owed.missing.is_some());
-        let unmet = all.iter().filter(|owed| owed.missing.is_some());
-        unmet.partition(|owed| !owed.waived || owed.subject == Subject::Fault && has_no_fault)
+    /// The doubts about the unmet obligations, the open ones first.
+    pub fn doubts(all: &[Obligation]) -> Vec<Doubt> {
+        let has_fault = all.iter().any(|owed| owed.subject == Subject::Fault && owed.missing.is_none());
+        let mut doubts = Vec::new();
+        for owed in all {
+            let Some(sentence) = owed.missing.clone() else { continue };
+            let accepted = owed.accepted || owed.waived && (has_fault || owed.subject != Subject::Fault);
+            doubts.push(Doubt { name: DoubtName::new(owed.subject, &owed.name), sentence, accepted });
+        }
+        doubts.sort_by_key(|doubt| doubt.accepted);
+        doubts
     }
 }

@@ -117,6 +117,10 @@ impl FinalRecovery {
     /// The last error of the first is the [`write_error`](Expected::write_error).
     pub const FAILING: &str = "failing";
 
+    /// The key, in the value of the event, of a clause on an action or a load that fails far more often than before.
+    /// Its last error is the [`write_error`](Expected::write_error).
+    pub const DEGRADED: &str = "degraded";
+
     /// The log lines that say why the last recovery failed, at most one per node without an excuse. If a process has
     /// ended with a line, the errors of running nodes are left out, since they may follow from that.
     pub fn error_lines(history: &History) -> Vec<ErrorLine> {

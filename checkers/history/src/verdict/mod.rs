@@ -1,9 +1,10 @@
 //! Verdicts and their anomalies.
 
+mod remark;
 mod run;
 mod stored;
 
-use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::collections::{BTreeMap, HashSet};
 use std::fmt;
 use std::hash::Hash;
 
@@ -11,8 +12,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use self::Relation::{Causal, Conflict, ReadsFrom, RealTime, Rw, Session, Wr, Ww};
+pub use self::remark::Remark;
 use self::stored::Stored;
-use crate::{RuleTotals, Sentence, Subject};
+use crate::{Doubt, RuleTotals, Sentence};
 
 /// The most events that [`Verdict::also_at`] keeps.
 const ALSO_AT_MAX: usize = 1000;
@@ -80,8 +82,8 @@ pub struct Verdict {
     pub also_at: Vec<usize>,
     /// How much the checker has judged and found.
     pub counts: BTreeMap<Count, u64>,
-    /// The subjects of the run's unmet obligations, which make this verdict unknown.
-    pub lacks: BTreeSet<Subject>,
+    /// The doubts of the run, if this is the verdict on them. [`all_doubts`](Verdict::all_doubts) finds them.
+    pub doubts: Vec<Doubt>,
     /// The totals of the user's rules, if this is the verdict on them.
     pub rules: Vec<RuleTotals>,
     /// The remarks on a run, in the verdict of its outcome. They are not in the JSON of a verdict: a run's folder has
@@ -137,10 +139,6 @@ impl Count {
         }
     }
 }
-
-/// An observation that does not change the verdict, such as a file that was cut short. It is printed as a warning.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Remark(pub String);
 
 /// One violation, with the smallest set of operations that shows it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -272,7 +270,7 @@ impl Verdict {
             anomalies: Vec::new(),
             also_at: Vec::new(),
             counts: BTreeMap::new(),
-            lacks: BTreeSet::new(),
+            doubts: Vec::new(),
             rules: Vec::new(),
             remarks: Vec::new(),
             stats: BTreeMap::new(),

@@ -1,18 +1,31 @@
-//! The obligations, the rules and the indices of events in the verdict of a run.
+//! The doubts, the rules and the indices of events in the verdict of a run.
 
 use super::{Valid, Verdict};
-use crate::{History, Obligation, RuleTotals, Subject};
+use crate::{Doubt, History, RuleTotals, Subject};
 
-impl Obligation {
-    /// Whether a run would have been valid if all its faults had been in force.
-    pub fn lacks_only_faults(verdict: &Verdict) -> bool {
-        let mut open = verdict.parts.iter().filter(|part| part.valid != Valid::True).peekable();
-        open.peek().is_some() && open.all(|part| part.lacks.iter().eq(&[Subject::Fault]))
+impl Verdict {
+    /// The doubts of a run, the accepted ones too.
+    pub fn all_doubts(&self) -> impl Iterator<Item = &Doubt> {
+        self.parts.iter().flat_map(|part| &part.doubts)
     }
 
-    /// Whether a verdict names an open obligation of this kind.
-    pub fn is_lacking(verdict: &Verdict, subject: Subject) -> bool {
-        verdict.parts.iter().any(|part| part.lacks.contains(&subject))
+    /// The doubts of a run that the user has not accepted.
+    pub fn open_doubts(&self) -> impl Iterator<Item = &Doubt> {
+        self.all_doubts().filter(|doubt| !doubt.accepted)
+    }
+
+    /// Whether a run has an open doubt of this kind.
+    pub fn lacks(&self, subject: Subject) -> bool {
+        self.open_doubts().any(|doubt| doubt.name.subject == subject)
+    }
+
+    /// Whether a run is unknown, and would be valid without its doubts of these kinds.
+    pub fn lacks_only(&self, subjects: &[Subject]) -> bool {
+        let mut not_valid = self.parts.iter().filter(|part| part.valid != Valid::True);
+        self.valid == Valid::Unknown
+            && self.open_doubts().next().is_some()
+            && not_valid.all(|part| !part.doubts.is_empty())
+            && self.open_doubts().all(|doubt| subjects.contains(&doubt.name.subject))
     }
 }
 

@@ -1,16 +1,18 @@
 //! The JSON of a verdict. Its format is older than most fields of [`Verdict`], and keeps them among the `stats`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::{Anomaly, Count, Valid, Verdict};
-use crate::Sentence;
 use crate::sentence::Fragment;
+use crate::{Doubt, Sentence, Subject};
 
 const ALSO_AT: &str = "also_at";
+const DOUBTS: &str = "doubts";
+/// The subjects of the open doubts. Older verdicts have only these.
 const LACKS: &str = "lacks";
 const RULES: &str = "rules";
 const SENTENCES: &str = "sentences";
@@ -31,14 +33,11 @@ pub(super) struct Stored {
 }
 
 impl Verdict {
-    /// The statistics, the counts and the lacking subjects, under their stored names.
+    /// The statistics and the counts, under their stored names.
     pub fn figures(&self) -> BTreeMap<String, Value> {
         let mut figures = self.stats.clone();
         for (count, number) in &self.counts {
             figures.insert(count.name().to_owned(), json!(number));
-        }
-        if !self.lacks.is_empty() {
-            figures.insert(LACKS.to_owned(), json!(self.lacks));
         }
         figures
     }
@@ -66,6 +65,14 @@ impl From<Verdict> for Stored {
             let events = Vec::from_iter(verdict.also_at.iter().map(usize::to_string));
             stats.insert(ALSO_AT.to_owned(), json!(events.join(" ")));
         }
+        if !verdict.doubts.is_empty() {
+            stats.insert(DOUBTS.to_owned(), json!(verdict.doubts));
+        }
+        let open = verdict.doubts.iter().filter(|doubt| !doubt.accepted);
+        let lacks = BTreeSet::from_iter(open.map(|doubt| doubt.name.subject));
+        if !lacks.is_empty() {
+            stats.insert(LACKS.to_owned(), json!(lacks));
+        }
         if !verdict.rules.is_empty() {
             stats.insert(RULES.to_owned(), json!(verdict.rules));
         }
@@ -92,7 +99,9 @@ impl From<Stored> for Verdict {
         }
         let events: String = take(&mut stats, ALSO_AT).unwrap_or_default();
         verdict.also_at = events.split(' ').flat_map(str::parse).collect();
-        verdict.lacks = take(&mut stats, LACKS).unwrap_or_default();
+        let lacks: Vec<Subject> = take(&mut stats, LACKS).unwrap_or_default();
+        let unnamed = lacks.into_iter().map(|subject| Doubt::new(subject, "", verdict.summary.as_str()));
+        verdict.doubts = take(&mut stats, DOUBTS).unwrap_or_else(|| unnamed.collect());
         verdict.rules = take(&mut stats, RULES).unwrap_or_default();
         let sentences: Vec<Vec<Fragment>> = take(&mut stats, SENTENCES).unwrap_or_default();
         verdict.stats = stats;
@@ -128,7 +137,7 @@ fn take<T: DeserializeOwned>(stats: &mut BTreeMap<String, Value>, name: &str) ->
 mod tests {
     use super::*;
     use crate::sentence::Mark::{AfterKey, Detail};
-    use crate::{Process, RuleTotals, Subject, sentence};
+    use crate::{Process, RuleTotals, sentence};
 
     fn stored_and_loaded(verdict: &Verdict) -> (Value, Verdict) {
         let stored = json!(verdict);
@@ -181,12 +190,23 @@ mod tests {
     #[test]
     fn the_other_fields_are_stored_among_the_statistics() {
         let mut verdict = Verdict::valid("set", "fine").count(Count::Ops, 9).also_at([4, 7]).stat("reads", 2);
-        verdict.lacks.extend([Subject::Load, Subject::Fault]);
+        verdict.doubts.push(Doubt::new(Subject::Refusals, "pay", "it is refused"));
         verdict.rules.push(RuleTotals::default());
         let (stored, loaded) = stored_and_loaded(&verdict);
-        let stats = json!({"ops": 9, "also_at": "4 7", "reads": 2, "lacks": ["fault", "load"], "rules": verdict.rules});
+        let doubts = json!([{"name": "refusals:pay", "sentence": "it is refused", "accepted": false}]);
+        let stats = json!({
+            "ops": 9, "also_at": "4 7", "reads": 2, "lacks": ["acceptance"], "doubts": doubts, "rules": verdict.rules,
+        });
         assert_eq!(stored["stats"], stats);
         assert_eq!(loaded, verdict);
+    }
+
+    #[test]
+    fn a_verdict_from_before_doubts_had_names_keeps_their_subjects() {
+        let stored =
+            json!({"checker": "c", "valid": "unknown", "summary": "no kill", "stats": {"lacks": ["fault"]}});
+        let verdict = Verdict::deserialize(&stored).unwrap();
+        assert_eq!(verdict.doubts, [Doubt::new(Subject::Fault, "", "no kill")]);
     }
 
     #[test]

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashSet};
 use std::ops::ControlFlow;
 
 use super::StoredRun;
-use super::parts::Events;
+use super::events::Events;
 use super::survey::Survey;
 use crate::history::{Omitted, ReadError, visit_events};
 use crate::intern::FastBuild;

@@ -4,6 +4,7 @@
 //! that the checkers judge one at a time: the history is valid if and only if every part is. The third pass collects an
 //! [`excerpt`], for the rules of the judge and for the report.
 
+mod events;
 mod excerpt;
 mod import;
 mod parts;

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::ops::ControlFlow;
 
-use super::parts::Events;
+use super::events::Events;
 use super::queue::QueueSurvey;
 use super::set::SetSurvey;
 use super::{RecordedBy, StoredRun, import};

@@ -69,7 +69,11 @@ fn assert_unknown(verdict: &Verdict, hint: &str) {
 fn a_skipped_time_that_contradicts_the_lines_is_named() {
     let joined = |name: &str, times: [[u64; 2]; 3]| {
         let [first, second, third] = times.map(|times| times.map(|time| json!({name: time})));
-        with_fields(&[(0, "write", json!(1), first), (0, "write", json!(2), second), (1, "read", json!(1), third)])
+        with_fields(&[
+            (0, "write", json!(1), first),
+            (0, "write", json!(2), second),
+            (1, "read", json!(1), third),
+        ])
     };
     let (early, late) = ([[10, 20], [50, 60], [30, 40]], [[10, 20], [30, 40], [50, 60]]);
     assert_eq!(verdict(&joined("t_ns", early), None).valid, Valid::True);
@@ -78,7 +82,8 @@ fn a_skipped_time_that_contradicts_the_lines_is_named() {
     assert_eq!(verdict(&joined("seq", [[0, 1], [2, 3], [0, 1]]), None).valid, Valid::False);
     assert_eq!(verdict(&joined("id", [[7, 7], [9, 9], [8, 8]]), None).valid, Valid::False);
     for (name, valid) in [("at", Valid::True), ("", Valid::False)] {
-        let history = parse(&joined("at", early), &ReadOptions::default().field("time", name).unwrap()).history;
+        let history =
+            parse(&joined("at", early), &ReadOptions::default().field("time", name).unwrap()).history;
         assert_eq!(squall_checkers::check(&history).valid, valid);
     }
 }

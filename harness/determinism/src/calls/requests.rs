@@ -5,6 +5,7 @@ use nix::errno::Errno;
 use nix::sys::ptrace;
 use nix::sys::signal::{Signal, kill};
 use serde_json::{Value, json};
+use squall_history::{Doubt, Subject};
 use squall_node::containers::imitation::Credentials;
 use squall_node::supervision::{ASK, FETCH, MARK, OBSERVE, OBSERVE_TEST, ObservedCall, Recorded, Request};
 
@@ -76,10 +77,21 @@ fn perform(world: &mut World, thread: Tid, request: Request) -> Result<Option<Va
         Request::Begin => world.begin_history(),
         Request::EndPauses => world.pauses.until_ns = world.pauses.until_ns.min(world.now_ns),
         Request::Pauses { with_places } => return Ok(Some(json!(world.pauses.log(with_places)))),
+        Request::Doubts { has_network_faults } => {
+            let mut doubts = world.pauses.doubts();
+            for (program, port) in world.udp_ports.iter().filter(|_| has_network_faults) {
+                let sentence = format!(
+                    "{program} uses UDP port {port}, and a deterministic run applies network faults only to TCP: \
+                     leave out --deterministic"
+                );
+                doubts.push(Doubt::new(Subject::Setup, "udp", sentence));
+            }
+            return Ok(Some(json!(doubts)));
+        }
         Request::Finish { last_step } => {
             world.steps.add(world.now_ns, format_args!("{last_step}"));
             world.phase = Phase::Judging;
-            let mut warnings = Vec::from_iter(world.warnings.iter().cloned().chain(world.pauses.warnings()));
+            let mut warnings = Vec::from_iter(world.warnings.iter().cloned());
             warnings
                 .extend(world.steps.end().err().map(|error| format!("The steps were not stored: {error}.")));
             let real_ms = world.history_began.map(|began| (sys::real_time() - began).as_millis() as u64);

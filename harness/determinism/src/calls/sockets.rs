@@ -105,11 +105,8 @@ fn bind(world: &mut World, call: &Call) -> Handled {
     // No fault acts on loopback, where the resolver of a compose stack listens.
     let is_exposed = |address: &SocketAddr| address.port() != 0 && !address.ip().is_loopback();
     if let Some(address) = read_address(call).ok().filter(is_exposed) {
-        let (program, port) = (&world.process_of(call.thread).program, address.port());
-        let warning = format!(
-            "{program} uses UDP port {port}. A deterministic run applies network faults only to TCP."
-        );
-        world.warnings.insert(warning);
+        let program = world.process_of(call.thread).program.clone();
+        world.udp_ports.insert((program.to_string(), address.port()));
     }
     Ok(Outcome::Pass)
 }

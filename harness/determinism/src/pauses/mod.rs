@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use squall_history::pauses::{self, Choice, Pause, PauseLog};
+use squall_history::{Doubt, Subject};
 
 pub(crate) use self::blocks::may_store;
 use self::breakpoints::Reason;
@@ -190,22 +191,26 @@ impl Pauses {
         });
     }
 
-    /// A warning for each item of `--pauses` that nothing has matched.
-    pub(crate) fn warnings(&self) -> impl Iterator<Item = String> {
-        let is_served = |choice| self.files.values().flatten().any(|file| file.serves(choice));
-        let items =
-            self.choices.0.iter().zip(&self.choices.1).filter(|_| self.is_active(self.zero_ns.unwrap_or(0)));
-        let lacks_syncs =
-            self.follows_syncs && self.made.is_empty() && self.is_active(self.zero_ns.unwrap_or(0));
-        let unused = items.filter(move |(_, choice)| !is_served(choice)).map(|(item, choice)| match choice {
-            Choice::Point(..) => {
-                format!("--pauses {item}: the target has no such point. Addresses change with each build.")
-            }
-            _ => format!("--pauses {item}: the target has loaded no such program or library."),
-        });
-        unused.chain(
-            lacks_syncs.then(|| "--pauses: no thread was paused after an fsync or fdatasync.".to_owned()),
-        )
+    /// A doubt for each item of `--pauses` that nothing has matched.
+    pub(crate) fn doubts(&self) -> Vec<Doubt> {
+        let mut doubts = Vec::new();
+        if !self.is_active(self.zero_ns.unwrap_or(0)) {
+            return doubts;
+        }
+        for (item, choice) in self.choices.0.iter().zip(&self.choices.1) {
+            let why = match choice {
+                _ if self.files.values().flatten().any(|file| file.serves(choice)) => continue,
+                Choice::Point(..) => "has no such point, since addresses change with each build",
+                _ => "has loaded no such program or library",
+            };
+            let sentence = format!("--pauses {item}: the target {why}");
+            doubts.push(Doubt::new(Subject::Fault, &format!("pauses:{item}"), sentence));
+        }
+        if self.follows_syncs && self.made.is_empty() {
+            let sentence = "--pauses: no thread was paused after an fsync or fdatasync";
+            doubts.push(Doubt::new(Subject::Fault, "pauses", sentence));
+        }
+        doubts
     }
 
     pub(crate) fn log(&self, with_places: bool) -> PauseLog {

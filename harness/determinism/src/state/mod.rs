@@ -79,6 +79,8 @@ pub(crate) struct World {
     pub(crate) history_began: Option<Duration>,
     /// The unsupported features that programs asked for, as sentences.
     pub(crate) warnings: BTreeSet<String>,
+    /// The programs that listen for UDP, which network faults do not affect, each with its port.
+    pub(crate) udp_ports: BTreeSet<(String, u16)>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -357,6 +359,7 @@ impl World {
             turn_began: None,
             history_began: None,
             warnings: BTreeSet::new(),
+            udp_ports: BTreeSet::new(),
         })
     }
 

@@ -93,15 +93,15 @@ impl Replicas {
         due.map(|(node, it)| Retry { name: it.first.f.to_string(), node: Some(node.clone()) }).collect()
     }
 
-    /// Reports the operations that are still due, which `is_excused` if the user allows it.
-    pub(crate) fn conclude(&self, is_excused: bool, obligations: &Obligations) {
+    /// Reports the operations that are still due.
+    pub(crate) fn conclude(&self, obligations: &Obligations) {
         for (name, nodes) in self.by_name.locked().iter() {
             for (node, OnNode { error, .. }) in nodes.iter().filter(|(_, it)| it.is_due) {
                 let (noun, error) = (self.subject.noun(), error.as_deref().unwrap_or_default());
                 let sentence = format!(
                     "the {noun} {name} worked on {node} before the faults, but not after them: {error}"
                 );
-                obligations.explain(Subject::Recovery, &format!("{name} on {node}"), &sentence, is_excused);
+                obligations.lack(Subject::Recovery, &format!("{name} on {node}"), &sentence);
             }
         }
     }

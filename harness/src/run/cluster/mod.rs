@@ -6,6 +6,7 @@ use std::fs::File;
 use std::path::PathBuf;
 
 use anyhow::Result;
+use squall_checkers::Remark;
 use squall_nemeses::{Chaos, network};
 use squall_targets::Cluster;
 use squall_targets::agent::LogStamps;
@@ -20,6 +21,9 @@ use crate::controller::run_log::RunLog;
 use crate::environment::Feature;
 use crate::output::progress::Display;
 use crate::secrets::LogWatch;
+
+/// The name of `traffic.json` in remarks.
+const TRAFFIC: &str = "the counts of packets";
 
 /// The nodes of a run, and every resource that must be released with them.
 pub(super) struct OpenCluster<'a> {
@@ -67,27 +71,27 @@ impl<'a> OpenCluster<'a> {
         self.logs.as_ref().map_or_else(|| self.run.logs(), warm::path_of)
     }
 
-    /// Starts timestamping the logs and counting packets. Failures are returned as warnings: a run works without
+    /// Starts timestamping the logs and counting packets. Failures are returned as remarks: a run works without
     /// either.
     ///
     /// # Errors
     /// A packet capture was requested and cannot be made.
-    pub(super) async fn start_recording(&mut self) -> Result<Vec<String>> {
+    pub(super) async fn start_recording(&mut self) -> Result<Vec<Remark>> {
         let Context { system, folder, .. } = self.run;
         let stamps = system.environment.stamp_logs(&self.cluster, folder).await;
         let failed = stamps.map(|stamps| self.stamps = stamps).err();
-        let mut warnings =
-            Vec::from_iter(failed.map(|error| format!("The log lines have no times: {error:#}.")));
+        let mut remarks =
+            Vec::from_iter(failed.map(|error| Remark::not_stored("the times of the log lines", error)));
         let pcap = system.spec.pcap;
         let capture = pcap.then(|| std::path::absolute(folder.pcap_path())).transpose()?;
         if system.environment.has(Feature::PacketCapture) && (self.cluster.nodes.len() > 1 || pcap) {
             match network::count_traffic(&self.cluster, capture.as_deref()).await {
                 Err(error) if pcap => return Err(error.context("--pcap")),
-                Err(error) => warnings.push(format!("The packets between nodes are not counted: {error:#}.")),
+                Err(error) => remarks.push(Remark::not_stored(TRAFFIC, error)),
                 Ok(()) => {}
             }
         }
-        Ok(warnings)
+        Ok(remarks)
     }
 
     pub(super) fn is_open(&self) -> bool {
@@ -117,7 +121,9 @@ impl<'a> OpenCluster<'a> {
     /// Heals the faults that were left in force for a hold.
     pub(super) async fn heal(&mut self, record: &mut Record) {
         if let Some((chaos, mut recovery_wait)) = self.unhealed.take() {
-            record.notes.extend(recovery_wait.heal(&chaos, false).await.iter().map(not_healed));
+            for (fault, error) in recovery_wait.heal(&chaos, false).await {
+                super::warn(error.context(format!("a {fault} could not be healed")));
+            }
             record.faults = chaos.events().await;
         }
     }
@@ -130,10 +136,10 @@ impl<'a> OpenCluster<'a> {
         self.heal(record).await;
         if let Some(file) = self.keys_file.take() {
             self.display.event(Event::Phase("removing the keys of the run"));
-            record.notes.extend(self.remove_keys(file).await);
+            record.remarks.extend(self.remove_keys(file).await);
         }
         if environment.has(Feature::PacketCapture) {
-            record.notes.extend(self.store_traffic().await);
+            record.remarks.extend(self.store_traffic().await);
         }
         self.display.event(Event::Phase(environment.phases()[2]));
         self.cluster.close().await;
@@ -142,37 +148,29 @@ impl<'a> OpenCluster<'a> {
         self.log = None;
     }
 
-    async fn store_traffic(&self) -> Option<String> {
+    async fn store_traffic(&self) -> Option<Remark> {
         // A failure of the switch has already been reported.
         let traffic = network::traffic(&self.cluster).await.ok().filter(|traffic| traffic.is_object())?;
         if let Err(error) = self.run.folder.write_traffic(&traffic) {
-            return Some(format!("The packet counts were not stored: {error:#}."));
+            return Some(Remark::not_stored(TRAFFIC, error));
         }
-        let left_out = traffic["not_captured"].as_u64().filter(|&packets| packets > 0)?;
-        Some(format!(
-            "packets.pcapng lacks the last {left_out} packets: it reached its limit, or the disk is full."
-        ))
+        let packets = traffic["not_captured"].as_u64()?;
+        (packets > 0).then_some(Remark::CaptureCut { packets })
     }
 
-    /// Removes the clients' keys from a cluster that outlives the run. Returns a warning if any remain.
-    pub(super) async fn remove_keys(&self, file: KeysFile) -> Option<String> {
+    /// Removes the clients' keys from a cluster that outlives the run. Returns a remark if any remain.
+    pub(super) async fn remove_keys(&self, file: KeysFile) -> Option<Remark> {
         let serving = self.serving();
         let removed = match self.client() {
             Ok(client) => key_cleanup::remove(client.as_ref(), serving.nodes.iter().map(|it| &it.node)).await,
             Err(error) => Err(error),
         };
-        let remains = "The keys of this run, whose names contain its id, are still on the cluster:";
         match removed {
             Ok(is_clean) => {
                 file.delete();
-                (!is_clean).then(|| format!("{remains} this client cannot remove them."))
+                (!is_clean).then_some(Remark::KeysRemain { error: None })
             }
-            Err(error) => Some(format!("{remains} {error:#}. Once it answers, `squall heal` removes them.")),
+            Err(error) => Some(Remark::KeysRemain { error: Some(format!("{error:#}")) }),
         }
     }
-}
-
-/// The warning for a fault that could not be healed.
-pub(super) fn not_healed((fault, error): &(String, anyhow::Error)) -> String {
-    format!("A {fault} could not be healed: {error:#}.")
 }

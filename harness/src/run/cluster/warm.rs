@@ -10,13 +10,14 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
+use squall_checkers::Remark;
 use squall_checkers::history::exchanges::FIRST_NUMBER;
-use squall_checkers::history::text::count;
-use squall_checkers::history::{Obligation, faults};
+use squall_checkers::history::{Subject, faults};
 use squall_checkers::{FaultEvent, Phase, Type, Valid, Verdict};
 use squall_node::containers::{Ownership, fill};
 use squall_node::procfs::Process;
 use squall_results::Store;
+use squall_results::hunt::HuntRun;
 use squall_targets::Cluster;
 use squall_targets::user_test::program::Session;
 use squall_workloads::generator::GeneratorExt as _;
@@ -58,7 +59,7 @@ impl Past {
     /// The past of the next run, if this one has left the stack fit for it.
     pub(in crate::run) fn after(run: &Context, record: &Record, verdict: &Verdict) -> Option<Past> {
         let is_well = match verdict.valid {
-            Valid::Unknown => Obligation::lacks_only_faults(verdict),
+            Valid::Unknown => verdict.lacks_only(HuntRun::TOLERATED) && !verdict.lacks(Subject::Recovery),
             valid => valid == Valid::True,
         };
         let history = record.history.as_ref().filter(|_| run.options.shortcuts.stays_warm && is_well)?;
@@ -80,14 +81,9 @@ impl Past {
         Past { healing: healing.map(|event| FaultEvent { time_ns: 0, ..event.clone() }), ..Past::default() }
     }
 
-    /// The sentence for the report of a run on a warm stack.
-    pub(in crate::run) fn note(&self) -> Option<String> {
-        let (actions, faults) = (count(self.actions, "action"), count(self.faults, "fault"));
-        (self.runs > 0).then(|| {
-            format!(
-                "The run took over a stack after {actions} and {faults}. A repetition starts a fresh one."
-            )
-        })
+    /// The remark of a run on a warm stack.
+    pub(in crate::run) fn remark(&self) -> Option<Remark> {
+        (self.runs > 0).then_some(Remark::WarmStack { actions: self.actions, faults: self.faults })
     }
 }
 
@@ -120,7 +116,7 @@ impl Warm {
         home: Option<PathBuf>,
         record: &mut Record,
     ) -> Result<Warm> {
-        record.notes.extend(open.store_traffic().await);
+        record.remarks.extend(open.store_traffic().await);
         (open.stamps, open.log_watch) = (None, None);
         let (folder, logs) = (&open.run.folder, open.run.logs());
         let parked = home.unwrap_or_else(|| folder.dir().with_file_name(format!("{PARKED}{}", folder.id())));

@@ -60,7 +60,7 @@ fn nats_keeps_its_messages_during_maintenance_and_a_vanished_stream_is_a_finding
 }
 
 #[test]
-fn an_operation_that_hangs_lets_a_kill_through_and_is_a_warning() {
+fn an_operation_that_hangs_lets_a_kill_through_and_is_a_doubt() {
     if !has(&["redis-server"]) {
         return;
     }
@@ -69,9 +69,10 @@ fn an_operation_that_hangs_lets_a_kill_through_and_is_a_warning() {
     let steps = "step = [{ fault = 'maintenance:hang' }, { at = '300ms', for = '100ms', fault = 'kill' }]";
     folder.write("steps.toml", steps);
     let command = "test -t own.toml -o fsync=always --schedule steps.toml --time-limit 1500ms";
-    let said = folder.squall_with_faults(command, &["kill"]).code(0);
+    let said =
+        folder.squall_with_faults(&format!("{command} --accept fault:maintenance:hang"), &["kill"]).code(0);
     assert!(folder.run().confirms(&["kill"]), "{said:#?}");
-    assert!(said.stdout.contains("The maintenance operation hang never succeeded"), "{said:#?}");
+    assert!(said.stdout.contains("hang on n1 is still running"), "{said:#?}");
 }
 
 #[test]

@@ -61,7 +61,7 @@ fn a_client_with_its_own_roots_calls_a_handler_and_its_lost_reply_is_found() {
     let said = said.says(
         "was charged 2 times, after the reply to `POST /v1/charges` from api.stripe.com to api was lost",
     );
-    said.says("the outside name metrics.example.com (looked up by api).");
+    said.says("the outside name metrics.example.com (looked up by api)");
     images.shell(&format!("cmp {BUNDLE} own.crt"));
 }
 

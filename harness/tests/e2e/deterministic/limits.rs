@@ -63,17 +63,14 @@ fn a_finding_that_does_not_repeat_is_not_called_deterministic() {
 }
 
 #[test]
-fn udp_and_calls_that_do_not_reach_the_kernel_get_warnings() {
+fn calls_that_do_not_reach_the_kernel_get_warnings_and_udp_under_network_faults_is_a_doubt() {
     let Some(folder) = node_or_skip() else { return };
     let said = folder.squall_once(&format!("test --deterministic {ECHO}unsupported")).code(0);
-    for warning in [
-        "python3 asked for io_uring, ",
-        "python3 uses UDP port 5353",
-        "control of the clock",
-        "system call 103",
-    ] {
+    for warning in ["python3 asked for io_uring, ", "control of the clock", "system call 103"] {
         assert!(said.stdout.contains(warning), "{said:#?}");
     }
+    let cut = format!("test --deterministic {ECHO}unsupported -n partition:clients --interval 200ms");
+    folder.squall_once(&cut).code(2).says("python3 uses UDP port 5353");
 }
 
 #[test]

@@ -56,6 +56,9 @@ fn has_all_effects(run: &RunDir) -> bool {
     confirmed.eq([true, true, true, true, true, false, true])
 }
 
+/// Accepts the step that is aimed at a port which the clients do not use.
+const UNMET: &str = "--accept fault:packets:loss=100%+clients+port=7080@n1";
+
 /// Asserts what holds however busy the machine is, and returns the faults.
 fn assert_steps(run: &RunDir) -> Vec<Fault> {
     let all = faults(&run.faults(), 0);
@@ -73,7 +76,7 @@ fn clients_are_cut_off_and_delayed_by_the_kernel() {
         return;
     }
     let folder = folder_with_steps();
-    let args = format!("{RUN} --schedule steps.toml --time-limit 12s");
+    let args = format!("{RUN} --schedule steps.toml --time-limit 12s {UNMET}");
     folder.squall_until(&args, |_| has_all_effects(&folder.latest())).code(0);
     let all = assert_steps(&folder.latest());
     assert!(all[0].receipts.contains(&"2 directions cut on 1 node and the clients".to_owned()), "{all:#?}");
@@ -82,7 +85,9 @@ fn clients_are_cut_off_and_delayed_by_the_kernel() {
 #[test]
 fn a_deterministic_run_cuts_off_only_the_clients_of_one_node_and_is_replayed() {
     let folder = folder_with_steps();
-    folder.squall_once(&format!("{RUN} --deterministic --schedule steps.toml --time-limit 11s")).code(0);
+    folder
+        .squall_once(&format!("{RUN} --deterministic --schedule steps.toml --time-limit 11s {UNMET}"))
+        .code(0);
     let run = folder.latest();
     let all = assert_steps(&run);
     for fault in &all {

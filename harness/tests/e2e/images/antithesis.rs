@@ -156,7 +156,7 @@ fn a_command_can_stop_the_faults() {
     let step = |(at, time, fault)| format!("[[step]]\nat = '{at}s'\nfor = '{time}s'\nfault = '{fault}'\n");
     images.folder.write("faults.toml", String::from_iter(steps.map(step)));
     images
-        .squall("test -t docker-compose.yaml --schedule faults.toml --time-limit 9s --deterministic")
+        .squall("test -t docker-compose.yaml --schedule faults.toml --time-limit 9s --deterministic --accept fault")
         .code(0);
     let faults = squall_checkers::history::faults(&images.folder.latest().faults(), u64::MAX);
     assert_eq!(Vec::from_iter(faults.iter().map(|it| it.fault.as_str())), ["partition", "kill"]);
@@ -251,4 +251,37 @@ fn the_library_covers_that_of_an_image_unless_it_is_left_out() {
         .write("compose.yaml", format!("{services}\nx-squall: {{sdk: {{without-library: [server]}}}}"));
     let said = images.squall("test -t compose.yaml --deterministic").code(4);
     assert!(said.stderr.contains("libvoidstar.so: file too short"), "{said:?}");
+}
+
+/// The workload is a service's entry point, which declares only a place that it must not reach.
+#[test]
+fn an_entry_point_with_only_unreachable_assertions_is_valid_unless_it_is_sabotaged() {
+    let images = set_up(&[]);
+    let unreachable = |hit: bool| {
+        let fields = json!({ "id": "lost", "assert_type": "reachability", "display_type": "Unreachable",
+            "must_hit": false, "condition": false, "hit": hit });
+        format!("echo '{}' >> $$ANTITHESIS_OUTPUT_DIR/sdk.jsonl", json!({ "antithesis_assert": fields }))
+    };
+    let (declare, reach) = (unreachable(false), unreachable(true));
+    let set_up =
+        r#"echo '{"antithesis_setup": {"status": "complete"}}' >> $$ANTITHESIS_OUTPUT_DIR/sdk.jsonl"#;
+    for (sabotage, script, at, codes) in [
+        ("nothing", format!("{declare}; {set_up}; exec sleep 600"), "1s", [0, 0]),
+        ("the system", format!("{declare}; {set_up}; sleep 2; {reach}; exec sleep 600"), "1s", [1, 1]),
+        ("the fault", format!("{declare}; {set_up}; exec sleep 600"), "1h", [2, 2]),
+        ("the load", format!("{declare}; {set_up}; sleep 3"), "1s", [1, 2]),
+        ("the rule", format!("{set_up}; exec sleep 600"), "1s", [2, 2]),
+        ("the recovery", format!("{declare}; {set_up}; mkdir /tmp/once && exec sleep 600"), "1s", [1, 2]),
+    ] {
+        let client =
+            json!({ "image": "./sh.tar", "command": ["sh", "-c", script], "volumes": ["data:/tmp"] });
+        let file = json!({ "services": { "client": client }, "volumes": { "data": null } });
+        images.folder.write("docker-compose.yaml", file.to_string());
+        images
+            .folder
+            .write("kill.toml", format!("step = [{{ at = '{at}', for = '100ms', fault = 'kill' }}]"));
+        let flags = "--schedule kill.toml --time-limit 6s --deterministic --seed 1";
+        let said = images.folder.squall_once(&format!("test -t docker-compose.yaml {flags}"));
+        assert!(codes.contains(&said.code), "{sabotage}: {said:#?}");
+    }
 }

@@ -154,7 +154,7 @@ services:
     restart: always
     command: [python3, -Sc, 'import _thread, ctypes, time; _thread.start_new(time.sleep, (9,)); time.sleep(4); {end}']"
         ));
-        images.squall("test -t compose.yaml -n kill --interval 5s --time-limit 30s --deterministic --seed 1")
+        images.squall("test -t compose.yaml -n kill --deterministic --seed 1 --accept errors:nap")
     };
     let hash =
         |said: Said| said.code(0).stdout.lines().find(|line| line.contains("hash")).unwrap().to_owned();

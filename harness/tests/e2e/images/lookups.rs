@@ -76,7 +76,8 @@ fn failed_lookups_are_counted_in_a_deterministic_run_and_replayed() {
     let steps = FAULTS.iter().map(|(fault, _)| *fault).chain(["dns:nxdomain+name=other"]).zip(0..);
     let step = |(fault, at)| format!("[[step]]\nat = '{}s'\nfor = '1s'\nfault = '{fault}'\n", 1 + 3 * at);
     images.folder.write("steps.toml", String::from_iter(steps.map(step)));
-    let first = "test -t compose.yaml -w echo --deterministic --seed 1 --rate 5 --schedule steps.toml --time-limit 12s";
+    let first = "test -t compose.yaml -w echo --deterministic --seed 1 --rate 5 --schedule steps.toml --time-limit 12s \
+                 --accept fault:dns:nxdomain+name=other";
     let hashes = [first, first, "test --replay latest"].map(|args| {
         images.squall(args).code(0);
         let run = images.folder.latest();

@@ -201,16 +201,13 @@ fn data_outside_of_volumes_is_named_only_if_a_disk_fault_is_used() {
     }
     let images = reporter();
     images.folder.write("compose.yaml", CROSSED);
-    for (fault, expected) in [("kill:all", 0), ("power:lost@all", 1)] {
+    for (fault, code) in [("kill:all", 0), ("power:lost@all", 2)] {
         images
             .folder
             .write("fault.toml", format!("[[step]]\nat = '500ms'\nfor = '100ms'\nfault = '{fault}'\n"));
         let said =
-            images.squall("test -t compose.yaml -w echo --schedule fault.toml --time-limit 2s").code(0);
-        let words = Vec::from_iter(said.stdout.split_whitespace()).join(" ");
-        for warning in ["n2 wrote /state outside", "n1 has no volume"] {
-            assert_eq!(words.matches(warning).count(), expected, "{words}");
-        }
+            images.squall("test -t compose.yaml -w echo --schedule fault.toml --time-limit 2s").code(code);
+        assert_eq!(said.stdout.contains("n2 wrote /state outside"), code == 2, "{said:#?}");
     }
 }
 
@@ -239,7 +236,9 @@ fn no_fault_touches_a_spared_service_and_a_one_shot_service_runs_first() {
     images
         .folder
         .write("all.toml", "[[step]]\nat = '0s'\nfor = '100ms'\nfaults = ['kill:all', 'partition']\n");
-    images.squall("test -t compose.yaml -w echo --schedule all.toml --time-limit 2s").code(0);
+    images
+        .squall("test -t compose.yaml -w echo --schedule all.toml --time-limit 2s --accept fault:partition")
+        .code(0);
     let run = images.folder.latest();
     let faults = run.faults();
     assert!(

@@ -153,8 +153,10 @@ fn a_restart_by_the_engine_is_followed_and_reported() {
             .contains("squall")
             .then_some(())
     });
-    let said = stack.end_after(squall, 1, Phase::Injected, Signal::SIGINT).0;
-    assert!(said.stdout.contains("(n1) ended by itself and was restarted, 1 time"), "{said:#?}");
+    let (said, run) = stack.end_after(squall, 1, Phase::Injected, Signal::SIGINT);
+    let crashes = squall_checkers::history::Crash::all(&run.history());
+    let [(_, crash)] = crashes.as_slice() else { panic!("{crashes:#?} {said:#?}") };
+    assert!(crash.node == "n1" && crash.restart.is_some() && crash.excused.is_some(), "{crash:#?}");
 }
 
 #[test]
@@ -349,7 +351,9 @@ fn clients_connect_only_to_the_services_that_listen_on_their_port() {
     let Some(()) = images.build_redis_or_skip() else { return };
     images.folder.write("compose.yaml", TWO_PORTS);
     for (option, used, unused) in [("", "usual", "other"), (" -o port=7000", "other", "usual")] {
-        images.squall(&format!("test -t compose.yaml --time-limit 1s{option}")).code(0);
+        images
+            .squall(&format!("test -t compose.yaml --time-limit 1s{option} --accept setup:{unused}"))
+            .code(0);
         let spans = images.squall("export latest --to perfetto").code(0).stdout;
         assert!(spans.contains(&format!(" on {used}")) && !spans.contains(&format!(" on {unused}")));
     }
@@ -384,12 +388,12 @@ const OPTIONAL: &str = "
   cache: {<<: *sh, healthcheck: {test: exit 1, interval: 100ms, retries: 1}}";
 
 #[test]
-fn an_optional_service_that_stays_unhealthy_is_only_a_warning() {
+fn an_optional_service_that_stays_unhealthy_lets_the_stack_start_and_is_a_doubt() {
     let images = scripts(OPTIONAL);
     let file = fs::read_to_string(images.folder.path().join("compose.yaml")).unwrap();
     images
         .folder
         .write("compose.yaml", file.replace("{client:", "{clients: app, ready: {within: 3s}, client:"));
-    let said = images.squall(&format!("{ECHO} --rate 50 --deterministic")).code(0);
+    let said = images.squall(&format!("{ECHO} --rate 50 --deterministic")).code(2);
     assert!(said.stdout.contains("cache did not become healthy"), "{said:#?}");
 }

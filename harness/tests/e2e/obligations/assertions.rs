@@ -43,6 +43,18 @@ def cleanup(t):
 def future(t):
     with concurrent.futures.ThreadPoolExecutor() as pool: pool.submit(check)
 @action
+def gathered(t):
+    async def both(): await asyncio.gather(later(), later(), return_exceptions=True)
+    asyncio.run(both())
+@action
+def made(t): raise OSError("the books") from AssertionError("do not balance")
+@action
+def swallowed(t):
+    try: check()
+    except Exception: pass
+pool = concurrent.futures.ThreadPoolExecutor(1)
+action(name="value")(lambda t: pool.submit(check).exception())
+@action
 def group(t):
     async def both():
         async with asyncio.TaskGroup() as group: group.create_task(later())
@@ -71,7 +83,8 @@ fn assertions_count_everywhere_in_python() {
     folder.write("site-packages/matchers.py", "def equal(a, b): assert a == b");
     folder.write("test.py", PYTHON);
     ended(folder.command("chmod").args(["+x", "test.py"])).code(0);
-    breaks_only(&folder, "test.py", &["cleanup", "future", "group", "library", "pytest", "task", "thread"]);
+    let failing = "cleanup future gathered group library made pytest swallowed task thread value";
+    breaks_only(&folder, "test.py", &Vec::from_iter(failing.split(' ')));
 }
 
 /// A folder with the library of a language, and this test.
@@ -91,13 +104,19 @@ fn assertions_count_everywhere_in_javascript() {
         action('console', {}, () => console.assert(false));
         action('group', {}, () => Promise.any([later(false)]));
         action('handled', {}, () => later(false).catch(() => 2n ** 70n));
+        action('settled', {}, () => Promise.allSettled([later(false)]));
+        action('swallowed', {}, (t) => { try { t.assert(false); } catch {} });
         action('timer', {}, (t) => { setTimeout(() => t.assert(false)); });
         action('unawaited', {}, () => { later(false); });
         eventually('settles', {}, (t) => { later(t.unique() > 0); });
         run();";
     if has(&["node"]) {
         let folder = with_library("javascript", "test.mjs", text);
-        breaks_only(&folder, "test.mjs", &["cause", "console", "group", "timer", "unawaited"]);
+        breaks_only(
+            &folder,
+            "test.mjs",
+            &["cause", "console", "group", "settled", "swallowed", "timer", "unawaited"],
+        );
         assert!(folder.latest().history().iter().any(|event| event.value() == "1180591620717411303424N"));
     }
 }
@@ -117,6 +136,7 @@ fn assertions_count_everywhere_in_java() {
                 action("cause", 1, t -> CompletableFuture.runAsync(() -> check(false)).join());
                 action("future", 1, t -> CompletableFuture.runAsync(() -> t.check(false, "no")) == null);
                 action("keyword", 1, t -> check(false));
+                action("swallowed", 1, t -> { try { t.check(false, "no"); } catch (Error error) {} return 1; });
                 action("thread", 1, t -> inThread(false));
                 eventually("settles", java.util.Map.of(), t -> inThread(t.unique() > 0));
                 run();
@@ -126,7 +146,7 @@ fn assertions_count_everywhere_in_java() {
         breaks_only(
             &with_library("java", "Test.java", text),
             "Test.java",
-            &["cause", "future", "keyword", "thread"],
+            &["cause", "future", "keyword", "swallowed", "thread"],
         );
     }
 }
@@ -184,12 +204,21 @@ fn errors_without_faults_are_reported_and_an_action_that_stops_working_is_not_va
         folder.write("test.py", program(&format!("@action\ndef rare(t): pass\n{flaky}")));
         folder.squall_once(TEST)
     };
-    run("t.unique() % 3 == 0")
-        .code(0)
-        .says("Without any fault, the action pay had an error")
-        .says("OSError: busy");
+    run("t.unique() % 3 == 0").code(2).says("without any fault, the action pay had").says("OSError: busy");
     assert!(folder.latest().oks("rare") > 0);
     run("t.unique() > 100015").code(2).says("the action pay did not succeed after");
+}
+
+/// Regression: a rule that said no with an error of its own was only "not evaluated", and held later.
+#[test]
+fn an_error_of_a_rule_without_any_fault_is_a_doubt() {
+    if !has(&["python3"]) {
+        return;
+    }
+    let folder = shelf("test = 'test.py'");
+    let rule = "@always(every=0.1)\ndef books(t):\n    if t.unique() == 0: raise ValueError('unbalanced')";
+    folder.write("test.py", program(&format!("@action\ndef idle(t): pass\n{rule}")));
+    folder.squall_once(TEST).code(2).says("unbalanced").says("errors:books");
 }
 
 #[test]
@@ -214,7 +243,7 @@ fn an_assertion_that_the_test_has_caught_does_not_count() {
         let body =
             format!("    if t.unique() % 3: return\n    try: assert False\n    {clause}: open('/no/file')");
         folder.write("test.py", program(&format!("@action\ndef poll(t):\n{body}")));
-        folder.squall(TEST).code(code);
+        folder.squall(&format!("{TEST} --accept errors:poll")).code(code);
     }
 }
 
@@ -223,9 +252,15 @@ fn one_healthy_replica_does_not_settle_the_recovery() {
     if !has(&["python3"]) {
         return;
     }
-    for test in
-        ["test = 'test.py'", "load = [{ name = 'order', copies = 2, url = 'http://{ip}:8080/order' }]"]
-    {
+    // The clients of actions leave a node that fails, while a load keeps asking each.
+    for (test, codes, why) in [
+        ("test = 'test.py'", [2, 2], "order worked on n2 before the faults, but not after them"),
+        (
+            "load = [{ name = 'order', copies = 2, url = 'http://{ip}:8080/order' }]",
+            [1, 2],
+            "before the faults, but",
+        ),
+    ] {
         let folder = shelf("");
         folder.write("shelf.toml", [super::SHELF, test].concat());
         folder.write("test.py", program("@action\ndef order(t): t.http('GET', ':8080/order')"));
@@ -233,6 +268,6 @@ fn one_healthy_replica_does_not_settle_the_recovery() {
         let args = format!("{TEST} --nodes 2 --schedule kill.toml");
         folder.squall(&args).code(0);
         let said = folder.squall_once(&format!("{args} -o flaw=jams --recover-within 8s"));
-        said.code(2).says("order worked on n2 before the faults, but not after them");
+        assert!(codes.contains(&said.says(why).code));
     }
 }

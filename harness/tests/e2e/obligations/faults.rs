@@ -21,10 +21,8 @@ fn a_fault_whose_event_never_comes_is_named_with_the_nearest_that_came() {
         (format!("unavailable = 'skip'\nstep = [{waits}, {pause}]"), 0),
     ] {
         folder.write("faults.toml", schedule);
-        folder
-            .squall(&format!("{TEST} --schedule faults.toml"))
-            .code(code)
-            .says("texts seen: `shelf is open`");
+        let said = folder.squall(&format!("{TEST} --schedule faults.toml")).code(code);
+        assert_eq!(said.stdout.contains("texts seen: `shelf is open`"), code == 2, "{said:#?}");
         folder
             .squall_once(&format!("check {}", folder.latest().path("history.jsonl.zst").display()))
             .code(code);

@@ -1,8 +1,10 @@
 //! VALID means that the test took place, and INVALID that the system is to blame.
 
 mod assertions;
+mod doubts;
 mod faults;
 mod findings;
+mod hunts;
 mod procedures;
 mod sabotage;
 

@@ -48,6 +48,8 @@ enum Sabotage {
     Nothing,
     /// A restart breaks one replica's audit, or all orders.
     System,
+    /// After a restart most orders fail, but not all.
+    Recovery,
     /// The test asks the wrong port.
     Test,
     /// The fault never comes.
@@ -98,7 +100,11 @@ impl Way {
         folder.write("shelf.toml", format!("{system}\n{test}"));
         folder.write("shelf.py", include_str!("shelf.py"));
         folder.write("get", GET);
-        if sabotage == Sabotage::System { flaw } else { "none" }
+        match sabotage {
+            Sabotage::System => flaw,
+            Sabotage::Recovery => "limps",
+            _ => "none",
+        }
     }
 }
 
@@ -109,14 +115,21 @@ fn visit(environment: Environment, run: impl Fn(Way, Sabotage, &str) -> Said) {
         if !way.is_offered_in(environment) || !is_night && nth % 4 != environment as usize {
             continue;
         }
-        for sabotage in [Sabotage::Nothing, Sabotage::System, Sabotage::Test, Sabotage::Fault] {
+        for sabotage in
+            [Sabotage::Nothing, Sabotage::System, Sabotage::Recovery, Sabotage::Test, Sabotage::Fault]
+        {
+            // A load that retries by itself is as successful as before.
+            if sabotage == Sabotage::Recovery && (!way.text().contains("order") || way.text().contains("seq"))
+            {
+                continue;
+            }
             let within = if sabotage == Sabotage::Nothing { "30s" } else { "5s" };
             let flags =
                 format!("--schedule kill.toml -c 2 --rate 40 --time-limit 2s --recover-within {within}");
             let said = run(way, sabotage, &flags);
             let allowed: &[i32] = match sabotage {
                 Sabotage::Nothing => &[0],
-                Sabotage::System | Sabotage::Test => &[1, 2],
+                Sabotage::System | Sabotage::Recovery | Sabotage::Test => &[1, 2],
                 Sabotage::Fault => &[2],
             };
             println!("{environment:?} {sabotage:?} {}: {way:?}", said.code);

@@ -1,5 +1,6 @@
 """A small correct server. Arguments: its address, its port and a flaw, most of which show after a restart."""
 
+import itertools
 import json
 import os
 import pathlib
@@ -14,6 +15,7 @@ restarted = pid.exists()
 pid.write_text(str(os.getpid()))
 items = pathlib.Path("/tmp/items" if flaw == "elsewhere" else "items")
 items.touch()
+orders = itertools.count()
 
 if flaw.startswith("drains"):
     signal.signal(signal.SIGTERM, signal.SIG_IGN)
@@ -30,6 +32,8 @@ def answer(verb, argument=""):
         return (409, "spoilt") if restarted and flaw == "spoils" else (200, "fine")
     if verb == "order" and restarted and flaw == "jams":
         return 500, "the pool is exhausted"
+    if verb == "order" and (flaw == "stutters" or restarted and flaw == "limps") and next(orders) % 10 < 7:
+        return 500, "the connection is dead"
     if verb == "assert":
         record = {"id": "audit", "assert_type": argument, "condition": answer("audit")[0] == 200}
         with open(os.environ["ANTITHESIS_SDK_LOCAL_OUTPUT"], "a") as out:

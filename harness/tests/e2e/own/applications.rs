@@ -90,7 +90,8 @@ fn a_rule_gets_the_answer_of_its_own_node_among_those_with_one_ip_address() {
             first.port()
         );
         folder.write("running.toml", file);
-        let said = folder.squall("test --running running.toml --time-limit 1s").code(code);
+        let said =
+            folder.squall("test --running running.toml --time-limit 1s --accept setup:address").code(code);
         assert!(said.stdout.contains("nodes share 127.0.0.1"), "{said:#?}");
     }
 }

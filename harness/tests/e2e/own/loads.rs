@@ -28,7 +28,7 @@ fn a_load_is_repeated_with_the_addresses_of_the_nodes() {
 #[test]
 fn a_load_inside_a_node_is_killed_at_the_end() {
     let folder = with_load("run = 'echo $OWN in $PWD; sleep 600'\nin = 'db'");
-    folder.squall(TEST).code(0);
+    folder.squall(&format!("{TEST} --accept load:bench")).code(0);
     let run = folder.latest();
     let ends = Vec::from_iter(run.history().iter().filter_map(|it| Some(it.error()?.to_owned())));
     assert_eq!(ends, ["killed at the end of the run"]);
@@ -40,7 +40,7 @@ fn a_load_inside_a_node_is_killed_at_the_end() {
 #[test]
 fn a_failing_load_is_a_finding_only_if_it_must_succeed() {
     let fails_later = "run = 'sleep 0.1; mkdir $SQUALL_DATA/once'\nin = 'db'";
-    with_load(fails_later).squall(TEST).code(0);
+    with_load(fails_later).squall_once(TEST).code(2).says("as if it had used something up");
     let said = with_load(&format!("{fails_later}\nmust-succeed = true")).squall(TEST).code(1);
     assert!(said.stdout.contains("bench exits with 0") && said.stdout.contains("File exists"), "{said:?}");
 }
@@ -60,7 +60,7 @@ fn a_load_that_never_succeeds_makes_the_verdict_unknown() {
 
 #[test]
 fn a_load_is_endless_only_if_it_keeps_running_after_the_faults() {
-    let (fails, endless) = ((2, "never succeeded"), (0, "ran until it was killed"));
+    let (fails, endless) = ((2, "never succeeded"), (2, "ran until it was killed"));
     for (run, within, (code, why)) in [
         ("mkdir a && sleep 600; exit 3", "8s", fails),
         ("mkdir a && exit 3; mkdir b && sleep 600; exit 3", "8s", fails),
@@ -81,7 +81,7 @@ fn the_time_limit_ends_loads_that_occupy_all_threads() {
     let folder = with_load("run = 'sleep 600'\ncopies = 2");
     folder.write("pause.toml", "step = [{ at = '1s', for = '1s', fault = 'pause@n1' }]");
     for flags in ["", "--schedule pause.toml", "--replay latest"] {
-        folder.squall(&format!("{TEST} -c 2 {flags}")).code(0);
+        folder.squall(&format!("{TEST} -c 2 --accept load:bench {flags}")).code(0);
         let history = folder.latest().history();
         let killed = history.iter().filter(|it| it.error() == Some("killed at the end of the run"));
         assert_eq!(killed.count(), 2, "{flags}");

@@ -122,7 +122,9 @@ fn each_role_keeps_its_working_folder_and_takes_a_time_limit() {
         rule = [{ name = 'a', run = 'touch rule' }]
         load = [{ name = 'b', run = 'mkdir load && sleep 600; true', timeout = '1s' }]";
     folder.write("files/db.toml", file);
-    folder.squall("test -t files/db.toml --rate 10 --time-limit 3s --deterministic --seed 1").code(0);
+    folder
+        .squall("test -t files/db.toml --rate 10 --time-limit 3s --deterministic --seed 1 --accept errors:b")
+        .code(0);
     for made in ["setup", "files/rule", "files/load"] {
         assert!(folder.path().join(made).exists(), "{made}");
     }

@@ -3,6 +3,7 @@
 mod crashes;
 mod excuses;
 mod huge_numbers;
+mod last_phases;
 mod limits;
 mod long_files;
 mod long_runs;

@@ -68,7 +68,10 @@ fn the_version_of_the_server_in_the_option_programs_is_recorded_and_shown() {
 
     wrapper("echo libssl.so.1.1 is missing >&2; exit 1");
     let said = folder.squall(&format!("{run} -o programs=own/bin")).code(0);
-    assert!(said.stdout.contains("version is unknown") && said.stdout.contains("libssl"), "{said:#?}");
+    assert!(
+        said.stdout.contains("lacks the server's version") && said.stdout.contains("libssl"),
+        "{said:#?}"
+    );
     assert!(!folder.latest().config().contains_key("server_version"));
 
     let said = folder.squall(&format!("{run} -o programs=own")).code(3);

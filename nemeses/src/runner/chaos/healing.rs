@@ -14,8 +14,13 @@ const ONLY: &str = "only";
 
 /// The value of a healing that ends only the faults of the injection that completed with this value.
 pub(crate) fn heal_only(injected: &Value) -> Value {
+    json!({ ONLY: ids_of(injected) })
+}
+
+/// The ids in the journal of the faults of the injection that completed with this value.
+pub(crate) fn ids_of(injected: &Value) -> Vec<u64> {
     let faults = injected["faults"].as_array().into_iter().flatten().chain([injected]);
-    json!({ ONLY: faults.filter_map(|fault| fault["fault"].as_u64()).collect::<Vec<_>>() })
+    faults.filter_map(|fault| fault["fault"].as_u64()).collect()
 }
 
 impl Open {

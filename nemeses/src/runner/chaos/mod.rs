@@ -22,7 +22,7 @@ use squall_targets::{Cluster, NodeHandle, Target, Unavailable};
 use squall_workloads::{Client, Completion, Node};
 use tokio::sync::{Mutex, watch};
 
-pub(crate) use self::healing::heal_only;
+pub(crate) use self::healing::{heal_only, ids_of};
 use super::at_point::{AT_POINT, AtPoint, HeldCall, Hit, Hold, MISSED};
 use super::roles::{FIND_LEADER, find_leader};
 use super::values::{InjectValue, TOGETHER, Together};
@@ -83,8 +83,6 @@ struct Driver {
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct Attempts {
-    /// Whether one was due while no fault of another kind was in force.
-    pub had_chance: bool,
     /// Why the last one that the journal lacks was not begun.
     pub obstacle: Option<String>,
     /// The number of faults that ended early, because another of their kind replaced them.
@@ -361,11 +359,8 @@ impl State {
 
     /// Plans an injection and journals its intent.
     async fn prepare(&mut self, at: usize, value: &InjectValue) -> Result<PreparedFault> {
-        let is_alone =
-            self.drivers.iter().enumerate().all(|(other, driver)| other == at || driver.open.is_empty());
         let prepared = self.plan_and_journal(at, value).await;
         let attempts = &mut self.drivers[at].attempts;
-        attempts.had_chance |= is_alone;
         prepared.inspect_err(|error| attempts.obstacle = Some(format!("{error:#}")))
     }
 

@@ -222,11 +222,10 @@ impl Triggers {
         unmet.map(told).collect()
     }
 
-    /// The steps that no event has triggered: the event, the faults, and whether the step ever began to wait.
-    pub fn untriggered(&self) -> Vec<(&Trigger, &str, bool)> {
-        let steps = self.0.steps.locked();
-        let unmet = steps.iter().enumerate().filter(|(_, step)| !step.met);
-        unmet.map(|(at, step)| (&self.0.triggers[at], self.0.faults[at].as_str(), step.has_waited)).collect()
+    /// Whether the step with this trigger began to wait, and no event has triggered it.
+    pub(super) fn has_waited_in_vain(&self, when: usize) -> bool {
+        let step = &self.0.steps.locked()[when];
+        step.has_waited && !step.met
     }
 
     fn report(&self, which: impl Fn(&Trigger) -> bool, seen: Seen) {

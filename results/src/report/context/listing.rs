@@ -145,6 +145,7 @@ impl<'a> Listing<'a> {
         for (_, crash) in Crash::all(history).into_iter().filter(|(_, crash)| is_selected(&crash.node)) {
             let how = crash.signal.map(|signal| format!("died of {signal}"));
             let how = how.or(crash.exit_code.map(|code| format!("exited with code {code}")));
+            let how = how.or(crash.has_vanished.then(|| "ended by itself".to_owned()));
             let then = if crash.restart.is_some() { ", and its policy restarts it" } else { "" };
             let text = format!("{} {}{then}", crash.process, how.as_deref().unwrap_or("logged a crash"));
             let (time_ns, node) = (crash.time_ns as i64, Some(crash.node));

@@ -200,6 +200,9 @@ impl Node {
                 Ok(Reply::Observed { what: serde_json::to_value(prepared)? })
             }
             Request::Resolve { names } => names.serve().map(|()| Reply::Done),
+            Request::Connections => {
+                Ok(Reply::Observed { what: crate::procfs::Process::own().connections_opened().into() })
+            }
             Request::Exit { name } => {
                 Ok(Reply::Observed { what: serde_json::to_value(self.crashes.exit_of(&name))? })
             }
@@ -221,6 +224,7 @@ impl Node {
                 Ok(Reply::Done)
             }
             Request::Crashes { last } => {
+                self.note_adopted_ends(last);
                 let mut report = self.crashes.take(last, |name| self.restarts.policies.contains_key(name));
                 if self.has_spoilt_connection() {
                     report.crashes.retain(|(_, crash)| {
@@ -355,10 +359,21 @@ impl Node {
         self.kill().map(drop)
     }
 
+    /// Records the ends of an adopted system as crashes.
+    fn note_adopted_ends(&mut self, is_last: bool) {
+        let name = if self.managed.is_some() { "container" } else { "service" };
+        for end in adopted::take_ends(is_last) {
+            let is_restarted =
+                end.is_restarted || self.managed.as_ref().is_some_and(ManagedContainer::has_policy);
+            self.crashes.vanished(name, end.at, is_restarted);
+        }
+    }
+
     fn start_adopted(&mut self) -> Result<i32> {
+        self.note_adopted_ends(true);
         // Starting a container prints only its name, which belongs in the agent's log and not in the system's.
         let output = log(&self.logs, if self.managed.is_some() { "agent" } else { "service" })?;
-        let started = adopted::start(output);
+        let started = adopted::start(output, self.managed.is_none());
         self.managed.as_mut().map(ManagedContainer::follow_restart).transpose()?;
         started
     }

@@ -195,6 +195,8 @@ pub enum Request {
         /// The answers.
         names: Names,
     },
+    /// The number of TCP connections that the node has opened. Reply: `Observed`, with a number or null.
+    Connections,
     /// How the named process has ended by itself since its last start. Reply: `Observed`, with a crash or null.
     Exit {
         /// The name of the process.

@@ -13,6 +13,11 @@ impl NodeHandle {
         self.observed("exit", Request::Exit { name: name.to_owned() }).await
     }
 
+    /// The number of TCP connections that the node's processes have opened, if its kernel tells.
+    pub async fn connections_opened(&self) -> Result<Option<u64>> {
+        self.observed("connections", Request::Connections).await
+    }
+
     /// Declares that the process of this name is a job.
     pub fn may_finish(&self, name: &str) {
         self.wanted.locked().jobs.insert(name.to_owned());

@@ -33,9 +33,8 @@ static COMMAND: LazyLock<String> =
 struct Stamp {
     /// The fingerprint of its sources, and the id of its result, if squall has built it.
     built: Option<(String, String)>,
-    /// The command that has last compared the sources, and the warning that it got.
+    /// The command that has last compared the sources.
     command: String,
-    warning: Option<String>,
 }
 
 /// One call of `docker build` or `podman build`.
@@ -64,11 +63,14 @@ impl Build {
     }
 
     /// Builds the image if it is missing, its sources have changed, or the build is forced. Waits for any other process
-    /// that is building it. Returns a warning if an image from elsewhere is used because the build is impossible.
-    pub fn run(&self) -> Result<Option<String>> {
+    /// that is building it.
+    ///
+    /// # Errors
+    /// The build fails. An image of that name from elsewhere may lack the present code, so it is not used instead.
+    pub fn run(&self) -> Result<()> {
         // The controller of a deterministic run is handed the images that were built before its clock started.
         if supervision::is_active() || image::is_path(&self.image) {
-            return Ok(None);
+            return Ok(());
         }
         let log_path = image::build_log(&self.image)?;
         // The lock is on a descriptor of its own, which the engine's processes do not inherit.
@@ -78,27 +80,18 @@ impl Build {
         let old: Stamp =
             serde_json::from_slice(&fs::read(&stamp_path).unwrap_or_default()).unwrap_or_default();
         if old.command == *COMMAND {
-            return Ok(old.warning);
+            return Ok(());
         }
         let id = |image: &String| Engine::storing(image).ok().map(|(_, id)| id);
         let settings = (&self.arguments, &self.env, &self.input, Vec::from_iter(self.bases.iter().map(id)));
         let (sources, stored) = (fingerprint(&format!("{settings:?}"), &self.sources), id(&self.image));
         let built = old.built.filter(|(_, result)| Some(result) == stored.as_ref());
-        let mut new = Stamp { built, command: COMMAND.clone(), warning: None };
+        let mut new = Stamp { built, command: COMMAND.clone() };
         if self.is_forced || new.built.as_ref().is_none_or(|(earlier, _)| *earlier != sources) {
-            match self.build(&log_path) {
-                Ok(()) => new.built = id(&self.image).map(|result| (sources, result)),
-                Err(_) if !self.is_forced && new.built.is_none() && Image::is_stored(&self.image) => {
-                    let (image, log) = (&self.image, log_path.display());
-                    new.warning = Some(format!(
-                        "The image {image} may lack your current code, because it could not be built again: see {log}."
-                    ));
-                }
-                Err(error) => return Err(error),
-            }
+            self.build(&log_path)?;
+            new.built = id(&self.image).map(|result| (sources, result));
         }
-        fs::write(stamp_path, serde_json::to_vec(&new)?)?;
-        Ok(new.warning)
+        Ok(fs::write(stamp_path, serde_json::to_vec(&new)?)?)
     }
 
     fn build(&self, log_path: &Path) -> Result<()> {

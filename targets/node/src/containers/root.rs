@@ -235,10 +235,12 @@ impl Root {
         Ok(())
     }
 
-    /// Finds a file that the process has written outside its volumes. Disk faults cannot affect such a file.
+    /// Finds a file that the process has written outside its volumes. Disk faults cannot affect such a file. One
+    /// below `/tmp` is chosen last, since it may be a scratch file.
     pub(crate) fn unprotected_file(&self) -> Option<PathBuf> {
         let upper = self.path.with_file_name("upper");
         let mut paths = vec![upper.clone()];
+        let mut scratch = None;
         while let Some(path) = paths.pop() {
             let (Ok(found), Ok(name)) = (fs::symlink_metadata(&path), path.strip_prefix(&upper)) else {
                 continue;
@@ -250,10 +252,13 @@ impl Root {
                 && found.len() > 0
                 && !TRANSIENT.iter().any(|part| name.to_string_lossy().contains(part))
             {
-                return Some(name);
+                if !name.starts_with("/tmp") {
+                    return Some(name);
+                }
+                scratch = Some(name);
             }
         }
-        None
+        scratch
     }
 
     /// A command with the image's environment. The program is looked up after the root was entered.

@@ -22,7 +22,8 @@ use crate::spec::shipped;
 use crate::spec::{Choice, Spec};
 
 /// The tables of a target file that `x-squall` may have.
-const TABLES: [&str; 18] = [
+const TABLES: [&str; 19] = [
+    "accept",
     "backup",
     "client",
     "crashes",

@@ -98,7 +98,8 @@ fn keys_that_could_matter_and_are_not_applied_are_named_in_one_line() {
         services:
           a: {image: a, privileged: true, labels: [x], volumes: ['/var/run/docker.sock:/s']}
           b: {image: b, privileged: true, deploy: {resources: {limits: {cpus: '1'}}}}";
-    let warnings = |text: &str| read(text).unwrap().1.warnings();
+    let warnings =
+        |text: &str| Vec::from_iter(read(text).unwrap().1.doubts().into_iter().map(|it| it.sentence));
     let [line] = warnings(text).try_into().unwrap();
     let named = "deploy.resources.limits (b), privileged (a, b) and the mount of /var/run/docker.sock (a)";
     assert!(line.contains(named), "{line}");

@@ -25,6 +25,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, ensure};
 use serde_json::{Map, Value};
+use squall_history::Remark;
 use squall_history::text;
 
 use self::env_file::EnvReader;
@@ -67,7 +68,7 @@ pub(super) struct Project {
     pub(super) disabled: Vec<(String, Vec<String>)>,
     /// The other top-level keys. Of the volumes, networks, secrets and configs, it has those that `services` use.
     pub(super) top: Map<String, Value>,
-    pub(super) warnings: Vec<String>,
+    pub(super) remarks: Vec<Remark>,
     /// The facts that a run records.
     pub(super) contents: Contents,
 }
@@ -101,16 +102,8 @@ impl Project {
         record::require_recorded(&loader.variables, options)?;
         project.contents = project.record(&loader.variables, options);
         let Variables { unset, incomplete, .. } = loader.variables;
-        project.warnings = unset
-            .iter()
-            .map(|name| format!("the variable {name} is not set, and was read as empty"))
-            .collect();
-        for name in incomplete {
-            project.warnings.push(format!(
-                "the value of {name} in an env file has a `$` before a variable that is not set, which was read as \
-                 empty; single quotes keep the `$`"
-            ));
-        }
+        project.remarks.extend(unset.iter().map(|name| Remark::VariableUnset { name: name.clone() }));
+        project.remarks.extend(incomplete.into_iter().map(|name| Remark::VariableInEnvFile { name }));
         match loaded {
             Err(error) if !unset.is_empty() => {
                 Err(error.context(format!("with {} not set", text::list(&unset))))

@@ -35,7 +35,7 @@ fn as_json(project: &Project) -> Value {
         }
         Err(error) => format!("{error:#}").into(),
     };
-    all["warnings"] = json!(project.warnings);
+    all["warnings"] = json!(project.remarks);
     all
 }
 

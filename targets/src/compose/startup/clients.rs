@@ -51,7 +51,8 @@ impl Launcher<'_> {
             pending.extend(silent.iter().filter(should_listen).map(|unit| (*unit, why())));
         } else if pending.is_empty() {
             for unit in silent.iter().filter(should_listen) {
-                self.containers.note(format!("{} gets no clients: {}.", unit.name(), why()));
+                let sentence = format!("{} gets no clients: {}", unit.name(), why());
+                self.containers.doubt_setup(unit.name(), &sentence);
             }
         }
         Ok(found.into_iter().map(Unit::id).collect())

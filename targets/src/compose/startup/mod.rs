@@ -14,6 +14,7 @@ use anyhow::{Context as _, Result, bail};
 use futures_util::future::try_join_all;
 use squall_history::parallel::Locked;
 use squall_history::{Crash, text};
+use squall_history::{Doubt, Remark, Subject};
 use squall_node::restart::{Backoff, Restart};
 use tokio::time::sleep;
 
@@ -64,7 +65,8 @@ impl Launcher<'_> {
         let (units, newcomers): (Vec<_>, Vec<_>) =
             units.into_iter().partition(|it| it.node.is_none_or(NodeHandle::is_member));
         if let Err(error) = local.resolve(self.names_for(stack, "")) {
-            self.containers.note(format!("Clients cannot resolve the names of services: {error:#}."));
+            let sentence = format!("clients cannot resolve the names of services: {error:#}");
+            self.containers.doubt_setup("names", &sentence);
         }
         let tended = try_join_all(units.iter().map(|unit| self.tend(unit, &units)));
         let mut serving = tokio::select! {
@@ -81,8 +83,8 @@ impl Launcher<'_> {
                 node.set_policy(&unit.replica.process.name, unit.replica.process.restart).await?;
             }
             if state.restarts > 0 {
-                let times = text::count(state.restarts, "time");
-                self.containers.note(format!("{name} was restarted {times} while the stack came up."));
+                self.containers
+                    .remark(Remark::RestartedAtStart { service: name.to_owned(), times: state.restarts });
             }
         }
         // A replica that starts later gets clients if those of the same image do.
@@ -138,7 +140,7 @@ impl Launcher<'_> {
             sleep(delay).await;
         };
         if stage == Stage::Failed {
-            self.containers.note(format!("The optional service {} has failed.", unit.name()));
+            self.containers.remark(Remark::OptionalServiceFailed { service: unit.name().to_owned() });
         }
         node.may_finish(&process.name);
         node.need_not_stay_up(&process.name);
@@ -241,7 +243,13 @@ impl Launcher<'_> {
             .any(|it| it.is_required && it.condition == Condition::Healthy);
         let is_needed = gets_clients || is_awaited;
         if unit.has_check() && !is_needed {
-            self.containers.note(format!("{} did not become healthy: {why}.", unit.name()));
+            let sentence =
+                format!("{} did not become healthy: {why}; mend it or its health check", unit.name());
+            let process = (unit.replica.node.name.clone(), unit.replica.process.name.clone());
+            self.containers
+                .unhealthy
+                .locked()
+                .insert(process, Doubt::new(Subject::Health, unit.name(), sentence));
         }
         !unit.has_check() || !is_needed
     }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use async_trait::async_trait;
+use squall_history::{Doubt, Remark};
 use squall_node::restart::Restart;
 use squall_workloads::{Client, Op};
 
@@ -41,6 +42,7 @@ impl Target for FileTarget {
         Facts {
             layout: containers.layout().or_else(|| spec.layout()),
             is_stack: containers.stack.is_some(),
+            may_be_silent: false,
             stop_grace: spec
                 .process
                 .iter()
@@ -58,7 +60,7 @@ impl Target for FileTarget {
             contents: containers.contents(),
             why_no_client: containers.no_client(),
             missing_files: self.deployment().missing_files(),
-            disk_warning: containers.disk_warning(),
+            disk_doubts: containers.disk_doubts(),
             failed_steps: self.operator.outcomes.failed_steps(),
             ports: spec.process.iter().flat_map(|process| process.published()).collect(),
         }
@@ -71,6 +73,7 @@ impl Target for FileTarget {
             rules: spec.rule.clone(),
             loads: spec.load.clone(),
             outside: spec.outside.clone(),
+            accept: spec.accept.clone(),
             settings: spec.sdk.clone(),
             sdk: sdk.clone(),
             host: self.servers.clone(),
@@ -175,9 +178,12 @@ impl Target for FileTarget {
         (!self.spec().maintenance.is_empty()).then_some(&self.operator)
     }
 
-    fn warnings(&self) -> Vec<String> {
-        let unanswered = Vec::from_iter(outside::warning());
-        [self.servers.containers.warnings(), unanswered, self.operator.outcomes.warnings()].concat()
+    fn doubts(&self) -> Vec<Doubt> {
+        [self.servers.containers.doubts(), outside::unanswered()].concat()
+    }
+
+    fn remarks(&self) -> Vec<Remark> {
+        self.servers.containers.remarks()
     }
 
     fn versions(&self) -> Option<&dyn Versions> {

@@ -33,7 +33,7 @@ pub use self::relay::MaelstromNode;
 use crate::agent::Spawn;
 use crate::clients::timeouts::Timeouts;
 use crate::cluster::{Cluster, NodeHandle};
-use crate::interface::{RunContext, Target, TargetOptions};
+use crate::interface::{Facts, RunContext, Target, TargetOptions};
 
 /// The target's name, and that of the hidden sub-command which a node runs.
 pub const NAME: &str = "maelstrom";
@@ -129,6 +129,11 @@ impl Target for Maelstrom {
         self.network.seed(run.seed);
         *self.timeouts.locked() = Timeouts::of_run(run.op_timeout);
         Ok(())
+    }
+
+    /// Unique ids need no messages, and other challenges only those to services.
+    fn facts(&self) -> Facts {
+        Facts { may_be_silent: true, ..Facts::default() }
     }
 
     async fn messages_between_servers(&self) -> Option<u64> {

@@ -1,5 +1,6 @@
 //! The workload `commands`: the commands of a test template, and the user's loads. Each run of one is an operation.
 
+mod assertions;
 mod command;
 mod generator;
 mod results;
@@ -23,6 +24,7 @@ use squall_workloads::{Client, Completion, Generator, Node, Workload};
 use tokio::sync::watch;
 use tokio::time::{sleep, sleep_until};
 
+use self::assertions::Assertions;
 pub(crate) use self::command::{Command, Role};
 pub use self::generator::Retry;
 use self::generator::{Ending, Last, Main, Retries};
@@ -30,6 +32,7 @@ use self::results::{LAST, Results};
 pub(super) use self::suite::timing as suite_timing;
 pub(crate) use self::templates::{TEMPLATES, Templates};
 use super::sdk::Sdk;
+use crate::cluster::TestCalls;
 use crate::step::Outcome;
 
 /// The name of the workload and of its op set.
@@ -78,6 +81,10 @@ struct Progress {
     /// The time for the recovery, once the loads are tried again.
     recover_within: Option<Duration>,
     by_name: BTreeMap<String, Results>,
+    /// The judge of each suite, once it has run without faults.
+    assertions: BTreeMap<String, Assertions>,
+    /// The watcher of a suite's requests, if squall can see them and nothing else acts on the system.
+    suite_calls: Option<TestCalls>,
 }
 
 impl Session {
@@ -212,8 +219,8 @@ impl State {
     async fn perform(&self, command: &Command) -> Completion {
         let (began, limit) = (Instant::now(), self.limit(command));
         let stop = self.time_is_up(command, limit);
-        let (outcome, xml) = match command.is_suite {
-            true => self.run_for_xml(&command.task, stop).await,
+        let (outcome, pass) = match command.is_suite {
+            true => self.run_as_load(&command.task, stop).await,
             false => (command.task.run(&self.sdk, &self.logs, stop).await, None),
         };
         // Enter the command's assertions before its exit, which they may explain.
@@ -282,7 +289,7 @@ impl State {
         } else if truth == Some(Truth::False) && results.failures.len() < FAILURES_MAX {
             results.failures.push((began, took, results.last_error.clone()));
         }
-        xml.and_then(|xml| suite::completion(command.value(), &xml)).unwrap_or(completion)
+        pass.and_then(|pass| suite::completion(command.value(), &pass.tests)).unwrap_or(completion)
     }
 }
 

@@ -1,10 +1,12 @@
 //! The results of the commands and loads in a run, and the evidence that they amount to.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use squall_history::{Fault, Subject};
+use tokio::time::sleep;
 
-use super::{Role, Session};
+use super::{Command, Role, Session, State};
 
 /// The name of the obligation to end a run with one of these commands.
 pub(super) const LAST: &str = "eventually_ or finally_";
@@ -22,6 +24,9 @@ const RETRY_MIN: Duration = Duration::from_secs(5);
 /// A suite gets this much longer.
 const SUITE_GRACE: Duration = Duration::from_secs(30);
 
+/// The time between two looks at the connections of a load.
+const LOOK_EVERY: Duration = Duration::from_millis(50);
+
 /// The results of the commands of one name.
 #[derive(Default)]
 pub(super) struct Results {
@@ -35,6 +40,8 @@ pub(super) struct Results {
     pub(super) was_stopped: bool,
     /// Whether one had then run for its [`patience`](Self::patience).
     pub(super) keeps_running: bool,
+    /// Whether a load that never ends was seen to open a connection.
+    has_connected: bool,
     pub(super) last_error: String,
     /// For a load: the start, the duration and the error of each failure.
     pub(super) failures: Vec<(Instant, Duration, String)>,
@@ -80,7 +87,41 @@ impl Results {
     }
 }
 
+impl State {
+    fn is_endless_load(&self, command: &Command) -> bool {
+        command.role.is_load() && !command.is_suite && self.is_endless(&command.task.name)
+    }
+}
+
 impl Session {
+    /// Whether some load has never succeeded, but seems to run for ever.
+    pub fn has_endless_loads(&self) -> bool {
+        self.0.commands.iter().any(|command| self.0.is_endless_load(command))
+    }
+
+    /// Starts each such load once more, until it opens a connection or the time `within` is over. Connections are
+    /// counted for a whole machine, so nothing else of the test may run meanwhile.
+    pub async fn await_connections(&self, within: Duration) {
+        let mut seen = BTreeSet::new();
+        for command in self.0.commands.iter().filter(|command| self.0.is_endless_load(command)) {
+            let task = &command.task;
+            if !seen.insert(&task.name) {
+                continue;
+            }
+            let before = task.connections_opened().await;
+            let connected = async {
+                let deadline = Instant::now() + within;
+                while Instant::now() < deadline && task.connections_opened().await <= before {
+                    sleep(LOOK_EVERY).await;
+                }
+            };
+            // A load that cannot be started opens no connection either.
+            let _ = task.run(&self.0.sdk, &self.0.logs, connected).await;
+            let has_connected = before.is_some() && task.connections_opened().await > before;
+            self.0.progress().by_name.entry(task.name.clone()).or_default().has_connected = has_connected;
+        }
+    }
+
     /// Reports the evidence of each command and load. The times of the faults count from `start`.
     pub fn finish(&self, faults: &[Fault], start: Instant) {
         let by_name = &self.0.progress().by_name;
@@ -111,20 +152,13 @@ impl Session {
                 );
                 // An `eventually_` command is meant to interrupt the drivers, and judges their work.
                 let is_judged = role != Role::Singleton && has_result(|role| role == Role::Eventually);
-                obligations.explain(
-                    Subject::Command,
-                    name,
-                    &sentence,
-                    is_judged || self.0.finish_within.is_zero(),
-                );
-            } else {
+                if !is_judged && !self.0.finish_within.is_zero() {
+                    obligations.lack(Subject::Command, name, &sentence);
+                }
+            } else if !(role.is_driver() && has_result(Role::is_driver)) {
+                // Drivers are chosen at random, so one with a result stands for the others.
                 let sentence = format!("the command {name} has no result: {}", results.last_error);
-                obligations.explain(
-                    Subject::Command,
-                    name,
-                    &sentence,
-                    role.is_driver() && has_result(Role::is_driver),
-                );
+                obligations.lack(Subject::Command, name, &sentence);
             }
         }
     }
@@ -137,12 +171,14 @@ impl Session {
             !faults.iter().any(|fault| fault.overlaps(from_ns, to_ns))
         };
         let ledger = self.0.sdk.ledger();
-        if results.longest_success.is_some() {
+        if results.longest_success.is_some() || results.has_connected {
             ledger.obligations().show(Subject::Load, name);
         } else if results.is_endless() {
-            let sentence =
-                format!("the load {name} ran until it was killed, so only rules can show that it worked");
-            ledger.obligations().waive(Subject::Load, name, &sentence);
+            let sentence = format!(
+                "the load {name} ran until it was killed, and was not seen to reach the system: check its address, \
+                 or let it end, since squall repeats it"
+            );
+            ledger.obligations().lack(Subject::Load, name, &sentence);
         } else if let Some((_, _, error)) = results.failures.iter().find(is_unexplained) {
             ledger.test_error(format!(
                 "the load {name} never succeeded, and failed while no fault was active: {error}"

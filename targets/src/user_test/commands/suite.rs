@@ -163,8 +163,8 @@ impl State {
         Ok(passing)
     }
 
-    /// Each of the `judged` tests has passed again, but one that mostly fails does so too. So this repeats the suite, and
-    /// raises a doubt if they keep failing.
+    /// Each of the `judged` tests has passed again, but one that mostly fails does so too. So this repeats the suite,
+    /// and raises a doubt if they keep failing.
     async fn confirm(&self, task: &Task, judged: &BTreeSet<String>, has_failed: bool) {
         let (usual, patience) = {
             let results = &self.progress().by_name[&task.name];

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use anyhow::{Result, bail, ensure};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
-use squall_history::{Rule, RuleKind, Unknown, text};
+use squall_history::{Remark, Rule, RuleKind, Subject, Unknown, text};
 
 use super::command::{Command, Role};
 use crate::agent::CommandRequest;
@@ -41,11 +41,20 @@ impl Templates {
             let list = CommandRequest::List { process: process.clone(), folder: TEMPLATES.into() };
             for (template, name, is_executable) in node.command::<Vec<(String, String, bool)>>(list).await? {
                 let path = format!("{TEMPLATES}/{template}/{name}");
-                let role = PREFIXES.iter().find(|(prefix, _)| name.starts_with(prefix) && is_executable);
-                let Some(&(_, role)) = role else {
+                let Some(&(_, role)) = PREFIXES.iter().find(|(prefix, _)| name.starts_with(prefix)) else {
                     skipped.extend((!name.starts_with("helper_")).then(|| format!("{template}/{name}")));
                     continue;
                 };
+                if !is_executable {
+                    let sentence =
+                        format!("the test command {template}/{name} cannot run, for want of `chmod +x`");
+                    sdk.ledger().obligations().lack(
+                        Subject::Command,
+                        &format!("{template}/{name}"),
+                        &sentence,
+                    );
+                    continue;
+                }
                 let mut rule = Rule::new(format!("{template}/{name} exits with 0"), RuleKind::Always);
                 rule.source = Some(path.clone());
                 let task = Task::inside(host, &name, vec![path], container)?;
@@ -54,14 +63,11 @@ impl Templates {
             }
         }
         if !skipped.is_empty() {
-            let files = text::list(skipped);
-            sdk.warn(format!(
-                "These files are no test commands, for want of a prefix or of `chmod +x`: {files}."
-            ));
+            sdk.remark(Remark::NoTestCommands { files: text::list(skipped) });
         }
         let is_main = |command: &Command| !command.role.runs_alone();
         for (name, _) in templates.iter().filter(|(_, commands)| !commands.iter().any(is_main)) {
-            sdk.warn(format!("The template {name} has neither a driver nor an `anytime_` command."));
+            sdk.remark(Remark::NoDriver { template: name.clone() });
         }
         Ok(Templates(templates))
     }

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 
 use anyhow::{Context as _, Result, ensure};
 use squall_history::parallel::Locked as _;
-use squall_history::{node_names, text};
+use squall_history::{Doubt, Subject, node_names, text};
 use squall_node::outside::{self, NAMES_MAX, is_public_name};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::TlsAcceptor;
@@ -24,9 +24,6 @@ const WEB: [u16; 2] = [80, 443];
 
 /// The ports on which clients begin with TLS: HTTPS, SMTP, and the usual second port of HTTPS.
 const WITH_TLS: [u16; 3] = [443, 465, 8443];
-
-/// The beginning of the [`warning`].
-const UNANSWERED: &str = "Nothing answers for the outside";
 
 /// The outside services of a test. Clones share them.
 #[derive(Clone, Default)]
@@ -158,20 +155,16 @@ impl Destination {
     }
 }
 
-/// Whether this warning of a run is the one about outside names. A run stores its warnings only as text.
-pub fn is_warning(text: &str) -> bool {
-    text.starts_with(UNANSWERED)
-}
-
-/// A sentence with the outside names that services have looked up in vain.
-pub(crate) fn warning() -> Option<String> {
-    let all = outside::unanswered();
-    let (first, noun) = (all.keys().next()?, if all.len() == 1 { "name" } else { "names" });
-    let names = text::list(
-        all.iter().map(|(name, services)| format!("{name} (looked up by {})", text::list(services))),
-    );
-    Some(format!(
-        "{UNANSWERED} {noun} {names}. Name a stand-in in x-squall, as `outside: {{{first}: SERVICE:PORT}}`, or give \
-         the test program a handler."
-    ))
+/// A doubt for each outside name that services have looked up in vain.
+pub(crate) fn unanswered() -> Vec<Doubt> {
+    let mut doubts = Vec::new();
+    for (name, services) in outside::unanswered() {
+        let sentence = format!(
+            "nothing answers for the outside name {name} (looked up by {}): name a stand-in in x-squall, as \
+             `outside: {{{name}: SERVICE:PORT}}`, or give the test program a handler",
+            text::list(services)
+        );
+        doubts.push(Doubt::new(Subject::Outside, &name, sentence));
+    }
+    doubts
 }

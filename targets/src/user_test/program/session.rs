@@ -15,7 +15,7 @@ use async_trait::async_trait;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use squall_history::text::shortened;
-use squall_history::{Evaluation, Op, Rule, RuleKind, Truth, node_names};
+use squall_history::{Evaluation, Op, Rule, RuleKind, Subject, Truth, node_names};
 use squall_workloads::{Client, Completion, Node};
 use tokio::sync::RwLock;
 use tokio::time::{Instant, sleep, timeout_at};
@@ -168,6 +168,7 @@ impl Session {
         read: fn(Value) -> Result<T>,
     ) -> Option<T> {
         let Shared { program, next_handled, op_timeout, ledger, .. } = &*self.shared;
+        ledger.obligations().show(Subject::Outside, name);
         let mut call = self.call("action", name, next_handled.fetch_add(1, Relaxed), *op_timeout);
         call["request"] = request;
         let result = program.ask(None, "action", &call).await.and_then(|answer| match answer.outcome {

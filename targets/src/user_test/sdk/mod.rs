@@ -22,6 +22,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result};
 use squall_history::parallel::Locked as _;
 use squall_history::text::shortened;
+use squall_history::{Remark, Subject};
 use squall_node::containers::SHARED;
 use tokio::sync::watch;
 use tokio::time::sleep;
@@ -66,7 +67,7 @@ struct Findings {
     ledger: Ledger,
     is_set_up: bool,
     quiet_until: watch::Sender<Option<Instant>>,
-    warnings: BTreeSet<String>,
+    remarks: BTreeSet<Remark>,
 }
 
 /// The settings with which a process reports.
@@ -131,15 +132,15 @@ impl Sdk {
         });
     }
 
-    /// Passes all records that have been written to the ledger. Returns the warnings so far.
-    pub fn drain(&self) -> Vec<String> {
+    /// Passes all records that have been written to the ledger. Returns the remarks so far.
+    pub fn drain(&self) -> Vec<Remark> {
         let State { sources, findings, .. } = &mut *self.0.locked();
         sources.values_mut().for_each(|source| source.drain(findings));
-        findings.warnings.iter().cloned().collect()
+        findings.remarks.iter().cloned().collect()
     }
 
-    pub(crate) fn warn(&self, warning: String) {
-        self.0.locked().findings.warnings.insert(warning);
+    pub(crate) fn remark(&self, remark: Remark) {
+        self.0.locked().findings.remarks.insert(remark);
     }
 
     /// Waits until a process has signalled that the set-up is complete.
@@ -201,10 +202,11 @@ impl Source {
             findings.ledger.test_error(format!("{node} wrote SDK records faster than they could be read"));
         }
         if std::mem::take(&mut tail.was_emptied) {
-            findings.warnings.insert(format!(
-                "Processes on {node} emptied the file of ANTITHESIS_SDK_LOCAL_OUTPUT, so assertions may be \
-                 missing. Use a newer SDK, or a build that loads the library."
-            ));
+            let sentence = format!(
+                "processes on {node} emptied the file of ANTITHESIS_SDK_LOCAL_OUTPUT, so assertions may be \
+                 missing: use a newer SDK, or a build that loads the library"
+            );
+            findings.ledger.obligations().lack(Subject::Rule, &format!("assertions of {node}"), &sentence);
         }
         has_read
     }

@@ -66,7 +66,8 @@ impl Clock {
             None => {
                 self.is_counter &= time <= 1.0;
                 self.joints.extend((time < self.last).then_some(self.events));
-                self.clients.insert(client, Client { first_event: self.events, last_event: self.events, time });
+                self.clients
+                    .insert(client, Client { first_event: self.events, last_event: self.events, time });
             }
         }
         // The bits of numbers without a sign have the order of those numbers.

@@ -47,7 +47,8 @@ pub struct LikelyFields {
 impl LikelyFields {
     /// The flag that reads all of these fields.
     pub fn flag(&self) -> String {
-        let all = [("process", &self.process), ("time", &self.time), ("key", &self.key), ("value", &self.value)];
+        let all =
+            [("process", &self.process), ("time", &self.time), ("key", &self.key), ("value", &self.value)];
         let pairs = all.iter().filter_map(|(field, name)| Some(format!("{field}={}", name.as_ref()?)));
         format!("--field {}", Vec::from_iter(pairs).join(","))
     }
@@ -159,8 +160,10 @@ impl Guesses {
             _ => Kind::of(word).is_some() || stores(word) || takes_no_argument(word) || word == "txn",
         };
         let last = self.sample.last()?;
-        let fitting =
-            last.skipped.iter().filter(|(_, value)| value.as_str().is_some_and(|it| fits(&it.to_lowercase())));
+        let fitting = last
+            .skipped
+            .iter()
+            .filter(|(_, value)| value.as_str().is_some_and(|it| fits(&it.to_lowercase())));
         only(fitting.map(|(name, _)| name.as_str()), &[])
     }
 
@@ -249,7 +252,8 @@ impl Guesses {
                 results.push((id, &event.scalar));
             }
         }
-        let matches = Vec::from_iter(results.iter().filter_map(|(id, it)| Some(written.get(it)?.contains(id))));
+        let matches =
+            Vec::from_iter(results.iter().filter_map(|(id, it)| Some(written.get(it)?.contains(id))));
         if used.len() < 2 || matches.contains(&false) {
             return false;
         }

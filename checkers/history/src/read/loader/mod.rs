@@ -137,7 +137,9 @@ impl Loader {
         }
         let (names, wanted) = (list(skipped.iter().map(|name| self.key(name))), field.name());
         match self.guesses.required(field) {
-            Some(name) => format!("one with {names}; if {} is that, say --field {wanted}={name}", self.key(name)),
+            Some(name) => {
+                format!("one with {names}; if {} is that, say --field {wanted}={name}", self.key(name))
+            }
             None if field == Field::Type && !self.invoked && skipped.len() > 1 => format!(
                 "one with {names}; if one of them is that, say --field type=NAME, or if each record is a whole \
                  operation, --field start=NAME,end=NAME"

@@ -113,7 +113,7 @@ fn correct_programs_are_not_accused_and_spinning_threads_repeat() {
 fn mistakes_in_pauses_are_explained() {
     let folder = counter_in_c();
     run_with(&folder, &["mutex"]);
-    let said = folder.squall_once(&format!("{TEST} --pauses libnone,program+0x1")).code(0);
+    let said = folder.squall_once(&format!("{TEST} --pauses libnone,program+0x1")).code(2);
     for warning in ["libnone: the target has loaded no such", "program+0x1: the target has no such point"] {
         assert!(said.stdout.contains(warning), "{said:#?}");
     }

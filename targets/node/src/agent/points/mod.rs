@@ -28,6 +28,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result};
 use serde_json::{Value, json};
 use squall_history::Receipt;
+use squall_history::exchanges::Exchanges;
 use squall_history::parallel::Locked;
 
 pub use self::code::Code;
@@ -191,7 +192,7 @@ impl Points {
                 all.extend(log.locked().counts());
                 return Ok(json!(all));
             }
-            PointsRequest::Unread => return Ok(log.locked().unread().collect()),
+            PointsRequest::Unread => return Ok(json!(Vec::from_iter(log.locked().unread()))),
             PointsRequest::Calls { around, latest } => {
                 let calls = log.locked().around(&around, latest);
                 return Ok(json!([calls]));
@@ -207,6 +208,16 @@ impl Points {
             }
         }
         Ok(Value::Null)
+    }
+
+    /// The number of connections that have been attempted. They are numbered from 1.
+    pub(crate) fn connections(&self) -> u64 {
+        self.diversion.links.last_number()
+    }
+
+    /// The calls on the connections after the one with this number.
+    pub(crate) fn calls_after(&self, connection: u64) -> Exchanges {
+        self.watching.log.locked().after(connection)
     }
 
     /// Relays between two sockets of this process, as a connection of the test.

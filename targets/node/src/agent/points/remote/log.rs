@@ -189,10 +189,10 @@ impl Log {
         self.unread.entry(route).or_insert_with(|| reason.to_owned());
     }
 
-    pub(in crate::agent::points) fn unread(&self) -> impl Iterator<Item = String> {
+    pub(in crate::agent::points) fn unread(&self) -> impl Iterator<Item = [String; 2]> {
         self.unread.iter().map(|(&route, reason)| {
             let [(from, _), (to, _)] = self.peers.ends(route, false);
-            format!("Calls on {from}>{to} were not read: {reason}.")
+            [format!("{from}>{to}"), reason.clone()]
         })
     }
 
@@ -201,6 +201,12 @@ impl Log {
             .iter()
             .filter(|Kind { count, .. }| count.at_startup + count.while_running + count.at_restart > 0)
             .map(|kind| PointCount { point: self.peers.point(kind.route, kind.call.clone()), ..kind.count })
+    }
+
+    /// The calls on the connections after the one with this number.
+    pub(in crate::agent::points) fn after(&self, link: u64) -> Exchanges {
+        let calls = self.calls.iter().map(|(_, call)| call).filter(|call| call.link > link);
+        Exchanges { calls: calls.cloned().collect(), ..self.around(&[], 0) }
     }
 
     /// This many latest calls, and those that are close to these times or to a claimed call of the same thread.

@@ -1,6 +1,8 @@
 //! How much a hunt has tested, and whether that is enough to call it a pass. A hunt takes its headline and its exit
 //! code from an [`Assessment`].
 
+mod doubts;
+
 use std::collections::HashSet;
 use std::fmt;
 use std::time::Duration;

@@ -7,7 +7,7 @@ use squall_checkers::history::{FinalRecovery, Silence};
 use squall_node::agent::persistent_error;
 use squall_targets::Cluster;
 
-use super::Context;
+use crate::run::Context;
 
 /// The number of lines that are read from the end of each part of a log.
 const LINES: usize = 5000;

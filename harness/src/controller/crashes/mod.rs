@@ -1,11 +1,13 @@
 //! Collects crashes from the nodes during a run, and decides which of them are explained by a fault.
 
+mod exits;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
-use squall_checkers::history::{Crash, node_names, text};
+use squall_checkers::history::{Crash, Remark, faults, node_names};
 use squall_checkers::{FaultEvent, Op};
 use squall_nemeses::{Effects, excuse, journal};
 use squall_targets::Cluster;
@@ -13,6 +15,7 @@ use squall_targets::cluster::CrashRules;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::sleep;
 
+pub(crate) use self::exits::Exits;
 use super::results_disk;
 
 /// The interval at which each node is polled. Large clusters use a multiple of it.
@@ -44,6 +47,8 @@ pub(crate) struct CrashWatch {
     pub(crate) allow_unrecovered: bool,
     /// If set, used to end the run at the first crash that no fault excuses.
     pub(crate) found: Option<watch::Sender<bool>>,
+    /// Takes the exits that are no violations.
+    pub(crate) exits: Exits,
     pub(crate) events: mpsc::UnboundedSender<Op>,
 }
 
@@ -67,14 +72,11 @@ fn kind(crash: &Crash) -> (String, bool, bool, Vec<u32>) {
 }
 
 impl CrashWatch {
-    /// Polls for crashes until `end`, polls one last time, and returns warnings.
-    pub(crate) async fn watch(self, mut end: oneshot::Receiver<()>) -> Vec<String> {
+    /// Polls for crashes until `end`, polls one last time, and returns remarks.
+    pub(crate) async fn watch(self, mut end: oneshot::Receiver<()>) -> Vec<Remark> {
         let interval = INTERVAL * self.cluster.nodes.len().div_ceil(node_names::FEW) as u32;
         let (mut recorded, mut trimmed) = (BTreeMap::<_, usize>::new(), BTreeSet::new());
-        let (mut is_last, mut warnings) = (false, BTreeSet::new());
-        let mut restarts = BTreeMap::<String, usize>::new();
-        // Many systems exit when their node is removed.
-        let changes_members = self.effects.iter().any(|(_, it)| it.contains(Effects::CHANGES_MEMBERS));
+        let (mut is_last, mut remarks) = (false, BTreeSet::new());
         while !is_last {
             is_last = tokio::select! { () = sleep(interval) => false, _ = &mut end => true };
             let nodes = &self.cluster.nodes;
@@ -84,22 +86,12 @@ impl CrashWatch {
                 // Other requests report an agent that is gone.
                 let Ok((crashes, logs)) = reply else { continue };
                 trimmed.extend(logs.iter().map(|process| format!("{}/{process}.log", node.name())));
-                for crash in crashes.into_iter().map(|crash| self.with_excuse(crash)) {
+                for crash in crashes {
+                    let journal = journal::read(&self.journal).unwrap_or_default();
+                    let crash = self.with_excuse(crash, &journal);
+                    self.note_exit(&crash, &journal);
                     let is_restart = crash.restart.is_some() && crash.excused.is_some();
-                    if is_restart && crash.exit_code != Some(0) {
-                        *restarts.entry(crash.node.clone()).or_default() += 1;
-                    }
-                    warnings.extend(self.advice(&crash));
-                    if crash.exit_code == Some(0)
-                        && crash.excused.is_some()
-                        && !changes_members
-                        && !is_restart
-                    {
-                        warnings.insert(format!(
-                            "The process {} ended with exit code 0 during the run.",
-                            crash.process
-                        ));
-                    }
+                    remarks.extend(self.advice(&crash));
                     let has_room = recorded.len() < KINDS_MAX || crash.is_exit();
                     let count = recorded.entry(kind(&crash)).or_default();
                     *count += 1;
@@ -112,33 +104,38 @@ impl CrashWatch {
                 }
             }
         }
-        if !restarts.is_empty() {
-            let nodes = text::list(
-                restarts.iter().map(|(node, times)| format!("{node} {}", text::count(times, "time"))),
-            );
-            warnings.insert(format!("After exits with errors, policies restarted {nodes}."));
-        }
         if !trimmed.is_empty() {
-            let logs = node_names::brief(&Vec::from_iter(&trimmed), ", ");
-            warnings.insert(format!("Logs grew too large: only the start and end were kept for {logs}."));
+            remarks.insert(Remark::LogsCut { logs: node_names::brief(&Vec::from_iter(&trimmed), ", ") });
         }
-        warnings.into_iter().collect()
+        remarks.into_iter().collect()
     }
 
     /// Points to restart policies, if one might have made this exit no finding.
-    fn advice(&self, crash: &Crash) -> Option<String> {
+    fn advice(&self, crash: &Crash) -> Option<Remark> {
         let Crash { process, excused, .. } = crash;
-        (excused.is_none() && crash.is_ordinary_exit() && self.without_policy.contains(process)).then(|| {
-            format!("If {process} is meant to exit and start again, set its `restart` to \"always\" or \"on-failure\".")
-        })
+        let could_help =
+            excused.is_none() && crash.is_ordinary_exit() && self.without_policy.contains(process);
+        could_help.then(|| Remark::PolicyAdvised { process: process.clone() })
     }
 
-    fn with_excuse(&self, mut crash: Crash) -> Crash {
-        let faults = journal::read(&self.journal).unwrap_or_default();
+    /// Passes on an exit that is excused. Many systems exit when their node is removed, which is no doubt either.
+    fn note_exit(&self, crash: &Crash, journal: &[FaultEvent]) {
+        let changes_members =
+            self.effects.iter().any(|(_, effects)| effects.contains(Effects::CHANGES_MEMBERS));
+        if crash.excused.is_some() && (crash.restart.is_some() || !changes_members) {
+            let mut all = faults(self.earlier.as_slice(), 0);
+            all.extend(faults(journal, u64::MAX));
+            self.exits.note(crash, &all);
+        }
+    }
+
+    fn with_excuse(&self, mut crash: Crash, faults: &[FaultEvent]) -> Crash {
         let is_after_fault = faults.iter().any(|fault| fault.nodes.contains(&crash.node));
-        let is_allowed =
-            self.allow_unrecovered && is_after_fault && crash.exit_code.is_some() && crash.trap().is_none();
-        let excused = crash.excused.take().or_else(|| excuse(&faults, &self.effects, &crash));
+        let is_allowed = self.allow_unrecovered
+            && is_after_fault
+            && (crash.exit_code.is_some() || crash.has_vanished)
+            && crash.trap().is_none();
+        let excused = crash.excused.take().or_else(|| excuse(faults, &self.effects, &crash));
         let is_full = || self.logs.as_deref().is_some_and(results_disk::is_full);
         crash.excused = excused
             .or_else(|| excuse(self.earlier.as_slice(), &[], &crash))
