@@ -31,7 +31,8 @@ spec:
         onPodConditions:
           - type: DisruptionTarget
             status: "True"
-      # These codes are results: another attempt would not change them.
+      # These codes are results: another attempt would not change them. A shard that is inconclusive by itself fails its
+      # index too, so take the verdict from `squall merge`, not from the status of the Job.
       - action: FailIndex
         onExitCodes:
           operator: In

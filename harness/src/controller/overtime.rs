@@ -15,7 +15,7 @@ use squall_workloads::{Context, Generator, Next};
 /// How often the clients check whether the schedule has finished.
 const LOOK_EVERY_NS: u64 = 10_000_000;
 
-/// Says at the time limit whether the run goes on. It may be asked again, and must then say the same.
+/// Says from the time limit on whether the run goes on.
 pub(crate) type IsNeeded = Arc<dyn Fn() -> bool + Send + Sync>;
 
 /// Applies the time limit to the generators of the clients and of the nemesis. If `overtime` is needed, both continue

@@ -275,7 +275,7 @@ impl RecoveryWait {
                     if !expected.excused.contains_key(&name) {
                         self.doubts.push(Doubt::new(
                             Subject::Recovery,
-                            &name,
+                            &format!("start of {name}"),
                             format!("{name} is down, because {why}"),
                         ));
                     }

@@ -12,6 +12,7 @@ use squall_targets::user_test::commands::Session;
 use squall_workloads::generator::{GeneratorExt as _, clients, sleep};
 use squall_workloads::interpreter::{Crew, Event, Interpreter, Sink};
 use squall_workloads::{Client, Generator};
+use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use super::loads::Loads;
@@ -158,7 +159,15 @@ impl<'a> Driver<'a> {
         let driven = self.interpreter.run(main.as_mut(), self.sink);
         let driven = match &mut self.loads {
             Some(loads) => {
-                tokio::try_join!(driven, loads.drive(&self.owed.loads, self.nemesis.time_limit)).map(drop)
+                let (is_driven, was_driven) = watch::channel(false);
+                let driven = async {
+                    let result = driven.await;
+                    is_driven.send_replace(true);
+                    result
+                };
+                let goes_on = Arc::new(move || !*was_driven.borrow());
+                tokio::try_join!(driven, loads.drive(&self.owed.loads, self.nemesis.time_limit, goes_on))
+                    .map(drop)
             }
             None => driven.await,
         };

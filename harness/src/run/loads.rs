@@ -12,7 +12,7 @@ use squall_workloads::interpreter::{All, Crew, Interpreter};
 use super::start::Connected;
 use super::{Context, commands};
 use crate::controller::ending::Ending;
-use crate::controller::overtime;
+use crate::controller::overtime::{self, IsNeeded};
 use crate::controller::own_operations::OwnOperations;
 
 /// The clients of the loads.
@@ -39,10 +39,15 @@ impl Loads {
         Ok(Some(Loads { session, interpreter, threads }))
     }
 
-    /// Repeats the loads until the time limit.
-    pub(super) async fn drive(&mut self, own: &OwnOperations, time_limit: Duration) -> Result<()> {
+    /// Repeats the loads until the time limit, and for as long as the workload `goes_on` after it.
+    pub(super) async fn drive(
+        &mut self,
+        own: &OwnOperations,
+        time_limit: Duration,
+        goes_on: IsNeeded,
+    ) -> Result<()> {
         let passes = own.watching(self.session.workload(self.threads).generator);
-        let limited = overtime::limited(passes, nothing().boxed(), time_limit, None);
+        let limited = overtime::limited(passes, nothing().boxed(), time_limit, Some(goes_on));
         self.perform(overtime::main_phase(limited, None, Some(&self.session))).await
     }
 

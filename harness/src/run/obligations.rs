@@ -90,7 +90,9 @@ impl Owed {
         if is_whole {
             doubts.extend(self.answers.doubts());
             doubts.extend(exits.doubts());
-            let first_fault_ns = record.faults.first().map_or(u64::MAX, |first| first.time_ns);
+            // The faults of an earlier run on this stack may explain any error.
+            let first_fault = run.past.healing.as_ref().or(record.faults.first());
+            let first_fault_ns = first_fault.map_or(u64::MAX, |first| first.time_ns);
             self.operations.report(first_fault_ns, &obligations);
             self.loads.report(first_fault_ns, &obligations);
             self.report_faults(run, &nemesis.chaos.attempts().await, record);

@@ -133,7 +133,8 @@ impl Plan {
         let recovery = 12.0 * self.system.recover_within().as_secs_f64();
         let rereads = self.system.eventually_within().as_secs_f64() + self.system.rules_max().as_secs_f64();
         // Test commands may outlast the time limit, and a load gets four times its length after the faults.
-        let declared = self.system.test.declared.as_ref().filter(|_| self.config.workload == COMMANDS);
+        let declared = self.system.test.declared.as_ref();
+        let declared = declared.filter(|test| self.config.workload == COMMANDS || test.has_loads());
         let commands =
             declared.map_or(0.0, |test| test.finish_within().as_secs_f64() + 4.0 * self.config.time_limit_s);
         let seconds =

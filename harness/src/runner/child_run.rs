@@ -170,10 +170,12 @@ impl ChildRun {
     }
 
     /// Takes the place of the same test on a warm stack. That run is kept, since it may show a slow leak, unless this
-    /// one has failed as badly.
+    /// one has failed as badly, or that one has merely lacked evidence.
     pub(super) fn replace(&mut self, warm: &ChildRun) {
         let confirms = self.may_be_worn_out() && (self.is_decided() || !warm.is_decided());
-        let Some(outcome) = warm.outcome.as_ref().ok().filter(|_| !confirms) else {
+        let missing = [Subject::Fault, Subject::Action, Subject::Outside];
+        let was_unlucky = warm.verdict(Valid::Unknown).is_some_and(|verdict| verdict.lacks_only(&missing));
+        let Some(outcome) = warm.outcome.as_ref().ok().filter(|_| !confirms && !was_unlucky) else {
             return warm.forget();
         };
         let sentence = format!(

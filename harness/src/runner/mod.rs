@@ -16,7 +16,7 @@ use std::io;
 use std::os::unix::process::CommandExt as _;
 use std::process::{Command, Stdio};
 use std::rc::Rc;
-use std::time::{Duration, Instant};
+use std::time::{Duration, UNIX_EPOCH};
 
 use anyhow::{Context as _, Result};
 use futures_util::future::join_all;
@@ -159,7 +159,7 @@ impl<'a> Runner<'a> {
                 tokio::select! {
                     () = self.stop.requested() => {}
                     () = terms.stop.requested() => {}
-                    () = self.too_late(&spec, Instant::now()) => {}
+                    () = self.too_late(&spec) => {}
                 }
             };
             let (ended, left) = process.supervise(limit, self.grace(), stop).await.context(CANNOT_RUN)?;
@@ -196,18 +196,24 @@ impl<'a> Runner<'a> {
         Ok(fresh)
     }
 
-    /// Completes when the runner winds down, unless the run that was `started` is past its faults, or soon will be.
-    async fn too_late(&self, spec: &TestSpec, started: Instant) {
+    /// Completes when the runner winds down, unless this run is past its faults, or soon will be.
+    async fn too_late(&self, spec: &TestSpec) {
         self.winding_down.requested().await;
-        if spec.time_limit.saturating_sub(started.elapsed()) <= REST_MAX && self.have_clients_begun(spec) {
+        if self.time_of_clients(spec).is_some_and(|so_far| spec.time_limit.saturating_sub(so_far) <= REST_MAX)
+        {
             std::future::pending().await
         }
     }
 
-    fn have_clients_begun(&self, spec: &TestSpec) -> bool {
+    /// The time since the clients of this run began, if they have.
+    fn time_of_clients(&self, spec: &TestSpec) -> Option<Duration> {
         let runs = self.store.runs().unwrap_or_default();
-        let mut configs = runs.iter().filter(|run| run.is_running()).filter_map(|run| run.config().ok());
-        configs.any(|config| Some(config.seed) == spec.seed && config.zero_unix_ns().is_some())
+        let configs = runs.iter().filter(|run| run.is_running()).filter_map(|run| run.config().ok());
+        let zero_ns =
+            configs.filter(|config| Some(config.seed) == spec.seed).find_map(|it| it.zero_unix_ns())?;
+        // The clock of a deterministic run is not the machine's.
+        let zero = UNIX_EPOCH + Duration::from_nanos(zero_ns);
+        Some(if spec.deterministic { spec.time_limit } else { zero.elapsed().unwrap_or_default() })
     }
 
     fn spawn(

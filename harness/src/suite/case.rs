@@ -90,7 +90,9 @@ impl Case {
         let idle_rule = self.idle_rule(child);
         let said = match (&child.outcome, idle_rule, if kinds.is_empty() { &warnings[..] } else { &kinds }) {
             (Err(error), ..) => error.to_string(),
-            (_, Some(rule), _) => format!("UNKNOWN (the rule \"{rule}\" was never evaluated)"),
+            (_, Some(rule), _) => {
+                format!("UNKNOWN (the rule \"{rule}\" was never evaluated; for `t.never`, set rule = \"\")")
+            }
             (Ok(outcome), _, []) => outcome.word.clone(),
             (Ok(outcome), _, details) => format!("{} ({})", outcome.word, details.join(", ")),
         };

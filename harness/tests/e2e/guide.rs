@@ -59,7 +59,7 @@ fn in_shell(mut shell: Command, line: &str) -> Said {
     let others = env::var_os("PATH").unwrap_or_default();
     let path = env::join_paths(std::iter::once(own).chain(env::split_paths(&others))).expect("a path");
     shell.args(["-c", line]).env("PATH", path).env("CLONE", squall_testkit::workspace());
-    // A hunt ends by itself after ten minutes.
+    // The hunts of the manual end at a finding, long before this.
     said_within(shell.spawn().expect("a shell"), Duration::from_secs(15 * 60))
 }
 

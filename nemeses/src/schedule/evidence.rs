@@ -64,7 +64,7 @@ pub struct Part {
     when: Option<usize>,
 }
 
-/// What became of a [`Part`].
+/// The outcome of a [`Part`] in a run.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Fate<'a> {
     /// The receipts of some injection prove an effect.

@@ -40,9 +40,10 @@ pub struct FurtherTries {
 }
 
 impl Parts {
-    /// Whether some fault would be tried again if it had no effect.
+    /// Whether some fault would be tried again if it had no effect. The replay of a run that waits for events ends at
+    /// the time limit, and so could not repeat such tries.
     pub fn may_be_tried_again(&self) -> bool {
-        self.plot.repeatable().next().is_some()
+        self.plot.triggers.is_empty() && self.plot.repeatable().next().is_some()
     }
 
     /// The further tries in a run with this time limit, whose journal is at this path.

@@ -1,5 +1,6 @@
 //! Joins the hunts of several shards or machines into one.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -101,7 +102,12 @@ fn merged_header(parts: &[Hunt], known: Option<Vec<Known>>) -> Result<Header> {
         started: Timestamp::now(),
         state: State::Finished,
         calibration: first.calibration.clone(),
-        accepted: first.accepted.clone(),
+        accepted: parts
+            .iter()
+            .flat_map(|part| part.header.accepted.clone())
+            .collect::<BTreeSet<_>>()
+            .into_iter()
+            .collect(),
         ..Header::default()
     };
     let mut recorded: Vec<Known> = Vec::new();

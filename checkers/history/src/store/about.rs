@@ -53,7 +53,7 @@ pub(crate) struct About {
     /// The fields of that file that were not read.
     pub(crate) skipped: std::sync::Arc<[String]>,
     /// The skipped fields that probably hold something which the events lack.
-    pub(crate) likely: std::sync::Arc<crate::LikelyFields>,
+    pub(crate) likely: std::sync::Arc<LikelyFields>,
     /// The time of the first read that is marked as final.
     pub(crate) final_reads_ns: Option<u64>,
     /// The run that recorded the history.
@@ -68,4 +68,27 @@ pub(crate) struct About {
     pub(crate) timed: Option<bool>,
     /// For an excerpt of a long run: what it leaves out.
     pub(crate) rest: Option<std::sync::Arc<crate::excerpt::Rest>>,
+}
+
+/// The skipped fields of a history's file that probably hold something which its events lack.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct LikelyFields {
+    /// A field with times that contradict the order of the lines.
+    pub time: Option<String>,
+    /// A field that names the client of each event.
+    pub process: Option<String>,
+    /// A field that separates several objects.
+    pub key: Option<String>,
+    /// A field with the arguments and the results.
+    pub value: Option<String>,
+}
+
+impl LikelyFields {
+    /// The flag that reads all of these fields.
+    pub fn flag(&self) -> String {
+        let all =
+            [("process", &self.process), ("time", &self.time), ("key", &self.key), ("value", &self.value)];
+        let pairs = all.iter().filter_map(|(field, name)| Some(format!("{field}={}", name.as_ref()?)));
+        format!("--field {}", Vec::from_iter(pairs).join(","))
+    }
 }

@@ -23,9 +23,11 @@ const ERRORS_ONE_IN: usize = 20;
 /// A batch differs from the time before the faults if chance explains the difference with at most this probability.
 const DIFFERS_CHANCE: f64 = 0.02;
 
-/// More errors are a violation from this probability down, if their share has also grown by this much.
+/// More errors are a violation from this probability down.
 const VIOLATION_CHANCE: f64 = 0.001;
-const VIOLATION_GROWTH: f64 = 0.2;
+
+/// A violation, and a doubt about refusals, also need this much growth in the share of the failures.
+const GROWTH_MIN: f64 = 0.2;
 
 /// The outcomes of some attempts.
 #[derive(Clone, Copy, Debug, Default)]
@@ -87,7 +89,7 @@ impl Comparison {
     /// `attempts` is the number in the whole run. The user may have `declared` that it has errors.
     pub(super) fn new(before: Sample, attempts: usize, declared: bool) -> Comparison {
         let size = (attempts / ONE_IN).clamp(BATCH_MIN, BATCH).min(attempts);
-        let has_errors = declared || before.errors > 0;
+        let has_errors = declared && before.attempts > 0 || before.errors > 0;
         Comparison { before, has_errors, size, batch: Sample::default(), failed: Sample::default() }
     }
 
@@ -106,7 +108,9 @@ impl Comparison {
             return;
         }
         self.batch.add(kind, is_late);
-        if !self.is_open() && self.change_in(self.batch) != Change::Same {
+        // A short batch cannot make a drop significant.
+        let is_unclear = self.size < BATCH && self.has_dropped(self.batch);
+        if !self.is_open() && (is_unclear || self.change_in(self.batch) != Change::Same) {
             self.failed = std::mem::take(&mut self.batch);
             self.size = (2 * self.size).clamp(BATCH, BATCH_MAX);
         }
@@ -123,21 +127,26 @@ impl Comparison {
         self.change_in(self.after())
     }
 
+    fn has_dropped(&self, after: Sample) -> bool {
+        self.before.share(self.before.oks) - after.share(after.oks) >= GROWTH_MIN
+    }
+
     fn change_in(&self, after: Sample) -> Change {
         let before = self.before;
         let chance =
             |earlier, later| chance::of_more_misses((earlier, before.attempts), (later, after.attempts));
         let in_time = after.errors - after.timeouts;
         let growth = after.share(in_time) - before.share(before.errors);
-        if growth >= VIOLATION_GROWTH && chance(before.errors, in_time) <= VIOLATION_CHANCE {
+        if growth >= GROWTH_MIN && chance(before.errors, in_time) <= VIOLATION_CHANCE {
             return Change::Degraded;
         }
         let is_usual = self.has_errors && chance(before.errors, after.errors) > DIFFERS_CHANCE;
         if after.errors > after.attempts / ERRORS_ONE_IN && !is_usual {
             return Change::MoreErrors;
         }
-        let is_halved = 2.0 * after.share(after.oks) < before.share(before.oks);
-        if is_halved && chance(before.attempts - before.oks, after.attempts - after.oks) <= DIFFERS_CHANCE {
+        if self.has_dropped(after)
+            && chance(before.attempts - before.oks, after.attempts - after.oks) <= DIFFERS_CHANCE
+        {
             return Change::MoreRefusals;
         }
         Change::Same
@@ -183,7 +192,7 @@ mod tests {
                 for before in [3, 20, 200] {
                     let [same, _, violations] = results(failure, [rate, rate], [before, 500]);
                     assert!(
-                        same >= 197 && violations == 0,
+                        same >= 194 && violations == 0,
                         "{failure:?} {rate} {before}: {same}, {violations}"
                     );
                 }
@@ -203,6 +212,8 @@ mod tests {
     #[test]
     fn refusals_and_timeouts_are_never_a_violation() {
         assert_eq!(results(Type::Fail, [0.0, 0.9], [30, 500]), [0, 200, 0]);
+        let [same, _, violations] = results(Type::Fail, [0.0, 0.5], [200, 500]);
+        assert!(same <= 10 && violations == 0, "{same}, {violations}");
         let before = Sample { attempts: 100, oks: 100, ..Sample::default() };
         let mut comparison = Comparison::new(before, 600, false);
         (0..100).for_each(|_| comparison.add(Type::Info, true));

@@ -35,7 +35,7 @@ pub(crate) struct OwnOperations {
 /// The operations that the faults have broken.
 #[derive(Default)]
 pub(crate) struct Broken {
-    /// Those that no longer succeed, in words.
+    /// The ones that no longer succeed, in words.
     pub(crate) failing: Vec<String>,
     /// A clause on each that fails far more often.
     pub(crate) degraded: Vec<String>,

@@ -24,6 +24,9 @@ const REPEATABLE_MIN: usize = 10;
 /// A busy machine may make an action this many times as slow.
 const SLOWDOWN: u32 = 4;
 
+/// An error that has taken this long may be a time-out.
+const OWN_TIMEOUT_MIN: Duration = Duration::from_millis(500);
+
 /// The most times that each list keeps.
 const TIMES_MAX: usize = 1000;
 
@@ -102,7 +105,10 @@ impl Outcomes {
         if self.first.len() < TIMES_MAX {
             self.first.push((event.time_ns, event.kind));
         }
-        let is_late = self.has_run_out_of_time();
+        // A load or a request may have a shorter time limit of its own.
+        let is_slow =
+            took >= OWN_TIMEOUT_MIN && self.fastest.is_some_and(|fastest| took > SLOWDOWN * fastest);
+        let is_late = is_slow || self.has_run_out_of_time();
         if let Some(comparison) = &mut self.comparison {
             comparison.add(event.kind, is_late);
         }

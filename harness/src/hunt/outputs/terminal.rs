@@ -65,8 +65,7 @@ pub(super) fn text(view: &HuntView<'_>, outputs: &Outputs<'_>) -> String {
         let _ = writeln!(text, "doubt    {doubt}");
     }
     if view.assessment.conclusion == Conclusion::Inconclusive && !view.assessment.is_success() {
-        text +=
-            "next     leave out --for to hunt until a pass, or give --accept inconclusive for a short test\n";
+        text += "next     hunt without --for until it can conclude, or give --accept inconclusive for a short test\n";
     }
     let _ = writeln!(text, "{}", view.assessment.line(&found(&view.findings)));
     text

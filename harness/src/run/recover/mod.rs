@@ -51,7 +51,7 @@ pub(super) async fn heal(driver: &mut Driver<'_>, is_intact: bool) -> Vec<(Strin
     let unhealed = recovery_wait.heal(chaos, is_intact && !is_violated).await;
     for (fault, error) in &unhealed {
         let sentence = format!("a {fault} could not be healed, so the recovery was not tested: {error:#}");
-        driver.record.doubts.push(Doubt::new(Subject::Recovery, fault, sentence));
+        driver.record.doubts.push(Doubt::new(Subject::Recovery, &format!("healing of {fault}"), sentence));
     }
     read_journal(driver).await;
     unhealed
@@ -152,9 +152,9 @@ async fn await_recovery(
     }
     await_health(driver, &mut last.recovery).await?;
     let mut broken = Broken::default();
-    if last.is_complete() {
+    if serves(&last) {
         await_steadiness(driver).await?;
-        broken = retries::retry(driver, healed_ns as u64).await?;
+        broken = retries::retry(driver, healed_ns as u64, last.is_complete()).await?;
         if let Some(expected) = &mut last.expected {
             expected.write_error = broken.error;
         }
@@ -183,8 +183,20 @@ async fn await_recovery(
     }
     let line = Op::new(RECOVER).kind(Type::Info).value(value);
     let verdict = Recovered.check(&History::from_iter([line.clone().process(Process::Nemesis)]));
+    if verdict.valid == Valid::True && !serves(&last) {
+        let sentence = format!("the run shows nothing after its faults: {}", verdict.summary.as_str());
+        record.doubts.push(Doubt::new(Subject::Recovery, "the cluster", sentence));
+    }
     interpreter.run(&mut nemesis(once(line)), *sink).await?;
     Ok((last.recovery.silent.into_keys().collect(), verdict.valid == Valid::False))
+}
+
+/// Whether data could be written, and all nodes answer except some that have an excuse.
+fn serves(last: &FinalRecovery) -> bool {
+    let Some(expected) = &last.expected else { return last.is_complete() };
+    let Recovery { nodes, silent, .. } = &last.recovery;
+    let is_excused = !nodes.is_empty() && silent.keys().all(|node| expected.excused.contains_key(node));
+    expected.write_error.is_none() && (silent.is_empty() || is_excused)
 }
 
 /// Waits until the processes of the nodes that answer are healthy and stay up, and counts the other nodes as silent.
@@ -212,7 +224,7 @@ async fn await_health(driver: &mut Driver<'_>, recovery: &mut Recovery) -> Resul
             }
             Err(why) => {
                 let sentence = format!("{node} is not well, without any fault: {why:#}");
-                run.ledger.obligations().lack(Subject::Recovery, &node, &sentence);
+                run.ledger.obligations().lack(Subject::Recovery, &format!("health of {node}"), &sentence);
             }
         }
     }
@@ -226,9 +238,10 @@ async fn await_steadiness(driver: &mut Driver<'_>) -> Result<()> {
     driver.record_during(exits.await_steadiness(start, within), HEALTH_MAX).await.map(drop)
 }
 
-/// Looks whether the loads that never end reach the system. Only local nodes have counters that nothing else moves.
+/// Looks whether the loads that never end reach the system. Only local nodes have counters that nothing else moves,
+/// and simulated connections are not counted.
 async fn await_endless_loads(driver: &mut Driver<'_>) -> Result<()> {
-    let is_local = driver.run.system.environment.is_local();
+    let is_local = driver.run.system.environment.is_local() && !driver.run.system.spec.deterministic;
     let Some(commands) = driver.commands().filter(|it| is_local && it.has_endless_loads()).cloned() else {
         return Ok(());
     };

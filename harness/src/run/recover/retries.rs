@@ -59,8 +59,9 @@ impl Performer {
 }
 
 /// Repeats each action and load until it has succeeded again, and then until it does so about as often as before the
-/// faults. Returns those that the faults have broken.
-pub(super) async fn retry(driver: &mut Driver<'_>, healed_ns: u64) -> Result<Broken> {
+/// faults. If a node is down with an excuse, so that the cluster `is_whole` no more, one success suffices. Returns
+/// those that the faults have broken.
+pub(super) async fn retry(driver: &mut Driver<'_>, healed_ns: u64, is_whole: bool) -> Result<Broken> {
     let journal = &driver.record.faults;
     let faults_ns = journal.first().zip(journal.last()).map(|(first, last)| first.time_ns..last.time_ns);
     let within = if faults_ns.is_some() { driver.nemesis.recovery_wait.within } else { RETRIES_MAX };
@@ -69,8 +70,8 @@ pub(super) async fn retry(driver: &mut Driver<'_>, healed_ns: u64) -> Result<Bro
         let own = performer.operations(driver);
         own.begin_retries(faults_ns.as_ref(), healed_ns);
         repeat_due(driver, performer, within).await?;
-        let has_all = own.due().is_empty();
-        if let Some(faults_ns) = faults_ns.as_ref().filter(|_| has_all) {
+        let has_all = is_whole && own.due().is_empty();
+        if let Some(faults_ns) = faults_ns.as_ref().filter(|_| is_whole) {
             compare(driver, performer, faults_ns).await?;
         }
         if *driver.ending.now.borrow() {

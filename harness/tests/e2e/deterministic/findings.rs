@@ -110,7 +110,9 @@ fn the_finding_of_a_hunt_repeats() {
     }
     let folder = Folder::new();
     let found = folder
-        .squall_once(&format!("hunt {BUG} -w register -n partition:primaries --seed 1 --jobs 1 --trials 0"))
+        .squall_once(&format!(
+            "hunt {BUG} -w register -n partition:primaries --seed 1 --jobs 1 --trials 0 --for 10m"
+        ))
         .code(1);
     let again = folder.squall_once(found.line("again").strip_prefix("squall ").unwrap()).code(1);
     let hashes = Vec::from_iter(folder.runs().iter().map(|run| run.config()["deterministic"].clone()));

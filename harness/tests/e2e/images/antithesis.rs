@@ -168,7 +168,7 @@ fn a_plain_hunt_finds_a_false_assertion_with_network_faults_and_pauses_only() {
     let count = "n=0; while ! mkdir /tmp/$n 2> /dev/null; do n=$((n + 1)); done";
     let check = format!("{count}; [ $n != 12 ] || always 'no order is lost' false \"order $n\"; sleep 0.2");
     let images = set_up(&[("a/serial_driver_a", &check)]);
-    let said = images.squall("hunt -t docker-compose.yaml").code(1);
+    let said = images.squall("hunt -t docker-compose.yaml --for 10m").code(1);
     assert!(said.stdout.contains("no order is lost"), "{said:?}");
     for event in images.folder.runs().iter().flat_map(RunDir::faults) {
         assert!(["partition", "packets", "pause"].contains(&event.fault.as_str()), "{event:?}");

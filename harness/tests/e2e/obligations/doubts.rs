@@ -1,4 +1,4 @@
-//! Whatever a run has not shown makes it unknown, under a name by which the user can accept it.
+//! A lack of evidence makes a run unknown, under a name by which the user can accept it.
 
 use squall_checkers::history::faults;
 use squall_testkit::has;
@@ -65,7 +65,7 @@ fn a_fault_that_has_met_nothing_is_tried_again_after_the_time_limit() {
     if cfg!(target_arch = "x86_64") {
         let folder = Folder::new();
         let test = "test --nodes 3 --rate 50 --time-limit 2s --interval 1s --deterministic";
-        folder.squall_once(&format!("{test} -n partition --seed SEED")).code(0);
+        folder.squall_once(&format!("{test} -n partition --seed 16")).code(0);
         let all = faults(&folder.latest().faults(), 0);
         assert!(all.iter().all(|fault| !fault.confirmed || fault.start_ns >= 2_000_000_000), "{all:#?}");
         folder.squall_once(&format!("{test} -n partition:port=1")).code(2).says("never took effect");

@@ -94,6 +94,9 @@ pub struct Assessment {
     plan: Vec<Planned>,
     /// `None` if the nodes logged nothing, or the hunt did not record their behaviour.
     behaviour: Option<Growth>,
+    /// The number of faults at calls that no run has tried yet.
+    #[serde(skip)]
+    untried_calls: usize,
 }
 
 fn open_sentences<S: Serializer>(doubts: &[Doubt], serializer: S) -> Result<S::Ok, S::Error> {
@@ -218,6 +221,15 @@ impl Assessment {
             let gained = growing.map(|it| it.reached).sum::<usize>().max(1);
             needed = needed.max((missing * self.runs).div_ceil(gained)).max(1);
         }
+        if self.untried_calls > 0 && self.valid < VALID_RUNS_AMPLE {
+            let tried = self.plan[0].planned - self.untried_calls;
+            let runs = (self.untried_calls * self.runs.max(1)).div_ceil(tried.max(1));
+            needed = needed.max(runs.min(VALID_RUNS_AMPLE - self.valid));
+        }
+        // Further valid runs outweigh the undecided ones, unless those are as many.
+        if self.decided * 2 > self.runs {
+            needed = needed.max(((self.runs - self.decided) * UNDECIDED_ONE_IN).saturating_sub(self.runs));
+        }
         // The first few runs always show new behaviour.
         if self.growth().is_some() && self.runs > 2 * PARTS {
             needed = needed.max(VALID_RUNS_AMPLE - self.valid);
@@ -300,6 +312,12 @@ impl Hunt {
             conclusion: Conclusion::Invalid,
             doubts: self.lasting_doubts(),
             is_sound: false,
+            untried_calls: self
+                .header
+                .coverage
+                .items(Coverage::CALLS)
+                .filter(|(_, reach)| reach.tried == 0)
+                .count(),
             runs: runs.len(),
             // A run ends at its first violation, so one with a known finding has not tested the rest.
             valid: runs.iter().filter(|run| run.counts_as_valid()).count(),

@@ -92,16 +92,33 @@ fn has_any(text: &str, parts: &[&str]) -> bool {
 
 /// Whether an error names a programming error. Others, such as those of a driver, may be the system's answer.
 pub(crate) fn is_mistake(error: &str) -> bool {
-    has_any(error, &MISTAKES) && !has_any(error, &DISGUISED)
+    // The class of a driver's error may end with such a name, as `DuplicateKeyError` does.
+    let is_named = |name: &&str| {
+        let is_whole = |at: usize| !name.ends_with("Error") || !error[..at].ends_with(char::is_alphabetic);
+        error.match_indices(name).any(|(at, _)| is_whole(at))
+    };
+    MISTAKES.iter().any(is_named) && !has_any(error, &DISGUISED)
 }
 
 /// Whether an error speaks of a lost connection or a time-out.
 pub(crate) fn is_lost_connection(error: &str) -> bool {
-    // An error may quote a call with this argument.
-    has_any(&error.to_lowercase().replace("timeout=", ""), &LOST) || has_any(error, &DISGUISED)
+    // An error may quote code with these words.
+    has_any(&error.to_lowercase().replace("timeout=", "").replace("typeof", ""), &LOST)
+        || has_any(error, &DISGUISED)
 }
 
 /// Whether a program that has failed with this `output`, which names this `cause`, has died of its own exception.
 pub(super) fn is_own_exception(output: &str, cause: &str) -> bool {
     is_mistake(cause) || has_any(output, &TRACES) && !is_lost_connection(cause)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_error_of_a_driver_is_no_mistake_although_its_name_ends_like_one() {
+        assert!(is_mistake("KeyError: 'a'") && is_mistake("java.lang.ArrayIndexOutOfBoundsException: 3"));
+        assert!(!is_mistake("DuplicateKeyError('a')") && !is_mistake("OffsetOutOfRangeError"));
+    }
 }

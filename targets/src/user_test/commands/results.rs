@@ -24,6 +24,9 @@ const RETRY_MIN: Duration = Duration::from_secs(5);
 /// A suite gets this much longer.
 const SUITE_GRACE: Duration = Duration::from_secs(30);
 
+/// Connections count for a load only if nothing else has opened one there for this long.
+const QUIET: Duration = Duration::from_secs(1);
+
 /// The time between two looks at the connections of a load.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 
@@ -40,8 +43,8 @@ pub(super) struct Results {
     pub(super) was_stopped: bool,
     /// Whether one had then run for its [`patience`](Self::patience).
     pub(super) keeps_running: bool,
-    /// Whether a load that never ends was seen to open a connection.
-    has_connected: bool,
+    /// Whether a load that never ends has opened a connection; `None` if squall cannot tell.
+    has_connected: Option<bool>,
     pub(super) last_error: String,
     /// For a load: the start, the duration and the error of each failure.
     pub(super) failures: Vec<(Instant, Duration, String)>,
@@ -109,6 +112,10 @@ impl Session {
                 continue;
             }
             let before = task.connections_opened().await;
+            sleep(QUIET).await;
+            if before.is_none() || task.connections_opened().await != before {
+                continue;
+            }
             let connected = async {
                 let deadline = Instant::now() + within;
                 while Instant::now() < deadline && task.connections_opened().await <= before {
@@ -117,7 +124,7 @@ impl Session {
             };
             // A load that cannot be started opens no connection either.
             let _ = task.run(&self.0.sdk, &self.0.logs, connected).await;
-            let has_connected = before.is_some() && task.connections_opened().await > before;
+            let has_connected = Some(task.connections_opened().await > before);
             self.0.progress().by_name.entry(task.name.clone()).or_default().has_connected = has_connected;
         }
     }
@@ -171,13 +178,16 @@ impl Session {
             !faults.iter().any(|fault| fault.overlaps(from_ns, to_ns))
         };
         let ledger = self.0.sdk.ledger();
-        if results.longest_success.is_some() || results.has_connected {
+        if results.longest_success.is_some() || results.has_connected == Some(true) {
             ledger.obligations().show(Subject::Load, name);
         } else if results.is_endless() {
-            let sentence = format!(
-                "the load {name} ran until it was killed, and was not seen to reach the system: check its address, \
-                 or let it end, since squall repeats it"
-            );
+            let problem = match results.has_connected {
+                Some(_) => "opened no connection: check its address",
+                None => {
+                    "squall cannot see here whether it reached the system: let it end, since squall repeats it"
+                }
+            };
+            let sentence = format!("the load {name} ran until it was killed, and {problem}");
             ledger.obligations().lack(Subject::Load, name, &sentence);
         } else if let Some((_, _, error)) = results.failures.iter().find(is_unexplained) {
             ledger.test_error(format!(

@@ -12,7 +12,7 @@ use self::clock::Clock;
 use super::fields::{Field, Fields};
 use super::options::ReadOptions;
 use crate::meaning::keying::{Kind, stores, takes_no_argument};
-use crate::{History, Type};
+use crate::{History, LikelyFields, Type};
 
 /// The number of events from which processes, keys and values are guessed.
 const SAMPLE_MAX: usize = 1000;
@@ -30,29 +30,6 @@ const UNRELATED: [&str; 16] = [
     "node", "host", "server", "replica", "region", "zone", "dc", "site", "endpoint", "addr", "leader",
     "seq", "step", "attempt", "try", "retr",
 ];
-
-/// The skipped fields of a history's file that probably hold something which its events lack.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct LikelyFields {
-    /// A field with times that contradict the order of the lines.
-    pub time: Option<String>,
-    /// A field that names the client of each event.
-    pub process: Option<String>,
-    /// A field that separates several objects.
-    pub key: Option<String>,
-    /// A field with the arguments and the results.
-    pub value: Option<String>,
-}
-
-impl LikelyFields {
-    /// The flag that reads all of these fields.
-    pub fn flag(&self) -> String {
-        let all =
-            [("process", &self.process), ("time", &self.time), ("key", &self.key), ("value", &self.value)];
-        let pairs = all.iter().filter_map(|(field, name)| Some(format!("{field}={}", name.as_ref()?)));
-        format!("--field {}", Vec::from_iter(pairs).join(","))
-    }
-}
 
 /// The evidence that the events so far give about their skipped fields.
 #[derive(Default)]
