@@ -64,7 +64,8 @@ impl Answers {
         }
         if *operations >= ANSWERED_ONE_IN && answered * ANSWERED_ONE_IN < *operations {
             let sentence = format!(
-                "only {} of {} were answered: leave the system more time between faults; the last error: {last_error}",
+                "only {} of {} were ok: if faults cause that, leave more time between them; \
+                 the last error: {last_error}",
                 thousands(answered),
                 count(operations, "operation")
             );

@@ -185,10 +185,14 @@ impl TestOutcome {
         if doubts.len() > DOUBTS_MAX {
             let _ = writeln!(text, "{:9}and {} more, which --json lists", "", doubts.len() - DOUBTS_MAX);
         }
-        if self.verdict.valid == Valid::Unknown && self.verdict.open_doubts().next().is_some() {
-            text.push_str(
-                "meant?   --accept DOUBT, or `accept = [\"DOUBT\"]` in the target file or in squall.toml\n",
-            );
+        if let Some(first) =
+            self.verdict.open_doubts().next().filter(|_| self.verdict.valid == Valid::Unknown)
+        {
+            let name = first.name.to_string();
+            let flag = squall_base::shell::shell_quoted(&name);
+            let advice =
+                format!("run it with --accept {flag}, or begin the target file with accept = [{name:?}]");
+            let _ = writeln!(text, "meant?   {}", printable(&advice));
         }
     }
 

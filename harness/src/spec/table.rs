@@ -192,7 +192,7 @@ pub(crate) static FLAGS: &[Flag] = &[
         "Time for which the final reads are repeated while data is missing that the system promises only eventually, \
          such as an element of a queue. By default the target decides, which is 60 s for most targets"),
     Flag::switch(Verdict, "allow-unrecovered", field!(allow_unrecovered, SWITCH)).help(
-        "Only warn if a node or the cluster has not recovered in that time. Without it the run is invalid"),
+        "Accept it if a node or the cluster has not recovered in that time. Without it the run is invalid"),
     Flag::new(Verdict, "accept", "DOUBT", field!(accept, DOUBT)).repeated().help(
         "Doubt that does not make the verdict unknown, such as `errors:order`: a run names its doubts. A short hunt \
          may accept `inconclusive`"),

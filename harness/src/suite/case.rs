@@ -88,7 +88,10 @@ impl Case {
         let remarks = outcome.iter().flat_map(|outcome| &outcome.verdict.remarks);
         let warnings = Vec::from_iter(remarks.map(ToString::to_string));
         let idle_rule = self.idle_rule(child);
-        let said = match (&child.outcome, idle_rule, if kinds.is_empty() { &warnings[..] } else { &kinds }) {
+        let doubts = outcome.iter().flat_map(|outcome| outcome.verdict.open_doubts());
+        let mut details = Vec::from_iter(doubts.map(|doubt| format!("doubt {}", doubt.name)));
+        details.extend(warnings.iter().cloned());
+        let said = match (&child.outcome, idle_rule, if kinds.is_empty() { &details[..] } else { &kinds }) {
             (Err(error), ..) => error.to_string(),
             (_, Some(rule), _) => {
                 format!("UNKNOWN (the rule \"{rule}\" was never evaluated; for `t.never`, set rule = \"\")")

@@ -98,6 +98,11 @@ impl Comparison {
         self.size = self.size.max(BATCH / 2);
     }
 
+    /// Asks for a longer first batch, because only some of its attempts go to each replica.
+    pub(super) fn widen(&mut self, attempts: usize) {
+        self.size = self.size.max((attempts / 2).min(BATCH_MAX));
+    }
+
     /// Whether it needs further attempts.
     pub(super) fn is_open(&self) -> bool {
         self.batch.attempts < self.size

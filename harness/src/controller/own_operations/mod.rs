@@ -88,11 +88,18 @@ impl OwnOperations {
         due
     }
 
+    /// Whether each of several replicas has served before the faults, and so must serve as well after them.
+    pub(crate) fn has_replicas(&self, first_fault_ns: u64) -> bool {
+        self.replicas.get().is_some_and(|replicas| replicas.have_all_served(first_fault_ns))
+    }
+
     /// Begins to compare the operations that have succeeded again with the time before the faults. The user has
     /// declared the errors of those whose doubts are `accepted`.
     pub(crate) fn begin_comparisons(&self, faults_ns: &Range<u64>, accepted: &[DoubtName]) {
+        let has_replicas = self.has_replicas(faults_ns.start);
         for (name, outcomes) in self.by_name.locked().iter_mut() {
-            outcomes.begin_comparison(faults_ns, DoubtName::new(Subject::Errors, name).is_among(accepted));
+            let declared = DoubtName::new(Subject::Errors, name).is_among(accepted);
+            outcomes.begin_comparison(faults_ns, declared, has_replicas);
         }
     }
 

@@ -156,8 +156,11 @@ impl Outcomes {
     /// needs no repetition.
     pub(super) fn begin_retries(&mut self, faults_ns: Option<&Range<u64>>, healed_ns: u64) {
         let is_due = match self.oks {
-            // A long load may have met a fault every time.
-            0 => self.subject == Subject::Load && faults_ns.is_some(),
+            // A slow one may have met a fault every time.
+            0 => faults_ns.is_some_and(|faults| {
+                self.subject == Subject::Load
+                    || self.first.first().is_some_and(|(time_ns, _)| *time_ns >= faults.start)
+            }),
             _ if self.last_ok_ns >= healed_ns || self.is_exhausted(faults_ns) => false,
             _ => faults_ns.is_some() || self.has_stopped_alone(None),
         };
@@ -176,8 +179,9 @@ impl Outcomes {
     }
 
     /// If it has succeeded again, begins to compare its attempts with those before the faults. Its successes in a row
-    /// since the faults count. The user may have `declared` that it has errors.
-    pub(super) fn begin_comparison(&mut self, faults_ns: &Range<u64>, declared: bool) {
+    /// since the faults count, unless it `has_replicas`, which its clients may have left. The user may have `declared`
+    /// that it has errors.
+    pub(super) fn begin_comparison(&mut self, faults_ns: &Range<u64>, declared: bool, has_replicas: bool) {
         if self.oks == 0 || self.is_due() || self.is_exhausted(Some(faults_ns)) {
             return;
         }
@@ -189,8 +193,12 @@ impl Outcomes {
         if self.last_error_ns > faults_ns.end {
             comparison.distrust();
         }
-        for _ in self.ok_ns.iter().take_while(|&&time_ns| time_ns > faults_ns.end) {
-            comparison.add(Type::Ok, false);
+        if has_replicas {
+            comparison.widen(self.oks + self.failures);
+        } else {
+            for _ in self.ok_ns.iter().take_while(|&&time_ns| time_ns > faults_ns.end) {
+                comparison.add(Type::Ok, false);
+            }
         }
         self.comparison = Some(comparison);
     }

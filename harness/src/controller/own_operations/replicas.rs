@@ -1,7 +1,7 @@
 //! Checks that an action or a load that worked on every node before the faults works on each again. Clients leave a
 //! node that fails, so one healthy replica would otherwise hide a broken one.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
 use serde_json::Value;
@@ -84,6 +84,17 @@ impl Replicas {
                 calm.into_iter().for_each(|it| it.is_due = it.error.is_some());
             }
         }
+    }
+
+    /// Whether there are several nodes, and each has served the operations before the first fault, without an error at
+    /// the first attempt.
+    pub(super) fn have_all_served(&self, first_fault_ns: u64) -> bool {
+        let by_name = self.by_name.locked();
+        let calm =
+            Vec::from_iter(by_name.values().flatten().filter(|(_, it)| it.first.time_ns < first_fault_ns));
+        let served = calm.iter().filter(|(_, it)| it.first.kind == Type::Ok).map(|(node, _)| *node);
+        let served = BTreeSet::from_iter(served);
+        served.len() > 1 && calm.iter().all(|(node, it)| it.first.kind != Type::Info && served.contains(node))
     }
 
     /// The operations that are due, each on one node.

@@ -111,6 +111,12 @@ async fn compare(driver: &mut Driver<'_>, performer: Performer, faults_ns: &Rang
         return Ok(());
     }
     let Some(commands) = performer.commands(driver) else {
+        // Clients leave a replica that fails, and would then see only the others.
+        if own.has_replicas(faults_ns.start)
+            && driver.nemesis.recovery_wait.cluster.nodes.iter().all(|it| it.is_member())
+        {
+            driver.interpreter.return_to_nodes()?;
+        }
         let actions = driver.nemesis.operations.clone().rate(driver.run.config.rate_hz.unwrap_or(0.0));
         return performer.perform(driver, own.comparing(actions).boxed(), within).await;
     };

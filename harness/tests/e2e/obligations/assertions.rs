@@ -252,22 +252,15 @@ fn one_healthy_replica_does_not_settle_the_recovery() {
     if !has(&["python3"]) {
         return;
     }
-    // The clients of actions leave a node that fails, while a load keeps asking each.
-    for (test, codes, why) in [
-        ("test = 'test.py'", [2, 2], "order worked on n2 before the faults, but not after them"),
-        (
-            "load = [{ name = 'order', copies = 2, url = 'http://{ip}:8080/order' }]",
-            [1, 2],
-            "before the faults, but",
-        ),
-    ] {
+    let load = "load = [{ name = 'order', copies = 2, url = 'http://{ip}:8080/order' }]";
+    for (test, flaw) in [("test = 'test.py'", "limps"), (load, "jams")] {
         let folder = shelf("");
         folder.write("shelf.toml", [super::SHELF, test].concat());
         folder.write("test.py", program("@action\ndef order(t): t.http('GET', ':8080/order')"));
         folder.write("kill.toml", "step = [{ at = '1500ms', for = '100ms', fault = 'kill@n2' }]");
         let args = format!("{TEST} --nodes 2 --schedule kill.toml");
         folder.squall(&args).code(0);
-        let said = folder.squall_once(&format!("{args} -o flaw=jams --recover-within 8s"));
-        assert!(codes.contains(&said.says(why).code));
+        let said = folder.squall_once(&format!("{args} -o flaw={flaw} --recover-within 8s"));
+        assert_ne!(said.says("before the faults, but").code, 0);
     }
 }

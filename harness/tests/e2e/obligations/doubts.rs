@@ -115,7 +115,7 @@ fn existing_tests_that_pass_only_now_and_then_since_a_kill_have_not_recovered() 
         ("limps", 8080, "700ms", [2, 2]),
         ("jams", 8080, "700ms", [1, 1]),
         ("none", 8080, "1h", [2, 2]),
-        ("none", 8081, "700ms", [254, 255]),
+        ("none", 8081, "700ms", [4, 4]),
     ] {
         let test = format!("exec 3<> /dev/tcp/{{ip}}/{port} && echo GET /order >&3 && grep fine <&3");
         let folder = shelf(&format!(
