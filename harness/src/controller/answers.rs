@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use squall_checkers::history::text::{count, thousands};
 use squall_checkers::history::{CLIENT_MISTAKE, Doubt, Refusal, Subject};
 use squall_checkers::parallel::Locked as _;
-use squall_checkers::{Process, Type};
+use squall_checkers::{Process, Type, final_round_event};
 use squall_targets::user_test::commands::KILLED_AT_END;
 use squall_workloads::interpreter::{Event, Sink};
 
@@ -14,6 +14,9 @@ use super::write_probe::HELD;
 
 /// A run with fewer answers than one in this many operations has tested too little.
 const ANSWERED_ONE_IN: usize = 10;
+
+/// So has a run with fewer answers than this.
+const ANSWERED_MIN: usize = 10;
 
 /// The completions of a run's clients. Clones share them.
 #[derive(Clone, Default)]
@@ -24,6 +27,8 @@ struct Counts {
     operations: usize,
     /// The operations that were ok, or were refused for a reason that says something about the data.
     answered: usize,
+    /// That number when the final reads began.
+    answered_before_final_reads: Option<usize>,
     last_error: String,
     /// For each function, the number of the client's own mistakes, and the first.
     mistakes: BTreeMap<String, (usize, String)>,
@@ -33,6 +38,10 @@ impl Sink for Answers {
     fn event(&mut self, event: Event<'_>) {
         let Event::Op(op) = event else { return };
         let error = op.error.as_deref().unwrap_or_default();
+        if op.process == Process::Nemesis && op.f == final_round_event().f {
+            let counts = &mut *self.0.locked();
+            counts.answered_before_final_reads.get_or_insert(counts.answered);
+        }
         if op.process == Process::Nemesis || op.kind == Type::Invoke || error == KILLED_AT_END {
             return;
         }
@@ -50,9 +59,10 @@ impl Sink for Answers {
 }
 
 impl Answers {
-    /// A doubt for each function at which the client has failed, and one if nearly all operations have.
+    /// A doubt for each function at which the client has failed, and one if too few operations were answered.
     pub(crate) fn doubts(&self) -> Vec<Doubt> {
-        let Counts { operations, answered, last_error, mistakes } = &*self.0.locked();
+        let Counts { operations, answered, answered_before_final_reads, last_error, mistakes } =
+            &*self.0.locked();
         let mut doubts = Vec::new();
         for (f, (times, first)) in mistakes {
             let sentence = format!(
@@ -70,6 +80,15 @@ impl Answers {
                 count(operations, "operation")
             );
             doubts.push(Doubt::new(Subject::Errors, "nearly all", sentence));
+        }
+        // The judge minds too few operations in all, but the final reads alone may be enough for that.
+        if let Some(few) =
+            answered_before_final_reads.filter(|&few| few < ANSWERED_MIN && *answered >= ANSWERED_MIN)
+        {
+            let few = count(few, "operation");
+            let sentence =
+                format!("only {few} took effect before the final reads: raise --rate or --time-limit");
+            doubts.push(Doubt::new(Subject::Load, "too few", sentence));
         }
         doubts
     }

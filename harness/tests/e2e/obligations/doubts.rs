@@ -73,6 +73,12 @@ fn a_fault_that_has_met_nothing_is_tried_again_after_the_time_limit() {
 }
 
 #[test]
+fn the_final_reads_do_not_make_up_for_a_missing_load() {
+    let said = Folder::new().squall_once("test -w set --nodes 9 --rate 2 --time-limit 2s").code(2);
+    said.says("took effect before the final reads");
+}
+
+#[test]
 fn a_load_that_never_ends_must_reach_the_system() {
     if !has(&["python3", "bash"]) {
         return;
