@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use squall_checkers::history::text::{count, thousands};
 use squall_checkers::history::{CLIENT_MISTAKE, Doubt, Refusal, Subject};
 use squall_checkers::parallel::Locked as _;
-use squall_checkers::{Process, Type, final_round_event};
+use squall_checkers::{Process, Type};
 use squall_targets::user_test::commands::KILLED_AT_END;
 use squall_workloads::interpreter::{Event, Sink};
 
@@ -38,10 +38,6 @@ impl Sink for Answers {
     fn event(&mut self, event: Event<'_>) {
         let Event::Op(op) = event else { return };
         let error = op.error.as_deref().unwrap_or_default();
-        if op.process == Process::Nemesis && op.f == final_round_event().f {
-            let counts = &mut *self.0.locked();
-            counts.answered_before_final_reads.get_or_insert(counts.answered);
-        }
         if op.process == Process::Nemesis || op.kind == Type::Invoke || error == KILLED_AT_END {
             return;
         }
@@ -59,6 +55,11 @@ impl Sink for Answers {
 }
 
 impl Answers {
+    pub(crate) fn begin_final_reads(&self) {
+        let counts = &mut *self.0.locked();
+        counts.answered_before_final_reads = Some(counts.answered);
+    }
+
     /// A doubt for each function at which the client has failed, and one if too few operations were answered.
     pub(crate) fn doubts(&self) -> Vec<Doubt> {
         let Counts { operations, answered, answered_before_final_reads, last_error, mistakes } =

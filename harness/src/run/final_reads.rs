@@ -60,6 +60,7 @@ pub(super) async fn perform(
         within = within.max(UNSETTLED_MIN);
     }
     driver.sink.event(Event::Phase("final reads"));
+    driver.owed.answers.begin_final_reads();
     driver.interpreter.return_to_nodes()?;
     if !driver.clients.are_pinned {
         driver.interpreter.renew_clients()?;
