@@ -47,8 +47,10 @@ fn test_with(old: &str, new: &str) -> Said {
     }
     ended(folder.command("bash").arg("start")).code(0);
     let within = if old == new { "30s" } else { "3s" };
+    // A run removes its copy of squall at its end, so runs on one machine must not share the folder.
+    let flags = format!("--recover-within {within} --ssh-dir {}", folder.path().display());
     folder.squall_once(&format!(
-        "test --running running.toml --schedule kill.toml -c 2 --rate 40 --time-limit 2s --recover-within {within}"
+        "test --running running.toml --schedule kill.toml -c 2 --rate 40 --time-limit 2s {flags}"
     ))
 }
 
