@@ -5,12 +5,12 @@ use serde_json::Value;
 
 use crate::history::sentence::Mark::Detail;
 use crate::history::text::list;
-use crate::history::{ErrorLine, Expected, FinalRecovery, Silence, node_names};
+use crate::history::{DeadLoop, ErrorLine, Expected, FinalRecovery, Silence, node_names};
 use crate::{Anomaly, Budget, Checker, History, Recovery, Verdict, sentence};
 
 /// Checks that the cluster recovered after the last fault was healed. Invalid if, within the time limit, a node does
 /// not answer clients, no data can be written, or an action or a load that worked before does not succeed, or
-/// fails far more often.
+/// fails far more often. Also invalid if a [loop has died](DeadLoop).
 ///
 /// Only the nemesis's last `recover` event is checked, and only if it states what was [`Expected`]. An excuse, such as
 /// damaged data, covers one node. The other nodes need not serve if so many excused nodes do not that the rest is no
@@ -66,6 +66,21 @@ impl Checker for Recovered {
             summary.extend(failures.last().cloned());
         }
         let down = down.first().map(|(node, _)| (node, &expected.excused[*node]));
+        let dead_loops = DeadLoop::all(history);
+        if failures.is_empty() && !dead_loops.is_empty() && !expected.allowed {
+            let mut anomalies = Vec::new();
+            for dead in &dead_loops {
+                let (node, story) = (&dead.node, story(dead));
+                let sentence = sentence!("a loop of {node} has died{Detail}{story}");
+                anomalies.push(Anomaly::new(DeadLoop::ANOMALY, sentence, [event]));
+            }
+            let calls = list(dead_loops.iter().map(|dead| format!("`{}`", dead.call)));
+            return Verdict::invalid(
+                "recovered",
+                format!("not recovered: {calls} never came again"),
+                anomalies,
+            );
+        }
         if failures.is_empty() {
             let except = down.map(|(node, why)| format!("; {node} is down because {why}"));
             let summary = format!("the cluster recovered in {took_s:.2} s{}", except.unwrap_or_default());
@@ -97,6 +112,15 @@ impl Checker for Recovered {
         };
         Verdict::invalid("recovered", summary, failures.into_iter().map(anomaly).collect())
     }
+}
+
+/// Says which call has stopped, and after which fault.
+fn story(DeadLoop { call, period_s, last_ns, waited_s, after, .. }: &DeadLoop) -> String {
+    let life =
+        period_s.map_or_else(|| "listened".to_owned(), |period_s| format!("came every {period_s:.2} s"));
+    let last_s = *last_ns as f64 / 1e9;
+    let after = after.as_ref().map(|fault| format!(", after {fault}")).unwrap_or_default();
+    format!("`{call}` {life} until {last_s:.3} s, and not in {waited_s:.0} s since the recovery{after}")
 }
 
 /// Describes the operations that did not recover, from the value of the event.

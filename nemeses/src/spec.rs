@@ -115,9 +115,9 @@ impl FaultSpec {
         self.settings_and_nodes(&NodeNames::default()).1
     }
 
-    /// Without the nemesis, a text without `@` counts as nodes wherever it can.
+    /// Without the nemesis, a text without `@` counts as nodes wherever it can. A fault at a call has no nodes.
     fn settings_and_nodes(&self, names: &NodeNames) -> (&str, Option<Place>) {
-        match self.injection.short_nodes(names) {
+        match self.injection.short_nodes(names).filter(|_| !self.is_at_call()) {
             Some(nodes) => ("", Some(nodes)),
             None => (self.injection.settings().unwrap_or_default(), self.injection.nodes().cloned()),
         }

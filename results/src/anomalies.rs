@@ -3,7 +3,7 @@
 //! A *family* holds the names that different checkers give to one defect. An anomaly that is not in the table is a
 //! family of its own. The ids of findings depend on the families, so a name must not move to another.
 
-use squall_history::{Anomaly, Evaluation, FinalRecovery, History, RuleTotals};
+use squall_history::{Anomaly, DeadLoop, Evaluation, FinalRecovery, History, RuleTotals};
 
 pub(crate) const LOST_WRITE: &str = "lost-write";
 pub(crate) const STALE_READ: &str = "stale-read";
@@ -78,7 +78,7 @@ const FAMILIES: [(&str, Meaning, &[&str]); 31] = [
     ("herd", Meaning::Coordination, &[]),
     ("still-refused", Meaning::Coordination, &[]),
     (CRASH, Meaning::NodeFailure, &[]),
-    (NOT_RECOVERED, Meaning::NodeFailure, &[]),
+    (NOT_RECOVERED, Meaning::NodeFailure, &[DeadLoop::ANOMALY]),
 ];
 
 fn row(kind: &str) -> Option<(&'static str, Meaning)> {
@@ -111,6 +111,12 @@ pub(crate) fn may_follow_loss(kind: &str) -> bool {
     matches!(meaning(kind), Meaning::WrongData | Meaning::WrongOrder | Meaning::NodeFailure)
 }
 
+/// The loop that an anomaly reports, if it has died.
+pub(crate) fn dead_loop(history: &History, anomaly: &Anomaly) -> Option<DeadLoop> {
+    let all = (anomaly.kind == DeadLoop::ANOMALY).then(|| DeadLoop::all(history))?;
+    all.into_iter().find(|dead| anomaly.sentence.contains(&format!("`{}`", dead.call)))
+}
+
 pub(crate) fn is_node_failure(kind: &str) -> bool {
     meaning(kind) == Meaning::NodeFailure
 }
@@ -135,7 +141,7 @@ pub fn broken_evaluation(history: &History, anomaly: &Anomaly) -> Option<Evaluat
 /// The time by which stored traces and suspects refer to a broken rule or a failed recovery.
 pub(crate) fn broken_ns(history: &History, anomaly: &Anomaly) -> Option<u64> {
     match anomaly.witness.first() {
-        Some(&event) if anomaly.kind == NOT_RECOVERED && event < history.len() => {
+        Some(&event) if family(&anomaly.kind) == NOT_RECOVERED && event < history.len() => {
             Some(history.get(event).time_ns())
         }
         _ => broken_evaluation(history, anomaly).map(|evaluation| evaluation.time_ns),

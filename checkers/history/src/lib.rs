@@ -88,7 +88,7 @@ pub use {
     journal::event::{FaultEvent, Phase},
     journal::faults::{Fault, FaultCount, FaultSummary, JournalEffects, faults},
     journal::obligation::Obligation,
-    journal::recovery::{ErrorLine, Expected, FinalRecovery, Recovery, Silence},
+    journal::recovery::{DeadLoop, ErrorLine, Expected, FinalRecovery, Recovery, Silence},
     journal::rule::{Evaluation, Rule, RuleKind, RuleTotals, Standing, Truth},
     journal::{call_acts, exchanges, fault_names},
     meaning::keying::{Keying, Kind, PEEKS, adds, stores},

@@ -15,7 +15,9 @@ use squall_nemeses::Triggers;
 use squall_node::outside;
 use squall_results::{CallRecord, CrashPoint, PointHit, Run};
 use squall_targets::agent::logs::stamps::unix_ns;
-use squall_targets::agent::points::{Arm, Peer, Peers, Point, PointCount, PointsRequest, Recording, Status};
+use squall_targets::agent::points::{
+    Arm, Peer, Peers, Point, PointCount, PointsRequest, Pulse, Recording, Rhythm, Status,
+};
 use squall_targets::cluster::TestCalls;
 use squall_targets::{Cluster, NodeHandle, Target};
 use squall_workloads::Node;
@@ -165,6 +167,24 @@ impl Points {
         join_all(self.callers.iter().map(|node| node.points(PointsRequest::List))).await
     }
 
+    /// The signs of life of all calls, each with the node that makes it.
+    pub(crate) async fn pulses(&self, first_fault_ns: u64) -> Result<Vec<(String, Pulse)>> {
+        let mut all = Vec::new();
+        for node in &self.callers {
+            let since_first_fault = self.start.elapsed().saturating_sub(Duration::from_nanos(first_fault_ns));
+            let pulses: Vec<Pulse> = node.points(PointsRequest::Pulses { since_first_fault }).await?;
+            all.extend(pulses.into_iter().map(|pulse| (node.name().to_owned(), pulse)));
+        }
+        Ok(all)
+    }
+
+    /// Whether a caller still waits on a connection that stays silent for ever.
+    pub(crate) async fn has_forgotten_callers(&self) -> bool {
+        let counts =
+            join_all(self.callers.iter().map(|node| node.points::<usize>(PointsRequest::Forgotten))).await;
+        counts.into_iter().flatten().any(|count| count > 0)
+    }
+
     /// Releases all held calls. No call is held afterwards.
     pub(crate) async fn disarm(&self) {
         join_all(self.callers.iter().map(|node| node.points::<()>(PointsRequest::Disarm))).await;
@@ -199,6 +219,12 @@ impl Points {
                 point.at_startup += count.at_startup;
                 point.while_running += count.while_running;
                 point.at_restart += count.at_restart;
+                // A load repeats its command at regular times, and so do the calls that it causes.
+                if let Some(Rhythm::Timer { period, is_self_started }) = count.rhythm
+                    && (is_self_started || has_actions)
+                {
+                    point.period_ms = Some(period.as_millis() as u64);
+                }
             }
         }
         // All faults of one step are triggered by the same call, so count that call once.

@@ -33,7 +33,7 @@ pub(crate) const ENTRY: Entry = Entry {
     parameters: &PARAMETERS,
     receipt: "the call, and the status of its reply; after healing, when the caller gave up",
     mechanism: "the caller's agent relays the connection, and holds, resets or answers the call",
-    heals: "a delayed reply arrives, and a silent connection is reset",
+    heals: "a delayed reply arrives, and a silent connection is reset; with +forever, only at its callee",
     build,
 };
 
@@ -123,13 +123,13 @@ impl CallAct {
 
     /// Whether its effect depends on how long it lasts.
     pub fn takes_time(self) -> bool {
-        matches!(self.deed, Deed::Pause | Deed::Silence | Deed::Delay)
+        matches!(self.deed, Deed::Pause | Deed::Silence | Deed::Forget | Deed::Delay)
     }
 
     /// The kind of fault that is injected at the call.
     pub fn kind(self) -> &'static str {
         match self.deed {
-            Deed::Reset | Deed::Silence | Deed::Delay | Deed::Error | Deed::Repeat => NAME,
+            Deed::Reset | Deed::Silence | Deed::Forget | Deed::Delay | Deed::Error | Deed::Repeat => NAME,
             Deed::Kill => "kill",
             Deed::Pause => "pause",
         }
@@ -144,6 +144,7 @@ impl CallAct {
         match self.deed {
             Deed::Reset => Some(Break::Reset),
             Deed::Silence => Some(Break::Silence),
+            Deed::Forget => Some(Break::Forget),
             Deed::Delay => Some(Break::Delay),
             Deed::Error => Some(Break::Edit(Edit::Error(self.error))),
             Deed::Repeat => Some(Break::Edit(Edit::Repeat)),

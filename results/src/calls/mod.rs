@@ -11,7 +11,7 @@ use squall_history::call_acts::{CallError, Deed, STATUS, acts};
 use squall_history::text::{count, list, one_line, printable};
 use squall_history::{Anomaly, FaultEvent, Phase};
 
-use crate::anomalies::broken_ns;
+use crate::anomalies::{broken_ns, dead_loop};
 use crate::{PointHit, RunData, Suspicion};
 
 /// The maximum length of a call's name in a sentence.
@@ -38,8 +38,8 @@ impl Act {
         let name = text.split('=').next().unwrap_or_default();
         let Some(act) = acts().iter().find(|act| act.name == name) else { return Act::Other };
         match (act.deed, act.is_at_reply) {
-            (Deed::Reset | Deed::Silence, false) => Act::LoseRequest,
-            (Deed::Reset | Deed::Silence, true) => Act::LoseReply,
+            (Deed::Reset | Deed::Silence | Deed::Forget, false) => Act::LoseRequest,
+            (Deed::Reset | Deed::Silence | Deed::Forget, true) => Act::LoseReply,
             (Deed::Delay, _) => Act::DelayReply,
             (Deed::Error, false) => Act::Error,
             (Deed::Error, true) => Act::ErrorAfter,
@@ -210,6 +210,9 @@ impl CallFault {
         let status = self.error().unwrap_or(CallError::Status(STATUS)).words();
         match self.effect() {
             Act::LoseRequest | Act::LoseReply if self.act.ends_with("+silent") => "lost silently".to_owned(),
+            Act::LoseRequest if self.act.ends_with("+forever") => {
+                "lost on a connection that stayed silent for ever".to_owned()
+            }
             Act::LoseRequest | Act::LoseReply => "lost".to_owned(),
             Act::DelayReply => "delayed".to_owned(),
             Act::Error => format!("answered with {status} without taking effect"),
@@ -293,6 +296,12 @@ impl CallStory {
                     (fault.action, fault.rank) = (suspect.action, Some(suspect.rank));
                 }
             }
+        }
+        if let Some(dead) = dead_loop(&data.history, anomaly)
+            && let Some(fault) = faults.iter_mut().find(|fault| fault.id == dead.fault)
+        {
+            let is_own = [&fault.caller, &fault.callee].contains(&&dead.node);
+            fault.suspicion = Some(if is_own { Suspicion::InTrace } else { Suspicion::Near });
         }
         CallStory { others, ..CallStory::of(faults, &[]) }
     }

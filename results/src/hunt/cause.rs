@@ -6,13 +6,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use squall_history::{
-    Anomaly, Crash, Effects, Fault, FinalRecovery, History, JournalEffects, Rule, RuleTotals, Type, Valid,
-    Verdict, fault_names, faults,
+    Anomaly, Crash, DeadLoop, Effects, Fault, FinalRecovery, History, JournalEffects, Rule, RuleTotals, Type,
+    Valid, Verdict, fault_names, faults,
 };
 
 use super::Need;
 use super::signature::{Signature, codes, without_numbers};
-use crate::anomalies::{CRASH, LOST_WRITE, NOT_RECOVERED, STALE_READ, family, may_follow_loss, without_edge};
+use crate::anomalies::{
+    CRASH, LOST_WRITE, NOT_RECOVERED, STALE_READ, dead_loop, family, may_follow_loss, without_edge,
+};
 use crate::calls::{most_suspect, only};
 use crate::report::{DESTROYS, Witnesses, dormant_damage, lost_data, with_parts};
 use crate::{CallFault, CallStory, PointHit, RunData, Suspicion, broken_evaluation, one_line};
@@ -132,7 +134,7 @@ impl Cause {
                 continue;
             }
             let crash = crashes.iter().find(|(event, _)| anomaly.witness == [*event]).map(|(_, crash)| crash);
-            let is_witnessed = crash.is_none() && anomaly.kind != NOT_RECOVERED;
+            let is_witnessed = crash.is_none() && family(&anomaly.kind) != NOT_RECOVERED;
             let end_ns = witnesses.extent(anomaly).map_or(u64::MAX, |(_, end_ns, _)| end_ns);
             // A fault cannot explain an anomaly that was complete before it began.
             let mut earlier = causes.iter().filter(|(_, since_ns)| is_witnessed && *since_ns <= end_ns);
@@ -142,6 +144,9 @@ impl Cause {
             let blame = match crash {
                 Some(crash) => Blame::of_crash(crash, &injected, effects),
                 None if is_witnessed => Blame::of_witness(anomaly, &witnesses, &injected),
+                None if let Some(dead) = dead_loop(&data.history, anomaly) => {
+                    Blame::of_dead_loop(&dead, &injected)
+                }
                 None if has_died && reports_crash => continue,
                 None => Blame::of_outage(&data.history, &injected, effects),
             };
@@ -234,7 +239,10 @@ impl Cause {
     fn explains(&self, other: &Cause) -> bool {
         // The `-realtime` and `-process` variants of a cycle count as the same anomaly.
         let [own, others] = [self, other].map(|it| without_edge(family(&it.kind)));
-        own == others && self.signature.faults.iter().all(|class| other.suspects.contains(class))
+        let are_two_loops = self.kind == DeadLoop::ANOMALY && self.line != other.line;
+        own == others
+            && !are_two_loops
+            && self.signature.faults.iter().all(|class| other.suspects.contains(class))
     }
 
     /// Whether no known finding can tell two violations apart.
@@ -414,6 +422,14 @@ impl<'a> Blame<'a> {
             }
         }
         Blame::of_state(culprit.start_ns, faults, effects)
+    }
+
+    /// The call identifies the loop, as a log line does a crash.
+    fn of_dead_loop(dead: &DeadLoop, faults: &'a [Fault]) -> Blame<'a> {
+        let blamed = Vec::from_iter(faults.iter().filter(|fault| fault.id == dead.fault));
+        let others = Vec::from_iter(faults.iter().filter(|fault| fault.id < dead.fault));
+        let line = format!("{} never came again", dead.call);
+        Blame { blamed, others, log: without_numbers(&line), line, ..Blame::default() }
     }
 
     fn of_crash(crash: &Crash, faults: &'a [Fault], effects: &JournalEffects) -> Blame<'a> {

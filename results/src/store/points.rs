@@ -44,6 +44,9 @@ pub struct CrashPoint {
     /// The call to a service, if the point is one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub remote: Option<RemoteCall>,
+    /// The milliseconds from one call to the next, if a timer makes it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub period_ms: Option<u64>,
     /// The names of the actions that have caused this call.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub actions: BTreeSet<String>,

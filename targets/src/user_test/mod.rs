@@ -91,6 +91,11 @@ impl UserTest {
         self.program.as_ref().is_some_and(TestProgram::has_actions)
     }
 
+    /// Whether a load runs existing tests.
+    pub fn has_suite(&self) -> bool {
+        self.declared.iter().flat_map(|declared| &declared.loads).any(|load| load.suite)
+    }
+
     /// Whether it has a test program, or a rule or a load that is a command.
     pub fn has_programs(&self) -> bool {
         let has_commands = |Declared { rules, loads, .. }: &Declared| {

@@ -11,6 +11,7 @@ pub mod exercise;
 mod flow;
 mod input;
 mod ledger;
+mod listening;
 pub mod names;
 mod protocols;
 #[cfg(test)]
@@ -22,4 +23,5 @@ pub use content::{CONTENT_MAX, Quote};
 pub use conversation::Conversation;
 pub use flow::{Side, Sides};
 pub use ledger::{Event, Stage};
+pub use listening::Listening;
 pub use vocabulary::Vocabulary;

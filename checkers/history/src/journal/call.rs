@@ -55,6 +55,11 @@ impl RemoteCall {
         if self.is_pushed { [&self.to, &self.from] } else { [&self.from, &self.to] }
     }
 
+    /// Whether its name says what it asks for, and not only where it stands in its connection.
+    pub fn is_decoded(&self) -> bool {
+        !self.name.starts_with("send ")
+    }
+
     /// Whether it may make a change that others can see.
     pub fn commits(&self) -> bool {
         !self.is_read_only && !self.is_in_transaction

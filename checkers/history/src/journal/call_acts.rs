@@ -146,6 +146,8 @@ impl GeneralKeys {
 pub enum Deed {
     Reset,
     Silence,
+    /// A silence that no healing ends.
+    Forget,
     Delay,
     Error,
     Repeat,
@@ -193,6 +195,11 @@ const ACTS: &[Act] = &[
         "lose-request+silent",
         Deed::Silence,
         "the request seems to be sent but is not, and the caller hears nothing more",
+    ),
+    at_request(
+        "lose-request+forever",
+        Deed::Forget,
+        "the request is lost, and its connection stays silent after the healing; new connections work",
     ),
     at_reply(
         "delay-reply",

@@ -106,6 +106,41 @@ pub struct ErrorLine {
     pub has_ended: bool,
 }
 
+/// A loop that has stopped at a fault, although its process lives.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct DeadLoop {
+    /// The node that has made its last call.
+    pub node: String,
+    /// The key of its call, `FROM>TO NAME`. Of several, it is the first in the alphabet.
+    pub call: String,
+    /// The seconds from one call to the next. `None` if the call listened.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub period_s: Option<f64>,
+    /// The time of its last sign of life.
+    pub last_ns: u64,
+    /// The seconds for which it was awaited after the recovery.
+    pub waited_s: f64,
+    /// The number of the fault at which it stopped.
+    pub fault: u64,
+    /// That fault in words, such as `kill db`. A fault at a call is described by the report.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub after: Option<String>,
+}
+
+impl DeadLoop {
+    /// The kind of anomaly.
+    pub const ANOMALY: &str = "dead-loop";
+
+    /// Their key in the value of the event of the last recovery.
+    pub const KEY: &str = "dead_loops";
+
+    /// Those of the last recovery.
+    pub fn all(history: &History) -> Vec<DeadLoop> {
+        let Some((event, _)) = FinalRecovery::last_event(history) else { return Vec::new() };
+        Vec::deserialize(&history.get(event).value()[DeadLoop::KEY]).unwrap_or_default()
+    }
+}
+
 impl FinalRecovery {
     /// The kind of anomaly of a system that has not recovered.
     pub const ANOMALY: &str = "not-recovered";

@@ -108,6 +108,10 @@ impl OwnOperations {
         self.those(Outcomes::is_being_compared)
     }
 
+    pub(crate) fn all(&self) -> Vec<Retry> {
+        self.those(|_| true)
+    }
+
     fn those(&self, is_meant: fn(&Outcomes) -> bool) -> Vec<Retry> {
         let by_name = self.by_name.locked();
         let meant = by_name.iter().filter(|(_, outcomes)| is_meant(outcomes));

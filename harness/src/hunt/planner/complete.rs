@@ -108,7 +108,9 @@ impl Planner<'_> {
             spec.time_limit = Duration::from_secs(time_limit.as_secs_f64().round() as u64);
         }
         if !space.is_given("time_limit") && space.has_commands() {
-            let seconds = self.dealer.deal_evenly("seconds of commands", COMMAND_SECONDS, rng);
+            // The survey and the sweep know how long they need.
+            let choices = if is_plain { &COMMAND_SECONDS[..1] } else { &COMMAND_SECONDS };
+            let seconds = self.dealer.deal_evenly("seconds of commands", choices.iter().copied(), rng);
             spec.time_limit = spec.time_limit.max(Duration::from_secs(seconds.unwrap_or_default()));
         }
         if !space.is_given("ops_per_key") && !is_plain {

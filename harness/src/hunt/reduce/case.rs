@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use squall_checkers::history::pauses::Choice;
-use squall_checkers::history::{FinalRecovery, Subject};
+use squall_checkers::history::{DeadLoop, FinalRecovery, Subject};
 use squall_nemeses::{Effects, Mention};
 use squall_results::hunt::{Cause, HuntRun, Inquiry, Need, Outcome, Symptom};
 use squall_results::{CallFault, Store, Suspicion};
@@ -62,6 +62,8 @@ pub(super) struct Case {
     bursts: Bursts,
     /// Whether the violation is a failed recovery.
     tests_recovery: bool,
+    /// Whether a fault may come earlier than it did. A loop must be seen for a while before its fault.
+    may_hasten: bool,
 }
 
 /// A test that has shown a violation, and the facts that are needed to vary it.
@@ -144,7 +146,8 @@ impl Case {
             keeps_going_from,
             hastened,
             bursts: Bursts::default(),
-            tests_recovery: cause.kind == FinalRecovery::ANOMALY,
+            tests_recovery: [FinalRecovery::ANOMALY, DeadLoop::ANOMALY].contains(&cause.kind.as_str()),
+            may_hasten: cause.kind != DeadLoop::ANOMALY,
         };
         let suspects = case.suspect(cause, &kept);
         case.hasten(suspects);
@@ -164,7 +167,10 @@ impl Case {
 
     /// In a hunt, gives the test of each suspect alone a short form.
     fn hasten(&mut self, suspects: Vec<(usize, &CallFault)>) {
-        for (at, seen) in suspects.into_iter().filter(|_| self.experiments.budget == Budget::Hunt) {
+        if self.experiments.budget != Budget::Hunt || !self.may_hasten {
+            return;
+        }
+        for (at, seen) in suspects {
             let alone = self.experiments.with_faults(&[at]);
             if let Some(mut short) = self.candidate(&alone).hastened(Duration::from_nanos(seen.time_ns), TAIL)
             {

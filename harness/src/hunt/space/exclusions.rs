@@ -165,6 +165,16 @@ mod tests {
         assert_eq!(allowed(3, &["kill@primaries", "disk"], None), "");
     }
 
+    /// Regression: the two words of the act were taken for nodes, which left out every fault at a call.
+    #[test]
+    fn an_act_of_two_words_excludes_only_itself() {
+        let (squall, without) = (Squall::new(), ["call:lose-reply+silent".to_owned()]);
+        let exclusions =
+            Exclusions::new(&without, &HuntHints::default(), &squall, vec![numbered(0)]).unwrap();
+        let faults = ["call:lose-reply+silent@*>*", "call:lose-reply@*>*", "call:error@*>*"];
+        assert_eq!(faults.map(|fault| exclusions.allow(&fault.into(), 1)), [false, true, true]);
+    }
+
     #[test]
     fn only_faults_within_those_that_are_survived_are_allowed() {
         assert_eq!(allowed(3, &[], Some(&["kill"])), "kill kill@n1 restart:n1..n2");

@@ -77,7 +77,7 @@ pub(super) enum Shape {
     Unknown,
     /// No service of the user's calls another, or the calls cannot be seen.
     Store,
-    /// An application in which some service is replicated.
+    /// An application in which some service is replicated, or a store whose test may hold an application.
     Replicated,
     /// An application without replication. It has no leader.
     Application,
@@ -108,6 +108,8 @@ pub(crate) struct Space<'a> {
     /// The available faults, by cluster size.
     pub(super) cards: BTreeMap<usize, Cards>,
     pub(super) shape: Shape,
+    /// Whether a load runs existing tests.
+    has_suite: bool,
     pub(super) services: Services,
     /// The ways in which a call may be made to fail. Empty unless the system is an application.
     pub(super) acts: Vec<CallAct>,
@@ -163,6 +165,7 @@ impl<'a> Space<'a> {
         let handlers =
             owed.filter(|(subject, _)| *subject == Subject::Outside).map(|(_, name)| name.to_owned());
         let handlers = Vec::from_iter(handlers);
+        let has_suite = first.system.test.has_suite();
         let target = first.system.target;
         let name = first.config.target;
         let nodes = first.config.nodes.len();
@@ -188,6 +191,7 @@ impl<'a> Space<'a> {
             awaits_speed: false,
             has_maintenance: false,
             shape: Shape::Store,
+            has_suite,
             shard: (0, 1),
             squall,
             store,
@@ -270,17 +274,23 @@ impl<'a> Space<'a> {
         let is_store = self.squall.find_target(&self.base.target).is_ok() || self.has_leader();
         if !is_store && !self.is_running && !self.has_given_faults() && !self.is_given("nemesis") {
             self.shape = Shape::Unknown;
+            // The calls of spared nodes count as those of the test, and must get no faults.
+            self.services.includes_test =
+                (self.has_actions() || self.has_commands()) && self.target.spared_nodes() == 0;
         }
     }
 
     /// Decides the kind of system, after the run that surveyed its calls.
     pub(super) fn end_survey(&mut self) {
-        self.shape = match (self.services.is_application(), self.services.has_replication()) {
+        // Existing tests are written for an application. Actions and loads may also be meant for their database.
+        let is_for_application = self.services.has_own_services() || self.has_suite;
+        let may_be_store = self.services.has_replication() || !is_for_application;
+        self.shape = match (self.services.is_application(), may_be_store) {
             (false, _) => Shape::Store,
             (true, true) => Shape::Replicated,
             (true, false) => Shape::Application,
         };
-        if self.has_actions() && self.is_application() || self.has_backlog() {
+        if self.has_actions() && self.services.has_own_services() || self.has_backlog() {
             self.awaits_speed = false;
         }
         if self.shape == Shape::Application {

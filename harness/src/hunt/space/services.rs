@@ -12,6 +12,9 @@ use squall_targets::agent::points::GAVE_UP_MS;
 /// A service that is called in one of these protocols is a database or a broker, and not the user's own.
 const THIRD_PARTY: [&str; 7] = ["postgres", "mysql", "redis", "amqp", "nats", "kafka", "mongodb"];
 
+/// A run knows a timer after about this many of its periods.
+const PERIODS_TO_KNOW: f64 = 5.5;
+
 /// The services that runs have shown, and their calls.
 #[derive(Default)]
 pub(crate) struct Services {
@@ -24,6 +27,8 @@ pub(crate) struct Services {
     third_party: BTreeSet<String>,
     /// For each link, the longest time in seconds after which a caller has given up.
     pub(crate) time_outs: BTreeMap<(String, String), f64>,
+    /// Whether the test may hold an application, so that its changes in databases and brokers are calls of that.
+    pub(crate) includes_test: bool,
 }
 
 /// The circumstances in which a call is made.
@@ -35,24 +40,41 @@ pub(crate) struct Uses {
     pub(crate) per_operation: f64,
     /// Whether it was made while its caller started.
     pub(crate) is_at_restart: bool,
+    /// The seconds from one call to the next, if a timer makes it.
+    pub(crate) period: Option<f64>,
+}
+
+impl Uses {
+    /// The period, unless actions cause the call.
+    pub(crate) fn period_of_loop(&self) -> Option<f64> {
+        self.period.filter(|_| self.actions.is_empty())
+    }
+
+    /// The seconds for which a run must see the call before a fault, so that it would miss its loop afterwards.
+    pub(crate) fn lead_in(&self) -> f64 {
+        PERIODS_TO_KNOW * self.period_of_loop().unwrap_or_default()
+    }
 }
 
 impl Services {
     /// Learns from a run with this many operations.
     pub(crate) fn add(&mut self, points: &[CrashPoint], journal: &[FaultEvent], operations: u64) {
         for (point, call) in points.iter().filter_map(|point| Some((point, point.remote.as_ref()?))) {
-            if call.is_of_test {
+            let is_third_party = THIRD_PARTY.contains(&&*call.protocol);
+            // Rules and assertions read, and a test has no reason to survive the failure of such a call.
+            if call.is_of_test && !(self.includes_test && is_third_party && call.commits()) {
                 continue;
             }
             let [client, server] = call.link();
             *self.links.entry((client.clone(), server.clone())).or_default() |=
                 call.protocol.starts_with("http");
-            self.third_party.extend(THIRD_PARTY.contains(&&*call.protocol).then(|| server.clone()));
+            self.third_party.extend(is_third_party.then(|| server.clone()));
             if point.is_reachable() {
                 self.seen.entry(point.key.clone()).or_insert_with(|| call.clone()).merge(call);
                 let uses = self.uses.entry(point.key.clone()).or_default();
                 uses.actions.extend(point.actions.iter().cloned());
                 uses.is_at_restart |= point.at_restart + point.at_startup > 0;
+                uses.period = uses.period.or(point.period_ms.map(|ms| ms as f64 / 1e3));
                 // A call that is much more frequent than the faults does not need them.
                 if point.while_running > journal.len() as u64 / 3 {
                     uses.per_operation = point.while_running as f64 / operations.max(1) as f64;
@@ -106,6 +128,17 @@ impl Services {
     /// Whether a service of the user's calls another service.
     pub(crate) fn is_application(&self) -> bool {
         self.own().next().is_some()
+    }
+
+    /// Whether a service makes such a call, and not only the test.
+    pub(crate) fn has_own_services(&self) -> bool {
+        self.own().any(|(_, call)| !call.is_of_test)
+    }
+
+    /// The longest lease that a service has taken and that is shorter than `most`, in seconds.
+    pub(crate) fn lease(&self, service: &str, most: f64) -> Option<f64> {
+        let leases = self.seen.values().filter(|call| call.from == service).filter_map(|call| call.lease_ms);
+        leases.map(|ms| ms as f64 / 1e3).filter(|&seconds| seconds < most).reduce(f64::max)
     }
 
     /// Whether the nodes of some service call each other, or one database calls another.

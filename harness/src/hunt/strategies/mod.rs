@@ -15,6 +15,7 @@ mod procedures;
 mod races;
 mod scenarios;
 mod single_node;
+mod stalls;
 mod swarms;
 
 use std::collections::HashMap;
@@ -99,8 +100,9 @@ pub(super) fn available(space: &Space<'_>) -> Vec<Box<dyn Strategy>> {
         Box::new(maintenance::Maintenance),
         Box::new(single_node::OnSingleNode),
         Box::new(points::Points::new(space)),
-        Box::new(calls::SingleCalls::default()),
+        Box::new(stalls::Stalls),
         Box::new(outages::Outages),
+        Box::new(calls::SingleCalls::default()),
         Box::new(races::PausedThreads),
         Box::new(full_load::FullLoad),
         Box::new(procedures::Procedures),
@@ -171,6 +173,12 @@ impl Turn<'_> {
     /// Whether a run of this strategy is active.
     pub(super) fn is_active(&self, strategy: &str) -> bool {
         self.active.values().any(|run| run.strategy == strategy)
+    }
+
+    /// The number of runs of a strategy that have ended or are active.
+    fn runs_of(&self, strategy: &str) -> usize {
+        let active = self.active.values().filter(|run| run.strategy == strategy).count();
+        self.space.coverage.get(Coverage::RUNS, strategy).tried as usize + active
     }
 
     /// Whether a strategy is still on its first pass through these items of a dealer's group.

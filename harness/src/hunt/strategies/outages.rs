@@ -1,16 +1,19 @@
 //! Runs in which one service of an application after another is killed, paused or cut off. In a stack, names and the
 //! links of clients fail too.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
 
 use rand::Rng as _;
 use squall_nemeses::{Effects, FaultSpec, Load, Place};
+use squall_targets::agent::points::Recording;
 
-use super::{Strategy, Turn};
+use super::{Strategy, Turn, calls};
 use crate::hunt::space::Space;
 use crate::hunt::space::outline::{Faults, Outline};
 use crate::hunt::space::script::{Script, Step};
+use crate::hunt::space::services::Uses;
 
 /// The effects of the faults that take a service away.
 const OUTAGES: [Effects; 3] = [Effects::KILL, Effects::PAUSES, Effects::CUTS_NETWORK];
@@ -23,6 +26,12 @@ const FIRST_S: f64 = 1.0;
 const EVERY_S: f64 = 3.0;
 const LASTS_S: Range<f64> = 0.2..2.5;
 const TAIL_S: f64 = 2.0;
+
+/// The first outage waits at most this many seconds until the timers of the services are known.
+const LEAD_IN_MAX_S: f64 = 12.0;
+
+/// The first run comes after this many of the sweep, however many of those are urgent.
+const AFTER_SWEEPS: usize = 2;
 
 pub(super) struct Outages;
 
@@ -39,19 +48,38 @@ impl Strategy for Outages {
         Some(2.0)
     }
 
+    fn is_urgent(&self, turn: &Turn<'_>) -> bool {
+        turn.runs_of(self.name()) == 0 && turn.runs_of(calls::NAME) >= AFTER_SWEEPS
+    }
+
     fn draw(&mut self, turn: &mut Turn<'_>) -> Option<Outline> {
         let nodes = turn.space.usual_size();
         let all = faults(turn.space, nodes);
+        let lead_ins = turn.space.services.uses.values().map(Uses::lead_in);
+        let first = lead_ins.filter(|&seconds| seconds <= LEAD_IN_MAX_S).fold(FIRST_S, f64::max);
+        let mut chosen =
+            if turn.runs_of(self.name()) == 0 { kills_of_callees(turn.space) } else { Vec::new() };
+        while chosen.len() < OUTAGES_IN_RUN {
+            chosen.push(turn.dealer.deal_evenly(self.name(), &all, turn.rng)?.clone());
+        }
         let mut steps = Vec::new();
-        for nth in 0..OUTAGES_IN_RUN {
-            let fault = turn.dealer.deal_evenly(self.name(), &all, turn.rng)?.clone();
-            steps.push(Step::new(FIRST_S + nth as f64 * EVERY_S, turn.rng.random_range(LASTS_S), fault));
+        for (nth, fault) in chosen.into_iter().enumerate() {
+            steps.push(Step::new(first + nth as f64 * EVERY_S, turn.rng.random_range(LASTS_S), fault));
         }
         let time_limit = Duration::from_secs_f64(steps.last()?.end() + TAIL_S);
-        let faults =
-            Faults::Written(Script { name: "outages".to_owned(), steps, ..Script::default() }.schedule());
+        // The calls show the loops that an outage has ended.
+        let script =
+            Script { name: "outages".to_owned(), steps, points: Some(Recording::Calls), ..Script::default() };
+        let faults = Faults::Written(script.schedule());
         Some(Outline { faults, time_limit, load: Some(Load::Busy), ..turn.outline(nodes) })
     }
+}
+
+/// The faults of the first run. They end every connection at once, also those that only listen.
+fn kills_of_callees(space: &Space<'_>) -> Vec<FaultSpec> {
+    let callees = BTreeSet::from_iter(space.services.own().map(|(_, call)| call.link()[1]));
+    let mortal = callees.into_iter().filter(|callee| space.may_kill(callee));
+    mortal.map(|callee| FaultSpec::plain("kill", Place::named(callee))).collect()
 }
 
 /// The outages that are allowed.

@@ -1,13 +1,14 @@
 //! The phases after the time limit: heal the faults, wait until the cluster has recovered, and do the final reads.
 
+mod loops;
 mod retries;
 mod stuck;
 
 use std::collections::BTreeSet;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Error, Result};
-use squall_checkers::history::{Doubt, FinalRecovery, Process, Subject};
+use squall_checkers::history::{DeadLoop, Doubt, FinalRecovery, Process, Subject};
 use squall_checkers::{Checker as _, History, Judge, Op, Recovered, Recovery, Type, Valid};
 use squall_nemeses::{Chaos, RECOVER, forgotten};
 use squall_targets::user_test::program::ACTIONS;
@@ -31,6 +32,9 @@ const ANSWER_MAX: Duration = Duration::from_secs(10);
 
 /// A bound above the time that any health check may ask for.
 const HEALTH_MAX: Duration = Duration::from_secs(3600);
+
+/// How often to look whether the callers have given up their silent connections.
+const LOOK_EVERY: Duration = Duration::from_millis(500);
 
 const HANGS: &str = "so either it or the system hangs: give its requests a time-out";
 
@@ -77,6 +81,7 @@ pub(super) async fn recover(
         let within = SURVEY_TIMEOUTS * driver.run.system.spec.op_timeout;
         retries::repeat_due(driver, Performer::Workload, within).await?;
     }
+    let healed = Instant::now();
     let (silent, is_violation) = await_recovery(driver, unhealed).await?;
     if is_violation && driver.run.options.shortcuts.ends_unrecovered {
         return Ok(());
@@ -95,6 +100,7 @@ pub(super) async fn recover(
         }
     }
     if !driver.rules.is_empty() {
+        await_time_outs(driver, healed).await?;
         driver.sink.event(Event::Phase("checking the rules"));
         let (rules, system) = (driver.rules.clone(), &driver.run.system);
         driver
@@ -159,6 +165,7 @@ async fn await_recovery(
             expected.write_error = broken.error;
         }
     }
+    let dead_loops = if last.is_complete() { loops::await_return(driver).await? } else { Vec::new() };
     let Driver { run, sink, record, interpreter, nemesis: NemesisClient { recovery_wait, .. }, .. } = driver;
     if !driver.has_faults {
         // Without faults, a running cluster has no agents that would report a crash.
@@ -176,6 +183,9 @@ async fn await_recovery(
     if !errors.is_empty() {
         value[FinalRecovery::LOGGED] = serde_json::to_value(errors)?;
     }
+    if !dead_loops.is_empty() {
+        value[DeadLoop::KEY] = serde_json::to_value(dead_loops)?;
+    }
     if !broken.failing.is_empty() {
         value[FinalRecovery::FAILING] = broken.failing.into();
     } else if !broken.degraded.is_empty() {
@@ -189,6 +199,20 @@ async fn await_recovery(
     }
     interpreter.run(&mut nemesis(once(line)), *sink).await?;
     Ok((last.recovery.silent.into_keys().collect(), verdict.valid == Valid::False))
+}
+
+/// A connection that stays silent is a fault until its caller gives it up. The caller has the time of the recovery for
+/// that, and only then does the time of the rules begin, unless they hold anyway.
+async fn await_time_outs(driver: &mut Driver<'_>, healed: Instant) -> Result<()> {
+    let Some(points) = driver.monitors.points.clone() else { return Ok(()) };
+    let rules = driver.rules.clone();
+    let given_up = async {
+        while points.has_forgotten_callers().await && !rules.is_work_done().await {
+            tokio::time::sleep(LOOK_EVERY).await;
+        }
+    };
+    let left = driver.nemesis.recovery_wait.within.saturating_sub(healed.elapsed());
+    driver.record_during(given_up, left).await.map(drop)
 }
 
 /// Whether data could be written, and all nodes answer except some that have an excuse.

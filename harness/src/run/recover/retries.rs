@@ -101,6 +101,19 @@ pub(super) async fn repeat_due(
     performer.perform(driver, retries, within).await
 }
 
+/// Continues the workload for this long, and then gives each load the time for one pass.
+pub(super) async fn keep_busy(driver: &mut Driver<'_>, time: Duration) -> Result<()> {
+    let within = driver.nemesis.recovery_wait.within;
+    if driver.clients.commands.is_none() {
+        let operations = driver.nemesis.operations.clone().rate(driver.run.config.rate_hz.unwrap_or(0.0));
+        Performer::Workload.perform(driver, operations.boxed(), time).await?;
+    }
+    let performer = if driver.loads.is_some() { Performer::Loads } else { Performer::Workload };
+    let Some(commands) = performer.commands(driver) else { return Ok(()) };
+    let passes = commands.retries(performer.operations(driver).all(), within);
+    performer.perform(driver, passes, time).await
+}
+
 /// Continues the operations, at the rate that they had before the faults, until each is as successful as it was then,
 /// or the time for the recovery is over.
 async fn compare(driver: &mut Driver<'_>, performer: Performer, faults_ns: &Range<u64>) -> Result<()> {

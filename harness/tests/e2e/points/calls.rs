@@ -30,11 +30,12 @@ run()
 "#;
 
 /// For each act, the outcome that the caller sees, and whether the request takes effect.
-const EXPECTED: [(&str, &str, bool); 11] = [
+const EXPECTED: [(&str, &str, bool); 12] = [
     ("lose-reply", "reset", true),
     ("lose-reply+silent", "time-out", true),
     ("lose-request", "reset", false),
     ("lose-request+silent", "time-out", false),
+    ("lose-request+forever", "time-out", false),
     ("delay-reply", "late reply", true),
     ("error", "503", false),
     ("error-after", "503", true),

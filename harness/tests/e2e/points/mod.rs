@@ -2,6 +2,7 @@
 
 mod calls;
 mod libraries;
+mod loops;
 mod peers;
 
 use serde_json::Value;

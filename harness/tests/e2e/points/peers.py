@@ -96,10 +96,11 @@ def call(port, name, actor):
     elif name == "garbage":
         link.sendall(request(name) + BLOCK)
         link.shutdown(socket.SHUT_WR)
-    elif name == "keep-alive":
+    elif name in ("keep-alive", "half-open"):
         link.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
         for option in socket.TCP_KEEPIDLE, socket.TCP_KEEPINTVL, socket.TCP_KEEPCNT:
             link.setsockopt(socket.IPPROTO_TCP, option, 1)
+        link.sendall(request(name) * (name == "half-open"))
     elif name == "user-time-out":
         link.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, 500)
         await_partition()
@@ -135,7 +136,7 @@ def serve(listener, name, actor):
         time.sleep(0.5)
         link.sendall(hashlib.file_digest(link.makefile("rb"), "sha1").digest())
         return []
-    if name in ("keep-alive", "user-time-out", "unread"):
+    if name in ("keep-alive", "half-open", "user-time-out", "unread"):
         link.sendall(OK * (name == "unread"))
         return aftermath(link) if name == "unread" else time.sleep(99)
     if actor == "callee":

@@ -154,6 +154,18 @@ fn nor_during_a_partition() {
 }
 
 #[test]
+fn a_connection_that_is_silent_for_ever_looks_like_one_whose_packets_are_dropped() {
+    let Some(folder) = folder_or_skip() else { return };
+    let forget = "[[step]]\nfault = 'call:lose-request+forever@*>* * /half-open'\nfor = '100ms'\n";
+    let [dropped, forgotten] =
+        [&step("partition:one", 4), forget].map(|schedule| play(&folder, &["half-open"], schedule, (6, "")));
+    assert!(
+        dropped == forgotten && format!("{dropped:?}").contains("ETIMEDOUT"),
+        "{dropped:#?}\n{forgotten:#?}"
+    );
+}
+
+#[test]
 fn nor_when_either_side_dies() {
     let Some(folder) = folder_or_skip().filter(|_| has_fuse()) else { return };
     for fault in ["kill:caller", "kill:callee", "power:caller", "power:callee"] {

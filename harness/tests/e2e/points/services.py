@@ -102,7 +102,7 @@ def probe(path):
     name = f"{path} {began}"
     say(began=name)
     try:
-        status, body = post(f"/{path}", name, 0.3 if "silent" in path else 30)
+        status, body = post(f"/{path}", name, 0.3 if path.endswith(("silent", "forever")) else 30)
     except OSError as error:
         return say(ended=name, outcome="time-out" if isinstance(error, TimeoutError) else "reset")
     applied = float(body or began)

@@ -20,6 +20,7 @@ use squall_history::node_names::FEW;
 use self::clues::Clues;
 use super::anomaly::Found;
 use super::html::{capitalized, prose};
+use crate::anomalies::{NOT_RECOVERED, family};
 use crate::store::evidence::Evidence;
 use crate::store::evidence::logs::Logs;
 use crate::store::evidence::traffic::Traffic;
@@ -66,9 +67,7 @@ impl Window {
         let mut from_ns = fault_ns.max(start_ns - FAULT_WITHIN_NS).min(start_ns - BEFORE_NS);
         // A failure to recover is reported long after the last fault, so extend the window back to that fault, and to
         // the suspects.
-        if let Some(last) =
-            data.faults.last().filter(|_| found.anomaly.kind == crate::anomalies::NOT_RECOVERED)
-        {
+        if let Some(last) = data.faults.last().filter(|_| family(&found.anomaly.kind) == NOT_RECOVERED) {
             let first = found.calls.faults.iter().find(|fault| fault.suspicion.is_some());
             from_ns = from_ns.min(first.map_or(last.time_ns, |fault| fault.time_ns) as i64 - BEFORE_NS);
         }

@@ -2,7 +2,7 @@
 //!
 //! A *change* is a commit, or a write outside a transaction. The order is:
 //!
-//! 1. Changes get lost requests and replies, errors and duplicates.
+//! 1. Changes get lost requests and replies, errors and duplicates. The calls of timers get a lost request and an error.
 //! 2. Changes get a kill of the caller after the reply or of a third-party callee, and a pause if there is a lease.
 //! 3. Reads get a reply that is held while other actions pass.
 //! 4. Changes get a kill before the request.
@@ -25,7 +25,7 @@ const BRIEF_S: f64 = 0.005;
 const WAIT_S: f64 = 2.0;
 
 /// No wait is longer. A lease that is longer is taken for the lifetime of a cache's entry.
-const WAIT_MAX_S: f64 = 32.0;
+pub(in crate::hunt::strategies) const WAIT_MAX_S: f64 = 32.0;
 
 /// The name of [`Act::KillCallee`] in the coverage.
 const KILL_CALLEE: &str = "kill-callee";
@@ -35,6 +35,18 @@ pub(super) enum Act {
     AtCall(CallAct),
     /// Kills the called service just after it has acknowledged a change.
     KillCallee,
+}
+
+impl Act {
+    /// Whether it fails a call at once, in the most usual way of its kind.
+    fn is_plain_failure(self, call: &RemoteCall) -> bool {
+        let Act::AtCall(act) = self else { return false };
+        let is_first_error = act.error().is_none_or(|error| call.errors.first() == Some(&error));
+        !call.is_setup
+            && !act.is_at_reply()
+            && matches!(act.deed(), Deed::Reset | Deed::Error)
+            && is_first_error
+    }
 }
 
 /// The groups of faults, in the order in which they are swept.
@@ -111,6 +123,8 @@ impl<'a> Sweep<'a> {
             let least = match () {
                 () if call.is_setup => Rank::Background,
                 () if uses.per_operation == 0.0 => Rank::Indirect,
+                // Beside services of the user's, the calls of the test mostly prepare data.
+                () if call.is_of_test && self.services.has_own_services() => Rank::Indirect,
                 () if !has_traces || !uses.actions.is_empty() => Rank::Brief,
                 // The trace of an action may have a gap.
                 () if call.commits() => Rank::Indirect,
@@ -120,7 +134,9 @@ impl<'a> Sweep<'a> {
             let kills = call.commits() && call.has_reply && !call.is_pushed && self.mortal.contains(&call.to);
             let ranked = acts.filter_map(|act| Some((Act::AtCall(act), self.rank(act, call)?)));
             for (act, rank) in ranked.chain(kills.then_some((Act::KillCallee, Rank::Abrupt))) {
-                all.push(Fault { act, key, call, uses, rank: rank.after(least) });
+                let may_end_loop = uses.period_of_loop().is_some() && act.is_plain_failure(call);
+                let rank = if may_end_loop { Rank::Brief } else { rank.after(least) };
+                all.push(Fault { act, key, call, uses, rank });
             }
         }
         all
@@ -131,6 +147,10 @@ impl<'a> Sweep<'a> {
     fn rank(&self, act: CallAct, call: &RemoteCall) -> Option<Rank> {
         let is_conflict = act.error().is_some_and(CallError::is_conflict);
         Some(match act.deed() {
+            // It has runs of its own, since its caller may never get over it.
+            Deed::Forget => return None,
+            // A test is neither killed nor kept waiting.
+            _ if call.is_of_test && (act.is_on_caller() || act.takes_time()) => return None,
             // To most callers these are one more way to lose a request.
             Deed::Error
                 if call.commits()
@@ -162,9 +182,7 @@ impl<'a> Sweep<'a> {
 
     /// The longest lease that a service has taken, in seconds.
     fn lease(&self, service: &str) -> Option<f64> {
-        let leases =
-            self.services.seen.values().filter(|call| call.from == service).filter_map(|call| call.lease_ms);
-        leases.map(|ms| ms as f64 / 1e3).filter(|&seconds| seconds < WAIT_MAX_S).reduce(f64::max)
+        self.services.lease(service, WAIT_MAX_S)
     }
 
     /// How long a fault lasts in seconds: beyond the time-outs and leases that matter for it.

@@ -14,12 +14,15 @@ use rand_chacha::ChaCha8Rng;
 use squall_checkers::history::call_acts::Deed;
 use squall_results::{CallFault, Coverage};
 
+pub(super) use self::faults::WAIT_MAX_S;
 use self::faults::{Act, Fault, Rank, Sweep, item_of};
 use self::timetable::Timetable;
 use super::{Observed, Strategy, Turn};
 use crate::hunt::space::Space;
 use crate::hunt::space::outline::Outline;
 use crate::hunt::space::pace::{ACTIONS_MIN, MODEST_RATE};
+
+pub(super) const NAME: &str = "single calls";
 
 /// A run has time for this many actions, within these bounds in seconds.
 const ACTIONS: f64 = 60.0;
@@ -187,7 +190,7 @@ fn queue<'a>(
 
 impl Strategy for SingleCalls {
     fn name(&self) -> &'static str {
-        "single calls"
+        NAME
     }
 
     fn share(&self, space: &Space<'_>) -> Option<f64> {

@@ -85,7 +85,7 @@ impl<'a> Timetable<'a> {
         if is_alone {
             busy.extend(self.callers.values());
         }
-        let at = busy.into_iter().copied().fold(self.free, f64::max);
+        let at = busy.into_iter().copied().fold(self.free.max(uses.lead_in()), f64::max);
         if at + TAIL_S > room && !self.steps.is_empty() {
             return false;
         }
@@ -95,6 +95,7 @@ impl<'a> Timetable<'a> {
             } else {
                 (ACTIONS_APART / self.rate).clamp(OF_CALLER_S, PERIOD_MAX_S).max(OF_CALLER_S * self.slack)
             };
+        let slot = slot.max(uses.period_of_loop().unwrap_or_default());
         let times = if fault.is_race() {
             TIMES_MAX
         } else if is_brief && tried > 0 {

@@ -41,7 +41,7 @@ use self::relay::{Diversion, Links};
 pub use self::relay::{GAVE_UP_MS, address_bytes, is_entrance, socket_address};
 pub use self::remote::CallPattern;
 use self::request::Stage;
-pub use self::request::{Arm, Break, Peer, Peers, Point, PointCount, PointsRequest, Status};
+pub use self::request::{Arm, Break, Peer, Peers, Point, PointCount, PointsRequest, Pulse, Rhythm, Status};
 use self::site::{Site, Sites};
 pub use self::stack::functions_of_stopped;
 use self::stack::{Stack, Stacks};
@@ -144,6 +144,7 @@ impl Points {
     /// Notes that a process of the target is about to start, with these arguments and variables.
     pub(super) fn starting(&self, words: impl IntoIterator<Item = String>) {
         self.diversion.links.decryption.keys.words.locked().extend(words);
+        self.watching.log.locked().pulses.start_process();
         self.advance(Stage::Running, Stage::Restart);
         self.watching.holds.announce();
     }
@@ -176,6 +177,7 @@ impl Points {
         let Watching { log, holds } = &*self.watching;
         match request {
             PointsRequest::Arm { arms } => {
+                log.locked().pulses.begin_clients();
                 let is_restarting = self.advance(Stage::Startup, Stage::Running) == Stage::Restart;
                 return Ok(json!(Status { held: holds.arm(&arms)?, is_restarting }));
             }
@@ -187,6 +189,12 @@ impl Points {
                 ));
             }
             PointsRequest::Mend => return Ok(json!(self.diversion.links.mend())),
+            PointsRequest::Forgotten => return Ok(json!(self.diversion.links.forgotten())),
+            PointsRequest::Pulses { since_first_fault } => {
+                let log = &mut *log.locked();
+                log.pulses.note_first_fault(since_first_fault);
+                return Ok(json!(log.signs_of_life()));
+            }
             PointsRequest::List => {
                 let mut all = Vec::from_iter(self.counts.locked().by_key.values().cloned());
                 all.extend(log.locked().counts());

@@ -1,6 +1,7 @@
 //! The requests about crash points that an agent serves, and their replies.
 
 use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use squall_history::RemoteCall;
@@ -39,6 +40,13 @@ pub enum PointsRequest {
     },
     /// Ends all breaks. Reply: a `Receipt`.
     Mend,
+    /// Reply: the number of [forgotten](Break::Forget) connections that their callers have not given up.
+    Forgotten,
+    /// Reply: a [`Pulse`] for each kind of call that the target has made.
+    Pulses {
+        /// The time since the first fault of the run.
+        since_first_fault: Duration,
+    },
     /// Lets a claimed call continue.
     Release {
         /// See [`Arm::id`].
@@ -73,6 +81,8 @@ pub enum Break {
     Reset,
     /// The caller hears nothing more. Mending resets the connection.
     Silence,
+    /// The caller hears nothing more, not even from the kernel. Mending resets only the callee's end.
+    Forget,
     /// The caller hears nothing until the connection is mended.
     Delay,
     /// Changes the messages of the call.
@@ -148,6 +158,49 @@ pub struct PointCount {
     pub while_running: u64,
     /// Calls between a restart and the node's first answer.
     pub at_restart: u64,
+    /// The evidence that a loop makes this call to a service.
+    pub rhythm: Option<Rhythm>,
+}
+
+/// The signs of life of a kind of call on a node.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Pulse {
+    /// The call.
+    pub call: RemoteCall,
+    /// The evidence that a loop has made it since before the first fault.
+    pub rhythm: Option<Rhythm>,
+    /// Whether it was first made after the first fault.
+    pub is_new: bool,
+    /// The time since it was first made.
+    pub age: Duration,
+    /// The time since it was last made, or last listened. Zero while it listens.
+    pub silence: Duration,
+    /// Whether a process of the target was started in that time.
+    pub is_restarted: bool,
+}
+
+/// The way in which a loop shows in its calls.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Rhythm {
+    /// The call comes regularly.
+    Timer {
+        /// The time from one call to the next.
+        period: Duration,
+        /// Whether it already did so before the clients began.
+        is_self_started: bool,
+    },
+    /// The call subscribes, or blocks until there is work.
+    Listener,
+}
+
+impl Rhythm {
+    /// `None` for a listener.
+    pub fn period(self) -> Option<Duration> {
+        match self {
+            Rhythm::Timer { period, .. } => Some(period),
+            Rhythm::Listener => None,
+        }
+    }
 }
 
 impl PointCount {

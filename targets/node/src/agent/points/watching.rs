@@ -55,6 +55,10 @@ impl Watcher for Watching {
         quotes.iter().for_each(|quote| self.log.locked().quote(origin.link, quote));
     }
 
+    fn close(&self, origin: &Origin) {
+        self.log.locked().pulses.close(origin.link);
+    }
+
     fn warn(&self, origin: &Origin, reason: &str) {
         self.log.locked().warn(origin.route, reason);
     }

@@ -21,8 +21,8 @@ use super::entrance::{Entrance, Greeting};
 use super::link::{Link, Origin};
 use super::links::Links;
 use super::socket::{
-    Foreign, address_bytes, begin_connect, connected, copy_time_outs, in_family, inode, local_address,
-    socket_address,
+    Foreign, address_bytes, begin_connect, connected, copy_time_outs, in_family, inode, is_in_use,
+    local_address, socket_address,
 };
 use crate::agent::calls::{Call, Observed, Release, Watched};
 use crate::agent::points::request::Route;
@@ -275,11 +275,6 @@ impl Diversion {
         }
         diverted.insert(inode, new);
     }
-}
-
-fn is_in_use(address: SocketAddr) -> bool {
-    Socket::new(Domain::for_address(address), Type::STREAM, None)
-        .is_ok_and(|socket| socket.bind(&address.into()).is_err())
 }
 
 /// Whether the callee had accepted a connection before it failed in this way.

@@ -236,7 +236,7 @@ impl Link {
                 self.is_reset = true;
                 "the connection was reset".to_owned()
             }
-            Break::Silence | Break::Delay => {
+            Break::Silence | Break::Forget | Break::Delay => {
                 held.fault = Some(how);
                 if held.event.stage == Stage::Request {
                     self.conversation.hold_rest(held.event.side.other());

@@ -13,6 +13,7 @@ use squall_history::parallel::Locked as _;
 use squall_history::text::count;
 use squall_wire::{Event, Quote, Side};
 
+use super::forgotten::Forgotten;
 use super::link::{Link, Origin, Turn};
 use super::tls::Decryption;
 use crate::agent::calls::Wait;
@@ -42,6 +43,9 @@ pub(in crate::agent::points) trait Watcher: Send + Sync {
     /// Sees the contents of calls.
     fn read(&self, origin: &Origin, quotes: &[Quote]);
 
+    /// No more replies or messages reach the caller on this connection. It may be told so more than once.
+    fn close(&self, origin: &Origin);
+
     /// Some calls of this caller to this callee are not read, for this reason.
     fn warn(&self, origin: &Origin, reason: &str);
 }
@@ -61,6 +65,7 @@ struct State {
     waiting: BTreeSet<u64>,
     /// The longest time after which the caller of a silenced link gave up, among the links that have ended.
     gave_up: Option<Duration>,
+    forgotten: Vec<Forgotten>,
     buffer: Vec<u8>,
 }
 
@@ -117,6 +122,10 @@ impl Links {
             self.watcher.read(&link.origin, link.conversation.quotes());
         });
         self.decryption.judge(link).into_iter().for_each(|reason| self.warn(&link.origin, reason));
+        let has_hung_up = Side::both().into_iter().any(|side| link.ends[side].has_hung_up);
+        if has_hung_up || matches!(turn, Turn::Over | Turn::TimedOut) {
+            self.watcher.close(&link.origin);
+        }
         match turn {
             Turn::Idle => {
                 return state.waiting.extend(
@@ -126,9 +135,7 @@ impl Links {
             Turn::Busy => return self.wake(link),
             _ => {}
         }
-        let Some(link) = state.open.remove(&number) else { return };
-        // A child between fork and exec may keep the sockets open for a moment.
-        Side::both().into_iter().for_each(|side| _ = self.epoll.delete(&link.ends[side].socket));
+        let Some(link) = self.remove(state, number) else { return };
         state.gave_up = state.gave_up.max(link.held.as_ref().and_then(|held| held.fault.and(held.gave_up)));
         let links = self.clone();
         match turn {
@@ -141,6 +148,13 @@ impl Links {
             }
             _ => {}
         }
+    }
+
+    fn remove(&self, state: &mut State, number: u64) -> Option<Box<Link>> {
+        let link = state.open.remove(&number)?;
+        // A child between fork and exec may keep the sockets open for a moment.
+        Side::both().into_iter().for_each(|side| _ = self.epoll.delete(&link.ends[side].socket));
+        Some(link)
     }
 
     /// Makes the serving thread give a link a turn, if one of its sockets is ready for anything.
@@ -257,15 +271,35 @@ impl Links {
         }
     }
 
-    /// Delivers the delayed replies, and resets the connections that were silenced for good.
+    /// The number of forgotten connections that their callers have not given up.
+    pub(in crate::agent::points) fn forgotten(&self) -> usize {
+        self.state.locked().forgotten.iter().filter(|it| it.is_awaited()).count()
+    }
+
+    fn forget(&self, state: &mut State, number: u64) {
+        let Some(link) = self.remove(state, number) else { return };
+        let origin = link.origin;
+        self.watcher.close(&origin);
+        match Forgotten::new(*link) {
+            Ok(forgotten) => state.forgotten.push(forgotten),
+            Err(error) => self.warn(&origin, &format!("a connection could not be kept silent: {error}")),
+        }
+    }
+
+    /// Delivers the delayed replies, resets the silenced connections, and leaves the forgotten ones half open.
     pub(in crate::agent::points) fn mend(self: &Arc<Self>) -> Receipt {
         let state = &mut *self.state.locked();
         let (mut waited, mut longest) = (0, state.gave_up.take());
+        state.forgotten.retain(Forgotten::has_caller);
         for number in Vec::from_iter(state.open.keys().copied()) {
             let Some(link) = state.open.get_mut(&number) else { continue };
             let Some(held) = link.held.take_if(|held| held.fault.is_some()) else { continue };
             (waited, longest) = (waited + u64::from(held.gave_up.is_none()), longest.max(held.gave_up));
-            link.is_reset = held.fault == Some(Break::Silence);
+            if held.fault == Some(Break::Forget) && held.gave_up.is_none() {
+                self.forget(state, number);
+                continue;
+            }
+            link.is_reset = held.fault != Some(Break::Delay);
             link.release();
             self.wake(link);
             self.turn(state, number);

@@ -7,6 +7,7 @@
 mod diversion;
 mod end;
 mod entrance;
+mod forgotten;
 mod link;
 mod links;
 mod socket;

@@ -9,7 +9,7 @@ use std::time::Duration;
 use nix::libc;
 use nix::poll::{PollFd, PollFlags, poll};
 use nix::sys::stat::fstat;
-use socket2::{SockFilter, Socket, TcpKeepalive};
+use socket2::{Domain, SockFilter, Socket, TcpKeepalive, Type};
 
 use crate::supervision::{self, Request};
 use crate::sys;
@@ -84,6 +84,12 @@ pub(super) fn connected(socket: &Socket, within_ms: u16) -> Option<io::Result<()
 
 pub(super) fn local_address(socket: &Socket) -> io::Result<SocketAddr> {
     socket.local_addr()?.as_socket().ok_or_else(|| io::ErrorKind::Unsupported.into())
+}
+
+/// Whether a socket has this local address.
+pub(super) fn is_in_use(address: SocketAddr) -> bool {
+    Socket::new(Domain::for_address(address), Type::STREAM, None)
+        .is_ok_and(|socket| socket.bind(&address.into()).is_err())
 }
 
 /// The address with an IPv4 address as such, even if it was given in the form of IPv6.

@@ -6,8 +6,9 @@ use squall_history::RemoteCall;
 use squall_history::exchanges::{Exchange, Exchanges, FIRST_NUMBER, numbers_in};
 use squall_wire::{CONTENT_MAX, Call, Quote, Side, Vocabulary};
 
+use super::pulses::Pulses;
 use crate::agent::logs::stamps::unix_ns;
-use crate::agent::points::request::{CallNumber, Peers, PointCount, Route, Stage};
+use crate::agent::points::request::{CallNumber, Peers, PointCount, Pulse, Route, Stage};
 
 /// The most kinds of call on a node.
 const KINDS_MAX: usize = 10_000;
@@ -47,6 +48,7 @@ pub(in crate::agent::points) struct Log {
     pub(in crate::agent::points) peers: Peers,
     pub(in crate::agent::points) stage: Stage,
     pub(in crate::agent::points) counts_per_action: bool,
+    pub(in crate::agent::points) pulses: Pulses,
     kinds: Vec<Kind>,
     /// The indices of the kinds.
     by_name: BTreeMap<(Route, String), usize>,
@@ -67,6 +69,7 @@ impl Log {
     ) {
         let Some(kind) = self.kind(route, call) else { return };
         self.kinds[kind].count.add(self.stage);
+        self.pulses.add(kind, (link, id), call.listening());
         let traits = call.traits();
         self.kinds[kind].call.merge(&traits);
         while let Some((_, oldest)) = (self.bytes > BYTES_MAX).then(|| self.calls.pop_front()).flatten() {
@@ -111,6 +114,7 @@ impl Log {
     }
 
     pub(in crate::agent::points) fn add_reply(&mut self, number: CallNumber, status: &str) {
+        self.pulses.add_reply(number);
         self.change(number, RECENT, |call, kind| {
             (call.end_ns, call.status, kind.has_reply) = (Some(unix_ns()), status.to_owned(), true);
         });
@@ -197,10 +201,17 @@ impl Log {
     }
 
     pub(in crate::agent::points) fn counts(&self) -> impl Iterator<Item = PointCount> {
-        self.kinds
-            .iter()
-            .filter(|Kind { count, .. }| count.at_startup + count.while_running + count.at_restart > 0)
-            .map(|kind| PointCount { point: self.peers.point(kind.route, kind.call.clone()), ..kind.count })
+        let all = self.kinds.iter().enumerate().map(|(at, kind)| PointCount {
+            point: self.peers.point(kind.route, kind.call.clone()),
+            rhythm: self.pulses.rhythm(at),
+            ..kind.count
+        });
+        all.filter(|count| count.at_startup + count.while_running + count.at_restart > 0)
+    }
+
+    pub(in crate::agent::points) fn signs_of_life(&self) -> Vec<Pulse> {
+        let calls = self.kinds.iter().map(|kind| self.peers.placed(kind.route, kind.call.clone()));
+        calls.enumerate().filter_map(|(at, call)| self.pulses.pulse(at, call)).collect()
     }
 
     /// The calls on the connections after the one with this number.

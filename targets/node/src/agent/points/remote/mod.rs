@@ -4,6 +4,7 @@
 
 mod log;
 mod names;
+mod pulses;
 
 pub(super) use self::log::Log;
 pub use self::names::CallPattern;

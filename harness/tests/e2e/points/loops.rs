@@ -1,0 +1,80 @@
+//! Loops that die, connections that stay silent, and the faults that a plain hunt has for applications.
+
+use squall_results::Run;
+use squall_results::hunt::Cause;
+use squall_testkit::has;
+
+use crate::squall::Folder;
+
+const ORDERS: &str = "load = [{ name = 'order', run = 'python3 loops.py order {ip}' }]\n";
+
+/// A folder with Redis on the first node, and these workers of `loops.py` on one node each.
+fn stack(workers: &[&str], test: &str) -> Option<Folder> {
+    let folder = has(&["python3", "redis-server"]).then(Folder::new)?;
+    folder.write("loops.py", include_str!("loops.py"));
+    let options = if workers.is_empty() { "" } else { "options = { code = 'buggy' }\n" };
+    let mut file = format!(
+        "nodes = {}\nready = {{ tcp = 6379 }}\nclient = {{ on = [1] }}\n{options}{test}\n\
+         [[process]]\nname = 'redis'\non = [1]\nargv = ['redis-server', '--protected-mode', 'no', '--appendonly', 'yes']\n",
+        workers.len() + 1
+    );
+    let mut names = workers.to_vec();
+    names.dedup();
+    for name in names {
+        let on = Vec::from_iter(workers.iter().zip(2..).filter(|(it, _)| **it == name).map(|(_, node)| node));
+        file += &format!("[[process]]\nname = '{name}'\non = {on:?}\n");
+        file += &format!("argv = ['python3', '{{folder}}/loops.py', '{name}', '{{code}}']\n");
+    }
+    folder.write("app.toml", file);
+    Some(folder)
+}
+
+#[test]
+fn a_loop_that_dies_is_named_with_its_fault_and_one_that_backs_off_or_moves_is_not() {
+    let workers = ["scheduler", "poller", "listener", "publisher", "holder", "holder"];
+    let Some(folder) = stack(&workers, ORDERS) else { return };
+    // The count lets each timer show itself, however late its process has started.
+    let faults = [
+        "error=loading@scheduler>redis ZCARD due#20",
+        "lose-request+forever@poller>redis LLEN jobs#20",
+        "lose-request@redis>listener message news#20",
+        "lose-reply@holder>redis PEXPIRE lease#20",
+    ];
+    let steps = faults.map(|fault| format!("[[step]]\nfault = 'call:{fault}'\nfor = '10ms'\n"));
+    folder.write("faults.toml", steps.concat());
+    let test = "test -t app.toml --schedule faults.toml --time-limit 6s";
+    folder.squall(&format!("{test} -o code=fixed")).code(0);
+    folder.squall(&format!("{test} --recover-within 3s")).code(1).says("a loop of");
+    let data = Run::at(folder.latest().path("")).load().unwrap();
+    let causes = Cause::of_run(&data);
+    let expected = [
+        ("listener>redis SUBSCRIBE news", "redis>listener message news"),
+        ("poller>redis LLEN jobs", "poller>redis LLEN jobs"),
+        ("scheduler>redis ZCARD due", "scheduler>redis ZCARD due"),
+    ];
+    assert_eq!(causes.len(), expected.len(), "{causes:#?}");
+    for (cause, (call, place)) in causes.iter().zip(expected) {
+        assert!(cause.line.starts_with(call), "{cause:#?}");
+        assert_eq!(Vec::from_iter(cause.chief_suspects().map(|fault| &fault.call)), [place]);
+    }
+}
+
+#[test]
+fn a_hunt_stalls_a_call_beyond_a_timer_and_then_kills_its_caller() {
+    let rule = "rule = [{ name = 'all is done', within = '3s', run = 'python3 loops.py audit {ip} orders' }]";
+    let Some(folder) = stack(&["reader"], &format!("{ORDERS}{rule}")) else { return };
+    let hunt =
+        folder.squall_once("hunt -t app.toml --for 8m -j 1 --trials 0 --strategies stalls --without call:lose-request+forever --json").code(1);
+    let finding = hunt.json()["findings"][0].to_string();
+    assert!(finding.contains("all is done") && finding.contains("reader>redis SADD done"), "{hunt:#?}");
+}
+
+#[test]
+fn a_hunt_fails_the_calls_of_an_application_inside_its_tests() {
+    let test = "load = [{ name = 'tests', suite = true, run = 'python3 loops.py suite {ip}' }]\n\
+                rule = [{ name = 'one mail', run = 'python3 loops.py audit {ip} mails' }]";
+    let Some(folder) = stack(&[], test) else { return };
+    let hunt = folder.squall_once("hunt -t app.toml --for 8m -j 1 --trials 0 --json").code(1);
+    let finding = hunt.json()["findings"][0].to_string();
+    assert!(finding.contains("one mail") && finding.contains("RPUSH mails:N"), "{hunt:#?}");
+}

@@ -1,0 +1,205 @@
+//! The signs of life of a node's loops: the calls that come regularly, and those that listen.
+//!
+//! The clients of a run act at random times. A call whose gaps are too even for that is made by a timer.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use squall_history::RemoteCall;
+use squall_wire::Listening;
+
+use crate::agent::points::request::{CallNumber, Pulse, Rhythm};
+
+/// A call belongs to the same *beat* as the one before it, unless this much time lies between them.
+const BETWEEN_BEATS: Duration = Duration::from_millis(25);
+
+/// The number of beats that are kept from the end of the start-up, and in all. Among more, some would be even by chance.
+const BEATS_OF_START_UP: usize = 8;
+const BEATS_MAX: usize = 48;
+
+/// The greatest probability with which random calls may be as even as those of a timer. A call that already came
+/// before the clients began needs less evidence.
+const CHANCE_MAX: f64 = 1e-5;
+const CHANCE_MAX_IF_SELF_STARTED: f64 = 1e-3;
+
+/// The signs of life of each kind of call. They outlast the runs on a warm stack.
+#[derive(Default)]
+pub(in crate::agent::points) struct Pulses {
+    /// By the index of their kind.
+    kinds: BTreeMap<usize, Signs>,
+    /// The calls that listen now, each with its kind.
+    listeners: BTreeMap<CallNumber, (usize, Listening)>,
+    clients_began: Option<Instant>,
+    first_fault: Option<Instant>,
+    last_start: Option<Instant>,
+}
+
+struct Signs {
+    first: Instant,
+    /// The time of the last call, or of the end of the last one that listened.
+    last: Instant,
+    beats: Vec<Instant>,
+    listens: bool,
+}
+
+impl Pulses {
+    pub(in crate::agent::points) fn start_process(&mut self) {
+        self.last_start = Some(Instant::now());
+    }
+
+    pub(in crate::agent::points) fn begin_clients(&mut self) {
+        self.clients_began.get_or_insert_with(Instant::now);
+    }
+
+    pub(in crate::agent::points) fn note_first_fault(&mut self, since: Duration) {
+        self.first_fault = self.first_fault.or(Instant::now().checked_sub(since));
+    }
+
+    pub(super) fn add(&mut self, kind: usize, number: CallNumber, listening: Option<Listening>) {
+        let now = Instant::now();
+        let signs = self.kinds.entry(kind).or_insert_with(|| Signs {
+            first: now,
+            last: now,
+            beats: vec![now],
+            listens: listening.is_some(),
+        });
+        if now - signs.last >= BETWEEN_BEATS && signs.beats.len() < BEATS_MAX {
+            signs.beats.push(now);
+        }
+        if self.clients_began.is_none() && signs.beats.len() > BEATS_OF_START_UP {
+            signs.beats.remove(0);
+        }
+        signs.last = now;
+        match listening {
+            // One entry for each connection and kind is enough, however often it subscribes.
+            Some(Listening::Subscribed) if self.of_link(number.0).any(|(_, other)| other == kind) => {}
+            Some(listening) => _ = self.listeners.insert(number, (kind, listening)),
+            None => {}
+        }
+    }
+
+    pub(super) fn add_reply(&mut self, number: CallNumber) {
+        if self.listeners.get(&number).is_some_and(|(_, listening)| *listening == Listening::UntilReply) {
+            self.end(number);
+        }
+    }
+
+    /// The calls of this connection listen no more.
+    pub(in crate::agent::points) fn close(&mut self, link: u64) {
+        for (number, _) in Vec::from_iter(self.of_link(link)) {
+            self.end(number);
+        }
+    }
+
+    /// The calls that listen on a connection, each with its kind.
+    fn of_link(&self, link: u64) -> impl Iterator<Item = (CallNumber, usize)> {
+        self.listeners.range((link, 0)..=(link, u64::MAX)).map(|(number, (kind, _))| (*number, *kind))
+    }
+
+    fn end(&mut self, number: CallNumber) {
+        if let Some((kind, _)) = self.listeners.remove(&number) {
+            self.kinds.entry(kind).and_modify(|signs| signs.last = Instant::now());
+        }
+    }
+
+    fn is_after_fault(&self, time: Instant) -> bool {
+        self.first_fault.is_some_and(|fault| time >= fault)
+    }
+
+    /// The evidence that a loop has made this kind of call since before the first fault.
+    pub(super) fn rhythm(&self, kind: usize) -> Option<Rhythm> {
+        let signs = self.kinds.get(&kind).filter(|signs| !self.is_after_fault(signs.first))?;
+        if signs.listens {
+            return Some(Rhythm::Listener);
+        }
+        // Retries after a fault are regular too, so the even beats must begin before it.
+        let starts = signs.beats.iter().take_while(|&&beat| !self.is_after_fault(beat)).count();
+        let clients_began = self.clients_began?;
+        (0..starts).find_map(|start| timer(&signs.beats[start..], clients_began))
+    }
+
+    /// `None` for a call that no loop of the node can be known by.
+    pub(super) fn pulse(&self, kind: usize, call: RemoteCall) -> Option<Pulse> {
+        let signs =
+            self.kinds.get(&kind).filter(|signs| signs.listens || !call.is_setup && !call.is_pushed)?;
+        let is_listening = self.listeners.values().any(|(other, _)| *other == kind);
+        Some(Pulse {
+            call,
+            rhythm: self.rhythm(kind),
+            is_new: self.is_after_fault(signs.first),
+            age: signs.first.elapsed(),
+            silence: if is_listening { Duration::ZERO } else { signs.last.elapsed() },
+            is_restarted: self.last_start.is_some_and(|start| start > signs.last),
+        })
+    }
+}
+
+/// The timer that has made the first of these beats, if they are even and go on after the clients began. Probes for
+/// readiness are regular too, but end before that.
+///
+/// All of `n` random gaps lie within a share `d` of their mean with a probability of about `d^(n-1)`.
+fn timer(beats: &[Instant], clients_began: Instant) -> Option<Rhythm> {
+    let first = *beats.first()?;
+    let is_self_started = first < clients_began;
+    let chance_max = if is_self_started { CHANCE_MAX_IF_SELF_STARTED } else { CHANCE_MAX };
+    let (mut shortest, mut longest) = (Duration::MAX, Duration::ZERO);
+    for (pair, gaps) in beats.windows(2).zip(1_u16..) {
+        let gap = pair[1] - pair[0];
+        shortest = shortest.min(gap);
+        longest = longest.max(gap);
+        let period = (pair[1] - first) / u32::from(gaps);
+        let deviation = (longest - period).max(period - shortest).div_duration_f64(period);
+        if pair[1] > clients_began && deviation.powi(i32::from(gaps) - 1) < chance_max {
+            return Some(Rhythm::Timer { period, is_self_started });
+        }
+    }
+    None
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The period of calls at these milliseconds, if the clients begin at 10 s and the first fault comes at 12 s.
+    fn period_ms(times: impl IntoIterator<Item = u64>) -> Option<u128> {
+        let zero = Instant::now();
+        let at = |ms| zero + Duration::from_millis(ms);
+        let beats = Vec::from_iter(times.into_iter().map(at));
+        let signs = Signs { first: beats[0], last: beats[beats.len() - 1], beats, listens: false };
+        let pulses = Pulses {
+            kinds: [(0, signs)].into(),
+            clients_began: Some(at(10_000)),
+            first_fault: Some(at(12_000)),
+            ..Pulses::default()
+        };
+        pulses.rhythm(0).and_then(Rhythm::period).map(|period| period.as_millis())
+    }
+
+    #[test]
+    fn a_timer_is_known_by_few_beats_and_one_with_jitter_by_more() {
+        assert_eq!(period_ms([9_500, 10_502, 11_507, 12_509]), Some(1_003));
+        assert_eq!(period_ms([9_500, 10_400, 11_500, 12_450]), None);
+        assert!(period_ms((0..14).map(|nth| 9_500 + nth * 1_000 + nth % 2 * 300)).is_some());
+    }
+
+    #[test]
+    fn probes_of_the_start_up_and_retries_after_a_fault_are_no_timers() {
+        assert_eq!(period_ms((0..8).map(|nth| 9_000 + nth * 100)), None);
+        assert_eq!(period_ms([9_000].into_iter().chain((0..30).map(|nth| 12_100 + nth * 100))), None);
+    }
+
+    #[test]
+    fn calls_at_random_times_are_hardly_ever_taken_for_a_timer() {
+        let mut state = 1_u64;
+        let mut gap_ms = || {
+            state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+            1 + (state >> 33) % 400
+        };
+        let mut mistakes = 0;
+        for _ in 0..2_000 {
+            let times = std::iter::successors(Some(10_001), |time| Some(time + gap_ms())).take(BEATS_MAX);
+            mistakes += usize::from(period_ms(times).is_some());
+        }
+        assert!(mistakes <= 2, "{mistakes}");
+    }
+}
