@@ -45,6 +45,7 @@ const FILES: &[(&str, &str)] = files![
     "applications/confluent/broker.py",
     "applications/confluent/confluent.toml",
     "applications/confluent/shop.py",
+    "applications/confluent/stall-then-kill.toml",
     "applications/confluent/test.py",
     "applications/dbos/checkout.py",
     "applications/dbos/dbos.toml",
