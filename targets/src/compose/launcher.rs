@@ -251,6 +251,7 @@ impl Launcher<'_> {
             workdir: Path::new("/").join(workdir.map_or("", |folder| folder)),
             hostname,
             files: BTreeMap::new(),
+            patches: BTreeMap::new(),
             env,
             volumes,
             is_read_only: service.is_read_only,

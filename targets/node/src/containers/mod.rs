@@ -29,7 +29,7 @@ pub use self::engine::{Engine, Replica};
 pub use self::image::{Image, cache_folder};
 pub(crate) use self::managed::ManagedContainer;
 pub use self::paths::make_folders;
-pub(crate) use self::paths::remove;
+pub(crate) use self::paths::{remove, resolve};
 pub(crate) use self::pids::PidNamespace;
 pub use self::process::ProcessSettings;
 pub(crate) use self::root::Root;
@@ -56,6 +56,9 @@ pub struct Container {
     pub hostname: Option<String>,
     /// The texts of files such as `/etc/hosts`, by path. Without that file, the container has the node's.
     pub files: BTreeMap<PathBuf, String>,
+    /// The files that count as part of the image, by path, each with the file that has its content. Unlike a mounted
+    /// file, the process can replace them.
+    pub patches: BTreeMap<PathBuf, PathBuf>,
     /// The whole environment.
     pub env: BTreeMap<String, String>,
     pub volumes: Vec<Volume>,

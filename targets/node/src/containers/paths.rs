@@ -24,7 +24,7 @@ pub(super) fn normalized(path: &Path) -> PathBuf {
 }
 
 /// Resolves `path` as a process whose root is `root` would. The result is below `root`, and need not exist.
-pub(super) fn resolve(root: &Path, path: &Path) -> io::Result<PathBuf> {
+pub(crate) fn resolve(root: &Path, path: &Path) -> io::Result<PathBuf> {
     let (mut done, mut rest, mut links) = (PathBuf::new(), path.to_owned(), 0);
     loop {
         let mut parts = rest.components();

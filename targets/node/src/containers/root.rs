@@ -68,6 +68,10 @@ impl Root {
                 .try_for_each(|path| remove_unless_folder(&own.join(path)))?;
             fs::create_dir_all(own.join("root/proc"))?;
             File::create(own.join("root/.dockerenv"))?;
+            for (path, source) in &container.patches {
+                let written = fs::write(resolve(&own.join("root"), path)?, fs::read(source)?);
+                written.with_context(|| format!("writing {} in the image", path.display()))?;
+            }
             fs::create_dir(own.join("files"))?;
         }
         container.files.entry("/etc/hosts".into()).or_insert(fs::read_to_string("/run/hosts")?);
@@ -250,6 +254,7 @@ impl Root {
                 paths.extend(fs::read_dir(&path).into_iter().flatten().flatten().map(|entry| entry.path()));
             } else if found.is_file()
                 && found.len() > 0
+                && !self.container.patches.contains_key(&name)
                 && !TRANSIENT.iter().any(|part| name.to_string_lossy().contains(part))
             {
                 if !name.starts_with("/tmp") {
