@@ -5,6 +5,7 @@ mod coverage;
 mod crashes;
 mod deadline;
 mod division;
+mod interference;
 pub(crate) mod live;
 #[doc(hidden)]
 pub(crate) mod long_run;
@@ -27,7 +28,7 @@ use serde_json::{Value, json};
 use self::profile::{Level, Profile};
 use crate::checker::{check_all, without_real_time};
 use crate::final_phase::ROUND;
-use crate::history::{Obligation, RuleTotals};
+use crate::history::{Doubt, Obligation, RuleTotals};
 use crate::registry::{self, Facts, ModelName};
 use crate::{
     Budget, Checker, History, Op, Process, Recovered, Sentence, Type, UnhandledErrors, Valid, Verdict,
@@ -48,6 +49,7 @@ const PROFILE_MAX: Duration = Duration::from_secs(1);
 ///   test program failed.
 /// - A run is unknown if it lacks evidence of a fault, an action, a rule or anything else that it was asked for.
 /// - A crash that no fault explains is invalid, and so is a cluster that did not recover after its faults.
+/// - A violation is unknown if squall itself has broken a call of that run, which may be its cause.
 /// - A run with `--availability` is invalid if too small a share of its operations succeeded.
 /// - A history that could not have shown a violation is never valid. This covers a history without a successful
 ///   operation, and a run with fewer than ten successes, with none in its second half, or whose client gave many
@@ -129,6 +131,7 @@ impl Judge {
             }
             too_few => parts.extend(too_few),
         }
+        interference::excuse(&mut parts, history);
         let verdict = Verdict::compose(history.origin().map_or("history", |origin| &origin.workload), parts);
         // A failure of the test explains the other doubts, and counts of operations say less than the rules.
         let leading =
@@ -186,6 +189,11 @@ impl Judge {
     /// The event that records the number of messages that servers have sent to each other.
     pub fn messages_event(count: u64) -> Op {
         record(messages::NAME, json!({ "between_servers": count }))
+    }
+
+    /// The event that records the doubts about calls that squall itself has broken.
+    pub fn interference_event(doubts: &[Doubt]) -> Op {
+        record(interference::NAME, json!({ "doubts": doubts }))
     }
 
     /// The event that records a failure of the user's test program.

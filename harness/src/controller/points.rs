@@ -10,6 +10,7 @@ use squall_checkers::Remark;
 use squall_checkers::history::call_acts::GeneralKeys;
 use squall_checkers::history::exchanges::Exchanges;
 use squall_checkers::history::text::list;
+use squall_checkers::history::{Doubt, Subject};
 use squall_checkers::{FaultEvent, Unknown};
 use squall_nemeses::Triggers;
 use squall_node::outside;
@@ -168,6 +169,19 @@ impl Points {
     /// Releases all held calls. No call is held afterwards.
     pub(crate) async fn disarm(&self) {
         join_all(self.callers.iter().map(|node| node.points::<()>(PointsRequest::Disarm))).await;
+    }
+
+    /// A doubt for each link on which the relay has broken a connection by accident.
+    pub(crate) async fn losses(&self) -> Vec<Doubt> {
+        let asked =
+            self.callers.iter().map(|node| node.points::<Vec<(String, String)>>(PointsRequest::Losses));
+        let losses: Vec<(String, String)> = join_all(asked).await.into_iter().flatten().flatten().collect();
+        let mut doubts = Vec::new();
+        for (link, why) in BTreeMap::from_iter(losses) {
+            let sentence = format!("squall may have broken a call on {link}: {why}");
+            doubts.push(Doubt::new(Subject::Setup, &format!("TLS of {link}"), sentence));
+        }
+        doubts
     }
 
     /// Writes `points.json`. Returns the calls of a run that `has_actions`. Also returns a remark for each link whose

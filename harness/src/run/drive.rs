@@ -210,6 +210,7 @@ impl<'a> Driver<'a> {
         self.record.remarks.extend(run.system.test.sdk().iter().flat_map(|sdk| sdk.drain()));
         let events = self.monitors.events.clone();
         let exits = self.monitors.exits.clone();
+        self.monitors.report_interference(run, self.record).await;
         self.monitors.finish(run, self.record).await?;
         self.record.remarks.extend(run.ledger.finish());
         let is_whole = !self.ending.is_stopped() && !self.ending.is_violated();

@@ -2,8 +2,7 @@
 //! waits for, and an early end of the run.
 
 use anyhow::Result;
-use squall_checkers::Op;
-use squall_checkers::Remark;
+use squall_checkers::{Judge, Op, Remark};
 use squall_nemeses::{Chaos, Effects, Schedule, Triggers};
 use squall_targets::Cluster;
 use squall_targets::user_test::program::ACTIONS;
@@ -150,6 +149,22 @@ impl Monitors {
         self.of_main_phase.abort_all();
         if let Some(points) = &self.points {
             points.disarm().await;
+        }
+    }
+
+    /// Records the calls that have failed because of squall's relay or its certificates.
+    pub(super) async fn report_interference(&self, run: &Context, record: &mut Record) {
+        let had_faults = run.past.healing.is_some() || !record.faults.is_empty();
+        let mut doubts = run.system.test.outside.refusals(had_faults);
+        // The code behind such a call was not tested, even if nothing is violated.
+        record.doubts.extend(doubts.clone());
+        if let Some(points) = &self.points {
+            doubts.extend(points.losses().await);
+        }
+        let accepted = run.system.accepted();
+        doubts.retain(|doubt| !doubt.name.is_among(&accepted));
+        if !doubts.is_empty() {
+            self.observe(Judge::interference_event(&doubts));
         }
     }
 

@@ -158,7 +158,8 @@ impl System {
     pub(crate) fn warnings(&self) -> Vec<String> {
         let accepted = self.accepted();
         let mut warnings = Vec::from_iter(self.target.remarks().iter().map(Remark::to_string));
-        let open = self.doubts().into_iter().filter(|doubt| !doubt.name.is_among(&accepted));
+        let doubts = self.doubts().into_iter().chain(self.test.outside.refusals(false));
+        let open = doubts.filter(|doubt| !doubt.name.is_among(&accepted));
         warnings.extend(open.map(|doubt| format!("{} (doubt {})", doubt.sentence, doubt.name)));
         warnings
     }

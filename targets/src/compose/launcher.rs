@@ -54,7 +54,7 @@ impl Launcher<'_> {
             |volume: &&Volume| !volume.is_read_only && !matches!(volume.storage, Storage::Temporary { .. });
         let lasting: Vec<_> = container.volumes.iter().filter(is_lasting).cloned().collect();
         self.deployment.connect_container(process, node, &mut container)?;
-        squall_node::outside::trust().inspect(|trust| trust.grant_to_container(&mut container));
+        squall_node::outside::trust().map(|trust| trust.grant_to_container(&mut container)).transpose()?;
         process.grant_rights(node).await?;
         let prepared = node.prepare_container(container).await?;
         for key in prepared.unmet {

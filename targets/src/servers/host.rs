@@ -93,7 +93,8 @@ impl Host for Servers {
                 let program = places.fill(program);
                 let program = programs::find_in(&path, &program).unwrap_or_else(|| program.into());
                 folders.extend(program.ancestors().nth(2).map(|prefix| prefix.join("lib")));
-                let lists = process.env.iter().filter(|(name, _)| name.ends_with("PATH"));
+                let lists =
+                    process.env.iter().filter(|(name, _)| name.ends_with("PATH") || *name == "JAVA_HOME");
                 lists.for_each(|(_, list)| folders.extend(std::env::split_paths(&places.fill(list))));
             }
         }

@@ -98,7 +98,7 @@ impl Servers {
             &node.node,
         );
         spawn.env.extend(variables);
-        squall_node::outside::trust().inspect(|trust| trust.grant_to_process(&mut spawn.env));
+        squall_node::outside::trust().map(|trust| trust.grant_to_process(&mut spawn.env)).transpose()?;
         spawn.env.extend(self.deployment.connect_process(process, node, !node.was_started()).await?);
         node.spawn(spawn)
             .await

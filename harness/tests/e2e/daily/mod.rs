@@ -1,5 +1,6 @@
 //! squall in a team's own tests: scenarios in pytest, existing suites as the load, and outside services.
 
+mod invisible;
 mod outside;
 mod packages;
 mod sabotage;

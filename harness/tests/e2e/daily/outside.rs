@@ -33,11 +33,13 @@ services:
     command: sh -c "until python3 /app/start.py; do :; done; exec python3 /app/app.py api"
 "#;
 
-/// Calls with the default roots and with a bundle in a mounted folder, before the service is up.
+/// Renames a new bundle over that of the image, as `update-ca-certificates` does. Then calls with the default roots and
+/// with a bundle in a mounted folder, before the service is up.
 const START: &str = "
-import contextlib, ssl
+import contextlib, os, shutil, ssl
 from urllib.request import urlopen
 with contextlib.suppress(OSError): urlopen('https://metrics.example.com')
+os.replace(shutil.copy('/opt/roots.pem', '/opt/new'), '/opt/roots.pem')
 urlopen('http://mail.example.com')
 urlopen('https://mail.example.com')
 urlopen('https://api.stripe.com', b'description=x', context=ssl.create_default_context(cafile='/app/own.crt'))

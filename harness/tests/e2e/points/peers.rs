@@ -234,3 +234,40 @@ fn a_link_is_passed_through_if_its_callee_asks_for_a_certificate_after_the_hands
         assert!(json_lines(&folder.latest(), "caller").contains(&204.into()));
     }
 }
+
+/// The callee forbids the first request, and never asks for a certificate. The caller dies of that.
+const FORBIDDEN: &str = r#"
+import http.client, os, socket, ssl, sys, time
+here, (role, identity) = os.path.dirname(__file__), sys.argv[1:3]
+context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER if role == "callee" else ssl.PROTOCOL_TLS_CLIENT)
+if role == "callee" or identity == "certificate":
+    context.load_cert_chain(f"{here}/cert.pem", f"{here}/key.pem")
+context.load_verify_locations(f"{here}/cert.pem")
+context.post_handshake_auth, listener, status = True, socket.create_server(("", 7000)), b"403"
+if role == "callee":
+    with socket.create_server(("", 7001)) as service:
+        while True:
+            with context.wrap_socket(service.accept()[0], server_side=True) as link:
+                link.recv(999)
+                link.sendall(b"HTTP/1.1 %s X\r\n\r\n" % status)
+                status = b"204"
+while not listener.accept()[0].recv(1):
+    pass
+link = http.client.HTTPSConnection("callee", 7001, context=context)
+link.request("GET", "/")
+assert link.getresponse().status == 204
+time.sleep(999)
+"#;
+
+/// Regression: the relay took any 403 for a missed request for a certificate, and restarted the caller in a valid run.
+#[test]
+fn a_caller_that_dies_of_a_403_has_crashed_unless_it_had_a_certificate_to_show() {
+    let Some(folder) = folder_or_skip() else { return };
+    folder.write("tls.py", FORBIDDEN);
+    folder.write("faults.toml", WATCHED);
+    for (identity, code) in [("none", 1), ("certificate", 2)] {
+        write_target(&folder, "tls.py", &[identity]);
+        let said = folder.squall_once("test -t app.toml --schedule faults.toml --time-limit 3s").code(code);
+        assert_eq!(said.stdout.contains("setup:TLS of caller>callee"), code == 2, "{said:#?}");
+    }
+}

@@ -53,7 +53,8 @@ impl Node {
                 let is_own_end = matches!(cause, Cause::Itself);
                 self.publish_end(name, if is_own_end { Absence::Exited } else { Absence::Stopped });
                 // An error that squall has caused by accident is no finding.
-                if is_own_end && status.code().is_some_and(|code| code != 0) && self.has_spoilt_connection() {
+                let is_error = is_own_end && status.code().is_some_and(|code| code != 0);
+                if is_error && self.has_spoilt_connection(Some(entry.session)) {
                     process_table::kill_session(entry.session);
                     self.restarts.grant(name);
                     continue;
@@ -82,8 +83,8 @@ impl Node {
         }
     }
 
-    pub(super) fn has_spoilt_connection(&self) -> bool {
-        self.points.as_ref().is_some_and(|points| points.has_spoilt_connection())
+    pub(super) fn has_spoilt_connection(&self, session: Option<i32>) -> bool {
+        self.points.as_ref().is_some_and(|points| points.has_spoilt_connection(session))
     }
 
     /// Keeps the target from being restarted by a policy. Returns the receipt of a stop that finds no process.

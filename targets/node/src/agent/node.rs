@@ -226,7 +226,7 @@ impl Node {
             Request::Crashes { last } => {
                 self.note_adopted_ends(last);
                 let mut report = self.crashes.take(last, |name| self.restarts.policies.contains_key(name));
-                if self.has_spoilt_connection() {
+                if self.has_spoilt_connection(None) {
                     report.crashes.retain(|(_, crash)| {
                         crash.is_exit()
                             || !crash.log.iter().any(|line| line.to_lowercase().contains("certificate"))

@@ -153,7 +153,7 @@ fn joined(request: &PointsRequest, mut first: Value, mut second: Value) -> Value
             let remote = take_items(&mut second).filter(|count| count["point"]["remote"].is_object());
             take_items(&mut first).chain(remote).collect()
         }
-        PointsRequest::Unread | PointsRequest::Calls { .. } => {
+        PointsRequest::Unread | PointsRequest::Losses | PointsRequest::Calls { .. } => {
             take_items(&mut first).chain(take_items(&mut second)).collect()
         }
         PointsRequest::Mend if second["evidence"] == NOTHING_TO_MEND => first,

@@ -3,24 +3,28 @@
 //! The controller stands in for them. Each name has an address of its own on the bridge, so that its calls can be told
 //! apart, and all have one certificate, from an authority that exists only for this cell.
 
+mod key_store;
 mod lookups;
+mod receptions;
+mod stores;
 mod trust;
 
 use std::fs;
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
 use anyhow::{Result, anyhow, ensure};
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
     KeyUsagePurpose,
 };
-use rustls::ServerConfig;
 use rustls::pki_types::PrivatePkcs8KeyDer;
+use rustls::{ClientConfig, ServerConfig};
 
 pub(crate) use self::lookups::note_lookup;
 pub use self::lookups::{is_public_name, unanswered};
+pub use self::receptions::{Reception, refusals};
 pub use self::trust::Trust;
 use crate::isolation::mounts::SHARED;
 use crate::wiring::{OUTSIDE, ip};
@@ -53,6 +57,13 @@ pub fn set_up(names: Vec<String>, folders: &[PathBuf]) -> Result<ServerConfig> {
     let server = server.with_safe_default_protocol_versions()?.with_no_client_auth();
     Ok(server
         .with_single_cert(vec![certificate.into()], PrivatePkcs8KeyDer::from(key.serialize_der()).into())?)
+}
+
+/// The settings of a client of the services that stand in. Their own certificates are not verified.
+pub fn client_of_stand_ins() -> Result<ClientConfig, rustls::Error> {
+    let builder = ClientConfig::builder_with_provider(crate::tls::PROVIDER.clone());
+    let builder = builder.with_safe_default_protocol_versions()?.dangerous();
+    Ok(builder.with_custom_certificate_verifier(Arc::new(crate::tls::AnyServer)).with_no_client_auth())
 }
 
 /// The names that were set up, with their addresses.

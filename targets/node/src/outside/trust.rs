@@ -1,131 +1,206 @@
-//! Makes unchanged programs trust the authority of a run.
+//! Adds the authority of a run to the trust that each program would have had anyway.
 //!
-//! Variables do not suffice, because many client libraries bring their own bundle of root certificates. So every bundle
-//! is covered by a copy that also has the authority. These are mounts in the cell: no file of the user changes.
+//! Variables do not suffice, because many client libraries bring their own bundle of root certificates. Some variables
+//! also overrule a program's own settings. So every [store](super::stores) is replaced by a copy that also has the
+//! authority: by a mount in the cell, or in a container's overlay. No file of the user changes.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::fs;
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
 use anyhow::Result;
-use base64::prelude::{BASE64_STANDARD, Engine as _};
-use rustls::pki_types::CertificateDer;
-use rustls::pki_types::pem::PemObject as _;
+use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
+use squall_base::fnv;
 use squall_history::parallel::Locked as _;
+use x509_cert::Certificate;
+use x509_cert::der::{Any, Decode as _};
 
-use crate::containers::{Container, Storage, Volume};
+use super::stores::{self, Authority};
+use crate::containers::{Container, Storage, Volume, make_folders, resolve};
 use crate::isolation::mounts::{self, SHARED};
-use crate::tls::is_self_signed;
 
-/// The most folders that are searched below one.
-const FOLDERS_MAX: usize = 100_000;
+/// The bundles that OpenSSL and Go read by default, in the order in which they are sought.
+const DEFAULT_BUNDLES: [&str; 4] = [
+    "/etc/ssl/certs/ca-certificates.crt",
+    "/etc/pki/tls/certs/ca-bundle.crt",
+    "/etc/ssl/ca-bundle.pem",
+    "/etc/ssl/cert.pem",
+];
 
-/// The folders in which distributions keep their bundles.
-const OF_SYSTEM: [&str; 3] = ["/etc/ssl", "/etc/pki", "/etc/ca-certificates"];
+/// An image without any of these has no place in which its OpenSSL would seek roots by itself.
+const OPENSSL_DEFAULTS: [&str; 3] = ["/usr/lib/ssl/certs", "/etc/ssl/cert.pem", "/etc/pki/tls/cert.pem"];
 
-/// The authority alone, in PEM and as a key store for Java.
-const PEM: &str = "authority.pem";
-const KEY_STORE: &str = "authority.jks";
+const OF_OPENSSL: &str = "SSL_CERT_FILE";
+const OF_NODE: &str = "NODE_EXTRA_CA_CERTS";
 
-/// Bundles by their paths, each with its text and the authority.
-type Bundles = BTreeMap<PathBuf, String>;
+/// The variables with which a service names a bundle of its own.
+const VARIABLES: [&str; 9] = [
+    OF_OPENSSL,
+    OF_NODE,
+    "REQUESTS_CA_BUNDLE",
+    "CURL_CA_BUNDLE",
+    "AWS_CA_BUNDLE",
+    "HTTPLIB2_CA_CERTS",
+    "GIT_SSL_CAINFO",
+    "NIX_SSL_CERT_FILE",
+    "DENO_CERT",
+];
+
+/// The list from which `update-ca-certificates` makes a new bundle, and the folder to which that list refers.
+const DEBIAN_LIST: &str = "/etc/ca-certificates.conf";
+const DEBIAN_SOURCES: &str = "/usr/share/ca-certificates";
+/// The folder from which `update-ca-trust` does so.
+const FEDORA_SOURCES: &str = "/usr/share/pki/ca-trust-source/anchors";
+const SOURCE: &str = "squall.crt";
+
+/// The new files of an image by their paths, each with the file that has its content.
+type Patches = BTreeMap<PathBuf, PathBuf>;
 
 /// The means by which programs get to trust an authority.
 pub struct Trust {
-    pem: String,
+    authority: Authority,
+    /// Has the copies, and is visible to all processes.
     folder: PathBuf,
-    of_machine: Bundles,
-    of_images: Mutex<BTreeMap<PathBuf, Bundles>>,
+    of_images: Mutex<BTreeMap<PathBuf, Patches>>,
 }
 
 impl Trust {
-    /// Covers the bundles of the system and those in these folders.
+    /// Covers the usual stores of the machine, and those in these folders.
     pub(super) fn new(authority: &[u8], folders: &[PathBuf]) -> Result<Trust> {
-        let lines = String::from_iter(authority.chunks(48).map(|line| BASE64_STANDARD.encode(line) + "\n"));
-        let pem = format!("-----BEGIN CERTIFICATE-----\n{lines}-----END CERTIFICATE-----\n");
-        let folder = Path::new(SHARED).join(".trust");
-        fs::create_dir_all(&folder)?;
-        fs::write(folder.join(PEM), &pem)?;
-        fs::write(folder.join(KEY_STORE), key_store(authority))?;
-        let searched = folders.iter().map(PathBuf::as_path).chain(OF_SYSTEM.map(Path::new));
-        let searched = BTreeSet::from_iter(searched.filter_map(|it| it.canonicalize().ok()));
-        let of_machine = Bundles::from_iter(searched.iter().flat_map(|it| bundles(it, &searched, &pem)));
-        for (nth, (path, text)) in of_machine.iter().enumerate() {
-            let copy = Path::new(SHARED).join(format!(".bundle-{nth}"));
-            fs::write(&copy, text)?;
+        let (authority, folder) = (Authority::new(authority), Path::new(SHARED).join(".trust"));
+        make_folders(&folder)?;
+        let searched = [folders, &stores::usual_folders()].concat();
+        let searched = BTreeSet::from_iter(searched.iter().filter_map(|it| it.canonicalize().ok()));
+        let found = BTreeMap::from_iter(searched.iter().flat_map(|it| authority.added_below(it, &searched)));
+        for (nth, (path, content)) in found.iter().enumerate() {
+            let copy = Path::new(SHARED).join(format!(".store-{nth}"));
+            write_for_all(&copy, content)?;
             mounts::bind(&copy, &path.to_string_lossy())?;
         }
-        Ok(Trust { pem, folder, of_machine, of_images: Mutex::default() })
+        Ok(Trust { authority, folder, of_images: Mutex::default() })
     }
 
     /// Completes the variables of a process that has no image.
-    pub fn grant_to_process(&self, env: &mut BTreeMap<String, String>) {
-        self.complete(env, &self.of_machine);
-    }
-
-    /// Covers the bundles in the image of a container, and completes its variables.
-    pub fn grant_to_container(&self, container: &mut Container) {
-        let (mut of_images, image) = (self.of_images.locked(), &container.image);
-        let inside =
-            |(path, text): (PathBuf, _)| Some((Path::new("/").join(path.strip_prefix(image).ok()?), text));
-        let found = of_images.entry(image.clone()).or_insert_with(|| {
-            bundles(image, &BTreeSet::new(), &self.pem).into_iter().filter_map(inside).collect()
-        });
-        container.files.extend(found.clone());
-        self.complete(&mut container.env, found);
-        let (target, source) = (self.folder.clone(), Some(self.folder.clone()));
-        container.volumes.push(Volume { target, source, storage: Storage::Shared, is_read_only: true });
-    }
-
-    fn complete(&self, env: &mut BTreeMap<String, String>, bundles: &Bundles) {
-        let own = self.folder.join(PEM);
-        let of_system = bundles.iter().filter(|(path, _)| OF_SYSTEM.iter().any(|it| path.starts_with(it)));
-        let whole = of_system.max_by_key(|(_, text)| text.len()).map_or(&own, |(path, _)| path);
-        for (name, file) in
-            [("SSL_CERT_FILE", whole), ("REQUESTS_CA_BUNDLE", whole), ("NODE_EXTRA_CA_CERTS", &own)]
-        {
-            env.entry(name.to_owned()).or_insert_with(|| file.display().to_string());
-        }
-        // The last setting counts, so the user's own store stays in use.
-        let store = format!("-Djavax.net.ssl.trustStore={} ", self.folder.join(KEY_STORE).display());
-        env.entry("JAVA_TOOL_OPTIONS".to_owned()).or_default().insert_str(0, &store);
-    }
-}
-
-/// The bundles below a folder, without the subfolders that are `searched` by themselves. Links are not followed: they
-/// could lead out of an image.
-fn bundles(top: &Path, searched: &BTreeSet<PathBuf>, authority: &str) -> Bundles {
-    let (mut found, mut folders) = (Bundles::new(), VecDeque::from([top.to_owned()]));
-    for _ in 0..FOLDERS_MAX {
-        let Some(folder) = folders.pop_front() else { break };
-        for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
-            let (path, Ok(kind)) = (entry.path(), entry.file_type()) else { continue };
-            let is_skipped =
-                || searched.contains(&path) || path.ends_with(".git") || path.ends_with("results/runs");
-            if kind.is_dir() && !is_skipped() {
-                folders.push_back(path);
-            } else if kind.is_file()
-                && path.extension().is_some_and(|it| it == "pem" || it == "crt")
-                && let Some(text) = fs::read_to_string(&path).ok().filter(|text| is_bundle(text))
-            {
-                found.insert(path, format!("{text}\n{authority}"));
+    pub fn grant_to_process(&self, env: &mut BTreeMap<String, String>) -> Result<()> {
+        for (name, value) in crate::inherited::variables() {
+            if let Some(name) = VARIABLES.into_iter().find(|it| name == *it) {
+                env.entry(name.to_owned()).or_insert(value.to_string_lossy().into_owned());
             }
         }
+        // Some builds of OpenSSL read only a folder of certificates, to which a mount cannot add a file.
+        if let Some(bundle) = DEFAULT_BUNDLES.into_iter().find(|it| Path::new(it).exists()) {
+            env.entry(OF_OPENSSL.to_owned()).or_insert(bundle.to_owned());
+        }
+        self.complete(env, |path| fs::read(path).ok().filter(|_| path.is_absolute()))
     }
-    found
+
+    /// Replaces the stores in the image of a container, and completes its variables.
+    pub fn grant_to_container(&self, container: &mut Container) -> Result<()> {
+        container.patches = match self.of_images.locked().entry(container.image.clone()) {
+            Entry::Occupied(known) => known.get().clone(),
+            Entry::Vacant(new) => new.insert(self.patches(&container.image)?).clone(),
+        };
+        let mut env = container.env.clone();
+        let has = |path: &&str| resolve(&container.image, Path::new(path)).is_ok_and(|it| it.exists());
+        if let Some(bundle) = DEFAULT_BUNDLES.into_iter().find(has)
+            && !OPENSSL_DEFAULTS.iter().any(has)
+        {
+            env.entry(OF_OPENSSL.to_owned()).or_insert(bundle.to_owned());
+        }
+        self.complete(&mut env, |path| read_in(container, path))?;
+        container.env = env;
+        let (target, source) = (self.folder.clone(), Some(self.folder.clone()));
+        container.volumes.push(Volume { target, source, storage: Storage::Shared, is_read_only: true });
+        Ok(())
+    }
+
+    fn patches(&self, image: &Path) -> Result<Patches> {
+        let mut contents = self.authority.added_below(image, &BTreeSet::new());
+        // The sources keep the authority in the bundle if the entry point makes that anew.
+        let in_image = |path: &str| resolve(image, Path::new(path));
+        let hashed = hashed_name(&self.authority.der)?;
+        for (folder, name) in
+            [(DEBIAN_SOURCES, SOURCE), (FEDORA_SOURCES, SOURCE), ("/etc/ssl/certs", &hashed)]
+        {
+            if let Some(folder) = in_image(folder).ok().filter(|it| it.is_dir()) {
+                contents.insert(folder.join(name), self.authority.pem.clone().into_bytes());
+            }
+        }
+        if let Ok(list) = in_image(DEBIAN_LIST)
+            && let Ok(text) = fs::read_to_string(&list)
+        {
+            contents.insert(list, format!("{}\n{SOURCE}\n", text.trim_end()).into_bytes());
+        }
+        let mut patches = Patches::new();
+        for (path, content) in contents {
+            patches.insert(Path::new("/").join(path.strip_prefix(image)?), self.store(&content)?);
+        }
+        Ok(patches)
+    }
+
+    /// Makes each variable that names a bundle name one that also has the authority. `read` gives the content of a
+    /// file as the process sees it.
+    fn complete(
+        &self,
+        env: &mut BTreeMap<String, String>,
+        read: impl Fn(&Path) -> Option<Vec<u8>>,
+    ) -> Result<()> {
+        for name in VARIABLES {
+            let own = match env.get(name).filter(|path| !path.is_empty()) {
+                // A file that does not exist yet keeps its variable, since the service may be about to make it.
+                Some(path) => read(Path::new(path)),
+                None if name == OF_OPENSSL => {
+                    Some(DEFAULT_BUNDLES.iter().find_map(|path| read(Path::new(path))).unwrap_or_default())
+                }
+                None => (name == OF_NODE).then(Vec::new),
+            };
+            if let Some(bundle) = own.filter(|bundle| !self.authority.is_in(bundle)) {
+                let copy = self.store(&self.authority.appended_to(&bundle))?;
+                env.insert(name.to_owned(), copy.display().to_string());
+            }
+        }
+        Ok(())
+    }
+
+    /// The path of a file with this content.
+    fn store(&self, content: &[u8]) -> Result<PathBuf> {
+        let path = self.folder.join(format!("{:016x}", fnv::hash_64(content.iter().copied())));
+        if !path.exists() {
+            write_for_all(&path, content)?;
+        }
+        Ok(path)
+    }
 }
 
-/// Whether a file has several root certificates. The chain that a server shows has at most one.
-fn is_bundle(text: &str) -> bool {
-    let all = CertificateDer::pem_slice_iter(text.as_bytes()).map_while(Result::ok);
-    all.filter(|it| is_self_signed(it)).nth(1).is_some()
+fn write_for_all(path: &Path, content: &[u8]) -> std::io::Result<()> {
+    fs::write(path, content)?;
+    fs::set_permissions(path, Permissions::from_mode(0o644))
 }
 
-/// A store in the format JKS with one trusted certificate. Without a password, Java reads no checksum.
-fn key_store(certificate: &[u8]) -> Vec<u8> {
-    // The magic number, the version, the number of entries, and the tag of a trusted certificate.
-    let head = [0xfeed_feed, 2, 1, 2].map(u32::to_be_bytes).concat();
-    let (alias, date, kind) = (b"\0\x06squall", [0; 8], b"\0\x05X.509");
-    [&head[..], alias, &date, kind, &(certificate.len() as u32).to_be_bytes(), certificate].concat()
+/// The content that a file has when a container starts.
+fn read_in(container: &Container, path: &Path) -> Option<Vec<u8>> {
+    let inside = |path: &Path| {
+        let real = resolve(&container.image, path).ok()?;
+        Some(Path::new("/").join(real.strip_prefix(&container.image).ok()?))
+    };
+    let path = inside(&container.workdir.join(path))?;
+    let mounted = container.volumes.iter().filter_map(|volume| {
+        Some((volume.source.as_ref()?, path.strip_prefix(inside(&volume.target)?).ok()?))
+    });
+    let file = match mounted.min_by_key(|(_, rest)| rest.components().count()) {
+        Some((source, rest)) if rest.as_os_str().is_empty() => source.clone(),
+        Some((source, rest)) => resolve(source, rest).ok()?,
+        None => container.patches.get(&path).cloned().or_else(|| resolve(&container.image, &path).ok())?,
+    };
+    fs::read(file).ok()
+}
+
+/// The name under which OpenSSL seeks a certificate in a folder. Its subject must be canonical: UTF-8 in lower case.
+fn hashed_name(certificate: &[u8]) -> Result<String> {
+    let subject = Any::encode_from(Certificate::from_der(certificate)?.tbs_certificate().subject())?;
+    let hash = digest(&SHA1_FOR_LEGACY_USE_ONLY, subject.value());
+    Ok(format!("{:08x}.0", u32::from_le_bytes(hash.as_ref()[..4].try_into()?)))
 }

@@ -1,19 +1,22 @@
 //! The stand-ins for outside services: a service of the system, or a handler in the test program.
 
 mod handler;
+mod mail;
+mod tls;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::net::{SocketAddr, TcpListener};
+use std::net::{IpAddr, SocketAddr, TcpListener};
 use std::sync::{Arc, Mutex, OnceLock};
 
 use anyhow::{Context as _, Result, ensure};
 use squall_history::parallel::Locked as _;
 use squall_history::{Doubt, Subject, node_names, text};
 use squall_node::outside::{self, NAMES_MAX, is_public_name};
-use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
 
+use self::tls::{Encryption, buffered};
 use super::declared::Declared;
 use super::program::{Session, TestProgram};
 use crate::cluster::Cluster;
@@ -33,6 +36,8 @@ pub struct Outside {
     declared: Option<Declared>,
     tls: Arc<OnceLock<TlsAcceptor>>,
     listeners: Arc<Mutex<Forwards>>,
+    /// The names of the nodes, by address.
+    callers: Arc<Mutex<BTreeMap<IpAddr, String>>>,
 }
 
 #[derive(Clone)]
@@ -119,7 +124,9 @@ impl Outside {
 
     /// Answers for the names from now on. Call this before the system starts, which may need them.
     pub fn serve(&self, cluster: &Cluster, program: Option<&Session>) -> Result<()> {
+        let Some(acceptor) = self.tls.get() else { return Ok(()) };
         let addresses = BTreeMap::from_iter(outside::addresses());
+        self.callers.locked().extend(cluster.nodes.iter().map(|node| (node.node.ip, node.name().to_owned())));
         for ((name, port), stand_in) in &self.stand_ins {
             let destination = match stand_in {
                 StandIn::Service(service, port) => Destination::Replicas(cluster.replicas(service, *port)?),
@@ -129,26 +136,46 @@ impl Outside {
             };
             let listener =
                 TcpListener::bind((addresses[name], *port)).with_context(|| format!("{name}:{port}"))?;
-            let tls = self.tls.get().filter(|_| WITH_TLS.contains(port)).cloned();
+            let acceptor = acceptor.clone();
             self.listeners.locked().serve(listener, move |client, turn| {
-                let (tls, destination) = (tls.clone(), destination.clone());
-                async move {
-                    match tls {
-                        Some(tls) => destination.serve(tls.accept(client).await?, turn).await,
-                        None => destination.serve(client, turn).await,
-                    }
-                }
+                destination.clone().serve(client, acceptor.clone(), turn)
             })?;
         }
         Ok(())
     }
+
+    /// A doubt for each name whose certificate a caller has refused. `had_faults` says whether a fault may have ended
+    /// some handshakes.
+    pub fn refusals(&self, had_faults: bool) -> Vec<Doubt> {
+        let callers = self.callers.locked();
+        let mut doubts = Vec::new();
+        for (name, address) in outside::addresses() {
+            let refusing = outside::refusals(address.into(), had_faults);
+            let names = Vec::from_iter(refusing.iter().map(|ip| callers.get(ip).map_or("the test", |it| it)));
+            if !names.is_empty() {
+                let sentence = format!(
+                    "{} refused squall's TLS certificate for {name}: let that client use the system's root \
+                     certificates, or a file that SSL_CERT_FILE or NODE_EXTRA_CA_CERTS names",
+                    text::list(names)
+                );
+                doubts.push(Doubt::new(Subject::Outside, &format!("certificate of {name}"), sentence));
+            }
+        }
+        doubts
+    }
 }
 
 impl Destination {
-    async fn serve(self, mut client: impl AsyncRead + AsyncWrite + Unpin, turn: usize) -> io::Result<()> {
+    async fn serve(self, client: TcpStream, acceptor: TlsAcceptor, turn: usize) -> io::Result<()> {
+        let (host, caller) = (client.local_addr()?, client.peer_addr()?);
+        let encryption = Encryption { acceptor, host: host.ip(), caller: caller.ip() };
+        let (client, starttls) = match WITH_TLS.contains(&host.port()) {
+            true => (encryption.accept(buffered(client)).await?, None),
+            false => (buffered(client), Some(encryption)),
+        };
         match self {
             Destination::Replicas(all) => {
-                forward::join(&mut client, forward::connect(&all, turn).await?).await
+                mail::join(client, forward::connect(&all, turn).await?, starttls).await
             }
             Destination::Handler(program, name) => handler::serve(client, program, name).await,
         }

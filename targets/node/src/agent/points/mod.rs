@@ -89,8 +89,6 @@ impl Recording {
     }
 }
 
-/// A process that reacts to a failed connection does so within this time.
-const AFTERMATH: Duration = Duration::from_secs(2);
 /// A node records at most this many points.
 const POINTS_MAX: usize = 2000;
 
@@ -131,9 +129,9 @@ impl Points {
         self.diversion.links.decryption.keys.serve(node).context("offering the node's TLS keys to the relays")
     }
 
-    /// Whether a process has just lost a connection to the relay's attempt to decrypt it.
-    pub(super) fn has_spoilt_connection(&self) -> bool {
-        self.diversion.links.decryption.spoilt.locked().is_some_and(|time| time.elapsed() < AFTERMATH)
+    /// Whether a process of this session, or else any, has just lost a connection to the relay's attempt to decrypt it.
+    pub(super) fn has_spoilt_connection(&self, session: Option<i32>) -> bool {
+        self.diversion.links.decryption.has_just_spoilt(session)
     }
 
     /// Records the paths at which a process in an image sees folders of the data directory.
@@ -179,7 +177,15 @@ impl Points {
                 let is_restarting = self.advance(Stage::Startup, Stage::Running) == Stage::Restart;
                 return Ok(json!(Status { held: holds.arm(&arms)?, is_restarting }));
             }
-            PointsRequest::Introduce(peers) => log.locked().peers = peers,
+            PointsRequest::Introduce(peers) => {
+                log.locked().peers = peers;
+                self.diversion.links.decryption.forget_retried_losses();
+            }
+            PointsRequest::Losses => {
+                let losses = self.diversion.links.decryption.losses();
+                let named = losses.into_iter().map(|(route, reason)| (log.locked().link(route), reason));
+                return Ok(json!(Vec::from_iter(named)));
+            }
             PointsRequest::Claim { arm, spared } => return Ok(json!(self.claim(arm, &spared))),
             PointsRequest::Break { how } => {
                 return Ok(json!(

@@ -56,6 +56,8 @@ pub enum PointsRequest {
     List,
     /// Reply: a sentence for each link on which some calls were not read.
     Unread,
+    /// Reply: each link on which the relay has broken a connection by accident, with the reason.
+    Losses,
     /// Reply: a list of `Exchanges`, with the node's calls to services that are close to one of these times.
     Calls {
         /// Nanoseconds since 1970.

@@ -190,10 +190,13 @@ impl Log {
     }
 
     pub(in crate::agent::points) fn unread(&self) -> impl Iterator<Item = [String; 2]> {
-        self.unread.iter().map(|(&route, reason)| {
-            let [(from, _), (to, _)] = self.peers.ends(route, false);
-            [format!("{from}>{to}"), reason.clone()]
-        })
+        self.unread.iter().map(|(&route, reason)| [self.link(route), reason.clone()])
+    }
+
+    /// The name of a route, as `api>db`.
+    pub(in crate::agent::points) fn link(&self, route: Route) -> String {
+        let [(from, _), (to, _)] = self.peers.ends(route, false);
+        format!("{from}>{to}")
     }
 
     pub(in crate::agent::points) fn counts(&self) -> impl Iterator<Item = PointCount> {

@@ -18,7 +18,7 @@ use rustls::{
 };
 use socket2::Socket;
 
-use crate::tls::PROVIDER;
+use crate::tls::{PROVIDER, accept_signatures};
 
 /// An error of TLS itself, as opposed to one of the connection.
 pub(super) const OF_TLS: ErrorKind = ErrorKind::InvalidData;
@@ -41,6 +41,9 @@ pub(super) struct Callee {
     /// The authorities that it names, if it asks for a certificate.
     pub(super) authorities: OnceLock<Vec<DistinguishedName>>,
     pub(super) identity: Option<Arc<CertifiedKey>>,
+    /// Whether the caller allows it to ask for a certificate after the handshake. The relay cannot pass that offer on,
+    /// so it asks the caller at once, to learn whether there is a certificate to miss.
+    pub(super) may_ask_later: bool,
 }
 
 /// Repeats something on a socket until it no longer would block. Fails if the caller hangs up meanwhile.
@@ -133,28 +136,6 @@ pub(super) fn server(
     Ok(accepted.into_connection(Arc::new(config)).map_err(|(error, _)| invalid(error))?.into())
 }
 
-/// The methods that both kinds of verifier have.
-macro_rules! accept_signatures {
-    () => {
-        accept_signatures!(verify_tls12_signature);
-        accept_signatures!(verify_tls13_signature);
-
-        fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-            PROVIDER.signature_verification_algorithms.supported_schemes()
-        }
-    };
-    ($name:ident) => {
-        fn $name(
-            &self,
-            _: &[u8],
-            _: &CertificateDer<'_>,
-            _: &DigitallySignedStruct,
-        ) -> Result<HandshakeSignatureValid, Error> {
-            Ok(HandshakeSignatureValid::assertion())
-        }
-    };
-}
-
 impl ServerCertVerifier for Callee {
     accept_signatures!();
 
@@ -187,7 +168,7 @@ impl ClientCertVerifier for Callee {
     accept_signatures!();
 
     fn offer_client_auth(&self) -> bool {
-        self.authorities.get().is_some()
+        self.authorities.get().is_some() || self.may_ask_later
     }
 
     fn client_auth_mandatory(&self) -> bool {

@@ -19,6 +19,7 @@ use squall_history::parallel::Locked as _;
 use crate::agent::process_table;
 use crate::isolation::mounts::SHARED;
 use crate::procfs::Process;
+use crate::tls::has_locked_key;
 use crate::wiring::{Wiring, is_outside, numbered};
 use crate::{outside, supervision};
 
@@ -98,6 +99,20 @@ impl Keys {
         let key = self.found.locked().entry(certificate.to_vec()).or_insert_with(find).clone()?;
         Some(CertifiedKey::new(chain.to_vec(), key))
     }
+
+    /// Whether a caller's files have a key that needs a password, apart from that of an authority.
+    pub(super) fn has_locked_key(&self, caller: i32) -> bool {
+        let words = self.words.locked().clone();
+        let is_wanted = |path: &Path, file: &[u8]| has_locked_key(file) && !is_of_authority(path);
+        let find = || search_files(&Process::of(caller), &words, &[], &mut BTreeSet::new(), is_wanted);
+        supervision::directly(find).is_ok_and(|file| file.is_some())
+    }
+}
+
+/// Whether a file has a name such as `ca.key` or `rootCA-key.pem`.
+fn is_of_authority(path: &Path) -> bool {
+    let name = path.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
+    name.split(['.', '-', '_']).any(|word| ["ca", "cakey", "rootca"].contains(&word))
 }
 
 fn read(agent: &UnixStream) -> io::Result<Vec<u8>> {
@@ -122,19 +137,22 @@ fn search(certificate: &[u8], pids: &[i32], words: &BTreeSet<String>) -> Option<
         return Some(word.clone().into_bytes());
     }
     let mut seen = BTreeSet::new();
+    let has_key = |_: &Path, file: &[u8]| key_in(file, certificate).is_some();
     // The number of files must not change the course of a deterministic run.
     supervision::directly(|| {
-        pids.iter().find_map(|&pid| search_files(certificate, &Process::of(pid), words, &mut seen))
+        pids.iter().find_map(|&pid| search_files(&Process::of(pid), words, &["tmp", ""], &mut seen, has_key))
     })
     .ok()?
 }
 
-/// Searches the files that a process or its configuration names, their folders, its working directory, and its image.
+/// Searches the files that a process or its configuration names, their folders, its working directory, and then the
+/// `further` folders of its root.
 fn search_files(
-    certificate: &[u8],
     process: &Process,
     words: &BTreeSet<String>,
+    further: &[&str],
     seen: &mut BTreeSet<(u64, u64)>,
+    is_wanted: impl Fn(&Path, &[u8]) -> bool,
 ) -> Option<Vec<u8>> {
     let (root, identity) = (process.path("root"), |it: fs::Metadata| (it.dev(), it.ino()));
     let paths =
@@ -152,9 +170,8 @@ fn search_files(
     let folders = Vec::from_iter(
         named.iter().filter(|path| path.is_file()).filter_map(|path| path.parent().map(Path::to_owned)),
     );
-    let mut queue = VecDeque::from(
-        [named, vec![process.path("cwd")], folders, vec![root.join("tmp"), root.clone()]].concat(),
-    );
+    let further = Vec::from_iter(further.iter().map(|folder| root.join(folder)));
+    let mut queue = VecDeque::from([named, vec![process.path("cwd")], folders, further].concat());
     // The root is searched only if it is that of an image.
     seen.extend(fs::metadata("/").map(identity));
     while let Some(path) = queue.pop_front().filter(|_| seen.len() < PATHS_MAX) {
@@ -172,7 +189,7 @@ fn search_files(
             && (1..FILE_MAX).contains(&metadata.len())
             && let Ok(file) = fs::read(&path)
         {
-            if key_in(&file, certificate).is_some() {
+            if is_wanted(&path, &file) {
                 return Some(file);
             }
             let lines = str::from_utf8(&file).unwrap_or_default().lines();
