@@ -179,8 +179,8 @@ impl Points {
         Ok(all)
     }
 
-    /// Whether a caller still waits on a connection that stays silent for ever.
-    pub(crate) async fn has_forgotten_callers(&self) -> bool {
+    /// Whether a caller still waits on a connection that stays silent for ever, and may yet give it up.
+    pub(crate) async fn has_patient_callers(&self) -> bool {
         let counts =
             join_all(self.callers.iter().map(|node| node.points::<usize>(PointsRequest::Forgotten))).await;
         counts.into_iter().flatten().any(|count| count > 0)

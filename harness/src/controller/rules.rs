@@ -122,12 +122,6 @@ impl Rules {
         .await;
     }
 
-    /// Whether each rule of the kind `eventually` holds now. The evaluations are not recorded.
-    pub(crate) async fn is_work_done(&self) -> bool {
-        let evaluations = join_all(self.of(true).map(|rule| self.evaluate(rule, None))).await;
-        evaluations.iter().all(|evaluation| evaluation.result == Truth::True)
-    }
-
     fn of(&self, is_eventual: bool) -> impl Iterator<Item = &(Polled, AtomicU64)> {
         self.rules.iter().filter(move |(polled, _)| (polled.rule.kind == RuleKind::Eventually) == is_eventual)
     }

@@ -129,8 +129,9 @@ impl Plan {
         let each = self.system.target.ready_within() + self.system.target.facts().stop_grace;
         let nodes = (self.config.nodes.len() + 5) as f64 * each.as_secs_f64();
         // The final healing, the wait for the nodes to answer, the wait for them to settle and to stay up, and the
-        // retries and comparisons of the actions and of the loads may each take `recover_within`.
-        let recovery = 12.0 * self.system.recover_within().as_secs_f64();
+        // retries and comparisons of the actions and of the loads may each take `recover_within`, and so may a
+        // loop. The callers of silent connections have six times as long.
+        let recovery = 19.0 * self.system.recover_within().as_secs_f64();
         let rereads = self.system.eventually_within().as_secs_f64() + self.system.rules_max().as_secs_f64();
         // Test commands may outlast the time limit, and a load gets four times its length after the faults.
         let declared = self.system.test.declared.as_ref();

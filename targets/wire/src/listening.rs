@@ -9,13 +9,20 @@ pub enum Listening {
     Subscribed,
     /// Until it is answered. The consumer then asks again.
     UntilReply,
+    /// It ends a subscription of its connection.
+    NoMore,
 }
 
 impl Call {
-    /// `None` unless it subscribes, or may block until there is work.
+    /// `None` unless it concerns a subscription, or may block until there is work.
     pub fn listening(&self) -> Option<Listening> {
         let verb = self.name.split(' ').next()?;
         match (self.protocol, verb) {
+            // An inbox only takes the replies to requests.
+            ("nats", "SUB") if self.name.contains("INBOX") => None,
+            ("redis", "UNSUBSCRIBE" | "PUNSUBSCRIBE" | "SUNSUBSCRIBE")
+            | ("postgres", "UNLISTEN")
+            | ("amqp", "basic.cancel" | "channel.close") => Some(Listening::NoMore),
             ("redis", "SUBSCRIBE" | "PSUBSCRIBE" | "SSUBSCRIBE")
             | ("postgres", "LISTEN")
             | ("amqp", "basic.consume")

@@ -59,8 +59,10 @@ impl Strategy for Outages {
         let first = lead_ins.filter(|&seconds| seconds <= LEAD_IN_MAX_S).fold(FIRST_S, f64::max);
         let mut chosen =
             if turn.runs_of(self.name()) == 0 { kills_of_callees(turn.space) } else { Vec::new() };
-        while chosen.len() < OUTAGES_IN_RUN {
-            chosen.push(turn.dealer.deal_evenly(self.name(), &all, turn.rng)?.clone());
+        if chosen.is_empty() {
+            for _ in 0..OUTAGES_IN_RUN {
+                chosen.push(turn.dealer.deal_evenly(self.name(), &all, turn.rng)?.clone());
+            }
         }
         let mut steps = Vec::new();
         for (nth, fault) in chosen.into_iter().enumerate() {
@@ -75,10 +77,12 @@ impl Strategy for Outages {
     }
 }
 
-/// The faults of the first run. They end every connection at once, also those that only listen.
+/// The faults of the first run. They end every connection at once, also those that only listen. Services that
+/// make calls are spared, since a kill would restart their dead loops.
 fn kills_of_callees(space: &Space<'_>) -> Vec<FaultSpec> {
     let callees = BTreeSet::from_iter(space.services.own().map(|(_, call)| call.link()[1]));
-    let mortal = callees.into_iter().filter(|callee| space.may_kill(callee));
+    let callers = BTreeSet::from_iter(space.services.own().map(|(_, call)| call.link()[0]));
+    let mortal = callees.difference(&callers).filter(|callee| space.may_kill(callee));
     mortal.map(|callee| FaultSpec::plain("kill", Place::named(callee))).collect()
 }
 

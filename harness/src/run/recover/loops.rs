@@ -3,14 +3,14 @@
 //! The agents say which calls came regularly or listened before the first fault. Such a call is missed only if it
 //! stopped at a fault, its process was not started again, and no other node or call has taken over.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use squall_checkers::FaultEvent;
 use squall_checkers::history::call_acts::covers;
 use squall_checkers::history::node_names::{self, service};
-use squall_checkers::history::{DeadLoop, DoubtName, Fault, RemoteCall, Subject, faults};
+use squall_checkers::history::{DeadLoop, Doubt, DoubtName, Fault, RemoteCall, Subject, faults};
 use squall_results::PointHit;
 use squall_targets::agent::points::{Pulse, Rhythm};
 use squall_workloads::interpreter::Event;
@@ -46,6 +46,8 @@ struct Missed<'a> {
     period: Option<Duration>,
     last: Duration,
     fault: &'a Fault,
+    /// Whether that fault was on its node, or on a service that its node calls.
+    is_touched: bool,
 }
 
 /// The facts by which a look at the calls is judged.
@@ -80,7 +82,9 @@ pub(super) async fn await_return(driver: &mut Driver<'_>) -> Result<Vec<DeadLoop
         if missed.is_empty() {
             break;
         } else if waited >= driver.nemesis.recovery_wait.within.max(PERIODS_MIN * longest) {
-            return Ok(search.dead_loops(missed, waited));
+            let (touched, others): (Vec<_>, Vec<_>) = missed.into_iter().partition(|it| it.is_touched);
+            driver.record.doubts.extend(others.iter().map(Missed::doubt));
+            return Ok(search.dead_loops(touched, waited));
         } else if waited <= OVERDUE * longest {
             driver.record_during(sleep(LOOK_EVERY), BUSY).await?;
             continue;
@@ -134,10 +138,12 @@ impl Search {
             if of_node.any(|other| other.silence <= waited && takes_place_of(other, pulse)) {
                 continue;
             }
+            let callees = pulses.iter().filter(|(other, _)| other == node).map(|(_, it)| it.call.to.as_str());
+            let reach = BTreeSet::from_iter(callees.chain([service(node)]));
             if let Some(last) = now.checked_sub(pulse.silence)
-                && let Some(fault) = self.fault_at_end(&pulse.call, period, last)
+                && let Some(fault) = self.fault_at_end(&pulse.call, period, last, &reach)
             {
-                missed.push(Missed { node, pulse, period, last, fault });
+                missed.push(Missed { node, pulse, period, last, fault, is_touched: touches(fault, &reach) });
             }
         }
         missed
@@ -156,8 +162,14 @@ impl Search {
     }
 
     /// The fault that explains why a call came for the `last` time: one at that call, or else one on its caller or its
-    /// callee, or else any. Of equal ones, it is the last that began before then, or the first after.
-    fn fault_at_end(&self, call: &RemoteCall, period: Option<Duration>, last: Duration) -> Option<&Fault> {
+    /// callee, or else one within the `reach` of its node, or else any. Of equal ones, it is the nearest in time.
+    fn fault_at_end(
+        &self,
+        call: &RemoteCall,
+        period: Option<Duration>,
+        last: Duration,
+        reach: &BTreeSet<&str>,
+    ) -> Option<&Fault> {
         let from_ns = last.saturating_sub(AFTERMATH).as_nanos() as u64;
         let due_ns = (last + OVERDUE * period.unwrap_or_default() + LOOK_EVERY).as_nanos() as u64;
         let near = self.faults.iter().filter(|fault| fault.overlaps(from_ns, due_ns));
@@ -167,7 +179,7 @@ impl Search {
                 fault.nodes.iter().any(|node| call.link().iter().any(|end| *end == service(node)));
             let is_in_last_round = distance_ns <= period.unwrap_or(LOOK_EVERY).as_nanos() as u64 / 2;
             let is_at_call = self.hit.get(&fault.id).is_some_and(|key| covers(&call.key(), key));
-            (!(is_at_call && is_in_last_round), !is_on_link, distance_ns)
+            (!(is_at_call && is_in_last_round), !is_on_link, !touches(fault, reach), distance_ns)
         })
     }
 
@@ -181,7 +193,7 @@ impl Search {
             }
         }
         let mut dead_loops = Vec::new();
-        for Missed { node, pulse, period, last, fault } in named {
+        for Missed { node, pulse, period, last, fault, .. } in named {
             let is_at_call = self.hit.contains_key(&fault.id);
             dead_loops.push(DeadLoop {
                 node: (*node).to_owned(),
@@ -198,6 +210,17 @@ impl Search {
 }
 
 impl Missed<'_> {
+    fn doubt(&self) -> Doubt {
+        let call = hidden(self.pulse.call.key());
+        let sentence = format!(
+            "`{call}` has stopped at {:.3} s, although no fault was on {} or on a service that it calls: look whether its loop \
+             has died or has finished its work",
+            self.last.as_secs_f64(),
+            self.node
+        );
+        Doubt::new(Subject::Recovery, &call, sentence)
+    }
+
     fn is_of_same_loop(&self, other: &Missed<'_>) -> bool {
         let is_same_round = match (self.period, other.period) {
             (Some(own), Some(others)) => self.last.abs_diff(other.last) <= OVERDUE * own.max(others),
@@ -209,14 +232,21 @@ impl Missed<'_> {
     }
 }
 
-/// Whether a node has begun one call just as its timer made another for the last time. A standby that asks for a lease
+/// Whether a fault was on one of these services. Nodes that have only numbers are all one service.
+fn touches(fault: &Fault, services: &BTreeSet<&str>) -> bool {
+    let is_numbered = |node: &str| matches!(node_names::order(node), ("n", Some(_)));
+    fault.nodes.is_empty()
+        || fault.nodes.iter().any(|node| is_numbered(node) || services.contains(service(node)))
+}
+
+/// Whether a node has begun one regular call just as its timer made another for the last time. A standby that asks for a lease
 /// does so when it gets the lease.
 fn takes_place_of(new: &Pulse, old: &Pulse) -> bool {
     let Some(period) = old.rhythm.and_then(Rhythm::period) else { return false };
-    new.age <= old.silence && old.silence - new.age <= OVERDUE * period
+    new.is_regular && new.age <= old.silence && old.silence - new.age <= OVERDUE * period
 }
 
-/// Whether the calls of this pulse do the work of a loop's `call`: they are the same on any replica, or they have begun
+/// Whether the calls of this pulse do the work of a loop's `call`: they are the same on any replica, or they are regular
 /// since the first fault and differ only in the caller, the callee or the object, such as a queue with a random name.
 fn continues(pulse: &Pulse, call: &RemoteCall) -> bool {
     let other = &pulse.call;
@@ -224,5 +254,6 @@ fn continues(pulse: &Pulse, call: &RemoteCall) -> bool {
     let has_name = covers(&other.name, &call.name);
     let has_ends = are_replicas(&other.from, &call.from) && are_replicas(&other.to, &call.to);
     let has_verb = other.name.split(' ').next() == call.name.split(' ').next();
-    !other.is_of_test && (has_name && has_ends || pulse.is_new && (has_name || has_verb && has_ends))
+    !other.is_of_test
+        && (has_name && has_ends || pulse.is_new && pulse.is_regular && (has_name || has_verb && has_ends))
 }

@@ -5,7 +5,7 @@ mod retries;
 mod stuck;
 
 use std::collections::BTreeSet;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Error, Result};
 use squall_checkers::history::{DeadLoop, Doubt, FinalRecovery, Process, Subject};
@@ -35,6 +35,9 @@ const HEALTH_MAX: Duration = Duration::from_secs(3600);
 
 /// How often to look whether the callers have given up their silent connections.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
+
+/// They have this many times the time for the recovery.
+const FOR_TIME_OUTS: u32 = 6;
 
 const HANGS: &str = "so either it or the system hangs: give its requests a time-out";
 
@@ -81,7 +84,7 @@ pub(super) async fn recover(
         let within = SURVEY_TIMEOUTS * driver.run.system.spec.op_timeout;
         retries::repeat_due(driver, Performer::Workload, within).await?;
     }
-    let healed = Instant::now();
+    await_time_outs(driver).await?;
     let (silent, is_violation) = await_recovery(driver, unhealed).await?;
     if is_violation && driver.run.options.shortcuts.ends_unrecovered {
         return Ok(());
@@ -100,7 +103,6 @@ pub(super) async fn recover(
         }
     }
     if !driver.rules.is_empty() {
-        await_time_outs(driver, healed).await?;
         driver.sink.event(Event::Phase("checking the rules"));
         let (rules, system) = (driver.rules.clone(), &driver.run.system);
         driver
@@ -201,18 +203,21 @@ async fn await_recovery(
     Ok((last.recovery.silent.into_keys().collect(), verdict.valid == Valid::False))
 }
 
-/// A connection that stays silent is a fault until its caller gives it up. The caller has the time of the recovery for
-/// that, and only then does the time of the rules begin, unless they hold anyway.
-async fn await_time_outs(driver: &mut Driver<'_>, healed: Instant) -> Result<()> {
+/// A connection that stays silent is a fault until its caller gives it up, so the recovery begins only then. Libraries
+/// notice that after one to three minutes by default.
+async fn await_time_outs(driver: &mut Driver<'_>) -> Result<()> {
     let Some(points) = driver.monitors.points.clone() else { return Ok(()) };
-    let rules = driver.rules.clone();
+    if !points.has_patient_callers().await {
+        return Ok(());
+    }
+    driver.sink.event(Event::Phase("waiting for a caller to give up a silent connection"));
     let given_up = async {
-        while points.has_forgotten_callers().await && !rules.is_work_done().await {
+        while points.has_patient_callers().await {
             tokio::time::sleep(LOOK_EVERY).await;
         }
     };
-    let left = driver.nemesis.recovery_wait.within.saturating_sub(healed.elapsed());
-    driver.record_during(given_up, left).await.map(drop)
+    let limit = FOR_TIME_OUTS * driver.nemesis.recovery_wait.within;
+    driver.record_during(given_up, limit).await.map(drop)
 }
 
 /// Whether data could be written, and all nodes answer except some that have an excuse.

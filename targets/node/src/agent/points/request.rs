@@ -40,7 +40,7 @@ pub enum PointsRequest {
     },
     /// Ends all breaks. Reply: a `Receipt`.
     Mend,
-    /// Reply: the number of [forgotten](Break::Forget) connections that their callers have not given up.
+    /// Reply: the number of [forgotten](Break::Forget) connections that their callers may yet give up.
     Forgotten,
     /// Reply: a [`Pulse`] for each kind of call that the target has made.
     Pulses {
@@ -171,6 +171,8 @@ pub struct Pulse {
     pub call: RemoteCall,
     /// The evidence that a loop has made it since before the first fault.
     pub rhythm: Option<Rhythm>,
+    /// Whether it listens or comes regularly, since whichever time.
+    pub is_regular: bool,
     /// Whether it was first made after the first fault.
     pub is_new: bool,
     /// The time since it was first made.

@@ -23,14 +23,25 @@ impl Forgotten {
         Ok(Forgotten { caller: link.caller, deaf })
     }
 
-    /// Whether the caller still takes the connection for open.
-    pub(super) fn is_awaited(&self) -> bool {
-        self.caller.copy().is_some_and(|socket| socket.peer_addr().is_ok())
+    /// The caller's socket, while it takes the connection for open.
+    fn open_socket(&self) -> Option<Socket> {
+        self.caller.copy().filter(|socket| socket.peer_addr().is_ok())
+    }
+
+    /// Whether the caller may yet give the connection up. It never does if it blocks on a socket without any timer.
+    pub(super) fn may_time_out(&self) -> bool {
+        self.open_socket().is_some_and(|socket| has_timer(&socket).unwrap_or(true))
     }
 
     /// Whether the caller's socket exists, under any descriptor. Afterwards another may get its port.
     pub(super) fn has_caller(&self) -> bool {
         let address = self.deaf.peer_addr().ok().and_then(|address| address.as_socket());
-        self.is_awaited() || address.is_some_and(is_in_use)
+        self.open_socket().is_some() || address.is_some_and(is_in_use)
     }
+}
+
+/// A program keeps the timers of a socket that does not block to itself.
+fn has_timer(socket: &Socket) -> io::Result<bool> {
+    let has_own = socket.nonblocking()? || socket.read_timeout()?.is_some();
+    Ok(has_own || socket.keepalive()? || socket.tcp_user_timeout()?.is_some())
 }

@@ -271,9 +271,9 @@ impl Links {
         }
     }
 
-    /// The number of forgotten connections that their callers have not given up.
+    /// The number of forgotten connections that their callers may yet give up.
     pub(in crate::agent::points) fn forgotten(&self) -> usize {
-        self.state.locked().forgotten.iter().filter(|it| it.is_awaited()).count()
+        self.state.locked().forgotten.iter().filter(|it| it.may_time_out()).count()
     }
 
     fn forget(&self, state: &mut State, number: u64) {

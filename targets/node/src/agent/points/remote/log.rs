@@ -95,6 +95,7 @@ impl Log {
     /// Forgets the calls, and their numbers since the start-up. Their kinds keep their names.
     pub(in crate::agent::points) fn renew(&mut self) {
         (self.calls, self.bytes, self.counts_per_action) = Default::default();
+        self.pulses.renew();
         self.kinds.iter_mut().for_each(|it| (it.count.while_running, it.count.at_restart) = (0, 0));
     }
 

@@ -52,7 +52,17 @@ impl Pulses {
     }
 
     pub(in crate::agent::points) fn note_first_fault(&mut self, since: Duration) {
-        self.first_fault = self.first_fault.or(Instant::now().checked_sub(since));
+        self.first_fault = self.first_fault.or_else(|| Instant::now().checked_sub(since));
+    }
+
+    /// Begins another run on a warm stack. The loops that are known stay so, and other calls get a new chance.
+    pub(super) fn renew(&mut self) {
+        let listens = |kind: &usize| self.listeners.values().any(|(other, _)| other == kind);
+        let others = self.kinds.keys().filter(|kind| self.rhythm(**kind).is_none() && !listens(kind));
+        for kind in Vec::from_iter(others.copied()) {
+            self.kinds.remove(&kind);
+        }
+        self.first_fault = None;
     }
 
     pub(super) fn add(&mut self, kind: usize, number: CallNumber, listening: Option<Listening>) {
@@ -61,7 +71,7 @@ impl Pulses {
             first: now,
             last: now,
             beats: vec![now],
-            listens: listening.is_some(),
+            listens: false,
         });
         if now - signs.last >= BETWEEN_BEATS && signs.beats.len() < BEATS_MAX {
             signs.beats.push(now);
@@ -70,9 +80,11 @@ impl Pulses {
             signs.beats.remove(0);
         }
         signs.last = now;
+        signs.listens = listening.is_some_and(|it| it != Listening::NoMore);
         match listening {
             // One entry for each connection and kind is enough, however often it subscribes.
             Some(Listening::Subscribed) if self.of_link(number.0).any(|(_, other)| other == kind) => {}
+            Some(Listening::NoMore) => self.leave(number.0),
             Some(listening) => _ = self.listeners.insert(number, (kind, listening)),
             None => {}
         }
@@ -88,6 +100,14 @@ impl Pulses {
     pub(in crate::agent::points) fn close(&mut self, link: u64) {
         for (number, _) in Vec::from_iter(self.of_link(link)) {
             self.end(number);
+        }
+    }
+
+    /// The caller ends a subscription of this connection on purpose. It is not known which, so none is owed any more.
+    fn leave(&mut self, link: u64) {
+        for (number, kind) in Vec::from_iter(self.of_link(link)) {
+            self.listeners.remove(&number);
+            self.kinds.entry(kind).and_modify(|signs| signs.listens = false);
         }
     }
 
@@ -113,7 +133,11 @@ impl Pulses {
             return Some(Rhythm::Listener);
         }
         // Retries after a fault are regular too, so the even beats must begin before it.
-        let starts = signs.beats.iter().take_while(|&&beat| !self.is_after_fault(beat)).count();
+        self.timer(signs, signs.beats.iter().take_while(|&&beat| !self.is_after_fault(beat)).count())
+    }
+
+    /// The timer whose even beats begin at one of this many first ones.
+    fn timer(&self, signs: &Signs, starts: usize) -> Option<Rhythm> {
         let clients_began = self.clients_began?;
         (0..starts).find_map(|start| timer(&signs.beats[start..], clients_began))
     }
@@ -126,6 +150,7 @@ impl Pulses {
         Some(Pulse {
             call,
             rhythm: self.rhythm(kind),
+            is_regular: signs.listens || self.timer(signs, signs.beats.len()).is_some(),
             is_new: self.is_after_fault(signs.first),
             age: signs.first.elapsed(),
             silence: if is_listening { Duration::ZERO } else { signs.last.elapsed() },
@@ -186,6 +211,16 @@ mod tests {
     fn probes_of_the_start_up_and_retries_after_a_fault_are_no_timers() {
         assert_eq!(period_ms((0..8).map(|nth| 9_000 + nth * 100)), None);
         assert_eq!(period_ms([9_000].into_iter().chain((0..30).map(|nth| 12_100 + nth * 100))), None);
+    }
+
+    #[test]
+    fn a_subscription_is_owed_after_its_connection_has_ended_unless_it_was_given_up() {
+        let mut pulses = Pulses::default();
+        pulses.add(0, (1, 0), Some(Listening::Subscribed));
+        pulses.add(1, (2, 0), Some(Listening::Subscribed));
+        pulses.add(2, (2, 1), Some(Listening::NoMore));
+        pulses.close(1);
+        assert_eq!([0, 1, 2].map(|kind| pulses.rhythm(kind)), [Some(Rhythm::Listener), None, None]);
     }
 
     #[test]
