@@ -3,7 +3,7 @@
 //! A *family* holds the names that different checkers give to one defect. An anomaly that is not in the table is a
 //! family of its own. The ids of findings depend on the families, so a name must not move to another.
 
-use squall_history::{Anomaly, DeadLoop, Evaluation, FinalRecovery, History, RuleTotals};
+use squall_history::{Anomaly, DeadLoop, Evaluation, FinalRecovery, History, RuleTotals, Verdict};
 
 pub(crate) const LOST_WRITE: &str = "lost-write";
 pub(crate) const STALE_READ: &str = "stale-read";
@@ -111,10 +111,11 @@ pub(crate) fn may_follow_loss(kind: &str) -> bool {
     matches!(meaning(kind), Meaning::WrongData | Meaning::WrongOrder | Meaning::NodeFailure)
 }
 
-/// The loop that an anomaly reports, if it has died.
-pub(crate) fn dead_loop(history: &History, anomaly: &Anomaly) -> Option<DeadLoop> {
-    let all = (anomaly.kind == DeadLoop::ANOMALY).then(|| DeadLoop::all(history))?;
-    all.into_iter().find(|dead| anomaly.sentence.contains(&format!("`{}`", dead.call)))
+/// The loop that an anomaly of this verdict reports. Such anomalies are in the order of the loops.
+pub(crate) fn dead_loop(history: &History, verdict: &Verdict, anomaly: &Anomaly) -> Option<DeadLoop> {
+    let mut of_loops = verdict.all_anomalies().into_iter().filter(|other| other.kind == DeadLoop::ANOMALY);
+    let nth = of_loops.position(|other| other == anomaly)?;
+    DeadLoop::all(history).into_iter().nth(nth)
 }
 
 pub(crate) fn is_node_failure(kind: &str) -> bool {

@@ -297,7 +297,8 @@ impl CallStory {
                 }
             }
         }
-        if let Some(dead) = dead_loop(&data.history, anomaly)
+        if let Some(verdict) = &data.verdict
+            && let Some(dead) = dead_loop(&data.history, verdict, anomaly)
             && let Some(fault) = faults.iter_mut().find(|fault| fault.id == dead.fault)
         {
             let is_own = [&fault.caller, &fault.callee].contains(&&dead.node);

@@ -144,7 +144,7 @@ impl Cause {
             let blame = match crash {
                 Some(crash) => Blame::of_crash(crash, &injected, effects),
                 None if is_witnessed => Blame::of_witness(anomaly, &witnesses, &injected),
-                None if let Some(dead) = dead_loop(&data.history, anomaly) => {
+                None if let Some(dead) = dead_loop(&data.history, verdict, anomaly) => {
                     Blame::of_dead_loop(&dead, &injected)
                 }
                 None if has_died && reports_crash => continue,

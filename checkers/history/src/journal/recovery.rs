@@ -134,7 +134,7 @@ impl DeadLoop {
     /// Their key in the value of the event of the last recovery.
     pub const KEY: &str = "dead_loops";
 
-    /// Those of the last recovery.
+    /// The dead loops of the last recovery.
     pub fn all(history: &History) -> Vec<DeadLoop> {
         let Some((event, _)) = FinalRecovery::last_event(history) else { return Vec::new() };
         Vec::deserialize(&history.get(event).value()[DeadLoop::KEY]).unwrap_or_default()

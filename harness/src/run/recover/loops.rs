@@ -213,8 +213,8 @@ impl Missed<'_> {
     fn doubt(&self) -> Doubt {
         let call = hidden(self.pulse.call.key());
         let sentence = format!(
-            "`{call}` has stopped at {:.3} s, although no fault was on {} or on a service that it calls: look whether its loop \
-             has died or has finished its work",
+            "`{call}` has stopped at {:.3} s, although no fault was on {} or on a service that it calls: look \
+             whether its loop has died or has finished its work",
             self.last.as_secs_f64(),
             self.node
         );
@@ -239,15 +239,16 @@ fn touches(fault: &Fault, services: &BTreeSet<&str>) -> bool {
         || fault.nodes.iter().any(|node| is_numbered(node) || services.contains(service(node)))
 }
 
-/// Whether a node has begun one regular call just as its timer made another for the last time. A standby that asks for a lease
-/// does so when it gets the lease.
+/// Whether a node has begun one regular call just as its timer made another for the last time. A standby that asks for
+/// a lease does so when it gets the lease.
 fn takes_place_of(new: &Pulse, old: &Pulse) -> bool {
     let Some(period) = old.rhythm.and_then(Rhythm::period) else { return false };
     new.is_regular && new.age <= old.silence && old.silence - new.age <= OVERDUE * period
 }
 
-/// Whether the calls of this pulse do the work of a loop's `call`: they are the same on any replica, or they are regular
-/// since the first fault and differ only in the caller, the callee or the object, such as a queue with a random name.
+/// Whether the calls of this pulse do the work of a loop's `call`: they are the same on any replica, or they are
+/// regular since the first fault and differ only in the caller, the callee or the object, such as a queue with a random
+/// name.
 fn continues(pulse: &Pulse, call: &RemoteCall) -> bool {
     let other = &pulse.call;
     let are_replicas = |one: &str, other: &str| node_names::order(one).0 == node_names::order(other).0;

@@ -9,7 +9,7 @@ use crate::squall::Folder;
 const ORDERS: &str = "load = [{ name = 'order', run = 'python3 loops.py order {ip}' }]\n";
 
 /// A folder with Redis on the first node, and these workers of `loops.py` on one node each.
-fn stack(workers: &[&str], test: &str) -> Option<Folder> {
+fn stack_or_skip(workers: &[&str], test: &str) -> Option<Folder> {
     let folder = has(&["python3", "redis-server"]).then(Folder::new)?;
     folder.write("loops.py", include_str!("loops.py"));
     let options = if workers.is_empty() { "" } else { "options = { code = 'buggy' }\n" };
@@ -32,7 +32,7 @@ fn stack(workers: &[&str], test: &str) -> Option<Folder> {
 #[test]
 fn a_loop_that_dies_is_named_with_its_fault_and_one_that_backs_off_or_moves_is_not() {
     let workers = ["scheduler", "poller", "listener", "publisher", "holder", "holder"];
-    let Some(folder) = stack(&workers, ORDERS) else { return };
+    let Some(folder) = stack_or_skip(&workers, ORDERS) else { return };
     // The count lets each timer show itself, however late its process has started.
     let faults = [
         "error=loading@scheduler>redis ZCARD due#20",
@@ -62,7 +62,7 @@ fn a_loop_that_dies_is_named_with_its_fault_and_one_that_backs_off_or_moves_is_n
 #[test]
 fn a_hunt_stalls_a_call_beyond_a_timer_and_then_kills_its_caller() {
     let rule = "rule = [{ name = 'all is done', within = '3s', run = 'python3 loops.py audit {ip} orders' }]";
-    let Some(folder) = stack(&["reader"], &format!("{ORDERS}{rule}")) else { return };
+    let Some(folder) = stack_or_skip(&["reader"], &format!("{ORDERS}{rule}")) else { return };
     let hunt =
         folder.squall_once("hunt -t app.toml --for 8m -j 1 --trials 0 --strategies stalls --without call:lose-request+forever --json").code(1);
     let finding = hunt.json()["findings"][0].to_string();
@@ -73,7 +73,7 @@ fn a_hunt_stalls_a_call_beyond_a_timer_and_then_kills_its_caller() {
 fn a_hunt_fails_the_calls_of_an_application_inside_its_tests() {
     let test = "load = [{ name = 'tests', suite = true, run = 'python3 loops.py suite {ip}' }]\n\
                 rule = [{ name = 'one mail', run = 'python3 loops.py audit {ip} mails' }]";
-    let Some(folder) = stack(&[], test) else { return };
+    let Some(folder) = stack_or_skip(&[], test) else { return };
     let hunt = folder.squall_once("hunt -t app.toml --for 8m -j 1 --trials 0 --json").code(1);
     let finding = hunt.json()["findings"][0].to_string();
     assert!(finding.contains("one mail") && finding.contains("RPUSH mails:N"), "{hunt:#?}");

@@ -2,7 +2,7 @@
 //!
 //! A *change* is a commit, or a write outside a transaction. The order is:
 //!
-//! 1. Changes get lost requests and replies, errors and duplicates. The calls of timers get a lost request and an error.
+//! 1. Changes get lost requests and replies, errors and duplicates. A timer's calls get a lost request and an error.
 //! 2. Changes get a kill of the caller after the reply or of a third-party callee, and a pause if there is a lease.
 //! 3. Reads get a reply that is held while other actions pass.
 //! 4. Changes get a kill before the request.
