@@ -27,16 +27,25 @@ pub enum CallError {
     Shutdown,
     ReadOnly,
     Loading,
+    NotLeader,
+    NotEnoughReplicas,
+    Rebalance,
+    /// A consumer of Kafka is no longer a member of its group.
+    Evicted,
 }
 
 /// The errors that have names, each with its words in a sentence.
-const ERRORS: [(CallError, &str, &str); 6] = [
+const ERRORS: [(CallError, &str, &str); 10] = [
     (CallError::Unavailable, "unavailable", "UNAVAILABLE"),
     (CallError::Serialization, "serialization", "a serialization failure"),
     (CallError::Deadlock, "deadlock", "a deadlock error"),
     (CallError::Shutdown, "shutdown", "a shutdown error"),
     (CallError::ReadOnly, "readonly", "READONLY"),
     (CallError::Loading, "loading", "LOADING"),
+    (CallError::NotLeader, "not-leader", "NOT_LEADER_OR_FOLLOWER"),
+    (CallError::NotEnoughReplicas, "not-enough-replicas", "NOT_ENOUGH_REPLICAS"),
+    (CallError::Rebalance, "rebalance", "REBALANCE_IN_PROGRESS"),
+    (CallError::Evicted, "evicted", "UNKNOWN_MEMBER_ID"),
 ];
 
 impl CallError {
@@ -45,9 +54,16 @@ impl CallError {
         matches!(self, CallError::Deadlock | CallError::Serialization)
     }
 
-    /// Whether a caller can get it although its call has taken effect. A gateway's errors can; a database's cannot.
+    /// Whether a caller can get it although its call has taken effect. A gateway's errors can, and those of a
+    /// broker that waits for its replicas; a database's cannot.
     pub fn may_follow_effect(self) -> bool {
-        matches!(self, CallError::Status(_) | CallError::Unavailable)
+        matches!(
+            self,
+            CallError::Status(_)
+                | CallError::Unavailable
+                | CallError::NotLeader
+                | CallError::NotEnoughReplicas
+        )
     }
 
     /// The words that follow "answered with".
@@ -207,7 +223,7 @@ const ACTS: &[Act] = &[
     at_reply(
         "error-after",
         Deed::Error,
-        "a call of HTTP or gRPC takes effect, and gets 503 or UNAVAILABLE; also with =STATUS",
+        "a call of HTTP, gRPC or Kafka takes effect, and gets an error such as 503; also with =STATUS",
     ),
     at_reply(
         "duplicate",
