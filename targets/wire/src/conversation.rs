@@ -1,15 +1,18 @@
 //! The two streams of one connection. Unless a call is edited, each side's bytes come out exactly as they went in.
 
 use std::mem::take;
+use std::sync::Arc;
 
 use squall_history::call_acts::{CallError, Edit};
 
 use crate::call::Call;
+use crate::check::Check;
 use crate::content::Quote;
 use crate::flow::{Flow, Frame, Id, Side, Sides};
 use crate::input::{Input, PREFIX_MAX, Parsed, Stop, valid};
 use crate::ledger::{Event, Ledger, Stage, Switch};
 use crate::protocols::{self, Parser};
+use crate::servers::Servers;
 
 /// No more should be received from a side whose waiting frames take this many bytes.
 const WAITING_MAX: usize = 256 << 10;
@@ -46,6 +49,11 @@ pub struct Conversation {
 }
 
 impl Conversation {
+    /// Makes it share its knowledge of servers with other connections.
+    pub fn share(&mut self, servers: Arc<Servers>) {
+        self.ledger.servers = servers;
+    }
+
     /// Reads bytes that a side has sent. The events must be held, if at all, before anything is forwarded.
     pub fn receive(&mut self, side: Side, bytes: &[u8]) -> Vec<Event> {
         if side == Side::Client {
@@ -154,6 +162,10 @@ impl Conversation {
             Switch::MayEncrypt => {}
             Switch::Unpair => self.is_unpaired = true,
             Switch::Opaque => (self.parser, self.is_unpaired) = (Some(protocols::unknown()), true),
+            Switch::HangUp => {
+                Side::both().into_iter().for_each(|side| self.flows[side].cut(u64::MAX));
+                self.ledger.forget_all();
+            }
         }
         if matches!(switch, Switch::Detect | Switch::MayEncrypt) && self.ledger.encrypted_sends.is_none() {
             self.encryption = Encryption::Possible;
@@ -220,6 +232,7 @@ impl Conversation {
         is_editable
             && self.is_intact(event)
             && !self.is_unpaired
+            && !self.ledger.checking.is_open()
             && event
                 .call
                 .recorded()
@@ -238,6 +251,11 @@ impl Conversation {
             Edit::Repeat => self.parser.as_mut()?.repeat(event, &mut self.flows),
         }
         Some(edit)
+    }
+
+    /// The check of the latest edit, if that depends on replies of the server.
+    pub fn take_check(&mut self) -> Option<Check> {
+        self.ledger.checking.take_check()
     }
 
     fn fail(&mut self, event: &Event, error: CallError) -> Option<()> {

@@ -144,6 +144,12 @@ impl Flow {
         }
     }
 
+    /// Puts a message of our own before the one with this number.
+    pub(crate) fn prepend(&mut self, serial: u64, bytes: &[u8]) {
+        let at = self.frames.partition_point(|frame| frame.serial < serial);
+        self.frames.insert(at, Frame { serial, bytes: bytes.to_vec(), ..Frame::default() });
+    }
+
     pub(crate) fn is_between_messages(&self) -> bool {
         self.rest == 0 || self.drops_rest
     }

@@ -4,9 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::call::{Call, Effect};
+use crate::check::Checking;
 use crate::content::{CONTENT_MAX, Quote};
 use crate::flow::{Frame, Id, Side, Sides};
 use crate::names;
+use crate::servers::Servers;
 
 /// The most calls whose replies are awaited. Older ones are forgotten.
 pub(crate) const OPEN_MAX: usize = 1 << 14;
@@ -50,6 +52,8 @@ pub(crate) enum Switch {
     Unpair,
     /// Neither side can be read.
     Opaque,
+    /// They are dropped, and the connection ends.
+    HangUp,
 }
 
 #[derive(Default)]
@@ -78,6 +82,8 @@ pub(crate) struct Ledger {
     /// Under TLS, the number of times that the client has sent something.
     pub(crate) encrypted_sends: Option<u8>,
     pub(crate) quotes: Vec<Quote>,
+    pub(crate) checking: Checking,
+    pub(crate) servers: Arc<Servers>,
     /// The call to which the latest message of each side belongs, and the length that was quoted for it.
     subjects: Sides<(Id, usize)>,
     open: BTreeMap<Id, Open>,
@@ -197,6 +203,14 @@ impl Ledger {
     /// This message is not to be forwarded.
     pub(crate) fn drop_message(&mut self) {
         self.substitute = Some(Vec::new());
+    }
+
+    /// This reply shows that the server's state does not agree with the injected error. The connection ends instead,
+    /// since that promises the caller nothing.
+    pub(crate) fn hang_up(&mut self, reason: &str) {
+        self.checking.refute(format!("{reason}, so the connection was closed"));
+        self.drop_message();
+        self.switch = Some(Switch::HangUp);
     }
 }
 

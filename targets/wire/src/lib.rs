@@ -5,6 +5,7 @@
 #![forbid(unsafe_code)]
 
 mod call;
+mod check;
 mod content;
 mod conversation;
 pub mod exercise;
@@ -13,13 +14,16 @@ mod input;
 mod ledger;
 pub mod names;
 mod protocols;
+mod servers;
 #[cfg(test)]
 mod tests;
 mod vocabulary;
 
 pub use call::{Call, Effect};
+pub use check::Check;
 pub use content::{CONTENT_MAX, Quote};
 pub use conversation::Conversation;
 pub use flow::{Side, Sides};
 pub use ledger::{Event, Stage};
+pub use servers::Servers;
 pub use vocabulary::Vocabulary;

@@ -1,10 +1,13 @@
 //! HTTP/1. The reply is the head of the final response. An error is that of a gateway, which then hangs up.
+//!
+//! After an upgrade to h2c, the reply is the response on the first stream of HTTP/2.
 
 use std::collections::VecDeque;
 
 use httparse::{EMPTY_HEADER, Header, Status};
 use squall_history::call_acts::{CallError, Edit};
 
+use super::http2::Http2;
 use super::operation;
 use super::{PIPELINE_MAX, Parser};
 use crate::call::{Call, Effect};
@@ -27,6 +30,8 @@ pub(super) struct Http {
     repeatable: Option<(Awaited, Vec<u8>)>,
     /// Whether the rest of the current response is dropped.
     drops_response: bool,
+    /// The parser that takes over after an upgrade. The body of the request may still be on its way then.
+    upgraded: Option<Http2>,
 }
 
 #[derive(Clone, Copy)]
@@ -143,6 +148,10 @@ impl Http {
             return Ok(length);
         }
         let Awaited { id, is_head, is_connect } = self.awaited.pop_front().ok_or(Stop::Invalid)?;
+        if status == 101 && header(response.headers, "upgrade").is_some_and(|name| is_among(name, "h2c")) {
+            (self.upgraded, self.repeatable) = (Some(Http2::upgraded(id)), None);
+            return Ok(length);
+        }
         found.switch = (status == 101 || is_connect && status < 300).then_some(Switch::Detect);
         self.next.server =
             if is_head || matches!(status, 204 | 304) { Part::Head } else { body.unwrap_or(Part::Rest) };
@@ -157,12 +166,15 @@ impl Http {
 
 impl Parser for Http {
     fn protocol(&self) -> &'static str {
-        "http"
+        self.upgraded.as_ref().map_or("http", Http2::protocol)
     }
 
     fn client(&mut self, input: Input, found: &mut Ledger) -> Parsed {
         if self.next.client == Part::Head {
-            return self.request(input, found);
+            return match &mut self.upgraded {
+                Some(upgraded) => upgraded.client(input, found),
+                None => self.request(input, found),
+            };
         }
         let ([start, end], length, next) = self.next.client.parse(input)?;
         if self.unnamed.is_some() || self.repeatable.is_some() {
@@ -179,6 +191,9 @@ impl Parser for Http {
     }
 
     fn server(&mut self, input: Input, found: &mut Ledger) -> Parsed {
+        if let Some(upgraded) = &mut self.upgraded {
+            return upgraded.server(input, found);
+        }
         if self.next.server == Part::Head {
             return self.response(input, found);
         }
@@ -193,7 +208,16 @@ impl Parser for Http {
         edit != Edit::Repeat || is_kept && self.next.client == Part::Head
     }
 
-    fn fail(&mut self, _: &Event, error: CallError, _: &mut Sides<Flow>, _: &mut Ledger) -> Option<Vec<u8>> {
+    fn fail(
+        &mut self,
+        event: &Event,
+        error: CallError,
+        flows: &mut Sides<Flow>,
+        found: &mut Ledger,
+    ) -> Option<Vec<u8>> {
+        if let Some(upgraded) = &mut self.upgraded {
+            return upgraded.fail(event, error, flows, found);
+        }
         let reason = match error {
             CallError::Status(429) => "Too Many Requests\r\nRetry-After: 1",
             CallError::Status(503) => "Service Unavailable",
@@ -210,7 +234,7 @@ impl Parser for Http {
     }
 
     fn is_in_body(&self) -> bool {
-        self.next.server != Part::Head
+        self.next.server != Part::Head || self.upgraded.as_ref().is_some_and(Http2::is_in_body)
     }
 
     fn repeat(&mut self, event: &Event, flows: &mut Sides<Flow>) {

@@ -3,6 +3,8 @@
 //! An error takes one stream out of the connection. A dropped header block would put the two sides' compression tables
 //! out of step, so from then on all blocks are forwarded without compression.
 
+use std::mem::take;
+
 use loona_hpack::Decoder;
 use loona_hpack::encoder::encode_integer;
 use squall_history::call_acts::CallError;
@@ -36,10 +38,14 @@ const TABLE_MAX: usize = 1 << 20;
 
 #[derive(Default)]
 pub(super) struct Http2 {
-    /// `None` until the preface is seen.
-    tables: Option<Sides<Decoder<'static>>>,
-    /// The call of the preface, and our own frames that must wait, until the server's first frame.
-    opening: Option<(Id, Vec<u8>)>,
+    has_preface: bool,
+    /// `None` until the first headers.
+    tables: Sides<Option<Decoder<'static>>>,
+    /// The call of the preface, until the server's next frame.
+    opening: Option<Id>,
+    /// Whether each side has sent its settings, and our own frames that must wait for them.
+    has_settings: Sides<bool>,
+    waiting: Sides<Vec<u8>>,
     last_stream: u32,
     streams: Recent<u32, Stream>,
     /// The streams whose frames are dropped.
@@ -129,7 +135,20 @@ impl Headers {
     }
 }
 
+fn new_table() -> Decoder<'static> {
+    let mut table = Decoder::new();
+    table.set_max_allowed_table_size(TABLE_MAX);
+    table
+}
+
 impl Http2 {
+    /// The parser after an upgrade from HTTP/1. The call that asked for it has become stream 1.
+    pub(super) fn upgraded(id: Id) -> Http2 {
+        let mut parser = Http2 { last_stream: 1, ..Http2::default() };
+        parser.streams.insert(1, Stream { id, is_grpc: false, unnamed: None, is_request_complete: true });
+        parser
+    }
+
     /// Parses a frame, together with those that continue its headers. Also returns their length.
     fn parse(&mut self, side: Side, input: Input, found: &mut Ledger) -> Parsed<(Head, Headers, usize)> {
         let (head, mut headers) = (Head::at(input, 0)?, Headers::default());
@@ -145,7 +164,7 @@ impl Http2 {
                 end += HEAD + last.length;
             }
             let decoded =
-                self.tables.as_mut().ok_or(Stop::Invalid)?[side].decode_with_cb(&block, |name, value| {
+                self.tables[side].get_or_insert_with(new_table).decode_with_cb(&block, |name, value| {
                     size += name.len() + value.len();
                     headers.0.extend((size <= TABLE_MAX).then(|| [name.into_owned(), value.into_owned()]));
                 });
@@ -157,14 +176,14 @@ impl Http2 {
             found.drop_message();
             self.append(side.other(), &head.refund(), found);
         }
+        self.has_settings[side] = true;
+        found.appended[side].extend(take(&mut self.waiting[side]));
         Ok((head, headers, end))
     }
 
     fn append(&mut self, side: Side, frames: &[u8], found: &mut Ledger) {
-        match &mut self.opening {
-            Some((_, waiting)) if side == Side::Server => waiting.extend(frames),
-            _ => found.appended[side].extend(frames),
-        }
+        let queue = if self.has_settings[side] { &mut found.appended } else { &mut self.waiting };
+        queue[side].extend(frames);
     }
 
     fn open(&mut self, head: Head, headers: &Headers, found: &mut Ledger) {
@@ -205,11 +224,9 @@ impl Parser for Http2 {
     }
 
     fn client(&mut self, input: Input, found: &mut Ledger) -> Parsed {
-        if self.tables.is_none() {
+        if !self.has_preface {
             let length = input.expect(PREFACE)?;
-            let tables = self.tables.insert(Sides { client: Decoder::new(), server: Decoder::new() });
-            Side::both().into_iter().for_each(|side| tables[side].set_max_allowed_table_size(TABLE_MAX));
-            self.opening = Some((found.add_setup("connect"), Vec::new()));
+            (self.has_preface, self.opening) = (true, Some(found.add_setup("connect")));
             return Ok(length);
         }
         let (head, headers, end) = self.parse(Side::Client, input, found)?;
@@ -236,10 +253,7 @@ impl Parser for Http2 {
 
     fn server(&mut self, input: Input, found: &mut Ledger) -> Parsed {
         let (head, headers, end) = self.parse(Side::Server, input, found)?;
-        if let Some((id, waiting)) = self.opening.take() {
-            found.end(id, "SETTINGS");
-            found.appended.server.extend(waiting);
-        }
+        found.end(self.opening.take(), "SETTINGS");
         let ends = head.kind == RST_STREAM || head.flags & END_STREAM != 0;
         if head.kind == DATA && self.body == Some(head.stream) {
             found.quote(|| content::text(input.visible(HEAD, end)));

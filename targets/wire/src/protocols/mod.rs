@@ -50,7 +50,7 @@ pub(crate) trait Parser: Send {
     }
 
     /// Makes a call fail with one of its errors. For an error that ends the connection, it only returns the server's
-    /// last message.
+    /// last message. If the server gets messages of our own, it begins a check that their replies end.
     fn fail(&mut self, _: &Event, _: CallError, _: &mut Sides<Flow>, _: &mut Ledger) -> Option<Vec<u8>> {
         None
     }

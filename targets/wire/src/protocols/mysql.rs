@@ -61,6 +61,8 @@ struct Awaited {
     next: Next,
     /// The bytes that the client gets in place of the reply.
     substitute: Option<Vec<u8>>,
+    /// Whether it is a statement of our own on which an injected error relies.
+    must_succeed: bool,
     /// The prepared statement whose columns or rows the reply has.
     statement: Option<u64>,
 }
@@ -258,6 +260,7 @@ impl Parser for Mysql {
                     id: Some(found.add(call)),
                     next,
                     substitute: None,
+                    must_succeed: false,
                     statement,
                 });
                 if command != QUERY {
@@ -288,8 +291,17 @@ impl Parser for Mysql {
                 [0xff, ..] => found.end(id, "an error"),
                 _ => found.end(id, "a challenge"),
             }
-        } else if let Some(Awaited { id, substitute, statement, .. }) = self.awaited.front_mut() {
+        } else if let Some(Awaited { id, substitute, must_succeed, statement, .. }) = self.awaited.front_mut()
+        {
+            if *must_succeed && body.bytes.starts_with(&[0xff]) {
+                found
+                    .hang_up(&format!("squall's own statement got error {}", body.little(1, 2).unwrap_or(0)));
+                return Ok(4 + length);
+            }
             found.substitute = substitute.as_mut().map(take);
+            if found.substitute.as_ref().is_some_and(|error| !error.is_empty()) {
+                found.checking.confirm();
+            }
             id.iter().for_each(|&id| found.part(id));
             let statement = statement.map(|id| if id == LAST_STATEMENT { self.last_prepared } else { id });
             self.quote(body.bytes, statement, found);
@@ -308,29 +320,37 @@ impl Parser for Mysql {
         event: &Event,
         error: CallError,
         flows: &mut Sides<Flow>,
-        _: &mut Ledger,
+        found: &mut Ledger,
     ) -> Option<Vec<u8>> {
         if error == CallError::Shutdown {
             return Some(error_packet(error));
         }
         let at = self.awaited.iter().position(|it| it.id == Some(event.id))?;
-        let (original, mut commands) = (flows.client.head(event.serial)?, vec![self.query(ROLLBACK)]);
+        let original = flows.client.head(event.serial)?;
+        // The commands before the last rollback, each with whether it must succeed.
+        let mut earlier = Vec::new();
         if original.get(4) != Some(&QUERY) {
             // Clients send the types of a prepared statement's parameters only once, so the server must see them.
-            commands.extend([
-                self.query("START TRANSACTION READ ONLY"),
-                original.to_vec(),
-                self.query(ROLLBACK),
+            earlier.extend([
+                (self.query("ROLLBACK"), true),
+                (self.query("START TRANSACTION"), true),
+                // TiDB refuses this one. The statement then runs in the transaction above, and is rolled back.
+                (self.query("START TRANSACTION READ ONLY"), false),
+                (original.to_vec(), false),
             ]);
         }
-        self.awaited[at].substitute = Some(error_packet(error));
-        for _ in 1..commands.len() {
+        (self.awaited[at].substitute, self.awaited[at].must_succeed) = (Some(error_packet(error)), true);
+        let mut commands = self.query(ROLLBACK);
+        for (command, must_succeed) in earlier.into_iter().rev() {
+            commands.splice(..0, command);
+            let substitute = Some(Vec::new());
             self.awaited.insert(
                 at,
-                Awaited { id: None, next: Next::Result, substitute: Some(Vec::new()), statement: None },
+                Awaited { id: None, next: Next::Result, substitute, must_succeed, statement: None },
             );
         }
-        flows.client.replace(|frame| (frame.serial == event.serial).then(|| commands.concat()));
+        flows.client.replace(|frame| (frame.serial == event.serial).then(|| commands.clone()));
+        found.checking.begin();
         None
     }
 

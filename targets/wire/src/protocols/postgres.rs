@@ -9,7 +9,7 @@ use std::mem::take;
 use squall_history::call_acts::{CallError, Edit};
 
 use super::session::Session;
-use super::sql::{self, Dialect};
+use super::sql::{self, Dialect, Modes};
 use super::{PIPELINE_MAX, Parser};
 use crate::call::{Call, Effect};
 use crate::content;
@@ -95,7 +95,7 @@ impl Postgres {
             (version, _) => {
                 // The first parameter tells this from a Metadata request of Kafka.
                 valid(version >> 8 == 0x0300 && length > 8 && input.get(8, 1)?[0] >= b'A')?;
-                self.session.default = sql::isolation(input.body(8, length)?.bytes).unwrap_or_default();
+                self.session.default = Modes::named(input.body(8, length)?.bytes);
                 (self.has_started, self.login) = (true, Some(found.add_setup("connect")));
             }
         }
@@ -144,7 +144,11 @@ impl Postgres {
     fn ready(&mut self, state: u8, found: &mut Ledger) {
         // After an error in the extended protocol, the server skips everything up to a `Sync`.
         let skips = self.awaited.front().is_some_and(|first| !SYNCING.contains(&first.kind));
-        while let Some(Awaited { kind, id, .. }) = self.awaited.pop_front() {
+        while let Some(Awaited { kind, id, error, .. }) = self.awaited.pop_front() {
+            if error.is_some() {
+                // This changes nothing if the error was delivered.
+                found.checking.refute("an earlier statement of the pipeline failed by itself");
+            }
             id.map(|id| self.done.entry(id).or_default());
             if kind == b'S' || !skips {
                 break;
@@ -281,10 +285,19 @@ impl Parser for Postgres {
             self.done.insert(id, code(body.bytes));
         }
         match (kind, first.kind) {
+            (b'E', _) if first.is_ours => found.hang_up(&format!("squall's own ROLLBACK got {}", error())),
             (b'E', _) => {
                 self.error = Some(error());
-                found.substitute =
-                    first.error.filter(|_| !body.bytes.starts_with(b"SFATAL")).map(error_response);
+                match first.error {
+                    Some(_) if body.bytes.starts_with(b"SFATAL") => {
+                        found.checking.refute(format!("the server ended the session with {}", error()));
+                    }
+                    Some(injected) => {
+                        found.substitute = Some(error_response(injected));
+                        found.checking.confirm();
+                    }
+                    None => {}
+                }
             }
             (b'Z', _) => self.ready(body.bytes.first().copied().unwrap_or_default(), found),
             (b'1', b'P') | (b'2', b'B') | (b'3', b'C') | (b'T' | b'n', b'D') | (b'C' | b'I' | b's', b'E') => {
@@ -309,13 +322,14 @@ impl Parser for Postgres {
         event: &Event,
         error: CallError,
         flows: &mut Sides<Flow>,
-        _: &mut Ledger,
+        found: &mut Ledger,
     ) -> Option<Vec<u8>> {
         if error == CallError::Shutdown {
             return Some(error_response(error));
         }
         let at = self.execution(event.id)?;
         self.awaited[at].error = Some(error);
+        found.checking.begin();
         // This word is neither a statement nor a portal. The server's log quotes it.
         let (kind, word) = (self.awaited[at].kind, format!("squall_injects_{error}\0"));
         let mut failing = message(kind, &(word + if kind == b'E' { "\0\0\0\0" } else { "" }));

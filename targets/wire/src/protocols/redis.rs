@@ -1,6 +1,7 @@
 //! The protocol of Redis, in both versions of RESP.
 //!
 //! For an error, the server gets an unknown command in place of the real one. That also dooms an open transaction.
+//! A server in cluster mode never answers `READONLY`, so before that error it is asked for its mode where it can be.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::mem::take;
@@ -37,6 +38,10 @@ const WRITES: &str = "SET SETNX SETEX PSETEX MSET MSETNX GETSET GETDEL GETEX APP
 const SCRIPTS: &str = "EVAL EVALSHA FCALL";
 /// Commands that get one confirmation for each channel.
 const SUBSCRIPTIONS: &str = "SUBSCRIBE PSUBSCRIBE SSUBSCRIBE UNSUBSCRIBE PUNSUBSCRIBE SUNSUBSCRIBE";
+/// Errors that only a server in cluster mode sends.
+const CLUSTER_ERRORS: &str = "MOVED ASK CLUSTERDOWN CROSSSLOT";
+/// A harmless command that succeeds only in cluster mode.
+const CLUSTER_PROBE: [&str; 3] = ["CLUSTER", "KEYSLOT", "squall"];
 
 #[derive(Default)]
 pub(super) struct Redis {
@@ -66,9 +71,15 @@ struct Awaited {
     id: Id,
     kind: Kind,
     is_script: bool,
+    /// Whether the server gets a command that succeeds only in cluster mode.
+    needs_cluster: bool,
+    /// Whether all its arguments are in its first message.
+    is_whole: bool,
     /// The errors that it can get, and the one that it does get.
     errors: Vec<CallError>,
     error: Option<CallError>,
+    /// Its bytes, while the server is asked for its mode in its place.
+    withheld: Option<Vec<u8>>,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -151,6 +162,14 @@ fn error_reply(error: CallError, kind: Kind) -> Vec<u8> {
         _ => "LOADING Redis is loading the dataset in memory",
     };
     format!("-{start}{text}\r\n").into_bytes()
+}
+
+fn encoded(words: &[&str]) -> Vec<u8> {
+    let mut text = format!("*{}\r\n", words.len());
+    for word in words {
+        text += &format!("${}\r\n{word}\r\n", word.len());
+    }
+    text.into_bytes()
 }
 
 fn key<'a>(verb: &str, arguments: &[&'a [u8]]) -> Option<&'a [u8]> {
@@ -264,9 +283,40 @@ impl Redis {
         true
     }
 
+    /// Sends a command after all, unless later ones have overtaken it.
+    fn withdraw(&mut self, awaited: Awaited, found: &mut Ledger) {
+        let reason = "in cluster mode, Redis does not answer READONLY";
+        let Some(command) = awaited.withheld.as_ref().filter(|_| self.awaited.is_empty()) else {
+            return found.hang_up(reason);
+        };
+        found.checking.refute(reason);
+        found.drop_message();
+        found.appended.client.extend(command);
+        self.awaited.push_back(Awaited { needs_cluster: false, error: None, withheld: None, ..awaited });
+    }
+
     fn reply(&mut self, reply: &Value, found: &mut Ledger) {
-        let Some(Awaited { id, kind, error, .. }) = self.awaited.pop_front() else { return };
-        found.substitute = error.map(|error| error_reply(error, kind));
+        let Some(awaited) = self.awaited.pop_front() else { return };
+        let Awaited { id, kind, needs_cluster, error, .. } = awaited;
+        let shows_cluster = match reply.marker {
+            b'-' => words(reply.line).first().is_some_and(|word| is_among(word, CLUSTER_ERRORS)),
+            _ => needs_cluster,
+        };
+        if shows_cluster {
+            found.servers.add_redis_cluster();
+        }
+        match error {
+            Some(CallError::ReadOnly) if shows_cluster => return self.withdraw(awaited, found),
+            // `DISCARD` must succeed, and any other substitute must fail.
+            Some(_) if (reply.marker == b'-') == (kind == Kind::Exec) => {
+                return found.hang_up(&format!("squall's own command got {}", status(reply)));
+            }
+            Some(error) => {
+                found.substitute = Some(error_reply(error, kind));
+                found.checking.confirm();
+            }
+            None => {}
+        }
         let is_executed =
             || self.awaited.iter().find(|it| it.kind != Kind::Queued).is_some_and(|it| it.kind == Kind::Exec);
         if kind == Kind::Queued && reply.marker == b'+' && (!self.queued.is_empty() || is_executed()) {
@@ -319,6 +369,7 @@ impl Parser for Redis {
         }
         let (mut call, kind) = self.command(&verb, arguments);
         call.is_in_transaction = self.transaction.is_some();
+        call.errors.retain(|&error| error != CallError::ReadOnly || !found.servers.has_redis_cluster());
         // The first argument of a script is its source.
         let values = arguments.iter().skip(usize::from(is_among(&verb, SCRIPTS)));
         if call.effect != Effect::Setup {
@@ -333,8 +384,11 @@ impl Parser for Redis {
             id,
             kind,
             is_script: is_among(&verb, SCRIPTS),
+            needs_cluster: verb == "CLUSTER" && kind == Kind::Plain,
+            is_whole: left == 0,
             errors,
             error: None,
+            withheld: None,
         }));
         Ok(end)
     }
@@ -377,16 +431,23 @@ impl Parser for Redis {
     ) -> Option<Vec<u8>> {
         let mut substitutes = BTreeMap::new();
         for awaited in self.awaited.iter_mut().filter(|it| it.id >= event.id && it.errors.contains(&error)) {
-            let verb = match awaited.kind {
+            let command = match awaited.kind {
                 // The server itself refuses a transaction that has had an error.
                 Kind::Exec if awaited.id > event.id => continue,
-                Kind::Exec => "DISCARD",
-                _ => "SQUALL.ERROR",
+                Kind::Exec => encoded(&["DISCARD"]),
+                Kind::Plain if awaited.id == event.id && error == CallError::ReadOnly => {
+                    awaited.needs_cluster = true;
+                    awaited.withheld =
+                        flows.client.head(event.serial).filter(|_| awaited.is_whole).map(Vec::from);
+                    encoded(&CLUSTER_PROBE)
+                }
+                _ => encoded(&["SQUALL.ERROR"]),
             };
             awaited.error = Some(error);
             found.forget(awaited.id);
-            substitutes.insert(Some(awaited.id), format!("*1\r\n${}\r\n{verb}\r\n", verb.len()).into_bytes());
+            substitutes.insert(Some(awaited.id), command);
         }
+        found.checking.begin();
         self.drops_arguments |= substitutes.contains_key(&self.latest);
         flows.client.replace(|frame| substitutes.get_mut(&frame.owner).map(take));
         None

@@ -4,7 +4,7 @@ use std::mem::take;
 
 use squall_history::call_acts::CallError;
 
-use super::sql::{Dialect, Isolation, Role, Statement};
+use super::sql::{Dialect, Isolation, Modes, Role, Statement};
 use crate::call::{Call, Changes, Effect};
 use crate::content;
 use crate::ledger::Recent;
@@ -14,7 +14,7 @@ use crate::names;
 pub(super) struct Session {
     /// Prepared statements by id.
     pub(super) prepared: Recent<u64, Vec<Statement>>,
-    pub(super) default: Isolation,
+    pub(super) default: Modes,
     /// Whether the next statement will be part of a transaction.
     pub(super) is_open: bool,
     transaction: Transaction,
@@ -27,7 +27,7 @@ struct Transaction {
     changes: Changes,
     /// The former name of the last change.
     last_change: String,
-    isolation: Option<Isolation>,
+    modes: Modes,
     /// Whether it has failed, or is distributed. A plain rollback then cannot stand for a conflict.
     is_exempt: bool,
 }
@@ -73,7 +73,7 @@ impl Session {
         call
     }
 
-    fn follow(&mut self, Statement { mut call, role, isolation }: Statement) -> Call {
+    fn follow(&mut self, Statement { mut call, role, modes }: Statement) -> Call {
         self.is_open = role == Role::Begin || self.is_open && ![Role::Commit, Role::Rollback].contains(&role);
         if call.name.starts_with("PREPARE") && self.prepared_warning.is_empty() {
             self.prepared_warning = content::warning(call.opening.as_bytes());
@@ -88,16 +88,16 @@ impl Session {
                     (format!("COMMIT after {changes}"), format!("COMMIT after {last_change}"));
             }
             Role::Begin | Role::Rollback => {
-                self.transaction = Transaction { isolation, ..Transaction::default() }
+                self.transaction = Transaction { modes, ..Transaction::default() }
             }
-            Role::ResetsDefault => self.default = Isolation::default(),
-            Role::SetsDefault => self.default = isolation.unwrap_or(self.default),
+            Role::ResetsDefault => self.default = Modes::default(),
+            Role::SetsDefault => self.default = modes.or(self.default),
             _ if call.effect == Effect::Write => {
                 self.transaction.changes.add(&call);
                 self.transaction.last_change.clone_from(&call.former);
                 self.transaction.is_exempt |= call.name.starts_with("XA ");
             }
-            _ => self.transaction.isolation = isolation.or(self.transaction.isolation),
+            _ => self.transaction.modes = modes.or(self.transaction.modes),
         }
         call
     }
@@ -105,16 +105,28 @@ impl Session {
     /// The errors that other transactions can cause at a statement.
     fn conflicts(&self, role: Role, dialect: Dialect) -> Vec<CallError> {
         use CallError::{Deadlock, Serialization};
-        let Transaction { last_change, isolation, is_exempt, .. } = &self.transaction;
-        match (dialect, role, isolation.unwrap_or(self.default)) {
-            _ if *is_exempt => Vec::new(),
-            (Dialect::Mysql, Role::Locks, _) => vec![Deadlock, Serialization],
-            (Dialect::Mysql, ..) => Vec::new(),
-            (_, Role::Locks, Isolation::ReadCommitted) => vec![Deadlock],
-            (_, Role::Locks, _) => vec![Serialization, Deadlock],
-            (_, Role::Reads, Isolation::Serializable) => vec![Serialization],
-            (_, Role::Commit, Isolation::Serializable) if !last_change.is_empty() => vec![Serialization],
-            _ => Vec::new(),
-        }
+        let Transaction { last_change, modes, is_exempt, .. } = &self.transaction;
+        let modes = modes.or(self.default);
+        let is_read_only = modes.is_read_only == Some(true);
+        let has_changed = !last_change.is_empty() && !is_read_only;
+        let locks = matches!(role, Role::Locks | Role::LocksRow) && !is_read_only;
+        // The victim of a deadlock holds one lock, and waits for another.
+        let may_deadlock = locks && (role == Role::Locks || has_changed);
+        let may_not_serialize = match (role, modes.isolation.unwrap_or_default()) {
+            (_, Isolation::ReadCommitted) => false,
+            // A deferrable report waits for a snapshot with which it cannot fail.
+            (Role::Reads, Isolation::Serializable) => !(is_read_only && modes.is_deferrable == Some(true)),
+            (Role::Commit, Isolation::Serializable) => has_changed,
+            _ => locks,
+        };
+        let errors = match dialect {
+            Dialect::Mysql => [(Deadlock, may_deadlock), (Serialization, may_deadlock)],
+            Dialect::Postgres => [(Serialization, may_not_serialize), (Deadlock, may_deadlock)],
+        };
+        errors
+            .into_iter()
+            .filter(|(_, is_possible)| *is_possible && !is_exempt)
+            .map(|(error, _)| error)
+            .collect()
     }
 }

@@ -4,7 +4,7 @@ use squall_history::call_acts::CallError::{Deadlock, Serialization, Shutdown};
 use squall_history::call_acts::Edit;
 use squall_testkit::{Random, cases};
 
-use super::{C, S, describe};
+use super::{C, READY, S, STARTUP, describe, postgres};
 use crate::exercise::play;
 use crate::protocols::sql::{self, Dialect};
 use crate::{Call, Conversation, Effect, Side, Vocabulary, names};
@@ -19,13 +19,6 @@ fn check(connection: &[(u8, &[u8], &str)]) {
         assert_eq!(Vec::from_iter(events[before..].iter().map(describe)).join("; "), *expected, "step {nth}");
         before = events.len();
     }
-}
-
-const STARTUP: &[u8] = b"\0\0\0\x10\0\x03\0\0user\0a\0\0";
-const READY: &[u8] = b"Z\0\0\0\x05I";
-
-fn postgres(kind: u8, body: &str) -> Vec<u8> {
-    [&[kind][..], &(5 + body.len() as u32).to_be_bytes(), body.as_bytes(), &[0]].concat()
 }
 
 /// The call of the last of these queries.
@@ -64,7 +57,7 @@ fn ids_become_n() {
     assert_ne!(names::finished(&"a".repeat(200)), names::finished(&"a".repeat(201)));
 }
 
-const STATEMENTS: [(&str, &str, bool); 24] = [
+const STATEMENTS: [(&str, &str, bool); 36] = [
     ("-- DELETE FROM a\n/* b /* c */ ; */ update only \"s\".stock set n = 1", "UPDATE stock", true),
     ("insert into orders(a) values ('x') on conflict do update set a = 1", "INSERT orders", true),
     ("WITH a AS (SELECT 1 FROM b FOR UPDATE) DELETE FROM jobs USING a", "DELETE jobs", true),
@@ -83,6 +76,30 @@ const STATEMENTS: [(&str, &str, bool); 24] = [
     ("SELECT 'a\\'; DELETE FROM stock", "DELETE stock", true),
     ("SELECT pg_catalog.pg_try_advisory_xact_lock(id) FROM a", "SELECT pg_try_advisory_xact_lock", true),
     ("SELECT * FROM shop.place_order(1)", "SELECT place_order", true),
+    ("SELECT unnest(add_jobs(ARRAY[1, 2])) AS id", "SELECT add_jobs", true),
+    ("SELECT * FROM unnest(queue.add_jobs($1::varchar(9)[])) t(id)", "SELECT add_jobs", true),
+    ("SELECT id, (add_job(id)).* FROM orders WHERE id = 1", "SELECT add_job", true),
+    (
+        "WITH a(b) AS (SELECT 1), c AS (SELECT add_job(b) FROM a) SELECT count(*) FROM c",
+        "SELECT add_job",
+        true,
+    ),
+    ("SELECT 1 FROM a JOIN b ON f(a.c) CROSS JOIN LATERAL add_job(a.c)", "SELECT add_job", true),
+    ("SELECT CASE WHEN $1 THEN pgmq.send('a', '{}') END", "SELECT send", true),
+    (
+        "SELECT lower(a), json_agg(b) FILTER (WHERE c), CAST(d AS numeric(9, 2)) FROM stock",
+        "SELECT stock",
+        false,
+    ),
+    (
+        "SELECT rank() OVER (ORDER BY a), b IN (1), NOT EXISTS (SELECT 1) FROM stock s(a)",
+        "SELECT stock",
+        false,
+    ),
+    ("SELECT DISTINCT ON (a) a FROM stock WHERE b = tenant() ORDER BY distance(c)", "SELECT stock", false),
+    ("WITH RECURSIVE a(b) AS (VALUES (1)), c(d) AS (SELECT 2) SELECT * FROM stock", "SELECT stock", false),
+    ("SELECT shobj_description(oid) FROM pg_database", "SELECT pg_database", false),
+    ("SELECT upper('a')", "SELECT upper", false),
     ("select pg_catalog.version()", "SELECT version", false),
     ("SELECT 'hunter2'", "SELECT", false),
     ("SET a = 1; SELECT * FROM stock; END", "SELECT stock", false),
@@ -143,6 +160,29 @@ fn a_statement_gets_only_the_errors_that_its_isolation_allows() {
         (&["BEGIN", "SELECT * FROM a"][..], &[Shutdown][..]),
         (&["BEGIN", "UPDATE a"], &[Deadlock, Shutdown]),
         (&["BEGIN", "UPDATE a", "COMMIT"], &[Shutdown]),
+        (&["INSERT INTO a (b, c) VALUES (1, 2)"], &[Shutdown]),
+        (&["INSERT INTO a VALUES (1), (2)"], &[Deadlock, Shutdown]),
+        (&["BEGIN", "UPDATE a SET b = 1 WHERE a.id = $1"], &[Shutdown]),
+        (&["BEGIN", "UPDATE a SET b = 1 WHERE id = ANY($1)"], &[Deadlock, Shutdown]),
+        (
+            &["BEGIN", "SELECT * FROM a WHERE id = 1 FOR UPDATE", "INSERT INTO b VALUES (1)"],
+            &[Deadlock, Shutdown],
+        ),
+        (&[SERIALIZABLE, "SET TRANSACTION READ ONLY, DEFERRABLE", "SELECT * FROM a"], &[Shutdown]),
+        (
+            &[SERIALIZABLE, "SET TRANSACTION READ ONLY NOT DEFERRABLE", "SELECT * FROM a"],
+            &[Serialization, Shutdown],
+        ),
+        (&[SERIALIZABLE, "SET TRANSACTION DEFERRABLE", "SELECT * FROM a"], &[Serialization, Shutdown]),
+        (
+            &[
+                "SET default_transaction_deferrable TO on",
+                "SET SESSION CHARACTERISTICS AS TRANSACTION READ ONLY",
+                SERIALIZABLE,
+                "SELECT * FROM a",
+            ],
+            &[Shutdown],
+        ),
         (
             &["BEGIN", "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ", "UPDATE a"],
             &[Serialization, Deadlock, Shutdown],
@@ -241,6 +281,19 @@ fn http_has_interim_responses_pipelines_and_upgrades() {
         (C, b"GET /chat HTTP/1.1\r\nUpgrade: websocket\r\n\r\n", "GET /chat (read)"),
         (S, b"HTTP/1.1 101 Yes\r\n\r\n", "GET /chat = 101"),
         (C, b"\x81\x82abcdef", "send 1"),
+    ]);
+}
+
+/// Regression: the 101 counted as the reply, so a lost reply could keep a call from taking effect.
+#[test]
+fn the_reply_after_an_upgrade_to_h2c_is_the_response_on_the_first_stream() {
+    check(&[
+        (C, b"PUT /a HTTP/1.1\r\nUpgrade: h2c\r\nContent-Length: 2\r\n\r\n", "PUT /a"),
+        (S, b"HTTP/1.1 101 Yes\r\nUpgrade: h2c\r\n\r\n\0\0\0\x04\0\0\0\0\0", ""),
+        (C, b"{}PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", "connect (read)"),
+        (S, b"\0\0\0\x04\x01\0\0\0\0", "connect = SETTINGS"),
+        (S, b"\0\0\x01\x01\x05\0\0\0\x01\x88", "PUT /a = 200"),
+        (C, b"\0\0\x02\x01\x05\0\0\0\x03\x83\x84", "POST /"),
     ]);
 }
 

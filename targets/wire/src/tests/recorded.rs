@@ -8,7 +8,7 @@ use std::path::PathBuf;
 
 use squall_testkit::{Random, cases};
 
-use super::describe;
+use super::{describe, from_hex};
 use crate::exercise::{play, steps};
 use crate::{Conversation, Event, Side};
 
@@ -29,13 +29,10 @@ fn recordings() -> Vec<Recording> {
         "asyncpg" "grpcio" "http-client" "kafka-python" "mysql-connector" "mysql-tls" "nats-py" "pika" "pymongo"
         "pymysql" "rdkafka-consumer" "rdkafka-producer" "redis-py"
     );
-    let bytes = |line: &str| -> Vec<u8> {
-        (0..line.len()).step_by(2).map(|at| u8::from_str_radix(&line[at..at + 2], 16).unwrap()).collect()
-    };
     let recording = |(name, text): (_, &'static str)| {
         let entries = text.split("\n> ").skip(1).map(|entry| entry.split_once('\n').unwrap());
         let (expected, sends) =
-            entries.map(|(name, hex)| (name, hex.lines().flat_map(bytes).collect())).unzip();
+            entries.map(|(name, hex)| (name, hex.lines().flat_map(from_hex).collect())).unzip();
         Recording { name, sends, expected }
     };
     files.map(recording).into()

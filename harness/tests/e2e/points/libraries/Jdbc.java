@@ -2,6 +2,7 @@ import java.sql.Connection;
 import java.sql.DriverManager;
 import java.sql.PreparedStatement;
 import java.sql.SQLException;
+import java.sql.Statement;
 import java.util.Scanner;
 
 /** Commits one row for each line of input, and prints the error. It keeps a connection for as long as that works. */
@@ -15,7 +16,10 @@ class Jdbc {
         connection.setTransactionIsolation(Connection.TRANSACTION_SERIALIZABLE);
         connection.setAutoCommit(false);
       }
-      try (PreparedStatement insert = connection.prepareStatement("INSERT INTO " + row[0] + " VALUES (?)")) {
+      try (Statement delete = connection.createStatement();
+          PreparedStatement insert = connection.prepareStatement("INSERT INTO " + row[0] + " VALUES (?)")) {
+        // An INSERT can deadlock only in a transaction that holds locks.
+        delete.execute("DELETE FROM " + row[0] + " WHERE n < 0");
         insert.setInt(1, Integer.parseInt(row[1]));
         insert.execute();
         connection.commit();

@@ -72,8 +72,21 @@ def transaction(connection, begin):
 
 
 def psql():
-    text = "BEGIN ISOLATION LEVEL SERIALIZABLE; INSERT INTO {} VALUES ({}); COMMIT"
+    text = "BEGIN ISOLATION LEVEL SERIALIZABLE; DELETE FROM {0} WHERE n < 0; INSERT INTO {0} VALUES ({1}); COMMIT"
     return lambda *row: run(f"psql -qX {VERIFIED}", text.format(*row))
+
+
+def reports():
+    text = """
+        CREATE OR REPLACE FUNCTION add_jobs(int[]) RETURNS int[] AS 'INSERT INTO lost SELECT unnest($1); SELECT $1'
+            LANGUAGE sql;
+        BEGIN; SELECT unnest(add_jobs(ARRAY[{1}])); COMMIT;
+        INSERT INTO unsent VALUES (1);
+        UPDATE deadlock SET n = 1;
+        BEGIN ISOLATION LEVEL SERIALIZABLE READ ONLY; SELECT sum(n) FROM serialization; COMMIT;
+        BEGIN ISOLATION LEVEL SERIALIZABLE READ ONLY DEFERRABLE; SELECT sum(n) FROM shutdown; COMMIT;
+    """
+    return lambda *row: run(f"psql -qX {POSTGRES}disable", text.format(*row))
 
 
 def psycopg():
@@ -102,6 +115,17 @@ def rediscli():
         if "EXECABORT" in (output := run(command, f"MULTI\nINCR {place}:{n}\nEXEC\n")):
             raise Refused(output)
 
+    return write
+
+
+def counter():
+    def write(place, n):
+        if (output := run(f"redis-cli -h server -p 7000 INCR {place}:{n}")) != "1\n":
+            raise Refused(output)
+
+    # Asking the server for its state would reveal its mode to the relay.
+    while socket.socket().connect_ex(("server", 7001)):
+        time.sleep(0.1)
     return write
 
 
@@ -220,9 +244,9 @@ def count(place, n):
             return int(run(f"psql -qAtX {POSTGRES}disable", query))
         case "mysql":
             return int(run("mariadb --no-defaults --skip-ssl -Nh server -P 7000 -u app -psecret app", query))
-        case "redis":
+        case "redis" | "cluster":
             return int(run(f"redis-cli -h server -p 7000 GET {place}:{n}").strip() or 0)
-        case "http":
+        case "http" | "h2c":
             return int(urllib.request.urlopen(f"http://server:7000/{place}/{n}").read())
         case "grpc":
             found = json.loads(run(f"etcdctl --endpoints server:7000 get -w json {place}/{n}"))
@@ -244,6 +268,7 @@ connect = {
     "undici": lambda: program("node", f"{here}/web.js", "fetch"),
     "nodehttp": lambda: program("node", f"{here}/web.js", "http2"),
     "gohttp": lambda: program("env", f"SSL_CERT_FILE={cert}", f"{here}/web"),
+    "curl": lambda: lambda place, n: run(f"curl -fsS --http2 --noproxy * -XPUT http://server:7000/{place}/{n}"),
     "etcdctl": lambda: lambda place, n: run(f"etcdctl --endpoints server:7000 put {place}/{n} x"),
 }.get(client) or globals()[client]
 while socket.socket().connect_ex(("server", 7000)):

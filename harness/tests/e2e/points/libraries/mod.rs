@@ -2,6 +2,8 @@
 //!
 //! The long tests need `.ci/clients`, and lose 100 replies for each library.
 
+mod errors;
+
 use std::env;
 use std::path::PathBuf;
 use std::process::Stdio;
@@ -13,7 +15,7 @@ use serde_json::Value;
 use squall_testkit::{has, runs_long_tests, skip};
 
 use super::{json_lines, make_certificate};
-use crate::squall::{Folder, SQUALL, ended, said};
+use crate::squall::{Folder, RunDir, SQUALL, Said, ended, said};
 
 /// A table, key or path; the act and the name of its fault; a text in the receipt, and one in the client's error; and
 /// the number of times that the server must then have the value.
@@ -34,7 +36,7 @@ fn has_libraries() -> bool {
     is_long && is_installed
 }
 
-fn prepare(server: &str, client: &str, cases: &[Case]) -> Folder {
+fn prepare(server: &str, client: &str, places: &[&str]) -> Folder {
     let folder = Folder::new();
     let sources = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/e2e/points/libraries/.");
     ended(folder.command("cp").args(["-R", sources, "."])).code(0);
@@ -44,9 +46,7 @@ fn prepare(server: &str, client: &str, cases: &[Case]) -> Folder {
     }
     let env =
         format!("env = {{ CLIENTS = {:?}, PYTHONPATH = {:?} }}", installed(), installed().join("python"));
-    let argv = Vec::from_iter(
-        ["python3", "{folder}/client.py", server, client].into_iter().chain(cases.iter().map(|it| it.0)),
-    );
+    let argv = [&["python3", "{folder}/client.py", server, client], places].concat();
     let user = if server == "postgres" { "user = 'nobody'" } else { "" };
     let target = format!(
         "nodes = 2\nready = {{ tcp = 7000, within = '3m' }}\nload = [{{ name = 'wait', run = 'sleep 0.5' }}]
@@ -58,8 +58,41 @@ fn prepare(server: &str, client: &str, cases: &[Case]) -> Folder {
     folder
 }
 
+/// Runs a schedule until the lines that the client has printed are enough.
+fn run_until(folder: &Folder, schedule: &str, is_enough: impl Fn(&[Value]) -> bool) -> Said {
+    folder.write("faults.toml", schedule);
+    let mut command = folder.command(SQUALL);
+    command.args("test -t app.toml --schedule faults.toml --time-limit 5m".split(' '));
+    let mut squall = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    while squall.try_wait().unwrap().is_none() {
+        if folder.runs().first().is_some_and(|run| is_enough(&json_lines(run, "client"))) {
+            kill(Pid::from_raw(squall.id().cast_signed()), Signal::SIGINT).unwrap();
+            break;
+        }
+        std::thread::sleep(Duration::from_millis(100));
+    }
+    said(squall)
+}
+
+/// For each injection of an act, whether it is confirmed, and its evidence.
+fn receipts(run: &RunDir, act: &str) -> Vec<(bool, String)> {
+    let injected = run.faults().into_iter().filter(|it| it.phase == squall_checkers::Phase::Injected);
+    let meant = injected.filter(|it| it.what.starts_with(&format!("{act} on")));
+    meant.filter_map(|it| it.receipt).map(|it| (it.confirmed, it.evidence)).collect()
+}
+
+/// The lines of the client on the writes to a place that have failed, or have not taken effect once.
+fn affected<'a>(lines: &'a [Value], place: &str) -> Vec<&'a Value> {
+    lines.iter().filter(|it| it["place"] == place && (it["error"] != "" || it["count"] != 1)).collect()
+}
+
+/// The number of faults that these show. A message may be delivered again several times in a row.
+fn faults(lines: &[Value], place: &str) -> u64 {
+    affected(lines, place).iter().map(|it| it["count"].as_u64().unwrap().max(2) - 1).sum()
+}
+
 fn check(server: &str, client: &str, cases: &[Case]) {
-    let folder = prepare(server, client, cases);
+    let folder = prepare(server, client, &Vec::from_iter(cases.iter().map(|it| it.0)));
     let times = |act: &str| if act == "lose-reply" && env::var_os("SQUALL_LONG").is_some() { 100 } else { 3 };
     let step = |&(_, act, name, ..): &Case| {
         format!(
@@ -67,44 +100,19 @@ fn check(server: &str, client: &str, cases: &[Case]) {
             times(act)
         )
     };
-    folder.write("faults.toml", String::from_iter(cases.iter().map(step)));
-    let mut command = folder.command(SQUALL);
-    command.args("test -t app.toml --schedule faults.toml --time-limit 5m".split(' '));
-    let mut squall = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-    let affected = |place: &str| -> Vec<Value> {
-        let lines = folder.runs().first().map(|run| json_lines(run, "client")).unwrap_or_default();
-        lines
-            .into_iter()
-            .filter(|it| it["place"] == place && (it["error"] != "" || it["count"] != 1))
-            .collect()
-    };
-    // A message may be delivered again several times in a row.
-    let faults =
-        |place| affected(place).iter().map(|it| it["count"].as_u64().unwrap().max(2) - 1).sum::<u64>();
-    while squall.try_wait().unwrap().is_none() {
-        if cases.iter().all(|&(place, act, ..)| faults(place) >= times(act)) {
-            kill(Pid::from_raw(squall.id().cast_signed()), Signal::SIGINT).unwrap();
-            break;
-        }
-        std::thread::sleep(Duration::from_millis(100));
-    }
-    let (said, run) = (said(squall), folder.run());
+    let has_all = |lines: &[Value]| cases.iter().all(|&(place, act, ..)| faults(lines, place) >= times(act));
+    let said = run_until(&folder, &String::from_iter(cases.iter().map(step)), has_all);
+    let (run, lines) = (folder.run(), json_lines(&folder.run(), "client"));
     for &(place, act, _, status, error, count) in cases {
-        let is_meant = |line: &squall_checkers::FaultEvent| line.what.starts_with(&format!("{act} on"));
-        let injected = run
-            .faults()
-            .into_iter()
-            .filter(|it| is_meant(it) && it.phase == squall_checkers::Phase::Injected);
-        let receipts =
-            Vec::from_iter(injected.filter_map(|it| it.receipt).map(|it| (it.confirmed, it.evidence)));
-        let (seen, log) = (affected(place), run.text("nodes/client/client.log"));
+        let receipts = receipts(&run, act);
+        let (seen, log) = (affected(&lines, place), run.text("nodes/client/client.log"));
         let agrees = |it: &Value| {
             it["count"].as_u64().unwrap().min(2) == count && it["error"].as_str().unwrap().contains(error)
         };
         assert!(receipts.iter().all(|it| it.0 && it.1.contains(status)), "{client}, {act}: {receipts:#?}");
-        assert!(seen.iter().all(agrees), "{client}, {act}: {seen:#?}");
+        assert!(seen.iter().copied().all(agrees), "{client}, {act}: {seen:#?}");
         assert_eq!(
-            [receipts.len() as u64, faults(place)],
+            [receipts.len() as u64, faults(&lines, place)],
             [times(act); 2],
             "{client}, {act}: {said:#?}\n{log}"
         );
@@ -191,6 +199,7 @@ tests! {
     http2_of_node if has(&["node"]) => check("http", "nodehttp", &HTTP[..3]);
     grpc_of_go if has(&["etcd", "etcdctl"]) => check("grpc", "etcdctl", &GRPC[..1]);
     http2_of_go if has_libraries() => check("http", "gohttp", &HTTP[..3]);
+    h2c_of_curl if has_libraries() => check("h2c", "curl", &HTTP[..3]);
     grpcio if has_libraries() => GRPC.chunks(1).for_each(|case| check("grpc", "grpcio", case));
     psycopg if has_libraries() => postgres("psycopg", "DELETE deadlock");
     asyncpg if has_libraries() => postgres("asyncpg", "INSERT deadlock");

@@ -23,6 +23,18 @@ redis)
     exec redis-server --port 7000 --protected-mode no --tls-port 7001 --tls-key-file key.pem --tls-cert-file cert.pem \
         --tls-ca-cert-file cert.pem
     ;;
+cluster)
+    # Port 7001 opens when all slots are served.
+    (
+        until redis-cli -p 7000 CLUSTER INFO | grep -q state:ok; do
+            redis-cli -p 7000 CLUSTER ADDSLOTSRANGE 0 16383 || true
+            sleep 0.2
+        done
+        exec python3 -m http.server 7001
+    ) &
+    exec redis-server --port 7000 --protected-mode no --cluster-enabled yes
+    ;;
+h2c) exec python3 -m hypercorn --bind 0.0.0.0:7000 --workers 0 "$2/upgrades.py:app" ;;
 http) exec node "$2/web.js" serve ;;
 grpc) exec etcd --listen-client-urls http://0.0.0.0:7000 --advertise-client-urls http://server:7000 ;;
 nats) exec nats-server --port 7000 --jetstream --store_dir . ;;

@@ -1,34 +1,26 @@
 //! Names SQL statements by their verb and their first table.
 
+mod functions;
+mod modes;
+
+pub(super) use self::modes::{Isolation, Modes};
 use crate::call::{Call, Effect};
 use crate::content;
-use crate::input::{contains, is_among};
+use crate::input::is_among;
 
 /// Words that can come between a verb and its table.
 const MODIFIERS: &str = "INTO FROM ONLY TABLE TABLES IGNORE LOW_PRIORITY HIGH_PRIORITY DELAYED QUICK IF NOT EXISTS OR \
                          REPLACE UNIQUE INDEX CONCURRENTLY TEMP TEMPORARY UNLOGGED MATERIALIZED VIEW SEQUENCE LATERAL \
                          SCHEMA DATABASE FUNCTION PROCEDURE TRIGGER TYPE EXTENSION";
 
-/// Built-in functions that change something.
-const WRITING_FUNCTIONS: &str = "pg_notify nextval setval get_lock release_lock release_all_locks";
-
-/// Built-in functions that change nothing beyond the session. Any other function that is not named `pg_*` may write.
-const READING_FUNCTIONS: &str = "version now current_schema current_database current_setting set_config database \
-                                 last_insert_id currval lastval cast coalesce count exists unnest generate_series \
-                                 to_regtype to_regclass convert_tz sleep";
+/// The settings that choose the modes of later transactions.
+const DEFAULT_MODES: &str =
+    "default_transaction_isolation default_transaction_read_only default_transaction_deferrable";
 
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum Dialect {
     Postgres,
     Mysql,
-}
-
-#[derive(Clone, Copy, Default, PartialEq, PartialOrd)]
-pub(super) enum Isolation {
-    #[default]
-    ReadCommitted,
-    RepeatableRead,
-    Serializable,
 }
 
 /// The meaning of a statement for its transaction.
@@ -39,6 +31,8 @@ pub(super) enum Role {
     Rollback,
     /// It changes or locks rows.
     Locks,
+    /// It changes or locks one row, so it holds no other while it waits.
+    LocksRow,
     /// It reads a table.
     Reads,
     /// It sets something for all later transactions.
@@ -51,14 +45,14 @@ pub(super) enum Role {
 pub(crate) struct Statement {
     pub(crate) call: Call,
     pub(super) role: Role,
-    /// The level that it chooses.
-    pub(super) isolation: Option<Isolation>,
+    /// The modes that it chooses.
+    pub(super) modes: Modes,
 }
 
 impl Statement {
     /// A statement whose text is not known.
     pub(super) fn unknown(name: &str) -> Vec<Statement> {
-        vec![Statement { call: Call::new(Effect::Write, name), role: Role::Other, isolation: None }]
+        vec![Statement { call: Call::new(Effect::Write, name), role: Role::Other, modes: Modes::default() }]
     }
 }
 
@@ -70,38 +64,51 @@ pub(crate) fn parse(text: &[u8], dialect: Dialect) -> Vec<Statement> {
         let opening = content::joined([warning.clone()].into_iter().chain(values), ", ");
         let call = Call { opening, ..statement(tokens)? };
         let text = || Vec::from_iter(tokens.iter().flat_map(|token| token.text).copied());
-        let isolation = tokens[0].is("BEGIN START SET").then(|| isolation(&text())).flatten();
-        Some(Statement { role: role(&call, tokens), isolation, call })
+        let modes = if tokens[0].is("BEGIN START SET") { Modes::named(&text()) } else { Modes::default() };
+        Some(Statement { role: role(&call, tokens), modes, call })
     };
     tokens(text, dialect).split(|token| token.is(";")).filter_map(parsed).collect()
 }
 
-/// The level that a statement or the options of a connection name.
-pub(super) fn isolation(text: &[u8]) -> Option<Isolation> {
-    let text = text.to_ascii_lowercase();
-    let levels = [("serializable", Isolation::Serializable), ("repeatable", Isolation::RepeatableRead)];
-    let level = levels.into_iter().find(|(word, _)| contains(&text, word.as_bytes()));
-    contains(&text, b"isolation").then(|| level.unwrap_or_default().1)
-}
-
 fn role(call: &Call, tokens: &[Token]) -> Role {
     let has = |words| tokens.iter().any(|token| token.is(words));
+    let locks = |is_one_row| if is_one_row { Role::LocksRow } else { Role::Locks };
     match call.name.split_once(' ').unwrap_or((&call.name, "")) {
         ("DISCARD" | "RESET", _) if has("ALL default_transaction_isolation") => Role::ResetsDefault,
         ("BEGIN", _) => Role::Begin,
         ("COMMIT", "") => Role::Commit,
         ("ROLLBACK", "") if !has("TO") => Role::Rollback,
-        ("SET", _) if has("CHARACTERISTICS default_transaction_isolation") => Role::SetsDefault,
+        ("SET", _) if has("CHARACTERISTICS") || has(DEFAULT_MODES) => Role::SetsDefault,
         ("INSERT" | "REPLACE" | "UPSERT" | "MERGE" | "UPDATE" | "DELETE" | "SELECT", _)
             if has("LOCKED NOWAIT") =>
         {
             Role::Reads
         }
-        ("INSERT" | "REPLACE" | "UPSERT" | "MERGE" | "UPDATE" | "DELETE", _) => Role::Locks,
-        ("SELECT", object) if object.contains(" FOR ") => Role::Locks,
+        ("INSERT" | "REPLACE" | "UPSERT", _) => locks(has_one_value(tokens)),
+        ("MERGE", _) => Role::Locks,
+        ("UPDATE" | "DELETE", _) => locks(selects_by_id(tokens)),
+        ("SELECT", object) if object.contains(" FOR ") => locks(selects_by_id(tokens)),
         ("SELECT", object) if has("FROM") && !object.starts_with("pg_") => Role::Reads,
         _ => Role::Other,
     }
+}
+
+/// Whether an INSERT has a single row of values.
+fn has_one_value(tokens: &[Token]) -> bool {
+    let joins_rows = |it: &[Token]| it[1].depth == 0 && it[0].is(")") && it[1].is(",") && it[2].is("(");
+    !tokens.windows(3).any(joins_rows) && !tokens.iter().any(|token| token.is("SELECT"))
+}
+
+/// Whether the condition of a statement begins with `id =`, and allows no other rows.
+fn selects_by_id(tokens: &[Token]) -> bool {
+    let start = tokens.iter().position(|token| token.depth == 0 && token.is("WHERE"));
+    let condition = &tokens[start.unwrap_or(tokens.len())..];
+    let compared = condition.iter().skip(1).take_while(|token| token.is_name() || token.is("( ."));
+    let is_by_id = match condition.get(compared.count()..) {
+        Some([column, sign, ..]) => is_among(column.text, "id") && sign.is("="),
+        _ => false,
+    };
+    is_by_id && !condition.iter().any(|token| token.is("OR ANY"))
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -240,16 +247,24 @@ fn object<'a>(tokens: &[Token<'a>]) -> Option<(&'a [u8], bool)> {
     rest[0].is_name().then(|| (rest[0].text, rest.get(1).is_some_and(|token| token.is("("))))
 }
 
-/// Names the SELECT whose verb is at `verb`.
+/// Names the SELECT whose verb is at `verb`, after a function that may write if it has one.
 fn select(tokens: &[Token], verb: usize) -> Call {
-    let named = |effect, name| Call::new(effect, "SELECT").on(name);
-    let mut functions = tokens.windows(2).filter(|pair| pair[0].is_name() && pair[1].is("("));
-    let is_lock =
-        |name: &[u8]| [&b"pg_advisory_"[..], b"pg_try_advisory_"].iter().any(|it| name.starts_with(it));
-    let writes = |name: &Token| name.is(WRITING_FUNCTIONS) || is_lock(&name.text.to_ascii_lowercase());
-    if let Some(pair) = functions.find(|pair| writes(&pair[0])) {
-        return named(Effect::Write, pair[0].text);
+    if let Some(function) = functions::writing(tokens) {
+        return Call::new(Effect::Write, "SELECT").on(function);
     }
+    let query = query(tokens, verb);
+    // Drivers read the catalog with many rare functions.
+    let is_settled = query.effect == Effect::Write || query.name.starts_with("SELECT pg_");
+    let Some(function) = functions::stored(tokens, verb).filter(|_| !is_settled) else { return query };
+    Call {
+        former: query.former,
+        aliases: vec![query.name],
+        ..Call::new(Effect::Write, "SELECT").on(function)
+    }
+}
+
+/// Names that SELECT after its first table, or else after the function with which it begins.
+fn query(tokens: &[Token], verb: usize) -> Call {
     // The FROM in `extract(day FROM date)` is deeper than the SELECT before it.
     let mut selects = Vec::new();
     let tables = tokens.iter().enumerate().skip(verb).filter_map(|(at, token)| {
@@ -263,7 +278,7 @@ fn select(tokens: &[Token], verb: usize) -> Call {
     });
     let table = tables.min_by_key(|(depth, _)| *depth).map(|(_, table)| table);
     let function = || object(&tokens[verb + 1..]).filter(|(_, is_function)| *is_function);
-    let Some((name, is_function)) = table.or_else(function) else {
+    let Some((name, _)) = table.or_else(function) else {
         return Call::new(Effect::Setup, "SELECT");
     };
     let lock = tokens.windows(2).find_map(|pair| match pair {
@@ -271,7 +286,6 @@ fn select(tokens: &[Token], verb: usize) -> Call {
         [a, b] if a.is("FOR IN") && b.is("SHARE KEY") => Some(" FOR SHARE"),
         _ => None,
     });
-    let may_write = is_function && !name.starts_with(b"pg_") && !is_among(name, READING_FUNCTIONS);
-    named(if may_write || lock.is_some() { Effect::Write } else { Effect::Read }, name)
-        .with(lock.unwrap_or_default())
+    let effect = if lock.is_some() { Effect::Write } else { Effect::Read };
+    Call::new(effect, "SELECT").on(name).with(lock.unwrap_or_default())
 }
