@@ -11,7 +11,7 @@ use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use squall_history::Receipt;
 use squall_history::parallel::Locked as _;
 use squall_history::text::count;
-use squall_wire::{Event, Quote, Side};
+use squall_wire::{Event, Quote, Servers, Side};
 
 use super::link::{Link, Origin, Turn};
 use super::tls::Decryption;
@@ -30,6 +30,8 @@ const CHECK_EVERY_MS: u8 = 5;
 const MANY: usize = 200;
 /// A caller that has not timed out after this long gets a reset.
 const TIMING_OUT: Duration = Duration::from_secs(3);
+/// The longest wait for a callee's replies to the requests that make a call fail.
+const CHECK_MAX: Duration = Duration::from_secs(5);
 
 /// Sees the calls on the relayed connections.
 pub(in crate::agent::points) trait Watcher: Send + Sync {
@@ -49,6 +51,7 @@ pub(in crate::agent::points) trait Watcher: Send + Sync {
 pub(in crate::agent::points) struct Links {
     pub(in crate::agent::points) decryption: Decryption,
     watcher: Arc<dyn Watcher>,
+    servers: Arc<Servers>,
     epoll: Epoll,
     last_number: AtomicU64,
     state: Mutex<State>,
@@ -82,6 +85,7 @@ impl Links {
         let links = Arc::new(Links {
             decryption: Decryption::new(wiring),
             watcher,
+            servers: Arc::default(),
             epoll: Epoll::new(EpollCreateFlags::EPOLL_CLOEXEC)?,
             last_number: AtomicU64::new(0),
             state: Mutex::new(State { buffer: vec![0; 64 << 10], ..State::default() }),
@@ -193,7 +197,8 @@ impl Links {
         self.last_number.load(Ordering::Relaxed)
     }
 
-    pub(super) fn add(&self, link: Link) -> io::Result<()> {
+    pub(super) fn add(&self, mut link: Link) -> io::Result<()> {
+        link.conversation.share(self.servers.clone());
         self.insert(&mut self.state.locked(), link)
     }
 
@@ -244,7 +249,12 @@ impl Links {
         how: Break,
         callee: &str,
     ) -> Option<Receipt> {
-        self.with(number, |link| link.inject(how, callee))?
+        let (receipt, check) =
+            self.with(number, |link| (link.inject(how, callee), link.conversation.take_check()))?;
+        match check.map(|check| check.wait(CHECK_MAX)) {
+            Some(Err(reason)) => Some(Receipt::unconfirmed(format!("{callee} gave no such error: {reason}"))),
+            _ => receipt,
+        }
     }
 
     /// The node's processes are being killed.
