@@ -94,16 +94,18 @@ pub(crate) fn junit(title: &str, tests: &[Test]) -> String {
     let done = Vec::from_iter(tests.iter().map(|test| &test.record));
     let number = |wanted: fn(&TestRecord) -> bool| done.iter().filter(|done| wanted(done)).count();
     let counts = format!(
-        "tests=\"{}\" failures=\"{}\" errors=\"{}\" skipped=\"{}\" time=\"{:.3}\"",
+        "tests=\"{}\" failures=\"{}\" errors=\"{}\" time=\"{:.3}\"",
         done.len(),
         number(|done| done.is_wrong() && !done.unable),
         number(|done| done.is_wrong() && done.unable),
-        number(|done| done.skipped.is_some()),
         done.iter().map(|done| done.took_s).sum::<f64>()
     );
+    // The schema of Jenkins' xUnit plugin allows this count only on a single suite.
+    let skipped = number(|done| done.skipped.is_some());
     let name = xml(title);
     let mut text = format!(
-        "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites {counts}>\n<testsuite name=\"{name}\" {counts}>\n"
+        "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites {counts}>\n\
+         <testsuite name=\"{name}\" {counts} skipped=\"{skipped}\">\n"
     );
     for test @ Test { record: done, .. } in tests {
         let (case, took) = (xml(&done.name), done.took_s);

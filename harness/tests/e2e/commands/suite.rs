@@ -34,7 +34,7 @@ fn a_suite_writes_ci_reports_and_the_next_suite_reports_changes() {
     let said = folder.squall("suite own.toml --junit out.xml --summary out.md").code(0);
     assert!(said.stdout.contains("3 right, 0 wrong"), "{said:#?}");
     let text = |name: &str| std::fs::read_to_string(folder.path().join(name)).unwrap();
-    assert!(text("out.xml").contains("<testsuites tests=\"3\" failures=\"0\" errors=\"0\" skipped=\"0\""));
+    assert!(text("out.xml").contains("<testsuites tests=\"3\" failures=\"0\" errors=\"0\" time="));
     assert!(
         text("out.md").starts_with("## own: 3 tests, none wrong\n\n| | test | expected |"),
         "{}",
