@@ -7,6 +7,7 @@ use rand_chacha::ChaCha8Rng;
 
 use squall_history::Effects;
 use squall_targets::Target;
+use squall_targets::target::Exemption;
 
 pub use crate::faults::settings::Named;
 use crate::injection::Injection;
@@ -122,6 +123,8 @@ pub struct Setting {
     pub nodes: usize,
     /// The names of all nodes, in order, including the spared ones. Without any, the nodes are `n1`, `n2` and so on.
     pub names: Vec<String>,
+    /// The nodes on which only some faults act.
+    pub exemptions: Vec<Exemption>,
     /// Whether the target can report its leaders.
     pub primaries: bool,
     /// Whether the target's nodes can be removed and added.
@@ -140,6 +143,7 @@ impl Setting {
         Setting {
             nodes: nodes.saturating_sub(target.map_or(0, Target::spared_nodes)),
             names: Vec::new(),
+            exemptions: target.map(|target| target.facts().exemptions).unwrap_or_default(),
             primaries: target.is_none_or(|target| target.primaries().is_some()),
             membership: target
                 .is_none_or(|target| target.membership().is_some() || target.roster().is_some()),

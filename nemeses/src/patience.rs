@@ -12,18 +12,6 @@ use crate::nemesis::Scene;
 const BRIEF: Duration = Duration::from_secs(3);
 const POLL: Duration = Duration::from_millis(200);
 
-/// An error of a plan: the injection would be pointless or unfair now, for this reason. It is left out of the journal.
-#[derive(Debug)]
-pub(crate) struct Skip(pub(crate) String);
-
-impl fmt::Display for Skip {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "skipped, because {}", self.0)
-    }
-}
-
-impl std::error::Error for Skip {}
-
 /// An error of an attempt that further attempts would not change.
 #[derive(Debug)]
 pub(crate) struct Hopeless;

@@ -116,7 +116,7 @@ impl FaultSpec {
     }
 
     /// Without the nemesis, a text without `@` counts as nodes wherever it can.
-    fn settings_and_nodes(&self, names: &NodeNames) -> (&str, Option<Place>) {
+    pub(crate) fn settings_and_nodes(&self, names: &NodeNames) -> (&str, Option<Place>) {
         match self.injection.short_nodes(names) {
             Some(nodes) => ("", Some(nodes)),
             None => (self.injection.settings().unwrap_or_default(), self.injection.nodes().cloned()),

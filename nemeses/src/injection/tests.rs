@@ -15,6 +15,7 @@ use crate::{FaultSpec, registry};
 const SETTING: Setting = Setting {
     nodes: 5,
     names: Vec::new(),
+    exemptions: Vec::new(),
     primaries: true,
     membership: true,
     transfer: true,

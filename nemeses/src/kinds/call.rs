@@ -135,6 +135,11 @@ impl CallAct {
         }
     }
 
+    /// The effects of the fault that is injected at the call.
+    pub fn effects(self) -> Effects {
+        Effects::of_name(self.kind())
+    }
+
     /// Whether it acts on the caller's processes, and not on the connection.
     pub fn is_on_caller(self) -> bool {
         self.on_connection().is_none()

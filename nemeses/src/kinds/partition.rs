@@ -174,7 +174,7 @@ impl Nemesis for Partition {
     }
 
     async fn plan(&mut self, asked: &Injection, on: &Scene<'_>, rng: &mut ChaCha8Rng) -> Result<Plan> {
-        let names = on.cluster.names();
+        let names = on.exposed();
         let cluster = on.names();
         let Parsed { settings, nodes, .. } = asked.parse(&cluster, |text| Settings::parse(text, &cluster))?;
         let Settings { shape, clients, how } = settings.unwrap_or_default();

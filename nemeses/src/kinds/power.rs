@@ -9,12 +9,13 @@ use rand_chacha::ChaCha8Rng;
 use serde::Deserialize as _;
 use serde_json::json;
 use squall_history::{Effects, Receipt};
+use squall_targets::cluster::local::SharedDisk;
 
 use crate::entry::{Draw, Entry, Named, Package, Setting, constant};
 use crate::faults::{ANNOUNCE_POWER_FAILURE, DISK, DiskArgs, FUSE};
 use crate::injection::{Injection, Parsed};
-use crate::nemesis::{Nemesis, Ops, Plan, Scene, joined};
-use crate::nodes::{self, CHOICES, NodeChoice, NodeNames};
+use crate::nemesis::{Nemesis, Ops, Plan, Scene, joined_with};
+use crate::nodes::{self, CHOICES, NodeChoice, NodeNames, with_remark};
 use crate::start::{hold_down, start_again};
 use crate::variants::{Aim, Variants};
 
@@ -76,6 +77,34 @@ fn is_torn(text: &str, names: &NodeNames) -> Result<bool> {
     }
 }
 
+/// Nodes that share a volume are on one machine. If the volume has data to lose, they therefore fail together.
+async fn with_sharers(plan: Plan, on: &Scene<'_>) -> Result<Plan> {
+    let mut unsaved = Vec::new();
+    for disk in on.cluster.shared_disks() {
+        if disk.agent.observe(DISK).await? == true {
+            unsaved.push(disk);
+        }
+    }
+    let mut hit = plan.nodes.clone();
+    while let Some(at) = unsaved.iter().position(|disk| disk.nodes.iter().any(|node| hit.contains(node))) {
+        hit.extend(unsaved.swap_remove(at).nodes);
+    }
+    let mut nodes = on.cluster.names();
+    nodes.retain(|node| hit.contains(node));
+    if nodes.len() == plan.nodes.len() {
+        return Ok(plan);
+    }
+    let wider = Plan::on(nodes);
+    Ok(Plan { what: with_remark(wider.what, Some("they share a volume")), ..wider })
+}
+
+/// The shared disks whose nodes all lose their power.
+fn failing_disks(plan: &Plan, on: &Scene<'_>) -> Vec<SharedDisk> {
+    let mut disks = on.cluster.shared_disks();
+    disks.retain(|disk| disk.nodes.iter().all(|node| plan.nodes.contains(node)));
+    disks
+}
+
 #[async_trait]
 impl Nemesis for Power {
     fn fault(&self) -> &str {
@@ -105,7 +134,7 @@ impl Nemesis for Power {
     async fn plan(&mut self, asked: &Injection, on: &Scene<'_>, rng: &mut ChaCha8Rng) -> Result<Plan> {
         let names = on.names();
         let Parsed { settings: torn, nodes, .. } = asked.parse(&names, |text| is_torn(text, &names))?;
-        let plan = on.choose(nodes, &CHOICES, rng).await?;
+        let plan = with_sharers(on.choose(nodes, &CHOICES, rng).await?, on).await?;
         let tearing = torn.unwrap_or_else(|| rng.random()).then(|| rng.random());
         let how = if tearing.is_some() { "torn" } else { "lost" };
         let args = json!(DiskArgs::Lose { tearing });
@@ -119,6 +148,10 @@ impl Nemesis for Power {
         // Kill all nodes before any disk loses data, because the power fails everywhere at once.
         hold_down("power", &plan.nodes, &mut self.off, on);
         on.receipts(&plan.nodes, |node| node.inject(DISK, ANNOUNCE_POWER_FAILURE.into())).await?;
+        let shared = failing_disks(plan, on);
+        for disk in &shared {
+            disk.agent.inject(DISK, ANNOUNCE_POWER_FAILURE.into()).await?;
+        }
         let killed = on.live_receipts(&plan.nodes, &mut self.off, |node| node.kill_processes()).await?;
         let lost = on.receipts(&plan.nodes, |node| {
             let index = plan.nodes.iter().position(|name| name == node.name()).unwrap_or_default();
@@ -126,13 +159,19 @@ impl Nemesis for Power {
             node.inject(DISK, json!(DiskArgs::Lose { tearing }))
         });
         let lost = lost.await?;
+        let mut of_volumes = Vec::new();
+        for (disk, index) in shared.iter().zip(plan.nodes.len() as u64..) {
+            let tearing = tearing.map(|seed| seed.wrapping_add(index));
+            let receipt = disk.agent.inject(DISK, json!(DiskArgs::Lose { tearing })).await?;
+            of_volumes.push((disk.agent.name().to_owned(), receipt));
+        }
         let both = killed.into_iter().zip(lost).map(|((name, killed), (_, mut lost))| {
             lost.confirmed &= killed.confirmed;
             lost.evidence = format!("{}, {}", killed.evidence, lost.evidence);
             lost.measured.extend(killed.measured);
             (name, lost)
         });
-        Ok(joined(both.collect()))
+        Ok(joined_with(both.collect(), of_volumes))
     }
 
     async fn heal(&mut self, on: &Scene<'_>) -> Result<Receipt> {

@@ -260,7 +260,7 @@ impl Nemesis for Regions {
 
     async fn plan(&mut self, asked: &Injection, on: &Scene<'_>, rng: &mut ChaCha8Rng) -> Result<Plan> {
         let map = Map::of(asked, &on.names())?;
-        let (flows, what) = map.flows(&on.cluster.names())?;
+        let (flows, what) = map.flows(&on.exposed())?;
         packets::planned(flows, Vec::new(), what, on, rng)
     }
 

@@ -3,6 +3,7 @@
 mod plan;
 mod receipts;
 mod scene;
+mod skip;
 
 use anyhow::Result;
 use async_trait::async_trait;
@@ -15,6 +16,7 @@ pub use self::receipts::PARTIAL;
 pub(crate) use self::receipts::{NO_PROCESS, joined, joined_with, on_any};
 pub(crate) use self::scene::Context;
 pub use self::scene::Scene;
+pub(crate) use self::skip::Skip;
 use crate::injection::Injection;
 use crate::nodes::CHOICES;
 use crate::variants::{Aim, Variants};

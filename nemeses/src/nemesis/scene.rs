@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 use futures_util::future::join_all;
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Map, Value};
@@ -15,8 +15,9 @@ use tokio::time::timeout;
 
 use super::plan::Plan;
 use super::receipts::{NO_PROCESS, joined};
+use super::skip::Skip;
 use crate::injection::Injection;
-use crate::nodes::{NodeChoice, NodeNames, with_remark};
+use crate::nodes::{NodeChoice, NodeNames, known, others, with_remark};
 
 /// The time-out of a node's health check, which runs before an injection and after healing.
 const HEALTH_MAX: Duration = Duration::from_millis(250);
@@ -26,13 +27,16 @@ const HEALTH_MAX: Duration = Duration::from_millis(250);
 pub(crate) struct Context {
     /// The nodes that are paused by faults.
     pub(crate) paused: BTreeSet<String>,
+    /// While a fault is planned, the nodes that are exempt from it.
+    pub(crate) exempt: Vec<String>,
     /// Whether a fault hinders the cluster, or is being injected at the same time.
     pub(crate) is_disturbed: bool,
     /// Turns true when the run is told to stop.
     pub(crate) stop: Option<watch::Receiver<bool>>,
 }
 
-static NO_FAULT: Context = Context { paused: BTreeSet::new(), is_disturbed: false, stop: None };
+static NO_FAULT: Context =
+    Context { paused: BTreeSet::new(), exempt: Vec::new(), is_disturbed: false, stop: None };
 
 /// The cluster and the target that a nemesis acts on.
 #[derive(Clone, Copy)]
@@ -53,6 +57,11 @@ impl<'a> Scene<'a> {
     /// The names by which a fault may choose nodes.
     pub(crate) fn names(&self) -> NodeNames {
         NodeNames::new(self.cluster.names(), self.cluster.nodes.len())
+    }
+
+    /// The nodes on which the fault that is being planned may act.
+    pub(crate) fn exposed(&self) -> Vec<String> {
+        others(&self.context.exempt, &self.cluster.names())
     }
 
     /// Whether no other fault is in force.
@@ -110,15 +119,25 @@ impl<'a> Scene<'a> {
         choices: &[NodeChoice],
         rng: &mut ChaCha8Rng,
     ) -> Result<(Vec<String>, Option<&'static str>)> {
-        let names = self.cluster.names();
+        let (names, exempt) = (self.exposed(), &self.context.exempt);
+        ensure!(exempt.is_empty() || !names.is_empty(), Skip::exempt(exempt));
         let knows_primaries = self.target.primaries().is_some();
         let spec = nodes.unwrap_or_else(|| NodeChoice::random(choices, names.len(), knows_primaries, rng));
+        if let NodeChoice::Nodes(words) = &spec
+            && !exempt.is_empty()
+        {
+            let named = known(words, &self.cluster.names())?;
+            let chosen = others(exempt, &named);
+            ensure!(!chosen.is_empty(), Skip::exempt(&named));
+            return Ok((chosen, None));
+        }
         let led = matches!(spec, NodeChoice::Primaries | NodeChoice::Followers);
         let primaries = if led { self.primaries().await } else { Vec::new() };
         let live = self.faultable().await;
+        let members = others(exempt, &self.cluster.members().names());
         // A minority is one of the members. A name or a number may be that of any node.
         if !matches!(spec, NodeChoice::Nodes(_))
-            && let Ok(chosen) = spec.choose_live(&live, &self.cluster.members().names(), &primaries, rng)
+            && let Ok(chosen) = spec.choose_live(&live, &members, &primaries, rng)
         {
             return Ok(chosen);
         }
@@ -127,8 +146,9 @@ impl<'a> Scene<'a> {
 
     /// The nodes where a fault has an effect now: the target runs there, and no other fault pauses it.
     pub(crate) async fn faultable(&self) -> Vec<String> {
-        let paused = &self.context.paused;
+        let Context { paused, exempt, .. } = self.context;
         let free = self.cluster.nodes.iter().filter(|node| !paused.contains(node.name()));
+        let free = free.filter(|node| !exempt.contains(&node.node.name));
         let live = free.map(async |node| {
             let runs = node.pids().await.is_ok_and(|pids| !pids.is_empty());
             runs.then(|| node.name().to_owned())
@@ -246,6 +266,6 @@ impl<'a> Scene<'a> {
         let mut awake = self.cluster.clone();
         awake.nodes.retain(|node| !self.context.paused.contains(node.name()));
         let primaries = capability.primaries(&awake).await;
-        self.cluster.names().into_iter().filter(|name| primaries.contains(name)).collect()
+        self.exposed().into_iter().filter(|name| primaries.contains(name)).collect()
     }
 }

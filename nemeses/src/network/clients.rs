@@ -13,7 +13,7 @@ use squall_targets::{Cluster, Unavailable};
 use crate::grudge::Grudge;
 use crate::injection::FOR_CLIENTS;
 use crate::nemesis::{Plan, Scene};
-use crate::nodes::{NodeChoice, live_or_any, sample, with_remark};
+use crate::nodes::{NodeChoice, live_or_any, others, sample, with_remark};
 use crate::words;
 
 /// The setting for both directions.
@@ -66,6 +66,7 @@ impl Clients {
             let (names, mut live) = (on.cluster.names().into_iter().enumerate(), on.faultable().await);
             let serving = names.filter(|(at, _)| on.target.serves_clients(*at));
             let serving = Vec::from_iter(serving.map(|(_, name)| name));
+            let serving = others(&on.context.exempt, &serving);
             ensure!(!serving.is_empty(), "clients connect only to nodes that are spared from faults");
             live.retain(|name| serving.contains(name));
             let (among, remark) = live_or_any(&live, &serving);

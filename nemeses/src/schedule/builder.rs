@@ -7,6 +7,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, bail, ensure};
 use squall_history::Effects;
 use squall_targets::agent::points::{Pattern, Recording};
+use squall_targets::target::Exemption;
 
 use super::evidence::Turns;
 use super::fault::{Fault, Source};
@@ -16,6 +17,7 @@ use crate::entry::{Entry, Package, Setting, constant};
 use crate::injection::{Injection, Place};
 use crate::kinds::call::AtCall;
 use crate::nemesis::{Nemesis, Plan};
+use crate::nodes::{NodeChoice, others};
 use crate::runner::at_point::Hold;
 use crate::runner::values::InjectValue;
 use crate::spec::FaultSpec;
@@ -35,6 +37,8 @@ pub(super) struct Builder<'a> {
     pub(super) once_per_action: bool,
     /// The events that steps wait for, each with the text of the step's faults.
     triggers: Vec<(Trigger, String)>,
+    /// For each of them, the nodes whose events do not count, because the step's faults may not act there.
+    ignored: Vec<Vec<String>>,
 }
 
 impl<'a> Builder<'a> {
@@ -49,6 +53,7 @@ impl<'a> Builder<'a> {
             points: None,
             once_per_action: false,
             triggers: Vec::new(),
+            ignored: Vec::new(),
         }
     }
 
@@ -62,6 +67,7 @@ impl<'a> Builder<'a> {
     ) -> Result<Option<usize>> {
         let Some(package) = self.package(spec, nodes, interval)? else { return Ok(None) };
         if !spec.is_at_call() {
+            self.check_exemptions(spec, nodes, package.nemesis.effects())?;
             return self.add(spec.clone(), package, Source::Drawn).map(Some);
         }
         let AtCall { act, point } = AtCall::of(spec.injection(), &self.setting.names)?;
@@ -75,6 +81,30 @@ impl<'a> Builder<'a> {
         self.faults[fault].spec = spec.clone();
         self.faults[fault].point = Some(point);
         Ok(Some(fault))
+    }
+
+    /// Refuses a fault if labels exempt all the nodes that it needs.
+    fn check_exemptions(&self, spec: &FaultSpec, nodes: Option<&Place>, effects: Effects) -> Result<()> {
+        let exempt = Exemption::nodes(&self.setting.exemptions, effects);
+        if exempt.is_empty() {
+            return Ok(());
+        }
+        let names = self.setting.node_names();
+        let place = nodes.cloned().or_else(|| spec.settings_and_nodes(&names).1);
+        let aimed = match place.and_then(|place| place.choice(&names).ok()) {
+            Some(NodeChoice::Nodes(named)) => named,
+            _ => names.exposed().to_vec(),
+        };
+        let exposed = others(&exempt, names.exposed()).len();
+        let alone = Setting { nodes: 1, ..self.setting.clone() };
+        let lacks_peer = exposed == 1 && effects.is_on_network() && !spec.suits(&alone, self.known);
+        ensure!(
+            !others(&exempt, &aimed).is_empty() && !lacks_peer,
+            "a label exempts {} from {}, so {spec} has no node to act on",
+            crate::words::nodes(&exempt),
+            spec.kind()
+        );
+        Ok(())
     }
 
     /// The crash point of a fault at a call.
@@ -140,6 +170,11 @@ impl<'a> Builder<'a> {
 
     /// Adds the event that a step with these faults waits for, and returns its index.
     pub(super) fn trigger(&mut self, trigger: Trigger, faults: &[usize]) -> usize {
+        let at_event = faults.iter().map(|&fault| &self.faults[fault]);
+        let at_event = at_event.filter(|fault| matches!(fault.source, Source::Event | Source::HeldCall));
+        let effects = at_event.map(|fault| self.kinds[fault.kind].effects);
+        let exempt = effects.flat_map(|effects| Exemption::nodes(&self.setting.exemptions, effects));
+        self.ignored.push(exempt.collect());
         let faults: Vec<String> = faults.iter().map(|&fault| self.faults[fault].spec.to_string()).collect();
         self.triggers.push((trigger, faults.join(", ")));
         self.triggers.len() - 1
@@ -282,8 +317,8 @@ impl<'a> Builder<'a> {
         }
         self.kinds.sort_by_key(is_procedure);
         let names = self.setting.node_names();
-        let Builder { kinds, faults, nemeses, skips, points, once_per_action, triggers, .. } = self;
-        let triggers = Triggers::new(triggers);
+        let Builder { kinds, faults, nemeses, skips, points, once_per_action, triggers, ignored, .. } = self;
+        let triggers = Triggers::new(triggers, ignored);
         Schedule {
             nemeses,
             points,

@@ -61,6 +61,7 @@ pub(crate) async fn play(logs: &Path) -> Result<()> {
     let setting = Setting {
         nodes: 3,
         names: Vec::new(),
+        exemptions: Vec::new(),
         primaries: false,
         membership: false,
         transfer: false,

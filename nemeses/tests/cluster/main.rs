@@ -111,6 +111,7 @@ fn controller() -> Result<()> {
         let setting = Setting {
 nodes: 3,
 names: Vec::new(),
+            exemptions: Vec::new(),
             primaries: false,
             membership: false,
             transfer: false,

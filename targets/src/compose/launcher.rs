@@ -15,6 +15,7 @@ use tokio::runtime::Handle;
 
 use super::{Composition, Containers, argv, registry, service, volumes};
 use crate::agent::Spawn;
+use crate::cluster::local::SHARED_DISKS;
 use crate::cluster::{Cluster, NodeHandle, Unavailable};
 use crate::deployment::Deployment;
 use crate::spec::process::{Process, includes, signal_number};
@@ -51,7 +52,7 @@ impl Launcher<'_> {
             }
         }
         let is_lasting =
-            |volume: &&Volume| !volume.is_read_only && !matches!(volume.storage, Storage::Temporary { .. });
+            |volume: &&Volume| !volume.is_read_only && !matches!(volume.storage, Storage::Temporary(_));
         let lasting: Vec<_> = container.volumes.iter().filter(is_lasting).cloned().collect();
         self.deployment.connect_container(process, node, &mut container)?;
         squall_node::outside::trust().inspect(|trust| trust.grant_to_container(&mut container));
@@ -60,13 +61,16 @@ impl Launcher<'_> {
         for key in prepared.unmet {
             self.containers.unmet.locked().entry(key).or_default().insert(process.name.clone());
         }
-        let shared = lasting.iter().find(|volume| volume.storage == Storage::Shared);
+        let shared = lasting.iter().filter(|volume| volume.storage == Storage::Shared);
+        let (on_shared_disk, shared): (Vec<_>, Vec<_>) =
+            shared.partition(|volume| volume.source.as_ref().is_some_and(|it| it.starts_with(SHARED_DISKS)));
         // A service with a place for its data has only scratch files in /tmp.
         let has_data = lasting.iter().any(|volume| volume.storage == Storage::Data)
+            || !on_shared_disk.is_empty()
             || argv.iter().any(|word| word.contains("{data}"));
         let stray = prepared.stray.filter(|file| !(has_data && file.starts_with("/tmp")));
         let why = stray.map(|file| format!("wrote {} outside of its volumes", file.display()));
-        let why = why.or(shared.map(|volume| format!("shares {}", volume.target.display())));
+        let why = why.or(shared.first().map(|volume| format!("shares {}", volume.target.display())));
         let is_job = process.service.as_ref().is_some_and(|service| service.must_finish);
         let is_exposed =
             !is_job && !process.on.iter().any(|id| self.deployment.spec.spared_nodes.contains(id));
@@ -74,6 +78,9 @@ impl Launcher<'_> {
             .unprotected
             .locked()
             .extend(why.filter(|_| is_exposed).map(|why| (process.name.clone(), why)));
+        if let Some(volume) = on_shared_disk.first().filter(|_| is_exposed) {
+            self.containers.sharing.locked().insert(process.name.clone(), volume.target.clone());
+        }
         Ok(argv)
     }
 

@@ -1,5 +1,6 @@
 //! The containers of a target file or a compose file: their images, commands and users, and their health checks.
 
+mod exemptions;
 mod file;
 mod health;
 mod launcher;
@@ -12,7 +13,7 @@ mod startup;
 mod volumes;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
 use anyhow::Result;
@@ -28,7 +29,7 @@ use self::project::Project;
 use crate::clients::login::Login;
 use crate::cluster::NodeHandle;
 use crate::cluster::local::NodeLayout;
-use crate::interface::Contents;
+use crate::interface::{Contents, Exemption};
 use crate::spec::process::Process;
 use crate::spec::service::{Dependency, Service};
 
@@ -52,6 +53,8 @@ pub(crate) struct Containers {
     handles: Mutex<Vec<NodeHandle>>,
     /// For each process, why disk faults may miss its data.
     unprotected: Mutex<BTreeMap<String, String>>,
+    /// For each process, a volume that it shares, and that only power failures reach.
+    sharing: Mutex<BTreeMap<String, PathBuf>>,
     unmet: Mutex<Unmet>,
     /// The nodes and processes that were not healthy when the stack came up, each with its doubt.
     unhealthy: Mutex<BTreeMap<(String, String), Doubt>>,
@@ -64,6 +67,7 @@ pub(crate) struct Composition {
     project: Project,
     replicas: Vec<Replica>,
     networks: Networks,
+    exemptions: Vec<Exemption>,
     /// The keys that `x-squall.ignore` lists.
     ignored: Vec<String>,
     /// The login that the settings of the client's server create.
@@ -120,6 +124,10 @@ impl Containers {
 
     pub(crate) fn layout(&self) -> Option<Vec<NodeLayout>> {
         Some(self.stack.as_ref()?.networks.layout())
+    }
+
+    pub(crate) fn exemptions(&self) -> Vec<Exemption> {
+        self.stack.as_ref().map(|stack| stack.exemptions.clone()).unwrap_or_default()
     }
 
     pub(crate) fn login(&self) -> Option<Login> {
@@ -240,6 +248,22 @@ impl Containers {
         for (name, why) in self.unprotected.locked().iter() {
             let sentence = format!(
                 "{name} {why}, so power failures and disk faults may miss its data: give it a volume of its own"
+            );
+            doubts.push(Doubt::new(Subject::Setup, &format!("disk of {name}"), sentence));
+        }
+        doubts
+    }
+
+    /// A doubt for each further process with data that only power failures reach.
+    pub(crate) fn sharing_doubts(&self) -> Vec<Doubt> {
+        let unprotected = self.unprotected.locked().clone();
+        let mut doubts = Vec::new();
+        for (name, volume) in
+            self.sharing.locked().iter().filter(|(name, _)| !unprotected.contains_key(*name))
+        {
+            let sentence = format!(
+                "{name} shares {}, which no fault on disks but a power failure reaches: give it a volume of its own",
+                volume.display()
             );
             doubts.push(Doubt::new(Subject::Setup, &format!("disk of {name}"), sentence));
         }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use serde_json::{Map, Value};
-use squall_node::containers::{ARCHITECTURE, ProcessSettings};
+use squall_node::containers::{ARCHITECTURE, Access, MemoryLimit, ProcessSettings};
 use squall_node::restart::Restart;
 
 use super::project::values::{into_map, items, permissions, text};
@@ -48,9 +48,6 @@ const OF_MACHINE: [&str; 7] =
 /// The default of `stop_grace_period`.
 const STOP_GRACE: Duration = Duration::from_secs(10);
 
-/// The default permissions of a tmpfs.
-const TMPFS_MODE: u32 = 0o1777;
-
 /// The keys of a service that have not been translated yet.
 struct Keys<'a> {
     left: Map<String, Value>,
@@ -75,7 +72,10 @@ pub(super) fn translate(
     let mut deploy = into_map(keys.take("deploy"));
     let replicas = deploy.remove("replicas").or(keys.left.remove("scale")).as_ref().and_then(text);
     let restart = restart(keys.text("restart"), deploy.remove("restart_policy").unwrap_or_default())?;
-    let resources = into_map(deploy.remove("resources").unwrap_or_default());
+    let mut resources = into_map(deploy.remove("resources").unwrap_or_default());
+    let mut limits = into_map(resources.remove("limits").unwrap_or_default());
+    let memory = keys.memory_limit(&limits.remove("memory").unwrap_or_default());
+    keys.unmet.extend(limits.keys().map(|key| format!("deploy.resources.limits.{key}")));
     keys.unmet.extend(resources.into_iter().map(|(key, _)| format!("deploy.resources.{key}")));
     keys.unmet.extend(deploy.keys().map(|key| format!("deploy.{key}")));
     let platform = keys.text("platform").unwrap_or_default().replace("x86_64", "amd64");
@@ -92,7 +92,7 @@ pub(super) fn translate(
         working_dir: keys.text("working_dir"),
         post_start: keys.hooks(),
         groups: keys.texts("group_add"),
-        settings: keys.settings()?,
+        settings: keys.settings(memory)?,
         mounts: keys.mounts()?,
         volumes_from: keys.volumes_from(),
         is_read_only: keys.take("read_only") == true,
@@ -156,7 +156,22 @@ impl Keys<'_> {
         hooks.into_iter().filter(Value::is_object).map(hook).collect()
     }
 
-    fn settings(&mut self) -> Result<ProcessSettings> {
+    /// The limit under `deploy`, or else `mem_limit`. Zero means no limit.
+    fn memory_limit(&mut self, of_deploy: &Value) -> Option<MemoryLimit> {
+        let own = self.take("mem_limit");
+        let mut given = [("deploy.resources.limits.memory", of_deploy), ("mem_limit", &own)].into_iter();
+        let limit = given.find_map(|(key, value)| {
+            let bytes = text(value)?.parse().ok().filter(|&bytes| bytes > 0)?;
+            Some(MemoryLimit { bytes, key: key.to_owned() })
+        })?;
+        // The same number allows no swap, and a node has none.
+        if self.left.get("memswap_limit").and_then(text) == Some(limit.bytes.to_string()) {
+            self.left.remove("memswap_limit");
+        }
+        Some(limit)
+    }
+
+    fn settings(&mut self, memory: Option<MemoryLimit>) -> Result<ProcessSettings> {
         let limits = |(name, value): (String, Value)| {
             let limit = |kind| {
                 // -1 means no limit, as does the largest number.
@@ -168,6 +183,7 @@ impl Keys<'_> {
         };
         Ok(ProcessSettings {
             groups: Vec::new(),
+            memory,
             limits: into_map(self.take("ulimits")).into_iter().map(limits).collect::<Result<_>>()?,
             sysctls: variables(self.take("sysctls")),
             has_terminal: self.take("tty") == true,
@@ -213,8 +229,7 @@ impl Keys<'_> {
         for tmpfs in self.texts("tmpfs") {
             let (target, options) = tmpfs.split_once(':').unwrap_or((&tmpfs, ""));
             let is_read_only = options.split(',').any(|option| option == "ro");
-            let given = options.split(',').find_map(|option| option.strip_prefix("mode="));
-            let source = Source::Tmpfs { mode: mode(&given.into(), TMPFS_MODE) };
+            let source = Source::Tmpfs(tmpfs_access(options).with_context(|| format!("tmpfs {target}"))?);
             mounts.push(Mount { target: target.into(), source, is_read_only });
         }
         for (table, folder) in [("secrets", "/run/secrets"), ("configs", "/")] {
@@ -222,11 +237,11 @@ impl Keys<'_> {
                 let name =
                     text(&used["source"]).with_context(|| format!("one of its {table} has no source"))?;
                 let (declared, target) = (self.declared(table, &name), text(&used["target"]));
-                let mode = mode(&used["mode"], 0o444);
+                let access = access(used, 0o444).with_context(|| format!("{table}.{name}"))?;
                 let source = match (text(&declared["file"]), text(&declared["content"])) {
                     (Some(file), _) if Path::new(&file).exists() => Source::Bind(file.into()),
                     (Some(file), _) => bail!("{table}.{name}: {file} does not exist"),
-                    (None, Some(text)) => Source::Text { text, mode },
+                    (None, Some(text)) => Source::Text { text, access },
                     (None, None) => bail!("{table}.{name} has no `file`, `environment` or `content`"),
                 };
                 let target = Path::new(folder).join(target.unwrap_or(name));
@@ -253,15 +268,18 @@ impl Keys<'_> {
         let subpath = text(&volume["volume"]["subpath"]).unwrap_or_default();
         let path = match (volume["type"].as_str().unwrap_or("volume"), device) {
             ("tmpfs", _) => {
-                return Some(Source::Tmpfs { mode: mode(&volume["tmpfs"]["mode"], TMPFS_MODE) });
+                let mode = mode(&volume["tmpfs"]["mode"], Access::OF_TMPFS.mode);
+                return Some(Source::Tmpfs(Access { mode, ..Access::OF_TMPFS }));
             }
             ("volume", _) if name.is_empty() => return Some(Source::Anonymous),
             ("volume", None) => {
                 self.unmet.extend((declared["external"] == true).then(|| "volumes.external".to_owned()));
-                let has_options = !options.is_null() && options["type"] != "tmpfs";
+                let access = tmpfs_access(&text(&options["o"]).unwrap_or_default()).ok();
+                let access = access.filter(|_| options["type"] == "tmpfs");
+                let has_options = !options.is_null() && access.is_none();
                 self.unmet.extend(has_options.then(|| "volumes.driver_opts".to_owned()));
                 let path = Path::new(&name).join(subpath.trim_start_matches('/'));
-                return Some(Source::Named { path, is_filled: volume["volume"]["nocopy"] != true });
+                return Some(Source::Named { path, is_filled: volume["volume"]["nocopy"] != true, access });
             }
             ("volume", Some(device)) => Path::new(&device).join(subpath),
             ("bind", _) => PathBuf::from(name),
@@ -332,6 +350,21 @@ impl Keys<'_> {
 
 fn mode(value: &Value, usual: u32) -> u32 {
     permissions(value).map_or(usual, |bits| bits as u32)
+}
+
+/// The keys `uid`, `gid` and `mode` of a table.
+fn access(table: &Value, usual_mode: u32) -> Result<Access> {
+    let [uid, gid] = ["uid", "gid"].map(|key| {
+        let given = text(&table[key]).filter(|it| !it.is_empty());
+        given.map_or(Ok(0), |it| it.parse()).with_context(|| format!("{key} is not a number"))
+    });
+    Ok(Access { uid: uid?, gid: gid?, mode: mode(&table["mode"], usual_mode) })
+}
+
+/// The owner and the mode among mount options such as `mode=755,uid=1009`.
+fn tmpfs_access(options: &str) -> Result<Access> {
+    let table = Value::from_iter(options.split(',').filter_map(|option| option.split_once('=')));
+    access(&table, Access::OF_TMPFS.mode)
 }
 
 /// The first port of a text such as `53/udp` or `8000-8010`.

@@ -1,13 +1,12 @@
 //! The volumes of containers: those of a target file, and those of a compose stack, which its services may share.
 
-use std::collections::BTreeMap;
-use std::fs::{self, Permissions};
-use std::os::unix::fs::PermissionsExt as _;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result, bail, ensure};
-use squall_node::containers::{Image, Ownership, SHARED, Storage, Volume, fill, make_folders};
+use squall_node::containers::{Image, Ownership, Storage, Volume, fill, make_folders};
 
 use crate::cluster::Unavailable;
 use crate::cluster::local::LocalCluster;
@@ -60,6 +59,8 @@ fn visible(path: &Path) -> Result<PathBuf> {
 pub(super) struct User<'a> {
     pub(super) service: &'a Service,
     pub(super) image: Arc<Image>,
+    /// The name of its node, if that can lose its power.
+    pub(super) mortal_node: Option<&'a str>,
 }
 
 /// A mount of a user.
@@ -73,13 +74,13 @@ struct Use {
 
 /// The mounts of the user with this index: those of its image, of `volumes_from`, and its own.
 fn uses_of(users: &[User<'_>], user: usize) -> Vec<Use> {
-    let User { service, image } = &users[user];
+    let User { service, image, .. } = &users[user];
     let with_key = |mount: Mount| {
         let own = || Path::new(&user.to_string()).join(mount.target.to_string_lossy().replace('/', "+"));
         let key = match &mount.source {
             Source::Named { path, .. } => Path::new("volume").join(path),
             Source::Bind(path) => path.canonicalize().unwrap_or(path.clone()),
-            Source::Anonymous | Source::Tmpfs { .. } | Source::Text { .. } => own(),
+            Source::Anonymous | Source::Tmpfs(_) | Source::Text { .. } => own(),
         };
         Use { user, mount, key }
     };
@@ -92,7 +93,7 @@ fn uses_of(users: &[User<'_>], user: usize) -> Vec<Use> {
         let lender = users.iter().position(|other| other.service.name == *name);
         for mut lent in lender.into_iter().flat_map(|lender| uses_of(users, lender)) {
             lent.mount.is_read_only |= is_read_only;
-            let is_volume = !matches!(lent.mount.source, Source::Tmpfs { .. } | Source::Text { .. });
+            let is_volume = !matches!(lent.mount.source, Source::Tmpfs(_) | Source::Text { .. });
             all.extend(is_volume.then_some(Use { user, ..lent }));
         }
     }
@@ -104,28 +105,34 @@ fn uses_of(users: &[User<'_>], user: usize) -> Vec<Use> {
 ///
 /// The volume of one user is in its node's data directory. So is a volume that jobs prepare for one user, which gets a
 /// copy when they have finished. Any other volume of several users stays in the cell.
-pub(super) fn create(users: &[User<'_>], cluster: &LocalCluster) -> Result<Vec<Vec<Volume>>> {
+pub(super) async fn create(users: &[User<'_>], cluster: &LocalCluster) -> Result<Vec<Vec<Volume>>> {
     let mut uses = Vec::from_iter((0..users.len()).flat_map(|user| uses_of(users, user)));
     uses.sort_by(|one, other| one.key.cmp(&other.key));
+    let folder = cluster.volumes_folder()?;
     let (mut volumes, mut rest) = (vec![Vec::new(); users.len()], &uses[..]);
     while let Some(outermost) = rest.first() {
-        let place = Path::new(SHARED).join(rest.len().to_string());
+        let usual_place = folder.join(rest.len().to_string());
         let (group, later) = rest.split_at(rest.partition_point(|it| it.key.starts_with(&outermost.key)));
         rest = later;
         let target = outermost.mount.target.display();
-        let context = || format!("making the volume {target} of {}", users[outermost.user].service.name);
+        let name = format!("volume {target} of {}", users[outermost.user].service.name);
+        let context = || format!("making the {name}");
+        let on_own_disk = match machine_of(group, users) {
+            Some(nodes) => cluster.add_shared_disk(&name, nodes).await.with_context(context)?,
+            None => None,
+        };
+        let place = on_own_disk.unwrap_or(usual_place);
         let is_staged = stage(group, users, &place, cluster).with_context(context)?;
-        for Use { user, mount, key } in group {
+        for used @ Use { user, mount, key } in group {
             let inside = key.strip_prefix(&outermost.key)?;
             let source = place.components().chain(inside.components()).collect::<PathBuf>();
             if is_staged && !source.exists() {
                 make_folders(&source).with_context(context)?;
             }
-            let is_done = |other: &&Use| awaits(users, users[*user].service, &users[other.user].service.name);
             let storage = match mount.source {
-                Source::Tmpfs { mode } => Storage::Temporary { mode },
-                _ if is_staged && (mount.is_read_only || users[*user].service.must_finish) => Storage::Shared,
-                _ if group.iter().filter(is_done).count() + 1 == group.len() => Storage::Data,
+                Source::Tmpfs(access) => Storage::Temporary(access),
+                _ if is_staged && !used.writes_in_run(users) => Storage::Shared,
+                _ if used.is_last_of(group, users) => Storage::Data,
                 _ => Storage::Shared,
             };
             let (target, is_read_only) = (mount.target.clone(), mount.is_read_only);
@@ -140,17 +147,44 @@ pub(super) fn create(users: &[User<'_>], cluster: &LocalCluster) -> Result<Vec<V
     Ok(volumes)
 }
 
+impl Use {
+    /// Whether the mount may be written to once the stack is up.
+    fn writes_in_run(&self, users: &[User<'_>]) -> bool {
+        !self.mount.is_read_only && !users[self.user].service.must_finish
+    }
+
+    /// Whether the other mounts of a group belong to jobs that finish before this one is made.
+    fn is_last_of(&self, group: &[Use], users: &[User<'_>]) -> bool {
+        let service = users[self.user].service;
+        let done = group.iter().filter(|other| awaits(users, service, &users[other.user].service.name));
+        done.count() + 1 == group.len()
+    }
+}
+
+/// The nodes that lose their power together with a shared volume. `None` if it is not shared, if nothing writes to it,
+/// or if a service that writes to it would survive.
+fn machine_of(group: &[Use], users: &[User<'_>]) -> Option<Vec<String>> {
+    let writers = Vec::from_iter(group.iter().filter(|it| it.writes_in_run(users)));
+    let can_fail = |it: &&Use| !it.is_last_of(group, users) && users[it.user].mortal_node.is_some();
+    if writers.is_empty() || !writers.iter().all(can_fail) {
+        return None;
+    }
+    let nodes = BTreeSet::from_iter(group.iter().filter_map(|it| users[it.user].mortal_node));
+    Some(nodes.into_iter().map(str::to_owned).collect())
+}
+
 /// Creates the first content of overlapping mounts at `place`, unless a node can take it from its image. Returns
 /// whether it did.
 fn stage(group: &[Use], users: &[User<'_>], place: &Path, cluster: &LocalCluster) -> Result<bool> {
     let is_filled = |it: &&Use| !matches!(it.mount.source, Source::Named { is_filled: false, .. });
+    let access = if let Source::Named { access, .. } = group[0].mount.source { access } else { None };
     match (&group[0].mount.source, group) {
         (Source::Bind(path), _) => cluster.copy_in(path, place)?,
-        (Source::Text { text, mode }, _) => {
+        (Source::Text { text, access }, _) => {
             fs::write(place, text)?;
-            fs::set_permissions(place, Permissions::from_mode(*mode))?;
+            access.apply(place)?;
         }
-        (_, [only]) if is_filled(&only) => return Ok(false),
+        (_, [only]) if is_filled(&only) && access.is_none() => return Ok(false),
         _ => {
             let whole = group.iter().filter(|it| it.key == group[0].key).filter(is_filled);
             let folders = whole.filter_map(|it| users[it.user].image.path(&it.mount.target).ok());
@@ -158,7 +192,10 @@ fn stage(group: &[Use], users: &[User<'_>], place: &Path, cluster: &LocalCluster
             let is_empty = |folder: &PathBuf| fs::read_dir(folder).is_ok_and(|mut all| all.next().is_none());
             match folders.filter(|folder| folder.is_dir()).min_by_key(is_empty) {
                 Some(folder) => fill(place, &folder, Ownership::Kept, None)?,
-                None => make_folders(place)?,
+                None => {
+                    make_folders(place)?;
+                    access.map(|access| access.apply(place)).transpose()?;
+                }
             }
         }
     }

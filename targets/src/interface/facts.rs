@@ -7,7 +7,8 @@ use std::time::Duration;
 use super::procedures::FailedStep;
 use crate::cluster::Cluster;
 use crate::cluster::local::NodeLayout;
-use squall_history::Doubt;
+use serde::Deserialize;
+use squall_history::{Doubt, Effects};
 
 /// The state of a target at one moment. A wrapper passes it on as a whole.
 #[derive(Clone, Debug, Default)]
@@ -35,10 +36,56 @@ pub struct Facts {
     pub missing_files: Vec<(String, String)>,
     /// The doubts that apply only to a run with faults on disks.
     pub disk_doubts: Vec<Doubt>,
+    /// Further doubts for a run with faults on disks other than power failures.
+    pub sharing_doubts: Vec<Doubt>,
+    /// The nodes on which only some faults act.
+    pub exemptions: Vec<Exemption>,
     /// The steps of procedures that were tried in this run and have never succeeded.
     pub failed_steps: Vec<FailedStep>,
     /// The published ports.
     pub ports: Vec<Published>,
+}
+
+/// A class of faults that must leave a node alone.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Exemption {
+    /// The name of the node.
+    pub node: String,
+    pub(crate) class: FaultClass,
+}
+
+impl Exemption {
+    /// The nodes that are exempt from a fault with these effects.
+    pub fn nodes(all: &[Exemption], effects: Effects) -> Vec<String> {
+        all.iter().filter(|it| it.class.includes(effects)).map(|it| it.node.clone()).collect()
+    }
+}
+
+/// The classes of faults from which a node can be exempt, named as in the labels of a service.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum FaultClass {
+    Network,
+    Kill,
+    Stop,
+    Pause,
+}
+
+impl FaultClass {
+    pub(crate) const ALL: [FaultClass; 4] =
+        [FaultClass::Network, FaultClass::Kill, FaultClass::Stop, FaultClass::Pause];
+
+    fn includes(self, effects: Effects) -> bool {
+        match self {
+            // The user names the services of a procedure.
+            _ if effects.intersects(Effects::UPGRADES | Effects::RESTORES) => false,
+            FaultClass::Network => effects.is_on_network(),
+            FaultClass::Kill => effects.kills() || effects.contains(Effects::LIMITS_MEMORY),
+            FaultClass::Stop => effects.contains(Effects::GRACEFUL),
+            FaultClass::Pause => effects.intersects(Effects::PAUSES | Effects::SLOWS),
+        }
+    }
 }
 
 /// A TCP port that a service publishes.

@@ -5,7 +5,7 @@ use std::net::Ipv4Addr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use squall_node::containers::ProcessSettings;
+use squall_node::containers::{Access, ProcessSettings};
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Service {
@@ -54,16 +54,16 @@ pub(crate) enum Source {
     Named {
         path: PathBuf,
         is_filled: bool,
+        /// The settings of a volume that is a tmpfs. They hold unless it gets those of an image's folder.
+        access: Option<Access>,
     },
     /// A file or folder of this machine.
     Bind(PathBuf),
-    Tmpfs {
-        mode: u32,
-    },
+    Tmpfs(Access),
     /// A secret or a config that the compose file gives as text.
     Text {
         text: String,
-        mode: u32,
+        access: Access,
     },
 }
 

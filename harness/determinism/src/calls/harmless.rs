@@ -19,7 +19,7 @@ pub(super) const NUMBERS: &[i64] = &[
     SYS_socketpair, SYS_eventfd, SYS_eventfd2, SYS_epoll_create, SYS_epoll_create1, SYS_epoll_ctl, SYS_inotify_init,
     SYS_inotify_init1, SYS_inotify_add_watch, SYS_inotify_rm_watch, SYS_splice, SYS_tee, SYS_vmsplice,
     // The contents of files
-    SYS_open, SYS_openat, SYS_openat2, SYS_creat, SYS_lseek, SYS_pwrite64, SYS_pwritev, SYS_pwritev2, SYS_truncate,
+    SYS_open, SYS_openat, SYS_openat2, SYS_creat, SYS_lseek, SYS_pwrite64, SYS_pwritev, SYS_truncate,
     SYS_ftruncate, SYS_fallocate, SYS_fadvise64, SYS_readahead, SYS_copy_file_range, SYS_sync_file_range, SYS_sync,
     SYS_syncfs, SYS_pread64,
     // The names and attributes of files

@@ -34,11 +34,22 @@ pub(super) const CALLS: &[Entry] = entries! {
     SYS_read | SYS_readv | SYS_recvfrom | SYS_recvmsg | SYS_recvmmsg => read,
     SYS_pread64 | SYS_preadv | SYS_preadv2 => |world, call| match kind_of(world, call)? {
         Descriptor::Random => fill_randomly(world, call, &Buffers::of(call)?),
-        _ => Ok(Outcome::Pass),
+        _ => transfer_at_offset(world, call),
     },
+    SYS_pwritev2 => transfer_at_offset,
     SYS_write | SYS_writev | SYS_sendto | SYS_sendmsg | SYS_sendmmsg | SYS_sendfile => write,
     SYS_getrandom => |world, call| fill_randomly(world, call, &Buffers(vec![[call.args()[0], call.args()[1]]])),
 };
+
+/// The files of a run are in memory, which refuses `RWF_NOWAIT`. A disk may always reply that the call would wait.
+fn transfer_at_offset(world: &mut World, call: &Call) -> Handled {
+    let has_flags = [libc::SYS_preadv2, libc::SYS_pwritev2].contains(&call.number());
+    let must_not_wait = has_flags && call.args()[5] & libc::RWF_NOWAIT as u64 != 0;
+    if must_not_wait && matches!(kind_of(world, call)?, Descriptor::File) {
+        return Err(Errno::EAGAIN);
+    }
+    Ok(Outcome::Pass)
+}
 
 /// The address and the length of each buffer of a call.
 struct Buffers(Vec<[u64; 2]>);

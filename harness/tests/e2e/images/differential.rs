@@ -42,6 +42,7 @@ fn services_see_the_same_as_under_docker_compose() {
 
     // The observers would also agree if neither engine had connected them.
     assert_eq!(of_docker.get("api reach:db = 'db'"), Some(&2), "{of_docker:#?}");
+    assert_eq!(of_docker.get("reader takes:20:400 = [0, -9]"), Some(&1), "{of_docker:#?}");
     let only_in = |one: &BTreeMap<String, usize>, other: &BTreeMap<String, usize>| {
         Vec::from_iter(one.clone().into_iter().filter(|(line, count)| other.get(line) != Some(count)))
     };

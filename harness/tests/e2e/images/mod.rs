@@ -12,6 +12,7 @@ mod lookups;
 mod operator;
 mod project;
 mod records;
+mod resources;
 mod servers;
 mod shop;
 mod sources;

@@ -205,10 +205,15 @@ impl Content {
             .any(|(page, saved)| is_written(saved.as_ref()) != is_written(self.pages.get(page)))
     }
 
+    /// Whether anything has changed since the last fsync.
+    pub(super) fn has_unsaved(&self) -> bool {
+        !self.unsaved.is_empty() || self.saved_size != self.size
+    }
+
     /// fsync: makes the content durable, except for pages whose earlier fsync failed. Returns whether anything was
     /// unsaved.
     pub(super) fn save(&mut self) -> bool {
-        let busy = !self.unsaved.is_empty() || self.saved_size != self.size;
+        let busy = self.has_unsaved();
         for page in std::mem::take(&mut self.unsaved).into_keys() {
             self.abandoned.remove(&page);
         }

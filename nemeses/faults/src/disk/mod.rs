@@ -37,6 +37,8 @@ use squall_history::text::{count, thousands};
 use squall_node::Unavailable;
 use squall_node::agent::NodeFault;
 use squall_node::agent::calls::{Answers, Calls};
+pub use squall_node::cluster::local::DISK;
+use squall_node::cluster::local::SHARED_DISKS;
 
 use self::content::Lost;
 use self::fsyncs::Fsyncs;
@@ -44,9 +46,6 @@ pub use self::profile::Profile as DiskProfile;
 use self::server::{Answer, Server, ServerRequest};
 use self::state::Counts;
 use self::syncs::{Syncs, flush_maps};
-
-/// The name under which nemeses request this fault from an agent.
-pub const DISK: &str = "disk";
 
 /// The probe argument that requires the FUSE file system. A null argument only requires that some disk fault works.
 pub const FUSE: &str = "fuse";
@@ -98,7 +97,7 @@ enum Means {
 impl Means {
     /// Picks the best available mechanism.
     fn find(data: &Path) -> Result<Means> {
-        let lacks = match has_own_mounts().and_then(|()| Server::start(DISK, data)) {
+        let lacks = match has_own_mounts(data).and_then(|()| Server::start(DISK, data)) {
             Ok(server) => return Ok(Means::Fuse(Arc::new(Mutex::new(server)))),
             Err(error) => error.downcast::<Unavailable>()?,
         };
@@ -205,6 +204,18 @@ impl NodeFault for Disk {
         }
     }
 
+    /// Whether a power failure would lose anything now.
+    fn observe(&mut self, _: &[i32]) -> Result<Value> {
+        if !matches!(self.means, Some(Means::Fuse(_))) {
+            return Ok(Value::Null);
+        }
+        flush_maps(&self.data)?;
+        match self.ask(&ServerRequest::HasUnsaved)? {
+            Answer::HasUnsaved(has_unsaved) => Ok(has_unsaved.into()),
+            other => bail!("the file system answered {other:?}"),
+        }
+    }
+
     fn heal(&mut self, _: &[i32]) -> Result<Receipt> {
         let profile = self.profile;
         if profile.is_idle() {
@@ -262,9 +273,9 @@ impl Disk {
     }
 }
 
-/// Checks that the agent is the init of its namespaces, so that a mount cannot outlive it.
-fn has_own_mounts() -> Result<()> {
-    if getpid() == Pid::from_raw(1) {
+/// Checks that a mount at `data` cannot outlive the run: the agent is the init of its namespaces, or is in the cell.
+fn has_own_mounts(data: &Path) -> Result<()> {
+    if getpid() == Pid::from_raw(1) || data.starts_with(SHARED_DISKS) {
         return Ok(());
     }
     let what = "the agent has no private mount namespace, so a file system could outlive it";

@@ -21,6 +21,7 @@ use nix::sys::stat::{major, minor};
 use serde::{Deserialize, Serialize};
 use squall_node::Unavailable;
 use squall_node::agent::helper;
+use squall_node::cluster::local::SHARED_DISKS;
 use squall_node::procfs;
 use squall_node::supervision::{self, Request};
 
@@ -50,6 +51,8 @@ pub(super) enum ServerRequest {
     Set { profile: Profile, seed: u64 },
     /// Report the counts under the current profile.
     Count,
+    /// Report whether anything is not durable.
+    HasUnsaved,
     /// Make everything durable.
     SaveAll,
     /// The power is about to fail.
@@ -65,6 +68,7 @@ pub(super) enum Answer {
     Mounted,
     /// The counts under the profile until now.
     Was(Counts),
+    HasUnsaved(bool),
     Saved,
     Fades,
     Lost(Lost),
@@ -90,7 +94,9 @@ impl Server {
         let mut server = Server { child, line: Some(BufReader::new(own)) };
         if supervision::is_active() {
             // In a deterministic run, the server must be scheduled once to ask the supervisor to stop scheduling it.
-            std::thread::sleep(Duration::from_millis(10));
+            // Outside of the nodes, a program takes longer to start.
+            let start_ms = if data.starts_with(SHARED_DISKS) { 500 } else { 10 };
+            std::thread::sleep(Duration::from_millis(start_ms));
         }
         match server.ask(&ServerRequest::Mount(data.to_owned()))? {
             Answer::Mounted => Ok(server),
@@ -157,6 +163,7 @@ fn answer(mounted: &mut Option<Mounted>, ask: ServerRequest) -> Result<Answer> {
         }
         ServerRequest::Set { profile, seed } => Answer::Was(disk?.set(profile, seed)),
         ServerRequest::Count => Answer::Was(disk?.lock().counts),
+        ServerRequest::HasUnsaved => Answer::HasUnsaved(disk?.lock().tree.has_unsaved()),
         ServerRequest::SaveAll => {
             disk?.lock().tree.save_all();
             Answer::Saved

@@ -11,11 +11,14 @@ use nix::libc;
 use nix::unistd::syncfs;
 use squall_history::parallel::Locked;
 use squall_node::agent::calls::{Answer, Answers, Call, Watched};
+use squall_node::cluster::local::SHARED_DISKS;
+use squall_node::containers::save;
 use squall_node::procfs::Process;
 
 use super::server::{Server, ServerRequest};
 
-/// Saves everything on the disk at `data` before the kernel executes such a call. Faults do not affect these calls.
+/// Saves everything on the disk at `data`, and on the shared disks, before the kernel executes such a call. Faults do
+/// not affect these calls.
 #[derive(Clone)]
 pub(super) struct Syncs {
     pub(super) data: PathBuf,
@@ -29,7 +32,11 @@ pub(super) fn flush_maps(data: &Path) -> Result<()> {
 }
 
 impl Syncs {
-    fn save_all(&self) -> Result<()> {
+    fn save_all(&self, disk: &Path) -> Result<()> {
+        // Another agent has the server of a shared disk.
+        if disk != self.data {
+            return Ok(save(disk)?);
+        }
         flush_maps(&self.data)?;
         self.server.upgrade().context("the disk is gone")?.locked().ask(&ServerRequest::SaveAll).map(drop)
     }
@@ -43,12 +50,19 @@ impl Answers for Syncs {
     fn answer(&self, call: &Call<'_>) -> Answer {
         let device = |path: &Path| fs::metadata(path).map(|file| file.dev()).ok();
         let file = Process::of(call.thread).path(format_args!("fd/{}", call.args[0] as i32));
-        if call.number == libc::SYS_syncfs && device(&file) != device(&self.data) {
+        let shared = fs::read_dir(SHARED_DISKS).into_iter().flatten().flatten().map(|entry| entry.path());
+        let mut disks = Vec::from_iter(shared.chain([self.data.clone()]));
+        if call.number == libc::SYS_syncfs {
+            disks.retain(|disk| device(disk) == device(&file));
+        }
+        if disks.is_empty() {
             return Answer::Pass;
         }
         let syncs = self.clone();
         Answer::PassAfter(Box::new(move || {
-            syncs.save_all().unwrap_or_else(|error| eprintln!("sync: {error:#}"))
+            for disk in disks {
+                syncs.save_all(&disk).unwrap_or_else(|error| eprintln!("sync: {error:#}"));
+            }
         }))
     }
 }

@@ -11,9 +11,9 @@ use squall_targets::{Cluster, NodeHandle, Target, Unavailable};
 use tokio::time::Instant;
 
 use crate::injection::Injection;
-use crate::nemesis::{Nemesis, Ops, Plan, Scene, joined};
+use crate::nemesis::{Nemesis, Ops, Plan, Scene, Skip, joined};
 use crate::nodes::NodeChoice;
-use crate::patience::{Patience, Skip};
+use crate::patience::Patience;
 use crate::variants::Variants;
 use crate::words;
 

@@ -12,9 +12,8 @@ use tokio::time::Instant;
 use super::all_is_well;
 use crate::entry::{Entry, Package, Setting, constant};
 use crate::injection::Injection;
-use crate::nemesis::{Nemesis, Ops, Plan, Scene};
+use crate::nemesis::{Nemesis, Ops, Plan, Scene, Skip};
 use crate::nodes::NodeChoice;
-use crate::patience::Skip;
 use crate::variants::Variants;
 
 /// The entry in the registry.

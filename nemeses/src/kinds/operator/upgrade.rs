@@ -20,9 +20,9 @@ use tokio::time::sleep;
 use super::all_is_well;
 use crate::entry::{Entry, Named, Package, Setting, constant};
 use crate::injection::{Injection, Parsed};
-use crate::nemesis::{Nemesis, Ops, Plan, Scene};
+use crate::nemesis::{Nemesis, Ops, Plan, Scene, Skip};
 use crate::nodes::sample;
-use crate::patience::{Hopeless, Patience, Skip};
+use crate::patience::{Hopeless, Patience};
 use crate::variants::Variants;
 use crate::words;
 

@@ -212,7 +212,7 @@ async fn among_nodes(
         None => None,
     };
     let Plan { what, nodes, .. } = on.choose(choice, &CHOICES, rng).await?;
-    let flows = around(&nodes, &on.cluster.names(), profile);
+    let flows = around(&nodes, &on.exposed(), profile);
     planned(flows, nodes, format!("{profile} around {what}"), on, rng)
 }
 
@@ -223,7 +223,7 @@ async fn directed(
     on: &Scene<'_>,
     rng: &mut ChaCha8Rng,
 ) -> Result<(Flows, String)> {
-    let names = on.cluster.names();
+    let names = on.exposed();
     let live = on.faultable().await;
     let primaries = on.primaries().await;
     let mut sides = [None, None];

@@ -18,6 +18,7 @@ use squall_history::call_acts::TEST_NODE;
 use squall_history::faults;
 use squall_history::{Effects, FaultEvent, FaultSummary, Op, Receipt, Type};
 use squall_targets::agent::points::{Point, PointsRequest};
+use squall_targets::target::Exemption;
 use squall_targets::{Cluster, NodeHandle, Target, Unavailable};
 use squall_workloads::{Client, Completion, Node};
 use tokio::sync::{Mutex, watch};
@@ -27,9 +28,8 @@ use super::at_point::{AT_POINT, AtPoint, HeldCall, Hit, Hold, MISSED};
 use super::roles::{FIND_LEADER, find_leader};
 use super::values::{InjectValue, TOGETHER, Together};
 use crate::journal::Journal;
-use crate::nemesis::{Context, Nemesis, Ops, Plan, Scene};
+use crate::nemesis::{Context, Nemesis, Ops, Plan, Scene, Skip};
 use crate::nodes::{CHOICES, NodeChoice, known, with_remark};
-use crate::patience::Skip;
 use crate::streams::stream;
 
 /// The nemeses of a run, with their journal. Clones share them.
@@ -47,6 +47,7 @@ struct State {
 
     cluster: Cluster,
     target: Arc<dyn Target>,
+    exemptions: Vec<Exemption>,
     /// The crash point at which the current operation injects its faults.
     hit: Option<Hit>,
     /// The numbers of the actions whose calls get no further fault.
@@ -137,6 +138,7 @@ impl Chaos {
             journal,
 
             cluster: cluster.without_last(target.spared_nodes()),
+            exemptions: target.facts().exemptions,
             target,
             hit: None,
             hit_actions: Vec::new(),
@@ -340,6 +342,7 @@ impl State {
         self.context.is_disturbed =
             injects_others || in_force.any(|driver| driver.effects.hinders_until_healed());
         self.context.paused = self.paused(None);
+        self.context.exempt.clear();
     }
 
     /// The nodes that are paused by a fault, ignoring the faults of the driver with the index `healed`.
@@ -359,7 +362,9 @@ impl State {
 
     /// Plans an injection and journals its intent.
     async fn prepare(&mut self, at: usize, value: &InjectValue) -> Result<PreparedFault> {
+        self.context.exempt = Exemption::nodes(&self.exemptions, self.drivers[at].effects);
         let prepared = self.plan_and_journal(at, value).await;
+        self.context.exempt.clear();
         let attempts = &mut self.drivers[at].attempts;
         prepared.inspect_err(|error| attempts.obstacle = Some(format!("{error:#}")))
     }
@@ -382,6 +387,8 @@ impl State {
                 again.clone()
             }
         };
+        let exempt = Vec::from_iter(plan.nodes.iter().filter(|it| self.context.exempt.contains(it)).cloned());
+        ensure!(exempt.is_empty(), Skip::exempt(&exempt));
         if let Some(after) = value.after() {
             plan.what = with_remark(plan.what, Some(&format!("after {after}")));
         }

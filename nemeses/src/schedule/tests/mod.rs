@@ -14,6 +14,7 @@ use crate::registry;
 const SETTING: Setting = Setting {
     nodes: 5,
     names: Vec::new(),
+    exemptions: Vec::new(),
     primaries: true,
     membership: true,
     transfer: true,

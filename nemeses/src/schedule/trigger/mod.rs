@@ -111,6 +111,8 @@ struct TriggerState {
     triggers: Vec<Trigger>,
     /// The faults of each of these steps.
     faults: Vec<String>,
+    /// For each of these steps, the nodes whose events do not count.
+    ignored: Vec<Vec<String>>,
     /// The number of events reported, so that new events can be detected without taking the lock.
     events: AtomicU64,
     /// How many times a crash point was armed.
@@ -137,11 +139,17 @@ struct Waiting {
 }
 
 impl Triggers {
-    /// Takes each waiting step's trigger and the text of its faults.
-    pub(super) fn new(steps: Vec<(Trigger, String)>) -> Triggers {
+    /// Takes each waiting step's trigger, the text of its faults, and the nodes whose events do not count.
+    pub(super) fn new(steps: Vec<(Trigger, String)>, ignored: Vec<Vec<String>>) -> Triggers {
         let waiting = Mutex::new(vec![Waiting::default(); steps.len()]);
         let (triggers, faults) = steps.into_iter().unzip();
-        Triggers(Arc::new(TriggerState { triggers, faults, steps: waiting, ..TriggerState::default() }))
+        Triggers(Arc::new(TriggerState {
+            triggers,
+            faults,
+            ignored,
+            steps: waiting,
+            ..TriggerState::default()
+        }))
     }
 
     /// Whether no step waits for an event.
@@ -228,10 +236,15 @@ impl Triggers {
         step.has_waited && !step.met
     }
 
+    /// Whether the events of a node count for the step with this index. Manual faults come after the steps.
+    fn heeds(&self, at: usize, node: &str) -> bool {
+        self.0.ignored.get(at).is_none_or(|ignored| ignored.iter().all(|name| name != node))
+    }
+
     fn report(&self, which: impl Fn(&Trigger) -> bool, seen: Seen) {
         let seen = Arc::new(seen);
-        for (trigger, step) in self.0.triggers.iter().zip(self.0.steps.locked().iter_mut()) {
-            if which(trigger) {
+        for (at, step) in self.0.steps.locked().iter_mut().enumerate() {
+            if which(&self.0.triggers[at]) && self.heeds(at, &seen.node) {
                 step.last = Some(seen.clone());
             }
         }

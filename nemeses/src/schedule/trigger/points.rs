@@ -22,6 +22,7 @@ impl Triggers {
         let (steps, manual) = (self.0.steps.locked(), self.0.manual.locked());
         let here =
             steps.iter().zip(&self.0.triggers).chain(manual.iter().map(|(waiting, point)| (waiting, point)));
+        let here = here.enumerate().filter(|(at, _)| self.heeds(*at, node)).map(|(_, step)| step);
         let here = here.filter(|(step, _)| step.last.as_ref().is_none_or(|seen| seen.node == node));
         here.filter_map(|(step, trigger)| match trigger {
             Trigger::Point(pattern) => Some(Arm { id: step.armed?.id, pattern: pattern.to_string() }),

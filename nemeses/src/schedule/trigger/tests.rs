@@ -17,6 +17,7 @@ use crate::runner::roles::FIND_LEADER;
 const SETTING: Setting = Setting {
     nodes: 3,
     names: Vec::new(),
+    exemptions: Vec::new(),
     primaries: true,
     membership: true,
     transfer: true,

@@ -14,19 +14,20 @@ use nix::unistd::{dup2_stderr, dup2_stdout, getpid, setsid};
 use squall_history::{Receipt, Unknown};
 
 use super::adopted::{self, Adopted};
-use super::calls::{Answers, Calls, Observer};
+use super::calls::{Answers, Calls, Observer, WouldWait};
 use super::commands::Commands;
 use super::crashes::{Cause, Crashes};
 use super::logs::originals::Originals;
 use super::logs::stamps::{LogStamps, unix_ns};
 use super::logs::{self, cores, data, log};
 use super::points::{Points, Recording};
-use super::prepare::{SpawnSettings, check, output, prepare, save};
+use super::prepare::{SpawnSettings, check, output, prepare};
 use super::process_table;
 use super::protocol::DATA_DIR;
 use super::restarts::Restarts;
 use super::{CommandRequest, NodeFault, Reply, Request, Service, Setup};
 use crate::containers::{ManagedContainer, Prepared, Root, remove};
+use crate::isolation::disk::{self, save};
 use crate::isolation::rights::{MachineDevices, Rights};
 use crate::sdk;
 
@@ -76,11 +77,14 @@ pub(super) struct Manners {
     pub(super) by_name: BTreeMap<String, SpawnSettings>,
     /// The capabilities of a process that asks for none.
     capabilities: Option<u64>,
+    /// Whether the node is local, and its data directory on the machine's disk.
+    skips_syncs: bool,
 }
 
 impl Manners {
     pub(super) fn of(&mut self, name: &str) -> &mut SpawnSettings {
-        self.by_name.entry(name.to_owned()).or_insert_with(|| SpawnSettings::new(self.capabilities))
+        let usual = || SpawnSettings::new(self.capabilities, self.skips_syncs);
+        self.by_name.entry(name.to_owned()).or_insert_with(usual)
     }
 }
 
@@ -111,7 +115,12 @@ impl Node {
         let _ = setsid();
         eprintln!("agent of {} up as pid {}", setup.node, getpid());
         settle(&setup, &mut faults)?;
-        let answers = Vec::from_iter(faults.iter().filter_map(|fault| fault.calls()));
+        let mut answers = Vec::from_iter(faults.iter().filter_map(|fault| fault.calls()));
+        let is_local = setup.enter.is_some();
+        let skips_syncs = is_local && disk::is_on_disk(&setup.data);
+        if is_local && !skips_syncs && Calls::probe().is_ok() {
+            answers.push(Arc::new(WouldWait));
+        }
         let recording = setup.prepare.iter().find_map(|kind| Recording::named(kind));
         let points =
             recording.map(|recording| Points::new(&setup.data, recording, &setup.wiring)).transpose()?;
@@ -124,7 +133,7 @@ impl Node {
             Calls::probe().context("crash points cannot be recorded")?;
         }
         let observer = points.clone().map(|points| points as Arc<dyn Observer>);
-        Calls::observed(answers.clone(), observer, false)?.serve_forwarded()?;
+        Calls::observed(answers.clone(), observer, false, false)?.serve_forwarded()?;
         if service.is_none() {
             cores::allow();
         }
@@ -141,7 +150,7 @@ impl Node {
             ended,
             crashes,
             commands: Commands::default(),
-            manners: Manners { by_name, capabilities },
+            manners: Manners { by_name, capabilities, skips_syncs },
             devices,
             faults,
             io_errors_at_start: 0,
@@ -401,7 +410,7 @@ impl Node {
             remove(&path).with_context(|| format!("deleting {}", path.display()))?;
         }
         // Sync the directory, so that a power failure cannot bring the data back.
-        File::open(&self.data).and_then(|data| data.sync_all()).context("syncing the empty directory")
+        disk::sync(&self.data).context("syncing the empty directory")
     }
 
     fn fault(&mut self, kind: &str) -> Result<&mut Box<dyn NodeFault>> {

@@ -110,6 +110,7 @@ fn serve(
             node.reap(Cause::Itself);
         }
         node.restart_due();
+        node.enforce_memory_limits();
         node.crashes.scan_logs();
         if input {
             let Some(whole) = lines.read()? else { return Ok(()) };

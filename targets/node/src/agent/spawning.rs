@@ -1,11 +1,14 @@
 //! Starts the processes of a node, and the commands that run beside them.
 
 use std::fs::File;
+use std::io::Write as _;
 use std::os::unix::process::CommandExt as _;
 use std::process::Stdio;
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result, bail};
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
 use serde_json::{Value, json};
 
 use super::calls::{Calls, Observer};
@@ -31,6 +34,20 @@ impl Node {
                 eprintln!("restarting {}: {error:#}", spawn.name);
                 self.restarts.ended(&spawn.name, false);
             }
+        }
+    }
+
+    /// Kills a process of each service that has exceeded its memory limit, and says so in the service's log.
+    pub(super) fn enforce_memory_limits(&mut self) {
+        for (&pid, name) in &self.spawned {
+            let root = self.manners.by_name.get_mut(name).and_then(|manner| manner.root.as_mut());
+            let Some(excess) = root.and_then(|root| root.memory.as_mut()?.excess(pid)) else { continue };
+            // The line comes first, because it is the cause that the report of the exit quotes.
+            if let Ok(mut output) = log(&self.logs, name) {
+                let _ = writeln!(output, "{excess}");
+            }
+            // The process may have exited meanwhile.
+            let _ = kill(Pid::from_raw(excess.victim), Signal::SIGKILL);
         }
     }
 
@@ -104,10 +121,8 @@ impl Node {
         }
         let observer = self.points.clone().map(|points| points as Arc<dyn Observer>);
         let answers = self.answers.iter().cloned().chain(manner.imitation());
-        let calls = Calls::observed(answers, observer, manner.spared || is_command)?;
-        if !calls.is_empty() {
-            calls.watch(start.command())?;
-        }
+        let calls = Calls::observed(answers, observer, manner.spared || is_command, manner.skips_syncs)?;
+        calls.watch(start.command())?;
         let words = argv.iter().chain(spawn.env.values()).map(|word| word.replace(DATA_DIR, &data));
         self.points.iter().filter(|_| !is_command).for_each(|points| points.starting(words.clone()));
         manner.apply(start.command());

@@ -27,7 +27,7 @@ use tokio::task::JoinSet;
 
 pub use crate::unavailable::Unavailable;
 pub use crashes::CrashRules;
-use local::LocalCluster;
+use local::{LocalCluster, SharedDisk};
 pub(crate) use pipe::PipeLink;
 pub use standing::{ForcedStop, Standing};
 pub use test_calls::TestCalls;
@@ -121,6 +121,12 @@ impl Cluster {
         self.with_nodes(self.nodes[..self.nodes.len().saturating_sub(spared)].to_vec())
     }
 
+    /// The simulated disks of the volumes that nodes share.
+    #[doc(hidden)]
+    pub fn shared_disks(&self) -> Vec<SharedDisk> {
+        self.local().map(|local| local.shared_disks.locked().clone()).unwrap_or_default()
+    }
+
     /// Ends all agents, and so everything on the nodes.
     pub async fn close(&self) {
         let mut closing = JoinSet::new();
@@ -129,6 +135,9 @@ impl Cluster {
             closing.spawn(async move { handle.close().await });
         }
         closing.join_all().await;
+        for disk in self.shared_disks() {
+            disk.agent.close().await;
+        }
     }
 
     /// The names of all nodes, in order.

@@ -45,7 +45,7 @@ struct Watcher {
 impl TestCalls {
     pub(super) fn start(wiring: &Wiring) -> Result<TestCalls> {
         let points = Points::new(Path::new("/"), Recording::Calls, wiring)?;
-        let calls = Calls::observed([], Some(points.clone()), true)?;
+        let calls = Calls::observed([], Some(points.clone()), true, false)?;
         calls.serve_forwarded()?;
         let watcher = Arc::new(Watcher {
             points,

@@ -1,12 +1,10 @@
 //! Container images: finding one, unpacking it into a cache, and reading its configuration.
 
 use std::collections::BTreeMap;
-use std::fs::{self, DirBuilder, File};
-use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _};
+use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, ensure};
-use nix::unistd::geteuid;
 use ring::digest::{SHA256, digest};
 use serde::Deserialize;
 use squall_history::text::hex;
@@ -16,7 +14,7 @@ use super::digests::Hashing;
 use super::engine::Engine;
 use super::owners::Owners;
 use super::{ARCHITECTURE, layers, paths};
-use crate::isolation::ids;
+use crate::isolation::cache::cache_folder;
 use crate::unavailable::Unavailable;
 
 /// The prefix of the cache's entries. It changes when the entries of earlier versions can no longer be used.
@@ -125,29 +123,6 @@ pub(super) fn build_log(name: &str) -> Result<PathBuf> {
 struct Cache {
     folder: PathBuf,
     _lock: File,
-}
-
-/// The user's cache folder for things of this name, which is created if necessary. Nodes can see it.
-///
-/// # Errors
-/// No such folder can be created.
-pub fn cache_folder(name: &str) -> Result<PathBuf, Unavailable> {
-    let own = std::env::var_os("XDG_CACHE_HOME").map(PathBuf::from);
-    let own = own.or_else(|| std::env::home_dir().map(|home| home.join(".cache")));
-    // Nodes have a private /tmp and /run, and would not see files stored there.
-    let own = own.filter(|own| own.is_absolute() && !own.starts_with("/tmp") && !own.starts_with("/run"));
-    let is_usable = |folder: &PathBuf| {
-        DirBuilder::new().recursive(true).mode(0o700).create(folder).is_ok()
-            && fs::symlink_metadata(folder).is_ok_and(|it| it.is_dir() && it.uid() == geteuid().as_raw())
-    };
-    let shared = PathBuf::from(format!("/var/tmp/squall-{name}-{}", ids::outer()[0]));
-    let mut folders = own.map(|own| own.join("squall").join(name)).into_iter().chain([shared]);
-    folders.find(is_usable).ok_or_else(|| {
-        Unavailable::new(
-            format!("there is no folder for {name}"),
-            "set XDG_CACHE_HOME to a folder outside of /tmp",
-        )
-    })
 }
 
 impl Cache {

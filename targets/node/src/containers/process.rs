@@ -16,6 +16,7 @@ use nix::unistd::{Gid, Uid};
 use serde::{Deserialize, Serialize};
 
 use super::imitation::Credentials;
+use super::memory::MemoryLimit;
 use crate::procfs::Process;
 use crate::sys::container;
 use crate::{supervision, sys};
@@ -56,6 +57,7 @@ pub struct ProcessSettings {
     pub stop_signal: Option<i32>,
     /// Whether an init is process 1, and the program its child.
     pub has_init: bool,
+    pub memory: Option<MemoryLimit>,
 }
 
 /// The limit on open files under Docker.

@@ -9,17 +9,20 @@ use std::process::{Child, Command};
 
 use anyhow::{Context as _, Result, ensure};
 use nix::sys::stat::{Mode, umask};
+use nix::sys::statfs::{TMPFS_MAGIC, statfs};
 use nix::unistd::{Pid, getpid, sethostname};
 use serde::{Deserialize, Serialize};
 
 use super::Container;
+use super::memory::{self, MemoryWatch};
 use super::owners::Owners;
 use super::paths::{remove, resolve};
 use super::pids::PidNamespace;
 use super::process::ProcessSettings;
-use super::volumes::{Ownership, Storage, Volume, fill};
+use super::volumes::{Access, Ownership, Storage, Volume, fill};
 use crate::isolation::rights::MACHINE_SETTINGS;
 use crate::isolation::{ids, mounts, routes};
+use crate::supervision;
 use crate::sys::container::{Bind, enter_root, under_init};
 
 /// This folder has a subfolder for each process that runs in an image. It is in memory, and lasts as long as the node.
@@ -47,6 +50,9 @@ pub(crate) struct Root {
     /// Whether its users and the owners of its files are real. Otherwise they are [imitated](super::imitation).
     pub(crate) has_users: bool,
     pub(crate) container: Container,
+    /// `None` unless a memory limit is applied.
+    #[serde(skip)]
+    pub(crate) memory: Option<MemoryWatch>,
 }
 
 impl Root {
@@ -74,7 +80,7 @@ impl Root {
         if container.is_service
             && container.volumes.iter().all(|volume| volume.target != Path::new("/dev/shm"))
         {
-            let storage = Storage::Temporary { mode: 0o1777 };
+            let storage = Storage::Temporary(Access::OF_TMPFS);
             container.volumes.push(Volume {
                 target: "/dev/shm".into(),
                 source: None,
@@ -88,7 +94,8 @@ impl Root {
             container.process.imitate(container.uid, container.gid)?;
         }
         let (path, binds, data_volumes) = (own.join("root"), Vec::new(), Vec::new());
-        let mut root = Root { path, binds, data_volumes, unmet, has_users, container: container.clone() };
+        let mut root =
+            Root { path, binds, data_volumes, unmet, has_users, container: container.clone(), memory: None };
         for name in MACHINE_SETTINGS {
             // The node's mounts of these are read-only.
             let (source, at) = (Path::new("/proc").join(name), root.path.join("proc").join(name));
@@ -109,11 +116,38 @@ impl Root {
             let place = place.with_context(|| format!("making the volume {}", volume.target.display()))?;
             root.bind(place, &volume.target, volume.is_read_only)?;
         }
+        root.limit_memory(data).context("limiting the memory")?;
         fs::create_dir_all(root.real_path(&container.workdir)?).context("making the working directory")?;
         if Root::first().is_none_or(|first| first.container.name == container.name) {
             fs::write(FIRST, serde_json::to_vec(&root)?)?;
         }
         Ok(root)
+    }
+
+    /// Shows the service its memory limit, and prepares to enforce it.
+    fn limit_memory(&mut self, data: &Path) -> Result<()> {
+        let Some(limit) = self.container.process.memory.clone() else { return Ok(()) };
+        let files = memory::limit_files();
+        // A runtime that cannot see its limit may exceed it without any leak, and no seed decides the use of memory.
+        if files.is_empty() || supervision::is_active() {
+            self.unmet.push(limit.key);
+            return Ok(());
+        }
+        let shown = self.path.with_file_name("memory-limit");
+        fs::write(&shown, format!("{}\n", limit.bytes))?;
+        for file in files {
+            self.bind(shown.clone(), &file, true)?;
+        }
+        let volumes = self.container.volumes.iter().filter(|it| matches!(it.storage, Storage::Temporary(_)));
+        let tmpfs = volumes.map(|volume| self.place_in_memory(volume)).collect();
+        let counts_shared = statfs(data)?.filesystem_type() != TMPFS_MAGIC;
+        self.memory = Some(MemoryWatch::new(limit.bytes, tmpfs, counts_shared));
+        Ok(())
+    }
+
+    /// The place of a volume that is stored in the node's memory.
+    fn place_in_memory(&self, volume: &Volume) -> PathBuf {
+        self.path.with_file_name("copies").join(flat_name(&volume.target))
     }
 
     pub(crate) fn has_image(&self, image: &Path) -> bool {
@@ -152,13 +186,13 @@ impl Root {
             volume.target.display()
         );
         let (source, name) = (volume.source.as_ref().unwrap_or(&in_image), flat_name(&volume.target));
-        let in_memory = self.path.with_file_name("copies").join(&name);
+        let in_memory = self.place_in_memory(volume);
         let place = match volume.storage {
             Storage::Shared => return Ok(source.clone()),
-            Storage::Temporary { mode } => {
-                remove(&in_memory)?;
-                fs::create_dir_all(&in_memory)?;
-                fs::set_permissions(&in_memory, Permissions::from_mode(mode))?;
+            Storage::Temporary(access) => {
+                mounts::renew_tmpfs(&in_memory)?;
+                let access = if self.has_users { access } else { Access { uid: 0, gid: 0, ..access } };
+                access.apply(&in_memory)?;
                 in_memory
             }
             Storage::Data if !source.is_file() => {

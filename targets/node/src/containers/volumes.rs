@@ -1,7 +1,7 @@
 //! The volumes of containers: where each is stored, and how it gets its first content.
 
 use std::ffi::OsStr;
-use std::fs::{self, File, Metadata, Permissions};
+use std::fs::{self, Metadata, Permissions};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, lchown, symlink};
 use std::path::{Path, PathBuf};
@@ -13,6 +13,7 @@ use nix::sys::time::TimeSpec;
 use serde::{Deserialize, Serialize};
 
 use super::paths::make_folders;
+use crate::isolation::{disk, ids};
 
 /// A folder or file that is mounted in a container.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -34,9 +35,31 @@ pub enum Storage {
     /// A copy in the node's memory.
     Private,
     /// In the node's memory, and empty at each start.
-    Temporary { mode: u32 },
+    Temporary(Access),
     /// The source itself, which is below [`SHARED`](crate::containers::SHARED).
     Shared,
+}
+
+/// The owner and the permissions of a file or a folder.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Access {
+    pub uid: u32,
+    pub gid: u32,
+    pub mode: u32,
+}
+
+impl Access {
+    /// The default of a tmpfs.
+    pub const OF_TMPFS: Access = Access { uid: 0, gid: 0, mode: 0o1777 };
+
+    /// Gives a file or a folder this owner and these permissions.
+    pub fn apply(self, path: &Path) -> io::Result<()> {
+        // Where users are imitated, this owner does not exist, and every user owns every file.
+        if ids::exist(self.uid, self.gid) {
+            lchown(path, Some(self.uid), Some(self.gid))?;
+        }
+        fs::set_permissions(path, Permissions::from_mode(self.mode))
+    }
 }
 
 /// The owners of the copies of files.
@@ -59,8 +82,11 @@ pub fn fill(place: &Path, source: &Path, owners: Ownership, left_out: Option<&Pa
     } else {
         make_folders(place)?
     }
+    if place.exists() {
+        disk::save(place)?;
+    }
     for folder in folder.ancestors().take(2) {
-        File::open(folder)?.sync_all()?;
+        disk::sync(folder)?;
     }
     Ok(())
 }
@@ -77,11 +103,7 @@ fn copy(from: &Path, to: &Path, owners: Ownership, left_out: Option<&Path>) -> R
         Ownership::RootAs(owner) if found.uid() == 0 => Some(owner),
         Ownership::Kept | Ownership::RootAs(_) => Some([found.uid(), found.gid()]),
     };
-    set_attributes(to, &found, owner, None)?;
-    if !found.is_symlink() {
-        File::open(to)?.sync_all()?;
-    }
-    Ok(())
+    Ok(set_attributes(to, &found, owner, None)?)
 }
 
 /// Copies a link or a file. For a folder, it creates an empty one and calls `each` with the name of every entry.

@@ -2,8 +2,8 @@
 //!
 //! Three processes are involved. The *keeper* is the process that the user started; it waits outside the cell. The
 //! *init* is PID 1 of the new pid namespace: it reaps orphans, and when it exits the kernel kills everything inside.
-//! The init gets SIGKILL when the keeper dies for any reason. The *controller* is the init's child, and the only
-//! process in which [`enter`] returns `Inside`.
+//! When the keeper or the controller dies for any reason, the init kills the others, deletes their data and exits. The
+//! *controller* is the init's child, and the only process in which [`enter`] returns `Inside`.
 
 use std::io::{PipeReader, pipe};
 use std::os::fd::AsFd;
@@ -19,11 +19,14 @@ use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::{ForkResult, Pid, getppid, setpgid};
 
 use super::rtnl::Rtnl;
-use super::{mounts, namespaces};
+use super::{disk, mounts, namespaces};
 use crate::procfs::Process;
 use crate::sys;
 
 static INSIDE: AtomicBool = AtomicBool::new(false);
+
+/// The signal that the init gets when the keeper dies. After SIGKILL it could not delete the data on the disk.
+const KEEPER_DIED: Signal = Signal::SIGUSR1;
 
 /// The process in which [`enter`] returned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -71,8 +74,13 @@ pub fn enter() -> anyhow::Result<Place> {
     drop(keeper_lives);
     become_init(&lifeline)?;
     drop(lifeline);
+    awaited.add(KEEPER_DIED);
+    awaited.thread_block()?;
+    prctl::set_pdeathsig(KEEPER_DIED)?;
     if let ForkResult::Parent { child } = sys::fork_single_threaded()? {
-        exit(supervise_child(child, &awaited, Pid::from_raw(-1)).unwrap_or(255));
+        let code = supervise_child(child, &awaited, Pid::from_raw(-1)).unwrap_or(255);
+        end_cell();
+        exit(code);
     }
     mask.thread_set_mask()?;
     INSIDE.store(true, Ordering::Relaxed);
@@ -101,6 +109,14 @@ fn become_init(lifeline: &PipeReader) -> anyhow::Result<()> {
     Rtnl::open().and_then(|mut links| links.up("lo")).context("setting the loopback interface up")
 }
 
+/// In the init: kills and reaps all other processes of the cell, and then deletes their data.
+fn end_cell() {
+    // This fails only if no process is left.
+    let _ = kill(Pid::from_raw(-1), Signal::SIGKILL);
+    while matches!(waitpid(None, Some(WaitPidFlag::__WALL)), Ok(_) | Err(Errno::EINTR)) {}
+    disk::sweep();
+}
+
 /// Forwards signals to `child` and reaps the processes that `reaps` selects (as in waitpid(2)), until the child exits.
 /// Returns the child's exit code.
 pub(crate) fn supervise_child(child: Pid, awaited: &SigSet, reaps: Pid) -> anyhow::Result<i32> {
@@ -108,7 +124,7 @@ pub(crate) fn supervise_child(child: Pid, awaited: &SigSet, reaps: Pid) -> anyho
         let signal = awaited.wait()?;
         if signal != Signal::SIGCHLD {
             // This fails only if the child has just exited, which the next iteration notices.
-            let _ = kill(child, signal);
+            let _ = kill(child, if signal == KEEPER_DIED { Signal::SIGKILL } else { signal });
             continue;
         }
         loop {

@@ -1,7 +1,9 @@
 //! Linux namespaces for local clusters: those that enclose a whole run (the *cell*), and those of each node. Both the
 //! controller and the agent use this module.
 
+pub(crate) mod cache;
 pub(crate) mod cell;
+pub(crate) mod disk;
 pub(crate) mod ids;
 pub(crate) mod mounts;
 pub(crate) mod namespaces;

@@ -19,13 +19,19 @@ const KEPT: [&str; 2] = ["/run/user", "/run/media"];
 /// This socket stays visible to the controller, which reads images from Docker's store. Nodes do not see it.
 const DOCKER_SOCKET: &str = "/run/docker.sock";
 
-/// A folder in the cell's memory that the controller and all nodes see. It holds the volumes that nodes share.
+/// A folder in the cell's memory that the controller and all nodes see, with all that the cell mounts in it.
 pub const SHARED: &str = "/run/shared";
 
 /// Keeps every later mount inside this mount namespace.
 pub(crate) fn private() -> anyhow::Result<()> {
     let flags = MsFlags::MS_REC | MsFlags::MS_PRIVATE;
     mount(None::<&str>, "/", None::<&str>, flags, None::<&str>).context("making the mounts private")
+}
+
+/// Like [`private`], but the mounts that the cell makes in [`SHARED`] still arrive here.
+pub(crate) fn follow_cell() -> anyhow::Result<()> {
+    let flags = MsFlags::MS_REC | MsFlags::MS_SLAVE;
+    mount(None::<&str>, "/", None::<&str>, flags, None::<&str>).context("separating the node's mounts")
 }
 
 /// Mounts a `/proc` for this pid namespace.
@@ -51,6 +57,13 @@ pub(crate) fn tmpfs(at: &str, mode: &str) -> anyhow::Result<()> {
         .with_context(|| format!("mounting a tmpfs on {at}"))
 }
 
+/// Mounts an empty tmpfs in place of the one that an earlier call has mounted there.
+pub(crate) fn renew_tmpfs(at: &Path) -> anyhow::Result<()> {
+    // This fails at the first call.
+    let _ = umount2(at, MntFlags::MNT_DETACH);
+    tmpfs(&at.to_string_lossy(), "755")
+}
+
 /// Mounts an empty `/run` in which [`KEPT`] stays visible. `iptables` needs to write its lock file in `/run`, and
 /// without root the machine's `/run` is not writable.
 pub(crate) fn run() -> anyhow::Result<()> {
@@ -62,6 +75,9 @@ pub(crate) fn run() -> anyhow::Result<()> {
         bind(Path::new(&format!("/proc/self/fd/{}", socket.as_raw_fd())), DOCKER_SOCKET)?;
     }
     fs::create_dir(SHARED).context("making the folder of shared volumes")?;
+    bind(Path::new(SHARED), SHARED)?;
+    mount(None::<&str>, SHARED, None::<&str>, MsFlags::MS_SHARED, None::<&str>)
+        .context("sharing the folder of shared volumes")?;
     kept.iter().try_for_each(|(path, folder)| keep(folder, Path::new(path)))
 }
 
@@ -72,8 +88,8 @@ pub(crate) fn run_of_node() -> anyhow::Result<()> {
     shared.map_or(Ok(()), |folder| keep(&folder, Path::new(SHARED)))
 }
 
-/// Mounts a folder, which a later mount has hidden, at its path again.
-fn keep(folder: &fs::File, path: &Path) -> anyhow::Result<()> {
+/// Mounts a folder, which a later mount has hidden, at this path.
+pub(super) fn keep(folder: &fs::File, path: &Path) -> anyhow::Result<()> {
     fs::create_dir_all(path).with_context(|| format!("making {}", path.display()))?;
     bind(Path::new(&format!("/proc/self/fd/{}", folder.as_raw_fd())), &path.to_string_lossy())
 }

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use super::rights::{self, MachineDevices};
 use super::rtnl::Rtnl;
-use super::{mounts, namespaces, neighbours, routes};
+use super::{disk, mounts, namespaces, neighbours, routes};
 use crate::unavailable::Unavailable;
 use crate::wiring::Wiring;
 use crate::{supervision, sys};
@@ -85,9 +85,11 @@ impl LocalNode {
     }
 
     fn mount(&self, data: &Path) -> anyhow::Result<()> {
-        mounts::private()?;
+        mounts::follow_cell()?;
         mounts::proc()?;
         mounts::tmp()?;
+        let on_disk = disk::empty_folder(&self.name).context("making the data directory on the disk")?;
+        let on_disk = on_disk.map(File::open).transpose()?;
         mounts::run_of_node()?;
         let hosts = Path::new("/run/hosts");
         fs::write(hosts, &self.hosts).context("writing the node's hosts file")?;
@@ -95,8 +97,10 @@ impl LocalNode {
         if Path::new("/etc/hosts").exists() {
             mounts::bind(hosts, "/etc/hosts")?;
         }
-        fs::create_dir_all(data).with_context(|| format!("making {}", data.display()))?;
-        mounts::tmpfs(&data.to_string_lossy(), "755")
+        match on_disk {
+            Some(folder) => mounts::keep(&folder, data),
+            None => mounts::tmpfs(&data.to_string_lossy(), "755"),
+        }
     }
 }
 

@@ -95,6 +95,21 @@ pub(crate) fn filter_child(command: &mut Command, filter: Vec<libc::sock_filter>
     }
 }
 
+/// Like [`filter_child`], but the program also starts where seccomp is forbidden.
+pub(crate) fn filter_child_if_possible(command: &mut Command, filter: Vec<libc::sock_filter>) {
+    // SAFETY: the closure makes one system call and touches no memory but its own, which was made before the fork.
+    unsafe {
+        command.pre_exec(move || filter_thread(&filter).or(Ok(())));
+    }
+}
+
+/// Whether two processes have the same address space, as after vfork(2).
+pub(crate) fn share_memory(one: i32, other: i32) -> bool {
+    const KCMP_VM: libc::c_long = 1;
+    // SAFETY: the call takes only numbers.
+    unsafe { libc::syscall(libc::SYS_kcmp, one, other, KCMP_VM, 0, 0) == 0 }
+}
+
 /// Makes the child of `command` an init like Docker's: it runs the program as its own child, passes signals on, reaps
 /// orphans, and exits as the program did. This must be the last `pre_exec` step.
 pub(crate) fn under_init(command: &mut Command, is_root: bool) {

@@ -11,10 +11,10 @@ use super::networks::Networks;
 use super::project::values::into_map;
 use super::project::{IN_PLACE, Project};
 use super::service::{texts, translate};
-use super::{Composition, Containers, Replica, Unmet, servers, service_of};
+use super::{Composition, Containers, Replica, Unmet, exemptions, servers, service_of};
 use crate::clients::drivers;
 use crate::cluster::local::{NODES_MAX, NodeLayout};
-use crate::interface::{READY_MAX, TargetOptions};
+use crate::interface::{Exemption, FaultClass, READY_MAX, TargetOptions};
 use crate::spec::layout::replica_name;
 use crate::spec::process::Process;
 use crate::spec::service::Service;
@@ -47,9 +47,6 @@ const TABLES: [&str; 19] = [
 /// The keys of `x-squall` that a target file does not have.
 const LISTS: [&str; 5] = ["clients", "spared", "once", "ignore", "driver"];
 
-/// The labels that list the faults from which a service is exempt.
-const EXEMPTIONS: [&str; 2] = ["com.antithesis.exclude_from_faults", "com.antithesis.exclude.faults"];
-
 /// A compose project whose services are not translated yet.
 pub(crate) struct ComposeFile {
     project: Project,
@@ -57,6 +54,8 @@ pub(crate) struct ComposeFile {
     pub(crate) clients: Vec<String>,
     pub(crate) spared: Vec<String>,
     once: Vec<String>,
+    /// The services that are exempt from only some classes of faults.
+    exempt: BTreeMap<String, BTreeSet<FaultClass>>,
     ignored: Vec<String>,
     /// The rest of `x-squall`.
     own: Map<String, Value>,
@@ -79,11 +78,16 @@ impl ComposeFile {
         let mut own = into_map(project.top.get("x-squall").cloned().unwrap_or_default());
         let [clients, mut spared, once, ignored, of_file] =
             LISTS.map(|key| texts(own.remove(key).unwrap_or_default()));
-        let exempt =
-            Vec::from_iter(project.services.iter().filter(|(_, keys)| is_exempt(keys)).map(|it| &it.0));
+        let labelled = project.services.iter().map(|(name, keys)| (name.clone(), exemptions::listed(keys)));
+        // In a running stack, a service is either a node for all faults or for none.
+        let is_in_place = options.last(IN_PLACE).is_some();
+        let (untouchable, exempt): (BTreeMap<_, _>, BTreeMap<_, _>) = labelled
+            .filter(|(_, classes)| !classes.is_empty())
+            .partition(|(_, classes)| is_in_place || exemptions::are_all(classes));
         // Faults need some service to act on.
-        if project.services.iter().any(|(name, _)| !exempt.contains(&name) && !spared.contains(name)) {
-            spared.extend(exempt.into_iter().cloned());
+        if project.services.iter().any(|(name, _)| !untouchable.contains_key(name) && !spared.contains(name))
+        {
+            spared.extend(untouchable.into_keys());
         }
         if let Some(template) = options.last("template")
             && let Value::Object(sdk) = own.entry("sdk").or_insert(json!({}))
@@ -92,7 +96,7 @@ impl ComposeFile {
         }
         let driver = options.last("driver").map(str::to_owned).or(of_file.into_iter().next());
         let port = options.last("port").map(str::parse).transpose().context("option port is not a port")?;
-        let mut file = ComposeFile { project, clients, spared, once, ignored, own, driver, port };
+        let mut file = ComposeFile { project, clients, spared, once, exempt, ignored, own, driver, port };
         let services = file.services();
         if let Some(name) =
             [&file.clients, &file.spared, &file.once].into_iter().flatten().find(|it| !services.contains(it))
@@ -117,13 +121,18 @@ impl ComposeFile {
         &self.project.folder
     }
 
-    /// The names of all services in node order: as in the file, but with the spared services last.
+    /// The names of all services in node order: as in the file, but sorted by [`rank`](Self::rank).
     pub(crate) fn services(&self) -> Vec<String> {
         let enabled = self.project.services.iter().map(|(name, _)| name);
         let mut all =
             Vec::from_iter(enabled.chain(self.project.disabled.iter().map(|(name, _)| name)).cloned());
-        all.sort_by_key(|name| self.spared.contains(name));
+        all.sort_by_key(|name| self.rank(name));
         all
+    }
+
+    /// Puts the services that are exempt from some faults after the others, and the spared ones last.
+    fn rank(&self, service: &String) -> (bool, bool) {
+        (self.spared.contains(service), self.exempt.contains_key(service))
     }
 
     /// The services that must have a container when the stack is tested in place.
@@ -199,7 +208,13 @@ impl ComposeFile {
             node: nodes.iter().find(|node| usize::from(node.number) == *id).cloned().unwrap_or_default(),
             driver: servers.get(&process.name).map(|kind| kind.driver),
         };
-        let replicas = processes.iter().flat_map(|it| it.on.iter().map(move |id| replica(it, id))).collect();
+        let replicas: Vec<Replica> =
+            processes.iter().flat_map(|it| it.on.iter().map(move |id| replica(it, id))).collect();
+        let mut exemptions = Vec::new();
+        for replica in &replicas {
+            let classes = self.exempt.get(&replica.service().name).into_iter().flatten();
+            exemptions.extend(classes.map(|&class| Exemption { node: replica.node.name.clone(), class }));
+        }
         processes.iter().try_for_each(|it| it.check().with_context(|| format!("service {}", it.name)))?;
         spec.process = processes.into_iter().filter(|it| it.on.iter().all(|&id| id <= NODES_MAX)).collect();
         spec.check()?;
@@ -210,6 +225,7 @@ impl ComposeFile {
             project,
             replicas,
             networks,
+            exemptions,
             ignored,
             login,
             no_client,
@@ -253,17 +269,10 @@ impl ComposeFile {
                 processes.push(process);
             }
         }
-        processes.sort_by_key(|process| self.spared.contains(&service_of(process).name));
+        processes.sort_by_key(|process| self.rank(&service_of(process).name));
         check_dependencies(&processes)?;
         Ok((processes, unmet))
     }
-}
-
-/// Whether a service has a label or an annotation by which set-ups for Antithesis exempt it from some faults.
-fn is_exempt(service: &Map<String, Value>) -> bool {
-    let tables = ["labels", "annotations"].iter().filter_map(|table| service.get(*table));
-    let mut values = tables.flat_map(|table| EXEMPTIONS.iter().filter_map(|label| table[label].as_str()));
-    values.any(|value| !["", "none", "false"].contains(&value.trim()))
 }
 
 /// Gives each replica a node, and lists the nodes. Services that must finish get temporary ones.

@@ -97,14 +97,22 @@ fn keys_that_could_matter_and_are_not_applied_are_named_in_one_line() {
     let text = "
         services:
           a: {image: a, privileged: true, labels: [x], volumes: ['/var/run/docker.sock:/s']}
-          b: {image: b, privileged: true, deploy: {resources: {limits: {cpus: '1'}}}}";
+          b: {image: b, privileged: true, deploy: {resources: {limits: {cpus: '1', memory: 64m}}}}";
     let warnings =
         |text: &str| Vec::from_iter(read(text).unwrap().1.doubts().into_iter().map(|it| it.sentence));
     let [line] = warnings(text).try_into().unwrap();
-    let named = "deploy.resources.limits (b), privileged (a, b) and the mount of /var/run/docker.sock (a)";
+    let named =
+        "deploy.resources.limits.cpus (b), privileged (a, b) and the mount of /var/run/docker.sock (a)";
     assert!(line.contains(named), "{line}");
     let ignore = "\nx-squall: {ignore: [privileged, deploy.resources, /var/run/docker.sock]}";
     assert_eq!(warnings(&format!("{text}{ignore}")), [""; 0]);
+}
+
+#[test]
+fn a_manifest_of_kubernetes_is_refused_by_that_name() {
+    let error =
+        read("apiVersion: v1\nkind: Service\n---\napiVersion: apps/v1\nkind: Deployment").err().unwrap();
+    assert!(format!("{error:#}").contains("manifest of Kubernetes"), "{error:#}");
 }
 
 #[test]
@@ -118,6 +126,7 @@ fn mistakes_are_named() {
         ("a: {image: a, scale: 2}, a-1: {image: a}", "replica called a-1"),
         (&format!("a: {{image: a, scale: 2, {fixed}}}"), "ipv4_address 10.1.0.2 is given to several"),
         ("../a: {image: a}", "only letters"),
+        ("a: {image: a, tmpfs: '/run:uid=web'}", "tmpfs /run: uid is not a number"),
     ] {
         let error = format!("{:#}", read(&format!("services: {{{services}}}")).err().unwrap());
         assert!(error.contains(named), "{services}: {error}");

@@ -46,12 +46,21 @@ pub(super) fn parse(text: &str, budget: &mut Budget) -> Result<Vec<Node>> {
         (Reader { parser: Parser::new_from_str(text), anchors: HashMap::new() }, Vec::new());
     while let Some(document) = reader.node()? {
         match &document.content {
+            Content::Mapping(entries) if is_manifest(entries) => bail!(
+                "it is a manifest of Kubernetes, which squall cannot start: describe the services in a compose \
+                 file, or deploy them and test them with --running"
+            ),
             Content::Mapping(_) => documents.push(document),
             Content::Scalar { text, .. } if text.is_empty() => {}
             _ => bail!("it has no `services`"),
         }
     }
     Ok(documents)
+}
+
+/// Whether a document has the keys that every object of Kubernetes has.
+fn is_manifest(entries: &[(String, Node)]) -> bool {
+    ["apiVersion", "kind"].iter().all(|wanted| entries.iter().any(|(key, _)| key == wanted))
 }
 
 struct Reader<'a> {

@@ -14,7 +14,7 @@ use anyhow::{Context as _, Result, bail};
 use futures_util::future::try_join_all;
 use squall_history::parallel::Locked;
 use squall_history::{Crash, text};
-use squall_history::{Doubt, Remark, Subject};
+use squall_history::{Doubt, Effects, Remark, Subject};
 use squall_node::restart::{Backoff, Restart};
 use tokio::time::sleep;
 
@@ -22,7 +22,7 @@ use self::unit::{LISTENS_WITHIN, STARTING, Stage, State, Unit};
 use super::{Composition, Replica, health, volumes};
 use crate::cluster::{Cluster, NodeHandle};
 use crate::compose::launcher::Launcher;
-use crate::interface::{StartTimeout, TRY_EVERY};
+use crate::interface::{Exemption, StartTimeout, TRY_EVERY};
 use crate::spec::service::{Condition, Dependency};
 
 /// The interval between two looks at a replica.
@@ -58,10 +58,11 @@ impl Launcher<'_> {
             let health = health::of(&replica.process, &image);
             let node = cluster.nodes.get(usize::from(replica.node.number) - 1);
             units.push(Unit { replica, cluster: local, node, health, state: Mutex::default() });
-            users.push(volumes::User { service: replica.service(), image });
+            let mortal_node = node.map(NodeHandle::name).filter(|_| self.can_lose_power(replica));
+            users.push(volumes::User { service: replica.service(), image, mortal_node });
         }
-        let created = volumes::create(&users, local).map_err(|error| StartTimeout(format!("{error:#}")))?;
-        *self.containers.volumes.locked() = created;
+        let created = volumes::create(&users, local).await;
+        *self.containers.volumes.locked() = created.map_err(|error| StartTimeout(format!("{error:#}")))?;
         let (units, newcomers): (Vec<_>, Vec<_>) =
             units.into_iter().partition(|it| it.node.is_none_or(NodeHandle::is_member));
         if let Err(error) = local.resolve(self.names_for(stack, "")) {
@@ -97,6 +98,12 @@ impl Launcher<'_> {
         *self.containers.serving.locked() = Some(serving);
         self.containers.handles.locked().clone_from(&cluster.nodes);
         Ok(())
+    }
+
+    fn can_lose_power(&self, replica: &Replica) -> bool {
+        let exempt = Exemption::nodes(&self.containers.exemptions(), Effects::KILL);
+        !self.deployment.spec.spared_nodes.contains(&replica.node.number.into())
+            && !exempt.contains(&replica.node.name)
     }
 
     /// Runs a replica, and keeps its state up to date. Returns only an error.

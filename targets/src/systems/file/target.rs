@@ -61,6 +61,8 @@ impl Target for FileTarget {
             why_no_client: containers.no_client(),
             missing_files: self.deployment().missing_files(),
             disk_doubts: containers.disk_doubts(),
+            sharing_doubts: containers.sharing_doubts(),
+            exemptions: containers.exemptions(),
             failed_steps: self.operator.outcomes.failed_steps(),
             ports: spec.process.iter().flat_map(|process| process.published()).collect(),
         }
@@ -111,6 +113,9 @@ impl Target for FileTarget {
         if is_up && self.spec().has_images() {
             // Like the data of `init`, that of an image's first start counts as written long before the run.
             futures_util::future::try_join_all(cluster.nodes.iter().map(NodeHandle::save_data)).await?;
+            for disk in cluster.shared_disks() {
+                disk.agent.save_data().await?;
+            }
         }
         self.servers.run_setup(cluster).await
     }

@@ -5,11 +5,13 @@ label, and waits until all others do so too before it runs its queries. No answe
 such as a container's id or an address that the compose file does not fix.
 """
 
+import contextlib
 import errno
 import os
 import resource
 import socket
 import stat
+import subprocess
 import sys
 import threading
 import time
@@ -116,6 +118,34 @@ def files(path):
 
 def mode(path):
     return oct(stat.S_IMODE(os.stat(path).st_mode))
+
+
+def owner(path):
+    return os.stat(path).st_uid, os.stat(path).st_gid
+
+
+def reads_without_waiting(path):
+    Path(path).write_text("page")
+    with open(path) as file, contextlib.suppress(BlockingIOError):
+        os.preadv(file.fileno(), [bytearray(4)], 0, os.RWF_NOWAIT)
+    return True
+
+
+def memory_limit():
+    """Looks where runtimes do: in the folder of its own control group, and then at the top."""
+    for _, controllers, group in (line.split(":") for line in read("/proc/self/cgroup").splitlines()):
+        top, name = ("memory", "memory.limit_in_bytes") if controllers == "memory" else ("", "memory.max")
+        for file in (Path("/sys/fs/cgroup", top, group[1:], name), Path("/sys/fs/cgroup", top, name)):
+            if file.exists():
+                return read(file)
+    return None
+
+
+def takes(modest, greedy):
+    """The exit codes of a child that takes some MiB for a moment, and of one that keeps too many."""
+    script = "import sys, time; kept = b'x' * (int(sys.argv[1]) << 20); time.sleep(int(sys.argv[2]))"
+    children = [(modest, "1"), (greedy, "40")]
+    return [subprocess.run([sys.executable, "-c", script, *child], check=False).returncode for child in children]
 
 
 def writable(path):

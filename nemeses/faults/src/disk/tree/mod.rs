@@ -342,6 +342,12 @@ impl Tree {
         self.commit();
     }
 
+    /// Whether a power failure would lose anything.
+    pub(super) fn has_unsaved(&self) -> bool {
+        let is_unsaved = |inode: &Inode| matches!(&inode.body, Body::File(content) if content.has_unsaved());
+        !self.journal.is_empty() || self.inodes.values().any(is_unsaved)
+    }
+
     /// An fsync failed: see [`Content::abandon`].
     pub(super) fn abandon(&mut self, number: u64) {
         if let Some(Inode { body: Body::File(content), .. }) = self.inodes.get_mut(&number) {

@@ -95,9 +95,13 @@ pub(crate) fn one_user_filter(with_users: bool) -> Vec<sock_filter> {
     let groups = [SYS_setgid, SYS_setregid, SYS_setresgid, SYS_setgroups];
     let ids = if with_users { [&users[..], &groups].concat() } else { Vec::new() };
     let calls = [&ids[..], &[SYS_fchown, SYS_fchownat], OLD].concat();
+    skipping(&Vec::from_iter(calls.into_iter().map(Watched::every)))
+}
+
+/// A filter under which these calls succeed without an effect.
+pub(super) fn skipping(calls: &[Watched]) -> Vec<sock_filter> {
     // An error number of 0 is a success.
-    let watched = Vec::from_iter(calls.into_iter().map(Watched::every));
-    [selecting(&watched, libc::SECCOMP_RET_ERRNO, ALLOW), vec![ALLOW]].concat()
+    [selecting(calls, libc::SECCOMP_RET_ERRNO, ALLOW), vec![ALLOW]].concat()
 }
 
 const ALLOW: sock_filter = verdict(libc::SECCOMP_RET_ALLOW);

@@ -6,6 +6,7 @@
 //! removed, so an inactive fault lets calls pass. If the agent dies, selected calls fail with ENOSYS. That is harmless,
 //! because the target dies with its agent.
 
+mod files;
 mod filter;
 mod forwarded;
 mod supervisor;
@@ -24,6 +25,7 @@ use nix::sys::socket::{AddressFamily, SockFlag, SockType, socketpair};
 use nix::sys::uio::{RemoteIoVec, process_vm_readv, process_vm_writev};
 use nix::unistd::Pid;
 
+pub(super) use self::files::WouldWait;
 pub(crate) use self::filter::one_user_filter;
 pub use self::filter::tracing_filter;
 pub use self::filter::{Test, Watched};
@@ -148,12 +150,14 @@ struct Table {
     observer: Option<Arc<dyn Observer>>,
     /// See [`Call::is_test`].
     is_test: bool,
+    /// The calls that succeed without the kernel, unless a handler answers them.
+    skipped: Vec<Watched>,
 }
 
 /// The calls that are watched in every process of a node.
 #[derive(Default)]
 pub struct Calls {
-    filter: Vec<libc::sock_filter>,
+    watched: Vec<Watched>,
     answers: Arc<Table>,
 }
 
@@ -163,14 +167,16 @@ impl Calls {
     /// # Errors
     /// If two handlers watch the same system call.
     pub fn new(all: impl IntoIterator<Item = Arc<dyn Answers>>) -> Result<Calls> {
-        Calls::observed(all, None, false)
+        Calls::observed(all, None, false, false)
     }
 
-    /// Like `new`, with an observer. The observer may watch calls that a fault also answers.
+    /// Like `new`, with an observer. The observer may watch calls that a fault also answers. With
+    /// `skips_syncs`, a sync succeeds without waiting for the disk.
     pub(crate) fn observed(
         all: impl IntoIterator<Item = Arc<dyn Answers>>,
         observer: Option<Arc<dyn Observer>>,
         is_test: bool,
+        skips_syncs: bool,
     ) -> Result<Calls> {
         let mut watched = observer.as_ref().map(|observer| observer.watched(is_test)).unwrap_or_default();
         let mut answers = BTreeMap::new();
@@ -185,10 +191,8 @@ impl Calls {
             answers.extend(calls.iter().map(|call| (call.number, one.clone())));
             watched.extend(calls);
         }
-        Ok(Calls {
-            filter: filter::program(&watched),
-            answers: Arc::new(Table { answers, observer, is_test }),
-        })
+        let skipped = if skips_syncs { files::syncs() } else { Vec::new() };
+        Ok(Calls { watched, answers: Arc::new(Table { answers, observer, is_test, skipped }) })
     }
 
     /// In a deterministic run, starts to handle the calls that the supervisor forwards. Call this once in an agent.
@@ -206,6 +210,15 @@ impl Calls {
 
     /// Intercepts the calls in the process that `command` starts and in its descendants, until the last of them exits.
     pub fn watch(&self, command: &mut Command) -> Result<()> {
+        // The kernel's own answer would take precedence, and hide a watched call from the agent.
+        let mut unwatched = self.answers.skipped.clone();
+        unwatched.retain(|call| self.watched.iter().all(|watched| watched.number != call.number));
+        if !unwatched.is_empty() {
+            sys::container::filter_child_if_possible(command, filter::skipping(&unwatched));
+        }
+        if self.is_empty() {
+            return Ok(());
+        }
         if supervision::is_active() {
             if self.answers.observer.is_some() {
                 let operation =
@@ -216,7 +229,7 @@ impl Calls {
         }
         let (own, its) = socketpair(AddressFamily::Unix, SockType::Datagram, None, SockFlag::SOCK_CLOEXEC)?;
         supervisor::start(own, self.answers.clone())?;
-        sys::be_filtered(command, self.filter.clone(), its);
+        sys::be_filtered(command, filter::program(&self.watched), its);
         Ok(())
     }
 

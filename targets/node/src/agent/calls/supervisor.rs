@@ -86,7 +86,10 @@ fn release(
 
 fn answer(listener: &Arc<OwnedFd>, table: &Table, waiting: &seccomp_notif) -> std::io::Result<()> {
     let call = call(listener, waiting, table);
-    reply(listener, call.id, table.answers.get(&call.number).map_or(Answer::Pass, |who| who.answer(&call)))
+    let answer = table.answers.get(&call.number).map_or(Answer::Pass, |who| who.answer(&call));
+    let is_skipped =
+        matches!(answer, Answer::Pass) && table.skipped.iter().any(|it| it.matches(call.number, &call.args));
+    reply(listener, call.id, if is_skipped { Answer::Return(0) } else { answer })
 }
 
 fn reply(listener: &Arc<OwnedFd>, id: u64, answer: Answer) -> std::io::Result<()> {

@@ -24,6 +24,7 @@ use super::logs::output::Output;
 use super::protocol::DATA_DIR;
 use super::{Prepare, Spawn};
 use crate::containers::Root;
+use crate::isolation::disk::{save, sync};
 use crate::isolation::rights::HOW_TO_ASK;
 use crate::unavailable::Unavailable;
 use crate::{inherited, programs, sys};
@@ -51,11 +52,13 @@ pub(super) struct SpawnSettings {
     pub(super) root: Option<Root>,
     /// The capabilities that the process keeps, as a mask. `None` on a node that is not local.
     pub(super) capabilities: Option<u64>,
+    /// Whether its syncs succeed without waiting for the disk.
+    pub(super) skips_syncs: bool,
 }
 
 impl SpawnSettings {
-    pub(super) fn new(capabilities: Option<u64>) -> SpawnSettings {
-        SpawnSettings { capabilities, ..SpawnSettings::default() }
+    pub(super) fn new(capabilities: Option<u64>, skips_syncs: bool) -> SpawnSettings {
+        SpawnSettings { capabilities, skips_syncs, ..SpawnSettings::default() }
     }
 
     /// Builds a command for `program`, which is looked up in the process's configured search path before `PATH`.
@@ -119,9 +122,7 @@ impl SpawnSettings {
 
     /// Applies the settings to a command that no fault acts on, and starts it.
     fn start_helper(&self, mut command: Command, workdir: Option<&Path>) -> Result<Child> {
-        if let Some(imitation) = self.imitation() {
-            Calls::new([imitation])?.watch(&mut command)?;
-        }
+        Calls::observed(self.imitation(), None, false, self.skips_syncs)?.watch(&mut command)?;
         self.apply_in(&mut command, workdir);
         Ok(self.spawn(&mut command, false)?)
     }
@@ -155,8 +156,8 @@ pub(super) fn prepare(manner: &mut SpawnSettings, wanted: &Prepare, data: &Path,
             Some(known.with_context(|| format!("there is no user {name} on this machine"))?)
         }
     };
-    let (path, spared, capabilities) = (wanted.path.clone(), wanted.spared, manner.capabilities);
-    *manner = SpawnSettings { user, path, spared, root: None, capabilities };
+    let usual = SpawnSettings::new(manner.capabilities, manner.skips_syncs);
+    *manner = SpawnSettings { user, path: wanted.path.clone(), spared: wanted.spared, ..usual };
     let done = data.join(format!(".{}-is-set-up", wanted.name));
     if !wanted.init.is_empty() && !done.exists() {
         let argv: Vec<String> = wanted.init.iter().map(|word| word.replace(DATA_DIR, &place)).collect();
@@ -277,26 +278,10 @@ fn make(data: &Path, name: &str, text: &str) -> Result<()> {
     match OpenOptions::new().write(true).create_new(true).mode(OWN).open(&path) {
         Ok(mut file) => {
             file.write_all(text.as_bytes())?;
-            file.sync_all()?;
-            Ok(path.parent().map_or(Ok(()), |folder| File::open(folder)?.sync_all())?)
+            sync(&path)?;
+            Ok(path.parent().map_or(Ok(()), sync)?)
         }
         Err(error) if error.kind() == ErrorKind::AlreadyExists => Ok(()),
         Err(error) => Err(error.into()),
     }
-}
-
-/// Recursively fsyncs a folder and every file in it. A running process may remove files meanwhile.
-pub(super) fn save(folder: &Path) -> std::io::Result<()> {
-    for entry in fs::read_dir(folder)? {
-        let (path, kind) = entry.and_then(|entry| Ok((entry.path(), entry.file_type()?)))?;
-        let saved = match kind {
-            kind if kind.is_dir() => save(&path),
-            kind if kind.is_file() => File::open(&path).and_then(|file| file.sync_all()),
-            _ => Ok(()),
-        };
-        saved.or_else(|error| {
-            if path.exists() && error.kind() != ErrorKind::NotFound { Err(error) } else { Ok(()) }
-        })?;
-    }
-    File::open(folder)?.sync_all()
 }

@@ -15,9 +15,11 @@ mod ports;
 mod probe;
 mod start;
 mod visit;
+mod volumes;
 
 use std::env;
 
+use super::NodeHandle;
 pub use crate::isolation::TCP_RTO_MAX_MS;
 pub use crate::isolation::cell::{Place, enter};
 pub use crate::isolation::node::LocalNode;
@@ -28,6 +30,24 @@ pub use probe::{Probe, probe};
 pub(crate) use start::BRIDGE;
 pub use start::LocalCluster;
 pub use visit::visit;
+
+/// The kind of the node fault that simulates a disk.
+#[doc(hidden)]
+pub const DISK: &str = "disk";
+
+/// The folder below which the simulated disks of shared volumes are mounted.
+#[doc(hidden)]
+pub const SHARED_DISKS: &str = "/run/shared/disks";
+
+/// A simulated disk with one volume that several nodes mount. It has an agent of its own, without any process.
+#[doc(hidden)]
+#[derive(Clone)]
+pub struct SharedDisk {
+    /// The agent, which is named after the volume.
+    pub agent: NodeHandle,
+    /// The nodes that must lose their power before the disk can.
+    pub nodes: Vec<String>,
+}
 
 /// `PATH` plus the system folders, because `nft` and similar tools may not be on an ordinary user's path.
 pub(crate) fn path_with_sbin() -> String {

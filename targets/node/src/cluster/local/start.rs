@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use anyhow::{Context, Result, bail, ensure};
 use squall_base::Node;
@@ -12,7 +12,7 @@ use squall_history::parallel::Locked;
 use tokio::process::Command;
 use tokio::task::JoinSet;
 
-use super::LocalNode;
+use super::{DISK, LocalNode, SharedDisk};
 use crate::agent::calls::Calls;
 use crate::agent::points::Recording;
 use crate::agent::{self, Reply, Request, Setup};
@@ -20,7 +20,7 @@ use crate::cluster::{AgentLink, Cluster, NodeHandle, PipeLink, TestCalls};
 use crate::containers;
 use crate::isolation::node::no_virtual_network;
 use crate::isolation::rtnl::Rtnl;
-use crate::isolation::{cell, ids, mounts, neighbours, routes};
+use crate::isolation::{cell, disk, ids, mounts, neighbours, routes};
 use crate::outside;
 use crate::resolver::{self, Names};
 use crate::supervision;
@@ -28,7 +28,7 @@ use crate::wiring::{CONTROLLER_IP, CONTROLLER_IP6, NODES_MAX, NodeLayout, Wiring
 
 /// The bridge that connects the nodes, in the cell.
 pub(crate) const BRIDGE: &str = "squall";
-/// The data directory, which is a separate file system in each node.
+/// The data directory, which is a separate mount in each node.
 pub(super) const NODE_DATA: &str = "/run/data";
 /// Names the node in the environment of its agent, so that `squall shell` can find the node.
 pub(super) const NODE_VARIABLE: &str = "SQUALL_NODE";
@@ -42,6 +42,9 @@ pub struct LocalCluster {
     pub(in crate::cluster) test_calls: Option<TestCalls>,
     /// The watcher for suites in a run that does not.
     suite_calls: OnceLock<Option<TestCalls>>,
+    /// Whether the run has power failures or disk faults.
+    pub(super) simulates_disks: bool,
+    pub(in crate::cluster) shared_disks: Mutex<Vec<SharedDisk>>,
 }
 
 impl LocalCluster {
@@ -55,7 +58,7 @@ impl LocalCluster {
     /// agent for the switch between them. Logs go to `<log_dir>/<node>/`. One cluster at a time in a cell.
     ///
     /// A node resolves the names of all nodes (`n1`, and `n1-v6` for the IPv6 address) and `controller`. Each node has
-    /// a private, in-memory `/tmp`, `/run`, `/dev/shm` and data directory, which disappear with the node.
+    /// a private data directory, and a `/tmp`, `/run` and `/dev/shm` in memory. None of them outlasts the cell.
     ///
     /// The faults of the kinds in `prepare` are prepared on every node: see [`Setup`].
     ///
@@ -76,16 +79,23 @@ impl LocalCluster {
         fs::create_dir_all(log_dir).with_context(|| format!("making {}", log_dir.display()))?;
         let log_dir = log_dir.canonicalize().with_context(|| format!("finding {}", log_dir.display()))?;
         let wiring = Wiring(layout.to_vec());
+        disk::claim().context("making room for the nodes' data")?;
         build_bridge(&wiring)?;
         supervision::tell(&supervision::Request::Wire(wiring.clone()))?;
         let test_calls = if watches_calls(prepare) { Some(TestCalls::start(&wiring)?) } else { None };
-        let local = LocalCluster { wiring, log_dir, test_calls, suite_calls: OnceLock::new() };
+        let local = LocalCluster {
+            wiring,
+            log_dir,
+            test_calls,
+            suite_calls: OnceLock::new(),
+            simulates_disks: prepare.iter().any(|kind| kind == DISK),
+            shared_disks: Mutex::default(),
+        };
 
         let mut starting = JoinSet::new();
-        let is_taken = layout.iter().any(|node| node.name == "switch");
         let switch = Setup {
             data: SWITCH_DATA.into(),
-            logs: local.log_dir.join(if is_taken { "_switch" } else { "switch" }),
+            logs: local.switch_logs(),
             wiring: local.wiring.clone(),
             ..Setup::of("switch")
         };
@@ -114,6 +124,12 @@ impl LocalCluster {
     /// The folder that holds a folder of logs for each node.
     pub fn log_dir(&self) -> &Path {
         &self.log_dir
+    }
+
+    /// The folder for the logs of the agents that belong to no node.
+    pub(super) fn switch_logs(&self) -> PathBuf {
+        let is_taken = self.wiring.0.iter().any(|node| node.name == "switch");
+        self.log_dir.join(if is_taken { "_switch" } else { "switch" })
     }
 
     /// Copies a file or folder of the user to `place`. A project's folder often holds squall's results, which grow with
@@ -194,8 +210,8 @@ fn address_bridge(links: &mut Rtnl, wiring: &Wiring) -> std::io::Result<()> {
     routes::of_controller(wiring, BRIDGE)
 }
 
-/// Starts the agent of a node, or of the switch.
-async fn start_agent(node: Node, setup: Setup) -> Result<NodeHandle> {
+/// Starts the agent of a node, of the switch or of a shared disk.
+pub(super) async fn start_agent(node: Node, setup: Setup) -> Result<NodeHandle> {
     let mut command = Command::new("/proc/self/exe");
     command.env_clear().envs(crate::inherited::variables());
     command.arg0("squall").arg(agent::COMMAND).env("PATH", super::path_with_sbin());
