@@ -141,6 +141,9 @@ fn of_system(run: &Context, nemesis: &NemesisClient) -> Result<Vec<Doubt>> {
     if run.faults.iter().any(|(_, effects)| effects.intersects(ON_DISKS)) {
         doubts.extend(run.system.target.facts().disk_doubts);
     }
+    if run.faults.iter().any(|(_, effects)| effects.intersects(ON_DISKS - Effects::LOSES_UNSYNCED)) {
+        doubts.extend(run.system.target.facts().sharing_doubts);
+    }
     doubts.extend(supervised::doubts(run.faults.iter().any(|(_, effects)| effects.is_on_network()))?);
     doubts.extend(procedures::failed_restore(run));
     doubts.extend(nemesis.recovery_wait.doubts.iter().cloned());

@@ -4,10 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use squall_checkers::history::RemoteCall;
 use squall_checkers::history::call_acts::GeneralKeys;
+use squall_checkers::history::node_names::service;
 use squall_checkers::{FaultEvent, Phase};
 use squall_nemeses::CallAct;
 use squall_results::{CrashPoint, PointHit};
 use squall_targets::agent::points::GAVE_UP_MS;
+use squall_targets::target::Exemption;
 
 /// A service that is called in one of these protocols is a database or a broker, and not the user's own.
 const THIRD_PARTY: [&str; 7] = ["postgres", "mysql", "redis", "amqp", "nats", "kafka", "mongodb"];
@@ -22,6 +24,7 @@ pub(crate) struct Services {
     /// The callers and callees of all calls, and whether any of their calls is HTTP.
     links: BTreeMap<(String, String), bool>,
     third_party: BTreeSet<String>,
+    exemptions: Vec<Exemption>,
     /// For each link, the longest time in seconds after which a caller has given up.
     pub(crate) time_outs: BTreeMap<(String, String), f64>,
 }
@@ -38,6 +41,16 @@ pub(crate) struct Uses {
 }
 
 impl Services {
+    /// No run has shown a service yet.
+    pub(crate) fn new(exemptions: Vec<Exemption>) -> Services {
+        Services { exemptions, ..Services::default() }
+    }
+
+    /// Whether a label exempts a service from this act at its calls.
+    pub(crate) fn is_exempt(&self, caller: &str, act: CallAct) -> bool {
+        Exemption::nodes(&self.exemptions, act.effects()).iter().any(|node| service(node) == caller)
+    }
+
     /// Learns from a run with this many operations.
     pub(crate) fn add(&mut self, points: &[CrashPoint], journal: &[FaultEvent], operations: u64) {
         for (point, call) in points.iter().filter_map(|point| Some((point, point.remote.as_ref()?))) {

@@ -116,7 +116,8 @@ impl<'a> Sweep<'a> {
                 () if call.commits() => Rank::Indirect,
                 () => Rank::Background,
             };
-            let acts = self.acts.iter().flat_map(|act| act.for_call(call));
+            let acts = self.acts.iter().filter(|&&act| !self.services.is_exempt(&call.from, act));
+            let acts = acts.flat_map(|act| act.for_call(call));
             let kills = call.commits() && call.has_reply && !call.is_pushed && self.mortal.contains(&call.to);
             let ranked = acts.filter_map(|act| Some((Act::AtCall(act), self.rank(act, call)?)));
             for (act, rank) in ranked.chain(kills.then_some((Act::KillCallee, Rank::Abrupt))) {
