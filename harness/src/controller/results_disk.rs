@@ -1,4 +1,4 @@
-//! Notices that the disk of the results is full. Local nodes write their logs there, so a correct server may then
+//! Notices that a disk is full on which local nodes keep their logs or their data. A correct server may then
 //! exit, which is a failure of the machine and not of the system.
 
 use std::fs;
@@ -22,14 +22,27 @@ pub(crate) fn is_full(folder: &Path) -> bool {
     written.is_err_and(|error| matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded))
 }
 
-/// Completes when the disk is full. Without a folder it never completes.
-pub(crate) async fn failure(folder: Option<PathBuf>) -> anyhow::Error {
-    let Some(folder) = folder else { return std::future::pending().await };
-    let is_low =
-        || statvfs(&folder).is_ok_and(|disk| disk.blocks_available() * disk.fragment_size() < LOW_BYTES);
-    while !(is_low() && is_full(&folder)) {
+/// Completes when the disk of these logs is full, or that of the nodes' data. Without logs it never completes.
+pub(crate) async fn failure(logs: Option<PathBuf>) -> anyhow::Error {
+    let Some(logs) = logs else { return std::future::pending().await };
+    loop {
+        if has_filled_up(&logs) {
+            let what =
+                format!("the disk of {} is full, so the nodes cannot write their logs", logs.display());
+            return Unavailable::new(what, "free some space, or choose another folder with --results").into();
+        } else if squall_node::data_folder().is_some_and(has_filled_up) {
+            let what = "the machine's disk is full, so the nodes cannot write their data";
+            return Unavailable::new(
+                what,
+                "free some space, or set XDG_CACHE_HOME to a folder on another disk",
+            )
+            .into();
+        }
         tokio::time::sleep(INTERVAL).await;
     }
-    let what = format!("the disk of {} is full, so the nodes cannot write their logs", folder.display());
-    Unavailable::new(what, "free some space, or choose another folder with --results").into()
+}
+
+fn has_filled_up(folder: &Path) -> bool {
+    let is_low = statvfs(folder).is_ok_and(|disk| disk.blocks_available() * disk.fragment_size() < LOW_BYTES);
+    is_low && is_full(folder)
 }

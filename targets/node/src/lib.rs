@@ -31,5 +31,6 @@ mod unavailable;
 #[doc(hidden)]
 pub mod wiring;
 
+pub use isolation::disk::data_folder;
 pub use isolation::rights::{Rights, advice_for_service, advice_on_denial};
 pub use unavailable::Unavailable;

@@ -136,7 +136,8 @@ impl CrashWatch {
             && (crash.exit_code.is_some() || crash.has_vanished)
             && crash.trap().is_none();
         let excused = crash.excused.take().or_else(|| excuse(faults, &self.effects, &crash));
-        let is_full = || self.logs.as_deref().is_some_and(results_disk::is_full);
+        let is_full =
+            || self.logs.as_deref().into_iter().chain(squall_node::data_folder()).any(results_disk::is_full);
         crash.excused = excused
             .or_else(|| excuse(self.earlier.as_slice(), &[], &crash))
             .or_else(|| is_allowed.then(|| "with --allow-unrecovered".to_owned()))

@@ -1,6 +1,7 @@
 //! The disks and the memory of nodes, and the faults that may reach them.
 
 use std::fs;
+use std::os::unix::fs::MetadataExt as _;
 
 use nix::sys::statfs::{EXT4_SUPER_MAGIC, statfs};
 use serde_json::json;
@@ -79,11 +80,16 @@ fn data_is_on_the_disk_until_squall_is_killed() {
         images.with_cache(squall, "test -t engine.toml -w echo --time-limit 10m").spawn().unwrap();
     let has_started = || images.folder.runs().iter().any(|run| run.holds("nodes/n1/engine.log", "on ext4"));
     until("the engine on ext4", || has_started().then_some(()));
-    let cells = || fs::read_dir(images.scratch().join("squall/data")).unwrap().count();
-    assert_eq!(cells(), 1);
+    let parent = images.scratch().join("squall/data");
+    let (cell, mine) = (fs::read_dir(&parent).unwrap().flatten().next().unwrap(), parent.join("mine"));
+    let owner = cell.metadata().unwrap();
+    assert_eq!(owner.mode() & 0o777, 0o700);
+    fs::create_dir(&mine).unwrap();
+    std::os::unix::fs::chown(&mine, Some(owner.uid()), Some(owner.gid())).unwrap();
     squall.kill().unwrap();
     squall.wait().unwrap();
-    until("the removal of the data", || (cells() == 0).then_some(()));
+    until("the removal of the data", || (!cell.path().exists()).then_some(()));
+    assert!(mine.exists());
 }
 
 /// The service doubles a text to 64 MiB. It never becomes healthy, so the start waits for its end.

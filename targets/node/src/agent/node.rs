@@ -28,7 +28,7 @@ use super::restarts::Restarts;
 use super::{CommandRequest, NodeFault, Reply, Request, Service, Setup};
 use crate::containers::{ManagedContainer, Prepared, Root, remove};
 use crate::isolation::disk::{self, save};
-use crate::isolation::rights::{MachineDevices, Rights};
+use crate::isolation::rights::{MachineDevices, Rights, may_mount};
 use crate::sdk;
 
 pub(super) struct Node {
@@ -183,7 +183,10 @@ impl Node {
             Request::Grant { name, rights } => {
                 if let Some(devices) = &self.devices {
                     rights.devices.iter().try_for_each(|device| devices.share(device))?;
-                    self.manners.of(&name).capabilities = Some(rights.capability_mask()?);
+                    let (manner, capabilities) = (self.manners.of(&name), rights.capability_mask()?);
+                    manner.capabilities = Some(capabilities);
+                    // A file system that the process serves itself must get its syncs.
+                    manner.skips_syncs &= !may_mount(capabilities);
                 }
                 Ok(Reply::Done)
             }

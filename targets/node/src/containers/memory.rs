@@ -48,8 +48,6 @@ pub(crate) struct MemoryWatch {
     limit: u64,
     /// The mount points of the service's tmpfs volumes, whose files count as its memory.
     tmpfs: Vec<PathBuf>,
-    /// Whether shared memory counts. If the data directory is a tmpfs, its mapped files would look the same.
-    counts_shared: bool,
     measured: Instant,
     last_victim: Option<i32>,
 }
@@ -69,8 +67,8 @@ impl fmt::Display for Excess {
 }
 
 impl MemoryWatch {
-    pub(super) fn new(limit: u64, tmpfs: Vec<PathBuf>, counts_shared: bool) -> MemoryWatch {
-        MemoryWatch { limit, tmpfs, counts_shared, measured: Instant::now(), last_victim: None }
+    pub(super) fn new(limit: u64, tmpfs: Vec<PathBuf>) -> MemoryWatch {
+        MemoryWatch { limit, tmpfs, measured: Instant::now(), last_victim: None }
     }
 
     /// Measures the service whose first process has this pid, if a measurement is due.
@@ -87,28 +85,25 @@ impl MemoryWatch {
             return None;
         }
         // The first sum is cheap, but counts a page once for each process that maps it.
-        self.largest_if_over(&members, "status", ["RssAnon", "RssShmem"])?;
-        let victim = self.largest_if_over(&members, "smaps_rollup", ["Pss_Anon", "Pss_Shmem"])?;
+        self.largest_if_over(&members, "status", "RssAnon")?;
+        let victim = self.largest_if_over(&members, "smaps_rollup", "Pss_Anon")?;
         self.last_victim = Some(victim);
         Some(Excess { victim, limit: self.limit })
     }
 
-    /// The largest process, if the private and the shared memory in these fields of an entry exceed the limit.
-    fn largest_if_over(&self, members: &[Stat], entry: &str, fields: [&str; 2]) -> Option<i32> {
-        let (mut all_private, mut all_shared) = (0, 0);
+    /// The largest process, if the private memory in this field of an entry exceeds the limit, together with the files.
+    /// Shared memory does not count: a mapped file of the image's writable layer looks the same.
+    fn largest_if_over(&self, members: &[Stat], entry: &str, field: &str) -> Option<i32> {
         let mut sizes = Vec::new();
         for member in members {
             let Some(found) = Process::of(member.pid).fields(entry) else { continue };
-            let [private, shared] = fields.map(|field| found.bytes(field).unwrap_or(0));
-            let shared = if self.counts_shared { shared } else { 0 };
-            all_private += private;
-            all_shared += shared;
-            sizes.push((private + shared, member.pid));
+            let [private, freed] = [field, "LazyFree"].map(|field| found.bytes(field).unwrap_or(0));
+            sizes.push((private.saturating_sub(freed), member.pid));
         }
         let volumes = self.tmpfs.iter().filter_map(|folder| statvfs(folder).ok());
         let in_files: u64 = volumes.map(|it| (it.blocks() - it.blocks_free()) * it.fragment_size()).sum();
-        // A mapped file of a tmpfs is in both numbers.
-        if all_private + all_shared.max(in_files) <= self.limit {
+        let in_processes: u64 = sizes.iter().map(|(size, _)| size).sum();
+        if in_processes + in_files <= self.limit {
             return None;
         }
         sizes.into_iter().max().map(|(_, pid)| pid)

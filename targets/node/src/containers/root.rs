@@ -9,7 +9,6 @@ use std::process::{Child, Command};
 
 use anyhow::{Context as _, Result, ensure};
 use nix::sys::stat::{Mode, umask};
-use nix::sys::statfs::{TMPFS_MAGIC, statfs};
 use nix::unistd::{Pid, getpid, sethostname};
 use serde::{Deserialize, Serialize};
 
@@ -120,7 +119,7 @@ impl Root {
             let place = place.with_context(|| format!("making the volume {}", volume.target.display()))?;
             root.bind(place, &volume.target, volume.is_read_only)?;
         }
-        root.limit_memory(data).context("limiting the memory")?;
+        root.limit_memory().context("limiting the memory")?;
         fs::create_dir_all(root.real_path(&container.workdir)?).context("making the working directory")?;
         if Root::first().is_none_or(|first| first.container.name == container.name) {
             fs::write(FIRST, serde_json::to_vec(&root)?)?;
@@ -129,7 +128,7 @@ impl Root {
     }
 
     /// Shows the service its memory limit, and prepares to enforce it.
-    fn limit_memory(&mut self, data: &Path) -> Result<()> {
+    fn limit_memory(&mut self) -> Result<()> {
         let Some(limit) = self.container.process.memory.clone() else { return Ok(()) };
         let files = memory::limit_files();
         // A runtime that cannot see its limit may exceed it without any leak, and no seed decides the use of memory.
@@ -144,8 +143,7 @@ impl Root {
         }
         let volumes = self.container.volumes.iter().filter(|it| matches!(it.storage, Storage::Temporary(_)));
         let tmpfs = volumes.map(|volume| self.place_in_memory(volume)).collect();
-        let counts_shared = statfs(data)?.filesystem_type() != TMPFS_MAGIC;
-        self.memory = Some(MemoryWatch::new(limit.bytes, tmpfs, counts_shared));
+        self.memory = Some(MemoryWatch::new(limit.bytes, tmpfs));
         Ok(())
     }
 

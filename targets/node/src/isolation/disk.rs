@@ -1,12 +1,12 @@
 //! The folder on the machine's disk that holds the data directories and the volumes of a cell.
 //!
-//! The controller creates the folder and keeps it locked. When a cell ends, its init deletes every such folder that is
-//! not locked, and so also those that a crash of the machine has left.
+//! The controller creates the folder and keeps it locked. When a cell begins or ends, every such folder is deleted that
+//! is not locked, and so also those that a crash of the machine has left.
 
 use std::fs::{self, File};
 use std::hash::{BuildHasher as _, RandomState};
 use std::io::{self, ErrorKind};
-use std::os::unix::fs::{PermissionsExt as _, symlink};
+use std::os::unix::fs::{DirBuilderExt as _, PermissionsExt as _, symlink};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result};
@@ -22,6 +22,9 @@ const OF_ALL_CELLS: &str = "/run/disks";
 
 /// A link to the folder of this cell, if it has one.
 const OWN: &str = "/run/disk";
+
+/// The start of the name of each cell's folder. Nothing else is ever deleted.
+const PREFIX: &str = "squall-cell-";
 
 /// A disk with less free space than this is not used, so that it does not fill up during a run.
 const FREE_MIN: u64 = 2 << 30;
@@ -47,10 +50,11 @@ fn suits_data(folder: &Path) -> bool {
 /// Gives the cell its folder, unless it has one or no disk suits. A deterministic run gets none, because a disk's inode
 /// numbers and the order of its directories differ between runs.
 pub(crate) fn claim() -> Result<()> {
-    if supervision::is_active() || Path::new(OWN).exists() {
+    if supervision::is_active() || data_folder().is_some() {
         return Ok(());
     }
-    let Some(parent) = cache_folders("data").find(|folder| suits_data(folder)) else { return Ok(()) };
+    let mut swept = cache_folders("data").inspect(|folder| sweep_in(folder));
+    let Some(parent) = swept.find(|folder| suits_data(folder)) else { return Ok(()) };
     fs::create_dir_all(OF_ALL_CELLS)?;
     mounts::bind(&parent, OF_ALL_CELLS)?;
     // A service may mount a copy of a folder above this one, which must not contain the copy itself.
@@ -59,8 +63,10 @@ pub(crate) fn claim() -> Result<()> {
     let all = File::open(OF_ALL_CELLS)?;
     // No other cell sweeps until the new folder is locked.
     all.lock_shared()?;
-    let folder = Path::new(OF_ALL_CELLS).join(format!("{:016x}", RandomState::new().hash_one(())));
-    fs::create_dir(&folder).with_context(|| format!("making a folder in {}", parent.display()))?;
+    let folder = Path::new(OF_ALL_CELLS).join(format!("{PREFIX}{:016x}", RandomState::new().hash_one(())));
+    // The data may hold secrets.
+    let created = fs::DirBuilder::new().mode(0o700).create(&folder);
+    created.with_context(|| format!("making a folder in {}", parent.display()))?;
     let lock = File::open(&folder)?;
     lock.lock()?;
     // The lock lasts as long as this process.
@@ -68,12 +74,15 @@ pub(crate) fn claim() -> Result<()> {
     Ok(symlink(folder, OWN)?)
 }
 
+/// The cell's folder on the disk, if it has one.
+pub fn data_folder() -> Option<&'static Path> {
+    Some(Path::new(OWN)).filter(|folder| folder.exists())
+}
+
 /// A new, empty folder of this name on the disk. `None` if the cell has no disk.
 pub(crate) fn empty_folder(name: &str) -> io::Result<Option<PathBuf>> {
-    if !Path::new(OWN).exists() {
-        return Ok(None);
-    }
-    let folder = Path::new(OWN).join(name);
+    let Some(own) = data_folder() else { return Ok(None) };
+    let folder = own.join(name);
     // An earlier cluster of the cell may have used it.
     if folder.exists() {
         fs::remove_dir_all(&folder)?;
@@ -85,19 +94,25 @@ pub(crate) fn empty_folder(name: &str) -> io::Result<Option<PathBuf>> {
 
 /// Deletes the folders whose controllers have ended. One that cannot be deleted is left to a later cell.
 pub(super) fn sweep() {
-    for (folder, _lock) in abandoned().unwrap_or_default() {
+    sweep_in(Path::new(OF_ALL_CELLS));
+}
+
+fn sweep_in(parent: &Path) {
+    for (folder, _lock) in abandoned(parent).unwrap_or_default() {
         let _ = fs::remove_dir_all(folder);
     }
 }
 
 /// The folders that no process has locked, each with a new lock.
-fn abandoned() -> io::Result<Vec<(PathBuf, File)>> {
-    let all = File::open(OF_ALL_CELLS)?;
+fn abandoned(parent: &Path) -> io::Result<Vec<(PathBuf, File)>> {
+    let all = File::open(parent)?;
     all.lock()?;
     let mut found = Vec::new();
-    for entry in fs::read_dir(OF_ALL_CELLS)? {
-        let folder = entry?.path();
-        if let Ok(lock) = File::open(&folder)
+    for entry in fs::read_dir(parent)? {
+        let entry = entry?;
+        let folder = entry.path();
+        if entry.file_name().to_string_lossy().starts_with(PREFIX)
+            && let Ok(lock) = File::open(&folder)
             && lock.try_lock().is_ok()
         {
             found.push((folder, lock));

@@ -88,7 +88,8 @@ impl LocalNode {
         mounts::follow_cell()?;
         mounts::proc()?;
         mounts::tmp()?;
-        let on_disk = disk::empty_folder(&self.name).context("making the data directory on the disk")?;
+        let on_disk = disk::empty_folder(&format!("of-{}", self.name))
+            .context("making the data directory on the disk")?;
         let on_disk = on_disk.map(File::open).transpose()?;
         mounts::run_of_node()?;
         let hosts = Path::new("/run/hosts");

@@ -87,6 +87,12 @@ impl Rights {
     }
 }
 
+/// Whether a mask of capabilities has `SYS_ADMIN`.
+pub(crate) fn may_mount(capabilities: u64) -> bool {
+    const SYS_ADMIN: u64 = 1 << 21;
+    capabilities & SYS_ADMIN != 0
+}
+
 fn name_in_dev(device: &Path) -> Result<&Path> {
     let is_plain = |name: &&Path| matches!(name.components().next_back(), Some(Component::Normal(_)));
     let name = device.strip_prefix("/dev").ok().filter(is_plain);

@@ -94,7 +94,11 @@ impl Session {
             Role::SetsDefault => self.default = modes.or(self.default),
             _ if call.effect == Effect::Write => {
                 self.transaction.changes.add(&call);
-                self.transaction.last_change.clone_from(&call.former);
+                // The coarse name of a commit comes from a stored function only if nothing else has changed.
+                let is_function = call.name.starts_with("SELECT") && call.name != call.former;
+                if !is_function || self.transaction.last_change.is_empty() {
+                    self.transaction.last_change.clone_from(&call.former);
+                }
                 self.transaction.is_exempt |= call.name.starts_with("XA ");
             }
             _ => self.transaction.modes = modes.or(self.transaction.modes),
@@ -120,7 +124,8 @@ impl Session {
             _ => locks,
         };
         let errors = match dialect {
-            Dialect::Mysql => [(Deadlock, may_deadlock), (Serialization, may_deadlock)],
+            // InnoDB locks the entries of a row in its indexes one after another.
+            Dialect::Mysql => [(Deadlock, locks), (Serialization, locks)],
             Dialect::Postgres => [(Serialization, may_not_serialize), (Deadlock, may_deadlock)],
         };
         errors

@@ -95,7 +95,9 @@ enum Failure {
     Early(Option<&'static str>),
     /// The connection is lost because of the relay.
     Spoilt(&'static str),
-    /// The same, but the next connection can be decrypted, because it begins with the caller's certificate.
+    /// The caller has hung up at squall's certificate without a word, perhaps for a reason of its own.
+    HungUp,
+    /// The connection is lost because of the relay, but the next can be decrypted, because it begins with the caller's certificate.
     Greeted,
     /// It would have failed without the relay too.
     Genuine,
@@ -162,6 +164,7 @@ impl Decryption {
                         self.spoil(link, reason);
                     }
                 }
+                Failure::HungUp => self.give_up(link, Side::Client).into_iter().for_each(warn),
                 Failure::Greeted => self.spoil(link, GREETED),
                 Failure::Early(None) | Failure::Genuine => {}
             }
@@ -201,9 +204,11 @@ impl Decryption {
             if let Some(refusal) = Reception::of_error(&error) {
                 note_reception(link, refusal);
             }
-            let is_refused =
-                is_stand_in && (error.kind() == OF_TLS || !self.experience(link, |it| it.accepts.client));
-            return Err(if is_refused { Failure::Spoilt(REFUSED) } else { Failure::Genuine });
+            return Err(match error.kind() {
+                _ if !is_stand_in => Failure::Genuine,
+                OF_TLS => Failure::Spoilt(REFUSED),
+                _ => Failure::HungUp,
+            });
         }
         let shown = incoming.peer_certificates().filter(|chain| !chain.is_empty());
         // Without a certificate, the caller could not have met a later request for one either.
@@ -271,13 +276,10 @@ impl Decryption {
 
     fn give_up(&self, link: &Link, side: Side) -> Option<&'static str> {
         self.experience(link, |it| (!it.accepts[side]).then(|| it.is_unreadable = true))?;
-        if side == Side::Client {
-            self.spoil(link, REFUSED);
-            return Some(REFUSED);
-        }
-        // The callee may have failed for a reason of its own, so this excuses no exit.
-        self.note_loss(link, LATE_LOGIN);
-        Some(LATE_LOGIN)
+        // That side may have failed for a reason of its own, so this excuses no exit.
+        let reason = if side == Side::Client { REFUSED } else { LATE_LOGIN };
+        self.note_loss(link, reason);
+        Some(reason)
     }
 }
 
