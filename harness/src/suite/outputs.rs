@@ -209,7 +209,7 @@ mod tests {
         let tests = done().map(|record| ci::Test { record, sentence: None, report: None });
         let text = ci::junit("own", &tests);
         assert!(text.contains(
-            "<testsuite name=\"own\" tests=\"3\" failures=\"1\" errors=\"0\" skipped=\"1\" time=\"2.500\">"
+            "<testsuite name=\"own\" tests=\"3\" failures=\"1\" errors=\"0\" time=\"2.500\" skipped=\"1\">"
         ));
         assert!(text.contains("name=\"a &lt;b&gt; | &quot;c&quot;, d\""), "{text}");
         assert!(text.contains("again: squall test -o 'a&amp;b'") && !text.contains('\u{1b}'), "{text}");

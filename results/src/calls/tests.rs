@@ -332,6 +332,8 @@ fn covered() -> Hunt {
     for (call, nth) in [CHARGE, COMMIT, POP].into_iter().chain(more).zip(0..) {
         let acts = acts()
             .iter()
+            // The sweep leaves this act to the stalls.
+            .filter(|act| act.deed != Deed::Forget)
             .map(|act| (act.name, Act::of(act.name)))
             .filter(|(_, act)| *act != Act::Duplicate)
             .filter(|(_, act)| call.contains("POST") || ![Act::Error, Act::ErrorAfter].contains(act));

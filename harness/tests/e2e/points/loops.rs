@@ -15,7 +15,8 @@ fn stack_or_skip(workers: &[&str], test: &str) -> Option<Folder> {
     let options = if workers.is_empty() { "" } else { "options = { code = 'buggy' }\n" };
     let mut file = format!(
         "nodes = {}\nready = {{ tcp = 6379 }}\nclient = {{ on = [1] }}\n{options}{test}\n\
-         [[process]]\nname = 'redis'\non = [1]\nargv = ['redis-server', '--protected-mode', 'no', '--appendonly', 'yes']\n",
+         [[process]]\nname = 'redis'\non = [1]\n\
+         argv = ['redis-server', '--protected-mode', 'no', '--appendonly', 'yes']\n",
         workers.len() + 1
     );
     let mut names = workers.to_vec();
@@ -63,8 +64,9 @@ fn a_loop_that_dies_is_named_with_its_fault_and_one_that_backs_off_or_moves_is_n
 fn a_hunt_stalls_a_call_beyond_a_timer_and_then_kills_its_caller() {
     let rule = "rule = [{ name = 'all is done', within = '3s', run = 'python3 loops.py audit {ip} orders' }]";
     let Some(folder) = stack_or_skip(&["reader"], &format!("{ORDERS}{rule}")) else { return };
+    let flags = "--strategies stalls --without call:lose-request+forever";
     let hunt =
-        folder.squall_once("hunt -t app.toml --for 8m -j 1 --trials 0 --strategies stalls --without call:lose-request+forever --json").code(1);
+        folder.squall_once(&format!("hunt -t app.toml --for 8m -j 1 --trials 0 --json {flags}")).code(1);
     let finding = hunt.json()["findings"][0].to_string();
     assert!(finding.contains("all is done") && finding.contains("reader>redis SADD done"), "{hunt:#?}");
 }

@@ -97,7 +97,8 @@ enum Failure {
     Spoilt(&'static str),
     /// The caller has hung up at squall's certificate without a word, perhaps for a reason of its own.
     HungUp,
-    /// The connection is lost because of the relay, but the next can be decrypted, because it begins with the caller's certificate.
+    /// The connection is lost because of the relay, but the next can be decrypted, because it begins with the
+    /// caller's certificate.
     Greeted,
     /// It would have failed without the relay too.
     Genuine,
