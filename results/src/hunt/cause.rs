@@ -15,7 +15,7 @@ use super::signature::{Signature, codes, without_numbers};
 use crate::anomalies::{
     CRASH, LOST_WRITE, NOT_RECOVERED, STALE_READ, dead_loop, family, may_follow_loss, without_edge,
 };
-use crate::calls::{most_suspect, only};
+use crate::calls::{most_suspect, only, parts};
 use crate::report::{DESTROYS, Witnesses, dormant_damage, lost_data, with_parts};
 use crate::{CallFault, CallStory, PointHit, RunData, Suspicion, broken_evaluation, one_line};
 
@@ -424,11 +424,15 @@ impl<'a> Blame<'a> {
         Blame::of_state(culprit.start_ns, faults, effects)
     }
 
-    /// The call identifies the loop, as a log line does a crash.
+    /// A listener is identified by its call, as a crash is by its log line. A timer has only its link, since it makes
+    /// several calls, and runs differ in which of them they know to be regular.
     fn of_dead_loop(dead: &DeadLoop, faults: &'a [Fault]) -> Blame<'a> {
         let blamed = Vec::from_iter(faults.iter().filter(|fault| fault.id == dead.fault));
         let others = Vec::from_iter(faults.iter().filter(|fault| fault.id < dead.fault));
-        let line = format!("{} never came again", dead.call);
+        let line = match (dead.period_s, parts(&dead.call)) {
+            (Some(_), Some([from, to, _])) => format!("a timer of {from} no longer calls {to}"),
+            _ => format!("{} never came again", dead.call),
+        };
         Blame { blamed, others, log: without_numbers(&line), line, ..Blame::default() }
     }
 

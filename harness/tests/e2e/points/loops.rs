@@ -43,7 +43,7 @@ fn a_loop_that_dies_is_named_with_its_fault_and_one_that_backs_off_or_moves_is_n
     ];
     let steps = faults.map(|fault| format!("[[step]]\nfault = 'call:{fault}'\nfor = '10ms'\n"));
     folder.write("faults.toml", steps.concat());
-    let test = "test -t app.toml --schedule faults.toml --time-limit 6s";
+    let test = "test -t app.toml --schedule faults.toml --time-limit 9s";
     folder.squall(&format!("{test} -o code=fixed")).code(0);
     folder.squall(&format!("{test} --recover-within 3s")).code(1).says("a loop of");
     let data = Run::at(folder.latest().path("")).load().unwrap();
@@ -55,7 +55,7 @@ fn a_loop_that_dies_is_named_with_its_fault_and_one_that_backs_off_or_moves_is_n
     ];
     assert_eq!(causes.len(), expected.len(), "{causes:#?}");
     for (cause, (call, place)) in causes.iter().zip(expected) {
-        assert!(cause.line.starts_with(call), "{cause:#?}");
+        assert!(cause.sentence.contains(call), "{cause:#?}");
         assert_eq!(Vec::from_iter(cause.chief_suspects().map(|fault| &fault.call)), [place]);
     }
 }

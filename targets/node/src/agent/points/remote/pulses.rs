@@ -168,7 +168,8 @@ impl Pulses {
 /// The timer that has made the first of these beats, if they are even and go on after the clients began. Probes for
 /// readiness are regular too, but end before that.
 ///
-/// All of `n` random gaps lie within a share `d` of their mean with a probability of about `n * d^(n-1)`.
+/// All of `n` random gaps lie within a share `d` of their mean with a probability of about `n * d^(n-1)`. Another
+/// factor `n` allows for the many stretches that are tried.
 fn timer(beats: &[Instant], clients_began: Instant) -> Option<Rhythm> {
     let first = *beats.first()?;
     let is_self_started = first < clients_began;
@@ -180,7 +181,7 @@ fn timer(beats: &[Instant], clients_began: Instant) -> Option<Rhythm> {
         longest = longest.max(gap);
         let period = (pair[1] - first) / u32::from(gaps);
         let deviation = (longest - period).max(period - shortest).max(RESOLUTION).div_duration_f64(period);
-        let chance = f64::from(gaps) * deviation.powi(i32::from(gaps) - 1);
+        let chance = f64::from(gaps).powi(2) * deviation.powi(i32::from(gaps) - 1);
         if pair[1] > clients_began && deviation <= DEVIATION_MAX && chance < chance_max {
             return Some(Rhythm::Timer { period, is_self_started });
         }
