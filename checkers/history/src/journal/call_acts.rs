@@ -32,10 +32,11 @@ pub enum CallError {
     Rebalance,
     /// A consumer of Kafka is no longer a member of its group.
     Evicted,
+    NotCoordinator,
 }
 
 /// The errors that have names, each with its words in a sentence.
-const ERRORS: [(CallError, &str, &str); 10] = [
+const ERRORS: [(CallError, &str, &str); 11] = [
     (CallError::Unavailable, "unavailable", "UNAVAILABLE"),
     (CallError::Serialization, "serialization", "a serialization failure"),
     (CallError::Deadlock, "deadlock", "a deadlock error"),
@@ -46,6 +47,7 @@ const ERRORS: [(CallError, &str, &str); 10] = [
     (CallError::NotEnoughReplicas, "not-enough-replicas", "NOT_ENOUGH_REPLICAS"),
     (CallError::Rebalance, "rebalance", "REBALANCE_IN_PROGRESS"),
     (CallError::Evicted, "evicted", "UNKNOWN_MEMBER_ID"),
+    (CallError::NotCoordinator, "not-coordinator", "NOT_COORDINATOR"),
 ];
 
 impl CallError {

@@ -3,7 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use squall_history::call_acts::CallError::{self, Deadlock, Evicted, NotLeader, ReadOnly, Rebalance};
+use squall_history::call_acts::CallError::{
+    self, Deadlock, Evicted, NotCoordinator, NotLeader, ReadOnly, Rebalance,
+};
 use squall_history::call_acts::Edit;
 
 use super::{READY, STARTUP, from_hex, postgres};
@@ -90,7 +92,8 @@ fn topics_of_kafka_have_their_names_in_every_version_if_any_connection_has_asked
 
 #[test]
 fn errors_of_kafka_follow_its_schemas_in_every_version() {
-    for (api, error) in [("Produce", NotLeader), ("OffsetCommit", Rebalance)] {
+    for (api, error) in [("Produce", NotLeader), ("OffsetCommit", Rebalance), ("OffsetFetch", NotCoordinator)]
+    {
         for (version, request, response) in kafka(api) {
             let mut relayed = coordinator();
             assert_eq!(relayed.fail(&request, error), b"\0\0\0\x10\0\x12\0\0\0\0\0\x07\0\x06squall");

@@ -15,7 +15,7 @@ import time
 
 import confluent_kafka as kafka
 
-PRODUCE, OFFSET_COMMIT = 0, 8
+PRODUCE, OFFSET_COMMIT, OFFSET_FETCH = 0, 8, 9
 CODES = {
     "not-leader": (PRODUCE, kafka.KafkaError.NOT_LEADER_FOR_PARTITION),
     "not-enough-replicas": (PRODUCE, kafka.KafkaError.NOT_ENOUGH_REPLICAS),
@@ -23,6 +23,7 @@ CODES = {
     "rebalance": (OFFSET_COMMIT, kafka.KafkaError.REBALANCE_IN_PROGRESS),
     "evicted": (OFFSET_COMMIT, kafka.KafkaError.UNKNOWN_MEMBER_ID),
     "evicted-consumer": (OFFSET_COMMIT, kafka.KafkaError.UNKNOWN_MEMBER_ID),
+    "not-coordinator": (OFFSET_FETCH, kafka.KafkaError.NOT_COORDINATOR),
 }
 
 library = ctypes.CDLL(glob.glob(kafka.__path__[0] + ".libs/librdkafka*")[0])
@@ -88,6 +89,17 @@ def commits(topic, consumer, provoke):
     return {"error": error, "is_stored": is_stored, "goes_on": bool(committed)}
 
 
+def asks(topic, consumer, provoke):
+    provoke()
+    partitions = [kafka.TopicPartition(topic, 0)]
+    while True:
+        try:
+            consumer.committed(partitions)
+        except kafka.KafkaException as failure:
+            return {"error": failure.args[0].name(), "goes_on": not consumer.committed(partitions)[0].error}
+        time.sleep(0.1)
+
+
 errors, log = [], logging.getLogger("producer")
 log.setLevel(logging.DEBUG)
 log.addHandler(Log())
@@ -109,7 +121,7 @@ for source, case in itertools.product(["mock", "squall"], sys.argv[1:]):
         if count:
             library.rd_kafka_mock_push_request_errors_array(cluster, api, count, (ctypes.c_int * 1)(code))
 
-    seen = (produces if api == PRODUCE else commits)(topic, consumer, provoke)
+    seen = {PRODUCE: produces, OFFSET_COMMIT: commits, OFFSET_FETCH: asks}[api](topic, consumer, provoke)
     print(json.dumps({"topic": topic, "seen": seen}), flush=True)
     consumer.close()
 time.sleep(1e6)

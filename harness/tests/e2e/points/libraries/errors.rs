@@ -48,13 +48,14 @@ fn redis_in_cluster_mode_never_answers_readonly_even_if_its_client_does_not_ask_
 }
 
 /// Each case of `brokers.py`, with its act and its call.
-const KAFKA: [(&str, &str, &str); 6] = [
+const KAFKA: [(&str, &str, &str); 7] = [
     ("not-leader", "error=not-leader", "Produce"),
     ("not-enough-replicas", "error=not-enough-replicas", "Produce"),
     ("appended", "error-after=not-enough-replicas", "Produce"),
     ("rebalance", "error=rebalance", "OffsetCommit"),
     ("evicted", "error=evicted", "OffsetCommit"),
     ("evicted-consumer", "error", "OffsetCommit"),
+    ("not-coordinator", "error=not-coordinator", "OffsetFetch"),
 ];
 
 #[test]

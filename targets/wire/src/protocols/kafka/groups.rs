@@ -1,14 +1,57 @@
-//! Removes a consumer from its group, as the end of its session does.
+//! The requests that concern a whole group of consumers.
 
 use super::fields::{Reader, Writer};
 use super::partitions::Member;
-use crate::input::{Input, Parsed};
+use crate::input::{Input, Parsed, valid};
 
 const JOIN_GROUP: usize = 11;
 const HEARTBEAT: usize = 12;
 const LEAVE_GROUP: usize = 13;
 const SYNC_GROUP: usize = 14;
 const CONSUMER_GROUP_HEARTBEAT: usize = 68;
+
+const NOT_COORDINATOR: i64 = 16;
+
+/// A request for the committed offsets of one group.
+pub(super) struct OffsetFetch {
+    version: usize,
+    pub(super) correlation: usize,
+    pub(super) group: Vec<u8>,
+}
+
+impl OffsetFetch {
+    pub(super) const KEY: usize = 9;
+
+    /// `at` is the offset after the client id. Before version 2, a response has no error of the whole group.
+    pub(super) fn parse(version: usize, correlation: usize, input: Input, at: usize) -> Parsed<OffsetFetch> {
+        valid((2..=10).contains(&version))?;
+        let mut reader = Reader { input, at, is_flexible: version >= 6 };
+        reader.tags()?;
+        if version >= 8 {
+            valid(reader.count()? == 1)?;
+        }
+        Ok(OffsetFetch { version, correlation, group: reader.string()?.to_vec() })
+    }
+
+    /// The response of a broker that no longer coordinates the group. It lists no topics.
+    pub(super) fn refusal(&self) -> Vec<u8> {
+        let mut writer = Writer::response(self.correlation, self.version >= 6);
+        if self.version >= 3 {
+            // The throttle time.
+            writer.integer(0, 4);
+        }
+        if self.version >= 8 {
+            writer.count(1);
+            writer.string(&self.group);
+        }
+        writer.count(0);
+        writer.integer(NOT_COORDINATOR, 2);
+        if self.version >= 8 {
+            writer.tags();
+        }
+        writer.finish()
+    }
+}
 
 /// The protocol by which consumers stay in their group.
 #[derive(Clone, Copy, PartialEq)]
@@ -28,7 +71,7 @@ impl Membership {
         }
     }
 
-    /// The request with which a member leaves.
+    /// The request with which a member leaves, as it does at the end of its session.
     pub(super) fn leave(self, member: &Member, correlation: usize) -> Vec<u8> {
         let mut writer = match self {
             Membership::Classic => Writer::request(LEAVE_GROUP, 1, correlation, false),

@@ -12,7 +12,7 @@ use std::collections::VecDeque;
 use squall_history::call_acts::{CallError, Edit};
 
 use self::fields::{Reader, Writer};
-use self::groups::Membership;
+use self::groups::{Membership, OffsetFetch};
 use self::partitions::{Api, Format, Request};
 use super::Parser;
 use crate::call::Effect::{Read, Setup, Write};
@@ -49,7 +49,7 @@ const APIS: [(usize, &str, Effect); 31] = [
     (2, "ListOffsets", Read),
     (METADATA, "Metadata", Setup),
     (OFFSET_COMMIT, "OffsetCommit", Write),
-    (9, "OffsetFetch", Read),
+    (OffsetFetch::KEY, "OffsetFetch", Read),
     (10, "FindCoordinator", Setup),
     (11, "JoinGroup", Write),
     (12, "Heartbeat", Setup),
@@ -85,9 +85,14 @@ pub(super) struct Kafka {
     /// The protocol of the latest request that kept a consumer in its group.
     membership: Option<Membership>,
     /// The latest requests that can get an error, before or after their responses.
-    refusable: VecDeque<(Id, Request)>,
+    refusable: VecDeque<(Id, Refusable)>,
     /// The correlation id of the request that is getting an error, and the response that comes next under that id.
     injection: Option<(usize, Step)>,
+}
+
+enum Refusable {
+    Partitions(Request),
+    Offsets(OffsetFetch),
 }
 
 enum Step {
@@ -145,7 +150,7 @@ impl Kafka {
         }
     }
 
-    fn refusable(&self, id: Id) -> Option<&Request> {
+    fn refusable(&self, id: Id) -> Option<&Refusable> {
         self.refusable.iter().rev().find(|(own, _)| *own == id).map(|(_, request)| request)
     }
 
@@ -210,7 +215,14 @@ impl Parser for Kafka {
         if let Some(request) = &request {
             call = Call { errors: self.errors(request), ..with_topics(call, request, &found.servers) };
         }
-        let refusable = request.filter(|_| !call.errors.is_empty());
+        let mut refusable = request.filter(|_| !call.errors.is_empty()).map(Refusable::Partitions);
+        if key == OffsetFetch::KEY
+            && let Ok(fetch) = OffsetFetch::parse(version, correlation, input.body(0, end)?, header.at)
+        {
+            call.aliases = vec![call.clone().on(&fetch.group).name];
+            call.errors = vec![CallError::NotCoordinator];
+            refusable = Some(Refusable::Offsets(fetch));
+        }
         let id = found.add(call);
         if key == PRODUCE {
             found.quote(|| content::text(input.visible(header.at, end)));
@@ -259,21 +271,27 @@ impl Parser for Kafka {
         flows: &mut Sides<Flow>,
         found: &mut Ledger,
     ) -> Option<Vec<u8>> {
-        let request = self.refusable(event.id)?;
-        let (correlation, is_at_reply) = (request.correlation, event.stage != Stage::Request);
-        if error == CallError::Evicted {
-            let membership = self.membership_of(request)?;
-            flows.client.prepend(event.serial, &membership.leave(request.member.as_ref()?, correlation));
-            self.injection = Some((correlation, Step::Leaving(membership)));
-            found.checking.begin();
-            return None;
-        }
-        let mut substitute = request.refusal(match error {
-            CallError::NotEnoughReplicas if is_at_reply => NOT_ENOUGH_REPLICAS_AFTER_APPEND,
-            CallError::NotEnoughReplicas => NOT_ENOUGH_REPLICAS,
-            CallError::Rebalance => REBALANCE_IN_PROGRESS,
-            _ => NOT_LEADER_OR_FOLLOWER,
-        });
+        let is_at_reply = event.stage != Stage::Request;
+        let (correlation, mut substitute) = match self.refusable(event.id)? {
+            Refusable::Offsets(fetch) => (fetch.correlation, fetch.refusal()),
+            Refusable::Partitions(commit) if error == CallError::Evicted => {
+                let membership = self.membership_of(commit)?;
+                let leaving = membership.leave(commit.member.as_ref()?, commit.correlation);
+                flows.client.prepend(event.serial, &leaving);
+                self.injection = Some((commit.correlation, Step::Leaving(membership)));
+                found.checking.begin();
+                return None;
+            }
+            Refusable::Partitions(request) => {
+                let code = match error {
+                    CallError::NotEnoughReplicas if is_at_reply => NOT_ENOUGH_REPLICAS_AFTER_APPEND,
+                    CallError::NotEnoughReplicas => NOT_ENOUGH_REPLICAS,
+                    CallError::Rebalance => REBALANCE_IN_PROGRESS,
+                    _ => NOT_LEADER_OR_FOLLOWER,
+                };
+                (request.correlation, request.refusal(code))
+            }
+        };
         if !is_at_reply {
             self.injection = Some((correlation, Step::Refusing(substitute)));
             found.checking.begin();
