@@ -31,9 +31,13 @@ pub(crate) fn tolerate_no_ipv6(result: io::Result<()>) -> io::Result<()> {
 pub const TCP_RTO_MAX_MS: u32 = 1_000;
 
 /// Caps the TCP retransmission back-off in this network namespace. Does nothing on kernels without the setting.
+///
+/// With the cap, the usual 15 retransmissions would end a silent connection after 16 s in place of 15 minutes, and so
+/// rescue a client without a time-out. The most that the kernel allows last for over four minutes.
 pub(crate) fn recover_fast() -> anyhow::Result<()> {
     match fs::write("/proc/sys/net/ipv4/tcp_rto_max_ms", TCP_RTO_MAX_MS.to_string()) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        other => other.context("setting net.ipv4.tcp_rto_max_ms"),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+        other => other.context("setting net.ipv4.tcp_rto_max_ms")?,
     }
+    fs::write("/proc/sys/net/ipv4/tcp_retries2", u8::MAX.to_string()).context("setting net.ipv4.tcp_retries2")
 }
