@@ -59,6 +59,9 @@ pub enum Remark {
     AddedAgain {
         node: String,
     },
+    CallerStillWaits {
+        after: Duration,
+    },
     StopForced {
         nodes: String,
     },
@@ -176,6 +179,12 @@ impl fmt::Display for Remark {
             Remark::AddedAgain { node } => {
                 write!(f, "The removal of {node} took effect after the healing, so squall asked to add it again.")
             }
+            Remark::CallerStillWaits { after } => write!(
+                f,
+                "A caller still waited on its silent connection {} s after the healing. If its time-out is longer, \
+                 raise --recover-within.",
+                after.as_secs()
+            ),
             Remark::StopForced { nodes } => write!(
                 f,
                 "An upgrade killed {nodes} with SIGKILL, because the shutdown took too long: drain a node in \

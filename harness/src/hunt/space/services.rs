@@ -17,6 +17,12 @@ const THIRD_PARTY: [&str; 7] = ["postgres", "mysql", "redis", "amqp", "nats", "k
 /// A run knows a timer after about this many of its periods.
 const PERIODS_TO_KNOW: f64 = 5.5;
 
+/// A fault that is aimed at no timer waits at most this many seconds until the run knows them.
+const LEAD_IN_MAX_S: f64 = 12.0;
+
+/// Connections last if they have this many later calls for each of their first ones.
+const LASTING: u64 = 4;
+
 /// The services that runs have shown, and their calls.
 #[derive(Default)]
 pub(crate) struct Services {
@@ -27,6 +33,8 @@ pub(crate) struct Services {
     /// The callers and callees of all calls, and whether any of their calls is HTTP.
     links: BTreeMap<(String, String), bool>,
     third_party: BTreeSet<String>,
+    /// The services that accept connections, also of the test.
+    servers: BTreeSet<String>,
     exemptions: Vec<Exemption>,
     /// For each link, the longest time in seconds after which a caller has given up.
     pub(crate) time_outs: BTreeMap<(String, String), f64>,
@@ -59,6 +67,13 @@ impl Uses {
     }
 }
 
+/// Whether a call is known only by its early place in connections that then last, so that it seldom comes again.
+fn opens_connection(point: &CrashPoint, points: &[CrashPoint]) -> bool {
+    let Some(call) = point.remote.as_ref().filter(|call| !call.is_decoded()) else { return false };
+    let is_on_link = |other: &&CrashPoint| other.remote.as_ref().is_some_and(|it| it.link() == call.link());
+    points.iter().filter(is_on_link).any(|other| other.while_running > LASTING * point.while_running)
+}
+
 impl Services {
     /// No run has shown a service yet.
     pub(crate) fn new(exemptions: Vec<Exemption>) -> Services {
@@ -74,11 +89,12 @@ impl Services {
     pub(crate) fn add(&mut self, points: &[CrashPoint], journal: &[FaultEvent], operations: u64) {
         for (point, call) in points.iter().filter_map(|point| Some((point, point.remote.as_ref()?))) {
             let is_third_party = THIRD_PARTY.contains(&&*call.protocol);
+            let [client, server] = call.link();
+            self.servers.insert(server.clone());
             // Rules and assertions read, and a test has no reason to survive the failure of such a call.
             if call.is_of_test && !(self.includes_test && is_third_party && call.commits()) {
                 continue;
             }
-            let [client, server] = call.link();
             *self.links.entry((client.clone(), server.clone())).or_default() |=
                 call.protocol.starts_with("http");
             self.third_party.extend(is_third_party.then(|| server.clone()));
@@ -89,7 +105,7 @@ impl Services {
                 uses.is_at_restart |= point.at_restart + point.at_startup > 0;
                 uses.period = uses.period.or(point.period_ms.map(|ms| ms as f64 / 1e3));
                 // A call that is much more frequent than the faults does not need them.
-                if point.while_running > journal.len() as u64 / 3 {
+                if point.while_running > journal.len() as u64 / 3 && !opens_connection(point, points) {
                     uses.per_operation = point.while_running as f64 / operations.max(1) as f64;
                 }
             }
@@ -132,6 +148,16 @@ impl Services {
 
     pub(crate) fn is_third_party(&self, service: &str) -> bool {
         self.third_party.contains(service)
+    }
+
+    /// The seconds after which a run knows the loops of all services, except the slowest.
+    pub(crate) fn lead_in(&self) -> f64 {
+        self.uses.values().map(Uses::lead_in).filter(|&seconds| seconds <= LEAD_IN_MAX_S).fold(0.0, f64::max)
+    }
+
+    /// Whether nobody calls a service, so that it fetches its work by itself.
+    pub(crate) fn is_worker(&self, service: &str) -> bool {
+        !self.servers.contains(service)
     }
 
     pub(crate) fn has_third_party(&self) -> bool {

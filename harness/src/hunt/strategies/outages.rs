@@ -13,7 +13,6 @@ use super::{Strategy, Turn, calls};
 use crate::hunt::space::Space;
 use crate::hunt::space::outline::{Faults, Outline};
 use crate::hunt::space::script::{Script, Step};
-use crate::hunt::space::services::Uses;
 
 /// The effects of the faults that take a service away.
 const OUTAGES: [Effects; 3] = [Effects::KILL, Effects::PAUSES, Effects::CUTS_NETWORK];
@@ -26,9 +25,6 @@ const FIRST_S: f64 = 1.0;
 const EVERY_S: f64 = 3.0;
 const LASTS_S: Range<f64> = 0.2..2.5;
 const TAIL_S: f64 = 2.0;
-
-/// The first outage waits at most this many seconds until the timers of the services are known.
-const LEAD_IN_MAX_S: f64 = 12.0;
 
 /// The first run comes after this many of the sweep, however many of those are urgent.
 const AFTER_SWEEPS: usize = 2;
@@ -55,8 +51,7 @@ impl Strategy for Outages {
     fn draw(&mut self, turn: &mut Turn<'_>) -> Option<Outline> {
         let nodes = turn.space.usual_size();
         let all = faults(turn.space, nodes);
-        let lead_ins = turn.space.services.uses.values().map(Uses::lead_in);
-        let first = lead_ins.filter(|&seconds| seconds <= LEAD_IN_MAX_S).fold(FIRST_S, f64::max);
+        let first = turn.space.services.lead_in().max(FIRST_S);
         let mut chosen =
             if turn.runs_of(self.name()) == 0 { kills_of_callees(turn.space) } else { Vec::new() };
         if chosen.is_empty() {

@@ -1,4 +1,4 @@
-//! Runs in which one call of each service hangs: until its caller is killed, for ever, or beyond the caller's timers.
+//! Runs in which calls of each service hang: until its caller is killed, for ever, or beyond the caller's timers.
 //!
 //! Positions, leases and locks are saved or lost by timers, which go on while a handler waits.
 
@@ -28,6 +28,12 @@ const TAIL_S: f64 = 2.0;
 /// The length of a kill, and the time from one to the next, in seconds.
 const KILL_S: f64 = 0.2;
 const KILLS_APART_S: f64 = 0.5;
+
+/// A caller with a time-out repeats its call. So a stall before a kill takes this many tries, a second apart or more.
+const TRIES: u32 = 4;
+
+/// The calls of a service whose connections are forgotten in one run. Such a run takes minutes, so a hunt has few.
+const FORGOTTEN_CALLS: usize = 4;
 
 /// Until each form was tried at this many calls of a service, two runs come after the first of the sweep, and
 /// then one after every second.
@@ -92,21 +98,33 @@ impl Strategy for Stalls {
         let nth = runs / forms.len() * shards + shard;
         let mut steps = Vec::new();
         let mut kills_from = 0.0_f64;
-        for (service, calls) in candidates(space, form, act) {
-            let Candidate { key, uses, .. } = calls[nth % calls.len()];
-            let stall = FaultSpec::at_call(act, &space.services.pattern(key));
-            let at = uses.lead_in().max(FIRST_S);
-            let wait = FOR_CALL_S.max(uses.period.unwrap_or_default()).max(space.pace.pass.as_secs_f64());
+        let candidates = candidates(space, form, act);
+        let has_workers = candidates.keys().any(|service| space.services.is_worker(service));
+        let workers_from = space.services.lead_in().max(FIRST_S);
+        for (&service, calls) in &candidates {
+            // The workers get nothing to do while a server hangs, so its stall is a single one, and begins later.
+            let yields = has_workers && !space.services.is_worker(service);
             let lasts = beyond_timers(&space.services, service, nth / calls.len());
-            match form {
-                Form::Killed => {
-                    let killed = kills_from.max(at + wait + lasts);
-                    kills_from = killed + KILLS_APART_S;
-                    steps.push(Step::new(at, killed + KILL_S - at, stall));
-                    steps.push(Step::new(killed, KILL_S, FaultSpec::plain("kill", Place::named(service))));
+            let at_once = if form == Form::Never && !yields { FORGOTTEN_CALLS.min(calls.len()) } else { 1 };
+            let tries = if yields { 1 } else { TRIES };
+            let from = if yields { workers_from + FOR_CALL_S } else { workers_from };
+            for Candidate { key, uses, .. } in calls.iter().cycle().skip(nth * at_once).take(at_once) {
+                let at = from.max(uses.lead_in());
+                let stall = FaultSpec::at_call(act, &space.services.pattern(key));
+                let wait = FOR_CALL_S.max(uses.period.unwrap_or_default()).max(space.pace.pass.as_secs_f64());
+                match form {
+                    Form::Killed => {
+                        let killed = kills_from.max(at + wait + lasts);
+                        kills_from = killed + KILLS_APART_S;
+                        for try_at in (0..tries).map(|nth| at + f64::from(nth)) {
+                            steps.push(Step::new(try_at, killed + KILL_S - try_at, stall.clone()));
+                        }
+                        let kill = FaultSpec::plain("kill", Place::named(service));
+                        steps.push(Step::new(killed, KILL_S, kill));
+                    }
+                    Form::Never => steps.push(Step::new(at, wait, stall)),
+                    Form::Answered => steps.push(Step::new(at, lasts, stall)),
                 }
-                Form::Never => steps.push(Step::new(at, wait, stall)),
-                Form::Answered => steps.push(Step::new(at, lasts, stall)),
             }
         }
         let end = steps.iter().map(Step::end).reduce(f64::max)?;
@@ -139,7 +157,11 @@ fn candidates<'a>(space: &'a Space<'_>, form: Form, act: CallAct) -> BTreeMap<&'
     for calls in by_service.values_mut() {
         match form {
             // Only a loop shows that it hangs. A server takes another thread.
-            Form::Never => calls.sort_by_key(|it| it.uses.period_of_loop().is_none() && !it.call.is_pushed),
+            Form::Never => calls.sort_by(|one, other| {
+                let is_of_loop = |it: &Candidate<'_>| it.uses.period_of_loop().is_some() || it.call.is_pushed;
+                let by_rate = other.uses.per_operation.total_cmp(&one.uses.per_operation);
+                is_of_loop(other).cmp(&is_of_loop(one)).then(by_rate)
+            }),
             // A consumer calls its broker to get and to confirm work, and other services in the middle of it.
             Form::Killed | Form::Answered => calls.sort_by_key(|it| {
                 (

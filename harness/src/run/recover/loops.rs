@@ -79,9 +79,10 @@ pub(super) async fn await_return(driver: &mut Driver<'_>) -> Result<Vec<DeadLoop
         let pulses = points.pulses(first_fault_ns).await?;
         let missed = search.missed(&pulses, points.start.elapsed(), waited);
         let longest = missed.iter().filter_map(|it| it.period).max().unwrap_or_default();
+        let limit = driver.nemesis.recovery_wait.within.max(PERIODS_MIN * longest);
         if missed.is_empty() {
             break;
-        } else if waited >= driver.nemesis.recovery_wait.within.max(PERIODS_MIN * longest) {
+        } else if waited >= limit {
             let (touched, others): (Vec<_>, Vec<_>) = missed.into_iter().partition(|it| it.is_touched);
             driver.record.doubts.extend(others.iter().map(Missed::doubt));
             return Ok(search.dead_loops(touched, waited));
@@ -94,7 +95,9 @@ pub(super) async fn await_return(driver: &mut Driver<'_>) -> Result<Vec<DeadLoop
             driver.sink.event(Event::Phase("waiting for a call that has stopped"));
         }
         retries::keep_busy(driver, BUSY).await?;
-        driver.record_during(sleep(LOOK_EVERY), BUSY).await?;
+        // The longer a call stays away, the less likely it waits for work, and work costs processor time.
+        let pause = (waited / 4).min(limit.saturating_sub(recovered.elapsed())).max(LOOK_EVERY);
+        driver.record_during(sleep(pause), 2 * pause).await?;
     }
     Ok(Vec::new())
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use anyhow::{Error, Result};
 use squall_checkers::history::{DeadLoop, Doubt, FinalRecovery, Process, Subject};
-use squall_checkers::{Checker as _, History, Judge, Op, Recovered, Recovery, Type, Valid};
+use squall_checkers::{Checker as _, History, Judge, Op, Recovered, Recovery, Remark, Type, Valid};
 use squall_nemeses::{Chaos, RECOVER, forgotten};
 use squall_targets::user_test::program::ACTIONS;
 use squall_workloads::Generator;
@@ -217,7 +217,10 @@ async fn await_time_outs(driver: &mut Driver<'_>) -> Result<()> {
         }
     };
     let limit = FOR_TIME_OUTS * driver.nemesis.recovery_wait.within;
-    driver.record_during(given_up, limit).await.map(drop)
+    if driver.record_during(given_up, limit).await?.is_none() && !*driver.ending.now.borrow() {
+        driver.record.remarks.push(Remark::CallerStillWaits { after: limit });
+    }
+    Ok(())
 }
 
 /// Whether data could be written, and all nodes answer except some that have an excuse.

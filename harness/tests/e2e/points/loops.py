@@ -4,7 +4,8 @@ scheduler: reads a key regularly. The bug: an error ends its thread. Otherwise i
 poller:    reads another. The bug: it has no time-out.
 listener:  subscribes. The bug: it does not do so again on a new connection.
 holder:    renews a lease. After an error it leaves that to its other replica, which is no bug.
-reader:    finishes orders. The bug: a timer saves its position, also in the middle of an order.
+sender:    writes to one connection until that fails. The bug: it never looks for a reply.
+reader:    finishes orders, and retries after a time-out. The bug: a timer saves its position in the middle of an order.
 suite:     a test that holds an application, which repeats a push after any error.
 """
 
@@ -82,6 +83,14 @@ def publisher():
         insist("PUBLISH", "news", "hello")
 
 
+def sender():
+    while True:
+        with contextlib.suppress(OSError), send(["PING"], 600) as link:
+            while True:
+                time.sleep(0.2)
+                link.sendall(b"*2\r\n$4\r\nINCR\r\n$5\r\nbeats\r\n")
+
+
 def reader():
     position = int(insist("GET", "position") or 0)
 
@@ -94,7 +103,7 @@ def reader():
     while True:
         while position < int(insist("GET", "orders") or 0):
             position += 1
-            insist("SADD", "done", position, timeout=60)
+            insist("SADD", "done", position)
         time.sleep(0.1)
 
 

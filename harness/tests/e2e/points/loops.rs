@@ -60,6 +60,16 @@ fn a_loop_that_dies_is_named_with_its_fault_and_one_that_backs_off_or_moves_is_n
     }
 }
 
+/// Regression: the kernel ended the connection after 16 s, because nodes cap the time between retransmissions.
+#[test]
+fn nothing_rescues_a_caller_that_keeps_sending_on_a_silent_connection() {
+    let Some(folder) = stack_or_skip(&["sender"], ORDERS) else { return };
+    let fault = "call:lose-request+forever@sender>redis INCR beats#20";
+    folder.write("faults.toml", format!("step = [{{ fault = '{fault}', for = '10ms' }}]"));
+    let run = folder.squall("test -t app.toml --schedule faults.toml --time-limit 6s --recover-within 4s");
+    run.code(1).says("a loop of sender").says("still waited on its silent connection 24 s after");
+}
+
 #[test]
 fn a_hunt_stalls_a_call_beyond_a_timer_and_then_kills_its_caller() {
     let rule = "rule = [{ name = 'all is done', within = '3s', run = 'python3 loops.py audit {ip} orders' }]";

@@ -2,7 +2,7 @@
 //!
 //! A *change* is a commit, or a write outside a transaction. The order is:
 //!
-//! 1. Changes get lost requests and replies, errors and duplicates. A timer's calls get a lost request and an error.
+//! 1. Changes get lost requests and replies, errors and duplicates. A timer's calls get a lost request and errors.
 //! 2. Changes get a kill of the caller after the reply or of a third-party callee, and a pause if there is a lease.
 //! 3. Reads get a reply that is held while other actions pass.
 //! 4. Changes get a kill before the request.
@@ -38,14 +38,11 @@ pub(super) enum Act {
 }
 
 impl Act {
-    /// Whether it fails a call at once, in the most usual way of its kind.
+    /// Whether it fails a call at once. For a read, only the most usual error counts.
     fn is_plain_failure(self, call: &RemoteCall) -> bool {
         let Act::AtCall(act) = self else { return false };
-        let is_first_error = act.error().is_none_or(|error| call.errors.first() == Some(&error));
-        !call.is_setup
-            && !act.is_at_reply()
-            && matches!(act.deed(), Deed::Reset | Deed::Error)
-            && is_first_error
+        let is_usual = call.commits() || act.error().is_none_or(|error| call.errors.first() == Some(&error));
+        !call.is_setup && !act.is_at_reply() && matches!(act.deed(), Deed::Reset | Deed::Error) && is_usual
     }
 }
 

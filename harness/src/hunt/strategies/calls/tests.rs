@@ -85,6 +85,23 @@ fn brief_faults_at_changes_come_first_and_a_transaction_fails_only_at_its_commit
 }
 
 #[test]
+fn the_first_sends_of_an_unknown_protocol_are_usual_only_if_its_connections_are_short() {
+    let is_usual = |first: u64, later: u64| {
+        let points = [("send 1", first), ("send later", later)].map(|(name, times)| {
+            let mut point = CrashPoint::default();
+            (point.key, point.while_running) = (format!("hub>broker {name}"), times);
+            point.remote =
+                serde_json::from_value(json!({"from": "hub", "to": "broker", "name": name})).unwrap();
+            point
+        });
+        let mut services = Services::default();
+        services.add(&points, &[], 60);
+        points.map(|point| services.uses[&point.key].per_operation > 0.0)
+    };
+    assert_eq!([is_usual(1, 60), is_usual(60, 120)], [[false, true], [true, true]]);
+}
+
+#[test]
 fn a_key_that_would_select_other_calls_too_is_made_exact() {
     let names = ["COMMIT after INSERT b", "COMMIT after INSERT a and INSERT b"];
     let services = calls(&names.map(|name| format!("api db postgres {name}")).each_ref().map(String::as_str));
