@@ -309,6 +309,8 @@ impl<'a> Search<'a> {
         {
             return Ok(Some((Purpose::Trial(trial), spec)));
         }
+        self.plan.planner.space.time_left =
+            self.plan.max.map_or(Duration::MAX, |max| max.saturating_sub(now));
         let is_early = !self.plan.keep_going && !self.plan.capacity.admits_search(searching, self.searched);
         if is_done || is_early || is_late && searching + trying > 0 { Ok(None) } else { self.draw() }
     }

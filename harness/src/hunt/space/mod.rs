@@ -128,6 +128,8 @@ pub(crate) struct Space<'a> {
     pub(super) handlers: Vec<String>,
     /// The index of this shard from 0, and the number of shards.
     pub(super) shard: (usize, usize),
+    /// The time until the hunt's limit.
+    pub(super) time_left: Duration,
 }
 
 impl<'a> Space<'a> {
@@ -193,6 +195,7 @@ impl<'a> Space<'a> {
             shape: Shape::Store,
             has_suite,
             shard: (0, 1),
+            time_left: Duration::MAX,
             services: Services::new(target.facts().exemptions),
             squall,
             store,

@@ -35,6 +35,9 @@ const TRIES: u32 = 4;
 /// The calls of a service whose connections are forgotten in one run. Such a run takes minutes, so a hunt has few.
 const FORGOTTEN_CALLS: usize = 4;
 
+/// The usual time for which such a run waits for a caller that has no time-out.
+const NEVER_TAKES: Duration = Duration::from_secs(180);
+
 /// Until each form was tried at this many calls of a service, two runs come after the first of the sweep, and
 /// then one after every second.
 const URGENT_CALLS: usize = 2;
@@ -93,23 +96,27 @@ impl Strategy for Stalls {
     fn draw(&mut self, turn: &mut Turn<'_>) -> Option<Outline> {
         let (space, runs) = (turn.space, turn.runs_of(self.name()));
         let forms = forms(space);
-        let (form, act) = forms[runs.checked_rem(forms.len())?];
+        // Only the first run in which a call hangs for ever may keep the hunt far beyond its time limit.
+        let fits = |form: Form| form != Form::Never || runs == 0 || space.time_left >= NEVER_TAKES;
+        let from_turn = forms.iter().cycle().skip(runs.checked_rem(forms.len())?).take(forms.len());
+        let (form, act) = from_turn.copied().find(|&(form, _)| fits(form))?;
         let (shard, shards) = space.shard;
         let nth = runs / forms.len() * shards + shard;
         let mut steps = Vec::new();
         let mut kills_from = 0.0_f64;
         let candidates = candidates(space, form, act);
         let has_workers = candidates.keys().any(|service| space.services.is_worker(service));
-        let workers_from = space.services.lead_in().max(FIRST_S);
+        let first = space.services.lead_in().max(FIRST_S);
         for (&service, calls) in &candidates {
-            // The workers get nothing to do while a server hangs, so its stall is a single one, and begins later.
+            // The workers get nothing to do while a server hangs, so it gets a single stall.
             let yields = has_workers && !space.services.is_worker(service);
             let lasts = beyond_timers(&space.services, service, nth / calls.len());
             let at_once = if form == Form::Never && !yields { FORGOTTEN_CALLS.min(calls.len()) } else { 1 };
             let tries = if yields { 1 } else { TRIES };
-            let from = if yields { workers_from + FOR_CALL_S } else { workers_from };
-            for Candidate { key, uses, .. } in calls.iter().cycle().skip(nth * at_once).take(at_once) {
-                let at = from.max(uses.lead_in());
+            for Candidate { key, call, uses } in calls.iter().cycle().skip(nth * at_once).take(at_once) {
+                // Whatever brings work to the others stalls last.
+                let later = if yields || call.is_pushed { FOR_CALL_S } else { 0.0 };
+                let at = (first + later).max(uses.lead_in());
                 let stall = FaultSpec::at_call(act, &space.services.pattern(key));
                 let wait = FOR_CALL_S.max(uses.period.unwrap_or_default()).max(space.pace.pass.as_secs_f64());
                 match form {
