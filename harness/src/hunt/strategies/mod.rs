@@ -100,7 +100,7 @@ pub(super) fn available(space: &Space<'_>) -> Vec<Box<dyn Strategy>> {
         Box::new(maintenance::Maintenance),
         Box::new(single_node::OnSingleNode),
         Box::new(points::Points::new(space)),
-        Box::new(stalls::Stalls),
+        Box::new(stalls::Stalls::default()),
         Box::new(outages::Outages),
         Box::new(calls::SingleCalls::default()),
         Box::new(races::PausedThreads),

@@ -72,7 +72,11 @@ struct Candidate<'a> {
     uses: &'a Uses,
 }
 
-pub(super) struct Stalls;
+#[derive(Default)]
+pub(super) struct Stalls {
+    /// The turns of forms that were left out for lack of time.
+    skipped: usize,
+}
 
 impl Strategy for Stalls {
     fn name(&self) -> &'static str {
@@ -97,11 +101,13 @@ impl Strategy for Stalls {
         let (space, runs) = (turn.space, turn.runs_of(self.name()));
         let forms = forms(space);
         // Only the first run in which a call hangs for ever may keep the hunt far beyond its time limit.
-        let fits = |form: Form| form != Form::Never || runs == 0 || space.time_left >= NEVER_TAKES;
-        let from_turn = forms.iter().cycle().skip(runs.checked_rem(forms.len())?).take(forms.len());
-        let (form, act) = from_turn.copied().find(|&(form, _)| fits(form))?;
+        let is_late = runs > 0 && space.time_left < NEVER_TAKES;
+        let fits = |&turn: &usize| !is_late || forms[turn % forms.len()].0 != Form::Never;
+        let turn_of_form = (runs + self.skipped..).take(forms.len()).find(fits)?;
+        self.skipped = turn_of_form - runs;
+        let (form, act) = forms[turn_of_form % forms.len()];
         let (shard, shards) = space.shard;
-        let nth = runs / forms.len() * shards + shard;
+        let nth = turn_of_form / forms.len() * shards + shard;
         let mut steps = Vec::new();
         let mut kills_from = 0.0_f64;
         let candidates = candidates(space, form, act);
