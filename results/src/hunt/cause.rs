@@ -351,11 +351,11 @@ impl<'a> Blame<'a> {
         let mut blamed: Vec<&Fault> = faults.iter().filter(destroys).filter(is_between).collect();
         let is_destroyed = blamed.iter().any(|fault| effects.of(fault).intersects(DESTROYS));
         let dormant = dormant_damage(effects, faults, from_ns, to_ns)
-            .filter(|_| !is_destroyed && family(&anomaly.kind) == LOST_WRITE);
+            .filter(|it| !is_destroyed && family(&anomaly.kind) == LOST_WRITE && !survived.contains(it));
         blamed.extend(dormant);
         let is_loss = is_destroyed || dormant.is_some();
         if !is_loss {
-            let last = || faults.iter().rfind(|fault| fault.start_ns <= to_ns);
+            let last = || faults.iter().rfind(|fault| fault.start_ns <= to_ns && !survived.contains(fault));
             let named = witnesses.blamed(anomaly, faults).into_iter();
             let likeliest = named.min_by_key(|fault| {
                 let loses = effects.of(fault).may_lose_data() && is_between(fault);

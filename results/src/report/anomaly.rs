@@ -118,7 +118,7 @@ pub(crate) fn find<'a>(
     for verdict in with_parts(verdict) {
         for anomaly in &verdict.anomalies {
             let rows = ops.witness(anomaly);
-            let faults = blame::faults(history, &effects, anomaly, &rows, bands);
+            let faults = blame::faults(data, &effects, anomaly, &rows, bands);
             let mut edges = Vec::new();
             for edge in &anomaly.edges {
                 if let Some(from) = ops.of_event(edge.from)

@@ -2,6 +2,7 @@
 
 use squall_history::{Anomaly, Effects, Fault, History, JournalEffects, OpRef, Process, Type, Value};
 
+use super::nodes::Holders;
 use super::ops::{OpRow, Ops, Outcome, split};
 use super::units;
 use crate::RunData;
@@ -57,15 +58,14 @@ impl Near<'_> {
 
 /// The operations of a history, indexed to look up the witnesses of its anomalies.
 pub(crate) struct Witnesses<'a> {
-    history: &'a History,
+    data: &'a RunData,
     ops: Ops,
     pub(crate) effects: JournalEffects,
 }
 
 impl<'a> Witnesses<'a> {
     pub(crate) fn of(data: &'a RunData) -> Witnesses<'a> {
-        let history = &data.history;
-        Witnesses { history, ops: Ops::of(history), effects: JournalEffects::new(&data.faults) }
+        Witnesses { data, ops: Ops::of(&data.history), effects: JournalEffects::new(&data.faults) }
     }
 
     /// The start of the witness' first operation, the end of its last one, and the number of its operations.
@@ -76,13 +76,15 @@ impl<'a> Witnesses<'a> {
 
     /// The faults that came after a lost write, but that the write is known to have survived.
     pub(crate) fn survived<'b>(&self, anomaly: &Anomaly, bands: &'b [Fault]) -> Vec<&'b Fault> {
-        Loss::of(self.history, &self.effects, anomaly, &self.ops.witness(anomaly), bands)
-            .map_or_else(Vec::new, |it| it.survived)
+        let rows = self.ops.witness(anomaly);
+        let intact = Intact::of(self.data, &self.effects, anomaly, &rows, bands);
+        let loss = Loss::of(self.data, &self.effects, anomaly, &rows, bands, &intact);
+        loss.into_iter().flat_map(|it| it.survived).chain(intact.faults).collect()
     }
 
     /// The faults that the report names with the anomaly, in its order.
     pub(crate) fn blamed<'b>(&self, anomaly: &Anomaly, bands: &'b [Fault]) -> Vec<&'b Fault> {
-        faults(self.history, &self.effects, anomaly, &self.ops.witness(anomaly), bands)
+        faults(self.data, &self.effects, anomaly, &self.ops.witness(anomaly), bands)
             .iter()
             .map(|near| near.fault)
             .collect()
@@ -92,17 +94,20 @@ impl<'a> Witnesses<'a> {
 /// The faults to show with an anomaly whose witness consists of `rows`. For data loss, the list starts with the fault
 /// between those operations that most likely caused the loss.
 pub(crate) fn faults<'a>(
-    history: &History,
+    data: &RunData,
     effects: &JournalEffects,
     anomaly: &Anomaly,
     rows: &[OpRow],
     bands: &'a [Fault],
 ) -> Vec<Near<'a>> {
+    let history = &data.history;
     if let Some(evaluation) = broken_evaluation(history, anomaly) {
         return before(evaluation.time_ns, rows, bands);
     }
-    let mut faults = met_or_nearest(history, rows, bands);
-    let cause = Loss::of(history, effects, anomaly, rows, bands).map(|loss| loss.cause);
+    let intact = Intact::of(data, effects, anomaly, rows, bands);
+    let suspects = Vec::from_iter(bands.iter().filter(|fault| !intact.faults.contains(fault)));
+    let mut faults = met_or_nearest(history, rows, &suspects);
+    let cause = Loss::of(data, effects, anomaly, rows, bands, &intact).map(|loss| loss.cause);
     if let Some(cause) =
         cause.filter(|cause| !faults.iter().any(|it| it.fault == cause.fault && it.when == When::During))
     {
@@ -117,6 +122,7 @@ pub(crate) fn faults<'a>(
         && !faults.iter().any(explains)
         && let Some((from_ns, to_ns)) = extent(rows)
         && let Some(fault) = dormant_damage(effects, bands, from_ns, to_ns)
+        && !intact.faults.contains(&fault)
     {
         faults.retain(|near| near.fault != fault);
         faults.insert(0, Near { fault, when: When::BeforeRestart });
@@ -162,6 +168,44 @@ fn before<'a>(time_ns: u64, rows: &[OpRow], bands: &'a [Fault]) -> Vec<Near<'a>>
     faults
 }
 
+/// The nodes that still have an element which others lack, and the faults that have hit only those.
+#[derive(Default)]
+struct Intact<'a, 'd> {
+    nodes: Vec<&'d str>,
+    faults: Vec<&'a Fault>,
+}
+
+impl<'a, 'd> Intact<'a, 'd> {
+    /// Empty unless another fault may explain the loss. Otherwise a node that has the element may have failed to pass
+    /// it on.
+    fn of(
+        data: &'d RunData,
+        effects: &JournalEffects,
+        anomaly: &Anomaly,
+        rows: &[OpRow],
+        bands: &'a [Fault],
+    ) -> Intact<'a, 'd> {
+        let Holders { with, without } = Holders::of(data, anomaly);
+        let Some((from_ns, to_ns)) = extent(rows).filter(|_| !with.is_empty() && !without.is_empty()) else {
+            return Intact::default();
+        };
+        let is_elsewhere = |fault: &&Fault| {
+            !fault.nodes.is_empty()
+                && !effects.of(fault).is_on_network()
+                && fault.nodes.iter().all(|node| with.contains(&node.as_str()))
+        };
+        let (faults, others): (Vec<&Fault>, Vec<&Fault>) = bands.iter().partition(is_elsewhere);
+        let may_explain = |fault: &Fault| {
+            let has_hit_loser = fault.nodes.iter().any(|node| without.contains(&node.as_str()));
+            let effects = effects.of(fault);
+            effects.contains(Effects::CUTS_NETWORK) || effects.may_lose_data() && has_hit_loser
+        };
+        let is_explained =
+            others.iter().any(|it| !it.failed && it.overlaps(from_ns, to_ns) && may_explain(it));
+        if is_explained { Intact { nodes: with, faults } } else { Intact::default() }
+    }
+}
+
 /// The faults between a write and the operation that missed it.
 struct Loss<'a> {
     /// The fault most likely to have destroyed the data.
@@ -172,23 +216,29 @@ struct Loss<'a> {
 
 impl<'a> Loss<'a> {
     fn of(
-        history: &History,
+        data: &RunData,
         effects: &JournalEffects,
         anomaly: &Anomaly,
         rows: &[OpRow],
         bands: &'a [Fault],
+        intact: &Intact<'a, '_>,
     ) -> Option<Loss<'a>> {
         if !crate::anomalies::reports_loss(&anomaly.kind) {
             return None;
         }
         let (from, missed) = (rows.iter().map(end).min()?, rows.last()?);
-        let (seen, to) =
-            last_seen(history, rows).map_or((from, missed.start_ns), |ns| (ns.max(from), end(missed)));
+        let (seen, to) = last_seen(data, rows, &intact.nodes)
+            .map_or((from, missed.start_ns), |ns| (ns.max(from), end(missed)));
         let rank = |fault: &Fault| LOSE_DATA.iter().position(|&losing| effects.of(fault).contains(losing));
         let order = |fault: &&Fault| {
             (effects.of(fault).contains(Effects::GRACEFUL), rank(fault), fault.start_ns.abs_diff(seen))
         };
-        let is_between = |it: &&Fault| !it.failed && rank(it).is_some() && (from..to).contains(&it.start_ns);
+        let is_between = |it: &&Fault| {
+            !it.failed
+                && rank(it).is_some()
+                && (from..to).contains(&it.start_ns)
+                && !intact.faults.iter().any(|other| other == it)
+        };
         let next = bands.iter().filter(is_between).filter(|fault| fault.start_ns >= seen).min_by_key(order);
         // Damage to files may show only at the next restart, and a power failure only when another replica fails.
         let is_harmless = |fault: &Fault, next: &Fault| {
@@ -206,8 +256,8 @@ impl<'a> Loss<'a> {
 }
 
 /// The start time of the last read that still returned the lost element, which the witness' first operation added and
-/// its last operation missed. That read is not part of the witness.
-fn last_seen(history: &History, rows: &[OpRow]) -> Option<u64> {
+/// its last operation missed. That read is not part of the witness, and was on none of the `intact` nodes.
+fn last_seen(RunData { history, config, .. }: &RunData, rows: &[OpRow], intact: &[&str]) -> Option<u64> {
     let (added, missed) = (history.get(rows.first()?.first as usize), rows.last()?);
     let written = added.value();
     let has_element = |read: &Value| match (split(&written), split(read)) {
@@ -216,7 +266,9 @@ fn last_seen(history: &History, rows: &[OpRow]) -> Option<u64> {
         }
         _ => read.as_array().is_some_and(|all| all.contains(&written)),
     };
-    let mut events = (added.index()..missed.last as usize).rev().map(|at| history.get(at));
+    let mut events = (added.index()..missed.last as usize).rev().map(|at| history.get(at)).filter(|event| {
+        intact.is_empty() || config.node_of(event.process()).is_none_or(|node| !intact.contains(&node))
+    });
     let seen = events
         .find(|event| event.kind() == Type::Ok && event.f() == "read" && has_element(&event.value()))?;
     let invoked =
@@ -226,9 +278,9 @@ fn last_seen(history: &History, rows: &[OpRow]) -> Option<u64> {
 
 /// The faults that were active during any of these operations, ordered by the latest operation that they overlap,
 /// latest first. If there are none, the nearest fault that ended just before an operation or began between two.
-fn met_or_nearest<'a>(history: &History, rows: &[OpRow], bands: &'a [Fault]) -> Vec<Near<'a>> {
+fn met_or_nearest<'a>(history: &History, rows: &[OpRow], bands: &[&'a Fault]) -> Vec<Near<'a>> {
     let mut met: Vec<(u64, &Fault)> = Vec::new();
-    for fault in bands {
+    for &fault in bands {
         let last =
             rows.iter().filter(|row| fault.overlaps(row.start_ns, end(row))).map(|row| row.start_ns).max();
         met.extend(last.map(|last| (last, fault)));
@@ -238,7 +290,8 @@ fn met_or_nearest<'a>(history: &History, rows: &[OpRow], bands: &'a [Fault]) -> 
         return met.into_iter().map(|(_, fault)| Near { fault, when: When::During }).collect();
     }
     let recovered = recovered(history);
-    let nearest = bands.iter().filter(|fault| !fault.failed).filter_map(|fault| near(rows, fault, recovered));
+    let nearest =
+        bands.iter().copied().filter(|fault| !fault.failed).filter_map(|fault| near(rows, fault, recovered));
     nearest.min_by_key(|near| distance(near.when)).into_iter().collect()
 }
 
@@ -347,10 +400,34 @@ mod tests {
         assert_eq!(told(&[damage, fault("power", 13 * S, 14 * S)]), ["in between: power n1"]);
     }
 
+    /// Regression: the last fault was named, although its node had the element and another lacked it.
+    #[test]
+    fn a_fault_on_a_node_that_has_the_element_is_named_only_if_there_is_no_other() {
+        let by = |process: u32, at: u64, f: &'static str, value: Value| {
+            let op = Op::new(f).process(Process::Client(process)).value(value);
+            [op.clone().at(at * S), op.kind(Type::Ok).at(at * S + 1)]
+        };
+        let reads = [(0, 15, vec![7]), (0, 30, vec![7]), (1, 31, vec![])];
+        let reads = reads.into_iter().flat_map(|(process, at, set)| by(process, at, "read", set.into()));
+        let mut data = RunData {
+            history: by(0, 10, "add", 7.into()).into_iter().chain(reads).collect(),
+            ..RunData::default()
+        };
+        (data.config.nodes, data.config.concurrency) = (vec!["n1".into(), "n2".into()], 2);
+        let (lost, witnesses) = (Anomaly::new("lost-write", "", [0, 1, 6, 7]), Witnesses::of(&data));
+        let bands = [
+            Fault { nodes: vec!["n2".into()], ..fault("kill", 12 * S, 13 * S) },
+            fault("power", 20 * S, 21 * S),
+        ];
+        assert_eq!(witnesses.blamed(&lost, &bands), [&bands[0]]);
+        assert_eq!(witnesses.survived(&lost, &bands), [&bands[1]]);
+        assert_eq!(witnesses.blamed(&lost, &bands[1..]), [&bands[1]]);
+    }
+
     fn told_with(kind: &str, bands: &[Fault], recovered: bool) -> Vec<String> {
-        let history = history(recovered);
-        let rows: Vec<OpRow> = Ops::of(&history).clients().copied().collect();
-        faults(&history, &JournalEffects::default(), &Anomaly::new(kind, "", []), &rows, bands)
+        let data = RunData { history: history(recovered), ..RunData::default() };
+        let rows: Vec<OpRow> = Ops::of(&data.history).clients().copied().collect();
+        faults(&data, &JournalEffects::default(), &Anomaly::new(kind, "", []), &rows, bands)
             .iter()
             .map(Near::name)
             .collect()

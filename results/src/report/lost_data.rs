@@ -31,7 +31,7 @@ pub(crate) fn lost_data(data: &RunData, anomaly: &Anomaly) -> Option<String> {
         ages.filter(|(_, node)| crash.is_none_or(|crash| crash.node == **node)).max()
     };
     let effects = squall_history::JournalEffects::new(&data.faults);
-    let named = blame::faults(&data.history, &effects, anomaly, &rows, &bands);
+    let named = blame::faults(data, &effects, anomaly, &rows, &bands);
     let blamed = named.iter().find_map(|near| Some((oldest(near.fault)?, near.when)));
     let between =
         || bands.iter().filter(|fault| (from_ns..=to_ns).contains(&fault.start_ns)).filter_map(oldest).max();

@@ -166,7 +166,7 @@ impl<'a> Report<'a> {
         let Some(worst) = anomalies.first() else { return Vec::new() };
         let effects = JournalEffects::new(&self.data.faults);
         let (history, calls) = (&self.data.history, CallStory::before(worst, self.data));
-        let mut faults = blame::faults(history, &effects, worst, &Ops::of(history).witness(worst), bands);
+        let mut faults = blame::faults(self.data, &effects, worst, &Ops::of(history).witness(worst), bands);
         faults.retain(|near| !calls.lists(near.fault.id));
         faults
     }

@@ -37,7 +37,7 @@ impl RunData {
         }
         if !self.config.nodes.is_empty() {
             for anomaly in &mut verdict.anomalies {
-                if let Some(holders) = holders(&self.config, &self.history, anomaly) {
+                if let Some(holders) = Holders::of(self, anomaly).sentence() {
                     anomaly.sentence.push(format!("; at the last read of each node, {holders}"));
                 }
                 if let Some(versions) = self.versions_during(anomaly) {
@@ -51,40 +51,55 @@ impl RunData {
     }
 }
 
-/// For an anomaly about a set element, says which nodes have the element according to each node's last read.
-fn holders(config: &RunConfig, history: &History, anomaly: &Anomaly) -> Option<String> {
-    if !crate::anomalies::reports_missing_element(&anomaly.kind) {
-        return None;
+/// The nodes that have a missing element of a set, and those that lack it, according to each node's last read.
+#[derive(Default)]
+pub(super) struct Holders<'a> {
+    pub(super) with: Vec<&'a str>,
+    pub(super) without: Vec<&'a str>,
+}
+
+impl<'a> Holders<'a> {
+    /// Both lists are empty for any other anomaly.
+    pub(super) fn of(data: &'a RunData, anomaly: &Anomaly) -> Holders<'a> {
+        let is_missing = crate::anomalies::reports_missing_element(&anomaly.kind);
+        is_missing.then(|| Holders::read(&data.config, &data.history, anomaly)).flatten().unwrap_or_default()
     }
-    let key = anomaly.key.as_ref();
-    let mut events = anomaly.witness.iter().filter(|&&at| at < history.len()).map(|&at| history.get(at));
-    let element = value_at(key, events.clone().find(|event| event.f() == "add")?)?;
-    let known = events.find(|event| event.kind() == Type::Ok)?.index();
-    // For each node, the completion of the read that began last.
-    let mut last: BTreeMap<&str, OpRef<'_>> = BTreeMap::new();
-    for read in client_operations(history).filter(|op| op.begun.f() == "read" && op.begun.index() > known) {
-        let ok = read.ok().filter(|&ok| value_at(key, ok).is_some());
-        last.extend(config.node_of(read.begun.process()).zip(ok));
-    }
-    let mut last = Vec::from_iter(last);
-    last.sort_by_key(|(node, _)| node_names::order(node));
-    let mut with = Vec::new();
-    let mut without = Vec::new();
-    for (node, read) in last {
-        match value_at(key, read) {
-            Some(Value::Array(set)) if set.contains(&element) => with.push(node),
-            _ => without.push(node),
+
+    fn read(config: &'a RunConfig, history: &History, anomaly: &Anomaly) -> Option<Holders<'a>> {
+        let key = anomaly.key.as_ref();
+        let mut events = anomaly.witness.iter().filter(|&&at| at < history.len()).map(|&at| history.get(at));
+        let element = value_at(key, events.clone().find(|event| event.f() == "add")?)?;
+        let known = events.find(|event| event.kind() == Type::Ok)?.index();
+        // For each node, the completion of the read that began last.
+        let mut last: BTreeMap<&str, OpRef<'_>> = BTreeMap::new();
+        for read in client_operations(history).filter(|op| op.begun.f() == "read" && op.begun.index() > known)
+        {
+            let ok = read.ok().filter(|&ok| value_at(key, ok).is_some());
+            last.extend(config.node_of(read.begun.process()).zip(ok));
         }
+        let mut last = Vec::from_iter(last);
+        last.sort_by_key(|(node, _)| node_names::order(node));
+        let mut holders = Holders::default();
+        for (node, read) in last {
+            match value_at(key, read) {
+                Some(Value::Array(set)) if set.contains(&element) => holders.with.push(node),
+                _ => holders.without.push(node),
+            }
+        }
+        Some(holders)
     }
-    let have = clause(&with, "has", "have");
-    let lack = clause(&without, "lacks", "lack");
-    // The anomaly's sentence already says that one node lacks the element.
-    Some(match (with.len(), without.len()) {
-        (0, 0 | 1) => return None,
-        (0, _) => lack,
-        (_, 0) => have,
-        _ => format!("{have}, {lack}"),
-    })
+
+    fn sentence(&self) -> Option<String> {
+        let have = clause(&self.with, "has", "have");
+        let lack = clause(&self.without, "lacks", "lack");
+        // The anomaly's sentence already says that one node lacks the element.
+        Some(match (self.with.len(), self.without.len()) {
+            (0, 0 | 1) => return None,
+            (0, _) => lack,
+            (_, 0) => have,
+            _ => format!("{have}, {lack}"),
+        })
+    }
 }
 
 /// The value of an event. Given a key, the event must have the value `[key, value]`.
