@@ -73,7 +73,7 @@ pub(super) fn known(squall: &Squall, args: &KnownArgs, store: &Store, json: bool
     if json {
         let document = |entry: &Known| {
             let mut document = json!(entry);
-            document["id"] = entry.signature().id().into();
+            document["id"] = entry.signature().id(&entry.target).into();
             document
         };
         println!("{:#}", Value::from_iter(shown.iter().map(document)));
@@ -82,7 +82,7 @@ pub(super) fn known(squall: &Squall, args: &KnownArgs, store: &Store, json: bool
     for entry in &shown {
         let (signature, target) =
             (entry.signature(), if entry.target.is_empty() { "any target" } else { &entry.target });
-        println!("{}  {target}: {}", signature.id(), signature.title());
+        println!("{}  {target}: {}", signature.id(&entry.target), signature.title());
         for line in [&entry.assertion, &entry.reason].into_iter().filter(|line| !line.is_empty()) {
             println!("  {}", printable(line));
         }

@@ -7,8 +7,8 @@ use crate::exit::BadArgument;
 
 /// The finding whose id begins like this, from the newest hunt that has seen it.
 pub(crate) fn finding(id: &str, store: &Store) -> Result<(Hunt, Finding), BadArgument> {
-    let is_meant = |it: &Finding| !id.is_empty() && it.signature.id().starts_with(id);
     let mut found = store.hunts(|_| true).filter_map(|hunt| {
+        let is_meant = |it: &Finding| !id.is_empty() && it.id(&hunt).starts_with(id);
         let findings = Vec::from_iter(hunt.findings().into_iter().filter(is_meant));
         (!findings.is_empty()).then_some((hunt, findings))
     });

@@ -15,13 +15,13 @@ const PRINT_EVERY: Duration = Duration::from_secs(60);
 /// The estimate of a hunt's length is rounded up to this many seconds.
 const ESTIMATE_STEP_S: u64 = 10;
 
-/// Shows the progress of a search: a table on a terminal, otherwise one line per finding and one per minute.
+/// Shows the progress of a search: a table on a terminal, otherwise one line per symptom and one per minute.
 pub(crate) struct Table {
     bar: ProgressBar,
     title: String,
     max: Option<Duration>,
     quiet: bool,
-    /// The findings and the avoided things that were printed.
+    /// The symptoms and the avoided things that were printed.
     told: BTreeSet<String>,
     /// The time of the last line.
     told_at: Duration,
@@ -109,8 +109,9 @@ impl Table {
             return;
         }
         let hunt = &tally.stored.hunt;
+        // The cause may change with each trial, and comes with the result.
         let findings =
-            tally.seen().map(|it| it.title(hunt) + if it.reason.is_some() { " (known)" } else { "" });
+            tally.seen().map(|it| it.symptom(hunt) + if it.reason.is_some() { " (known)" } else { "" });
         for line in findings.chain(hunt.header.avoided.keys().map(|what| format!("avoiding {what}"))) {
             if self.told.insert(line.clone()) {
                 eprintln!("{:>5}  run {runs}: {}", seconds(elapsed), printable(&line));

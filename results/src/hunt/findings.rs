@@ -74,6 +74,11 @@ impl Finding {
         Finding { signature, status, reason, is_established, hits, inquiries, variants, story }
     }
 
+    /// The name by which users refer to it.
+    pub fn id(&self, hunt: &Hunt) -> String {
+        self.signature.id(hunt.header.name())
+    }
+
     /// The experiments on the finding, the most conclusive first.
     pub fn inquiries<'a>(&self, hunt: &'a Hunt) -> impl Iterator<Item = &'a Inquiry> {
         self.inquiries.iter().map(|&at| &hunt.header.inquiries[at])

@@ -346,7 +346,7 @@ pub(super) mod tests {
         let hunt = hunt(runs, &[0, 1, 2].map(|at| (at, at, &["network"][..])));
         let title = |call| format!("new 2: broken rule \"paid once\" after the reply to {call} was lost");
         assert_eq!(titles(&hunt), ["`COMMIT` from db to api", "`POST` from pay to worker"].map(title));
-        assert_ne!(hunt.findings()[0].signature.id(), hunt.findings()[1].signature.id());
+        assert_ne!(hunt.findings()[0].id(&hunt), hunt.findings()[1].id(&hunt));
     }
 
     #[test]

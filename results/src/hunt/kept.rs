@@ -37,7 +37,7 @@ fn traits(run: &HuntRun, cause: &Cause) -> BTreeSet<String> {
         format!("nodes {}", setup.nodes),
         format!("workload {}", run.workload),
         format!("anomaly {}", cause.kind),
-        format!("guess {}", cause.signature.id()),
+        format!("guess {}", cause.signature.key()),
         format!("faults {:?}", cause.earlier),
         format!("violations {:?}", Vec::from_iter(run.causes.iter().map(|it| &it.signature.anomaly))),
     ];

@@ -53,6 +53,12 @@ impl Cause {
 }
 
 impl Finding {
+    /// Its title without any cause.
+    pub fn symptom(&self, hunt: &Hunt) -> String {
+        let signature = self.titled_signature(hunt);
+        signature.name() + &signature.line_in_title()
+    }
+
     /// The signature to describe in a title. Its family is not called a stale read if no witness has a read.
     pub(super) fn titled_signature(&self, hunt: &Hunt) -> Signature {
         let (runs, mut signature) = (self.runs(hunt), self.signature.clone());

@@ -51,12 +51,17 @@ impl Signature {
         self.anomaly.strip_prefix(RuleTotals::ANOMALY)?.strip_prefix(':')
     }
 
-    /// Eight hexadecimal digits that are the same in every hunt.
-    pub fn id(&self) -> String {
+    /// Eight hexadecimal digits that are the same in every hunt of this target.
+    pub fn id(&self, target: &str) -> String {
         let text =
             [&self.anomaly, &self.faults.join(","), &self.point, &self.log].map(String::as_str).join("\n");
         let text = self.operations.iter().fold(text, |text, name| text + "\n" + name) + &self.assertion;
-        format!("{:08x}", squall_base::fnv::hash_32(text.bytes()))
+        format!("{:08x}", squall_base::fnv::hash_32(text.bytes().chain(target.bytes())))
+    }
+
+    /// The name under which a hunt's files refer to it.
+    pub(super) fn key(&self) -> String {
+        self.id("")
     }
 
     /// This signature without its crash point.
@@ -74,8 +79,7 @@ impl Signature {
     /// are a guess.
     pub(super) fn title_with(&self, clause: Option<String>, is_guess: bool) -> String {
         let names_faults = clause.is_some() || !self.faults.is_empty();
-        let rule = self.rule().map(|name| format!("broken rule \"{}\"", one_line(name)));
-        let mut title = rule.unwrap_or_else(|| self.anomaly.clone());
+        let mut title = self.name();
         if let Some(clause) = clause {
             title += &format!(" {clause}");
         } else if !self.faults.is_empty() {
@@ -92,10 +96,21 @@ impl Signature {
         if is_guess && names_faults {
             title += " (a guess)";
         }
-        if !self.log.is_empty() {
-            title += &format!(": {}", shortened(&self.log, TITLE_LOG_CHARS));
+        title + &self.line_in_title()
+    }
+
+    /// The anomaly or the broken rule, with which a title begins.
+    pub(super) fn name(&self) -> String {
+        self.rule().map_or_else(|| self.anomaly.clone(), |name| format!("broken rule \"{}\"", one_line(name)))
+    }
+
+    /// The log line, with which a title ends.
+    pub(super) fn line_in_title(&self) -> String {
+        if self.log.is_empty() {
+            String::new()
+        } else {
+            format!(": {}", shortened(&self.log, TITLE_LOG_CHARS))
         }
-        title
     }
 }
 

@@ -186,7 +186,7 @@ impl HuntWriter {
         (header.format, header.version) = (FORMAT, env!("CARGO_PKG_VERSION").to_owned());
         if let Some(previous) = store.previous_hunt(&header) {
             for finding in previous.findings().into_iter().filter(|finding| finding.status.is_seen()) {
-                header.triggers.insert(finding.signature.id(), Trigger::of(&finding, &previous));
+                header.triggers.insert(finding.signature.key(), Trigger::of(&finding, &previous));
                 header.previous.push(finding.signature);
             }
         }

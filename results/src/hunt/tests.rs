@@ -290,13 +290,16 @@ fn a_known_file_keeps_its_comments_and_names_its_mistakes() {
     }
 }
 
-/// Also checks that the ids of findings are stable, because bug reports quote them.
+/// Also checks that the keys of findings are stable, because stored hunts have them.
 #[test]
 fn a_hunt_of_format_1_opens() {
     let hunt = Hunt::load(&Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/hunts/format-1")).unwrap();
     let findings = hunt.findings();
     let known = findings.iter().find(|finding| finding.status == Status::Known).unwrap();
-    assert_eq!((known.signature.id(), hunt.runs.len()), ("23d31fea".to_owned(), 6));
+    assert_eq!((known.signature.key(), hunt.runs.len()), ("23d31fea".to_owned(), 6));
+    let mut other = hunt.clone();
+    other.header.target += "2";
+    assert_ne!(known.id(&hunt), known.id(&other));
     assert!(hunt.page(&findings, Links::Files).contains("the log is synced once a second"));
 }
 

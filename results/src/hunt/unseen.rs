@@ -93,7 +93,7 @@ impl Trigger {
 impl Hunt {
     /// The status of a finding that no run has shown.
     pub(super) fn status_of_unseen(&self, signature: &Signature) -> Status {
-        let recorded = self.header.triggers.get(&signature.id()).cloned();
+        let recorded = self.header.triggers.get(&signature.key()).cloned();
         let trigger = recorded.unwrap_or_else(|| Trigger::of_signature(signature));
         let needed = if trigger.point.is_empty() { TRIED_MIN } else { TRIED_AT_POINT_MIN };
         let wants_faults = self.header.wants_faults();

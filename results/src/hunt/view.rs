@@ -79,7 +79,7 @@ impl Finding {
             example: variant.example(hunt).map(|hit| Occurrence::new(hunt, hit)),
         });
         FindingView {
-            id: self.signature.id(),
+            id: self.id(hunt),
             title: self.title(hunt),
             signature: &self.signature,
             status: self.status,

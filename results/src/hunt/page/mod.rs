@@ -226,7 +226,7 @@ impl Hunt {
                         } }
                         tbody { @for rule in all.iter().take(table::ROWS_MAX) { tr {
                             @let totals = &rule.totals;
-                            @let link = if totals.broken { link_of_rule(findings, &totals.rule.name) } else { None };
+                            @let link = if totals.broken { link_of_rule(self, findings, &totals.rule.name) } else { None };
                             (table::cells(totals, link))
                             @let runs = [rule.held_runs, rule.broken_runs];
                             @let results = [totals.true_count, totals.false_count, totals.unknown_count];
@@ -386,11 +386,11 @@ fn number_with(findings: &[Finding], status: Status) -> usize {
 }
 
 /// The link to the finding in which the rule of this name was broken.
-fn link_of_rule(findings: &[Finding], name: &str) -> Option<String> {
+fn link_of_rule(hunt: &Hunt, findings: &[Finding], name: &str) -> Option<String> {
     let finding = findings
         .iter()
         .find(|finding| finding.with_variants().any(|variant| variant.signature.rule() == Some(name)))?;
-    Some(format!("#finding-{}", finding.signature.id()))
+    Some(format!("#finding-{}", finding.id(hunt)))
 }
 
 fn px(value: f64) -> String {
