@@ -106,7 +106,8 @@ pub(super) fn hunt(squall: &Squall, args: HuntArgs, store: &Store, json: bool, q
     let seed = u64::from_str_radix(&hunt.header.seed, 16).context("the stored hunt has no seed")?;
     // The runs on a running cluster share its state, so one proves nothing about another.
     let trials = if environment.running().is_some() { 0 } else { trials };
-    let plan = Plan { planner, seed, max, capacity, keep_going, keep_runs, trials };
+    let follows_previous = given_seed.is_none();
+    let plan = Plan { planner, seed, max, capacity, keep_going, keep_runs, trials, follows_previous };
     let is_local = environment.is_local();
     hunt::settle_abandoned(&mut tally, store, is_local)?;
     let signalled = super::runtime()?.block_on(async {

@@ -65,6 +65,8 @@ pub(crate) struct Plan<'a> {
     pub(crate) keep_runs: bool,
     /// The most trials on one violation.
     pub(crate) trials: usize,
+    /// Whether the hunt goes on where the previous one with the same flags has ended.
+    pub(crate) follows_previous: bool,
 }
 
 impl Plan<'_> {
@@ -220,9 +222,11 @@ impl<'a> Search<'a> {
         let (hunt, header) = (&tally.stored.hunt, &tally.stored.hunt.header);
         plan.planner.store_schedules_in(hunt.schedules_dir(), plan.keep_runs);
         plan.planner.resume(hunt);
-        let earlier =
-            store.hunts(|other| other.command == header.command).find(|other| other.dir != hunt.dir);
-        plan.planner.space.earlier = earlier.map(|hunt| hunt.header.coverage).unwrap_or_default();
+        let is_alike = |other: &Header| plan.follows_previous && other.command == header.command;
+        let previous = store.hunts(is_alike).find(|other| other.dir != hunt.dir && !other.runs.is_empty());
+        if let Some(previous) = &previous {
+            plan.planner.space.earlier.clone_from(&previous.header.coverage);
+        }
         if let Some(shard) = &header.shard {
             plan.planner.space.shard(shard.index - 1, shard.count);
         }
@@ -231,6 +235,12 @@ impl<'a> Search<'a> {
         rng.set_stream(header.resumed.into());
         let mut cases = Cases::new(squall, store, plan.trials, plan.keep_going, plan.planner.space.options());
         cases.chooses_load = ["rate", "concurrency"].iter().all(|flag| !plan.planner.space.is_given(flag));
+        let is_first = header.resumed == 0 && header.shard.is_none();
+        if let Some(mut previous) = previous.filter(|it| is_first && !it.is_running()) {
+            // Some of its findings may have been accepted since.
+            previous.header.known.clone_from(&header.known);
+            cases.follow(&previous, &plan.planner.space);
+        }
         cases.resume(hunt);
         cases.open(tally);
         let (avoidance, spent, searched, troubled, examines_until, search_stop) = Default::default();

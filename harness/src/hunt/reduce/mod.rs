@@ -7,6 +7,7 @@ mod bursts;
 mod case;
 mod experiments;
 mod moment;
+mod sequels;
 mod series;
 mod shrink;
 
@@ -20,16 +21,19 @@ use squall_checkers::Valid;
 use squall_checkers::history::pauses::Choice;
 use squall_checkers::history::{RuleKind, RuleTotals, Standing};
 use squall_results::hunt::{
-    Cause, Finding, Header, Hunt, HuntRun, HuntWriter, Inquiry, Need, Sighting, Status, Symptom,
+    Cause, Finding, Header, Hunt, HuntRun, HuntWriter, Inquiry, Need, Outcome, Sighting, Status, Symptom,
 };
 use squall_results::{Run, Store, seed_hex};
 
 use self::case::{Case, Origin};
 use self::experiments::{Budget, Part};
+use self::sequels::Sequel;
 pub(crate) use self::series::{Series, Until, series};
 pub(crate) use self::shrink::Shrink;
 use super::candidate::Candidate;
+use super::space::Space;
 use super::tally::Tally;
+use crate::run::plan;
 use crate::runner::{ChildRun, Terms};
 use crate::{Squall, TestSpec};
 
@@ -55,11 +59,18 @@ fn work(spec: &TestSpec) -> Work {
     (spec.workload.clone(), spec.options.clone(), spec.actions.clone())
 }
 
+/// The thing that a trial examines.
+#[derive(Clone, Copy)]
+enum Subject {
+    /// The index of a case, and the trial's number there.
+    Case(usize, usize),
+    /// The index of a sequel.
+    Sequel(usize),
+}
+
 /// A trial under way.
 pub(super) struct Trial {
-    /// The index of its case, and its number there.
-    case: usize,
-    nth: usize,
+    of: Subject,
     /// Tells it from the other runs with its seed.
     pub(super) name: String,
     /// The file for its schedule.
@@ -115,6 +126,7 @@ pub(super) struct Cases<'a> {
     /// Whether the hunt chooses the load.
     pub(super) chooses_load: bool,
     cases: Vec<Examined>,
+    sequels: Vec<Sequel>,
     /// The number of operations in valid runs, and for each rule in the whole runs that broke only others.
     valid_ops: HashMap<(Work, Option<String>), u64>,
     /// The violations whose runs cannot be repeated.
@@ -129,8 +141,8 @@ impl<'a> Cases<'a> {
         splits: bool,
         options: Vec<String>,
     ) -> Cases<'a> {
-        let (chooses_load, cases, valid_ops, failed) = Default::default();
-        Cases { squall, store, trials_max, splits, options, chooses_load, cases, valid_ops, failed }
+        let (chooses_load, cases, sequels, valid_ops, failed) = Default::default();
+        Cases { squall, store, trials_max, splits, options, chooses_load, cases, sequels, valid_ops, failed }
     }
 
     /// Continues the trials that an earlier session left unfinished, each from its smallest test.
@@ -140,6 +152,34 @@ impl<'a> Cases<'a> {
             let case = self.case(hunt, &BTreeMap::new(), &record.smallest, None, None, (at, record));
             self.cases.extend(case);
         }
+    }
+
+    /// Takes up the findings whose cause another hunt has left open.
+    pub(super) fn follow(&mut self, previous: &Hunt, space: &Space<'_>) {
+        if self.trials_max > 0 {
+            self.sequels = Sequel::all(previous, space);
+        }
+    }
+
+    /// The next run of a sequel, if one is due and can still be run.
+    fn next_sequel(&mut self, hunt: &Hunt) -> Result<Option<(Trial, TestSpec)>> {
+        for (at, sequel) in self.sequels.iter_mut().enumerate().filter(|(_, it)| it.is_due()) {
+            let seed = sequel.test.spec.seed.unwrap_or_default();
+            let name = format!("{}-earlier.{at}.{}", seed_hex(seed), sequel.begun);
+            let schedule = hunt.schedules_dir().join(format!("{name}.toml"));
+            std::fs::create_dir_all(hunt.schedules_dir())?;
+            let spec = sequel.test.written_to(&schedule)?;
+            (sequel.begun, sequel.is_taken) = (sequel.begun + 1, true);
+            if plan(self.squall, &spec, self.store, seed).is_ok() {
+                return Ok(Some((
+                    Trial { of: Subject::Sequel(at), name, schedule, terms: Terms::default() },
+                    spec,
+                )));
+            }
+            // The file exists only if the test has a schedule.
+            let _ = std::fs::remove_file(schedule);
+        }
+        Ok(None)
     }
 
     /// Notes the operations of a run that can serve as a control.
@@ -385,7 +425,7 @@ impl<'a> Cases<'a> {
             let due = self.cases.iter().enumerate().filter(|(_, case)| self.is_due(case));
             let first =
                 due.min_by_key(|(_, case)| (!case.is_quick(), delay(case, stored) + case.trials() / TURN));
-            let Some((at, _)) = first else { return Ok(None) };
+            let Some((at, _)) = first else { return self.next_sequel(hunt) };
             let examined = &mut self.cases[at];
             let suffix = format!("{}.{}.{}", hunt.header.resumed, examined.at, examined.trials());
             let name = |seed: u64| format!("{}-{suffix}", seed_hex(seed));
@@ -397,8 +437,12 @@ impl<'a> Cases<'a> {
             if let Some(begun) = examined.case.begin(seed, schedule, self.squall, self.store)? {
                 let seed = begun.test.spec.seed.unwrap_or_default();
                 let terms = examined.case.terms();
-                let trial =
-                    Trial { case: at, nth: begun.nth, name: name(seed), schedule: schedule(seed), terms };
+                let trial = Trial {
+                    of: Subject::Case(at, begun.nth),
+                    name: name(seed),
+                    schedule: schedule(seed),
+                    terms,
+                };
                 return Ok(Some((trial, begun.test.spec)));
             }
         }
@@ -406,13 +450,20 @@ impl<'a> Cases<'a> {
 
     /// Learns from a trial that has ended, and updates the record of its violation. Returns whether it counts as a run.
     pub(super) fn learn(&mut self, trial: &Trial, run: &HuntRun, header: &mut Header) -> bool {
-        let examined = &mut self.cases[trial.case];
+        let (case, nth) = match trial.of {
+            Subject::Case(case, nth) => (case, nth),
+            Subject::Sequel(at) => {
+                self.sequels[at].is_taken = run.outcome == Outcome::Invalid;
+                return true;
+            }
+        };
+        let examined = &mut self.cases[case];
         let rules =
             examined.cause.signature.rule().map(|name| Some(name.to_owned())).into_iter().chain([None]);
         let valid_ops =
             rules.filter_map(|rule| self.valid_ops.get(&(work(examined.case.spec()), rule))).sum();
         let record = &mut header.inquiries[examined.at];
-        if let Some(cause) = examined.case.learn(trial.nth, run, valid_ops) {
+        if let Some(cause) = examined.case.learn(nth, run, valid_ops) {
             record.smallest = Sighting { run: run.id.clone(), cause };
         }
         record.trials += 1;
@@ -423,9 +474,9 @@ impl<'a> Cases<'a> {
             let _ = folder.write_config(&config);
         }
         examined.describe(record);
-        record.is_done = !self.is_active(&self.cases[trial.case]);
-        self.cases[trial.case].is_done = record.is_done;
-        !self.cases[trial.case].case.is_unfair(trial.nth, run)
+        record.is_done = !self.is_active(&self.cases[case]);
+        self.cases[case].is_done = record.is_done;
+        !self.cases[case].case.is_unfair(nth, run)
     }
 }
 

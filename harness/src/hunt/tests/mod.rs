@@ -66,6 +66,7 @@ impl FakeHunt {
             keep_going,
             keep_runs: false,
             trials: 60,
+            follows_previous: true,
         };
         let mut tally = match Tally::resume(store, &Header::default(), false, max, keep_going)? {
             Some(tally) => tally,
@@ -171,6 +172,24 @@ async fn a_resumed_hunt_continues_the_trials_of_a_finding() {
     let second = fake.until(90).await.unwrap();
     assert!(second.header.inquiries[0].trials > first.header.inquiries[0].trials);
     assert_eq!(findings(&second), ["lost-write: network"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_next_hunt_begins_with_the_test_of_an_open_finding_and_reports_it_only_if_it_recurs() {
+    for is_fixed in [false, true] {
+        let mut fake = FakeHunt { keep_going: true, ..FakeHunt::new(&[LOST]) };
+        let first = fake.until(7).await.unwrap();
+        let [open] = &first.findings()[..] else { panic!("{:?}", findings(&first)) };
+        let seed = first.kept(open.example(&first).unwrap().0).unwrap().config().unwrap().seed;
+        let begun = fake.seeds.borrow().len();
+        fake.bugs.retain(|_| !is_fixed);
+        // A hunt whose time is up is not resumed.
+        let second = fake.until(7).await.unwrap();
+        assert_eq!((second.header.resumed, fake.seeds.borrow()[begun]), (0, seed));
+        let trial = second.runs.iter().find(|run| run.trial).unwrap();
+        assert_eq!(trial.outcome == Outcome::Invalid, !is_fixed);
+        assert_eq!(second.findings()[0].status.is_seen(), !is_fixed);
+    }
 }
 
 #[tokio::test(start_paused = true)]
