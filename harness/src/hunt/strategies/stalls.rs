@@ -120,7 +120,7 @@ impl Strategy for Stalls {
             let at_once = if form == Form::Never && !yields { FORGOTTEN_CALLS.min(calls.len()) } else { 1 };
             let tries = if yields { 1 } else { TRIES };
             for Candidate { key, call, uses } in calls.iter().cycle().skip(nth * at_once).take(at_once) {
-                // Whatever brings work to the others stalls last.
+                // A call that brings work to the others stalls last.
                 let later = if yields || call.is_pushed { FOR_CALL_S } else { 0.0 };
                 let at = (first + later).max(uses.lead_in());
                 let stall = FaultSpec::at_call(act, &space.services.pattern(key));
