@@ -8,9 +8,11 @@ use anyhow::{Context as _, Result};
 use squall_checkers::FaultEvent;
 use squall_checkers::history::call_acts::covers;
 use squall_nemeses::{FaultSpec, Injections, Length, Mention, PhaseSpec, ScheduleSpec};
-use squall_results::CallFault;
 use squall_results::hunt::Need;
+use squall_results::{CallFault, Store};
 
+use crate::Squall;
+use crate::run::plan;
 use crate::spec::values::parse_concurrency;
 use crate::spec::{Faults, TestSpec};
 
@@ -177,6 +179,23 @@ impl Candidate {
             spec = spec.schedule(path);
         }
         Ok(spec)
+    }
+
+    /// Like [`written_to`](Self::written_to), with this seed. `None` if the test cannot be run, which leaves no file.
+    pub(super) fn prepare(
+        &self,
+        seed: u64,
+        path: &Path,
+        squall: &Squall,
+        store: &Store,
+    ) -> Result<Option<TestSpec>> {
+        let spec = self.written_to(path)?.seed(seed);
+        if plan(squall, &spec, store, seed).is_ok() {
+            return Ok(Some(spec));
+        }
+        // The file exists only if the test has a schedule.
+        let _ = std::fs::remove_file(path);
+        Ok(None)
     }
 
     /// A copy without those counted repetitions of steps, and those phases that only let time pass, which `keep`

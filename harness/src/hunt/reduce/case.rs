@@ -214,13 +214,11 @@ impl Case {
         while let Some(kept) = self.experiments.next() {
             let (mut test, is_repeated) = (self.candidate(&kept), self.experiments.has_tried(&kept));
             let seed = seed(is_repeated).or(test.spec.seed).unwrap_or_default();
-            test.spec = test.written_to(&schedule(seed))?.seed(seed);
-            if plan(squall, &test.spec, store, seed).is_ok() {
+            if let Some(spec) = test.prepare(seed, &schedule(seed), squall, store)? {
+                test.spec = spec;
                 self.bursts.trials.extend(self.is_burst(&kept).then(|| self.experiments.begun()));
                 return Ok(Some(Begun { nth: self.experiments.begin(kept), test, is_repeated }));
             }
-            // The file exists only if the test has a schedule.
-            let _ = std::fs::remove_file(schedule(seed));
             self.experiments.rule_out(kept);
         }
         Ok(None)

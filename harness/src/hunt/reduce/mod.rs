@@ -33,7 +33,6 @@ pub(crate) use self::shrink::Shrink;
 use super::candidate::Candidate;
 use super::space::Space;
 use super::tally::Tally;
-use crate::run::plan;
 use crate::runner::{ChildRun, Terms};
 use crate::{Squall, TestSpec};
 
@@ -59,9 +58,9 @@ fn work(spec: &TestSpec) -> Work {
     (spec.workload.clone(), spec.options.clone(), spec.actions.clone())
 }
 
-/// The thing that a trial examines.
+/// The question that a trial is to answer.
 #[derive(Clone, Copy)]
-enum Subject {
+enum Question {
     /// The index of a case, and the trial's number there.
     Case(usize, usize),
     /// The index of a sequel.
@@ -70,7 +69,7 @@ enum Subject {
 
 /// A trial under way.
 pub(super) struct Trial {
-    of: Subject,
+    of: Question,
     /// Tells it from the other runs with its seed.
     pub(super) name: String,
     /// The file for its schedule.
@@ -168,16 +167,12 @@ impl<'a> Cases<'a> {
             let name = format!("{}-earlier.{at}.{}", seed_hex(seed), sequel.begun);
             let schedule = hunt.schedules_dir().join(format!("{name}.toml"));
             std::fs::create_dir_all(hunt.schedules_dir())?;
-            let spec = sequel.test.written_to(&schedule)?;
-            (sequel.begun, sequel.is_taken) = (sequel.begun + 1, true);
-            if plan(self.squall, &spec, self.store, seed).is_ok() {
-                return Ok(Some((
-                    Trial { of: Subject::Sequel(at), name, schedule, terms: Terms::default() },
-                    spec,
-                )));
+            sequel.begun += 1;
+            sequel.is_taken = true;
+            if let Some(spec) = sequel.test.prepare(seed, &schedule, self.squall, self.store)? {
+                let trial = Trial { of: Question::Sequel(at), name, schedule, terms: Terms::default() };
+                return Ok(Some((trial, spec)));
             }
-            // The file exists only if the test has a schedule.
-            let _ = std::fs::remove_file(schedule);
         }
         Ok(None)
     }
@@ -438,7 +433,7 @@ impl<'a> Cases<'a> {
                 let seed = begun.test.spec.seed.unwrap_or_default();
                 let terms = examined.case.terms();
                 let trial = Trial {
-                    of: Subject::Case(at, begun.nth),
+                    of: Question::Case(at, begun.nth),
                     name: name(seed),
                     schedule: schedule(seed),
                     terms,
@@ -451,8 +446,8 @@ impl<'a> Cases<'a> {
     /// Learns from a trial that has ended, and updates the record of its violation. Returns whether it counts as a run.
     pub(super) fn learn(&mut self, trial: &Trial, run: &HuntRun, header: &mut Header) -> bool {
         let (case, nth) = match trial.of {
-            Subject::Case(case, nth) => (case, nth),
-            Subject::Sequel(at) => {
+            Question::Case(case, nth) => (case, nth),
+            Question::Sequel(at) => {
                 self.sequels[at].is_taken = run.outcome == Outcome::Invalid;
                 return true;
             }

@@ -226,7 +226,8 @@ impl Hunt {
                         } }
                         tbody { @for rule in all.iter().take(table::ROWS_MAX) { tr {
                             @let totals = &rule.totals;
-                            @let link = link_of_rule(self, findings, &totals.rule.name).filter(|_| totals.broken);
+                            @let name = &totals.rule.name;
+                            @let link = if totals.broken { link_of_rule(self, findings, name) } else { None };
                             (table::cells(totals, link))
                             @let runs = [rule.held_runs, rule.broken_runs];
                             @let results = [totals.true_count, totals.false_count, totals.unknown_count];
