@@ -227,6 +227,11 @@ impl System {
         self.spec.recover_within.unwrap_or_else(|| self.target.ready_within() / 2)
     }
 
+    /// How long a caller may take to give up a silent connection. By default, libraries take one to three minutes.
+    pub(crate) fn give_up_within(&self) -> Duration {
+        6 * self.recover_within()
+    }
+
     /// How long data may take to appear that the system promises only eventually.
     pub(super) fn eventually_within(&self) -> Duration {
         self.spec.eventually_within.unwrap_or_else(|| self.target.eventually_within())

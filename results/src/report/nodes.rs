@@ -70,19 +70,24 @@ impl<'a> Holders<'a> {
         let mut events = anomaly.witness.iter().filter(|&&at| at < history.len()).map(|&at| history.get(at));
         let element = value_at(key, events.clone().find(|event| event.f() == "add")?)?;
         let known = events.find(|event| event.kind() == Type::Ok)?.index();
-        // For each node, the completion of the read that began last.
-        let mut last: BTreeMap<&str, OpRef<'_>> = BTreeMap::new();
-        for read in client_operations(history).filter(|op| op.begun.f() == "read" && op.begun.index() > known)
-        {
-            let ok = read.ok().filter(|&ok| value_at(key, ok).is_some());
-            last.extend(config.node_of(read.begun.process()).zip(ok));
+        // For each node, the result of the read that began last.
+        let mut last: BTreeMap<&str, Value> = BTreeMap::new();
+        let reads = client_operations(history).filter(|op| op.begun.f() == "read" && op.begun.index() > known);
+        // From the end, because each read holds a whole set, and decoding them all is slow.
+        for read in Vec::from_iter(reads).into_iter().rev() {
+            if let Some(node) = config.node_of(read.begun.process())
+                && !last.contains_key(node)
+                && let Some(value) = read.ok().and_then(|ok| value_at(key, ok))
+            {
+                last.insert(node, value);
+            }
         }
         let mut last = Vec::from_iter(last);
         last.sort_by_key(|(node, _)| node_names::order(node));
         let mut holders = Holders::default();
-        for (node, read) in last {
-            match value_at(key, read) {
-                Some(Value::Array(set)) if set.contains(&element) => holders.with.push(node),
+        for (node, value) in last {
+            match value {
+                Value::Array(set) if set.contains(&element) => holders.with.push(node),
                 _ => holders.without.push(node),
             }
         }

@@ -130,6 +130,8 @@ pub(crate) struct Space<'a> {
     pub(super) shard: (usize, usize),
     /// The time until the hunt's limit.
     pub(super) time_left: Duration,
+    /// The longest wait of a run for a caller to give up a silent connection.
+    pub(super) give_up_within: Duration,
 }
 
 impl<'a> Space<'a> {
@@ -168,6 +170,7 @@ impl<'a> Space<'a> {
             owed.filter(|(subject, _)| *subject == Subject::Outside).map(|(_, name)| name.to_owned());
         let handlers = Vec::from_iter(handlers);
         let has_suite = first.system.test.has_suite();
+        let give_up_within = first.system.give_up_within();
         let target = first.system.target;
         let name = first.config.target;
         let nodes = first.config.nodes.len();
@@ -196,6 +199,7 @@ impl<'a> Space<'a> {
             has_suite,
             shard: (0, 1),
             time_left: Duration::MAX,
+            give_up_within,
             services: Services::new(target.facts().exemptions),
             squall,
             store,

@@ -35,9 +35,6 @@ const TRIES: u32 = 4;
 /// The calls of a service whose connections are forgotten in one run. Such a run takes minutes, so a hunt has few.
 const FORGOTTEN_CALLS: usize = 4;
 
-/// The usual time for which such a run waits for a caller that has no time-out.
-const NEVER_TAKES: Duration = Duration::from_secs(180);
-
 /// Until each form was tried at this many calls of a service, two runs come after the first of the sweep, and
 /// then one after every second.
 const URGENT_CALLS: usize = 2;
@@ -101,7 +98,7 @@ impl Strategy for Stalls {
         let (space, runs) = (turn.space, turn.runs_of(self.name()));
         let forms = forms(space);
         // Only the first run in which a call hangs for ever may keep the hunt far beyond its time limit.
-        let is_late = runs > 0 && space.time_left < NEVER_TAKES;
+        let is_late = runs > 0 && space.time_left < space.give_up_within;
         let fits = |&turn: &usize| !is_late || forms[turn % forms.len()].0 != Form::Never;
         let turn_of_form = (runs + self.skipped..).take(forms.len()).find(fits)?;
         self.skipped = turn_of_form - runs;

@@ -36,9 +36,6 @@ const HEALTH_MAX: Duration = Duration::from_secs(3600);
 /// How often to look whether the callers have given up their silent connections.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 
-/// They have this many times the time for the recovery.
-const FOR_TIME_OUTS: u32 = 6;
-
 const HANGS: &str = "so either it or the system hangs: give its requests a time-out";
 
 /// Leaves the faults in force for a hold. Returns the means to heal them later.
@@ -203,8 +200,7 @@ async fn await_recovery(
     Ok((last.recovery.silent.into_keys().collect(), verdict.valid == Valid::False))
 }
 
-/// A connection that stays silent is a fault until its caller gives it up, so the recovery begins only then. Libraries
-/// notice that after one to three minutes by default.
+/// A connection that stays silent is a fault until its caller gives it up, so the recovery begins only then.
 async fn await_time_outs(driver: &mut Driver<'_>) -> Result<()> {
     let Some(points) = driver.monitors.points.clone() else { return Ok(()) };
     if !points.has_patient_callers().await {
@@ -216,7 +212,7 @@ async fn await_time_outs(driver: &mut Driver<'_>) -> Result<()> {
             tokio::time::sleep(LOOK_EVERY).await;
         }
     };
-    let limit = FOR_TIME_OUTS * driver.nemesis.recovery_wait.within;
+    let limit = driver.run.system.give_up_within();
     if driver.record_during(given_up, limit).await?.is_none() && !*driver.ending.now.borrow() {
         driver.record.remarks.push(Remark::CallerStillWaits { after: limit });
     }
