@@ -440,6 +440,17 @@ pub(super) mod tests {
     }
 
     #[test]
+    fn an_accepted_guess_hides_only_runs_with_all_the_faults_that_it_was_seen_with() {
+        let (kill, cut, clock) = (("kill", 12, 13), ("partition", 14, 15), ("clock", 16, 17));
+        let seen = hunt([lost(&[kill, cut]), lost(&[kill, cut, clock])], &[]);
+        let [guess] = &seen.findings()[..] else { panic!("{:?}", titles(&seen)) };
+        let entry = guess.accepting(&seen);
+        assert_eq!(entry.faults, ["kill", "network"]);
+        assert!(seen.runs.iter().all(|run| entry.matches(&run.causes[0])));
+        assert!(!entry.matches(&lost(&[kill]).causes[0]));
+    }
+
+    #[test]
     fn an_established_finding_can_be_accepted_and_survives_a_merge() {
         let long_after = || run(&data("duplicate", &[("maintenance", 1, 2), ("kill", 12, 13)]));
         let mut hunt = hunt([long_after(), long_after()], &[(0, 0, &["maintenance"])]);

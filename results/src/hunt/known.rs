@@ -95,7 +95,8 @@ impl Known {
 impl Finding {
     /// The signature that accepts this bug and as little else as is known: its symptom, and the faults and the call
     /// that it needs. It has no crash point at a file, because the next hunt may reach the same bug at a neighbouring
-    /// point, or with a fault at a random time.
+    /// point, or with a fault at a random time. Any fault may be the cause of a guess, so its signature has all the
+    /// classes that its runs have in common.
     pub fn accepting(&self, hunt: &Hunt) -> Signature {
         let (mut signature, needs) = (self.signature.without_point(), Need::essential(&self.needs(hunt)));
         let has_faults =
@@ -112,6 +113,13 @@ impl Finding {
         if signature.faults.is_empty() {
             let classes: BTreeSet<String> = needs.iter().map(|need| need.class().to_owned()).collect();
             signature.faults = classes.into_iter().filter(|class| example.suspects.contains(class)).collect();
+        }
+        if !self.is_established {
+            let runs = self.runs(hunt);
+            let is_common = |class: &&String| runs.iter().all(|(_, cause)| cause.suspects.contains(class));
+            signature.faults.extend(example.suspects.iter().filter(is_common).cloned());
+            signature.faults.sort();
+            signature.faults.dedup();
         }
         signature
     }
