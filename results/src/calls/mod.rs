@@ -158,6 +158,11 @@ impl CallFault {
         self.nodes.iter().any(|node| node != if self.is_pushed { &self.callee } else { &self.caller })
     }
 
+    /// The service that has opened the connection, and so has to handle the fault.
+    pub(crate) fn handler(&self) -> Option<&str> {
+        parts(&self.call).map(|[from, to, _]| if self.is_pushed { to } else { from })
+    }
+
     /// Whether it has hit a call of an action that the broken rule names.
     pub fn is_in_trace(&self) -> bool {
         self.suspicion == Some(Suspicion::InTrace)

@@ -11,9 +11,9 @@
 //!   wrote.
 //! - One fault at a call has several symptoms, such as two broken rules. The conflicts of one caller count as one
 //!   fault, and so do the kills of one callee.
-//! - Faults at calls have one symptom, and nothing tells them apart: they hit the same call, or only one is in the
-//!   trace of the failing action, or one finding is a guess whose runs all had the fault of the other. If a rule also
-//!   breaks without faults, only a fault in the trace is a finding of its own.
+//! - Faults at calls have one symptom, and nothing tells them apart: they hit the same call, or they hit one service
+//!   and only one is in the trace of the failing action, or one finding is a guess whose runs all had the fault of the
+//!   other. If a rule also breaks without faults, only a fault in the trace is a finding of its own.
 //!
 //! Other findings with a log line, a rule, a crash point or a call are never variants.
 
@@ -112,6 +112,7 @@ impl Hunt {
             lead.hits.iter().flat_map(|&hit| &self.cause(hit).calls).filter(|it| it.is_in_trace());
         let is_beside = own.suspicion == Some(Suspicion::Near)
             && trigger.is_in_trace()
+            && own.handler() == trigger.handler()
             && !own.is_on_others()
             && !trigger.is_on_others();
         is_beside
@@ -268,6 +269,11 @@ mod tests {
         assert_eq!(variants("a>b PUSH", Suspicion::InTrace), [(0, 0), (1, 0)]);
         assert_eq!(variants("a>b POP", Suspicion::InTrace), [(0, 1)]);
         assert_eq!(variants("a>b PUSH", Suspicion::Near), [(1, 1)], "the fault in a trace leads");
+        assert_eq!(
+            variants("c>b PUSH", Suspicion::Near),
+            [(0, 0), (1, 0)],
+            "another service has another bug"
+        );
         let beside_race = |suspicion| {
             let causes = vec![Cause { signature: Signature::of_rule("sent"), ..Cause::default() }];
             let runs = [broken("error", "a>b PUSH", suspicion), HuntRun { causes, ..HuntRun::default() }];
