@@ -215,8 +215,7 @@ impl Points {
         let nodes = &self.callers;
         let lists = self.lists().await;
         let (mut points, mut errors) = (BTreeMap::<String, CrashPoint>::new(), Vec::new());
-        let calls = lists.iter().flatten().flatten().filter_map(|count| count.point.remote.as_ref());
-        let general = GeneralKeys::among(calls.map(|call| hidden(call.key())));
+        let general = general_keys(&lists);
         let listed = |key: String| general.listed(&key).to_owned();
         for (node, list) in nodes.iter().zip(lists) {
             for count in list.map_err(|error| errors.push(error)).unwrap_or_default() {
@@ -251,12 +250,7 @@ impl Points {
         }
         let times = hits.values().filter(|(hit, _)| hit.remote.is_some()).map(|(_, time_ns)| *time_ns);
         let mut calls = async |times: Vec<u64>, latest| {
-            let mut calls =
-                self.calls(times, latest).await.map_err(|error| errors.push(error)).unwrap_or_default();
-            for (call, _) in &mut calls.kinds {
-                call.name = listed(hidden(call.key())).split_once(' ').unwrap_or_default().1.to_owned();
-            }
-            calls
+            self.calls(times, latest, &general).await.map_err(|error| errors.push(error)).unwrap_or_default()
         };
         let (around, latest) =
             (calls(times.collect(), 0).await, calls(Vec::new(), TRACED_MAX * usize::from(has_actions)).await);
@@ -270,8 +264,13 @@ impl Points {
         (latest, remarks)
     }
 
+    /// The calls from which the traces of the actions are made.
+    pub(crate) async fn latest_calls(&self) -> Result<Exchanges> {
+        self.calls(Vec::new(), TRACED_MAX, &general_keys(&self.lists().await)).await
+    }
+
     /// The calls that are close to these times, and this many latest of each node, on the clock of the run.
-    async fn calls(&self, times: Vec<u64>, latest: usize) -> Result<Exchanges> {
+    async fn calls(&self, times: Vec<u64>, latest: usize, general: &GeneralKeys) -> Result<Exchanges> {
         let (start_ns, mut all) = (unix_ns() - self.start.elapsed().as_nanos() as i64, Exchanges::default());
         let request =
             PointsRequest::Calls { around: times.iter().map(|&it| start_ns + it as i64).collect(), latest };
@@ -285,8 +284,16 @@ impl Points {
             (call.start_ns, call.end_ns) =
                 (call.start_ns - start_ns, call.end_ns.map(|end_ns| end_ns - start_ns));
         }
+        for (call, _) in &mut all.kinds {
+            call.name = general.listed(&hidden(call.key())).split_once(' ').unwrap_or_default().1.to_owned();
+        }
         Ok(all)
     }
+}
+
+fn general_keys(lists: &[Result<Vec<PointCount>>]) -> GeneralKeys {
+    let calls = lists.iter().flatten().flatten().filter_map(|count| count.point.remote.as_ref());
+    GeneralKeys::among(calls.map(|call| hidden(call.key())))
 }
 
 /// A clause with those of the `seen` points or texts that resemble one that was awaited in vain.

@@ -26,12 +26,14 @@ pub(crate) struct Capacity {
     has_room: bool,
     /// The time of the last sample, if runs are heavy.
     heavy_at: Option<Instant>,
+    /// Tells whether memory is free for another run.
+    pub(super) has_memory: fn() -> bool,
 }
 
 impl Capacity {
     /// `jobs` is the minimum and maximum number of concurrent runs.
     pub(crate) fn new(jobs: RangeInclusive<usize>) -> Capacity {
-        Capacity { jobs, ticks: None, has_room: false, heavy_at: None }
+        Capacity { jobs, ticks: None, has_room: false, heavy_at: None, has_memory }
     }
 
     /// Notes that each run starts many services. Such runs are added one by one as the load allows, unless their number
@@ -54,10 +56,10 @@ impl Capacity {
             return;
         }
         self.heavy_at = self.heavy_at.map(|_| Instant::now());
-        let (processors, memory) = (procfs::processors(), procfs::memory());
+        let processors = procfs::processors();
         let ticks =
             processors.iter().fold((0, 0), |sum, (_, ticks)| (sum.0 + ticks.idle, sum.1 + ticks.total));
-        self.note(ticks, ["MemAvailable", "MemTotal"].map(|name| memory.bytes(name).unwrap_or(0)));
+        self.note(ticks, (self.has_memory)());
         self.has_room &= !is_confined(processors.len());
     }
 
@@ -65,6 +67,11 @@ impl Capacity {
     pub(super) fn admits(&mut self, running: usize) -> bool {
         let has_room = std::mem::take(&mut self.has_room);
         running < *self.jobs.start() || (has_room && running < *self.jobs.end())
+    }
+
+    /// Whether a run that only waits may leave its place to another. A single job may be all that the system allows.
+    pub(super) fn frees_place(&self) -> bool {
+        *self.jobs.end() > 1 && (self.has_memory)()
     }
 
     /// Whether a hunt that stops at its first finding may add a run to those that are `searching`. The first runs have
@@ -82,11 +89,11 @@ impl Capacity {
             && ((searching + trying) as usize) < *self.jobs.end()
     }
 
-    fn note(&mut self, now: (u64, u64), [free, all]: [u64; 2]) {
+    fn note(&mut self, now: (u64, u64), has_memory: bool) {
         let is_idle = self.ticks.replace(now).is_some_and(|before| {
             now.0.saturating_sub(before.0) as f64 > IDLE_MIN * now.1.saturating_sub(before.1) as f64
         });
-        self.has_room = is_idle && free > all / 2;
+        self.has_room = is_idle && has_memory;
     }
 }
 
@@ -97,10 +104,23 @@ fn usable() -> usize {
     *USABLE
 }
 
+/// Whether half of the memory is free, both on the machine and within a container's limit.
+fn has_memory() -> bool {
+    let memory = procfs::memory();
+    let [free, all] = ["MemAvailable", "MemTotal"].map(|name| memory.bytes(name).unwrap_or(0));
+    let is_near_limit =
+        group_memory("current").zip(group_memory("max")).is_some_and(|(used, max)| used > max / 2);
+    free > all / 2 && !is_near_limit
+}
+
+/// A figure of this process's control group, in bytes. A limit that is not set has none.
+fn group_memory(name: &str) -> Option<u64> {
+    read_to_string(format!("/sys/fs/cgroup/memory.{name}")).ok()?.trim().parse().ok()
+}
+
 /// Whether this process may use only a part of the machine that `/proc` describes, as in a container with limits.
 fn is_confined(processors: usize) -> bool {
-    usable() < processors
-        || read_to_string("/sys/fs/cgroup/memory.max").is_ok_and(|limit| limit.trim() != "max")
+    usable() < processors || group_memory("max").is_some()
 }
 
 #[cfg(test)]
@@ -121,7 +141,7 @@ mod tests {
     fn runs_are_added_one_by_one_while_processors_and_memory_are_free() {
         let mut capacity = Capacity::new(2..=4);
         let mut admitted = |busy: u64, idle: u64, free: u64, running: usize| {
-            capacity.note((idle, busy + idle), [free, 100]);
+            capacity.note((idle, busy + idle), free > 50);
             (running..).take_while(|&running| capacity.admits(running)).count()
         };
         assert_eq!(admitted(0, 0, 90, 0), 2, "the least");

@@ -1,6 +1,7 @@
 //! Many short runs instead of one long one: `hunt` looks for violations, `rerun` repeats one, `shrink` makes it
 //! smaller.
 
+mod active;
 mod avoidance;
 mod behaviour;
 mod candidate;
@@ -8,6 +9,7 @@ mod capacity;
 mod executor;
 mod lookup;
 pub(crate) mod outputs;
+mod patience;
 mod planner;
 mod reduce;
 mod search;

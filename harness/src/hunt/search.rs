@@ -1,6 +1,7 @@
 //! `squall hunt`: makes short concurrent runs, each generated from its own seed, until one produces a new finding and
 //! its cause has been examined, the time is up, or the hunt can conclude.
 
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -10,20 +11,22 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng as _;
 use squall_checkers::history::Rule;
 use squall_results::hunt::{Header, HuntRun, Outcome, State, Status};
-use squall_results::seed_hex;
+use tokio::sync::mpsc;
 
+use super::active::{Active, Purpose};
 use super::avoidance::{Avoidance, Traits};
 use super::candidate::Candidate;
 use super::capacity::Capacity;
 use super::executor::{Clock, Executor};
+use super::patience::Patience;
 use super::planner::Planner;
-use super::reduce::{Cases, Trial};
+use super::reduce::Cases;
 use super::table::Table;
 use super::tally::{Tally, record, separate_missed};
 use super::under_way;
 use crate::TestSpec;
 use crate::exit::Exit;
-use crate::run::Shortcuts;
+use crate::run::{Notice, Shortcuts};
 use crate::runner::{ChildRun, RunError, Terms};
 use crate::signals::Stop;
 
@@ -78,34 +81,6 @@ impl Plan<'_> {
     }
 }
 
-/// The reason for a run.
-enum Purpose {
-    /// The search, with the name of a strategy.
-    Search(&'static str, Traits),
-    Trial(Trial),
-}
-
-impl Purpose {
-    /// The name under which the run is noted as under way.
-    fn name(&self, spec: &TestSpec) -> String {
-        match self {
-            Purpose::Search(..) => seed_hex(spec.seed.unwrap_or_default()),
-            Purpose::Trial(trial) => trial.name.clone(),
-        }
-    }
-
-    fn strategy(&self) -> &'static str {
-        match self {
-            Purpose::Search(strategy, _) => strategy,
-            Purpose::Trial(_) => "trials",
-        }
-    }
-
-    fn index(&self) -> usize {
-        usize::from(matches!(self, Purpose::Trial(_)))
-    }
-}
-
 /// A hunt under way.
 struct Search<'a> {
     plan: Plan<'a>,
@@ -113,7 +88,10 @@ struct Search<'a> {
     cases: Cases<'a>,
     avoidance: Avoidance,
     rng: ChaCha8Rng,
-    /// For the search and for the trials: the number of active runs, and the time that all their runs have taken.
+    /// The runs under way, each with a number.
+    active: BTreeMap<usize, Active>,
+    patience: Patience,
+    /// For the search and for the trials: the number of runs that hold a place, and the time for which all have.
     spent: [(u32, Duration); 2],
     /// The number of the search's runs that have ended in this session.
     searched: u32,
@@ -140,10 +118,13 @@ pub(crate) async fn hunt(
     let (mut children, mut saved, mut counted) = (FuturesUnordered::new(), clock.elapsed(), clock.elapsed());
     // After an error the runs under way still heal their faults.
     let mut result = Ok(());
+    let (to_hunt, mut notices) = mpsc::unbounded_channel();
+    let mut begun = 0;
     loop {
         let began = clock.elapsed();
         let is_time_up = search.plan.max.is_some_and(|max| began >= max);
-        if search.is_over(began) || is_time_up && search.has_found() || result.is_err() {
+        let is_cut_short = is_time_up && search.has_found() && !search.cases.awaits_verdict();
+        if search.is_over(began) || is_cut_short || result.is_err() {
             stop.request();
         } else if is_time_up {
             executor.wind_down();
@@ -158,14 +139,16 @@ pub(crate) async fn hunt(
         while !stop.is_requested()
             && !is_time_up
             && result.is_ok()
-            && (search.has_urgent_trial() || search.plan.capacity.admits(children.len()))
+            && (search.has_urgent_trial() || search.plan.capacity.admits(search.places()))
         {
             match search.next(began) {
                 Ok(Some((purpose, spec))) => {
-                    under_way::begin(&search.tally.stored.hunt, &purpose.name(&spec), purpose.strategy());
-                    search.spent[purpose.index()].0 += 1;
-                    let terms = search.terms(&purpose, &spec);
-                    children.push(async move { (purpose, began, executor.run(spec, terms).await) });
+                    begun += 1;
+                    let (number, to_hunt) = (begun, to_hunt.clone());
+                    let mut terms = search.terms(&purpose, &spec);
+                    terms.listener = Some(Rc::new(move |notice| drop(to_hunt.send((number, notice)))));
+                    search.begin(number, purpose, spec.clone(), began);
+                    children.push(async move { (number, executor.run(spec, terms).await) });
                 }
                 Ok(None) => break,
                 Err(error) => result = Err(error),
@@ -184,10 +167,13 @@ pub(crate) async fn hunt(
             *time += (now - counted) * *active;
         }
         counted = now;
+        while let Ok((number, notice)) = notices.try_recv() {
+            search.hear(number, notice);
+        }
         match ended {
-            Some((purpose, began, child)) => {
-                search.spent[purpose.index()].0 -= 1;
-                result = result.and(child.and_then(|child| search.learn(purpose, &child, began, now)));
+            Some((number, child)) => {
+                let active = search.end(number);
+                result = result.and(child.and_then(|child| search.learn(number, active, &child, now)));
             }
             None => {
                 search.plan.capacity.look();
@@ -251,12 +237,55 @@ impl<'a> Search<'a> {
             cases,
             avoidance,
             rng,
+            active: BTreeMap::new(),
+            patience: Patience::default(),
             spent,
             searched,
             troubled,
             examines_until,
             runs_left,
             search_stop,
+        }
+    }
+
+    /// The number of runs that count among the jobs.
+    fn places(&self) -> usize {
+        self.spent.iter().map(|(runs, _)| *runs as usize).sum()
+    }
+
+    fn begin(&mut self, number: usize, purpose: Purpose, spec: TestSpec, began: Duration) {
+        under_way::begin(&self.tally.stored.hunt, &purpose.name(&spec), purpose.strategy());
+        self.spent[purpose.index()].0 += 1;
+        self.active
+            .insert(number, Active { purpose, spec, began, holds_place: true, waited: Duration::ZERO });
+    }
+
+    fn end(&mut self, number: usize) -> Active {
+        let active = self.active.remove(&number).expect("each run begins once, and ends once");
+        self.spent[active.purpose.index()].0 -= u32::from(active.holds_place);
+        active
+    }
+
+    /// Gives the place of a run that only waits to another, and goes on as if an overdue run had its violations.
+    fn hear(&mut self, number: usize, notice: Notice) {
+        let has_found = self.has_found();
+        let Some(active) = self.active.get_mut(&number) else { return };
+        let (waited, suspected) = match notice {
+            Notice::Waits { waited, suspected } => (waited, suspected),
+            Notice::Ended { waited } => {
+                active.waited = active.waited.max(waited);
+                return;
+            }
+        };
+        if active.holds_place && self.patience.is_unusual(waited) && self.plan.capacity.frees_place() {
+            active.holds_place = false;
+            self.spent[active.purpose.index()].0 -= 1;
+        }
+        let Some(run) = suspected.filter(|_| self.patience.is_overdue(waited)) else { return };
+        match &active.purpose {
+            Purpose::Search(..) if has_found => {}
+            Purpose::Search(..) => self.cases.suspect(number, &active.spec, &run, &self.tally.stored.hunt),
+            Purpose::Trial(trial) => self.cases.suspect_hit(trial, &run),
         }
     }
 
@@ -285,7 +314,7 @@ impl<'a> Search<'a> {
         } else if self.has_found() {
             let time = (self.spent[0].1 / self.searched.max(1) * EXAMINING_RUNS).max(EXAMINING_MIN);
             let until = *self.examines_until.get_or_insert(now + time);
-            return now >= until || !self.cases.is_busy();
+            return now >= until && !self.cases.awaits_verdict() || !self.cases.is_busy();
         }
         // Trials may have shown that the finding is a known one.
         self.examines_until = None;
@@ -301,6 +330,9 @@ impl<'a> Search<'a> {
     /// The next run; `None` if an active run must end first. Trials get at most as much time as the search, and in a
     /// store half of the places.
     fn next(&mut self, now: Duration) -> Result<Option<(Purpose, TestSpec)>> {
+        if self.examines_until.is_some_and(|until| now >= until) {
+            return Ok(None);
+        }
         let [(searching, searched), (trying, tried)] = self.spent;
         // An active run may still call for more, so a hunt that can conclude only waits for it.
         let is_done = self.has_found() || self.plan.max.is_none() && self.runs_left == 0;
@@ -369,7 +401,8 @@ impl<'a> Search<'a> {
     }
 
     /// Learns from a run that has ended, and records it.
-    fn learn(&mut self, purpose: Purpose, child: &ChildRun, began: Duration, ended: Duration) -> Result<()> {
+    fn learn(&mut self, number: usize, active: Active, child: &ChildRun, ended: Duration) -> Result<()> {
+        let Active { purpose, began, waited, .. } = active;
         let (name, trial) = (purpose.name(&child.spec), purpose.index() == 1);
         let mut run = HuntRun { trial, strategy: purpose.strategy().to_owned(), ..record(child, ended) };
         let is_invalid = run.outcome == Outcome::Invalid;
@@ -405,7 +438,11 @@ impl<'a> Search<'a> {
                 is_fair && child.has_worked()
             }
         };
+        let invalid = (counts && is_invalid).then(|| run.clone());
         if counts {
+            if child.has_worked() && !is_invalid {
+                self.patience.learn(waited);
+            }
             self.cases.remember(&run, child);
             // A run that cannot be recorded stays under way, so that a resumed hunt finds it.
             self.tally.add(child, run, self.plan.keep_runs)?;
@@ -413,6 +450,7 @@ impl<'a> Search<'a> {
             child.forget();
         }
         under_way::end(&self.tally.stored.hunt, &name);
+        self.cases.settle(number, invalid.as_ref(), &mut self.tally.stored);
         // A long hunt need not assess all its runs after each one.
         if self.plan.max.is_none() || self.runs_left > 0 {
             self.runs_left = self.tally.stored.hunt.assessment(&[]).runs_left();

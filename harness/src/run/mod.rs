@@ -44,6 +44,7 @@ use self::cluster::warm::{Past, Warm};
 pub(crate) use self::commands::fetch_to_plan;
 pub(crate) use self::judge::BROKEN;
 pub(crate) use self::plan::{Plan, StackKind, UnsupportedWorkload, plan};
+pub(crate) use self::recover::Notice;
 use self::scenario::Scenario;
 pub(crate) use self::system::{System, find_bug, system};
 use crate::Squall;
@@ -169,6 +170,9 @@ pub(crate) struct Shortcuts {
     /// After a valid run, keep the stack up, and read another test from the input.
     #[arg(long)]
     pub(crate) stays_warm: bool,
+    /// Print notices about the waits after the faults.
+    #[arg(long)]
+    pub(crate) tells_waits: bool,
 }
 
 /// Prints the summary of a run, given the path of its report and the sentence about its state after healing. A held

@@ -30,7 +30,7 @@ pub(crate) use self::hunt::{ChildHunt, HuntCommand};
 use self::process::Process;
 pub(crate) use self::repetition::note_repetition;
 use crate::exit::BadArgument;
-use crate::run::{Plan, Shortcuts, StackKind, plan};
+use crate::run::{Notice, Plan, Shortcuts, StackKind, plan};
 use crate::signals::{SecondSignal, Stop};
 use crate::spec::values::parse_duration;
 use crate::{Squall, TestSpec};
@@ -68,6 +68,8 @@ pub(crate) struct Terms {
     pub(crate) tests_recovery: bool,
     /// Stops the run when it is no longer wanted.
     pub(crate) stop: Rc<Stop>,
+    /// Gets the notices about the run's waits. A deterministic run has none, since it waits in virtual time.
+    pub(crate) listener: Option<Rc<dyn Fn(Notice)>>,
 }
 
 /// Runs any number of tests in parallel.
@@ -155,14 +157,22 @@ impl<'a> Runner<'a> {
         let kind =
             plan.filter(|_| terms.shares_stack && !self.wears_out.get()).and_then(|plan| plan.stack_kind());
         let finish = async |process: Process| {
+            let is_past_faults = Cell::new(false);
+            let listener = |notice| {
+                is_past_faults.set(true);
+                if let Some(listener) = &terms.listener {
+                    listener(notice);
+                }
+            };
             let stop = async {
                 tokio::select! {
                     () = self.stop.requested() => {}
                     () = terms.stop.requested() => {}
-                    () = self.too_late(&spec) => {}
+                    () = self.too_late(&spec, &is_past_faults) => {}
                 }
             };
-            let (ended, left) = process.supervise(limit, self.grace(), stop).await.context(CANNOT_RUN)?;
+            let supervised = process.supervise(limit, self.grace(), stop, listener);
+            let (ended, left) = supervised.await.context(CANNOT_RUN)?;
             self.warm.borrow_mut().extend(kind.clone().zip(left));
             anyhow::Ok(ChildRun::new(spec.clone(), self.store, ended))
         };
@@ -197,10 +207,10 @@ impl<'a> Runner<'a> {
     }
 
     /// Completes when the runner winds down, unless this run is past its faults, or soon will be.
-    async fn too_late(&self, spec: &TestSpec) {
+    async fn too_late(&self, spec: &TestSpec, is_past_faults: &Cell<bool>) {
         self.winding_down.requested().await;
-        if self.time_of_clients(spec).is_some_and(|so_far| spec.time_limit.saturating_sub(so_far) <= REST_MAX)
-        {
+        let is_near_end = |so_far| spec.time_limit.saturating_sub(so_far) <= REST_MAX;
+        if is_past_faults.get() || self.time_of_clients(spec).is_some_and(is_near_end) {
             std::future::pending().await
         }
     }
@@ -228,6 +238,7 @@ impl<'a> Runner<'a> {
         // Do not end a deterministic run early: the command that repeats it would run on, and so differ.
         shortcuts.ends_at_crash &= !spec.deterministic;
         shortcuts.ends_unrecovered = terms.tests_recovery && !spec.deterministic;
+        shortcuts.tells_waits = terms.listener.is_some() && !spec.deterministic;
         shortcuts.shows_progress = shares_errors && self.caller == Caller::Command { quiet: false };
         let mut command = child_command(spec, self.store, Shortcuts { stays_warm, ..shortcuts })?;
         if self.caller != Caller::Library {
@@ -260,12 +271,21 @@ pub(crate) fn become_held_child(spec: &TestSpec, at: Duration, store: &Store) ->
 
 /// The command `squall child` for this test.
 fn child_command(spec: &TestSpec, store: &Store, shortcuts: Shortcuts) -> io::Result<Command> {
-    let Shortcuts { discarded, ends_at_crash, ends_unrecovered, hold_at, shows_progress, stays_warm } =
-        shortcuts;
+    let Shortcuts {
+        discarded,
+        ends_at_crash,
+        ends_unrecovered,
+        hold_at,
+        shows_progress,
+        stays_warm,
+        tells_waits,
+    } = shortcuts;
     let mut command = own_program()?;
     command.args(["child", "--results"]).arg(store.dir());
     command.args(discarded.then_some("--discarded")).args(ends_at_crash.then_some("--ends-at-crash"));
-    command.args(ends_unrecovered.then_some("--ends-unrecovered"));
+    command
+        .args(ends_unrecovered.then_some("--ends-unrecovered"))
+        .args(tells_waits.then_some("--tells-waits"));
     command.args(shows_progress.then_some("--shows-progress")).args(stays_warm.then_some("--stays-warm"));
     command.args(hold_at.map(|at| format!("--hold-at={}ns", at.as_nanos())));
     command.arg("--").args(spec.flags());
@@ -289,5 +309,5 @@ async fn supervise(
     if stop.is_requested() {
         return Ok(ProcessEnd::stopped());
     }
-    Ok(Process::start(command, Stdio::null())?.supervise(limit, grace, stop.requested()).await?.0)
+    Ok(Process::start(command, Stdio::null())?.supervise(limit, grace, stop.requested(), drop).await?.0)
 }

@@ -12,6 +12,7 @@ use tokio::process::Child;
 use tokio::time::{sleep, timeout};
 
 use super::child_run::{ProcessEnd, RunError};
+use crate::run::Notice;
 use crate::run::warm::AWAITS_TEST;
 
 /// A child. Dropping this kills it.
@@ -47,10 +48,11 @@ impl Process {
         limit: Duration,
         grace: Duration,
         stop: impl Future<Output = ()>,
+        listener: impl Fn(Notice),
     ) -> io::Result<(ProcessEnd, Option<Process>)> {
         let pid = self.child.id().map(|pid| Pid::from_raw(pid.cast_signed()));
         let mut output = std::pin::pin!(async move {
-            let ended = self.output().await?;
+            let ended = self.output(listener).await?;
             Ok((ended, self.child.id().map(|_| self)))
         });
         let why = tokio::select! {
@@ -66,13 +68,16 @@ impl Process {
         Ok((ProcessEnd { cut_short: Some(why), ..ended }, None))
     }
 
-    async fn output(&mut self) -> io::Result<ProcessEnd> {
+    async fn output(&mut self, listener: impl Fn(Notice)) -> io::Result<ProcessEnd> {
         let (mut stdout, mut stderr, last_line) = (Vec::new(), Vec::new(), format!("\n{AWAITS_TEST}\n"));
         let Child { stdout: out, stderr: err, .. } = &mut self.child;
         while (out.is_some() || err.is_some()) && !stdout.ends_with(last_line.as_bytes()) {
             tokio::select! {
                 Some(read) = async { Some(out.as_mut()?.read_buf(&mut stdout).await) } => if read? == 0 { *out = None },
                 Some(read) = async { Some(err.as_mut()?.read_buf(&mut stderr).await) } => if read? == 0 { *err = None },
+            }
+            while let Some(notice) = take_notice(&mut stdout)? {
+                listener(notice);
             }
         }
         // Reaping removes the process from `/proc`.
@@ -90,4 +95,13 @@ impl Process {
         let own = table.iter().filter(|stat| family.contains(&stat.pid));
         Duration::from_millis(own.map(|stat| 10 * (stat.cpu_ticks + stat.reaped_ticks)).sum())
     }
+}
+
+/// Removes a notice from the beginning of the output, if its whole line is there.
+fn take_notice(stdout: &mut Vec<u8>) -> io::Result<Option<Notice>> {
+    let rest = stdout.strip_prefix(Notice::PREFIX.as_bytes()).unwrap_or_default();
+    let Some(end) = rest.iter().position(|&byte| byte == b'\n') else { return Ok(None) };
+    let notice = serde_json::from_slice(&rest[..end])?;
+    stdout.drain(..=Notice::PREFIX.len() + end);
+    Ok(Some(notice))
 }

@@ -288,7 +288,8 @@ impl Cause {
             };
             let calls = vec![CallFault { stage, suspicion: Some(Suspicion::InTrace), ..fault.clone() }];
             let earlier = self.earlier.iter().filter(|need| need.class() == fault_names::class(&fault.kind));
-            Some(Cause { calls, earlier: earlier.cloned().collect(), ..self.clone() })
+            let points = Vec::from_iter(self.key_of(fault).cloned());
+            Some(Cause { calls, points, earlier: earlier.cloned().collect(), ..self.clone() })
         })
     }
 

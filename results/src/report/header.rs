@@ -3,8 +3,8 @@
 use maud::{Markup, html};
 use squall_history::text::{count, printable, thousands};
 use squall_history::{
-    DeadLoop, Evaluation, Fault, FaultSummary, FinalRecovery, History, Obligation, Subject, Verdict, node_names,
-    oks_by_key,
+    DeadLoop, Evaluation, Fault, FaultSummary, FinalRecovery, History, Obligation, Subject, Verdict,
+    node_names, oks_by_key,
 };
 
 use super::anomaly::Found;
@@ -57,7 +57,9 @@ pub(crate) fn coverage(data: &RunData, bands: &[Fault], keyed: bool) -> String {
         let is_doubted = data.verdict.as_ref().is_some_and(|verdict| verdict.lacks(Subject::Recovery));
         let has_dead_loop = !DeadLoop::all(&data.history).is_empty();
         line += &match last.is_complete() {
-            true if is_doubted || has_dead_loop => format!("; all nodes answered in {}", units::span(took_ns)),
+            true if is_doubted || has_dead_loop => {
+                format!("; all nodes answered in {}", units::span(took_ns))
+            }
             true => format!("; recovered in {}", units::span(took_ns)),
             false => "; not recovered".to_owned(),
         };

@@ -72,7 +72,8 @@ impl<'a> Holders<'a> {
         let known = events.find(|event| event.kind() == Type::Ok)?.index();
         // For each node, the result of the read that began last.
         let mut last: BTreeMap<&str, Value> = BTreeMap::new();
-        let reads = client_operations(history).filter(|op| op.begun.f() == "read" && op.begun.index() > known);
+        let reads =
+            client_operations(history).filter(|op| op.begun.f() == "read" && op.begun.index() > known);
         // From the end, because each read holds a whole set, and decoding them all is slow.
         for read in Vec::from_iter(reads).into_iter().rev() {
             if let Some(node) = config.node_of(read.begun.process())

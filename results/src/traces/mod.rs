@@ -22,7 +22,7 @@ use self::relate::Relation;
 use crate::anomalies::{NOT_RECOVERED, broken_ns};
 use crate::store::points::PointsFile;
 use crate::store::traces::{Basis, Comparison, Step, Suspect, Suspicion, Trace};
-use crate::{CallFault, Run, broken_evaluation};
+use crate::{CallFault, Run, RunData, broken_evaluation};
 
 /// The most broken rules that are traced, and the most actions of each in which suspects are sought.
 const RULES_MAX: usize = 8;
@@ -52,8 +52,39 @@ impl Run {
         calls: &Exchanges,
         hide: Hide,
     ) -> Result<()> {
-        let (relation, faults) = (Relation::of(history, calls), CallFault::all(journal));
-        let (mut file, mut config, mut suspects) = (self.points_file()?, self.config()?, Vec::new());
+        let relation = Relation::of(history, calls);
+        let (mut file, mut config) = (self.points_file()?, self.config()?);
+        let Traced { suspects, wrong } = Traced::of(&relation, history, journal, verdict);
+        for (actions, broken_ns) in wrong {
+            file.traces.extend(relation.comparison(&actions, broken_ns, hide));
+        }
+        config.set_traced(&suspects, relation.note_actions(&mut file));
+        self.write_config(&config).and_then(|()| self.write_points_file(&file))
+    }
+}
+
+impl RunData {
+    /// Notes the suspect faults of each violation, without writing a file.
+    pub fn trace(&mut self, calls: &Exchanges) {
+        if let Some(verdict) = self.verdict.as_ref().filter(|_| !calls.calls.is_empty()) {
+            let traced =
+                Traced::of(&Relation::of(&self.history, calls), &self.history, &self.faults, verdict);
+            self.config.set_traced(&traced.suspects, None);
+        }
+    }
+}
+
+/// The conclusions from the traces of a run.
+struct Traced {
+    suspects: Vec<Suspect>,
+    /// For each violation, the actions that went wrong, and its time.
+    wrong: Vec<(Vec<usize>, u64)>,
+}
+
+impl Traced {
+    fn of(relation: &Relation<'_>, history: &History, journal: &[FaultEvent], verdict: &Verdict) -> Traced {
+        let faults = CallFault::all(journal);
+        let (mut suspects, mut wrong) = (Vec::new(), Vec::new());
         let spans = squall_history::faults(journal, history.end_ns());
         let healed_ns = spans.iter().map(|fault| (fault.id, fault.end_ns)).collect();
         let broken =
@@ -75,16 +106,15 @@ impl Run {
                 let more = more.filter(|it| it.suspicion == Suspicion::InTrace);
                 suspects.extend(more.map(|it| Suspect { is_unnamed: true, ..it }));
             }
-            file.traces.extend(relation.comparison(&named, broken_ns, hide));
+            wrong.push((named, broken_ns));
         }
         if let Some(anomaly) = verdict.all_anomalies().into_iter().find(|it| it.kind == NOT_RECOVERED)
             && let Some((outage, broken_ns)) = relation.outage().zip(broken_ns(history, anomaly))
         {
             suspects.extend(relation.suspects_of_outage(&outage, &faults, broken_ns));
-            file.traces.extend(relation.comparison(&[outage.first_failure()], broken_ns, hide));
+            wrong.push((vec![outage.first_failure()], broken_ns));
         }
-        config.set_traced(&suspects, relation.note_actions(&mut file));
-        self.write_config(&config).and_then(|()| self.write_points_file(&file))
+        Traced { suspects, wrong }
     }
 }
 

@@ -16,7 +16,7 @@ pub(crate) struct HuntArgs {
     /// Start no more runs after this time. By default the hunt goes on until it has tested enough for a pass.
     #[arg(long = "for", env = "SQUALL_FOR", value_name = "TIME", value_parser = parse_duration)]
     pub(crate) max: Option<Duration>,
-    /// Number of parallel runs; by default 3 to 12 per processor, depending on free resources, and one over ssh.
+    /// Number of parallel runs, besides those that only wait; by default 3 to 12 per processor, and one over ssh.
     #[arg(long, short, env = "SQUALL_JOBS", value_name = "N", value_parser = clap::value_parser!(u32).range(1..=64))]
     pub(crate) jobs: Option<u32>,
     /// Keep the folders of runs without a finding as well.

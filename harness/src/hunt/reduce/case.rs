@@ -64,6 +64,8 @@ pub(super) struct Case {
     tests_recovery: bool,
     /// Whether a fault may come earlier than it did. A loop must be seen for a while before its fault.
     may_hasten: bool,
+    /// The overdue trials that count as hits before their verdict, each with the suspicion on its faults.
+    early: BTreeMap<usize, Option<Suspicion>>,
 }
 
 /// A test that has shown a violation, and the facts that are needed to vary it.
@@ -146,6 +148,7 @@ impl Case {
             keeps_going_from,
             hastened,
             bursts: Bursts::default(),
+            early: BTreeMap::new(),
             tests_recovery: [FinalRecovery::ANOMALY, DeadLoop::ANOMALY].contains(&cause.kind.as_str()),
             may_hasten: cause.kind != DeadLoop::ANOMALY,
         };
@@ -329,9 +332,42 @@ impl Case {
         test
     }
 
+    /// Counts an overdue trial as a hit, if it would have the violation. [`learn`](Self::learn) has the last word.
+    pub(super) fn learn_early(&mut self, trial: usize, run: &HuntRun, valid_ops: u64) {
+        if !self.early.contains_key(&trial)
+            && let Some(at) = self.symptom.position_in(&run.causes)
+        {
+            self.learn(trial, run, valid_ops);
+            self.early.insert(trial, self.suspicion(self.experiments.test(trial), &run.causes[at]));
+        }
+    }
+
+    /// Whether each of the hits has a verdict.
+    pub(super) fn is_confirmed(&self) -> bool {
+        self.early.is_empty()
+    }
+
+    /// The weakest suspicion that a violation casts on the faults of a test.
+    fn suspicion(&self, test: &Parts, cause: &Cause) -> Option<Suspicion> {
+        let of_fault = |&at: &usize| {
+            let seen = cause.calls.iter().filter(|seen| is_seen_as(&self.faults[at].0, seen));
+            seen.filter_map(|seen| seen.suspicion).max()
+        };
+        test.range(..self.faults.len()).map(of_fault).min().flatten()
+    }
+
     /// Learns from a trial that has ended. If its test is now the smallest, returns the index of its violation.
     /// `valid_ops` is the number of operations in runs without its symptom that had the same workload and options.
     pub(super) fn learn(&mut self, trial: usize, run: &HuntRun, valid_ops: u64) -> Option<usize> {
+        if let Some(early) = self.early.remove(&trial) {
+            let test = self.experiments.test(trial);
+            match self.symptom.position_in(&run.causes) {
+                Some(at) if self.suspicion(test, &run.causes[at]) >= early => {
+                    return (*test == self.experiments.best).then_some(at);
+                }
+                _ => self.experiments.retract(trial),
+            }
+        }
         let is_burst = self.bursts.trials.contains(&trial);
         let control = self.experiments.with_faults(&[]);
         if !is_burst
@@ -348,15 +384,10 @@ impl Case {
                 test = reached(&self.faults, &test, &run.causes[at], |need| experiments.need_in(&test, need));
             }
             let calls = &run.causes[at].calls;
-            let suspicion = |&at: &usize| {
-                calls
-                    .iter()
-                    .filter(|seen| is_seen_as(&self.faults[at].0, seen))
-                    .filter_map(|seen| seen.suspicion)
-                    .max()
-            };
+            let suspicion = self.suspicion(&test, &run.causes[at]);
+            let experiments = &mut self.experiments;
             if run.ops.max(valid_ops / ELSEWHERE) >= ACTIONS_PER_FAULT * calls.len() as u64
-                && let Some(Some(suspicion)) = test.range(..self.faults.len()).map(suspicion).min()
+                && let Some(suspicion) = suspicion
             {
                 let replaceable = if suspicion == Suspicion::InTrace { 1 } else { 2 };
                 experiments.traced = Some((test.clone(), suspicion));

@@ -10,9 +10,11 @@ mod moment;
 mod sequels;
 mod series;
 mod shrink;
+mod suspicion;
 
 use std::collections::{BTreeMap, HashMap};
 use std::path::PathBuf;
+use std::rc::Rc;
 
 use anyhow::Result;
 use rand::Rng as _;
@@ -26,7 +28,7 @@ use squall_results::hunt::{
 use squall_results::{Run, Store, seed_hex};
 
 use self::case::{Case, Origin};
-use self::experiments::{Budget, Part};
+use self::experiments::{Budget, Part, Parts};
 use self::sequels::Sequel;
 pub(crate) use self::series::{Series, Until, series};
 pub(crate) use self::shrink::Shrink;
@@ -34,6 +36,7 @@ use super::candidate::Candidate;
 use super::space::Space;
 use super::tally::Tally;
 use crate::runner::{ChildRun, Terms};
+use crate::signals::Stop;
 use crate::{Squall, TestSpec};
 
 /// The most violations that are examined of a finding whose cause stays open.
@@ -77,11 +80,48 @@ pub(super) struct Trial {
     pub(super) terms: Terms,
 }
 
+/// A violation, with its run and that run's test. Without the test, the run's folder supplies it.
+#[derive(Clone, Copy)]
+struct Violation<'a> {
+    run: &'a HuntRun,
+    cause: &'a Cause,
+    spec: Option<&'a TestSpec>,
+}
+
+impl<'a> Violation<'a> {
+    fn sighted(
+        seen: &Sighting,
+        hunt: &'a Hunt,
+        specs: &'a BTreeMap<String, TestSpec>,
+    ) -> Option<Violation<'a>> {
+        let (run, cause) = hunt.sighted(seen)?;
+        Some(Violation { run, cause, spec: specs.get(&run.id) })
+    }
+}
+
+/// The reason for a case.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Basis {
+    /// A run has the violation. This is the index of the case's record in the hunt's header.
+    Record(usize),
+    /// The run with this number is overdue.
+    Suspicion(usize),
+    /// That run has ended without the violation.
+    Cleared,
+}
+
 /// A case, and its place in the hunt.
 struct Examined {
     case: Case,
-    /// The index of its record in the hunt's header.
-    at: usize,
+    basis: Basis,
+    /// Stops its trials.
+    stop: Rc<Stop>,
+    /// The ids of this session's trials that have ended.
+    ended: Vec<String>,
+    /// How many of them name their origin in their folders.
+    labelled: usize,
+    /// The latest violation of each test that has shown it.
+    sightings: BTreeMap<Parts, Sighting>,
     cause: Cause,
     /// The record as an earlier session of the hunt has left it.
     earlier: Inquiry,
@@ -104,7 +144,21 @@ impl Examined {
             && (self.cause.is_traced() || self.case.is_burst_next())
     }
 
+    fn record<'h>(&self, hunt: &'h Hunt) -> Option<&'h Inquiry> {
+        match self.basis {
+            Basis::Record(at) => Some(&hunt.header.inquiries[at]),
+            Basis::Suspicion(_) | Basis::Cleared => None,
+        }
+    }
+
     fn describe(&self, record: &mut Inquiry) {
+        record.trials = self.earlier.trials + self.ended.len();
+        if !self.case.is_confirmed() {
+            return;
+        }
+        if let Some(smallest) = self.sightings.get(&self.case.experiments.best) {
+            record.smallest.clone_from(smallest);
+        }
         self.case.describe(record);
         if record.hits == 0 {
             (record.hits, record.runs) = (self.earlier.hits, self.earlier.runs + record.runs);
@@ -148,8 +202,9 @@ impl<'a> Cases<'a> {
     pub(super) fn resume(&mut self, hunt: &Hunt) {
         let open = hunt.header.inquiries.iter().enumerate();
         for (at, record) in open.filter(|(_, record)| !record.is_done && !record.is_established) {
-            let case = self.case(hunt, &BTreeMap::new(), &record.smallest, None, None, (at, record));
-            self.cases.extend(case);
+            let Some((run, cause)) = hunt.sighted(&record.smallest) else { continue };
+            let case = self.case(hunt, Violation { run, cause, spec: None }, None, None, Basis::Record(at));
+            self.cases.extend(case.map(|case| Examined { earlier: record.clone(), ..case }));
         }
     }
 
@@ -225,34 +280,49 @@ impl<'a> Cases<'a> {
         guess: Option<Vec<Need>>,
     ) {
         let mut record = Inquiry { origin: origin.clone(), smallest: origin.clone(), ..Inquiry::default() };
-        match self.case(hunt, specs, &origin, lead, guess, (hunt.header.inquiries.len(), &record)) {
+        let basis = Basis::Record(hunt.header.inquiries.len());
+        let violation = Violation::sighted(&origin, hunt, specs);
+        match violation.and_then(|violation| self.case(hunt, violation, lead, guess, basis)) {
             Some(case) => {
                 case.describe(&mut record);
                 hunt.header.inquiries.push(record);
-                self.cases.push(Examined { is_known: finding.status != Status::New, ..case });
+                self.cases
+                    .push(Examined { is_known: finding.status != Status::New && lead.is_none(), ..case });
             }
             None => self.failed.push(origin),
         }
     }
 
     /// A fault in a run of an established finding that points to a mistake which no trial has covered. Several bugs can
-    /// break a rule in one run, and the trials of that run come down to only one of them.
+    /// break a rule in one run, and the trials of that run come down to only one of them. Likewise, a known finding
+    /// takes each run that had a fault at its call, whatever else went wrong there.
     fn untried_lead(&self, finding: &Finding, hunt: &Hunt) -> Option<(Sighting, Cause)> {
-        if !self.splits
-            || finding.status != Status::New
-            || !finding.is_established
-            || finding.needs(hunt).is_empty()
-        {
+        let is_known = finding.status == Status::Known;
+        let may_hide = match is_known {
+            true => !finding.signature.point.is_empty(),
+            false => self.splits && finding.is_established && !finding.needs(hunt).is_empty(),
+        };
+        if !may_hide {
             return None;
         }
+        let all_leads =
+            finding.runs(hunt).into_iter().filter(|_| is_known).flat_map(|(_, cause)| cause.leads());
+        let is_accepted =
+            |lead: &Cause| hunt.header.known.iter().any(|known| known.signature().matches(lead));
+        let accepted = Vec::from_iter(all_leads.filter(is_accepted));
         let established = hunt.header.inquiries.iter().filter(|record| record.is_established);
         let established = established.filter_map(|record| Some(hunt.sighted(&record.smallest)?.1));
         let leads = self.cases.iter().filter(|it| it.is_lead).map(|it| &it.cause);
-        let open = self.cases.iter().filter(|it| !it.is_done && !it.case.experiments.is_established());
-        let covered = Vec::from_iter(established.chain(leads.clone()).chain(open.map(|it| &it.cause)));
+        let open = self.cases.iter().filter(|it| {
+            let is_settled = it.record(hunt).is_some_and(|record| record.is_established);
+            !it.is_done && !is_settled && it.basis != Basis::Cleared
+        });
+        let examined = established.chain(leads.clone()).chain(open.map(|it| &it.cause));
+        let covered = Vec::from_iter(examined.chain(&accepted));
         let is_new = |lead: &Cause| {
             let is_alike = |other: &&Cause| other.signature == lead.signature;
             leads.clone().filter(is_alike).count() < LEADS_MAX
+                && !is_accepted(lead)
                 && covered.iter().copied().filter(is_alike).all(|other| lead.is_traced_apart_from(other))
         };
         let runs = finding.sightings(hunt).zip(finding.runs(hunt));
@@ -263,13 +333,11 @@ impl<'a> Cases<'a> {
     fn case(
         &self,
         hunt: &Hunt,
-        specs: &BTreeMap<String, TestSpec>,
-        seen: &Sighting,
+        Violation { run, cause, spec }: Violation<'_>,
         lead: Option<&Cause>,
         guess: Option<Vec<Need>>,
-        (at, record): (usize, &Inquiry),
+        basis: Basis,
     ) -> Option<Examined> {
-        let (run, cause) = hunt.sighted(seen)?;
         // An older version did not record which faults came before a violation.
         if cause.operations.is_empty() && cause.earlier.is_empty() && run.faults > 0 {
             return None;
@@ -277,8 +345,7 @@ impl<'a> Cases<'a> {
         let folder = hunt.kept(run)?;
         let config = folder.config().ok()?;
         let stored = TestSpec::of_run(&config)?;
-        let mut spec =
-            TestSpec { actions: stored.actions.clone(), ..specs.get(&run.id).cloned().unwrap_or(stored) };
+        let mut spec = TestSpec { actions: stored.actions.clone(), ..spec.cloned().unwrap_or(stored) };
         let ends_run = |cause: &Cause| {
             let mut rules = hunt.header.rules.iter().map(|it| &it.totals.rule);
             rules.any(|it| Some(&*it.name) == cause.signature.rule() && it.kind != RuleKind::Eventually)
@@ -304,9 +371,13 @@ impl<'a> Cases<'a> {
         }
         case.names_all_faults.then(|| Examined {
             case,
-            at,
+            basis,
+            stop: Rc::default(),
+            ended: Vec::new(),
+            labelled: 0,
+            sightings: BTreeMap::new(),
             cause: cause.clone(),
-            earlier: record.clone(),
+            earlier: Inquiry::default(),
             is_known: false,
             is_lead: lead.is_some(),
             is_done: false,
@@ -324,8 +395,8 @@ impl<'a> Cases<'a> {
             false => OPEN_MAX,
         };
         let is_open = |case: &Examined| {
-            let record = &hunt.header.inquiries[case.at];
-            earlier.contains(&record) && !record.is_established && self.is_active(case)
+            case.record(hunt).is_some_and(|record| earlier.contains(&record) && !record.is_established)
+                && self.is_active(case)
         };
         if earlier.len() >= most {
             return None;
@@ -371,20 +442,23 @@ impl<'a> Cases<'a> {
     /// symptom, unless both are injected at crash points, which may differ.
     fn is_due(&self, examined: &Examined) -> bool {
         let own = &examined.case.experiments;
-        let confirms = |Examined { at, cause, case: Case { experiments: other, .. }, .. }: &Examined| {
+        let confirms = |Examined { cause, case: Case { experiments: other, .. }, .. }: &Examined| {
             other.is_established()
-                && (*at < examined.at || !own.is_established())
                 && examined.case.symptom.is_shown_by(cause)
                 && other.essential() == own.essential()
                 && other.needed().all(|part| !matches!(part, Part::Action(_)) || own.has(part))
                 && !(other.waits() && own.waits())
         };
-        let is_confirmed = || own.rate().0 > 0 && self.cases.iter().any(confirms);
+        // Of two established cases, only the earlier one goes on.
+        let others = self.cases.iter().take_while(|it| !own.is_established() || !std::ptr::eq(*it, examined));
+        let mut others = others.filter(|it| it.basis != Basis::Cleared);
+        let mut is_confirmed = || own.rate().0 > 0 && others.any(confirms);
         // Further trials would tell how to avoid a rule that breaks without faults, but this hunt stops at it.
         let is_plain =
             || examined.cause.signature.rule().is_some() && own.is_established() && own.needs().is_empty();
         (self.splits || examined.is_known || !is_plain())
             && !examined.is_done
+            && examined.basis != Basis::Cleared
             // A lead is dropped unless its first trial shows the violation.
             && (!examined.is_lead || own.begun() == 0 || own.rate().0 > 0)
             && examined.trials() < self.trials_max
@@ -403,7 +477,8 @@ impl<'a> Cases<'a> {
     }
 
     fn is_active(&self, examined: &Examined) -> bool {
-        examined.case.experiments.is_pending() || self.is_due(examined)
+        let is_pending = examined.case.experiments.is_pending() || !examined.case.is_confirmed();
+        is_pending && examined.basis != Basis::Cleared || self.is_due(examined)
     }
 
     /// The next trial.
@@ -422,7 +497,7 @@ impl<'a> Cases<'a> {
                 due.min_by_key(|(_, case)| (!case.is_quick(), delay(case, stored) + case.trials() / TURN));
             let Some((at, _)) = first else { return self.next_sequel(hunt) };
             let examined = &mut self.cases[at];
-            let suffix = format!("{}.{}.{}", hunt.header.resumed, examined.at, examined.trials());
+            let suffix = format!("{}.{}.{}", hunt.header.resumed, at, examined.trials());
             let name = |seed: u64| format!("{}-{suffix}", seed_hex(seed));
             let schedule = |seed: u64| hunt.schedules_dir().join(format!("{}.toml", name(seed)));
             let is_deterministic = examined.case.spec().deterministic;
@@ -431,7 +506,7 @@ impl<'a> Cases<'a> {
             let _ = std::fs::create_dir_all(hunt.schedules_dir());
             if let Some(begun) = examined.case.begin(seed, schedule, self.squall, self.store)? {
                 let seed = begun.test.spec.seed.unwrap_or_default();
-                let terms = examined.case.terms();
+                let terms = Terms { stop: examined.stop.clone(), ..examined.case.terms() };
                 let trial = Trial {
                     of: Question::Case(at, begun.nth),
                     name: name(seed),
@@ -452,26 +527,40 @@ impl<'a> Cases<'a> {
                 return true;
             }
         };
+        let valid_ops = self.valid_ops(&self.cases[case]);
         let examined = &mut self.cases[case];
-        let rules =
-            examined.cause.signature.rule().map(|name| Some(name.to_owned())).into_iter().chain([None]);
-        let valid_ops =
-            rules.filter_map(|rule| self.valid_ops.get(&(work(examined.case.spec()), rule))).sum();
-        let record = &mut header.inquiries[examined.at];
-        if let Some(cause) = examined.case.learn(nth, run, valid_ops) {
-            record.smallest = Sighting { run: run.id.clone(), cause };
+        examined.case.learn(nth, run, valid_ops);
+        if let Some(cause) = examined.case.symptom.position_in(&run.causes) {
+            let test = examined.case.experiments.test(nth).clone();
+            examined.sightings.insert(test, Sighting { run: run.id.clone(), cause });
         }
-        record.trials += 1;
-        let folder = Run::at(self.store.dir().join(&run.id));
-        if let Ok(mut config) = folder.config() {
-            config.set_trial_of(&record.origin.run);
-            // It only groups the runs in lists.
-            let _ = folder.write_config(&config);
-        }
-        examined.describe(record);
-        record.is_done = !self.is_active(&self.cases[case]);
-        self.cases[case].is_done = record.is_done;
+        examined.ended.push(run.id.clone());
+        self.update_record(case, header);
         !self.cases[case].case.is_unfair(nth, run)
+    }
+
+    /// The number of operations in the runs that had the workload of a case, and not its symptom.
+    fn valid_ops(&self, examined: &Examined) -> u64 {
+        let rule = examined.cause.signature.rule().map(|name| Some(name.to_owned()));
+        let rules = rule.into_iter().chain([None]);
+        rules.filter_map(|rule| self.valid_ops.get(&(work(examined.case.spec()), rule))).sum()
+    }
+
+    fn update_record(&mut self, case: usize, header: &mut Header) {
+        let Basis::Record(at) = self.cases[case].basis else { return };
+        let is_done = !self.is_active(&self.cases[case]);
+        let (examined, record) = (&mut self.cases[case], &mut header.inquiries[at]);
+        examined.describe(record);
+        (record.is_done, examined.is_done) = (is_done, is_done);
+        for id in &examined.ended[examined.labelled..] {
+            let folder = Run::at(self.store.dir().join(id));
+            if let Ok(mut config) = folder.config() {
+                config.set_trial_of(&record.origin.run);
+                // It only groups the runs in lists.
+                let _ = folder.write_config(&config);
+            }
+        }
+        examined.labelled = examined.ended.len();
     }
 }
 
@@ -479,7 +568,7 @@ impl<'a> Cases<'a> {
 /// without faults, which can be avoided only once their operation or option is known. Then come the smallest tests of
 /// established findings, and last the further runs that may split one.
 fn delay(case: &Examined, HuntWriter { hunt, findings, .. }: &HuntWriter) -> usize {
-    let own = &hunt.header.inquiries[case.at];
+    let Some(own) = case.record(hunt) else { return 0 };
     let finding =
         findings.iter().find(|finding| finding.inquiries(hunt).any(|record| record.origin == own.origin));
     let first =

@@ -10,12 +10,20 @@ use squall_nemeses::{FaultSpec, Receipt, ScheduleSpec};
 use squall_results::{Run, Store};
 
 use crate::hunt::executor::Executor;
-use crate::run::plan;
+use crate::hunt::tally::record;
+use crate::run::{Notice, plan};
 use crate::runner::{ChildRun, RunError, Terms};
 use crate::signals::Stop;
 use crate::{Squall, TestOutcome, TestSpec};
 
 const SECOND: u64 = 1_000_000_000;
+
+/// After its clients, a run that `waits` takes this long to give up on the system, and a slow one to settle.
+pub(super) const LIMIT: Duration = Duration::from_secs(60);
+const SLOW: Duration = Duration::from_secs(20);
+
+/// The time between two notices of a run that waits.
+const NOTICE_EVERY: Duration = Duration::from_secs(4);
 
 /// A bug that shows as this anomaly in every run whose schedule has all these kinds of fault.
 #[derive(Clone, Copy)]
@@ -31,35 +39,37 @@ pub(super) struct Fake<'a> {
     pub(super) bugs: &'a [Bug],
     /// The bugs show only after this many runs have begun.
     pub(super) clean_runs: usize,
+    /// Whether a violation is certain only after the [`LIMIT`].
+    pub(super) waits: bool,
+    /// The symptoms that pass by themselves.
+    pub(super) passing: &'a [Bug],
     pub(super) stop: Stop,
     /// The seeds of the runs that have begun.
     pub(super) seeds: &'a RefCell<Vec<u64>>,
 }
 
 impl Executor for Fake<'_> {
-    async fn run(&self, spec: TestSpec, _: Terms) -> Result<ChildRun> {
+    async fn run(&self, spec: TestSpec, terms: Terms) -> Result<ChildRun> {
         self.seeds.borrow_mut().extend(spec.seed);
         // The store's ids come from the real time. Trials share a seed, so one would reuse a deleted one's id.
         let id = format!("run-{:04}", self.seeds.borrow().len());
-        let (run, outcome) = match tokio::time::timeout(spec.time_limit, self.stop.requested()).await {
-            Ok(()) => (None, Err(RunError::Stopped)),
-            Err(_) => {
-                let run = self.store(&id, &spec)?;
-                let outcome = TestOutcome::of(&run.load()?, None)?;
-                (Some(run), Ok(outcome))
+        if tokio::time::timeout(spec.time_limit, self.stop.requested()).await.is_ok() {
+            return ended(spec, None);
+        }
+        let early = self.store(&id, &spec, &[self.bugs, self.passing].concat())?;
+        let early = record(&ended(spec.clone(), Some(early))?, Duration::ZERO);
+        let child = ended(spec.clone(), Some(self.store(&id, &spec, self.bugs)?))?;
+        if let Some(listener) = terms.listener.filter(|_| self.waits && !early.causes.is_empty()) {
+            let length = if child.anomaly().is_some() { LIMIT } else { SLOW };
+            let mut waited = Duration::ZERO;
+            while waited < length {
+                tokio::time::sleep(NOTICE_EVERY).await;
+                waited += NOTICE_EVERY;
+                listener(Notice::Waits { waited, suspected: Some(Box::new(early.clone())) });
             }
-        };
-        Ok(ChildRun {
-            exit: outcome.as_ref().ok().map(|outcome| outcome.verdict.valid.into()),
-            totals: run.as_ref().and_then(Run::totals).unwrap_or_default(),
-            cpu: Some(Duration::from_millis(250)),
-            spec,
-            run,
-            outcome,
-            not_begun: None,
-            refused_fault: None,
-            unconfirmed: None,
-        })
+            listener(Notice::Ended { waited });
+        }
+        Ok(child)
     }
 
     fn wind_down(&self) {
@@ -73,11 +83,11 @@ impl Executor for Fake<'_> {
 
 impl Fake<'_> {
     /// Stores a run in which all faults come between an add and a read, so that the run alone blames none of them.
-    fn store(&self, id: &str, spec: &TestSpec) -> Result<Run> {
+    fn store(&self, id: &str, spec: &TestSpec, bugs: &[Bug]) -> Result<Run> {
         let config = plan(self.squall, spec, self.store, spec.seed.unwrap())?.config;
         let (run, schedule) =
             (Run::at(self.store.dir().join(id)), ScheduleSpec::parse("", &config.schedule)?);
-        std::fs::create_dir(run.dir())?;
+        std::fs::create_dir_all(run.dir())?;
         run.write_config(&config)?;
         let journal: Vec<FaultEvent> = (1..).zip(schedule.faults()).flat_map(entries).collect();
         let lines: Vec<String> = journal.iter().map(serde_json::to_string).collect::<Result<_, _>>()?;
@@ -92,7 +102,7 @@ impl Fake<'_> {
         )?;
         let has = |kind: &&str| schedule.faults().any(|fault| fault.kind() == *kind);
         let is_due = self.seeds.borrow().len() > self.clean_runs;
-        let shown = self.bugs.iter().filter(|bug| is_due && bug.needs.iter().all(has));
+        let shown = bugs.iter().filter(|bug| is_due && bug.needs.iter().all(has));
         let shown = shown.take(if spec.keep_going { usize::MAX } else { 1 });
         let anomalies = shown.map(|bug| Anomaly::new(bug.anomaly, "the read is wrong", [1, 3]));
         run.write_verdict_on(&Verdict::of("set", anomalies.collect()), &history, &journal)?;
@@ -111,5 +121,24 @@ fn entries((id, fault): (u64, &FaultSpec)) -> [FaultEvent; 3] {
         nodes: vec!["n1".to_owned()],
         receipt: (phase != Phase::Intent).then(|| Receipt::confirmed("it took effect")),
         ..FaultEvent::default()
+    })
+}
+
+/// A run without a folder was stopped.
+fn ended(spec: TestSpec, run: Option<Run>) -> Result<ChildRun> {
+    let outcome = match &run {
+        None => Err(RunError::Stopped),
+        Some(run) => Ok(TestOutcome::of(&run.load()?, None)?),
+    };
+    Ok(ChildRun {
+        exit: outcome.as_ref().ok().map(|outcome| outcome.verdict.valid.into()),
+        totals: run.as_ref().and_then(Run::totals).unwrap_or_default(),
+        cpu: Some(Duration::from_millis(250)),
+        spec,
+        run,
+        outcome,
+        not_begun: None,
+        refused_fault: None,
+        unconfirmed: None,
     })
 }

@@ -11,7 +11,7 @@ use squall_results::hunt::{Header, Hunt, HuntRun, Outcome, State};
 use squall_results::{Coverage, Store};
 use tempfile::TempDir;
 
-use self::fake::{Bug, Fake};
+use self::fake::{Bug, Fake, LIMIT};
 use super::{Capacity, Clock, Plan, Planner, Space, Table, Tally, hunt};
 use crate::{Squall, TestSpec};
 
@@ -24,6 +24,8 @@ struct FakeHunt {
     folder: TempDir,
     bugs: Vec<Bug>,
     clean_runs: usize,
+    waits: bool,
+    passing: Vec<Bug>,
     strategies: Vec<String>,
     keep_going: bool,
     /// The seeds of all runs that have begun.
@@ -37,6 +39,8 @@ impl FakeHunt {
             folder,
             bugs: bugs.to_vec(),
             clean_runs: 0,
+            waits: false,
+            passing: Vec::new(),
             strategies: Vec::new(),
             keep_going: false,
             seeds: RefCell::default(),
@@ -58,11 +62,13 @@ impl FakeHunt {
             &[],
         )?;
         let (planner, keep_going) = (Planner::new(space, &self.strategies)?, self.keep_going);
+        let mut capacity = Capacity::new(4..=4);
+        capacity.has_memory = || true;
         let plan = Plan {
             planner,
             seed: 1,
             max,
-            capacity: Capacity::new(4..=4),
+            capacity,
             keep_going,
             keep_runs: false,
             trials: 60,
@@ -77,6 +83,8 @@ impl FakeHunt {
             store,
             bugs: &self.bugs,
             clean_runs: self.clean_runs,
+            waits: self.waits,
+            passing: &self.passing,
             stop: Default::default(),
             seeds: &self.seeds,
         };
@@ -128,6 +136,34 @@ async fn a_hunt_ends_once_its_trials_have_established_the_faults_of_a_finding() 
     let faults = Vec::from_iter(hunt.header.inquiries.iter().map(|inquiry| inquiry.faults.len()));
     assert_eq!(faults, [2], "{:#?}", hunt.header.inquiries);
     assert!(hunt.header.elapsed_s < 900.0 && hunt.runs.last().unwrap().strategy == "trials");
+}
+
+#[tokio::test(start_paused = true)]
+async fn trials_do_not_wait_for_the_verdicts_of_overdue_runs_but_findings_do() {
+    let hunt = FakeHunt { waits: true, clean_runs: 8, ..FakeHunt::new(&[STALE]) }.until(900).await.unwrap();
+    assert_eq!(findings(&hunt), ["stale-read: clock network"]);
+    let first = hunt.runs.iter().position(|run| run.outcome == Outcome::Invalid).unwrap();
+    assert!(hunt.runs[first].after_s > LIMIT.as_secs_f64());
+    assert!(hunt.runs[..first].iter().any(|run| run.trial), "no trial has ended before the first verdict");
+    let inquiry = &hunt.header.inquiries[0];
+    assert!(hunt.sighted(&inquiry.smallest).is_some_and(|(run, _)| run.trial), "{inquiry:#?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_system_that_is_slow_after_one_kind_of_fault_has_no_finding() {
+    let fake = FakeHunt { waits: true, passing: vec![LOST], clean_runs: 8, ..FakeHunt::new(&[]) };
+    let hunt = fake.until(90).await.unwrap();
+    assert!(hunt.runs.iter().any(|run| run.trial), "nothing was suspected");
+    assert!(findings(&hunt).is_empty() && hunt.header.inquiries.is_empty(), "{:#?}", hunt.header.inquiries);
+    // The hunt has learnt how long it may take.
+    assert!(hunt.runs.iter().all(|run| !run.trial || run.after_s < 70.0));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_fault_after_which_the_symptom_passes_is_not_named_as_the_cause() {
+    let passing = vec![Bug { needs: &["partition"], ..STALE }];
+    let fake = FakeHunt { waits: true, passing, keep_going: true, clean_runs: 8, ..FakeHunt::new(&[STALE]) };
+    assert_eq!(findings(&fake.until(240).await.unwrap()), ["stale-read: clock network"]);
 }
 
 #[tokio::test(start_paused = true)]

@@ -14,6 +14,7 @@ use squall_checkers::history::{DeadLoop, Doubt, DoubtName, Fault, RemoteCall, Su
 use squall_results::PointHit;
 use squall_targets::agent::points::{Pulse, Rhythm};
 use squall_workloads::interpreter::Event;
+use tokio::sync::watch;
 use tokio::time::sleep;
 
 use super::retries;
@@ -61,8 +62,12 @@ struct Search {
     accepted: Vec<DoubtName>,
 }
 
-/// Returns the loops that have not called again within the time for the recovery.
-pub(super) async fn await_return(driver: &mut Driver<'_>) -> Result<Vec<DeadLoop>> {
+/// Returns the loops that have not called again within the time for the recovery. Meanwhile, those that are overdue
+/// are in `late`.
+pub(super) async fn await_return(
+    driver: &mut Driver<'_>,
+    late: &watch::Sender<Vec<DeadLoop>>,
+) -> Result<Vec<DeadLoop>> {
     let run = driver.run;
     // The calls of a store follow its leader, and a scenario has no clients that could go on.
     let applies =
@@ -90,6 +95,8 @@ pub(super) async fn await_return(driver: &mut Driver<'_>) -> Result<Vec<DeadLoop
             driver.record_during(sleep(LOOK_EVERY), BUSY).await?;
             continue;
         }
+        let touched = missed.into_iter().filter(|it| it.is_touched);
+        late.send_replace(search.dead_loops(touched.collect(), waited));
         if !is_announced {
             is_announced = true;
             driver.sink.event(Event::Phase("waiting for a call that has stopped"));

@@ -1,6 +1,7 @@
 //! The phases after the time limit: heal the faults, wait until the cluster has recovered, and do the final reads.
 
 mod loops;
+mod overdue;
 mod retries;
 mod stuck;
 
@@ -15,7 +16,10 @@ use squall_targets::user_test::program::ACTIONS;
 use squall_workloads::Generator;
 use squall_workloads::generator::{nemesis, once};
 use squall_workloads::interpreter::Event;
+use tokio::sync::watch;
 
+use self::overdue::Lookout;
+pub(crate) use self::overdue::Notice;
 use self::retries::Performer;
 use super::drive::Driver;
 use super::final_reads;
@@ -81,14 +85,16 @@ pub(super) async fn recover(
         let within = SURVEY_TIMEOUTS * driver.run.system.spec.op_timeout;
         retries::repeat_due(driver, Performer::Workload, within).await?;
     }
-    await_time_outs(driver).await?;
-    let (silent, is_violation) = await_recovery(driver, unhealed).await?;
+    let lookout = Lookout { run: driver.run, recorder, points: driver.monitors.points.clone() };
+    lookout.idle(await_time_outs(driver)).await?;
+    let (silent, is_violation) = await_recovery(driver, unhealed, &lookout).await?;
     if is_violation && driver.run.options.shortcuts.ends_unrecovered {
         return Ok(());
     }
     await_endless_loads(driver).await?;
     if let Some(reads) = reads {
-        final_reads::perform(driver, reads, recorder, silent.is_empty()).await?;
+        let read = final_reads::perform(driver, reads, recorder, silent.is_empty());
+        lookout.settling(read, |_| Vec::new()).await?;
     }
     if let Some(program) = driver.clients.program.clone().filter(|_| !driver.has_faults) {
         // After a fault, a call may wait for ever on a connection that the other side has forgotten.
@@ -102,9 +108,9 @@ pub(super) async fn recover(
     if !driver.rules.is_empty() {
         driver.sink.event(Event::Phase("checking the rules"));
         let (rules, system) = (driver.rules.clone(), &driver.run.system);
-        driver
-            .record_during(rules.conclude(system.eventually_within(), &silent), 2 * system.rules_max())
-            .await?;
+        let concluded = rules.conclude(system.eventually_within(), &silent);
+        let concluded = driver.record_during(concluded, 2 * system.rules_max());
+        lookout.settling(concluded, overdue::rules_at_limit).await?;
     }
     if let Some(count) = driver.run.system.target.messages_between_servers().await {
         driver.monitors.observe(Judge::messages_event(count));
@@ -117,6 +123,7 @@ pub(super) async fn recover(
 async fn await_recovery(
     driver: &mut Driver<'_>,
     unhealed: &[(String, Error)],
+    lookout: &Lookout<'_>,
 ) -> Result<(Vec<String>, bool)> {
     let starts = driver.clients.starts.clone();
     let Driver { run, sink, record, interpreter, has_faults, .. } = driver;
@@ -135,7 +142,7 @@ async fn await_recovery(
     };
     let (last, probed) = tokio::select! {
         biased;
-        both = recovered => both,
+        both = lookout.idle(recovered) => both,
         never = late_removals::undo(target.as_ref(), &cluster, &record.faults, &mut added_again) => match never {},
     };
     record.remarks.extend(added_again);
@@ -164,7 +171,7 @@ async fn await_recovery(
             expected.write_error = broken.error;
         }
     }
-    let dead_loops = if last.is_complete() { loops::await_return(driver).await? } else { Vec::new() };
+    let dead_loops = if last.is_complete() { await_loops(driver, &last, lookout).await? } else { Vec::new() };
     let Driver { run, sink, record, interpreter, nemesis: NemesisClient { recovery_wait, .. }, .. } = driver;
     if !driver.has_faults {
         // Without faults, a running cluster has no agents that would report a crash.
@@ -198,6 +205,22 @@ async fn await_recovery(
     }
     interpreter.run(&mut nemesis(once(line)), *sink).await?;
     Ok((last.recovery.silent.into_keys().collect(), verdict.valid == Valid::False))
+}
+
+/// Returns the loops that have died.
+async fn await_loops(
+    driver: &mut Driver<'_>,
+    last: &FinalRecovery,
+    lookout: &Lookout<'_>,
+) -> Result<Vec<DeadLoop>> {
+    let recovery = serde_json::to_value(last)?;
+    let late = watch::Sender::new(Vec::new());
+    let at_limit = |_: &History| {
+        let mut value = recovery.clone();
+        value[DeadLoop::KEY] = serde_json::json!(*late.borrow());
+        vec![Op::new(RECOVER).kind(Type::Info).value(value).process(Process::Nemesis)]
+    };
+    lookout.settling(loops::await_return(driver, &late), at_limit).await
 }
 
 /// A connection that stays silent is a fault until its caller gives it up, so the recovery begins only then.

@@ -6,6 +6,7 @@ listener:  subscribes. The bug: it does not do so again on a new connection.
 holder:    renews a lease. After an error it leaves that to its other replica, which is no bug.
 sender:    writes to one connection until that fails. The bug: it never looks for a reply.
 reader:    finishes orders, and retries after a time-out. The bug: a timer saves its position in the middle of an order.
+skipper:   finishes orders. The bug: it skips one after any error.
 suite:     a test that holds an application, which repeats a push after any error.
 """
 
@@ -104,6 +105,16 @@ def reader():
         while position < int(insist("GET", "orders") or 0):
             position += 1
             insist("SADD", "done", position)
+        time.sleep(0.1)
+
+
+def skipper():
+    position = int(insist("SCARD", "done"))
+    while True:
+        while position < int(insist("GET", "orders") or 0):
+            position += 1
+            with contextlib.suppress(OSError):
+                (redis if is_buggy else insist)("SADD", "done", position)
         time.sleep(0.1)
 
 

@@ -1,7 +1,7 @@
 //! Loops that die, connections that stay silent, and the faults that a plain hunt has for applications.
 
-use squall_results::Run;
-use squall_results::hunt::Cause;
+use squall_results::hunt::{Cause, HuntRun, Outcome};
+use squall_results::{Run, Store};
 use squall_testkit::has;
 
 use crate::squall::Folder;
@@ -79,6 +79,23 @@ fn a_hunt_stalls_a_call_beyond_a_timer_and_then_kills_its_caller() {
         folder.squall_once(&format!("hunt -t app.toml --for 8m -j 1 --trials 0 --json {flags}")).code(1);
     let finding = hunt.json()["findings"][0].to_string();
     assert!(finding.contains("all is done") && finding.contains("reader>redis SADD done"), "{hunt:#?}");
+}
+
+#[test]
+fn trials_begin_while_the_first_run_waits_for_its_rule() {
+    let rule =
+        "rule = [{ name = 'all is done', within = '25s', run = 'python3 loops.py audit {ip} orders' }]";
+    let Some(folder) = stack_or_skip(&["skipper"], &format!("{ORDERS}{rule}")) else { return };
+    let said =
+        folder.squall_once("hunt -t app.toml --for 8m -j 3 --strategies single-calls --results out").code(1);
+    let hunt = Store::open(folder.path().join("out")).hunts(|_| true).next().unwrap();
+    let finding = hunt.findings().remove(0);
+    assert!(finding.title(&hunt).contains("all is done"), "{said:#?}");
+    let runs = finding.runs(&hunt);
+    assert!(runs.iter().all(|(_, cause)| cause.sentence.contains("25 s after healing")), "{runs:#?}");
+    let first = hunt.runs_with(Outcome::Invalid).next().unwrap();
+    let has_begun_early = |run: &HuntRun| run.trial && run.after_s - run.duration_s < first.after_s;
+    assert!(hunt.runs.iter().any(has_begun_early), "{said:#?}");
 }
 
 #[test]

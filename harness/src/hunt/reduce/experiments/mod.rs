@@ -115,6 +115,9 @@ pub(super) struct Experiments {
     pub(super) parts: Vec<Part>,
     /// The smallest test that has shown the violation.
     pub(super) best: Parts,
+    /// The test that was the smallest before any trial, and the trials that have replaced it since.
+    first: Parts,
+    replacements: Vec<usize>,
     /// The classes of the faults that are most likely to suffice, if any are.
     guess: Option<Vec<Need>>,
     /// The faults that the traces point to, the likeliest first, each with its suspicion.
@@ -141,10 +144,12 @@ impl Experiments {
         guess: Option<Vec<Need>>,
         budget: Budget,
     ) -> Experiments {
-        let (best, suspects, traced, trials, impossible) = Default::default();
+        let (best, first, replacements, suspects, traced, trials, impossible) = Default::default();
         let mut experiments = Experiments {
             parts,
             best,
+            first,
+            replacements,
             guess,
             suspects,
             traced,
@@ -156,6 +161,7 @@ impl Experiments {
             established: None,
         };
         experiments.best = experiments.only(reached, |_, _| true);
+        experiments.first = experiments.best.clone();
         experiments.conclude();
         experiments
     }
@@ -511,10 +517,20 @@ impl Experiments {
         let is_best = test.is_subset(&self.best) && !may_be_luck || is_fewer && is_open || leads;
         if is_best {
             self.best.clone_from(&test);
+            self.replacements.push(trial);
         }
         self.trials[trial] = (test, Answer::Hit);
         self.conclude();
         is_best
+    }
+
+    /// Takes back the hit of a trial, which then awaits its answer again.
+    pub(super) fn retract(&mut self, trial: usize) {
+        self.trials[trial].1 = Answer::Pending;
+        self.traced.take_if(|(test, _)| *test == self.trials[trial].0);
+        self.replacements.retain(|&other| other != trial);
+        self.best = self.replacements.last().map_or(&self.first, |&other| self.test(other)).clone();
+        self.established = None;
     }
 
     pub(super) fn begun(&self) -> usize {

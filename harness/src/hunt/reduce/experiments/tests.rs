@@ -51,6 +51,24 @@ fn classes(reduced: &Experiments) -> String {
 }
 
 #[test]
+fn a_hit_that_is_taken_back_leaves_the_smallest_test_to_the_other_hits() {
+    let parts = parts("partition clock pause");
+    let all = (0..parts.len()).collect();
+    let mut experiments = Experiments::new(parts, &all, None, Budget::Hunt);
+    let whole = experiments.best.clone();
+    let [two, one] = [&[0, 1][..], &[1]].map(|faults| {
+        let test = experiments.with_faults(faults);
+        let trial = experiments.begin(test.clone());
+        assert!(experiments.hit(trial, &test));
+        trial
+    });
+    experiments.retract(one);
+    assert_eq!(&experiments.best, experiments.test(two));
+    experiments.retract(two);
+    assert_eq!(experiments.best, whole);
+}
+
+#[test]
 fn the_needed_faults_are_established_whatever_the_guess() {
     let faults = "partition slow-disk power | clock kill";
     for (guess, needed, words) in [
