@@ -41,7 +41,7 @@ pub(super) struct Active {
     pub(super) purpose: Purpose,
     pub(super) spec: TestSpec,
     pub(super) began: Duration,
-    /// Whether it counts among the jobs. It does until it only waits.
+    /// Whether it counts among the jobs. It does unless it only waits.
     pub(super) holds_place: bool,
     /// The longest of its waits for data, loops or rules that have ended.
     pub(super) waited: Duration,

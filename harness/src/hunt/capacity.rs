@@ -17,6 +17,9 @@ const IDLE_MIN: f64 = 0.2;
 const HEAVY_MIN: usize = 2;
 const HEAVY_SAMPLE: Duration = Duration::from_secs(3);
 
+/// The most runs that wait without a place. Each needs file descriptors, however little memory it has.
+const WAITING_MAX: usize = 64;
+
 /// Decides whether another run may start.
 pub(crate) struct Capacity {
     jobs: RangeInclusive<usize>,
@@ -69,9 +72,10 @@ impl Capacity {
         running < *self.jobs.start() || (has_room && running < *self.jobs.end())
     }
 
-    /// Whether a run that only waits may leave its place to another. A single job may be all that the system allows.
-    pub(super) fn frees_place(&self) -> bool {
-        *self.jobs.end() > 1 && (self.has_memory)()
+    /// Whether a run that only waits may leave its place to another, if this many are `waiting` without one. A single
+    /// job may be all that the system allows.
+    pub(super) fn frees_place(&self, waiting: usize) -> bool {
+        *self.jobs.end() > 1 && waiting < WAITING_MAX && (self.has_memory)()
     }
 
     /// Whether a hunt that stops at its first finding may add a run to those that are `searching`. The first runs have

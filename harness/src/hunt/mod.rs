@@ -26,7 +26,7 @@ pub(crate) use capacity::Capacity;
 pub(crate) use executor::Clock;
 pub(crate) use lookup::finding;
 pub(crate) use planner::Planner;
-pub(crate) use reduce::{Series, Shrink, Until, series};
+pub(crate) use reduce::{EarlierLoad, Series, Shrink, Until, series};
 pub(crate) use search::{Plan, hunt};
 pub(crate) use space::Space;
 pub(crate) use table::Table;

@@ -268,16 +268,18 @@ impl<'a> Search<'a> {
 
     /// Gives the place of a run that only waits to another, and goes on as if an overdue run had its violations.
     fn hear(&mut self, number: usize, notice: Notice) {
-        let has_found = self.has_found();
+        let (has_found, waiting) = (self.has_found(), self.active.len() - self.places());
         let Some(active) = self.active.get_mut(&number) else { return };
         let (waited, suspected) = match notice {
             Notice::Waits { waited, suspected } => (waited, suspected),
-            Notice::Ended { waited } => {
-                active.waited = active.waited.max(waited);
+            Notice::Ended { settled_in } => {
+                active.waited = active.waited.max(settled_in.unwrap_or_default());
+                self.spent[active.purpose.index()].0 += u32::from(!active.holds_place);
+                active.holds_place = true;
                 return;
             }
         };
-        if active.holds_place && self.patience.is_unusual(waited) && self.plan.capacity.frees_place() {
+        if active.holds_place && self.patience.is_unusual(waited) && self.plan.capacity.frees_place(waiting) {
             active.holds_place = false;
             self.spent[active.purpose.index()].0 -= 1;
         }
@@ -450,12 +452,12 @@ impl<'a> Search<'a> {
             child.forget();
         }
         under_way::end(&self.tally.stored.hunt, &name);
-        self.cases.settle(number, invalid.as_ref(), &mut self.tally.stored);
+        let was_suspected = self.cases.settle(number, invalid.as_ref(), &mut self.tally.stored);
         // A long hunt need not assess all its runs after each one.
         if self.plan.max.is_none() || self.runs_left > 0 {
             self.runs_left = self.tally.stored.hunt.assessment(&[]).runs_left();
         }
-        if !self.has_too_many_findings() && (is_invalid || trial) {
+        if !self.has_too_many_findings() && (is_invalid || trial || was_suspected) {
             self.cases.open(self.tally);
         }
         self.avoidance.update(&self.tally.stored.hunt, &self.tally.stored.findings);

@@ -293,6 +293,15 @@ impl Cause {
         })
     }
 
+    /// Whether the fault of one of its [leads](Self::leads) is the same trigger as its fault at a signature's point.
+    pub fn has_like_fault_at(&self, point: &str, lead: &Cause) -> bool {
+        let is_at_point = |fault: &&CallFault| {
+            self.key_of(fault).is_some_and(|key| Signature::is_point_among(point, std::slice::from_ref(key)))
+        };
+        let mut at_point = self.calls.iter().filter(is_at_point);
+        at_point.any(|fault| lead.calls.iter().any(|other| other.is_same_trigger(fault)))
+    }
+
     /// Whether one of its most suspect faults has met the same mistake as this fault, if their traces tell.
     pub(super) fn meets_mistake_of(&self, fault: &CallFault) -> Option<bool> {
         self.chief_suspects().filter_map(|own| own.meets_same_mistake(fault)).max()

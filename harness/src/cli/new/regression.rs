@@ -2,14 +2,12 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use clap::Args;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng as _;
 use squall_base::shell::shell_quoted;
-use squall_checkers::history::exchanges::FIRST_NUMBER;
 use squall_checkers::history::text::one_line;
 use squall_checkers::history::{RuleKind, RuleTotals};
 use squall_results::hunt::{Cause, Finding, Hunt, Status, Symptom, reports_successes};
@@ -17,7 +15,7 @@ use squall_results::{Run, RunData, Store};
 
 use crate::chance::clean_runs_needed;
 use crate::exit::{BadArgument, Exit};
-use crate::hunt::{self, Candidate, Until};
+use crate::hunt::{self, Candidate, EarlierLoad, Until};
 use crate::spec::{Faults, TestSpec};
 use crate::{Squall, run, suite};
 
@@ -160,15 +158,11 @@ impl Violation {
     /// A test that shows the violation of a run which took over a stack, and so may need the data of earlier runs. It
     /// begins with as many actions as those had. Measures its rate.
     fn on_fresh_stack(&mut self, test: &Candidate, squall: &Squall, store: &Store) -> Result<Candidate> {
-        let (data, id) = (self.run.load()?, self.run.id());
-        let first = data.history.iter().filter(|op| op.is_client()).find_map(|op| op.value().as_u64());
-        let earlier = first.unwrap_or_default().saturating_sub(FIRST_NUMBER);
-        let totals = self.run.totals().unwrap_or_default();
-        let acted = test.spec.time_limit.min(Duration::from_nanos(totals.duration_ns));
-        let seconds = acted.as_secs_f64() * earlier as f64 / totals.ops.max(1) as f64;
-        let test = test.with_lead_in(Duration::from_secs(seconds as u64 + 1));
+        let (earlier, id) = (EarlierLoad::of(&self.run, &test.spec)?, self.run.id());
+        let test = test.with_lead_in(earlier.length);
         eprintln!(
-            "trying   {id} took over a stack, so its test is tried on fresh ones, with {earlier} more actions"
+            "trying   {id} took over a stack, so its test is tried on fresh ones, with {} more actions",
+            earlier.actions
         );
         let spec = test.written_to(&self.run.schedule_path())?;
         let until = Until {

@@ -13,7 +13,7 @@ use squall_results::hunt::{Cause, HuntRun, Inquiry, Need, Outcome, Symptom};
 use squall_results::{CallFault, Store, Suspicion};
 
 use super::bursts::Bursts;
-use super::experiments::{Answer, Budget, Experiments, Part, Parts, Size};
+use super::experiments::{Answer, Budget, Checkpoint, Experiments, Part, Parts, Size};
 use crate::environment::Environment;
 use crate::hunt::candidate::{Candidate, ONE_KEY, is_seen_as, need_of};
 use crate::run::{action_name, plan};
@@ -65,7 +65,7 @@ pub(super) struct Case {
     /// Whether a fault may come earlier than it did. A loop must be seen for a while before its fault.
     may_hasten: bool,
     /// The overdue trials that count as hits before their verdict, each with the suspicion on its faults.
-    early: BTreeMap<usize, Option<Suspicion>>,
+    early: BTreeMap<usize, (Option<Suspicion>, Checkpoint)>,
 }
 
 /// A test that has shown a violation, and the facts that are needed to vary it.
@@ -236,6 +236,15 @@ impl Case {
         &self.test.spec
     }
 
+    /// Lets the clients of all further trials act for this long before the faults. The earlier trials no longer count.
+    pub(super) fn add_lead_in(&mut self, time: Duration) {
+        self.test = self.test.with_lead_in(time);
+        self.active += time;
+        self.hastened.clear();
+        self.may_hasten = false;
+        self.experiments.withdraw_all();
+    }
+
     /// Notes that a race may have caused the violation, whose run had this many operations.
     pub(super) fn suspect_race(&mut self, ops: u64) {
         (self.experiments.suspects_race, self.bursts.ops_wanted) = (true, ops);
@@ -337,8 +346,11 @@ impl Case {
         if !self.early.contains_key(&trial)
             && let Some(at) = self.symptom.position_in(&run.causes)
         {
+            let mut checkpoint = self.experiments.checkpoint(trial);
             self.learn(trial, run, valid_ops);
-            self.early.insert(trial, self.suspicion(self.experiments.test(trial), &run.causes[at]));
+            checkpoint.close(&self.experiments);
+            let suspicion = self.suspicion(self.experiments.test(trial), &run.causes[at]);
+            self.early.insert(trial, (suspicion, checkpoint));
         }
     }
 
@@ -359,13 +371,13 @@ impl Case {
     /// Learns from a trial that has ended. If its test is now the smallest, returns the index of its violation.
     /// `valid_ops` is the number of operations in runs without its symptom that had the same workload and options.
     pub(super) fn learn(&mut self, trial: usize, run: &HuntRun, valid_ops: u64) -> Option<usize> {
-        if let Some(early) = self.early.remove(&trial) {
+        if let Some((early, checkpoint)) = self.early.remove(&trial) {
             let test = self.experiments.test(trial);
             match self.symptom.position_in(&run.causes) {
                 Some(at) if self.suspicion(test, &run.causes[at]) >= early => {
                     return (*test == self.experiments.best).then_some(at);
                 }
-                _ => self.experiments.retract(trial),
+                _ => self.experiments.retract(checkpoint),
             }
         }
         let is_burst = self.bursts.trials.contains(&trial);

@@ -11,6 +11,7 @@ mod sequels;
 mod series;
 mod shrink;
 mod suspicion;
+mod warm;
 
 use std::collections::{BTreeMap, HashMap};
 use std::path::PathBuf;
@@ -32,6 +33,7 @@ use self::experiments::{Budget, Part, Parts};
 use self::sequels::Sequel;
 pub(crate) use self::series::{Series, Until, series};
 pub(crate) use self::shrink::Shrink;
+pub(crate) use self::warm::EarlierLoad;
 use super::candidate::Candidate;
 use super::space::Space;
 use super::tally::Tally;
@@ -123,8 +125,10 @@ struct Examined {
     /// The latest violation of each test that has shown it.
     sightings: BTreeMap<Parts, Sighting>,
     cause: Cause,
-    /// The record as an earlier session of the hunt has left it.
+    /// The record before the first trial of this session.
     earlier: Inquiry,
+    /// The run with the violation, if it took over a stack whose earlier load the trials do not have.
+    warm_run: Option<Run>,
     is_known: bool,
     /// Whether it tries one of the [leads](Cause::leads) of a violation.
     is_lead: bool,
@@ -151,11 +155,20 @@ impl Examined {
         }
     }
 
+    fn first_record(&self, origin: Sighting) -> Inquiry {
+        Inquiry { smallest: origin.clone(), origin, ..self.earlier.clone() }
+    }
+
+    /// Whether nothing that is known of it can still be taken back.
+    fn has_verdicts(&self) -> bool {
+        matches!(self.basis, Basis::Record(_)) && self.case.is_confirmed()
+    }
+
     fn describe(&self, record: &mut Inquiry) {
-        record.trials = self.earlier.trials + self.ended.len();
         if !self.case.is_confirmed() {
             return;
         }
+        record.trials = self.earlier.trials + self.ended.len();
         if let Some(smallest) = self.sightings.get(&self.case.experiments.best) {
             record.smallest.clone_from(smallest);
         }
@@ -279,13 +292,11 @@ impl<'a> Cases<'a> {
         lead: Option<&Cause>,
         guess: Option<Vec<Need>>,
     ) {
-        let mut record = Inquiry { origin: origin.clone(), smallest: origin.clone(), ..Inquiry::default() };
         let basis = Basis::Record(hunt.header.inquiries.len());
         let violation = Violation::sighted(&origin, hunt, specs);
         match violation.and_then(|violation| self.case(hunt, violation, lead, guess, basis)) {
             Some(case) => {
-                case.describe(&mut record);
-                hunt.header.inquiries.push(record);
+                hunt.header.inquiries.push(case.first_record(origin));
                 self.cases
                     .push(Examined { is_known: finding.status != Status::New && lead.is_none(), ..case });
             }
@@ -327,7 +338,11 @@ impl<'a> Cases<'a> {
         };
         let runs = finding.sightings(hunt).zip(finding.runs(hunt));
         runs.filter(|(seen, (run, _))| !run.trial && !self.failed.contains(seen) && hunt.kept(run).is_some())
-            .find_map(|(seen, (_, cause))| Some((seen, cause.leads().find(is_new)?)))
+            .find_map(|(seen, (_, cause))| {
+                let is_variant =
+                    |lead: &Cause| is_known && cause.has_like_fault_at(&finding.signature.point, lead);
+                Some((seen, cause.leads().find(|lead| is_new(lead) && !is_variant(lead))?))
+            })
     }
 
     fn case(
@@ -369,6 +384,8 @@ impl<'a> Cases<'a> {
         if was_warm || suspects.is_some() || lead.is_some() {
             case.experiments.demand_hit();
         }
+        let mut earlier = Inquiry::default();
+        case.describe(&mut earlier);
         case.names_all_faults.then(|| Examined {
             case,
             basis,
@@ -377,7 +394,8 @@ impl<'a> Cases<'a> {
             labelled: 0,
             sightings: BTreeMap::new(),
             cause: cause.clone(),
-            earlier: Inquiry::default(),
+            earlier,
+            warm_run: (was_warm && lead.is_none()).then_some(folder),
             is_known: false,
             is_lead: lead.is_some(),
             is_done: false,
@@ -451,7 +469,7 @@ impl<'a> Cases<'a> {
         };
         // Of two established cases, only the earlier one goes on.
         let others = self.cases.iter().take_while(|it| !own.is_established() || !std::ptr::eq(*it, examined));
-        let mut others = others.filter(|it| it.basis != Basis::Cleared);
+        let mut others = others.filter(|it| it.has_verdicts());
         let mut is_confirmed = || own.rate().0 > 0 && others.any(confirms);
         // Further trials would tell how to avoid a rule that breaks without faults, but this hunt stops at it.
         let is_plain =
@@ -462,6 +480,7 @@ impl<'a> Cases<'a> {
             // A lead is dropped unless its first trial shows the violation.
             && (!examined.is_lead || own.begun() == 0 || own.rate().0 > 0)
             && examined.trials() < self.trials_max
+            && !examined.lacks_load()
             && !is_confirmed()
             && own.next().is_some()
     }
@@ -548,6 +567,7 @@ impl<'a> Cases<'a> {
 
     fn update_record(&mut self, case: usize, header: &mut Header) {
         let Basis::Record(at) = self.cases[case].basis else { return };
+        self.cases[case].add_load();
         let is_done = !self.is_active(&self.cases[case]);
         let (examined, record) = (&mut self.cases[case], &mut header.inquiries[at]);
         examined.describe(record);

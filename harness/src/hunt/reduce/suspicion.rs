@@ -3,7 +3,7 @@
 //! An overdue trial likewise counts as a hit at once, so that the next can begin. All these runs still wait for their
 //! whole limit. Nothing is recorded of a case until they have their verdicts, and a verdict may take a hit back.
 
-use squall_results::hunt::{Cause, Hunt, HuntRun, HuntWriter, Inquiry, Sighting};
+use squall_results::hunt::{Cause, Hunt, HuntRun, HuntWriter, Sighting};
 use tracing::debug;
 
 use super::{Basis, Cases, EXAMINED_MAX, Examined, Question, Trial, Violation};
@@ -53,8 +53,14 @@ impl Cases<'_> {
     }
 
     /// Records the cases on the run with this number, which has ended, if it has their violations. Stops the others.
-    /// `run` is `None` unless it was recorded.
-    pub(in crate::hunt) fn settle(&mut self, number: usize, run: Option<&HuntRun>, stored: &mut HuntWriter) {
+    /// `run` is `None` unless it was recorded. Returns whether there were any.
+    pub(in crate::hunt) fn settle(
+        &mut self,
+        number: usize,
+        run: Option<&HuntRun>,
+        stored: &mut HuntWriter,
+    ) -> bool {
+        let was_suspected = self.cases.iter().any(|it| it.basis == Basis::Suspicion(number));
         for at in 0..self.cases.len() {
             let examined = &mut self.cases[at];
             if examined.basis != Basis::Suspicion(number) {
@@ -70,9 +76,10 @@ impl Cases<'_> {
             let origin = Sighting { run: run.id.clone(), cause };
             let inquiries = &mut stored.hunt.header.inquiries;
             examined.basis = Basis::Record(inquiries.len());
-            inquiries.push(Inquiry { smallest: origin.clone(), origin, ..Inquiry::default() });
+            inquiries.push(examined.first_record(origin));
             self.update_record(at, &mut stored.hunt.header);
             stored.findings = stored.hunt.findings();
         }
+        was_suspected
     }
 }

@@ -67,7 +67,7 @@ impl Executor for Fake<'_> {
                 waited += NOTICE_EVERY;
                 listener(Notice::Waits { waited, suspected: Some(Box::new(early.clone())) });
             }
-            listener(Notice::Ended { waited });
+            listener(Notice::Ended { settled_in: Some(waited) });
         }
         Ok(child)
     }

@@ -31,8 +31,8 @@ const JUDGE_MAX: Duration = Duration::from_secs(5);
 pub(crate) enum Notice {
     /// A wait has lasted this long. `suspected` is the run as it would be recorded now, if it would be invalid.
     Waits { waited: Duration, suspected: Option<Box<HuntRun>> },
-    /// A wait for data, loops or rules has ended.
-    Ended { waited: Duration },
+    /// A wait has ended. `settled_in` is its length, if it was for data, loops or rules.
+    Ended { settled_in: Option<Duration> },
 }
 
 impl Notice {
@@ -55,7 +55,9 @@ pub(super) struct Lookout<'a> {
 impl Lookout<'_> {
     /// Waits for something that has no verdict of its own before it ends.
     pub(super) async fn idle<T>(&self, wait: impl Future<Output = T>) -> T {
-        self.watch(wait, || std::future::ready(None)).await
+        let result = self.watch(wait, || std::future::ready(None)).await;
+        self.end(None);
+        result
     }
 
     /// Waits for the system to settle. `at_limit` gives the events that the history would get if the time were up.
@@ -71,10 +73,14 @@ impl Lookout<'_> {
             suspected.inspect_err(|error| debug!(%error, "no early verdict")).ok().flatten()
         };
         let result = self.watch(wait, suspect).await;
-        if self.run.options.shortcuts.tells_waits {
-            Notice::Ended { waited: began.elapsed() }.print();
-        }
+        self.end(Some(began.elapsed()));
         result
+    }
+
+    fn end(&self, settled_in: Option<Duration>) {
+        if self.run.options.shortcuts.tells_waits {
+            Notice::Ended { settled_in }.print();
+        }
     }
 
     async fn watch<T, S>(&self, wait: impl Future<Output = T>, suspect: impl Fn() -> S) -> T

@@ -320,6 +320,26 @@ fn the_sweep_takes_over_the_stack_of_the_survey_and_a_trial_starts_its_own() {
     assert!(names.all(|name| !name.to_string_lossy().starts_with(".warm")));
 }
 
+#[test]
+fn trials_repeat_the_load_of_a_warm_stack_if_the_bug_needs_it() {
+    if !has(&["python3"]) {
+        return;
+    }
+    let folder = services(&["front"], "front");
+    // One run has about 80 orders.
+    let test = TEST.replace("CALLED", "front");
+    let many = "times == 1 or len(t.http('GET', 'ledger:7000/charges').body) < 120,";
+    folder.write("test.py", test.replace("times == 1,", many));
+    let args = "hunt -t app.toml --for 8m -j 1 --rate 20 --time-limit 4s --strategies single-calls";
+    folder.squall_once(args).code(1);
+    let store = Store::open(folder.latest().path(".."));
+    let hunt = store.hunts(|_| true).next().unwrap();
+    let inquiry = &hunt.header.inquiries[0];
+    let (smallest, _) = hunt.sighted(&inquiry.smallest).unwrap();
+    assert!(smallest.trial && smallest.ops >= 120 && inquiry.hits > 0, "{inquiry:#?}");
+    assert_eq!(hunt.kept(smallest).unwrap().config().unwrap().earlier_faults(), None);
+}
+
 /// Regression: the hunt reported that the application had not recovered.
 #[test]
 fn a_supply_that_runs_out_only_on_a_warm_stack_is_no_finding() {

@@ -108,6 +108,24 @@ pub(super) enum Answer {
     Clean,
     /// The trial had no verdict, or ended at another violation.
     Void,
+    /// It was assumed because of a hit that has been taken back, or the test has changed since.
+    Withdrawn,
+}
+
+/// The state before a hit that may be taken back.
+pub(super) struct Checkpoint {
+    trial: usize,
+    test: Parts,
+    suspects_race: bool,
+    /// The controls that were assumed because of the hit.
+    assumed: Range<usize>,
+}
+
+impl Checkpoint {
+    /// Notes that all conclusions from the hit have been drawn.
+    pub(super) fn close(&mut self, experiments: &Experiments) {
+        self.assumed.end = experiments.begun();
+    }
 }
 
 /// The trials on one violation.
@@ -280,7 +298,15 @@ impl Experiments {
             kept.intersection(&self.best).eq(test)
                 && (phases.is_empty() || self.phases(kept).is_subset(&phases))
         };
-        self.trials.iter().filter(move |(kept, _)| counts(kept)).map(|(_, answer)| *answer)
+        self.valid_trials().filter(move |(kept, _)| counts(kept)).map(|(_, answer)| *answer)
+    }
+
+    fn valid_trials(&self) -> impl Iterator<Item = &(Parts, Answer)> {
+        self.trials.iter().filter(|(_, answer)| *answer != Answer::Withdrawn)
+    }
+
+    pub(super) fn has_hit(&self) -> bool {
+        self.trials.iter().any(|(_, answer)| *answer == Answer::Hit)
     }
 
     fn count(&self, test: &Parts, answers: &[Answer]) -> usize {
@@ -449,7 +475,7 @@ impl Experiments {
 
     /// The test of the next trial; `None` if none is due until a pending trial has ended.
     pub(super) fn next(&self) -> Option<Parts> {
-        if self.trials.len() >= GIVE_UP && self.trials.iter().all(|(_, answer)| *answer != Answer::Hit) {
+        if self.trials.len() >= GIVE_UP && !self.has_hit() {
             return None;
         }
         if let ControlFlow::Break(next) = self.next_of_suspects() {
@@ -495,7 +521,7 @@ impl Experiments {
     }
 
     pub(super) fn has_tried(&self, test: &Parts) -> bool {
-        self.trials.iter().any(|(tried, _)| tried == test)
+        self.valid_trials().any(|(tried, _)| tried == test)
     }
 
     /// Records a trial that did not show the violation.
@@ -524,13 +550,30 @@ impl Experiments {
         is_best
     }
 
+    /// Prepares for a hit of a pending trial that may be taken back.
+    pub(super) fn checkpoint(&self, trial: usize) -> Checkpoint {
+        let assumed = self.begun()..self.begun();
+        Checkpoint { trial, test: self.test(trial).clone(), suspects_race: self.suspects_race, assumed }
+    }
+
     /// Takes back the hit of a trial, which then awaits its answer again.
-    pub(super) fn retract(&mut self, trial: usize) {
-        self.trials[trial].1 = Answer::Pending;
+    pub(super) fn retract(&mut self, Checkpoint { trial, test, suspects_race, assumed }: Checkpoint) {
         self.traced.take_if(|(test, _)| *test == self.trials[trial].0);
+        self.trials[trial] = (test, Answer::Pending);
+        self.suspects_race |= suspects_race && self.replacements.last() == Some(&trial);
+        for (_, answer) in &mut self.trials[assumed] {
+            *answer = Answer::Withdrawn;
+        }
         self.replacements.retain(|&other| other != trial);
         self.best = self.replacements.last().map_or(&self.first, |&other| self.test(other)).clone();
         self.established = None;
+    }
+
+    /// Forgets the answers of all trials, none of which is pending or a hit.
+    pub(super) fn withdraw_all(&mut self) {
+        for (_, answer) in &mut self.trials {
+            *answer = Answer::Withdrawn;
+        }
     }
 
     pub(super) fn begun(&self) -> usize {

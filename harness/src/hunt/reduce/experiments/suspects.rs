@@ -8,9 +8,9 @@
 //!   clean run.
 //! - Any other suspect must show the violation in two of two trials, or in three, and needs the usual number of clean
 //!   runs.
-//! - Several bugs can break one rule in one run. With `--keep-going`, up to six more faults therefore get one trial
-//!   each: those of the other actions that the rule names and, for a rule of the kind `eventually`, those of unfinished
-//!   actions.
+//! - Several bugs can break one rule in one run. With `--keep-going`, or if the finding is known, up to six more faults
+//!   therefore get one trial each: those of the other actions that the rule names and, for a rule of the kind
+//!   `eventually`, those of unfinished actions.
 
 use std::ops::ControlFlow;
 
@@ -38,7 +38,7 @@ impl Experiments {
     /// Whether a test has a fault from the trace of a failed action, and no trial of that fault alone has ended.
     pub(super) fn has_lead(&self, test: &Parts) -> bool {
         let is_tried = |at: usize| {
-            let mut ended = self.trials.iter().filter(|(_, answer)| *answer != Answer::Pending);
+            let mut ended = self.valid_trials().filter(|(_, answer)| *answer != Answer::Pending);
             ended.any(|(test, _)| self.faults(test).map(|it| it.0).eq([at]))
         };
         self.faults(test).any(|(at, _)| self.suspects.contains(&(at, Suspicion::InTrace)) && !is_tried(at))

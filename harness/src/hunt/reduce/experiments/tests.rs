@@ -59,13 +59,17 @@ fn a_hit_that_is_taken_back_leaves_the_smallest_test_to_the_other_hits() {
     let [two, one] = [&[0, 1][..], &[1]].map(|faults| {
         let test = experiments.with_faults(faults);
         let trial = experiments.begin(test.clone());
+        let mut checkpoint = experiments.checkpoint(trial);
+        experiments.assume_controls(2);
         assert!(experiments.hit(trial, &test));
-        trial
+        checkpoint.close(&experiments);
+        checkpoint
     });
     experiments.retract(one);
-    assert_eq!(&experiments.best, experiments.test(two));
+    assert_eq!(experiments.faults(&experiments.best).count(), 2);
     experiments.retract(two);
     assert_eq!(experiments.best, whole);
+    assert_eq!(experiments.count(&experiments.with_faults(&[]), &[Answer::Clean]), 0);
 }
 
 #[test]
