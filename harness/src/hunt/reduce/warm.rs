@@ -29,7 +29,10 @@ impl EarlierLoad {
         let actions = first.unwrap_or_default().saturating_sub(FIRST_NUMBER);
         let totals = run.totals().unwrap_or_default();
         let acted = test.time_limit.min(Duration::from_nanos(totals.duration_ns));
-        let seconds = acted.as_secs_f64() * actions as f64 / totals.ops.max(1) as f64;
+        let measured = acted.as_secs_f64() / totals.ops.max(1) as f64;
+        // A run that ended at its first actions may seem faster than its rate allows.
+        let least = test.rate.filter(|&rate| rate > 0.0).map_or(0.0, f64::recip);
+        let seconds = measured.max(least) * actions as f64;
         Ok(EarlierLoad { actions, length: Duration::from_secs(seconds as u64 + 1) })
     }
 }

@@ -326,17 +326,16 @@ fn trials_repeat_the_load_of_a_warm_stack_if_the_bug_needs_it() {
         return;
     }
     let folder = services(&["front"], "front");
-    // One run has about 80 orders.
+    // The survey has 120 orders, and the first fault of the sweep comes early.
     let test = TEST.replace("CALLED", "front");
-    let many = "times == 1 or len(t.http('GET', 'ledger:7000/charges').body) < 120,";
-    folder.write("test.py", test.replace("times == 1,", many));
-    let args = "hunt -t app.toml --for 8m -j 1 --rate 20 --time-limit 4s --strategies single-calls";
+    folder.write("test.py", test.replace("times == 1,", "times == 1 or int(order) < 100100,"));
+    let args = "hunt -t app.toml --for 8m -j 1 --rate 20 --time-limit 6s --strategies single-calls";
     folder.squall_once(args).code(1);
     let store = Store::open(folder.latest().path(".."));
     let hunt = store.hunts(|_| true).next().unwrap();
     let inquiry = &hunt.header.inquiries[0];
     let (smallest, _) = hunt.sighted(&inquiry.smallest).unwrap();
-    assert!(smallest.trial && smallest.ops >= 120 && inquiry.hits > 0, "{inquiry:#?}");
+    assert!(smallest.trial && inquiry.is_established && inquiry.trials > 4, "{inquiry:#?}");
     assert_eq!(hunt.kept(smallest).unwrap().config().unwrap().earlier_faults(), None);
 }
 
