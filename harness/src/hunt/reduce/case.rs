@@ -447,7 +447,7 @@ impl Case {
         record.faults = smallest.entries().into_iter().map(|entry| entry.fault.to_string()).collect();
         record.schedule = smallest.schedule_text();
         (record.needs, record.is_established) = (experiments.needs(), experiments.is_established());
-        (record.hits, record.runs) = experiments.rate();
+        (record.hits, record.runs) = experiments.reported_rate();
         (record.options, record.actions, record.needs_pauses) = Default::default();
         for part in experiments.needed() {
             match part {

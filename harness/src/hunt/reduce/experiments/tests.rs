@@ -73,6 +73,19 @@ fn a_hit_that_is_taken_back_leaves_the_smallest_test_to_the_other_hits() {
 }
 
 #[test]
+fn hits_with_faults_do_not_count_for_a_test_without_any() {
+    let parts = parts("partition clock");
+    let all = (0..parts.len()).collect();
+    let mut experiments = Experiments::new(parts, &all, None, Budget::Hunt);
+    for faults in [&[0][..], &[]] {
+        let test = experiments.with_faults(faults);
+        let trial = experiments.begin(test.clone());
+        experiments.hit(trial, &test);
+    }
+    assert_eq!(experiments.reported_rate(), (1, 1));
+}
+
+#[test]
 fn the_needed_faults_are_established_whatever_the_guess() {
     let faults = "partition slow-disk power | clock kill";
     for (guess, needed, words) in [
