@@ -1,7 +1,7 @@
 //! Gathers the new findings that the hunt's evidence attributes to one defect. One of them leads, and the others are
 //! its *variants*. A variant keeps its own signature, so that a known finding never accepts more than was seen.
 //!
-//! There are four cases:
+//! There are five cases:
 //!
 //! - Trials have shown that a mere delay causes the anomaly. A network fault, a pause, a kill or a change of members
 //!   also makes a node late, so the findings of that anomaly which need only such faults are one. Writes that are lost
@@ -14,10 +14,14 @@
 //! - Faults at calls have one symptom, and nothing tells them apart: they hit the same call, or they hit one service
 //!   and only one is in the trace of the failing action, or one finding is a guess whose runs all had the fault of the
 //!   other. If a rule also breaks without faults, only a fault in the trace is a finding of its own.
+//! - Trials have come down to one fault after which the system does not recover, or a loop dies. Other loops that die
+//!   and rules that break after this fault alone, and in the same run, follow from that.
 //!
 //! Other findings with a log line, a rule, a crash point or a call are never variants.
 
 use std::collections::BTreeSet;
+
+use squall_history::{DeadLoop, FinalRecovery};
 
 use super::{Finding, Hunt, Need, Status};
 use crate::anomalies::{LOST_WRITE, STALE_READ, are_related};
@@ -70,6 +74,21 @@ impl Finding {
             && self.needs(hunt).is_empty()
     }
 
+    /// Whether it is a dead loop, or a failed recovery without a log line.
+    fn is_stuck(&self, hunt: &Hunt) -> bool {
+        self.hits.first().is_some_and(|&hit| {
+            let kind = &hunt.cause(hit).kind;
+            kind == DeadLoop::ANOMALY || kind == FinalRecovery::ANOMALY && self.signature.log.is_empty()
+        })
+    }
+
+    /// The only fault of its smallest test, if it is new and established.
+    fn needed_fault<'a>(&self, hunt: &'a Hunt) -> Option<&'a String> {
+        let (first, others) = self.inquiries(hunt).next()?.faults.split_first()?;
+        let is_only = others.iter().all(|other| other == first);
+        (self.status == Status::New && self.is_established && is_only).then_some(first)
+    }
+
     fn absorb(&mut self, mut other: Finding) {
         let own = self.run_indices();
         self.hits.extend(other.hits.iter().filter(|(run, _)| !own.contains(run)));
@@ -90,7 +109,7 @@ impl Hunt {
             symptom.is_some() && symptom == self.symptom_of_timing(other)
         });
         self.gather(findings, |one, other| self.accompanies(other, one));
-        for joins in [Hunt::has_other_trigger, Hunt::has_other_symptom] {
+        for joins in [Hunt::has_other_trigger, Hunt::has_other_symptom, Hunt::follows_from] {
             self.gather(findings, |one, other| joins(self, one, other) || joins(self, other, one));
         }
     }
@@ -130,6 +149,16 @@ impl Hunt {
                 && finding.always_follows(trigger, self)
         };
         lead.is_established && own.is_same_trigger(trigger) && (finding.is_established || is_likely())
+    }
+
+    /// Whether a finding needs the one fault that `stuck` needs, and its smallest run shows both.
+    fn follows_from(&self, finding: &Finding, stuck: &Finding) -> bool {
+        let fault = finding.needed_fault(self);
+        fault.is_some()
+            && fault == stuck.needed_fault(self)
+            && stuck.is_stuck(self)
+            && (finding.is_stuck(self) || finding.signature.rule().is_some())
+            && finding.hits.first().is_some_and(|(run, _)| stuck.run_indices().contains(run))
     }
 
     /// Joins each finding with the first earlier one that `is_same_defect`.
@@ -282,6 +311,33 @@ mod tests {
         };
         assert_eq!(beside_race(Suspicion::Near), [1]);
         assert_eq!(beside_race(Suspicion::InTrace), [0, 1]);
+    }
+
+    #[test]
+    fn loops_and_rules_that_fail_together_after_one_fault_are_one_finding() {
+        let dead = |line: &str| {
+            let signature = Signature {
+                anomaly: FinalRecovery::ANOMALY.into(),
+                log: line.into(),
+                ..Signature::default()
+            };
+            Cause { signature, kind: DeadLoop::ANOMALY.into(), line: line.into(), ..Cause::default() }
+        };
+        let broken = Cause { signature: Signature::of_rule("billed"), ..Cause::default() };
+        let findings = |causes_of_last: Vec<Cause>, fault_of_last: &str| {
+            let causes = [vec![dead("fetch")], vec![dead("fetch"), dead("timer")], causes_of_last];
+            let runs = causes.map(|causes| HuntRun { causes, ..HuntRun::default() });
+            let mut hunt = hunt(runs, &[0, 1, 2].map(|at| (at, at, &["kill"][..])));
+            for (trials, fault) in hunt.header.inquiries.iter_mut().zip(["kill@db", "kill@db", fault_of_last])
+            {
+                trials.faults = vec![fault.to_owned()];
+            }
+            hunt.findings().len()
+        };
+        let both = vec![dead("fetch"), broken.clone()];
+        assert_eq!(findings(both.clone(), "kill@db"), 1);
+        assert_eq!(findings(both, "kill@web"), 2, "the rule needs another fault");
+        assert_eq!(findings(vec![broken], "kill@db"), 2, "the rule breaks while the loops live");
     }
 
     #[test]
