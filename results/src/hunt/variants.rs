@@ -82,10 +82,11 @@ impl Finding {
         })
     }
 
-    /// The only fault of its smallest test, if it is new and established.
+    /// The only fault of all its established tests, if it is new. Several bugs may end one loop, each after its fault.
     fn needed_fault<'a>(&self, hunt: &'a Hunt) -> Option<&'a String> {
-        let (first, others) = self.inquiries(hunt).next()?.faults.split_first()?;
-        let is_only = others.iter().all(|other| other == first);
+        let mut faults = self.inquiries(hunt).filter(|it| it.is_established).flat_map(|it| &it.faults);
+        let first = faults.next()?;
+        let is_only = faults.all(|other| other == first);
         (self.status == Status::New && self.is_established && is_only).then_some(first)
     }
 
@@ -338,6 +339,7 @@ mod tests {
         assert_eq!(findings(both.clone(), "kill@db"), 1);
         assert_eq!(findings(both, "kill@web"), 2, "the rule needs another fault");
         assert_eq!(findings(vec![broken], "kill@db"), 2, "the rule breaks while the loops live");
+        assert_eq!(findings(vec![dead("timer")], "kill@web"), 2, "the timer also dies of another fault");
     }
 
     #[test]
