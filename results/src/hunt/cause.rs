@@ -273,7 +273,12 @@ impl Cause {
 
     /// Whether its trace points to a mistake to which that of the other violation does not.
     pub fn is_traced_apart_from(&self, other: &Cause) -> bool {
-        self.is_traced() && other.chief_suspects().all(|fault| self.meets_mistake_of(fault) != Some(true))
+        // The trace of a dead loop has no stages, but the same fault still points to the same mistake.
+        let is_alike = |fault: &CallFault| {
+            let is_same_trigger = || self.chief_suspects().any(|own| own.is_same_trigger(fault));
+            self.meets_mistake_of(fault).unwrap_or_else(is_same_trigger)
+        };
+        self.is_traced() && !other.chief_suspects().any(is_alike)
     }
 
     /// The violation as if only one fault had come before it: one for the likeliest fault of each action that the rule

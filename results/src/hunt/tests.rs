@@ -463,3 +463,20 @@ fn a_finding_says_how_old_the_data_was_that_a_power_failure_discarded() {
     assert!(causes[1].lost_data.as_ref().unwrap().contains("1.50 s old, on n1"));
     assert_eq!(Report::new(&data("lost-write", &[("power", 12, 13)])).lost_data(), None, "an older run");
 }
+
+/// Regression: a hunt tried the one fault of a dead loop six times.
+#[test]
+fn traces_without_stages_are_apart_only_if_their_faults_differ() {
+    let traced = |call: &str| {
+        let suspicion = Some(crate::Suspicion::InTrace);
+        let fault = crate::CallFault {
+            act: "lose-request".into(),
+            call: call.into(),
+            suspicion,
+            ..Default::default()
+        };
+        Cause { calls: vec![fault], ..Cause::default() }
+    };
+    assert!(!traced("worker>redis HSET").is_traced_apart_from(&traced("worker>redis HSET")));
+    assert!(traced("worker>redis HSET").is_traced_apart_from(&traced("worker>redis BLPOP")));
+}
