@@ -10,7 +10,7 @@ use rand_chacha::rand_core::SeedableRng as _;
 use squall_base::shell::shell_quoted;
 use squall_checkers::history::Subject;
 use squall_checkers::history::text::count;
-use squall_results::hunt::{Header, Hunt, Ordinary, Sought};
+use squall_results::hunt::{Header, Hunt, HuntRun, Ordinary, Sought};
 use squall_results::{Reruns, Run, Store, Timestamp, seed_hex};
 
 use super::args::{HuntArgs, RerunArgs, ShrinkArgs};
@@ -161,9 +161,9 @@ fn introduce(hunt: &Hunt, was_asked_to_resume: bool) {
     let header = &hunt.header;
     if header.resumed > 0 {
         eprintln!(
-            "resumed  {} after {} and {:.0} s",
+            "resumed  {} after {} in {:.0} s",
             hunt.id(),
-            count(hunt.runs.len(), "run"),
+            HuntRun::counted(&hunt.runs),
             header.elapsed_s
         );
     } else if was_asked_to_resume {

@@ -165,10 +165,10 @@ impl Examined {
     }
 
     fn describe(&self, record: &mut Inquiry) {
+        record.trials = self.earlier.trials + self.ended.len();
         if !self.case.is_confirmed() {
             return;
         }
-        record.trials = self.earlier.trials + self.ended.len();
         if let Some(smallest) = self.sightings.get(&self.case.experiments.best) {
             record.smallest.clone_from(smallest);
         }

@@ -13,6 +13,9 @@ use crate::TestSpec;
 /// The trials without the earlier load. They are much shorter, and most bugs do not need it.
 const FRESH_TRIALS: usize = 4;
 
+/// A stack serves only a few short runs. A longer estimate comes from a run whose faults have held up its clients.
+const LENGTH_MAX: Duration = Duration::from_secs(120);
+
 /// The actions that a stack had served when a run took it over.
 pub(crate) struct EarlierLoad {
     pub(crate) actions: u64,
@@ -33,7 +36,7 @@ impl EarlierLoad {
         // A run that ended at its first actions may seem faster than its rate allows.
         let least = test.rate.filter(|&rate| rate > 0.0).map_or(0.0, f64::recip);
         let seconds = measured.max(least) * actions as f64;
-        Ok(EarlierLoad { actions, length: Duration::from_secs(seconds as u64 + 1) })
+        Ok(EarlierLoad { actions, length: Duration::from_secs(seconds as u64 + 1).min(LENGTH_MAX) })
     }
 }
 

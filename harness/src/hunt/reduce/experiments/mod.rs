@@ -318,18 +318,16 @@ impl Experiments {
         (self.count(&self.best, &[Answer::Hit]), self.count(&self.best, &[Answer::Hit, Answer::Clean]))
     }
 
-    /// The [`rate`](Self::rate) that is reported. If the smallest test has no faults, a hit with faults says nothing
+    /// The [`rate`](Self::rate) that is reported. If the smallest test has no faults, a trial with faults says nothing
     /// about it, because another bug may have the same symptom.
     pub(super) fn reported_rate(&self) -> (usize, usize) {
-        let (hits, runs) = self.rate();
-        if self.faults(&self.best).next().is_some() {
-            return (hits, runs);
+        let has_faults = |test: &Parts| self.faults(test).next().is_some();
+        if has_faults(&self.best) {
+            return self.rate();
         }
-        let with_faults = self.trials.iter().filter(|(test, answer)| {
-            *answer == Answer::Hit && test.is_superset(&self.best) && self.faults(test).next().is_some()
-        });
-        let others = with_faults.count();
-        (hits - others, runs - others)
+        let own = self.trials.iter().filter(|(test, _)| test.is_superset(&self.best) && !has_faults(test));
+        let count = |wanted: Answer| own.clone().filter(|(_, answer)| *answer == wanted).count();
+        (count(Answer::Hit), count(Answer::Hit) + count(Answer::Clean))
     }
 
     /// The relation of the smallest test's faults to the action that failed. That they were only near its trace no
