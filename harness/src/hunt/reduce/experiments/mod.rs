@@ -4,6 +4,7 @@
 //! proves that the other parts are not needed. That a part is needed can only be made likely: by so many clean trials
 //! without it that the violation, at its measured rate, would have appeared in one.
 
+mod retraction;
 mod suspects;
 #[cfg(test)]
 mod tests;
@@ -14,6 +15,7 @@ use std::ops::{ControlFlow, Range};
 use squall_results::Suspicion;
 use squall_results::hunt::Need;
 
+pub(super) use self::retraction::Checkpoint;
 use crate::chance::clean_runs_needed;
 
 /// The trials end after this many if none has shown the violation.
@@ -110,22 +112,6 @@ pub(super) enum Answer {
     Void,
     /// It was assumed because of a hit that has been taken back, or the test has changed since.
     Withdrawn,
-}
-
-/// The state before a hit that may be taken back.
-pub(super) struct Checkpoint {
-    trial: usize,
-    test: Parts,
-    suspects_race: bool,
-    /// The controls that were assumed because of the hit.
-    assumed: Range<usize>,
-}
-
-impl Checkpoint {
-    /// Notes that all conclusions from the hit have been drawn.
-    pub(super) fn close(&mut self, experiments: &Experiments) {
-        self.assumed.end = experiments.begun();
-    }
 }
 
 /// The trials on one violation.
@@ -560,32 +546,6 @@ impl Experiments {
         self.trials[trial] = (test, Answer::Hit);
         self.conclude();
         is_best
-    }
-
-    /// Prepares for a hit of a pending trial that may be taken back.
-    pub(super) fn checkpoint(&self, trial: usize) -> Checkpoint {
-        let assumed = self.begun()..self.begun();
-        Checkpoint { trial, test: self.test(trial).clone(), suspects_race: self.suspects_race, assumed }
-    }
-
-    /// Takes back the hit of a trial, which then awaits its answer again.
-    pub(super) fn retract(&mut self, Checkpoint { trial, test, suspects_race, assumed }: Checkpoint) {
-        self.traced.take_if(|(test, _)| *test == self.trials[trial].0);
-        self.trials[trial] = (test, Answer::Pending);
-        self.suspects_race |= suspects_race && self.replacements.last() == Some(&trial);
-        for (_, answer) in &mut self.trials[assumed] {
-            *answer = Answer::Withdrawn;
-        }
-        self.replacements.retain(|&other| other != trial);
-        self.best = self.replacements.last().map_or(&self.first, |&other| self.test(other)).clone();
-        self.established = None;
-    }
-
-    /// Forgets the answers of all trials, none of which is pending or a hit.
-    pub(super) fn withdraw_all(&mut self) {
-        for (_, answer) in &mut self.trials {
-            *answer = Answer::Withdrawn;
-        }
     }
 
     pub(super) fn begun(&self) -> usize {

@@ -56,17 +56,17 @@ fn a_hit_that_is_taken_back_leaves_the_smallest_test_to_the_other_hits() {
     let all = (0..parts.len()).collect();
     let mut experiments = Experiments::new(parts, &all, None, Budget::Hunt);
     let whole = experiments.best.clone();
-    let [two, one] = [&[0, 1][..], &[1]].map(|faults| {
+    let [(trial_of_two, two), (_, one)] = [&[0, 1][..], &[1]].map(|faults| {
         let test = experiments.with_faults(faults);
         let trial = experiments.begin(test.clone());
         let mut checkpoint = experiments.checkpoint(trial);
         experiments.assume_controls(2);
         assert!(experiments.hit(trial, &test));
         checkpoint.close(&experiments);
-        checkpoint
+        (trial, checkpoint)
     });
     experiments.retract(one);
-    assert_eq!(experiments.faults(&experiments.best).count(), 2);
+    assert_eq!(&experiments.best, experiments.test(trial_of_two));
     experiments.retract(two);
     assert_eq!(experiments.best, whole);
     assert_eq!(experiments.count(&experiments.with_faults(&[]), &[Answer::Clean]), 0);
