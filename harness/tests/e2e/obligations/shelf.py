@@ -39,7 +39,8 @@ def answer(verb, argument=""):
         with open(os.environ["ANTITHESIS_SDK_LOCAL_OUTPUT"], "a") as out:
             print(json.dumps({"antithesis_assert": record}), file=out)
     if verb == "add":
-        items.write_text(f"{items.read_text()}{argument}\n")
+        with items.open("a") as out:
+            out.write(f"{argument}\n")
     return 200, [int(item) for item in items.read_text().split()] if verb == "read" else "fine"
 
 
