@@ -1,12 +1,14 @@
 //! Establishes the cause of a violation by *trials*: runs that repeat its test, whole or with parts left out.
 //!
-//! `experiments` is the reducer, and a `case` applies it to a test. This file decides which of a hunt's violations are
-//! examined, and whose trial is next. `shrink` examines one with a larger budget, and `series` only repeats a test.
+//! `experiments` is the reducer, and a `case` applies it to a test. `opening` decides which of a hunt's violations are
+//! examined, and this file whose trial is next. `shrink` examines one with a larger budget, and `series` only repeats a
+//! test.
 
 mod bursts;
 mod case;
 mod experiments;
 mod moment;
+mod opening;
 mod sequels;
 mod series;
 mod shrink;
@@ -21,34 +23,20 @@ use anyhow::Result;
 use rand::Rng as _;
 use rand_chacha::ChaCha8Rng;
 use squall_checkers::Valid;
-use squall_checkers::history::pauses::Choice;
-use squall_checkers::history::{RuleKind, RuleTotals, Standing};
-use squall_results::hunt::{
-    Cause, Finding, Header, Hunt, HuntRun, HuntWriter, Inquiry, Need, Outcome, Sighting, Status, Symptom,
-};
+use squall_checkers::history::{RuleTotals, Standing};
+use squall_results::hunt::{Cause, Header, Hunt, HuntRun, HuntWriter, Inquiry, Outcome, Sighting};
 use squall_results::{Run, Store, seed_hex};
 
-use self::case::{Case, Origin};
-use self::experiments::{Budget, Part, Parts};
+use self::case::Case;
+use self::experiments::{Part, Parts};
 use self::sequels::Sequel;
 pub(crate) use self::series::{Series, Until, series};
 pub(crate) use self::shrink::Shrink;
 pub(crate) use self::warm::EarlierLoad;
-use super::candidate::Candidate;
 use super::space::Space;
-use super::tally::Tally;
 use crate::runner::{ChildRun, Terms};
 use crate::signals::Stop;
 use crate::{Squall, TestSpec};
-
-/// The most violations that are examined of a finding whose cause stays open.
-const OPEN_MAX: usize = 3;
-
-/// The same for any finding. Those after the first mostly confirm it within a few trials.
-const EXAMINED_MAX: usize = 8;
-
-/// The most [leads](Cause::leads) that are tried for one symptom.
-const LEADS_MAX: usize = 6;
 
 /// A violation gets this many trials in a row before another has its turn. They suffice for a simple bug.
 const TURN: usize = 6;
@@ -80,25 +68,6 @@ pub(super) struct Trial {
     /// The file for its schedule.
     pub(super) schedule: PathBuf,
     pub(super) terms: Terms,
-}
-
-/// A violation, with its run and that run's test. Without the test, the run's folder supplies it.
-#[derive(Clone, Copy)]
-struct Violation<'a> {
-    run: &'a HuntRun,
-    cause: &'a Cause,
-    spec: Option<&'a TestSpec>,
-}
-
-impl<'a> Violation<'a> {
-    fn sighted(
-        seen: &Sighting,
-        hunt: &'a Hunt,
-        specs: &'a BTreeMap<String, TestSpec>,
-    ) -> Option<Violation<'a>> {
-        let (run, cause) = hunt.sighted(seen)?;
-        Some(Violation { run, cause, spec: specs.get(&run.id) })
-    }
 }
 
 /// The reason for a case.
@@ -211,16 +180,6 @@ impl<'a> Cases<'a> {
         Cases { squall, store, trials_max, splits, options, chooses_load, cases, sequels, valid_ops, failed }
     }
 
-    /// Continues the trials that an earlier session left unfinished, each from its smallest test.
-    pub(super) fn resume(&mut self, hunt: &Hunt) {
-        let open = hunt.header.inquiries.iter().enumerate();
-        for (at, record) in open.filter(|(_, record)| !record.is_done && !record.is_established) {
-            let Some((run, cause)) = hunt.sighted(&record.smallest) else { continue };
-            let case = self.case(hunt, Violation { run, cause, spec: None }, None, None, Basis::Record(at));
-            self.cases.extend(case.map(|case| Examined { earlier: record.clone(), ..case }));
-        }
-    }
-
     /// Takes up the findings whose cause another hunt has left open.
     pub(super) fn follow(&mut self, previous: &Hunt, space: &Space<'_>) {
         if self.trials_max > 0 {
@@ -255,205 +214,6 @@ impl<'a> Cases<'a> {
         let rules =
             child.verdict(Valid::False).filter(|_| is_whole).into_iter().flat_map(RuleTotals::in_verdict);
         rules.filter(|it| it.standing() == Standing::Held).for_each(|it| count(Some(it.rule.name)));
-    }
-
-    /// Begins to examine a violation of each finding that needs it.
-    pub(super) fn open(&mut self, Tally { stored, specs, .. }: &mut Tally) {
-        let (before, has_trials) = (self.cases.len(), self.trials_max > 0);
-        for finding in stored.findings.iter().filter(|_| has_trials) {
-            let (hunt, without_leads) = (&mut stored.hunt, self.cases.len());
-            while let Some((origin, lead)) = self.untried_lead(finding, hunt) {
-                self.examine(finding, hunt, specs, origin, Some(&lead), None);
-            }
-            let Some(origin) = self.unexamined(finding, hunt).filter(|_| self.cases.len() == without_leads)
-            else {
-                continue;
-            };
-            let classes = |needs: Vec<Need>| {
-                needs
-                    .iter()
-                    .map(|need| if need.only_delays() { Need::named(need.class()) } else { need.clone() })
-                    .collect()
-            };
-            let guess = finding.is_established.then(|| classes(Need::essential(&finding.needs(hunt))));
-            self.examine(finding, hunt, specs, origin, None, guess);
-        }
-        if self.cases.len() > before {
-            stored.findings = stored.hunt.findings();
-        }
-    }
-
-    fn examine(
-        &mut self,
-        finding: &Finding,
-        hunt: &mut Hunt,
-        specs: &BTreeMap<String, TestSpec>,
-        origin: Sighting,
-        lead: Option<&Cause>,
-        guess: Option<Vec<Need>>,
-    ) {
-        let basis = Basis::Record(hunt.header.inquiries.len());
-        let violation = Violation::sighted(&origin, hunt, specs);
-        match violation.and_then(|violation| self.case(hunt, violation, lead, guess, basis)) {
-            Some(case) => {
-                hunt.header.inquiries.push(case.first_record(origin));
-                self.cases
-                    .push(Examined { is_known: finding.status != Status::New && lead.is_none(), ..case });
-            }
-            None => self.failed.push(origin),
-        }
-    }
-
-    /// A fault in a run of an established finding that points to a mistake which no trial has covered. Several bugs can
-    /// break a rule in one run, and the trials of that run come down to only one of them. Likewise, a known finding
-    /// takes each run that had a fault at its call, whatever else went wrong there.
-    fn untried_lead(&self, finding: &Finding, hunt: &Hunt) -> Option<(Sighting, Cause)> {
-        let is_known = finding.status == Status::Known;
-        let may_hide = match is_known {
-            true => !finding.signature.point.is_empty(),
-            false => self.splits && finding.is_established && !finding.needs(hunt).is_empty(),
-        };
-        if !may_hide {
-            return None;
-        }
-        let all_leads =
-            finding.runs(hunt).into_iter().filter(|_| is_known).flat_map(|(_, cause)| cause.leads());
-        let is_accepted =
-            |lead: &Cause| hunt.header.known.iter().any(|known| known.signature().matches(lead));
-        let accepted = Vec::from_iter(all_leads.filter(is_accepted));
-        let established = hunt.header.inquiries.iter().filter(|record| record.is_established);
-        let established = established.filter_map(|record| Some(hunt.sighted(&record.smallest)?.1));
-        let leads = self.cases.iter().filter(|it| it.is_lead).map(|it| &it.cause);
-        let open = self.cases.iter().filter(|it| {
-            let is_settled = it.record(hunt).is_some_and(|record| record.is_established);
-            !it.is_done && !is_settled && it.basis != Basis::Cleared
-        });
-        let examined = established.chain(leads.clone()).chain(open.map(|it| &it.cause));
-        let covered = Vec::from_iter(examined.chain(&accepted));
-        let is_new = |lead: &Cause| {
-            let is_alike = |other: &&Cause| other.signature == lead.signature;
-            leads.clone().filter(is_alike).count() < LEADS_MAX
-                && !is_accepted(lead)
-                && covered.iter().copied().filter(is_alike).all(|other| lead.is_traced_apart_from(other))
-        };
-        let runs = finding.sightings(hunt).zip(finding.runs(hunt));
-        runs.filter(|(seen, (run, _))| !run.trial && !self.failed.contains(seen) && hunt.kept(run).is_some())
-            .find_map(|(seen, (_, cause))| {
-                let is_variant =
-                    |lead: &Cause| is_known && cause.has_like_fault_at(&finding.signature.point, lead);
-                Some((seen, cause.leads().find(|lead| is_new(lead) && !is_variant(lead))?))
-            })
-    }
-
-    fn case(
-        &self,
-        hunt: &Hunt,
-        Violation { run, cause, spec }: Violation<'_>,
-        lead: Option<&Cause>,
-        guess: Option<Vec<Need>>,
-        basis: Basis,
-    ) -> Option<Examined> {
-        // An older version did not record which faults came before a violation.
-        if cause.operations.is_empty() && cause.earlier.is_empty() && run.faults > 0 {
-            return None;
-        }
-        let folder = hunt.kept(run)?;
-        let config = folder.config().ok()?;
-        let stored = TestSpec::of_run(&config)?;
-        let mut spec = TestSpec { actions: stored.actions.clone(), ..spec.cloned().unwrap_or(stored) };
-        let ends_run = |cause: &Cause| {
-            let mut rules = hunt.header.rules.iter().map(|it| &it.totals.rule);
-            rules.any(|it| Some(&*it.name) == cause.signature.rule() && it.kind != RuleKind::Eventually)
-        };
-        // If nothing else can end a trial first, it need not go on after this rule is broken.
-        spec.keep_going &= !run.causes.iter().filter(|it| ends_run(it)).eq([cause]);
-        // With only these points, each is paused at far more often.
-        let log = Choice::follow_syncs(&spec.pauses).then(|| folder.pauses());
-        let suspects = log.and_then(|log| moment::last_paused_commits(&log, &folder, cause));
-        if let Some(points) = &suspects {
-            spec.pause_only_at(points);
-        }
-        let test = Candidate::with_schedule(spec, &config.schedule).ok()?;
-        let cause = lead.unwrap_or(cause);
-        let origin = Origin { test, cause, guess, options: &self.options };
-        let mut case = Case::open(origin, Symptom::of(cause), Budget::Hunt, self.squall, self.store).ok()?;
-        let was_warm = config.earlier_faults().is_some();
-        if self.chooses_load && ends_run(cause) && (was_warm || !cause.calls.is_empty()) {
-            case.suspect_race(run.ops);
-        }
-        if was_warm || suspects.is_some() || lead.is_some() {
-            case.experiments.demand_hit();
-        }
-        let mut earlier = Inquiry::default();
-        case.describe(&mut earlier);
-        case.names_all_faults.then(|| Examined {
-            case,
-            basis,
-            stop: Rc::default(),
-            ended: Vec::new(),
-            labelled: 0,
-            sightings: BTreeMap::new(),
-            cause: cause.clone(),
-            earlier,
-            warm_run: (was_warm && lead.is_none()).then_some(folder),
-            is_known: false,
-            is_lead: lead.is_some(),
-            is_done: false,
-        })
-    }
-
-    /// The violation of a finding to examine next, if one is due.
-    fn unexamined(&self, finding: &Finding, hunt: &Hunt) -> Option<Sighting> {
-        let earlier: Vec<_> = finding.inquiries(hunt).collect();
-        let most = match finding.is_established {
-            _ if !self.splits || finding.status != Status::New => 1,
-            // A log line identifies its defect.
-            true if !finding.signature.log.is_empty() => 1,
-            true => EXAMINED_MAX,
-            false => OPEN_MAX,
-        };
-        let is_open = |case: &Examined| {
-            case.record(hunt).is_some_and(|record| earlier.contains(&record) && !record.is_established)
-                && self.is_active(case)
-        };
-        if earlier.len() >= most {
-            return None;
-        }
-        let must_wait = self.cases.iter().any(is_open);
-        let origins: Vec<_> = earlier.iter().filter_map(|record| hunt.sighted(&record.origin)).collect();
-        let smallest: Vec<_> = earlier.iter().filter_map(|record| hunt.sighted(&record.smallest)).collect();
-        let (needs, runs) = (finding.needs(hunt), finding.runs(hunt));
-        // A trial has other faults than its origin, so the same violation may get another guess, and another finding.
-        let is_under_examination = |cause: &Cause| {
-            self.cases.iter().any(|it| it.case.symptom.is_shown_by(cause) && self.is_active(it))
-        };
-        let is_worth = |run: &HuntRun, cause: &Cause| match finding.status {
-            _ if must_wait && !origins.iter().all(|(_, other)| cause.is_traced_apart_from(other)) => false,
-            // A known finding is examined only to learn how to avoid it.
-            Status::Known | Status::Untested | Status::Gone => cause.earlier.is_empty() && runs.len() > 1,
-            Status::New if earlier.is_empty() => !(run.trial && is_under_examination(cause)),
-            Status::New if run.trial => false,
-            Status::New if !finding.is_established => true,
-            Status::New if !smallest.iter().any(|(_, examined)| cause.has_place_of(examined)) => true,
-            Status::New => {
-                let is_like = |(other, first): &(&HuntRun, &Cause)| {
-                    other.workload == run.workload && first.guess() == cause.guess()
-                };
-                let has_more = Need::essential(&cause.earlier).iter().any(|need| !needs.contains(need));
-                has_more && cause.calls.is_empty() && !origins.iter().any(is_like)
-            }
-        };
-        let left = finding.sightings(hunt).zip(&runs).filter(|(seen, (run, cause))| {
-            let is_taken = self.failed.contains(seen)
-                || hunt.header.inquiries.iter().any(|record| record.origin == *seen);
-            !is_taken && is_worth(run, cause) && hunt.kept(run).is_some()
-        });
-        let is_known_workload =
-            |run: &HuntRun| origins.iter().any(|(other, _)| other.workload == run.workload);
-        left.min_by_key(|(_, (run, cause))| {
-            (is_known_workload(run), !cause.is_traced(), cause.chief_suspects().count(), cause.earlier.len())
-        })
-        .map(|(seen, _)| seen)
     }
 
     /// Whether a case wants another trial. It wants none once it has come down to faults that are established for its

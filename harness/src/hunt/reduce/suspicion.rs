@@ -6,7 +6,8 @@
 use squall_results::hunt::{Cause, Hunt, HuntRun, HuntWriter, Sighting};
 use tracing::debug;
 
-use super::{Basis, Cases, EXAMINED_MAX, Examined, Question, Trial, Violation};
+use super::opening::{EXAMINED_MAX, Violation};
+use super::{Basis, Cases, Examined, Question, Trial};
 use crate::TestSpec;
 
 impl Cases<'_> {

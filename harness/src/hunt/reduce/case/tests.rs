@@ -1,0 +1,122 @@
+//! The reduction of whole tests.
+
+use squall_results::hunt::Outcome;
+
+use super::*;
+use crate::chance::clean_runs_needed;
+
+/// The smallest test of a bug that shows in the tests for which `shows` holds, and the number of trials.
+fn reduced(schedule: &str, budget: Budget, shows: impl Fn(&Candidate) -> bool) -> (Candidate, usize) {
+    let (squall, dir) = (Squall::new(), tempfile::tempdir().unwrap());
+    let (store, path) = (Store::open(dir.path()), dir.path().join("trial.toml"));
+    let spec = TestSpec::from_flags("--nodes 5 -c 2n -o design=raft".split(' ')).unwrap();
+    let options = &spec.options.clone();
+    let cause = &Cause { earlier: ["kill", "pause"].map(Need::named).into(), ..Cause::default() };
+    let origin =
+        Origin { test: Candidate::with_schedule(spec, schedule).unwrap(), cause, guess: None, options };
+    let mut case = Case::open(origin, Symptom::of(cause), budget, &squall, &store).unwrap();
+    while let Some(trial) = case.begin(|_| None, |_| path.clone(), &squall, &store).unwrap() {
+        let (outcome, causes) = if shows(&trial.test) {
+            (Outcome::Invalid, vec![cause.clone()])
+        } else {
+            (Outcome::Valid, vec![])
+        };
+        case.learn(trial.nth, &HuntRun { outcome, causes, ..HuntRun::default() }, 0);
+    }
+    (case.smallest(), case.experiments.begun())
+}
+
+#[test]
+fn shrink_also_reduces_nodes_clients_keys_and_timing_and_a_hunt_does_not() {
+    let step = |fault| format!("{{ fault = '{fault}', for = '1s', every = '2s', times = 3 }}");
+    let schedule = format!(
+        "phase = [{{ for = '1s' }}, {{ for = '9s', step = [{}, {}] }}]",
+        step("pause"),
+        step("kill@n3")
+    );
+    let shows = |test: &Candidate| test.faults().contains(&"kill@n3".to_owned()) && test.clients() > 1;
+    let [(hunted, trials), (shrunk, _)] =
+        [Budget::Hunt, Budget::Shrink].map(|budget| reduced(&schedule, budget, shows));
+    assert_eq!((hunted.faults().len(), hunted.nodes(), hunted.clients()), (1, 5, 10));
+    assert!(trials <= 12 && hunted.schedule_text().contains("times"), "{trials} trials");
+    // The fault names the third node, so no smaller cluster can be run.
+    assert_eq!((shrunk.nodes(), shrunk.clients(), shrunk.keys().as_str()), (3, 2, "one"));
+    assert!(shrunk.spec.options.is_empty());
+    let once = "phase = [{ for = '9s', step = [{ fault = 'kill@n3', for = '1s' }] }]";
+    assert_eq!(
+        shrunk.schedule_text(),
+        Candidate::with_schedule(shrunk.spec.clone(), once).unwrap().schedule_text()
+    );
+}
+
+/// The case of a test with one kill and 5 operations per second, and a function that begins its next trial.
+fn suspected_race(cause: &Cause) -> (Case, impl Fn(&mut Case) -> Option<Begun>) {
+    let (squall, dir) = (Squall::new(), tempfile::tempdir().unwrap());
+    let (store, spec) = (Store::open(dir.path()), TestSpec::from_flags(["--rate", "5"]).unwrap());
+    let test = Candidate::with_schedule(spec, "step = [{ fault = 'kill', for = '1s' }]").unwrap();
+    let origin = Origin { test, cause, guess: None, options: &[] };
+    let mut case = Case::open(origin, Symptom::of(cause), Budget::Hunt, &squall, &store).unwrap();
+    case.suspect_race(0);
+    (case, move |case: &mut Case| {
+        case.begin(|_| None, |_| dir.path().join("trial.toml"), &squall, &store).unwrap()
+    })
+}
+
+#[test]
+fn a_suspected_race_is_tried_under_full_load_once_and_that_is_no_control() {
+    for is_race in [true, false] {
+        let cause = &Cause { earlier: vec![Need::named("kill")], ..Cause::default() };
+        let (mut case, begin) = suspected_race(cause);
+        let mut calm = Vec::new();
+        while !case.experiments.is_established() {
+            let is_burst = case.is_burst_next();
+            let Begun { nth, test, .. } = begin(&mut case).unwrap();
+            assert_eq!(is_burst, test.spec.rate == Some(0.0));
+            let has_faults = !test.entries().is_empty();
+            calm.extend(test.spec.rate.filter(|_| !has_faults));
+            let causes = Vec::from_iter((is_race || has_faults).then(|| cause.clone()));
+            case.learn(nth, &HuntRun { outcome: Outcome::Valid, causes, ..HuntRun::default() }, 0);
+        }
+        let controls = if is_race { 0 } else { clean_runs_needed(3, 3) };
+        assert_eq!(calm, [vec![0.0], vec![5.0; controls]].concat());
+        assert_eq!(case.smallest().spec.rate == Some(0.0), is_race);
+    }
+}
+
+#[test]
+fn a_violation_without_faults_is_tried_under_full_load_several_times_and_then_at_its_own_rate() {
+    let cause = &Cause::default();
+    let (mut case, begin) = suspected_race(cause);
+    case.experiments.demand_hit();
+    let rates = [(); 6].map(|()| {
+        let Begun { nth, test, .. } = begin(&mut case).unwrap();
+        case.learn(nth, &HuntRun { outcome: Outcome::Valid, ..HuntRun::default() }, 0);
+        test.spec.rate.unwrap()
+    });
+    assert_eq!(rates, [0.0, 0.0, 0.0, 0.0, 5.0, 5.0]);
+}
+
+#[test]
+fn a_trial_under_full_load_that_made_few_operations_is_repeated_once_for_longer() {
+    for (ops, expected) in [(100, vec![2]), (80, vec![2, 6]), (0, vec![2, 8])] {
+        let cause = &Cause { earlier: vec![Need::named("kill")], ..Cause::default() };
+        let (mut case, begin) = suspected_race(cause);
+        case.suspect_race(200);
+        let seconds = std::iter::from_fn(|| {
+            let Begun { nth, test, .. } = begin(&mut case)?;
+            case.learn(nth, &HuntRun { outcome: Outcome::Valid, ops, ..HuntRun::default() }, 0);
+            (test.spec.rate == Some(0.0)).then_some(test.spec.time_limit.as_secs())
+        });
+        assert_eq!(Vec::from_iter(seconds), expected);
+    }
+}
+
+#[test]
+fn faults_at_calls_that_a_run_did_not_reach_are_dropped_without_a_trial() {
+    let faults = ["call:error@a>b GET", "partition:a>b", "call:error@a>b PUT", "call:kill-after@a>b PUT"];
+    let faults = faults.map(|fault| (Mention::of(fault.into()), need_of(&fault.into())));
+    let mut call = CallFault::default();
+    (call.act, call.call) = ("error".into(), "a>b PUT /x".into());
+    let cause = Cause { earlier: vec![Need::named("network")], calls: vec![call], ..Cause::default() };
+    assert_eq!(reached(&faults, &(0..4).collect(), &cause, Need::clone), [1, 2].into());
+}
