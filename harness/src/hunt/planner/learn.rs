@@ -106,7 +106,8 @@ impl Planner<'_> {
         let lacks_action = outcome.verdict.valid == Valid::Unknown && outcome.verdict.lacks(Subject::Action);
         if drawn.outline.measures == Some(Measurement::Survey) {
             let has_only_rules = anomalies.iter().all(|anomaly| anomaly.kind == RuleTotals::ANOMALY);
-            if has_only_rules && !space.is_given("rate") && space.pace.repeats_survey(&data.history) {
+            let may_repeat = has_only_rules && !space.is_given("rate");
+            if may_repeat && space.pace.repeats_survey(&data.history, child.spec.time_limit) {
                 return true;
             } else if lacks_action {
                 space.leave_out(&data.history, &outcome.verdict.summary);

@@ -11,8 +11,9 @@ use squall_checkers::history::{Evaluation, RuleKind, Truth};
 use squall_checkers::{History, Type};
 use squall_results::Figures;
 
-/// The rate of the first survey, and that of another if the first may have left a backlog.
-const SURVEY_RATES: [f64; 2] = [20.0, 1.0];
+/// The rate of the first survey, and that of the second if the first may have left a backlog.
+const SURVEY_RATE: f64 = 20.0;
+const GENTLE_RATE: f64 = 1.0;
 
 /// The most operations per second in a run at calls. Every call has to be made, but not often.
 pub(crate) const MODEST_RATE: f64 = 30.0;
@@ -45,7 +46,8 @@ pub(crate) struct Pace {
     /// The most actions a second that a run has finished.
     finished: f64,
     is_saturated: bool,
-    is_slowed: bool,
+    /// The rate of the next survey, if the first may have left a backlog.
+    gentle_rate: Option<f64>,
     /// The time that the slowest actions of the survey took.
     latency: Duration,
     /// The time for [`ACTIONS_MIN`] actions, if the survey had too few for a verdict.
@@ -66,14 +68,24 @@ impl Pace {
     }
 
     pub(crate) fn survey_rate(&self) -> f64 {
-        SURVEY_RATES[usize::from(self.is_slowed)]
+        self.gentle_rate.unwrap_or(SURVEY_RATE)
     }
 
-    /// Whether a survey may have failed because of its backlog, and is to be repeated more gently.
-    pub(crate) fn repeats_survey(&mut self, history: &History) -> bool {
+    /// Whether a survey of this length is to be repeated. One that may have failed because of its backlog is repeated
+    /// gently. It may also have met a bug, so the rate then rises again for as long as it can safely be doubled.
+    pub(crate) fn repeats_survey(&mut self, history: &History, time: Duration) -> bool {
         let broken = Evaluation::all(history).into_iter().filter(|(_, it)| it.breaks_rule());
-        BTreeSet::from_iter(broken.map(|(_, it)| it.rule.kind)) == [RuleKind::Eventually].into()
-            && !std::mem::replace(&mut self.is_slowed, true)
+        let broken = BTreeSet::from_iter(broken.map(|(_, it)| it.rule.kind));
+        let next = match self.gentle_rate {
+            None => (broken == [RuleKind::Eventually].into()).then_some(GENTLE_RATE),
+            Some(rate) => {
+                self.learn(history, time, false);
+                let safe = self.rate_max(time, true).unwrap_or_default().min(SURVEY_RATE);
+                (broken.is_empty() && !self.is_saturated && safe >= 2.0 * rate).then_some(safe)
+            }
+        };
+        self.gentle_rate = next.or(self.gentle_rate);
+        next.is_some()
     }
 
     /// Learns how long the actions take.
@@ -169,11 +181,22 @@ mod tests {
     }
 
     #[test]
+    fn a_survey_that_met_a_stall_does_not_slow_the_hunt_for_good() {
+        let (mut pace, time) = (Pace::new(["mail".to_owned()].into(), 6 * WITHIN), Duration::from_secs(3));
+        assert!(pace.repeats_survey(&run(0.1, SURVEY_RATE, time), time));
+        let mut rates = vec![pace.survey_rate()];
+        while pace.repeats_survey(&run(400.0, pace.survey_rate(), time), time) {
+            rates.push(pace.survey_rate());
+        }
+        assert_eq!(rates, [1.0, 4.0, 16.0]);
+    }
+
+    #[test]
     fn the_load_approaches_the_capacity_and_never_breaks_a_rule() {
         for capacity in [0.5, 3.0, 9.0, 50.0, 400.0] {
             let mut pace = Pace::new(["mail".to_owned()].into(), WITHIN);
             let mut time = Duration::from_secs(3);
-            while pace.repeats_survey(&run(capacity, pace.survey_rate(), time)) {}
+            while pace.repeats_survey(&run(capacity, pace.survey_rate(), time), time) {}
             let mut rate = pace.survey_rate();
             for is_burst in [true, false].repeat(20) {
                 let history = run(capacity, rate, time);
