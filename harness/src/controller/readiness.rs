@@ -240,6 +240,17 @@ impl RecoveryWait {
         unreachable!("it tries until it returns")
     }
 
+    /// The requirements on the cluster after these faults.
+    pub(crate) fn expected(&self, faults: &[FaultEvent]) -> Expected {
+        Expected {
+            within_s: self.within.as_secs_f64(),
+            since: since(faults),
+            excused: damaged(faults),
+            write_error: None,
+            allowed: self.allow_unrecovered,
+        }
+    }
+
     /// After the last healing: starts the target wherever it is not running, and waits until every node answers and a
     /// write succeeds. The result also records what was expected of each node. `None` if the run is told to stop.
     pub(crate) async fn last(
@@ -248,13 +259,7 @@ impl RecoveryWait {
         faults: &[FaultEvent],
         unhealed: &[(String, Error)],
     ) -> Option<FinalRecovery> {
-        let mut expected = Expected {
-            within_s: self.within.as_secs_f64(),
-            since: since(faults),
-            excused: damaged(faults),
-            write_error: None,
-            allowed: self.allow_unrecovered,
-        };
+        let mut expected = self.expected(faults);
         let (mut last_start, mut awaiting) = (None, awaiting_restart(faults));
         for node in self.cluster.nodes.clone() {
             let name = node.name().to_owned();

@@ -59,6 +59,11 @@ impl Operations {
         self.0.locked().probe.iter_mut().for_each(|probe| probe.over = true);
     }
 
+    /// The probe's last error, if it has tried and nothing has succeeded so far.
+    pub(crate) fn probe_error(&self) -> Option<String> {
+        self.0.locked().probe.as_ref()?.error.clone()
+    }
+
     /// Ends the probe, so that the workload can go on. Returns the last error, if it tried and nothing succeeded.
     pub(crate) fn end_probe(&self) -> Option<String> {
         self.0.locked().probe.take()?.error

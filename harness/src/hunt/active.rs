@@ -1,5 +1,6 @@
 //! A run that a hunt has begun, and the reason for it.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use squall_results::seed_hex;
@@ -7,6 +8,7 @@ use squall_results::seed_hex;
 use super::avoidance::Traits;
 use super::reduce::Trial;
 use crate::TestSpec;
+use crate::run::Wait;
 
 /// The reason for a run.
 pub(super) enum Purpose {
@@ -43,6 +45,6 @@ pub(super) struct Active {
     pub(super) began: Duration,
     /// Whether it counts among the jobs. It does unless it only waits.
     pub(super) holds_place: bool,
-    /// The longest of its waits for data, loops or rules that have ended.
-    pub(super) waited: Duration,
+    /// The longest of its waits of each kind that have ended.
+    pub(super) waited: BTreeMap<Wait, Duration>,
 }

@@ -25,8 +25,8 @@ pub(crate) struct Capacity {
     jobs: RangeInclusive<usize>,
     /// Idle and total processor ticks at the last sample.
     ticks: Option<(u64, u64)>,
-    /// Whether the last sample showed spare capacity that no run has taken yet.
-    has_room: bool,
+    /// The number of runs for which the last sample showed room.
+    room: usize,
     /// The time of the last sample, if runs are heavy.
     heavy_at: Option<Instant>,
     /// Tells whether memory is free for another run.
@@ -36,7 +36,7 @@ pub(crate) struct Capacity {
 impl Capacity {
     /// `jobs` is the minimum and maximum number of concurrent runs.
     pub(crate) fn new(jobs: RangeInclusive<usize>) -> Capacity {
-        Capacity { jobs, ticks: None, has_room: false, heavy_at: None, has_memory }
+        Capacity { jobs, ticks: None, room: 0, heavy_at: None, has_memory }
     }
 
     /// Notes that each run starts many services. Such runs are added one by one as the load allows, unless their number
@@ -52,8 +52,8 @@ impl Capacity {
         }
     }
 
-    /// Samples the machine's load since the previous sample. Without `/proc`, assumes no spare capacity.
-    pub(super) fn look(&mut self) {
+    /// Samples the machine's load while `running` are active. Without `/proc`, assumes no spare capacity.
+    pub(super) fn look(&mut self, running: usize) {
         if self.jobs.start() == self.jobs.end() || self.heavy_at.is_some_and(|at| at.elapsed() < HEAVY_SAMPLE)
         {
             return;
@@ -62,14 +62,13 @@ impl Capacity {
         let processors = procfs::processors();
         let ticks =
             processors.iter().fold((0, 0), |sum, (_, ticks)| (sum.0 + ticks.idle, sum.1 + ticks.total));
-        self.note(ticks, (self.has_memory)());
-        self.has_room &= !is_confined(processors.len());
+        self.note(ticks, (self.has_memory)() && !is_confined(processors.len()), running);
     }
 
-    /// Whether another run may start while `running` are active. Each sample admits at most one run above the minimum.
-    pub(super) fn admits(&mut self, running: usize) -> bool {
-        let has_room = std::mem::take(&mut self.has_room);
-        running < *self.jobs.start() || (has_room && running < *self.jobs.end())
+    /// Whether another run may start while `running` are active. A sample with spare capacity admits one more run, and
+    /// lets others replace those that end before the next.
+    pub(super) fn admits(&self, running: usize) -> bool {
+        running < self.room.clamp(*self.jobs.start(), *self.jobs.end())
     }
 
     /// Whether a run that only waits may leave its place to another, if this many are `waiting` without one. A single
@@ -93,11 +92,11 @@ impl Capacity {
             && ((searching + trying) as usize) < *self.jobs.end()
     }
 
-    fn note(&mut self, now: (u64, u64), has_memory: bool) {
+    fn note(&mut self, now: (u64, u64), may_grow: bool, running: usize) {
         let is_idle = self.ticks.replace(now).is_some_and(|before| {
             now.0.saturating_sub(before.0) as f64 > IDLE_MIN * now.1.saturating_sub(before.1) as f64
         });
-        self.has_room = is_idle && has_memory;
+        self.room = if is_idle && may_grow { running + 1 } else { 0 };
     }
 }
 
@@ -145,7 +144,7 @@ mod tests {
     fn runs_are_added_one_by_one_while_processors_and_memory_are_free() {
         let mut capacity = Capacity::new(2..=4);
         let mut admitted = |busy: u64, idle: u64, free: u64, running: usize| {
-            capacity.note((idle, busy + idle), free > 50);
+            capacity.note((idle, busy + idle), free > 50, running);
             (running..).take_while(|&running| capacity.admits(running)).count()
         };
         assert_eq!(admitted(0, 0, 90, 0), 2, "the least");
@@ -153,5 +152,6 @@ mod tests {
         assert_eq!(admitted(145, 55, 90, 3), 0, "processors are busy");
         assert_eq!(admitted(145, 155, 30, 3), 0, "memory is short");
         assert_eq!(admitted(145, 255, 90, 4), 0, "the most");
+        assert!(capacity.admits(2) && capacity.admits(3), "runs that end are replaced at once");
     }
 }

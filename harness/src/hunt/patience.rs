@@ -1,4 +1,4 @@
-//! Learns from the runs that went well how long this system takes to settle after its faults.
+//! Learns from the runs that went well how long one kind of wait takes in this system.
 
 use std::time::Duration;
 
@@ -9,7 +9,10 @@ const UNUSUAL: u32 = 4;
 /// correctly, raises a suspicion only the first time.
 const OVERDUE: f64 = 1.25;
 
-/// The longest wait of each run without a violation, in ascending order. Until there is one, no wait is unusual.
+/// The usual wait until a run has gone well. With a frequent bug, none may.
+const ASSUMED: Duration = Duration::from_millis(2500);
+
+/// The longest wait of each run without a violation, in ascending order.
 #[derive(Default)]
 pub(super) struct Patience(Vec<Duration>);
 
@@ -20,12 +23,12 @@ impl Patience {
 
     /// Whether a run that has waited for this long is likely to wait much longer.
     pub(super) fn is_unusual(&self, waited: Duration) -> bool {
-        self.0.get(self.0.len() / 2).is_some_and(|median| waited >= UNUSUAL * *median)
+        waited >= UNUSUAL * *self.0.get(self.0.len() / 2).unwrap_or(&ASSUMED)
     }
 
     /// Whether it is likely to be invalid.
     pub(super) fn is_overdue(&self, waited: Duration) -> bool {
-        self.is_unusual(waited) && self.0.last().is_some_and(|longest| waited >= longest.mul_f64(OVERDUE))
+        self.is_unusual(waited) && self.0.last().is_none_or(|longest| waited >= longest.mul_f64(OVERDUE))
     }
 }
 
@@ -40,7 +43,7 @@ mod tests {
             (patience.is_unusual(waited), patience.is_overdue(waited))
         };
         let mut patience = Patience::default();
-        assert_eq!(judged(&patience, 100), (false, false));
+        assert_eq!([judged(&patience, 9), judged(&patience, 10)], [(false, false), (true, true)]);
         for seconds in [2, 1, 2] {
             patience.learn(Duration::from_secs(seconds));
         }

@@ -26,7 +26,7 @@ use super::tally::{Tally, record, separate_missed};
 use super::under_way;
 use crate::TestSpec;
 use crate::exit::Exit;
-use crate::run::{Notice, Shortcuts};
+use crate::run::{Notice, Shortcuts, Wait};
 use crate::runner::{ChildRun, RunError, Terms};
 use crate::signals::Stop;
 
@@ -90,7 +90,7 @@ struct Search<'a> {
     rng: ChaCha8Rng,
     /// The runs under way, each with a number.
     active: BTreeMap<usize, Active>,
-    patience: Patience,
+    patience: BTreeMap<Wait, Patience>,
     /// For the search and for the trials: the number of runs that hold a place, and the time for which all have.
     spent: [(u32, Duration); 2],
     /// The number of the search's runs that have ended in this session.
@@ -176,7 +176,8 @@ pub(crate) async fn hunt(
                 result = result.and(child.and_then(|child| search.learn(number, active, &child, now)));
             }
             None => {
-                search.plan.capacity.look();
+                let places = search.places();
+                search.plan.capacity.look(places);
                 search.estimate(now);
             }
         }
@@ -238,7 +239,7 @@ impl<'a> Search<'a> {
             avoidance,
             rng,
             active: BTreeMap::new(),
-            patience: Patience::default(),
+            patience: BTreeMap::new(),
             spent,
             searched,
             troubled,
@@ -257,7 +258,7 @@ impl<'a> Search<'a> {
         under_way::begin(&self.tally.stored.hunt, &purpose.name(&spec), purpose.strategy());
         self.spent[purpose.index()].0 += 1;
         self.active
-            .insert(number, Active { purpose, spec, began, holds_place: true, waited: Duration::ZERO });
+            .insert(number, Active { purpose, spec, began, holds_place: true, waited: BTreeMap::new() });
     }
 
     fn end(&mut self, number: usize) -> Active {
@@ -270,20 +271,23 @@ impl<'a> Search<'a> {
     fn hear(&mut self, number: usize, notice: Notice) {
         let (has_found, waiting) = (self.has_found(), self.active.len() - self.places());
         let Some(active) = self.active.get_mut(&number) else { return };
-        let (waited, suspected) = match notice {
-            Notice::Waits { waited, suspected } => (waited, suspected),
-            Notice::Ended { settled_in } => {
-                active.waited = active.waited.max(settled_in.unwrap_or_default());
+        let (patience, waited, suspected) = match notice {
+            Notice::Waits { wait, waited, suspected } => {
+                (self.patience.entry(wait).or_default(), waited, suspected)
+            }
+            Notice::Ended { wait, waited } => {
+                let longest = active.waited.entry(wait).or_default();
+                *longest = waited.max(*longest);
                 self.spent[active.purpose.index()].0 += u32::from(!active.holds_place);
                 active.holds_place = true;
                 return;
             }
         };
-        if active.holds_place && self.patience.is_unusual(waited) && self.plan.capacity.frees_place(waiting) {
+        if active.holds_place && patience.is_unusual(waited) && self.plan.capacity.frees_place(waiting) {
             active.holds_place = false;
             self.spent[active.purpose.index()].0 -= 1;
         }
-        let Some(run) = suspected.filter(|_| self.patience.is_overdue(waited)) else { return };
+        let Some(run) = suspected.filter(|_| patience.is_overdue(waited)) else { return };
         match &active.purpose {
             Purpose::Search(..) if has_found => {}
             Purpose::Search(..) => self.cases.suspect(number, &active.spec, &run, &self.tally.stored.hunt),
@@ -443,7 +447,9 @@ impl<'a> Search<'a> {
         let invalid = (counts && is_invalid).then(|| run.clone());
         if counts {
             if child.has_worked() && !is_invalid {
-                self.patience.learn(waited);
+                for (wait, waited) in waited {
+                    self.patience.entry(wait).or_default().learn(waited);
+                }
             }
             self.cases.remember(&run, child);
             // A run that cannot be recorded stays under way, so that a resumed hunt finds it.

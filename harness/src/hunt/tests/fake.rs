@@ -11,7 +11,7 @@ use squall_results::{Run, Store};
 
 use crate::hunt::executor::Executor;
 use crate::hunt::tally::record;
-use crate::run::{Notice, plan};
+use crate::run::{Notice, Wait, plan};
 use crate::runner::{ChildRun, RunError, Terms};
 use crate::signals::Stop;
 use crate::{Squall, TestOutcome, TestSpec};
@@ -59,16 +59,17 @@ impl Executor for Fake<'_> {
         let early = self.store(&id, &spec, &[self.bugs, self.passing].concat())?;
         let early = record(&ended(spec.clone(), Some(early))?, Duration::ZERO);
         let child = ended(spec.clone(), Some(self.store(&id, &spec, self.bugs)?))?;
-        if let Some(listener) = terms.listener.filter(|_| self.waits && !early.causes.is_empty()) {
+        let Some(listener) = terms.listener else { return Ok(child) };
+        let (wait, mut waited) = (Wait::Settling, Duration::ZERO);
+        if self.waits && !early.causes.is_empty() {
             let length = if child.anomaly().is_some() { LIMIT } else { SLOW };
-            let mut waited = Duration::ZERO;
             while waited < length {
                 tokio::time::sleep(NOTICE_EVERY).await;
                 waited += NOTICE_EVERY;
-                listener(Notice::Waits { waited, suspected: Some(Box::new(early.clone())) });
+                listener(Notice::Waits { wait, waited, suspected: Some(Box::new(early.clone())) });
             }
-            listener(Notice::Ended { settled_in: Some(waited) });
         }
+        listener(Notice::Ended { wait, waited });
         Ok(child)
     }
 

@@ -9,17 +9,17 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{Error, Result};
-use squall_checkers::history::{DeadLoop, Doubt, FinalRecovery, Process, Subject};
-use squall_checkers::{Checker as _, History, Judge, Op, Recovered, Recovery, Remark, Type, Valid};
-use squall_nemeses::{Chaos, RECOVER, forgotten};
+use squall_checkers::history::{DeadLoop, Doubt, Expected, FinalRecovery, Subject};
+use squall_checkers::{Checker as _, History, Judge, Recovered, Recovery, Remark, Valid};
+use squall_nemeses::{Chaos, forgotten};
 use squall_targets::user_test::program::ACTIONS;
 use squall_workloads::Generator;
 use squall_workloads::generator::{nemesis, once};
 use squall_workloads::interpreter::Event;
 use tokio::sync::watch;
 
-use self::overdue::Lookout;
-pub(crate) use self::overdue::Notice;
+use self::overdue::{AtLimit, Lookout, recovery_event};
+pub(crate) use self::overdue::{Notice, Wait};
 use self::retries::Performer;
 use super::drive::Driver;
 use super::final_reads;
@@ -86,7 +86,7 @@ pub(super) async fn recover(
         retries::repeat_due(driver, Performer::Workload, within).await?;
     }
     let lookout = Lookout { run: driver.run, recorder, points: driver.monitors.points.clone() };
-    lookout.idle(await_time_outs(driver)).await?;
+    lookout.watch(Wait::TimeOuts, await_time_outs(driver), async || None).await?;
     let (silent, is_violation) = await_recovery(driver, unhealed, &lookout).await?;
     if is_violation && driver.run.options.shortcuts.ends_unrecovered {
         return Ok(());
@@ -94,7 +94,7 @@ pub(super) async fn recover(
     await_endless_loads(driver).await?;
     if let Some(reads) = reads {
         let read = final_reads::perform(driver, reads, recorder, silent.is_empty());
-        lookout.settling(read, |_| Vec::new()).await?;
+        lookout.watch(Wait::Settling, read, async || Some(AtLimit::Unchanged)).await?;
     }
     if let Some(program) = driver.clients.program.clone().filter(|_| !driver.has_faults) {
         // After a fault, a call may wait for ever on a connection that the other side has forgotten.
@@ -110,7 +110,7 @@ pub(super) async fn recover(
         let (rules, system) = (driver.rules.clone(), &driver.run.system);
         let concluded = rules.conclude(system.eventually_within(), &silent);
         let concluded = driver.record_during(concluded, 2 * system.rules_max());
-        lookout.settling(concluded, overdue::rules_at_limit).await?;
+        lookout.watch(Wait::Settling, concluded, async || Some(AtLimit::RulesBroken)).await?;
     }
     if let Some(count) = driver.run.system.target.messages_between_servers().await {
         driver.monitors.observe(Judge::messages_event(count));
@@ -134,6 +134,16 @@ async fn await_recovery(
         operations.probe(if *has_faults { recovery_wait.within } else { Duration::ZERO }, &starts);
     let (target, cluster) = (recovery_wait.target.clone(), recovery_wait.cluster.clone());
     let mut added_again = BTreeSet::new();
+    let first_ns = record.faults.first().map_or(healed_ns, |first| first.time_ns as i64);
+    let expected = recovery_wait.expected(&record.faults);
+    let at_limit = async || {
+        let expected = Expected { write_error: Some(operations.probe_error()?), ..expected.clone() };
+        // Only the operations are in question. A node that stays silent is left to the verdict.
+        let nodes = cluster.names().into_iter().map(|name| (name, 0.0)).collect();
+        let last =
+            FinalRecovery { recovery: Recovery { nodes, ..Recovery::default() }, expected: Some(expected) };
+        stuck::explained(run, &cluster, &last, [first_ns, healed_ns]).await.ok().map(AtLimit::Recovery)
+    };
     let recovered = async {
         tokio::join!(
             recovery_wait.last(operations, &record.faults, unhealed),
@@ -142,7 +152,7 @@ async fn await_recovery(
     };
     let (last, probed) = tokio::select! {
         biased;
-        both = lookout.idle(recovered) => both,
+        both = lookout.watch(Wait::Recovery, recovered, at_limit) => both,
         never = late_removals::undo(target.as_ref(), &cluster, &record.faults, &mut added_again) => match never {},
     };
     record.remarks.extend(added_again);
@@ -183,12 +193,7 @@ async fn await_recovery(
         }
         return Ok((Vec::new(), false));
     }
-    let mut value = serde_json::to_value(&last)?;
-    let first_ns = record.faults.first().map_or(healed_ns, |first| first.time_ns as i64);
-    let errors = stuck::errors(run, &recovery_wait.cluster, &last, [first_ns, healed_ns]).await;
-    if !errors.is_empty() {
-        value[FinalRecovery::LOGGED] = serde_json::to_value(errors)?;
-    }
+    let mut value = stuck::explained(run, &recovery_wait.cluster, &last, [first_ns, healed_ns]).await?;
     if !dead_loops.is_empty() {
         value[DeadLoop::KEY] = serde_json::to_value(dead_loops)?;
     }
@@ -197,8 +202,8 @@ async fn await_recovery(
     } else if !broken.degraded.is_empty() {
         value[FinalRecovery::DEGRADED] = broken.degraded.join("; ").into();
     }
-    let line = Op::new(RECOVER).kind(Type::Info).value(value);
-    let verdict = Recovered.check(&History::from_iter([line.clone().process(Process::Nemesis)]));
+    let line = recovery_event(value);
+    let verdict = Recovered.check(&History::from_iter([line.clone()]));
     if verdict.valid == Valid::True && !serves(&last) {
         let sentence = format!("the run shows nothing after its faults: {}", verdict.summary.as_str());
         record.doubts.push(Doubt::new(Subject::Recovery, "the cluster", sentence));
@@ -215,12 +220,12 @@ async fn await_loops(
 ) -> Result<Vec<DeadLoop>> {
     let recovery = serde_json::to_value(last)?;
     let late = watch::Sender::new(Vec::new());
-    let at_limit = |_: &History| {
+    let at_limit = async || {
         let mut value = recovery.clone();
         value[DeadLoop::KEY] = serde_json::json!(*late.borrow());
-        vec![Op::new(RECOVER).kind(Type::Info).value(value).process(Process::Nemesis)]
+        Some(AtLimit::Recovery(value))
     };
-    lookout.settling(loops::await_return(driver, &late), at_limit).await
+    lookout.watch(Wait::Settling, loops::await_return(driver, &late), at_limit).await
 }
 
 /// A connection that stays silent is a fault until its caller gives it up, so the recovery begins only then.

@@ -8,8 +8,10 @@ use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use serde::{Deserialize, Serialize};
-use squall_checkers::history::{Evaluation, RuleKind, Truth};
-use squall_checkers::{Budget, History, Op, Valid, read_file};
+use serde_json::Value;
+use squall_checkers::history::{Evaluation, Process, RuleKind, Truth};
+use squall_checkers::{Budget, History, Op, Type, Valid, read_file};
+use squall_nemeses::RECOVER;
 use squall_results::hunt::{Cause, HuntRun, Outcome};
 use squall_results::{RunData, Totals};
 use squall_targets::user_test::program::ACTIONS;
@@ -26,13 +28,33 @@ const FIRST_NOTICE: Duration = Duration::from_secs(3);
 /// The time limit for judging a history that is not yet complete.
 const JUDGE_MAX: Duration = Duration::from_secs(5);
 
+/// The things for which a run waits after its faults. Each has its own usual length.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) enum Wait {
+    /// Callers give up their silent connections.
+    TimeOuts,
+    /// The nodes answer, and an operation succeeds.
+    Recovery,
+    /// Loops return, data arrives, and rules hold.
+    Settling,
+}
+
+/// The change to the history if the time of a wait were up.
+pub(super) enum AtLimit {
+    Unchanged,
+    /// It would get a last recovery with this value.
+    Recovery(Value),
+    /// The rules of the kind `eventually` that are still false would be broken.
+    RulesBroken,
+}
+
 /// A line that a run prints before its result.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Notice {
     /// A wait has lasted this long. `suspected` is the run as it would be recorded now, if it would be invalid.
-    Waits { waited: Duration, suspected: Option<Box<HuntRun>> },
-    /// A wait has ended. `settled_in` is its length, if it was for data, loops or rules.
-    Ended { settled_in: Option<Duration> },
+    Waits { wait: Wait, waited: Duration, suspected: Option<Box<HuntRun>> },
+    /// A wait has ended.
+    Ended { wait: Wait, waited: Duration },
 }
 
 impl Notice {
@@ -53,53 +75,52 @@ pub(super) struct Lookout<'a> {
 }
 
 impl Lookout<'_> {
-    /// Waits for something that has no verdict of its own before it ends.
-    pub(super) async fn idle<T>(&self, wait: impl Future<Output = T>) -> T {
-        let result = self.watch(wait, || std::future::ready(None)).await;
-        self.end(None);
-        result
-    }
-
-    /// Waits for the system to settle. `at_limit` gives the events that the history would get if the time were up.
-    pub(super) async fn settling<T>(
+    /// Waits until something has `ended`, and reports on that. `at_limit` is `None` if the run cannot be judged yet.
+    pub(super) async fn watch<T>(
         &self,
-        wait: impl Future<Output = T>,
-        at_limit: impl Fn(&History) -> Vec<Op>,
+        wait: Wait,
+        ended: impl Future<Output = T>,
+        at_limit: impl AsyncFn() -> Option<AtLimit>,
     ) -> T {
+        if !self.run.options.shortcuts.tells_waits {
+            return ended.await;
+        }
         let began = Instant::now();
-        let at_limit = &at_limit;
-        let suspect = move || async move {
-            let suspected = self.suspected(at_limit).await;
-            suspected.inspect_err(|error| debug!(%error, "no early verdict")).ok().flatten()
+        let result = tokio::select! {
+            biased;
+            result = ended => result,
+            never = self.tell(wait, at_limit) => match never {},
         };
-        let result = self.watch(wait, suspect).await;
-        self.end(Some(began.elapsed()));
+        Notice::Ended { wait, waited: began.elapsed() }.print();
         result
     }
 
-    fn end(&self, settled_in: Option<Duration>) {
-        if self.run.options.shortcuts.tells_waits {
-            Notice::Ended { settled_in }.print();
+    async fn tell(&self, wait: Wait, at_limit: impl AsyncFn() -> Option<AtLimit>) -> Infallible {
+        let began = Instant::now();
+        sleep(FIRST_NOTICE).await;
+        loop {
+            let waited = began.elapsed();
+            let suspected = match at_limit().await {
+                Some(at_limit) => self.suspected(at_limit).await,
+                None => Ok(None),
+            };
+            let suspected = suspected.inspect_err(|error| debug!(%error, "no early verdict")).ok().flatten();
+            Notice::Waits { wait, waited, suspected }.print();
+            sleep(began.elapsed() / 2).await;
         }
     }
 
-    async fn watch<T, S>(&self, wait: impl Future<Output = T>, suspect: impl Fn() -> S) -> T
-    where
-        S: Future<Output = Option<Box<HuntRun>>>,
-    {
-        tokio::select! {
-            biased;
-            result = wait => result,
-            never = tell(suspect), if self.run.options.shortcuts.tells_waits => match never {},
-        }
-    }
-
-    async fn suspected(&self, at_limit: &impl Fn(&History) -> Vec<Op>) -> Result<Option<Box<HuntRun>>> {
+    async fn suspected(&self, at_limit: AtLimit) -> Result<Option<Box<HuntRun>>> {
         self.recorder.flush().await;
         let (folder, judge) = (self.run.folder.clone(), self.run.judge.clone());
         let path = folder.history_path();
         let mut history = tokio::task::spawn_blocking(move || read_file(path)).await??.history;
-        for event in at_limit(&history) {
+        let events = match at_limit {
+            AtLimit::Unchanged => Vec::new(),
+            AtLimit::Recovery(value) => vec![recovery_event(value)],
+            AtLimit::RulesBroken => rules_at_limit(&history),
+        };
+        for event in events {
             history.push(&event.at(history.end_ns()));
         }
         let calls = match &self.points {
@@ -127,18 +148,13 @@ impl Lookout<'_> {
     }
 }
 
-async fn tell<S: Future<Output = Option<Box<HuntRun>>>>(suspect: impl Fn() -> S) -> Infallible {
-    let began = Instant::now();
-    sleep(FIRST_NOTICE).await;
-    loop {
-        let waited = began.elapsed();
-        Notice::Waits { waited, suspected: suspect().await }.print();
-        sleep(began.elapsed() / 2).await;
-    }
+/// The event of the last recovery.
+pub(super) fn recovery_event(value: Value) -> Op {
+    Op::new(RECOVER).kind(Type::Info).value(value).process(Process::Nemesis)
 }
 
 /// The events that break the rules of the kind `eventually` which were false when they were last evaluated.
-pub(super) fn rules_at_limit(history: &History) -> Vec<Op> {
+fn rules_at_limit(history: &History) -> Vec<Op> {
     let evaluations = Evaluation::all(history).into_iter().map(|(_, evaluation)| evaluation);
     let awaited = evaluations.filter(|it| it.rule.kind == RuleKind::Eventually);
     let last: BTreeMap<_, _> = awaited.map(|it| (it.rule.id(), it)).collect();

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use futures_util::future::join_all;
+use serde_json::Value;
 use squall_checkers::history::{FinalRecovery, Silence};
 use squall_node::agent::persistent_error;
 use squall_targets::Cluster;
@@ -15,9 +16,24 @@ const LINES: usize = 5000;
 /// The number of nodes whose logs are searched.
 const NODES_MAX: usize = 16;
 
+/// The value of the event of the last recovery, with the [`errors`] that explain its failure.
+pub(super) async fn explained(
+    run: &Context,
+    cluster: &Cluster,
+    last: &FinalRecovery,
+    times_ns: [i64; 2],
+) -> serde_json::Result<Value> {
+    let mut value = serde_json::to_value(last)?;
+    let errors = errors(run, cluster, last, times_ns).await;
+    if !errors.is_empty() {
+        value[FinalRecovery::LOGGED] = serde_json::to_value(errors)?;
+    }
+    Ok(value)
+}
+
 /// For each node that has failed to recover, the error that it keeps logging, if any. If all nodes answer and the
 /// cluster does not work, every node is a suspect. The times are those of the first fault and of the last healing.
-pub(super) async fn errors(
+async fn errors(
     run: &Context,
     cluster: &Cluster,
     last: &FinalRecovery,

@@ -2,6 +2,8 @@
 
 use std::fs;
 
+use squall_results::Store;
+use squall_results::hunt::{HuntRun, Outcome};
 use squall_testkit::has;
 
 use super::{program, shelf};
@@ -141,4 +143,23 @@ fn a_new_anomaly_of_a_checker_is_found_behind_many_known_ones() {
     folder.write("many.py", format!("for name in ['late-mail'] * 200 + ['double-charge']: {line}"));
     folder.write("squall-known.toml", "known = [{ anomaly = 'late-mail', reason = 'harmless' }]");
     hunt(&folder, "-n none --trials 0 --checker many.py").code(1).says("INVALID double-charge");
+}
+
+#[test]
+fn trials_begin_while_the_first_run_waits_for_its_recovery() {
+    if !has(&["python3"]) {
+        return;
+    }
+    let folder = shelf("test = 'test.py'");
+    folder.write("test.py", program("@action\ndef order(t): t.http('GET', ':8080/order')"));
+    let args =
+        "hunt -t shelf.toml -o flaw=jams -n kill --rate 20 --recover-within 25s --trials 1 --for 8m -j 2";
+    let said = folder.squall_once(args).code(1);
+    let hunt = Store::open(folder.latest().path("..")).hunts(|_| true).next().unwrap();
+    let finding = hunt.findings().remove(0);
+    assert!(finding.title(&hunt).starts_with("not-recovered after a kill"), "{said:#?}");
+    assert!(finding.runs(&hunt).iter().all(|(run, _)| run.duration_s > 25.0), "{said:#?}");
+    let first = hunt.runs_with(Outcome::Invalid).next().unwrap();
+    let has_begun_early = |run: &HuntRun| run.trial && run.after_s - run.duration_s < first.after_s;
+    assert!(hunt.runs.iter().any(has_begun_early), "{said:#?}");
 }
