@@ -85,8 +85,8 @@ pub(in crate::agent) fn of_end(log: &[u8], end: &End) -> Option<String> {
     let earlier = &earlier[earlier.len().saturating_sub(EARLIER_MAX)..];
     // The last thing that a process wrote before a signal hit it is a matter of chance, unless it is an error.
     let last_words = || last_words(earlier, recent).filter(|_| !end.by_signal);
-    let cause =
-        full_disk(&all).or_else(|| last_error(earlier, recent).or_else(last_words).map(Entry::root_cause));
+    let error = last_error(earlier, recent).filter(|entry| !end.by_signal || entry.is_error());
+    let cause = full_disk(&all).or_else(|| error.or_else(last_words).map(Entry::root_cause));
     cause.as_deref().map(quoted)
 }
 

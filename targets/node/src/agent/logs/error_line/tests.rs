@@ -129,3 +129,10 @@ fn a_running_node_is_quoted_only_if_it_keeps_logging_an_unusual_error() {
     let during_faults = "ERROR bad index 7\n".repeat(9);
     assert_eq!(persistent_error("", &during_faults, during_faults.len(), false), None);
 }
+
+/// Regression: one SIGSEGV of OpenLDAP gave a finding for each line that it happened to log last.
+#[test]
+fn an_ordinary_line_after_an_error_is_no_cause_of_a_signal() {
+    let recent = "ERROR the peer is gone\nentry a\nentry b\nentry c\nentry d\nentry e";
+    assert_eq!([end("", recent, false), end("", recent, true)], ["entry e", ""]);
+}
