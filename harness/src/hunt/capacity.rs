@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use squall_node::procfs;
 
 /// The minimum share of processor time that must be idle for a run to be added.
-const IDLE_MIN: f64 = 0.2;
+const IDLE_MIN: f64 = 0.1;
 
 /// The number of heavy runs that are active whatever the load, and the length of a sample of the load for more.
 const HEAVY_MIN: usize = 2;
