@@ -86,6 +86,7 @@ impl Inquiry {
             () if needed.len() == 1 && matches!(&faults[..], [only] if only.contains('>')) => {
                 format!("{shown}, and it did not appear without this fault")
             }
+            () if self.trials == 1 => format!("{shown}; it needs {}", list(&needed)),
             () => format!("{shown}; {trials} show that it needs {}", list(&needed)),
         }
     }
