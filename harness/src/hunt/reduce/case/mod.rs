@@ -117,7 +117,8 @@ impl Case {
         // If no fault was even near the action that failed, none may be needed.
         let none = (cause.signature.rule().is_some() && cause.calls.iter().all(|it| it.suspicion.is_none()))
             .then(Vec::new);
-        let experiments = Experiments::new(parts, &kept, guess.or(suggested).or(none), budget);
+        let mut experiments = Experiments::new(parts, &kept, guess.or(suggested).or(none), budget);
+        experiments.services = faults.iter().map(|(mention, _)| service_of(mention)).collect();
         // Only the final reads tell a lost write from a stale read.
         let keeps_going_from = (test.spec.keep_going || cause.may_be_stale).then_some(0);
         let active = Duration::try_from_secs_f64(cause.active_s).unwrap_or_default();
@@ -267,6 +268,14 @@ impl Case {
                 Part::Fault { .. } | Part::Loss | Part::Size(..) | Part::Keys | Part::Timing { .. } => {}
             }
         }
+    }
+}
+
+/// The caller at whose call a fault is injected, or else the nodes that it names.
+fn service_of(Mention { fault, .. }: &Mention) -> Option<String> {
+    match fault.calls() {
+        Some(pattern) => pattern.split_once('>').map(|(caller, _)| caller.to_owned()),
+        None => fault.nodes().map(|nodes| nodes.to_string()),
     }
 }
 

@@ -1,6 +1,7 @@
 //! The trials of the faults that the traces point to.
 //!
-//! Each suspect is tried alone in a short run. If the first is innocent, the faults are halved as well.
+//! Each suspect is tried alone in a short run. If the first is innocent, the faults are halved as well. It may also
+//! need an outage of its service, which is in no trace, so all faults of that service are then tried together.
 //!
 //! - A fault that is again in the trace of the failing action is established by one clean run without it. This requires
 //!   that at most one action in five had it, or that the rule has held for 100 actions in other runs, and that the rule
@@ -16,7 +17,7 @@ use std::ops::ControlFlow;
 
 use squall_results::Suspicion;
 
-use super::{Answer, Budget, Experiments, Parts};
+use super::{Answer, Budget, Experiments, Part, Parts};
 
 /// The most suspects that are tried alone.
 const SUSPECTS_MAX: usize = 4;
@@ -49,8 +50,24 @@ impl Experiments {
         !self.suspects.is_empty() && self.faults(&self.best).count() > 1
     }
 
-    /// The tests that come before the halving, each with its number of trials: the chief suspects alone and together,
-    /// then the others alone, the first once more, and all together.
+    /// The faults of the smallest test on the service of a suspect, if one of them waits for no call.
+    fn with_outage(&self, suspect: usize) -> Option<Vec<usize>> {
+        let service = self.services.get(suspect).filter(|service| service.is_some())?;
+        let faults = self.faults(&self.best).map(|(at, _)| at);
+        let faults = Vec::from_iter(faults.filter(|&at| self.services[at] == *service));
+        let has_outage = faults.iter().any(|&at| matches!(self.parts[at], Part::Fault { waits: false, .. }));
+        has_outage.then_some(faults)
+    }
+
+    /// Whether trials have come down to a suspect and an outage of its service. The traces can tell no more.
+    fn is_on_one_service(&self) -> bool {
+        let first = self.suspects.iter().find(|(at, _)| self.best.contains(at));
+        let faults = first.and_then(|&(at, _)| self.with_outage(at));
+        self.rate().0 > 0 && faults.is_some_and(|faults| self.with_faults(&faults) == self.best)
+    }
+
+    /// The tests that come before the halving, each with its number of trials: the first suspect alone and with its
+    /// service, the chief suspects alone and together, then the others alone, the first once more, and all together.
     fn of_suspects(&self) -> Vec<(Parts, usize)> {
         let (left, suspicions): (Vec<_>, Vec<_>) =
             self.suspects.iter().copied().filter(|(at, _)| self.best.contains(at)).unzip();
@@ -58,6 +75,8 @@ impl Experiments {
         let chief = suspicions.partition_point(|it| *it == suspicions[0]);
         let mut tests = Vec::from_iter(left.chunks(1).take(SUSPECTS_MAX).map(|one| (one, 1)));
         tests.insert(chief.min(SUSPECTS_MAX), (&left[..chief], 1));
+        let with_outage = self.with_outage(first[0]);
+        tests.splice(1..1, with_outage.as_deref().map(|faults| (faults, 1)));
         tests.extend([(first, 2), (&left[..], 1)]);
         let tests = tests.into_iter().map(|(faults, trials)| (self.with_faults(faults), trials));
         tests.filter(|(test, _)| *test != self.best && !self.impossible.contains(test)).collect()
@@ -69,6 +88,9 @@ impl Experiments {
         if self.budget == Budget::Hunt && is_alone && self.has_lead(&self.best) {
             // This one trial mostly settles the case.
             return ControlFlow::Break(Some(self.best.clone()).filter(|best| !self.has_tried(best)));
+        }
+        if self.is_on_one_service() {
+            return ControlFlow::Continue(());
         }
         let is_in_trace =
             |test: &Parts| self.faults(test).all(|(at, _)| self.suspects.contains(&(at, Suspicion::InTrace)));

@@ -256,3 +256,16 @@ fn a_violation_on_a_warm_stack_needs_a_trial_to_need_no_fault() {
         assert_eq!(finish(experiments, 60, 0, |_| rate).is_established(), is_established);
     }
 }
+
+#[test]
+fn a_suspect_that_needs_a_kill_of_its_service_is_tried_with_that_next() {
+    let parts = parts("call? call? kill call? call? kill call? kill");
+    let all = (0..parts.len()).collect();
+    let mut experiments = Experiments::new(parts, &all, None, Budget::Hunt);
+    experiments.services = Vec::from_iter("aaabbbcc".chars().map(|name| Some(name.to_string())));
+    experiments.suspect(3, Suspicion::InTrace);
+    let shows = |test: &Parts| f64::from([3, 4, 5].iter().all(|at| test.contains(at)));
+    let reduced = finish(experiments, 2, 1, shows);
+    assert_eq!(Vec::from_iter(reduced.faults(&reduced.best).map(|(at, _)| at)), [3, 4, 5]);
+    assert!(finish(reduced, 20, 1, shows).is_established());
+}
