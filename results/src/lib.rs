@@ -31,7 +31,7 @@ pub use store::{FindError, Store};
 #[doc(hidden)]
 pub use {
     anomalies::broken_evaluation,
-    calls::{CallFault, CallStory},
+    calls::{CallFault, CallStory, parts as call_parts},
     comparison::{Comparison, Row},
     coverage::{Coverage, Reach},
     report::context::listing::{Around, Entry, Listing, Selection},

@@ -56,7 +56,7 @@ pub(crate) fn rank(name: &str) -> impl Ord + use<> {
 }
 
 /// Splits `FROM>TO NAME` into its three parts.
-pub(crate) fn parts(call: &str) -> Option<[&str; 3]> {
+pub fn parts(call: &str) -> Option<[&str; 3]> {
     let (link, name) = call.split_once(' ').unwrap_or((call, ""));
     link.split_once('>').map(|(from, to)| [from, to, name])
 }

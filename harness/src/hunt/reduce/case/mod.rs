@@ -15,7 +15,7 @@ use squall_checkers::history::pauses::Choice;
 use squall_checkers::history::{DeadLoop, FinalRecovery};
 use squall_nemeses::{Effects, Mention};
 use squall_results::hunt::{Cause, HuntRun, Inquiry, Need, Symptom};
-use squall_results::{CallFault, Store, Suspicion};
+use squall_results::{CallFault, Store, Suspicion, call_parts};
 
 use super::bursts::Bursts;
 use super::experiments::{Budget, Checkpoint, Experiments, Part, Parts};
@@ -89,7 +89,8 @@ impl Case {
         let (mut faults, mut parts) = (Vec::new(), Vec::new());
         for entry in test.entries() {
             let need = cause.with_effects(need_of(&entry.fault));
-            parts.push(Part::Fault { need: need.clone(), phase: entry.phase, waits: entry.waits });
+            let service = service_of(&entry);
+            parts.push(Part::Fault { need: need.clone(), phase: entry.phase, waits: entry.waits, service });
             faults.push((entry, need));
         }
         parts.extend(kill.map(|_| Part::Loss));
@@ -117,8 +118,7 @@ impl Case {
         // If no fault was even near the action that failed, none may be needed.
         let none = (cause.signature.rule().is_some() && cause.calls.iter().all(|it| it.suspicion.is_none()))
             .then(Vec::new);
-        let mut experiments = Experiments::new(parts, &kept, guess.or(suggested).or(none), budget);
-        experiments.services = faults.iter().map(|(mention, _)| service_of(mention)).collect();
+        let experiments = Experiments::new(parts, &kept, guess.or(suggested).or(none), budget);
         // Only the final reads tell a lost write from a stale read.
         let keeps_going_from = (test.spec.keep_going || cause.may_be_stale).then_some(0);
         let active = Duration::try_from_secs_f64(cause.active_s).unwrap_or_default();
@@ -274,7 +274,7 @@ impl Case {
 /// The caller at whose call a fault is injected, or else the nodes that it names.
 fn service_of(Mention { fault, .. }: &Mention) -> Option<String> {
     match fault.calls() {
-        Some(pattern) => pattern.split_once('>').map(|(caller, _)| caller.to_owned()),
+        Some(pattern) => call_parts(pattern).map(|[caller, ..]| caller.to_owned()),
         None => fault.nodes().map(|nodes| nodes.to_string()),
     }
 }

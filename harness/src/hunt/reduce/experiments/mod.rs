@@ -74,6 +74,8 @@ pub(super) enum Part {
         need: Need,
         phase: usize,
         waits: bool,
+        /// The caller or the nodes that it hits, if it names any.
+        service: Option<String>,
     },
     /// The loss of unsynced data in the power failures. Without it they are kills.
     Loss,
@@ -126,8 +128,6 @@ pub(super) struct Experiments {
     guess: Option<Vec<Need>>,
     /// The faults that the traces point to, the likeliest first, each with its suspicion.
     pub(super) suspects: Vec<(usize, Suspicion)>,
-    /// For each fault, the caller or the nodes that it hits, if it names any.
-    pub(super) services: Vec<Option<String>>,
     /// A test whose trial has had its faults in or near the trace of the action that failed. It needs fewer trials.
     pub(super) traced: Option<(Parts, Suspicion)>,
     /// Whether a race between actions may be the cause. A trial without faults then has full load, and comes before all
@@ -158,7 +158,6 @@ impl Experiments {
             replacements,
             guess,
             suspects,
-            services: Vec::new(),
             traced,
             suspects_race: false,
             needs_hit: false,

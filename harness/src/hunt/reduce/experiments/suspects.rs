@@ -52,9 +52,12 @@ impl Experiments {
 
     /// The faults of the smallest test on the service of a suspect, if one of them waits for no call.
     fn with_outage(&self, suspect: usize) -> Option<Vec<usize>> {
-        let service = self.services.get(suspect).filter(|service| service.is_some())?;
-        let faults = self.faults(&self.best).map(|(at, _)| at);
-        let faults = Vec::from_iter(faults.filter(|&at| self.services[at] == *service));
+        let service_of = |at: usize| match &self.parts[at] {
+            Part::Fault { service, .. } => service.as_ref(),
+            _ => None,
+        };
+        let service = service_of(suspect)?;
+        let faults = Vec::from_iter(self.best.iter().copied().filter(|&at| service_of(at) == Some(service)));
         let has_outage = faults.iter().any(|&at| matches!(self.parts[at], Part::Fault { waits: false, .. }));
         has_outage.then_some(faults)
     }

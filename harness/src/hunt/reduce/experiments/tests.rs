@@ -7,15 +7,16 @@ use rand_chacha::ChaCha8Rng;
 
 use super::*;
 
-/// Each fault is the name of a need; `|` begins a phase, and a fault that ends in `?` waits for a call.
+/// Each fault is the name of a need; `|` begins a phase, a fault that ends in `?` waits for a call, and `SERVICE:` may
+/// come before one.
 fn parts(faults: &str) -> Vec<Part> {
     let phases = faults.split('|').enumerate();
     let faults =
         phases.flat_map(|(phase, faults)| faults.split_whitespace().map(move |fault| (phase, fault)));
-    let part = |(phase, fault): (usize, &str)| Part::Fault {
-        need: Need::named(fault.trim_end_matches('?')),
-        phase,
-        waits: fault.ends_with('?'),
+    let part = |(phase, fault): (usize, &str)| {
+        let (service, fault) = fault.split_once(':').map_or((None, fault), |(on, fault)| (Some(on), fault));
+        let need = Need::named(fault.trim_end_matches('?'));
+        Part::Fault { need, phase, waits: fault.ends_with('?'), service: service.map(str::to_owned) }
     };
     faults.map(part).chain([Part::Loss, Part::Option("a=1".into()), Part::Action("cas".into())]).collect()
 }
@@ -193,7 +194,7 @@ fn the_needs_that_a_hunt_has_established_are_not_tried_again() {
 
 #[test]
 fn a_suspect_that_is_in_the_trace_again_needs_only_one_control() {
-    let parts = vec![Part::Fault { need: Need::named("call"), phase: 0, waits: true }; 50];
+    let parts = vec![Part::Fault { need: Need::named("call"), phase: 0, waits: true, service: None }; 50];
     // The traces point to the culprit, only to others, and to a bystander of a bug that needs no fault.
     for (needed, trials) in [(Parts::from([7]), 2..=3), (Parts::from([41]), 8..=30), (Parts::new(), 2..=5)] {
         let mut experiments = Experiments::new(parts.clone(), &(0..50).collect(), None, Budget::Hunt);
@@ -215,7 +216,7 @@ fn a_suspect_that_is_in_the_trace_again_needs_only_one_control() {
 #[test]
 fn a_fault_near_a_race_is_seldom_established() {
     let is_blamed = |&seed: &u64| {
-        let parts = vec![Part::Fault { need: Need::named("call"), phase: 0, waits: true }];
+        let parts = vec![Part::Fault { need: Need::named("call"), phase: 0, waits: true, service: None }];
         let mut experiments = Experiments::new(parts, &[0].into(), None, Budget::Hunt);
         experiments.traced = Some(([0].into(), Suspicion::Near));
         experiments.assume_controls(2);
@@ -228,7 +229,7 @@ fn a_fault_near_a_race_is_seldom_established() {
 
 #[test]
 fn the_halving_begins_after_the_first_suspect_and_follows_a_better_one() {
-    let parts = vec![Part::Fault { need: Need::named("call"), phase: 0, waits: true }; 20];
+    let parts = vec![Part::Fault { need: Need::named("call"), phase: 0, waits: true, service: None }; 20];
     let mut experiments = Experiments::new(parts, &(0..20).collect(), None, Budget::Hunt);
     experiments.suspects = [3, 4, 5].map(|at| (at, Suspicion::Near)).into();
     let begin_due = |it: &mut Experiments| {
@@ -259,10 +260,9 @@ fn a_violation_on_a_warm_stack_needs_a_trial_to_need_no_fault() {
 
 #[test]
 fn a_suspect_that_needs_a_kill_of_its_service_is_tried_with_that_next() {
-    let parts = parts("call? call? kill call? call? kill call? kill");
+    let parts = parts("a:call? a:call? a:kill b:call? b:call? b:kill c:call? c:kill");
     let all = (0..parts.len()).collect();
     let mut experiments = Experiments::new(parts, &all, None, Budget::Hunt);
-    experiments.services = Vec::from_iter("aaabbbcc".chars().map(|name| Some(name.to_string())));
     experiments.suspect(3, Suspicion::InTrace);
     let shows = |test: &Parts| f64::from([3, 4, 5].iter().all(|at| test.contains(at)));
     let reduced = finish(experiments, 2, 1, shows);
