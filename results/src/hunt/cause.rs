@@ -10,8 +10,8 @@ use squall_history::{
     Valid, Verdict, fault_names, faults,
 };
 
-use super::Need;
 use super::signature::{Signature, codes, without_numbers};
+use super::{Culprit, Need};
 use crate::anomalies::{
     CRASH, LOST_WRITE, NOT_RECOVERED, STALE_READ, dead_loop, family, may_follow_loss, without_edge,
 };
@@ -46,6 +46,9 @@ pub struct Cause {
     /// The classes of the faults that are blamed for a crash or a broken rule, whose signatures name none.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub blamed: Vec<String>,
+    /// The fault that trials begin with, unless traces name one. Older hunts lack it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub culprit: Option<Culprit>,
     /// The classes of all faults that began before the violation was complete. Older hunts lack them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub earlier: Vec<Need>,
@@ -332,6 +335,8 @@ fn active_ns(history: &History) -> u64 {
 #[derive(Default)]
 struct Blame<'a> {
     blamed: Vec<&'a Fault>,
+    /// The likeliest of them, if that is known. Otherwise it is the last.
+    likeliest: Option<&'a Fault>,
     /// Other faults that may have contributed.
     others: Vec<&'a Fault>,
     /// The faults after which the lost data was still read.
@@ -369,10 +374,10 @@ impl<'a> Blame<'a> {
             .filter(|it| !is_destroyed && family(&anomaly.kind) == LOST_WRITE && !survived.contains(it));
         blamed.extend(dormant);
         let is_loss = is_destroyed || dormant.is_some();
+        let named = witnesses.blamed(anomaly, faults);
         if !is_loss {
             let last = || faults.iter().rfind(|fault| fault.start_ns <= to_ns && !survived.contains(fault));
-            let named = witnesses.blamed(anomaly, faults).into_iter();
-            let likeliest = named.min_by_key(|fault| {
+            let likeliest = named.iter().copied().min_by_key(|fault| {
                 let loses = effects.of(fault).may_lose_data() && is_between(fault);
                 let is_unlikely = effects.of(fault).intersects(RARELY_ALONE) || only_delays(fault, effects);
                 (!(loses && family(&anomaly.kind) == LOST_WRITE), is_unlikely)
@@ -389,17 +394,18 @@ impl<'a> Blame<'a> {
             blamed.retain(|_| family(&anomaly.kind) == LOST_WRITE);
             blamed.extend(instead.or(likeliest));
         }
+        let likeliest = named.into_iter().find(|fault| blamed.contains(fault));
         let is_near = |fault: &&Fault| fault.overlaps(from_ns.saturating_sub(FAULT_WINDOW_NS), to_ns);
         let others: Vec<&Fault> = faults.iter().filter(is_near).collect();
         let family = family(&anomaly.kind);
         if !may_follow_loss(family) {
-            return Blame { blamed, others, ..Blame::default() };
+            return Blame { blamed, likeliest, others, ..Blame::default() };
         }
         // The witness of a stale read has the write that was missed, so a loss must have come after that write.
         let may_explain =
             |fault: &&Fault| effects.of(fault).may_lose_data() && (family != STALE_READ || is_between(fault));
         let losses = others.iter().copied().filter(may_explain).chain(dormant).collect();
-        Blame { blamed, others, survived, losses, is_loss, ..Blame::default() }
+        Blame { blamed, likeliest, others, survived, losses, is_loss, ..Blame::default() }
     }
 
     /// Assigns blame for a bad state seen at `time_ns`: to the earlier destructive faults, or else to the last fault
@@ -495,6 +501,7 @@ impl<'a> Blame<'a> {
             sentence: anomaly.sentence.to_string(),
             suspects: classes(&suspects),
             blamed,
+            culprit: self.likeliest.or(self.blamed.last().copied()).map(|fault| Culprit::of(fault, data)),
             losses: classes(&self.losses),
             points: Vec::from_iter(points.collect::<BTreeSet<_>>()),
             point,

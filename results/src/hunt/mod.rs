@@ -6,6 +6,7 @@
 
 mod assessment;
 mod cause;
+mod culprit;
 mod findings;
 mod inquiry;
 mod kept;
@@ -37,6 +38,7 @@ use squall_history::{Doubt, DoubtName, Subject};
 
 pub use self::assessment::{Assessment, Conclusion};
 pub use self::cause::Cause;
+pub use self::culprit::Culprit;
 pub use self::findings::{Finding, Status};
 pub use self::inquiry::{Inquiry, Sighting};
 pub use self::known::{Known, KnownFile};

@@ -54,6 +54,22 @@ fn text(folder: &Folder, name: &str) -> String {
 }
 
 #[test]
+fn a_run_records_the_phase_of_the_fault_that_its_history_blames() {
+    let folder = Folder::new();
+    let phases = ["pause@n1", "kill@n1", "pause@n1"].map(|fault| {
+        format!("{{ for = '1s', step = [{{ at = '500ms', for = '50ms', fault = '{fault}' }}] }}")
+    });
+    folder.write("phases.toml", format!("phase = [{}]", phases.join(", ")));
+    let args = "hunt --bug ack-before-fsync -w set --nodes 1 -c 2 --rate 2000 --time-limit 3s --schedule phases.toml \
+                -j 1 --trials 0 --for 5m --results out";
+    let said = folder.squall_once(args).code(1);
+    let hunt = squall_results::Store::open(folder.path().join("out")).hunts(|_| true).next().unwrap();
+    let (_, cause) = hunt.findings()[0].example(&hunt).unwrap();
+    let culprit = cause.culprit.as_ref().unwrap();
+    assert_eq!((culprit.kind.as_str(), culprit.phase), ("kill", 1), "{said:#?}");
+}
+
+#[test]
 fn trials_find_the_one_fault_that_is_needed_also_after_a_kill_of_the_hunt() {
     if !squall_testkit::has_fuse() {
         return;

@@ -19,13 +19,15 @@ pub struct Mention {
     pub waits: bool,
     /// The call for which it waits, as `FROM>TO NAME`.
     pub call: Option<String>,
+    /// The pattern of the system call for which it waits.
+    pub point: Option<String>,
 }
 
 impl Mention {
     /// The mention of a fault in a list.
     pub fn of(fault: FaultSpec) -> Mention {
         let call = fault.calls().map(str::to_owned);
-        Mention { waits: fault.is_at_call(), phase: 0, call, fault }
+        Mention { waits: fault.is_at_call(), phase: 0, call, point: None, fault }
     }
 }
 
@@ -96,6 +98,7 @@ impl StepSpec {
         if let Some(Trigger::Point(point)) = &self.when {
             mention.waits = true;
             let awaited = point.remote().map(|call| call.to_string().replacen("reply:", "", 1));
+            mention.point = awaited.is_none().then(|| point.to_string());
             mention.call = mention.call.or(awaited);
         }
         mention

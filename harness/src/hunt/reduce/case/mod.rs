@@ -14,7 +14,7 @@ use anyhow::Result;
 use squall_checkers::history::pauses::Choice;
 use squall_checkers::history::{DeadLoop, FinalRecovery};
 use squall_nemeses::{Effects, Mention};
-use squall_results::hunt::{Cause, HuntRun, Inquiry, Need, Symptom};
+use squall_results::hunt::{Cause, Culprit, HuntRun, Inquiry, Need, Symptom};
 use squall_results::{CallFault, Store, Suspicion, call_parts};
 
 use super::bursts::Bursts;
@@ -118,7 +118,10 @@ impl Case {
         // If no fault was even near the action that failed, none may be needed.
         let none = (cause.signature.rule().is_some() && cause.calls.iter().all(|it| it.suspicion.is_none()))
             .then(Vec::new);
-        let experiments = Experiments::new(parts, &kept, guess.or(suggested).or(none), budget);
+        let culprit = cause.culprit.as_ref().filter(|_| guess.is_none() && cause.calls.is_empty());
+        let mut experiments = Experiments::new(parts, &kept, guess.or(suggested).or(none), budget);
+        let is_culprit = |at: &usize| culprit.is_some_and(|culprit| may_be(&faults[*at].0, culprit));
+        experiments.culprits = (0..faults.len()).filter(is_culprit).collect();
         // Only the final reads tell a lost write from a stale read.
         let keeps_going_from = (test.spec.keep_going || cause.may_be_stale).then_some(0);
         let active = Duration::try_from_secs_f64(cause.active_s).unwrap_or_default();
@@ -277,6 +280,16 @@ fn service_of(Mention { fault, .. }: &Mention) -> Option<String> {
         Some(pattern) => call_parts(pattern).map(|[caller, ..]| caller.to_owned()),
         None => fault.nodes().map(|nodes| nodes.to_string()),
     }
+}
+
+/// Whether a fault of a schedule may be the one that the history of a run blames most.
+fn may_be(Mention { fault, phase, point, .. }: &Mention, culprit: &Culprit) -> bool {
+    let pattern = point.as_deref().and_then(|pattern| pattern.split('#').next());
+    let has_point = match (pattern, &culprit.point) {
+        (Some(pattern), Some(key)) => key.starts_with(pattern),
+        (pattern, key) => pattern.is_none() && key.is_none(),
+    };
+    *phase == culprit.phase && fault.kind() == culprit.kind && has_point
 }
 
 /// The parts of a test, without the faults that cannot have come before its violation. `met` gives the need that a

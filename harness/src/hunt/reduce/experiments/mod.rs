@@ -126,6 +126,8 @@ pub(super) struct Experiments {
     replacements: Vec<usize>,
     /// The classes of the faults that are most likely to suffice, if any are.
     guess: Option<Vec<Need>>,
+    /// The faults that may be the one which the history blames most. They are in one phase.
+    pub(super) culprits: Vec<usize>,
     /// The faults that the traces point to, the likeliest first, each with its suspicion.
     pub(super) suspects: Vec<(usize, Suspicion)>,
     /// A test whose trial has had its faults in or near the trace of the action that failed. It needs fewer trials.
@@ -157,6 +159,7 @@ impl Experiments {
             first,
             replacements,
             guess,
+            culprits: Vec::new(),
             suspects,
             traced,
             suspects_race: false,
@@ -407,7 +410,8 @@ impl Experiments {
                 _ => true,
             })
         };
-        let mut tests = Vec::from_iter(self.guess.iter().map(|classes| {
+        let mut tests = self.of_culprits();
+        tests.extend(self.guess.iter().map(|classes| {
             let is_guessed = |need: &Need| {
                 let met = [need.clone()];
                 need.only_delays() && !classes.is_empty() || classes.iter().any(|class| class.is_met_by(&met))

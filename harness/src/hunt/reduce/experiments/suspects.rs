@@ -1,4 +1,4 @@
-//! The trials of the faults that the traces point to.
+//! The trials of the faults that the traces or the history point to.
 //!
 //! Each suspect is tried alone in a short run. If the first is innocent, the faults are halved as well. It may also
 //! need an outage of its service, which is in no trace, so all faults of that service are then tried together.
@@ -83,6 +83,22 @@ impl Experiments {
         tests.extend([(first, 2), (&left[..], 1)]);
         let tests = tests.into_iter().map(|(faults, trials)| (self.with_faults(faults), trials));
         tests.filter(|(test, _)| *test != self.best && !self.impossible.contains(test)).collect()
+    }
+
+    /// The test with the fault that the history blames most, and the test with its whole phase. The first keeps the
+    /// delays that widen the fault's window, and the faults whose restarts lead to its crash point.
+    pub(super) fn of_culprits(&self) -> Vec<Parts> {
+        let first = self.culprits.iter().find(|at| self.best.contains(at)).map(|&at| &self.parts[at]);
+        let Some(&Part::Fault { phase: own, waits: is_at_point, .. }) = first else { return Vec::new() };
+        let whole =
+            self.only(&self.best, |_, part| !matches!(part, Part::Fault { phase, .. } if *phase != own));
+        let alone = self.only(&whole, |at, part| match part {
+            Part::Fault { need, waits, .. } => {
+                self.culprits.contains(&at) || need.only_delays() || is_at_point && !waits
+            }
+            _ => true,
+        });
+        vec![alone, whole]
     }
 
     /// Breaks with the next trial, or with `None` if one must end first. Otherwise any other trial may begin.
