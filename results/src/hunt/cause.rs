@@ -284,6 +284,18 @@ impl Cause {
         self.is_traced() && !other.chief_suspects().any(is_alike)
     }
 
+    /// Whether it is a dead loop, or a failed recovery without a log line.
+    pub(super) fn is_stuck(&self) -> bool {
+        self.kind == DeadLoop::ANOMALY || self.kind == FinalRecovery::ANOMALY && self.signature.log.is_empty()
+    }
+
+    /// Whether it may be no more than a consequence of another violation of its run, after which the system was stuck.
+    pub fn may_follow_from(&self, other: &Cause) -> bool {
+        other.is_stuck()
+            && (self.is_stuck() || self.signature.rule().is_some())
+            && !self.is_traced_apart_from(other)
+    }
+
     /// The violation as if only one fault had come before it: one for the likeliest fault of each action that the rule
     /// names, and one for each fault that has left another action unfinished.
     pub fn leads(&self) -> impl Iterator<Item = Cause> {
@@ -321,13 +333,15 @@ impl Cause {
     }
 }
 
-/// The time until a run had recovered or was cut off. The wait for a recovery that never came does not count.
+/// The time until a run had recovered or was cut off. The wait for a recovery or a loop that never came does not
+/// count.
 fn active_ns(history: &History) -> u64 {
     let Some((event, last)) = FinalRecovery::last_event(history) else {
         return if history.is_cut_off() { history.end_ns() } else { 0 };
     };
-    let waited_s =
-        last.expected.as_ref().filter(|_| !last.is_complete()).map_or(0.0, |expected| expected.within_s);
+    let for_recovery = last.expected.as_ref().filter(|_| !last.is_complete()).map(|it| it.within_s);
+    let for_loops = DeadLoop::all(history).first().map(|dead| dead.waited_s);
+    let waited_s = for_recovery.or(for_loops).unwrap_or_default();
     history.get(event).time_ns().saturating_sub((waited_s * 1e9) as u64)
 }
 

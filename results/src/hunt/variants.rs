@@ -1,7 +1,7 @@
 //! Gathers the new findings that the hunt's evidence attributes to one defect. One of them leads, and the others are
 //! its *variants*. A variant keeps its own signature, so that a known finding never accepts more than was seen.
 //!
-//! There are five cases:
+//! There are seven cases:
 //!
 //! - Trials have shown that a mere delay causes the anomaly. A network fault, a pause, a kill or a change of members
 //!   also makes a node late, so the findings of that anomaly which need only such faults are one. Writes that are lost
@@ -16,14 +16,15 @@
 //!   other. If a rule also breaks without faults, only a fault in the trace is a finding of its own.
 //! - Trials have come down to one fault after which the system does not recover, or a loop dies. Other loops that die
 //!   and rules that break after this fault alone, and in the same run, follow from that.
+//! - A rule needs only faults at calls at which a loop has died while the rule broke.
+//! - A guess mostly comes with a failed recovery or a dead loop, also in the simplest run of that, and no trace tells
+//!   the two apart. It gets no trials of its own while it is a variant.
 //!
 //! Other findings with a log line, a rule, a crash point or a call are never variants.
 
 use std::collections::BTreeSet;
 
-use squall_history::{DeadLoop, FinalRecovery};
-
-use super::{Finding, Hunt, Need, Status};
+use super::{Finding, Hunt, Inquiry, Need, Status};
 use crate::anomalies::{LOST_WRITE, STALE_READ, are_related};
 use crate::calls::only;
 use crate::{CallFault, Suspicion};
@@ -36,6 +37,11 @@ impl Finding {
 
     fn run_indices(&self) -> BTreeSet<usize> {
         self.hits.iter().map(|&(run, _)| run).collect()
+    }
+
+    fn shares_most_runs_with(&self, other: &Finding) -> bool {
+        let runs = self.run_indices();
+        2 * runs.intersection(&other.run_indices()).count() > runs.len()
     }
 
     /// Whether it is new, and has no log line, rule, crash point or call that tells its defect from others.
@@ -61,9 +67,15 @@ impl Finding {
         self.hits.iter().all(|&hit| hunt.cause(hit).calls.iter().any(|fault| fault.is_same_trigger(trigger)))
     }
 
-    /// Of two findings of one defect, the one with the better evidence leads.
+    /// Of two findings of one defect, the one with the better evidence leads. If that is equal, a stuck system
+    /// explains the other.
     fn evidence(&self, hunt: &Hunt) -> impl Ord + use<> {
-        (self.is_established, self.is_race(hunt), self.trigger(hunt).map(|fault| fault.suspicion))
+        (
+            self.is_established,
+            self.is_stuck(hunt),
+            self.is_race(hunt),
+            self.trigger(hunt).map(|fault| fault.suspicion),
+        )
     }
 
     /// Whether it is new, and its rule is known to break without faults.
@@ -76,17 +88,17 @@ impl Finding {
 
     /// Whether it is a dead loop, or a failed recovery without a log line.
     fn is_stuck(&self, hunt: &Hunt) -> bool {
-        self.hits.first().is_some_and(|&hit| {
-            let kind = &hunt.cause(hit).kind;
-            kind == DeadLoop::ANOMALY || kind == FinalRecovery::ANOMALY && self.signature.log.is_empty()
-        })
+        self.hits.first().is_some_and(|&hit| hunt.cause(hit).is_stuck())
     }
 
-    /// The only fault of all its established tests, if it is new. Several bugs may end one loop, each after its fault.
+    /// The only fault of all its established tests, if it is new. Several bugs may end one loop, each after its fault,
+    /// so no trace of a loop may name another.
     fn needed_fault<'a>(&self, hunt: &'a Hunt) -> Option<&'a String> {
         let mut faults = self.inquiries(hunt).filter(|it| it.is_established).flat_map(|it| &it.faults);
         let first = faults.next()?;
-        let is_only = faults.all(|other| other == first);
+        let simplest = hunt.cause(*self.hits.first()?);
+        let has_others = self.hits.iter().any(|&hit| hunt.cause(hit).is_traced_apart_from(simplest));
+        let is_only = faults.all(|other| other == first) && !(simplest.is_stuck() && has_others);
         (self.status == Status::New && self.is_established && is_only).then_some(first)
     }
 
@@ -110,7 +122,13 @@ impl Hunt {
             symptom.is_some() && symptom == self.symptom_of_timing(other)
         });
         self.gather(findings, |one, other| self.accompanies(other, one));
-        for joins in [Hunt::has_other_trigger, Hunt::has_other_symptom, Hunt::follows_from] {
+        for joins in [
+            Hunt::has_other_trigger,
+            Hunt::has_other_symptom,
+            Hunt::follows_from,
+            Hunt::needs_end_of_loop,
+            Hunt::mostly_comes_with,
+        ] {
             self.gather(findings, |one, other| joins(self, one, other) || joins(self, other, one));
         }
     }
@@ -162,6 +180,43 @@ impl Hunt {
             && finding.hits.first().is_some_and(|(run, _)| stuck.run_indices().contains(run))
     }
 
+    /// Whether each established test of a broken rule has one fault, at a call at which a loop has died while that rule
+    /// broke. The test may be too short to know the loop, so another run may show this. A fault in the trace of the
+    /// failing action may do harm without the loop, and only its own test counts.
+    fn needs_end_of_loop(&self, rule: &Finding, dead: &Finding) -> bool {
+        let runs = rule.run_indices();
+        let ends_loop = |trials: &Inquiry| {
+            let Some((test, cause)) = self.sighted(&trials.smallest) else { return false };
+            let Some(fault) = only(&cause.calls).filter(|_| trials.faults.len() == 1) else { return false };
+            // A call that fails before it takes effect is the same to its caller, however it fails.
+            let is_alike =
+                |other: &CallFault| other.call == fault.call && other.is_at_reply() == fault.is_at_reply();
+            dead.hits.iter().filter(|(run, _)| runs.contains(run)).any(|&hit| {
+                (self.runs[hit.0].id == test.id || !fault.is_in_trace())
+                    && self.cause(hit).calls.iter().any(|it| it.is_in_trace() && is_alike(it))
+            })
+        };
+        [rule, dead].iter().all(|it| it.status == Status::New)
+            && rule.is_established
+            && rule.signature.rule().is_some()
+            && dead.is_stuck(self)
+            && rule.inquiries(self).filter(|it| it.is_established).all(ends_loop)
+    }
+
+    /// Whether most runs of a guess also show `stuck`, and the simplest run of `stuck` is one of them. None of the
+    /// other runs may point to a cause of its own, by a trace or by having no fault.
+    fn mostly_comes_with(&self, guess: &Finding, stuck: &Finding) -> bool {
+        let Some(&simplest) = stuck.hits.first() else { return false };
+        let beside = guess.hits.iter().find(|(run, _)| *run == simplest.0);
+        let runs = stuck.run_indices();
+        let mut apart = guess.hits.iter().filter(|(run, _)| !runs.contains(run)).map(|&hit| self.cause(hit));
+        [guess, stuck].iter().all(|it| it.status == Status::New)
+            && !guess.is_established
+            && beside.is_some_and(|&hit| self.cause(hit).may_follow_from(self.cause(simplest)))
+            && guess.shares_most_runs_with(stuck)
+            && apart.all(|cause| !cause.earlier.is_empty() && cause.may_follow_from(self.cause(simplest)))
+    }
+
     /// Joins each finding with the first earlier one that `is_same_defect`.
     fn gather(&self, findings: &mut Vec<Finding>, is_same_defect: impl Fn(&Finding, &Finding) -> bool) {
         for mut next in std::mem::take(findings) {
@@ -191,18 +246,19 @@ impl Hunt {
     /// Whether most runs of a finding also show an earlier one with a related anomaly, and no trials have told them
     /// apart. Checkers report one mistake under every name that fits it.
     fn accompanies(&self, finding: &Finding, earlier: &Finding) -> bool {
-        let runs = finding.run_indices();
         let needs_other = |it: &Finding| it.is_established && it.signature.faults != finding.signature.faults;
         finding.is_plain(self)
             && earlier.is_plain(self)
             && are_related([&finding.signature.anomaly, &earlier.signature.anomaly])
             && !(finding.is_established && earlier.with_variants().all(needs_other))
-            && 2 * runs.intersection(&earlier.run_indices()).count() > runs.len()
+            && finding.shares_most_runs_with(earlier)
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use squall_history::{DeadLoop, FinalRecovery};
+
     use super::super::inquiry::tests::{hunt, titles};
     use super::super::tests::{data, run};
     use super::super::{Cause, HuntRun, Known, Signature};
@@ -314,16 +370,19 @@ mod tests {
         assert_eq!(beside_race(Suspicion::InTrace), [0, 1]);
     }
 
+    fn traced(call: &str) -> Vec<CallFault> {
+        let suspicion = Some(Suspicion::InTrace);
+        vec![CallFault { act: "error".into(), call: call.into(), suspicion, ..CallFault::default() }]
+    }
+
+    fn dead(line: &str) -> Cause {
+        let signature =
+            Signature { anomaly: FinalRecovery::ANOMALY.into(), log: line.into(), ..Signature::default() };
+        Cause { signature, kind: DeadLoop::ANOMALY.into(), line: line.into(), ..Cause::default() }
+    }
+
     #[test]
     fn loops_and_rules_that_fail_together_after_one_fault_are_one_finding() {
-        let dead = |line: &str| {
-            let signature = Signature {
-                anomaly: FinalRecovery::ANOMALY.into(),
-                log: line.into(),
-                ..Signature::default()
-            };
-            Cause { signature, kind: DeadLoop::ANOMALY.into(), line: line.into(), ..Cause::default() }
-        };
         let broken = Cause { signature: Signature::of_rule("billed"), ..Cause::default() };
         let findings = |causes_of_last: Vec<Cause>, fault_of_last: &str| {
             let causes = [vec![dead("fetch")], vec![dead("fetch"), dead("timer")], causes_of_last];
@@ -340,6 +399,52 @@ mod tests {
         assert_eq!(findings(both, "kill@web"), 2, "the rule needs another fault");
         assert_eq!(findings(vec![broken], "kill@db"), 2, "the rule breaks while the loops live");
         assert_eq!(findings(vec![dead("timer")], "kill@web"), 2, "the timer also dies of another fault");
+    }
+
+    #[test]
+    fn a_guess_that_mostly_comes_with_a_dead_loop_is_its_variant_until_runs_or_a_trace_part_them() {
+        let dead = Cause { calls: traced("a>b POLL"), ..dead("timer") };
+        let race = Cause { signature: Signature::of_rule("sent"), ..Cause::default() };
+        let broken = Cause { earlier: vec![Need::named("network")], ..race.clone() };
+        let lost = Cause { calls: traced("a>b POP"), ..broken.clone() };
+        // With two runs, the second is the smallest trial of the loop.
+        let leads = |runs: &[&[&Cause]]| {
+            let run = |causes: &&[&Cause]| HuntRun {
+                causes: causes.iter().copied().cloned().collect(),
+                ..HuntRun::default()
+            };
+            let trials = Vec::from_iter((runs.len() > 1).then_some((0, 1, &["network"][..])));
+            let findings = hunt(runs.iter().map(run), &trials).findings();
+            Vec::from_iter(findings.iter().map(|it| it.signature.rule().unwrap_or("loop"))).join(" ")
+        };
+        assert_eq!(leads(&[&[&broken, &dead]]), "loop");
+        assert_eq!(leads(&[&[&broken, &dead], &[&broken, &dead]]), "loop");
+        assert_eq!(leads(&[&[&broken, &dead], &[&dead]]), "sent loop", "the loop dies without it");
+        assert_eq!(leads(&[&[&broken, &dead], &[&broken, &dead], &[&broken]]), "loop");
+        assert_eq!(leads(&[&[&broken, &dead], &[&broken, &dead], &[&broken], &[&broken]]), "sent loop");
+        assert_eq!(leads(&[&[&lost, &dead]]), "sent loop", "its trace has another fault");
+        for own_cause in [&lost, &race] {
+            assert_eq!(leads(&[&[&broken, &dead], &[&broken, &dead], &[own_cause]]), "sent loop");
+        }
+    }
+
+    #[test]
+    fn a_rule_that_needs_a_fault_at_a_call_of_a_dead_loop_is_its_variant_unless_its_own_trace_has_the_fault()
+    {
+        let findings = |call: &str, suspicion| {
+            let earlier = vec![Need::named("network")];
+            let broken = Cause { signature: Signature::of_rule("sent"), earlier, ..Cause::default() };
+            let both = vec![broken.clone(), Cause { calls: traced("a>b POLL"), ..dead("timer") }];
+            let calls = vec![CallFault { suspicion, ..traced(call).remove(0) }];
+            let runs = [both, vec![Cause { calls, ..broken }]];
+            let runs = runs.map(|causes| HuntRun { causes, ..HuntRun::default() });
+            let mut hunt = hunt(runs, &[(0, 0, &["network"]), (1, 1, &["network"])]);
+            hunt.header.inquiries[1].faults = vec![format!("call:error@{call}")];
+            hunt.findings().len()
+        };
+        assert_eq!(findings("a>b POLL", None), 1);
+        assert_eq!(findings("a>b POP", None), 2);
+        assert_eq!(findings("a>b POLL", Some(Suspicion::InTrace)), 2);
     }
 
     #[test]
