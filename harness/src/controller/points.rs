@@ -179,11 +179,12 @@ impl Points {
         Ok(all)
     }
 
-    /// Whether a caller still waits on a connection that stays silent for ever, and may yet give it up.
-    pub(crate) async fn has_patient_callers(&self) -> bool {
+    /// The nodes that still wait on a connection that stays silent for ever, and may yet give it up.
+    pub(crate) async fn patient_callers(&self) -> Vec<&str> {
         let counts =
             join_all(self.callers.iter().map(|node| node.points::<usize>(PointsRequest::Forgotten))).await;
-        counts.into_iter().flatten().any(|count| count > 0)
+        let waiting = self.callers.iter().zip(counts).filter(|(_, count)| matches!(count, Ok(1..)));
+        waiting.map(|(node, _)| node.name()).collect()
     }
 
     /// Releases all held calls. No call is held afterwards.

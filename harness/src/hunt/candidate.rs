@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use squall_checkers::FaultEvent;
-use squall_checkers::history::call_acts::covers;
+use squall_checkers::history::call_acts::{Deed, covers};
 use squall_nemeses::{FaultSpec, Injections, Length, Mention, PhaseSpec, ScheduleSpec};
 use squall_results::hunt::Need;
 use squall_results::{CallFault, Store};
@@ -40,6 +40,11 @@ pub(super) fn need_of(fault: &FaultSpec) -> Need {
     }
 }
 
+/// Whether a fault leaves a connection silent for ever. Its run then waits minutes for the caller to give up.
+pub(super) fn is_silence(fault: &FaultSpec) -> bool {
+    fault.act().is_some_and(|act| act.deed() == Deed::Forget)
+}
+
 /// Whether a fault of a schedule may be the one that a run has had.
 pub(super) fn is_seen_as(Mention { fault, call, .. }: &Mention, seen: &CallFault) -> bool {
     let has_act = match fault.act() {
@@ -55,7 +60,7 @@ pub(super) fn is_seen_as(Mention { fault, call, .. }: &Mention, seen: &CallFault
 }
 
 /// The specification of a run, with its parsed schedule.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Candidate {
     pub(crate) spec: TestSpec,
     /// Its schedule, if it has one.
@@ -162,6 +167,15 @@ impl Candidate {
         if let Some(schedule) = copy.schedule.as_mut().filter(|schedule| !schedule.phases.is_empty()) {
             schedule.phases.insert(0, PhaseSpec { length: Length::For(time), ..PhaseSpec::default() });
         }
+        copy
+    }
+
+    /// A copy whose clients spread the same number of operations over this much more time.
+    pub(super) fn stretched(&self, more: Duration) -> Candidate {
+        let mut copy = self.clone();
+        copy.spec.time_limit += more;
+        let share = self.spec.time_limit.div_duration_f64(copy.spec.time_limit);
+        copy.spec.rate = self.spec.rate.map(|rate| rate * share);
         copy
     }
 

@@ -26,7 +26,7 @@ use super::tally::{Tally, record, separate_missed};
 use super::under_way;
 use crate::TestSpec;
 use crate::exit::Exit;
-use crate::run::{Notice, Shortcuts, Wait};
+use crate::run::{Notice, Outlook, Shortcuts, Wait};
 use crate::runner::{ChildRun, RunError, Terms};
 use crate::signals::Stop;
 
@@ -256,9 +256,10 @@ impl<'a> Search<'a> {
 
     fn begin(&mut self, number: usize, purpose: Purpose, spec: TestSpec, began: Duration) {
         under_way::begin(&self.tally.stored.hunt, &purpose.name(&spec), purpose.strategy());
-        self.spent[purpose.index()].0 += 1;
-        self.active
-            .insert(number, Active { purpose, spec, began, holds_place: true, waited: BTreeMap::new() });
+        let is_idle = matches!(&purpose, Purpose::Trial(trial) if trial.terms.only_passes_time);
+        let holds_place = !(is_idle && self.plan.capacity.frees_place(self.active.len() - self.places()));
+        self.spent[purpose.index()].0 += u32::from(holds_place);
+        self.active.insert(number, Active { purpose, spec, began, holds_place, waited: BTreeMap::new() });
     }
 
     fn end(&mut self, number: usize) -> Active {
@@ -271,9 +272,9 @@ impl<'a> Search<'a> {
     fn hear(&mut self, number: usize, notice: Notice) {
         let (has_found, waiting) = (self.has_found(), self.active.len() - self.places());
         let Some(active) = self.active.get_mut(&number) else { return };
-        let (patience, waited, suspected) = match notice {
-            Notice::Waits { wait, waited, suspected } => {
-                (self.patience.entry(wait).or_default(), waited, suspected)
+        let (patience, waited, outlook) = match notice {
+            Notice::Waits { wait, waited, outlook } => {
+                (self.patience.entry(wait).or_default(), waited, outlook)
             }
             Notice::Ended { wait, waited } => {
                 let longest = active.waited.entry(wait).or_default();
@@ -287,11 +288,18 @@ impl<'a> Search<'a> {
             active.holds_place = false;
             self.spent[active.purpose.index()].0 -= 1;
         }
-        let Some(run) = suspected.filter(|_| patience.is_overdue(waited)) else { return };
-        match &active.purpose {
-            Purpose::Search(..) if has_found => {}
-            Purpose::Search(..) => self.cases.suspect(number, &active.spec, &run, &self.tally.stored.hunt),
-            Purpose::Trial(trial) => self.cases.suspect_hit(trial, &run),
+        let (Some(outlook), is_overdue) = (outlook, patience.is_overdue(waited)) else { return };
+        match (&active.purpose, outlook) {
+            (Purpose::Search(..), _) if has_found => {}
+            (_, Outlook::Invalid(_)) if !is_overdue => {}
+            (Purpose::Search(..), Outlook::Invalid(run)) => {
+                self.cases.suspect(number, &active.spec, &run, &self.tally.stored.hunt);
+            }
+            (Purpose::Search(..), Outlook::StillWaiting(faults)) => {
+                self.cases.suspect_silences(number, &active.spec, &faults, waited);
+            }
+            (Purpose::Trial(trial), Outlook::Invalid(run)) => self.cases.suspect_hit(trial, &run),
+            (Purpose::Trial(_), Outlook::StillWaiting(_)) => {}
         }
     }
 
@@ -352,6 +360,7 @@ impl<'a> Search<'a> {
         if (is_done
             || is_late
             || self.has_urgent_trial()
+            || self.cases.has_due_silence()
             || has_place && tried + usual * trying <= searched + usual * searching)
             && let Some((trial, spec)) = self.cases.next(&self.tally.stored, &mut self.rng)?
         {
@@ -431,8 +440,12 @@ impl<'a> Search<'a> {
             Purpose::Trial(trial) => {
                 let faults = |header: &Header| header.inquiries.iter().map(|it| it.faults.len()).min();
                 let before = faults(&self.tally.stored.hunt.header);
-                let is_fair = !matches!(child.outcome, Err(RunError::Stopped))
-                    && self.cases.learn(&trial, &run, &mut self.tally.stored.hunt.header);
+                let is_stopped = matches!(child.outcome, Err(RunError::Stopped));
+                if is_stopped {
+                    self.cases.abandon(&trial);
+                }
+                let is_fair =
+                    !is_stopped && self.cases.learn(&trial, &run, &mut self.tally.stored.hunt.header);
                 if faults(&self.tally.stored.hunt.header) < before {
                     self.examines_until = None;
                 }

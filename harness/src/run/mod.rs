@@ -44,7 +44,7 @@ use self::cluster::warm::{Past, Warm};
 pub(crate) use self::commands::fetch_to_plan;
 pub(crate) use self::judge::BROKEN;
 pub(crate) use self::plan::{Plan, StackKind, UnsupportedWorkload, plan};
-pub(crate) use self::recover::{Notice, Wait};
+pub(crate) use self::recover::{Notice, Outlook, Wait};
 use self::scenario::Scenario;
 pub(crate) use self::system::{System, find_bug, system};
 use crate::Squall;

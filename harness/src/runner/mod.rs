@@ -66,6 +66,8 @@ pub(crate) struct Terms {
     pub(crate) shares_stack: bool,
     /// Whether the only question is whether the system recovers.
     pub(crate) tests_recovery: bool,
+    /// Whether the run is the control of one that waits. Like that run, it goes on when the runner winds down.
+    pub(crate) only_passes_time: bool,
     /// Stops the run when it is no longer wanted.
     pub(crate) stop: Rc<Stop>,
     /// Gets the notices about the run's waits. A deterministic run has none, since it waits in virtual time.
@@ -168,7 +170,7 @@ impl<'a> Runner<'a> {
                 tokio::select! {
                     () = self.stop.requested() => {}
                     () = terms.stop.requested() => {}
-                    () = self.too_late(&spec, &is_past_faults) => {}
+                    () = self.too_late(&spec, &is_past_faults), if !terms.only_passes_time => {}
                 }
             };
             let supervised = process.supervise(limit, self.grace(), stop, listener);

@@ -1,8 +1,8 @@
 //! Establishes the cause of a violation by *trials*: runs that repeat its test, whole or with parts left out.
 //!
 //! `experiments` is the reducer, and a `case` applies it to a test. `opening` decides which of a hunt's violations are
-//! examined, and this file whose trial is next. `shrink` examines one with a larger budget, and `series` only repeats a
-//! test.
+//! examined, and this file whose trial is next. `silences` begins trials before there is a violation. `shrink` examines
+//! one with a larger budget, and `series` only repeats a test.
 
 mod bursts;
 mod case;
@@ -12,6 +12,7 @@ mod opening;
 mod sequels;
 mod series;
 mod shrink;
+mod silences;
 mod suspicion;
 mod warm;
 
@@ -27,12 +28,14 @@ use squall_checkers::history::{RuleTotals, Standing};
 use squall_results::hunt::{Cause, Header, Hunt, HuntRun, HuntWriter, Inquiry, Outcome, Sighting};
 use squall_results::{Run, Store, seed_hex};
 
-use self::case::Case;
+use self::case::{Case, Variation};
 use self::experiments::{Part, Parts};
 use self::sequels::Sequel;
 pub(crate) use self::series::{Series, Until, series};
 pub(crate) use self::shrink::Shrink;
+use self::silences::Silence;
 pub(crate) use self::warm::EarlierLoad;
+use super::candidate::Candidate;
 use super::space::Space;
 use crate::runner::{ChildRun, Terms};
 use crate::signals::Stop;
@@ -58,11 +61,15 @@ enum Question {
     Case(usize, usize),
     /// The index of a sequel.
     Sequel(usize),
+    /// The index of a silent connection.
+    Silence(usize),
 }
 
 /// A trial under way.
 pub(super) struct Trial {
     of: Question,
+    /// Its test, if the other cases of its case's run can learn from it.
+    shared: Option<Variation>,
     /// Tells it from the other runs with its seed.
     pub(super) name: String,
     /// The file for its schedule.
@@ -85,6 +92,8 @@ enum Basis {
 struct Examined {
     case: Case,
     basis: Basis,
+    /// The id of the run whose test its trials vary.
+    origin: String,
     /// Stops its trials.
     stop: Rc<Stop>,
     /// The ids of this session's trials that have ended.
@@ -107,7 +116,7 @@ struct Examined {
 impl Examined {
     /// The number of trials that have begun.
     fn trials(&self) -> usize {
-        self.earlier.trials + self.case.experiments.begun()
+        self.earlier.trials + self.case.experiments.made()
     }
 
     /// A trace mostly settles its case in a trial or two, and so does full load if the cause is a race.
@@ -133,12 +142,30 @@ impl Examined {
         matches!(self.basis, Basis::Record(_)) && self.case.is_confirmed()
     }
 
+    /// Whether it learns from trials that were not made for it. A lead is there to try one fault.
+    fn takes_trials(&self) -> bool {
+        !self.is_done && self.basis != Basis::Cleared && !self.is_lead
+    }
+
+    /// The latest violation of its smallest test, once a trial has shown one.
+    fn smallest(&self) -> Option<&Sighting> {
+        self.sightings.get(&self.case.experiments.best)
+    }
+
+    /// Whether it is open, and has come down to the trial that has established why the system gets stuck.
+    fn follows_from(&self, other: &Examined) -> bool {
+        !self.case.experiments.is_established()
+            && other.case.experiments.is_established()
+            && self.cause.may_follow_from(&other.cause)
+            && self.smallest().zip(other.smallest()).is_some_and(|(own, others)| own.run == others.run)
+    }
+
     fn describe(&self, record: &mut Inquiry) {
         record.trials = self.earlier.trials + self.ended.len();
         if !self.case.is_confirmed() {
             return;
         }
-        if let Some(smallest) = self.sightings.get(&self.case.experiments.best) {
+        if let Some(smallest) = self.smallest() {
             record.smallest.clone_from(smallest);
         }
         self.case.describe(record);
@@ -162,6 +189,7 @@ pub(super) struct Cases<'a> {
     pub(super) chooses_load: bool,
     cases: Vec<Examined>,
     sequels: Vec<Sequel>,
+    silences: Vec<Silence>,
     /// The number of operations in valid runs, and for each rule in the whole runs that broke only others.
     valid_ops: HashMap<(Work, Option<String>), u64>,
     /// The violations whose runs cannot be repeated.
@@ -176,8 +204,20 @@ impl<'a> Cases<'a> {
         splits: bool,
         options: Vec<String>,
     ) -> Cases<'a> {
-        let (chooses_load, cases, sequels, valid_ops, failed) = Default::default();
-        Cases { squall, store, trials_max, splits, options, chooses_load, cases, sequels, valid_ops, failed }
+        let (chooses_load, cases, sequels, silences, valid_ops, failed) = Default::default();
+        Cases {
+            squall,
+            store,
+            trials_max,
+            splits,
+            options,
+            chooses_load,
+            cases,
+            sequels,
+            silences,
+            valid_ops,
+            failed,
+        }
     }
 
     /// Takes up the findings whose cause another hunt has left open.
@@ -189,19 +229,31 @@ impl<'a> Cases<'a> {
 
     /// The next run of a sequel, if one is due and can still be run.
     fn next_sequel(&mut self, hunt: &Hunt) -> Result<Option<(Trial, TestSpec)>> {
-        for (at, sequel) in self.sequels.iter_mut().enumerate().filter(|(_, it)| it.is_due()) {
-            let seed = sequel.test.spec.seed.unwrap_or_default();
-            let name = format!("{}-earlier.{at}.{}", seed_hex(seed), sequel.begun);
-            let schedule = hunt.schedules_dir().join(format!("{name}.toml"));
-            std::fs::create_dir_all(hunt.schedules_dir())?;
-            sequel.begun += 1;
-            sequel.is_taken = true;
-            if let Some(spec) = sequel.test.prepare(seed, &schedule, self.squall, self.store)? {
-                let trial = Trial { of: Question::Sequel(at), name, schedule, terms: Terms::default() };
-                return Ok(Some((trial, spec)));
+        while let Some(at) = self.sequels.iter().position(Sequel::is_due) {
+            let suffix = format!("earlier.{at}.{}", self.sequels[at].begun);
+            self.sequels[at].begun += 1;
+            self.sequels[at].is_taken = true;
+            if let Some(trial) = self.trial_of(&self.sequels[at].test, Question::Sequel(at), &suffix, hunt)? {
+                return Ok(Some(trial));
             }
         }
         Ok(None)
+    }
+
+    /// A trial that belongs to no case, if its test can be run. Its name ends in `suffix`.
+    fn trial_of(
+        &self,
+        test: &Candidate,
+        of: Question,
+        suffix: &str,
+        hunt: &Hunt,
+    ) -> Result<Option<(Trial, TestSpec)>> {
+        let seed = test.spec.seed.unwrap_or_default();
+        let name = format!("{}-{suffix}", seed_hex(seed));
+        let schedule = hunt.schedules_dir().join(format!("{name}.toml"));
+        std::fs::create_dir_all(hunt.schedules_dir())?;
+        let spec = test.prepare(seed, &schedule, self.squall, self.store)?;
+        Ok(spec.map(|spec| (Trial { of, shared: None, name, schedule, terms: Terms::default() }, spec)))
     }
 
     /// Notes the operations of a run that can serve as a control.
@@ -241,13 +293,15 @@ impl<'a> Cases<'a> {
             && (!examined.is_lead || own.begun() == 0 || own.rate().0 > 0)
             && examined.trials() < self.trials_max
             && !examined.lacks_load()
+            && !self.awaits_silences(examined)
             && !is_confirmed()
+            && !self.cases.iter().any(|other| examined.follows_from(other))
             && own.next().is_some()
     }
 
     /// Whether a trial is due that is likely to settle its case.
     pub(super) fn has_quick_trial(&self) -> bool {
-        self.cases.iter().any(|case| case.is_quick() && self.is_due(case))
+        self.has_due_silence() || self.cases.iter().any(|case| case.is_quick() && self.is_due(case))
     }
 
     /// Whether a trial is due or under way.
@@ -256,7 +310,9 @@ impl<'a> Cases<'a> {
     }
 
     fn is_active(&self, examined: &Examined) -> bool {
-        let is_pending = examined.case.experiments.is_pending() || !examined.case.is_confirmed();
+        let is_pending = examined.case.experiments.is_pending()
+            || !examined.case.is_confirmed()
+            || self.awaits_silences(examined);
         is_pending && examined.basis != Basis::Cleared || self.is_due(examined)
     }
 
@@ -270,6 +326,9 @@ impl<'a> Cases<'a> {
         rng: &mut ChaCha8Rng,
     ) -> Result<Option<(Trial, TestSpec)>> {
         let hunt = &stored.hunt;
+        if let Some(trial) = self.next_silence(hunt)? {
+            return Ok(Some(trial));
+        }
         loop {
             let due = self.cases.iter().enumerate().filter(|(_, case)| self.is_due(case));
             let first =
@@ -285,9 +344,13 @@ impl<'a> Cases<'a> {
             let _ = std::fs::create_dir_all(hunt.schedules_dir());
             if let Some(begun) = examined.case.begin(seed, schedule, self.squall, self.store)? {
                 let seed = begun.test.spec.seed.unwrap_or_default();
-                let terms = Terms { stop: examined.stop.clone(), ..examined.case.terms() };
+                let mut terms = Terms { stop: examined.stop.clone(), ..examined.case.terms() };
+                // The rules show which violations follow from a failed recovery.
+                terms.tests_recovery &= hunt.header.rules.is_empty();
+                let shared = examined.case.variation(begun.nth).filter(|_| !terms.tests_recovery);
                 let trial = Trial {
                     of: Question::Case(at, begun.nth),
+                    shared,
                     name: name(seed),
                     schedule: schedule(seed),
                     terms,
@@ -297,25 +360,56 @@ impl<'a> Cases<'a> {
         }
     }
 
-    /// Learns from a trial that has ended, and updates the record of its violation. Returns whether it counts as a run.
+    /// Learns from a trial that has ended, and updates the records of its violations. Returns whether it counts as a
+    /// run.
     pub(super) fn learn(&mut self, trial: &Trial, run: &HuntRun, header: &mut Header) -> bool {
-        let (case, nth) = match trial.of {
-            Question::Case(case, nth) => (case, nth),
+        let (owner, nth) = match trial.of {
+            Question::Case(owner, nth) => (owner, nth),
             Question::Sequel(at) => {
                 self.sequels[at].is_taken = run.outcome == Outcome::Invalid;
                 return true;
             }
+            Question::Silence(at) => {
+                self.silences[at].end(Some(run));
+                return true;
+            }
         };
-        let valid_ops = self.valid_ops(&self.cases[case]);
-        let examined = &mut self.cases[case];
-        examined.case.learn(nth, run, valid_ops);
-        if let Some(cause) = examined.case.symptom.position_in(&run.causes) {
-            let test = examined.case.experiments.test(nth).clone();
-            examined.sightings.insert(test, Sighting { run: run.id.clone(), cause });
+        let mut takers = vec![(owner, nth)];
+        if let Some(variation) = &trial.shared {
+            let (origin, cause) = (self.cases[owner].origin.clone(), self.cases[owner].cause.clone());
+            for (at, other) in self.cases.iter_mut().enumerate() {
+                // Cases with one symptom are there to tell its bugs apart.
+                if other.origin == origin && other.takes_trials() && !other.case.symptom.is_shown_by(&cause) {
+                    takers.extend(other.case.adopt(variation, run).map(|nth| (at, nth)));
+                }
+            }
         }
-        examined.ended.push(run.id.clone());
-        self.update_record(case, header);
-        !self.cases[case].case.is_unfair(nth, run)
+        self.answer(&takers, run, header);
+        !self.cases[owner].case.is_unfair(nth, run)
+    }
+
+    /// Notes that a trial was stopped before its verdict.
+    pub(super) fn abandon(&mut self, trial: &Trial) {
+        if let Question::Silence(at) = trial.of {
+            self.silences[at].end(None);
+        }
+    }
+
+    /// Gives the run of a trial to these cases, each with its number for that trial.
+    fn answer(&mut self, takers: &[(usize, usize)], run: &HuntRun, header: &mut Header) {
+        for &(case, nth) in takers {
+            let valid_ops = self.valid_ops(&self.cases[case]);
+            let examined = &mut self.cases[case];
+            examined.case.learn(nth, run, valid_ops);
+            if let Some(cause) = examined.case.symptom.position_in(&run.causes) {
+                let test = examined.case.experiments.test(nth).clone();
+                examined.sightings.insert(test, Sighting { run: run.id.clone(), cause });
+            }
+            examined.ended.push(run.id.clone());
+        }
+        for &(case, _) in takers {
+            self.update_record(case, header);
+        }
     }
 
     /// The number of operations in the runs that had the workload of a case, and not its symptom.

@@ -56,7 +56,11 @@ impl Cases<'_> {
     /// Begins to examine a violation of each finding that needs it.
     pub(in crate::hunt) fn open(&mut self, Tally { stored, specs, .. }: &mut Tally) {
         let (before, has_trials) = (self.cases.len(), self.trials_max > 0);
-        for finding in stored.findings.iter().filter(|_| has_trials) {
+        // Other bugs may break a rule that also follows from a dead loop.
+        let behind_loops =
+            stored.findings.iter().filter(|it| !it.signature.log.is_empty()).flat_map(|it| &it.variants);
+        let rules = behind_loops.filter(|it| it.is_established && it.signature.rule().is_some());
+        for finding in stored.findings.iter().chain(rules).filter(|_| has_trials) {
             let (hunt, without_leads) = (&mut stored.hunt, self.cases.len());
             while let Some((origin, lead)) = self.untried_lead(finding, hunt) {
                 self.examine(finding, hunt, specs, origin, Some(&lead), None);
@@ -74,7 +78,7 @@ impl Cases<'_> {
             let guess = finding.is_established.then(|| classes(Need::essential(&finding.needs(hunt))));
             self.examine(finding, hunt, specs, origin, None, guess);
         }
-        if self.cases.len() > before {
+        if self.learn_from_silences(&mut stored.hunt.header) || self.cases.len() > before {
             stored.findings = stored.hunt.findings();
         }
     }
@@ -107,6 +111,8 @@ impl Cases<'_> {
         let is_known = finding.status == Status::Known;
         let may_hide = match is_known {
             true => !finding.signature.point.is_empty(),
+            // A log line identifies its defect.
+            false if !finding.signature.log.is_empty() => false,
             false => self.splits && finding.is_established && !finding.needs(hunt).is_empty(),
         };
         if !may_hide {
@@ -185,6 +191,7 @@ impl Cases<'_> {
         case.names_all_faults.then(|| Examined {
             case,
             basis,
+            origin: run.id.clone(),
             stop: Rc::default(),
             ended: Vec::new(),
             labelled: 0,

@@ -14,7 +14,12 @@ impl Cases<'_> {
     /// Opens a case for each violation that the overdue run with this number would have, unless another covers it.
     pub(in crate::hunt) fn suspect(&mut self, number: usize, spec: &TestSpec, run: &HuntRun, hunt: &Hunt) {
         for cause in &run.causes {
-            if self.trials_max == 0 || self.covers(cause, number, hunt) {
+            // The trials of a stuck system show whether a rule breaks only with it. A rule that can learn from the
+            // trials of silent connections gets its case all the same.
+            let has_trials = self.tries_silence_of(cause);
+            let follows =
+                |other| !has_trials && cause.signature.rule().is_some() && cause.may_follow_from(other);
+            if self.trials_max == 0 || run.causes.iter().any(follows) || self.covers(cause, number, hunt) {
                 continue;
             }
             let violation = Violation { run, cause, spec: Some(spec) };
@@ -33,7 +38,12 @@ impl Cases<'_> {
         let open = self.cases.iter().filter(|it| it.basis != Basis::Cleared);
         let alike = Vec::from_iter(open.filter(|it| it.case.symptom.is_shown_by(cause)));
         let is_apart = |other: &&Examined| {
-            self.splits && other.basis != Basis::Suspicion(number) && cause.is_traced_apart_from(&other.cause)
+            // A log line identifies its defect, so one case with a cause is enough.
+            let may_differ =
+                cause.signature.log.is_empty() || other.is_done && !other.case.experiments.is_established();
+            let has_own_suspects = cause.is_traced_apart_from(&other.cause)
+                || self.tries_silence_of(cause) && !self.tries_silence_of(&other.cause);
+            self.splits && may_differ && other.basis != Basis::Suspicion(number) && has_own_suspects
         };
         hunt.header.known.iter().any(|known| known.signature().matches(cause))
             || alike.len() >= EXAMINED_MAX
@@ -48,9 +58,10 @@ impl Cases<'_> {
         }
     }
 
-    /// Whether an overdue trial has yet to confirm its hit.
+    /// Whether an overdue trial has yet to confirm its hit, or a finding awaits the trials of silent connections.
     pub(in crate::hunt) fn awaits_verdict(&self) -> bool {
-        self.cases.iter().any(|it| it.basis != Basis::Cleared && !it.case.is_confirmed())
+        let is_unconfirmed = |it: &Examined| it.basis != Basis::Cleared && !it.case.is_confirmed();
+        self.cases.iter().any(is_unconfirmed) || self.has_awaited_silence()
     }
 
     /// Records the cases on the run with this number, which has ended, if it has their violations. Stops the others.
@@ -61,6 +72,7 @@ impl Cases<'_> {
         run: Option<&HuntRun>,
         stored: &mut HuntWriter,
     ) -> bool {
+        self.settle_silences(number, run.is_some());
         let was_suspected = self.cases.iter().any(|it| it.basis == Basis::Suspicion(number));
         for at in 0..self.cases.len() {
             let examined = &mut self.cases[at];

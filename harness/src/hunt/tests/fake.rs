@@ -11,7 +11,7 @@ use squall_results::{Run, Store};
 
 use crate::hunt::executor::Executor;
 use crate::hunt::tally::record;
-use crate::run::{Notice, Wait, plan};
+use crate::run::{Notice, Outlook, Wait, plan};
 use crate::runner::{ChildRun, RunError, Terms};
 use crate::signals::Stop;
 use crate::{Squall, TestOutcome, TestSpec};
@@ -66,7 +66,8 @@ impl Executor for Fake<'_> {
             while waited < length {
                 tokio::time::sleep(NOTICE_EVERY).await;
                 waited += NOTICE_EVERY;
-                listener(Notice::Waits { wait, waited, suspected: Some(Box::new(early.clone())) });
+                let outlook = Some(Outlook::Invalid(Box::new(early.clone())));
+                listener(Notice::Waits { wait, waited, outlook });
             }
         }
         listener(Notice::Ended { wait, waited });

@@ -12,6 +12,7 @@ use anyhow::{Error, Result};
 use squall_checkers::history::{DeadLoop, Doubt, Expected, FinalRecovery, Subject};
 use squall_checkers::{Checker as _, History, Judge, Recovered, Recovery, Remark, Valid};
 use squall_nemeses::{Chaos, forgotten};
+use squall_results::CallFault;
 use squall_targets::user_test::program::ACTIONS;
 use squall_workloads::Generator;
 use squall_workloads::generator::{nemesis, once};
@@ -19,7 +20,7 @@ use squall_workloads::interpreter::Event;
 use tokio::sync::watch;
 
 use self::overdue::{AtLimit, Lookout, recovery_event};
-pub(crate) use self::overdue::{Notice, Wait};
+pub(crate) use self::overdue::{Notice, Outlook, Wait};
 use self::retries::Performer;
 use super::drive::Driver;
 use super::final_reads;
@@ -86,7 +87,13 @@ pub(super) async fn recover(
         retries::repeat_due(driver, Performer::Workload, within).await?;
     }
     let lookout = Lookout { run: driver.run, recorder, points: driver.monitors.points.clone() };
-    lookout.watch(Wait::TimeOuts, await_time_outs(driver), async || None).await?;
+    let at_calls = CallFault::all(&driver.record.faults);
+    let still_waiting = async || {
+        let callers = lookout.points.as_ref()?.patient_callers().await;
+        let is_on_caller = |fault: &&CallFault| fault.nodes.iter().any(|node| callers.contains(&&**node));
+        Some(AtLimit::StillWaiting(at_calls.iter().filter(is_on_caller).cloned().collect()))
+    };
+    lookout.watch(Wait::TimeOuts, await_time_outs(driver), still_waiting).await?;
     let (silent, is_violation) = await_recovery(driver, unhealed, &lookout).await?;
     if is_violation && driver.run.options.shortcuts.ends_unrecovered {
         return Ok(());
@@ -231,12 +238,12 @@ async fn await_loops(
 /// A connection that stays silent is a fault until its caller gives it up, so the recovery begins only then.
 async fn await_time_outs(driver: &mut Driver<'_>) -> Result<()> {
     let Some(points) = driver.monitors.points.clone() else { return Ok(()) };
-    if !points.has_patient_callers().await {
+    if points.patient_callers().await.is_empty() {
         return Ok(());
     }
     driver.sink.event(Event::Phase("waiting for a caller to give up a silent connection"));
     let given_up = async {
-        while points.has_patient_callers().await {
+        while !points.patient_callers().await.is_empty() {
             tokio::time::sleep(LOOK_EVERY).await;
         }
     };

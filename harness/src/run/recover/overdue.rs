@@ -13,7 +13,7 @@ use squall_checkers::history::{Evaluation, Process, RuleKind, Truth};
 use squall_checkers::{Budget, History, Op, Type, Valid, read_file};
 use squall_nemeses::RECOVER;
 use squall_results::hunt::{Cause, HuntRun, Outcome};
-use squall_results::{RunData, Totals};
+use squall_results::{CallFault, RunData, Totals};
 use squall_targets::user_test::program::ACTIONS;
 use tokio::time::sleep;
 use tracing::debug;
@@ -46,13 +46,24 @@ pub(super) enum AtLimit {
     Recovery(Value),
     /// The rules of the kind `eventually` that are still false would be broken.
     RulesBroken,
+    /// The recovery would only begin. The nodes of these faults still wait on silent connections.
+    StillWaiting(Vec<CallFault>),
+}
+
+/// The bad signs in a run that waits.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) enum Outlook {
+    /// The run as it would be recorded now.
+    Invalid(Box<HuntRun>),
+    /// The faults at calls on the nodes that still wait on silent connections.
+    StillWaiting(Vec<CallFault>),
 }
 
 /// A line that a run prints before its result.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Notice {
-    /// A wait has lasted this long. `suspected` is the run as it would be recorded now, if it would be invalid.
-    Waits { wait: Wait, waited: Duration, suspected: Option<Box<HuntRun>> },
+    /// A wait has lasted this long.
+    Waits { wait: Wait, waited: Duration, outlook: Option<Outlook> },
     /// A wait has ended.
     Ended { wait: Wait, waited: Duration },
 }
@@ -100,27 +111,32 @@ impl Lookout<'_> {
         sleep(FIRST_NOTICE).await;
         loop {
             let waited = began.elapsed();
-            let suspected = match at_limit().await {
-                Some(at_limit) => self.suspected(at_limit).await,
+            let outlook = match at_limit().await {
+                Some(at_limit) => self.outlook(at_limit).await,
                 None => Ok(None),
             };
-            let suspected = suspected.inspect_err(|error| debug!(%error, "no early verdict")).ok().flatten();
-            Notice::Waits { wait, waited, suspected }.print();
+            let outlook = outlook.inspect_err(|error| debug!(%error, "no early verdict")).ok().flatten();
+            Notice::Waits { wait, waited, outlook }.print();
             sleep(began.elapsed() / 2).await;
         }
     }
 
-    async fn suspected(&self, at_limit: AtLimit) -> Result<Option<Box<HuntRun>>> {
+    async fn outlook(&self, at_limit: AtLimit) -> Result<Option<Outlook>> {
+        match at_limit {
+            AtLimit::Unchanged => self.judged_with(|_| Vec::new()).await,
+            AtLimit::Recovery(value) => self.judged_with(|_| vec![recovery_event(value)]).await,
+            AtLimit::RulesBroken => self.judged_with(rules_at_limit).await,
+            AtLimit::StillWaiting(faults) => Ok(Some(Outlook::StillWaiting(faults))),
+        }
+    }
+
+    /// Judges the history so far, with these further events.
+    async fn judged_with(&self, events: impl FnOnce(&History) -> Vec<Op>) -> Result<Option<Outlook>> {
         self.recorder.flush().await;
         let (folder, judge) = (self.run.folder.clone(), self.run.judge.clone());
         let path = folder.history_path();
         let mut history = tokio::task::spawn_blocking(move || read_file(path)).await??.history;
-        let events = match at_limit {
-            AtLimit::Unchanged => Vec::new(),
-            AtLimit::Recovery(value) => vec![recovery_event(value)],
-            AtLimit::RulesBroken => rules_at_limit(&history),
-        };
-        for event in events {
+        for event in events(&history) {
             history.push(&event.at(history.end_ns()));
         }
         let calls = match &self.points {
@@ -135,14 +151,14 @@ impl Lookout<'_> {
             let mut data = RunData { history, verdict: Some(verdict), ..folder.load_without_history()? };
             data.trace(&calls);
             let totals = Totals::of(&data.history, &data.faults);
-            Ok(Some(Box::new(HuntRun {
+            Ok(Some(Outlook::Invalid(Box::new(HuntRun {
                 id: folder.id().to_owned(),
                 outcome: Outcome::Invalid,
                 ops: totals.ops,
                 faults: totals.faults_confirmed,
                 causes: Cause::of_run(&data),
                 ..HuntRun::default()
-            })))
+            }))))
         });
         judged.await?
     }

@@ -18,7 +18,7 @@ import time
 import uuid
 
 role, is_buggy = sys.argv[1], "buggy" in sys.argv
-host = sys.argv[2] if role in ("suite", "order", "audit") else "redis"
+host = sys.argv[2] if role in ("suite", "order", "audit", "beats") else "redis"
 
 
 def send(words, timeout):
@@ -124,6 +124,10 @@ if role == "order":
 elif role == "suite":
     insist("RPUSH", f"mails:{uuid.uuid4()}", "welcome")
     time.sleep(0.1)
+elif role == "beats":
+    before = insist("GET", "beats")
+    time.sleep(1)
+    sys.exit(insist("GET", "beats") == before)
 elif role == "audit" and sys.argv[3] == "orders":
     sys.exit(insist("GET", "orders") != insist("SCARD", "done"))
 elif role == "audit":

@@ -99,6 +99,24 @@ fn trials_begin_while_the_first_run_waits_for_its_rule() {
 }
 
 #[test]
+fn silent_connections_are_tried_alone_while_their_run_waits_and_the_rule_follows_from_the_loop() {
+    let rule = "rule = [{ name = 'it beats', within = '5s', run = 'python3 loops.py beats {ip}' }]";
+    let Some(folder) = stack_or_skip(&["sender", "publisher"], &format!("{ORDERS}{rule}")) else { return };
+    let steps = ["publisher>redis PUBLISH news", "sender>redis INCR beats"]
+        .map(|call| format!("[[step]]\nfault = 'call:lose-request+forever@{call}#20'\nfor = '10ms'\n"));
+    folder.write("faults.toml", steps.concat());
+    let flags = "--schedule faults.toml --time-limit 7s --rate 2 --recover-within 3s --results out";
+    let said = folder.squall_once(&format!("hunt -t app.toml --for 8m -j 2 {flags}")).code(1);
+    let hunt = Store::open(folder.path().join("out")).hunts(|_| true).next().unwrap();
+    let [finding] = &hunt.findings()[..] else { panic!("{said:#?}") };
+    assert!(finding.is_established && finding.variants.len() == 1, "{said:#?}");
+    let trials = finding.inquiries(&hunt).next().unwrap();
+    assert_eq!(trials.faults, ["call:lose-request+forever@sender>redis INCR beats#20"]);
+    let [origin, smallest] = [&trials.origin, &trials.smallest].map(|seen| hunt.sighted(seen).unwrap().0);
+    assert!(smallest.trial && smallest.after_s - smallest.duration_s < origin.after_s, "{said:#?}");
+}
+
+#[test]
 fn a_hunt_fails_the_calls_of_an_application_inside_its_tests() {
     let test = "load = [{ name = 'tests', suite = true, run = 'python3 loops.py suite {ip}' }]\n\
                 rule = [{ name = 'one mail', run = 'python3 loops.py audit {ip} mails' }]";

@@ -5,7 +5,7 @@ use squall_results::Suspicion;
 use squall_results::hunt::{Cause, HuntRun, Outcome};
 
 use super::{Case, reached};
-use crate::hunt::candidate::is_seen_as;
+use crate::hunt::candidate::{is_seen_as, is_silence};
 use crate::hunt::reduce::experiments::{Answer, Parts};
 
 /// A fault in the trace of the action that failed is evidence only if there were this many actions for each fault.
@@ -46,6 +46,12 @@ impl Case {
         test.range(..self.faults.len()).map(of_fault).min().flatten()
     }
 
+    /// Whether the one fault of a test is a connection that stays silent for ever.
+    fn has_only_silence(&self, test: &Parts) -> bool {
+        let faults = Vec::from_iter(test.range(..self.faults.len()));
+        matches!(faults[..], [&at] if is_silence(&self.faults[at].0.fault))
+    }
+
     /// Learns from a trial that has ended. If its test is now the smallest, returns the index of its violation.
     /// `valid_ops` is the number of operations in runs without its symptom that had the same workload and options.
     pub(in crate::hunt::reduce) fn learn(
@@ -67,10 +73,10 @@ impl Case {
         let control = self.experiments.with_faults(&[]);
         if !is_burst
             && *self.experiments.test(trial) == control
-            && self.hastened.contains_key(&self.experiments.best)
+            && self.forms.contains_key(&self.experiments.best)
         {
             // It keeps its short form if it becomes the smallest test.
-            self.hastened.insert(control.clone(), self.candidate(&control));
+            self.forms.insert(control.clone(), self.candidate(&control));
         }
         let experiments = &mut self.experiments;
         if let Some(at) = self.symptom.position_in(&run.causes) {
@@ -79,7 +85,12 @@ impl Case {
                 test = reached(&self.faults, &test, &run.causes[at], |need| experiments.need_in(&test, need));
             }
             let calls = &run.causes[at].calls;
-            let suspicion = self.suspicion(&test, &run.causes[at]);
+            let is_lasting = self.has_only_silence(&test) && valid_ops >= ACTIONS_PER_FAULT * run.ops;
+            let traced = self.suspicion(&test, &run.causes[at]);
+            let suspicion = traced.max(is_lasting.then_some(Suspicion::InTrace));
+            // The other runs are no controls for a run that has waited much longer, unless its trace tells the cause.
+            let has_waited = self.has_only_silence(&test) && self.active > 2 * self.test.spec.time_limit;
+            let has_controls = !has_waited || traced == Some(Suspicion::InTrace);
             let experiments = &mut self.experiments;
             if run.ops.max(valid_ops / ELSEWHERE) >= ACTIONS_PER_FAULT * calls.len() as u64
                 && let Some(suspicion) = suspicion
@@ -90,7 +101,9 @@ impl Case {
                     experiments.suspects_race &= experiments.is_established();
                 }
                 let controls = valid_ops as f64 / (CONTROL_SHARE * (replaceable as u64 * run.ops) as f64);
-                experiments.assume_controls(replaceable.min(controls as usize));
+                if has_controls {
+                    experiments.assume_controls(replaceable.min(controls as usize));
+                }
             }
             experiments.suspects_race |= is_burst;
             // A rule names one failure, which may be clearer in this run than in the first.
@@ -118,7 +131,7 @@ impl Case {
             Outcome::Error => false,
         };
         if experiments.rate().0 == 0 || *experiments.test(trial) != experiments.best {
-            self.hastened.remove(experiments.test(trial));
+            self.forms.remove(experiments.test(trial));
         }
         experiments.miss(trial, if is_whole { Answer::Clean } else { Answer::Void });
         None

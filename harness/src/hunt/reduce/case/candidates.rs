@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::Case;
 use crate::environment::Environment;
-use crate::hunt::candidate::{Candidate, ONE_KEY};
+use crate::hunt::candidate::{Candidate, ONE_KEY, is_silence};
 use crate::hunt::reduce::experiments::{Part, Parts, Size};
 
 /// Up to this many nodes, every size is tried, since a bug may need an odd or an even number.
@@ -25,10 +25,10 @@ impl Case {
     /// The test with only these parts.
     pub(super) fn candidate(&self, kept: &Parts) -> Candidate {
         // A control is as long as the test that has shown the violation, and has the same clients.
-        let best = self.hastened.get(&self.experiments.best);
+        let best = self.forms.get(&self.experiments.best);
         let short = match *kept == self.experiments.with_faults(&[]) {
             true => best.map(|short| short.with_entries(|_, _| None)),
-            false => self.hastened.get(kept).cloned(),
+            false => self.forms.get(kept).cloned(),
         };
         if let Some(mut short) = short.filter(|_| !self.is_burst(kept)) {
             short.spec.keep_going = self.keeps_going_from.is_some();
@@ -59,7 +59,8 @@ impl Case {
         // The recovery from a fault prolongs a run, and a bug may need nothing but that time.
         let is_fault = |part: &&Part| matches!(part, Part::Fault { .. });
         let jitter = if has.iter().any(is_fault) { JITTER } else { Duration::ZERO };
-        if lacks.iter().any(is_fault) && self.active > spec.time_limit + jitter {
+        let waits_as_long = kept.range(..self.faults.len()).any(|&at| is_silence(&self.faults[at].0.fault));
+        if lacks.iter().any(is_fault) && !waits_as_long && self.active > spec.time_limit + jitter {
             spec.time_limit = Duration::from_secs((self.active + JITTER).as_secs() + 1);
         }
         spec.keep_going = self.keeps_going_from.is_some();

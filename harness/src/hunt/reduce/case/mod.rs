@@ -2,6 +2,7 @@
 
 mod answers;
 mod candidates;
+mod sharing;
 #[cfg(test)]
 mod tests;
 
@@ -17,6 +18,7 @@ use squall_nemeses::{Effects, Mention};
 use squall_results::hunt::{Cause, Culprit, HuntRun, Inquiry, Need, Symptom};
 use squall_results::{CallFault, Store, Suspicion, call_parts};
 
+pub(super) use self::sharing::Variation;
 use super::bursts::Bursts;
 use super::experiments::{Budget, Checkpoint, Experiments, Part, Parts};
 use crate::hunt::candidate::{Candidate, is_seen_as, need_of};
@@ -42,8 +44,9 @@ pub(super) struct Case {
     active: Duration,
     /// The number of the first trial that goes on after a violation.
     keeps_going_from: Option<usize>,
-    /// The short forms of the tests with one suspect, until a trial of theirs is clean.
-    hastened: BTreeMap<Parts, Candidate>,
+    /// The tests that have a special form until a trial of theirs is clean: the short form of a test with one suspect,
+    /// or the form in which another case's trial has shown the violation.
+    forms: BTreeMap<Parts, Candidate>,
     bursts: Bursts,
     /// Whether the violation is a failed recovery.
     tests_recovery: bool,
@@ -125,7 +128,6 @@ impl Case {
         // Only the final reads tell a lost write from a stale read.
         let keeps_going_from = (test.spec.keep_going || cause.may_be_stale).then_some(0);
         let active = Duration::try_from_secs_f64(cause.active_s).unwrap_or_default();
-        let hastened = BTreeMap::new();
         let mut case = Case {
             symptom,
             experiments,
@@ -135,7 +137,7 @@ impl Case {
             kill,
             active,
             keeps_going_from,
-            hastened,
+            forms: BTreeMap::new(),
             bursts: Bursts::default(),
             early: BTreeMap::new(),
             tests_recovery: [FinalRecovery::ANOMALY, DeadLoop::ANOMALY].contains(&cause.kind.as_str()),
@@ -176,7 +178,7 @@ impl Case {
                 {
                     "1".clone_into(&mut short.spec.concurrency);
                 }
-                self.hastened.insert(alone, short);
+                self.forms.insert(alone, short);
             }
         }
     }
@@ -229,7 +231,7 @@ impl Case {
     pub(super) fn add_lead_in(&mut self, time: Duration) {
         self.test = self.test.with_lead_in(time);
         self.active += time;
-        self.hastened.clear();
+        self.forms.clear();
         self.may_hasten = false;
         self.experiments.withdraw_all();
     }

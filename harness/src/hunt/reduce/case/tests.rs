@@ -1,6 +1,6 @@
 //! The reduction of whole tests.
 
-use squall_results::hunt::Outcome;
+use squall_results::hunt::{Outcome, Signature};
 
 use super::*;
 use crate::chance::clean_runs_needed;
@@ -51,15 +51,9 @@ fn shrink_also_reduces_nodes_clients_keys_and_timing_and_a_hunt_does_not() {
 
 /// The case of a test with one kill and 5 operations per second, and a function that begins its next trial.
 fn suspected_race(cause: &Cause) -> (Case, impl Fn(&mut Case) -> Option<Begun>) {
-    let (squall, dir) = (Squall::new(), tempfile::tempdir().unwrap());
-    let (store, spec) = (Store::open(dir.path()), TestSpec::from_flags(["--rate", "5"]).unwrap());
-    let test = Candidate::with_schedule(spec, "step = [{ fault = 'kill', for = '1s' }]").unwrap();
-    let origin = Origin { test, cause, guess: None, options: &[] };
-    let mut case = Case::open(origin, Symptom::of(cause), Budget::Hunt, &squall, &store).unwrap();
+    let (mut case, begin) = opened("step = [{ fault = 'kill', for = '1s' }]", cause);
     case.suspect_race(0);
-    (case, move |case: &mut Case| {
-        case.begin(|_| None, |_| dir.path().join("trial.toml"), &squall, &store).unwrap()
-    })
+    (case, begin)
 }
 
 #[test]
@@ -119,4 +113,120 @@ fn faults_at_calls_that_a_run_did_not_reach_are_dropped_without_a_trial() {
     (call.act, call.call) = ("error".into(), "a>b PUT /x".into());
     let cause = Cause { earlier: vec![Need::named("network")], calls: vec![call], ..Cause::default() };
     assert_eq!(reached(&faults, &(0..4).collect(), &cause, Need::clone), [1, 2].into());
+}
+
+/// The case of a violation in a run with this schedule, and a function that begins its next trial.
+fn opened(schedule: &str, cause: &Cause) -> (Case, impl Fn(&mut Case) -> Option<Begun> + use<>) {
+    let (squall, dir) = (Squall::new(), tempfile::tempdir().unwrap());
+    let (store, spec) = (Store::open(dir.path()), TestSpec::from_flags(["--rate", "5"]).unwrap());
+    let test = Candidate::with_schedule(spec, schedule).unwrap();
+    let origin = Origin { test, cause, guess: None, options: &[] };
+    let case = Case::open(origin, Symptom::of(cause), Budget::Hunt, &squall, &store).unwrap();
+    (case, move |case: &mut Case| {
+        case.begin(|_| None, |_| dir.path().join("trial.toml"), &squall, &store).unwrap()
+    })
+}
+
+fn broken(rule: &str, earlier: &[&str]) -> Cause {
+    let earlier = earlier.iter().map(|class| Need::named(class)).collect();
+    let signature = Signature { anomaly: format!("broken-rule:{rule}"), ..Signature::default() };
+    Cause { signature, earlier, ..Cause::default() }
+}
+
+fn showing(causes: &[&Cause]) -> HuntRun {
+    let outcome = if causes.is_empty() { Outcome::Valid } else { Outcome::Invalid };
+    HuntRun { outcome, causes: causes.iter().copied().cloned().collect(), ops: 100, ..HuntRun::default() }
+}
+
+#[test]
+fn the_fault_that_the_history_blames_is_tried_first_alone_and_then_with_its_phase() {
+    let schedule = "phase = [
+        { for = '2s', step = [{ fault = 'kill@n1', for = '1s' }] },
+        { for = '2s', step = [{ fault = 'kill@n2', for = '1s' }, { fault = 'pause@n1', for = '1s' }] },
+        { for = '2s', step = [{ fault = 'kill@n3', for = '1s' }] },
+    ]";
+    let culprit = Some(Culprit { kind: "kill".into(), phase: 1, point: None });
+    let (mut case, begin) = opened(schedule, &Cause { culprit, ..broken("kept", &["kill", "pause"]) });
+    assert_eq!(begin(&mut case).unwrap().test.faults(), ["kill@n2"]);
+    assert_eq!(begin(&mut case).unwrap().test.faults(), ["kill@n2", "pause@n1"]);
+}
+
+#[test]
+fn a_blamed_crash_point_is_tried_with_the_restart_that_leads_to_it() {
+    let schedule = "step = [
+        { when = 'point:fsync:log:00000a#2', fault = 'kill@n1', for = '1s' },
+        { when = 'point:fsync:log:00000b', fault = 'kill@n2', for = '1s' },
+        { fault = 'kill@n3', for = '1s' },
+    ]";
+    let culprit = Some(Culprit { kind: "kill".into(), phase: 0, point: Some("fsync:log:00000a".into()) });
+    let (mut case, begin) = opened(schedule, &Cause { culprit, ..broken("kept", &["kill"]) });
+    assert_eq!(begin(&mut case).unwrap().test.faults(), ["kill@n1", "kill@n3"]);
+}
+
+/// A test with only one fault of a case, which is longer by `more`.
+fn alone(case: &Case, fault: usize, more: Duration) -> (Variation, Candidate) {
+    let test =
+        case.test.with_entries(|at, entry| (at == fault).then(|| entry.fault.clone())).with_lead_in(more);
+    (case.with_only(Some(&case.faults[fault].0.fault), &test).unwrap(), test)
+}
+
+const THREE: &str = "step = [
+    { fault = 'kill@n1', for = '1s' }, { fault = 'pause@n2', for = '1s' }, { fault = 'clock@n3', for = '1s' },
+]";
+
+#[test]
+fn the_trials_of_one_violation_establish_another_that_needs_the_same_fault() {
+    let [one, other] = ["paid", "sent"].map(|rule| broken(rule, &["kill", "pause", "clock"]));
+    let ((mut owner, begin), (mut taker, _)) = (opened(THREE, &one), opened(THREE, &other));
+    while !owner.experiments.is_established() {
+        let Begun { nth, test, .. } = begin(&mut owner).unwrap();
+        let variation = owner.variation(nth).unwrap();
+        let is_hit = test.faults().contains(&"pause@n2".to_owned());
+        let run = if is_hit { showing(&[&one, &other]) } else { showing(&[]) };
+        owner.learn(nth, &run, 0);
+        if let Some(nth) = taker.adopt(&variation, &run) {
+            taker.learn(nth, &run, 0);
+        }
+    }
+    assert!(taker.experiments.is_established());
+    assert_eq!(taker.experiments.needs(), [Need::named("pause")]);
+}
+
+#[test]
+fn a_trial_of_another_form_counts_only_if_it_shows_the_violation_and_then_gives_the_test_its_form() {
+    let cause = broken("sent", &["kill", "pause", "clock"]);
+    let (mut case, _) = opened(THREE, &cause);
+    let (longer, test) = alone(&case, 1, Duration::from_secs(7));
+    assert_eq!(case.adopt(&longer, &showing(&[])), None);
+    let nth = case.adopt(&longer, &showing(&[&cause])).unwrap();
+    case.learn(nth, &showing(&[&cause]), 0);
+    assert_eq!(case.smallest(), test);
+}
+
+#[test]
+fn one_trial_establishes_a_silent_connection_only_beside_a_control_and_many_valid_actions() {
+    let schedule = "step = [
+        { fault = 'call:lose-request+forever@n1>n2 GET', for = '1s' },
+        { fault = 'call:lose-request+forever@n1>n2 PUT', for = '1s' },
+    ]";
+    let calls = ["n1>n2 GET", "n1>n2 PUT"].map(|name| {
+        let mut fault = CallFault::default();
+        (fault.act, fault.call) = ("lose-request+forever".into(), name.into());
+        fault
+    });
+    let cause = Cause { calls: calls.into(), active_s: 200.0, ..broken("fresh", &["network"]) };
+    let needs = |valid_ops, control: Option<HuntRun>| {
+        let (mut case, _) = opened(schedule, &cause);
+        let calm = case.with_only(None, &case.test.with_entries(|_, _| None)).unwrap();
+        let hit = (alone(&case, 1, Duration::ZERO).0, showing(&[&cause]));
+        for (variation, run) in [hit].into_iter().chain(control.map(|run| (calm, run))) {
+            let nth = case.adopt(&variation, &run).unwrap();
+            case.learn(nth, &run, valid_ops);
+        }
+        case.experiments.is_established().then(|| case.experiments.needs())
+    };
+    assert_eq!(needs(500, Some(showing(&[]))), Some(vec![Need::named("network")]));
+    assert_eq!(needs(400, Some(showing(&[]))), None, "a race may have caused the hit");
+    assert_eq!(needs(500, None), None, "the violation may need only time");
+    assert_eq!(needs(500, Some(showing(&[&cause]))), Some(Vec::new()));
 }

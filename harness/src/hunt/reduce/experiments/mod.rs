@@ -139,6 +139,8 @@ pub(super) struct Experiments {
     needs_hit: bool,
     pub(super) budget: Budget,
     trials: Vec<(Parts, Answer)>,
+    /// How many of them were made for another case.
+    adopted: usize,
     /// The tests that cannot be run.
     impossible: Vec<Parts>,
     /// The essential needs, once they are established. Later trials only make the test smaller.
@@ -166,6 +168,7 @@ impl Experiments {
             needs_hit: false,
             budget,
             trials,
+            adopted: 0,
             impossible,
             established: None,
         };
@@ -206,6 +209,11 @@ impl Experiments {
             self.trials.extend(std::iter::repeat_n((test, Answer::Clean), clean));
         }
         self.conclude();
+    }
+
+    /// The test with all parts that satisfy `keep`.
+    pub(super) fn select(&self, keep: impl Fn(usize, &Part) -> bool) -> Parts {
+        self.only(&(0..self.parts.len()).collect(), keep)
     }
 
     /// The parts of a test that satisfy `keep`.
@@ -479,7 +487,7 @@ impl Experiments {
 
     /// The test of the next trial; `None` if none is due until a pending trial has ended.
     pub(super) fn next(&self) -> Option<Parts> {
-        if self.trials.len() >= GIVE_UP && !self.has_hit() {
+        if self.made() >= GIVE_UP && !self.has_hit() {
             return None;
         }
         if let ControlFlow::Break(next) = self.next_of_suspects() {
@@ -518,6 +526,17 @@ impl Experiments {
     pub(super) fn begin(&mut self, test: Parts) -> usize {
         self.trials.push((test, Answer::Pending));
         self.trials.len() - 1
+    }
+
+    /// Like [`begin`](Self::begin), for a trial that has cost this case nothing.
+    pub(super) fn adopt(&mut self, test: Parts) -> usize {
+        self.adopted += 1;
+        self.begin(test)
+    }
+
+    /// The number of trials that count towards the limits of this case.
+    pub(super) fn made(&self) -> usize {
+        self.trials.len() - self.adopted
     }
 
     pub(super) fn test(&self, trial: usize) -> &Parts {

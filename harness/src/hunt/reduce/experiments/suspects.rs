@@ -7,6 +7,8 @@
 //!   that at most one action in five had it, or that the rule has held for 100 actions in other runs, and that the rule
 //!   names no more undisturbed actions than there were faults. Earlier runs in which the rule held can serve as the
 //!   clean run.
+//! - A connection that stays silent for ever is established by one hit and one clean run of the same length, if other
+//!   runs had five times as many actions without the violation. Each of its trials takes minutes.
 //! - Any other suspect must show the violation in two of two trials, or in three, and needs the usual number of clean
 //!   runs.
 //! - Several bugs can break one rule in one run. With `--keep-going`, or if the finding is known, up to six more faults
@@ -43,6 +45,11 @@ impl Experiments {
             ended.any(|(test, _)| self.faults(test).map(|it| it.0).eq([at]))
         };
         self.faults(test).any(|(at, _)| self.suspects.contains(&(at, Suspicion::InTrace)) && !is_tried(at))
+    }
+
+    /// Whether a test lacks the [leads](Self::has_lead) that the smallest test has.
+    pub(in crate::hunt::reduce) fn passes_over_lead(&self, test: &Parts) -> bool {
+        self.has_lead(&self.best) && !self.has_lead(test)
     }
 
     /// Whether the traces have named suspects, and the smallest test still has several faults.
