@@ -194,6 +194,11 @@ impl CallFault {
         Act::of(&self.act)
     }
 
+    /// Whether it has left its connection silent for ever.
+    pub(crate) fn is_silence(&self) -> bool {
+        self.act.ends_with("+forever")
+    }
+
     /// Whether the fault came after the called service had replied.
     pub fn is_at_reply(&self) -> bool {
         matches!(self.effect(), Act::LoseReply | Act::DelayReply | Act::ErrorAfter | Act::Duplicate)
@@ -215,7 +220,7 @@ impl CallFault {
         let status = self.error().unwrap_or(CallError::Status(STATUS)).words();
         match self.effect() {
             Act::LoseRequest | Act::LoseReply if self.act.ends_with("+silent") => "lost silently".to_owned(),
-            Act::LoseRequest if self.act.ends_with("+forever") => {
+            Act::LoseRequest if self.is_silence() => {
                 "lost on a connection that stayed silent for ever".to_owned()
             }
             Act::LoseRequest | Act::LoseReply => "lost".to_owned(),

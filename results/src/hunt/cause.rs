@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use squall_history::{
-    Anomaly, Crash, DeadLoop, Effects, Fault, FinalRecovery, History, JournalEffects, Rule, RuleTotals, Type,
-    Valid, Verdict, fault_names, faults,
+    Anomaly, Crash, DeadLoop, Effects, Fault, FaultEvent, FinalRecovery, History, JournalEffects, Rule,
+    RuleTotals, Type, Valid, Verdict, fault_names, faults,
 };
 
 use super::signature::{Signature, codes, without_numbers};
@@ -148,7 +148,7 @@ impl Cause {
                 Some(crash) => Blame::of_crash(crash, &injected, effects),
                 None if is_witnessed => Blame::of_witness(anomaly, &witnesses, &injected),
                 None if let Some(dead) = dead_loop(&data.history, verdict, anomaly) => {
-                    Blame::of_dead_loop(&dead, &injected)
+                    Blame::of_dead_loop(&dead, &injected, &data.faults)
                 }
                 None if has_died && reports_crash => continue,
                 None => Blame::of_outage(&data.history, &injected, effects),
@@ -460,12 +460,18 @@ impl<'a> Blame<'a> {
     }
 
     /// A listener is identified by its call, as a crash is by its log line. A timer has only its link, since it makes
-    /// several calls, and runs differ in which of them they know to be regular.
-    fn of_dead_loop(dead: &DeadLoop, faults: &'a [Fault]) -> Blame<'a> {
+    /// several calls, and runs differ in which of them they know to be regular. A missing time-out is another
+    /// bug than an error that ends the loop, so a loop that stops at a silent connection has another line.
+    fn of_dead_loop(dead: &DeadLoop, faults: &'a [Fault], journal: &[FaultEvent]) -> Blame<'a> {
         let blamed = Vec::from_iter(faults.iter().filter(|fault| fault.id == dead.fault));
         let others = Vec::from_iter(faults.iter().filter(|fault| fault.id < dead.fault));
+        let is_silent = CallFault::all(journal).iter().any(|it| it.id == dead.fault && it.is_silence());
         let line = match (dead.period_s, parts(&dead.call)) {
+            (Some(_), Some([from, to, _])) if is_silent => {
+                format!("a timer of {from} stopped calling {to} at a silent connection")
+            }
             (Some(_), Some([from, to, _])) => format!("a timer of {from} no longer calls {to}"),
+            _ if is_silent => format!("{} stopped at a silent connection", dead.call),
             _ => format!("{} never came again", dead.call),
         };
         Blame { blamed, others, log: without_numbers(&line), line, ..Blame::default() }

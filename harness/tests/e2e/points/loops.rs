@@ -56,6 +56,7 @@ fn a_loop_that_dies_is_named_with_its_fault_and_one_that_backs_off_or_moves_is_n
     assert_eq!(causes.len(), expected.len(), "{causes:#?}");
     for (cause, (call, place)) in causes.iter().zip(expected) {
         assert!(cause.sentence.contains(call), "{cause:#?}");
+        assert_eq!(cause.line.ends_with("at a silent connection"), call.starts_with("poller"), "{cause:#?}");
         assert_eq!(Vec::from_iter(cause.chief_suspects().map(|fault| &fault.call)), [place]);
     }
 }
