@@ -175,7 +175,7 @@ impl Candidate {
         let mut copy = self.clone();
         copy.spec.time_limit += more;
         let share = self.spec.time_limit.div_duration_f64(copy.spec.time_limit);
-        copy.spec.rate = self.spec.rate.map(|rate| rate * share);
+        copy.spec.rate = self.spec.rate.map(|rate| (rate * share * 100.0).ceil() / 100.0);
         copy
     }
 

@@ -223,7 +223,7 @@ impl System {
     }
 
     /// How long the cluster may take to recover after the last fault.
-    pub(super) fn recover_within(&self) -> Duration {
+    pub(crate) fn recover_within(&self) -> Duration {
         self.spec.recover_within.unwrap_or_else(|| self.target.ready_within() / 2)
     }
 

@@ -87,7 +87,8 @@ impl Cases<'_> {
         });
         let is_control = |it: &Silence| it.fault.is_none() && !matches!(it.state, State::Dropped);
         if !entries.is_empty() && !self.silences.iter().any(is_control) {
-            let control = whole.with_entries(|_, _| None).stretched(plan.system.give_up_within());
+            let waits = plan.system.give_up_within() + plan.system.recover_within();
+            let control = whole.with_entries(|_, _| None).stretched(waits);
             self.silences.push(Silence::new(number, None, control));
         }
         for (at, entry) in entries.into_iter().take(TRIALS_MAX) {

@@ -47,7 +47,7 @@ impl Case {
     }
 
     /// Whether the one fault of a test is a connection that stays silent for ever.
-    fn has_only_silence(&self, test: &Parts) -> bool {
+    pub(super) fn has_only_silence(&self, test: &Parts) -> bool {
         let faults = Vec::from_iter(test.range(..self.faults.len()));
         matches!(faults[..], [&at] if is_silence(&self.faults[at].0.fault))
     }

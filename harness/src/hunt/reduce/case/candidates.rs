@@ -24,8 +24,10 @@ impl Case {
 
     /// The test with only these parts.
     pub(super) fn candidate(&self, kept: &Parts) -> Candidate {
-        // A control is as long as the test that has shown the violation, and has the same clients.
-        let best = self.forms.get(&self.experiments.best);
+        // A control is as long as the test that has shown the violation, and has the same clients. A test with a
+        // silent connection is far longer than its form says.
+        let best =
+            self.forms.get(&self.experiments.best).filter(|_| !self.has_only_silence(&self.experiments.best));
         let short = match *kept == self.experiments.with_faults(&[]) {
             true => best.map(|short| short.with_entries(|_, _| None)),
             false => self.forms.get(kept).cloned(),

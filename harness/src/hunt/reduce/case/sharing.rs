@@ -67,15 +67,15 @@ impl Case {
     /// Takes another's trial that has ended for one of its own, if it says anything about this violation. Returns the
     /// number under which it is to be [learnt](Self::learn).
     ///
-    /// A miss counts only if this case would have made the same trial, or if it is a control. A hit of another form of
-    /// the test counts too, and further trials get that form.
+    /// A miss counts only if this case would have made the same trial, or if it is a control that has lasted as
+    /// long as its run. A hit of another form of the test counts too, and further trials get that form.
     pub(in crate::hunt::reduce) fn adopt(&mut self, variation: &Variation, run: &HuntRun) -> Option<usize> {
         let kept = self.parts_of(variation)?;
         if self.candidate(&kept) != variation.test {
             let is_news = kept != self.experiments.best || self.experiments.rate().0 == 0;
             match self.symptom.position_in(&run.causes) {
                 Some(_) if is_news => _ = self.forms.insert(kept.clone(), variation.test.clone()),
-                None if variation.is_control => {}
+                None if variation.is_control && run.duration_s >= self.active.as_secs_f64() => {}
                 _ => return None,
             }
         }

@@ -220,13 +220,20 @@ fn one_trial_establishes_a_silent_connection_only_beside_a_control_and_many_vali
         let calm = case.with_only(None, &case.test.with_entries(|_, _| None)).unwrap();
         let hit = (alone(&case, 1, Duration::ZERO).0, showing(&[&cause]));
         for (variation, run) in [hit].into_iter().chain(control.map(|run| (calm, run))) {
-            let nth = case.adopt(&variation, &run).unwrap();
-            case.learn(nth, &run, valid_ops);
+            if let Some(nth) = case.adopt(&variation, &run) {
+                case.learn(nth, &run, valid_ops);
+            }
+        }
+        if !case.experiments.is_established() {
+            let own_control = case.candidate(&case.experiments.with_faults(&[]));
+            assert!(own_control.spec.time_limit > Duration::from_secs(200));
         }
         case.experiments.is_established().then(|| case.experiments.needs())
     };
-    assert_eq!(needs(500, Some(showing(&[]))), Some(vec![Need::named("network")]));
-    assert_eq!(needs(400, Some(showing(&[]))), None, "a race may have caused the hit");
-    assert_eq!(needs(500, None), None, "the violation may need only time");
+    let clean = |duration_s| Some(HuntRun { duration_s, ..showing(&[]) });
+    assert_eq!(needs(500, clean(200.0)), Some(vec![Need::named("network")]));
+    assert_eq!(needs(400, clean(200.0)), None, "a race may have caused the hit");
+    assert_eq!(needs(500, clean(190.0)), None, "the violation may need only time");
+    assert_eq!(needs(500, None), None);
     assert_eq!(needs(500, Some(showing(&[&cause]))), Some(Vec::new()));
 }
