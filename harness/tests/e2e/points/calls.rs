@@ -424,8 +424,9 @@ fn a_failed_recovery_is_traced_to_the_fault_at_which_the_failures_began() {
     assert!(report.contains("the first of those that kept failing"));
 }
 
+/// The rules that break in such a trial follow from the failed recovery, and need no trials of their own.
 #[test]
-fn only_the_trials_of_a_failed_recovery_do_not_wait_for_the_rules() {
+fn the_trials_of_a_failed_recovery_check_the_rules_too() {
     if !has(&["python3"]) {
         return;
     }
@@ -446,7 +447,7 @@ fn only_the_trials_of_a_failed_recovery_do_not_wait_for_the_rules() {
             .iter()
             .any(|it| it.rule.name == "is reached" && it.standing() == Standing::Held)
     };
-    assert_eq!([false, true].map(has_waited), [true, false]);
+    assert_eq!([false, true].map(has_waited), [true, true]);
 }
 
 #[test]
