@@ -69,7 +69,7 @@ enum Question {
 pub(super) struct Trial {
     of: Question,
     /// Its test, if the other cases of its case's run can learn from it.
-    shared: Option<Variation>,
+    shared: Option<Box<Variation>>,
     /// Tells it from the other runs with its seed.
     pub(super) name: String,
     /// The file for its schedule.
@@ -347,7 +347,8 @@ impl<'a> Cases<'a> {
                 let mut terms = Terms { stop: examined.stop.clone(), ..examined.case.terms() };
                 // The rules show which violations follow from a failed recovery.
                 terms.tests_recovery &= hunt.header.rules.is_empty();
-                let shared = examined.case.variation(begun.nth).filter(|_| !terms.tests_recovery);
+                let shared =
+                    examined.case.variation(begun.nth).filter(|_| !terms.tests_recovery).map(Box::new);
                 let trial = Trial {
                     of: Question::Case(at, begun.nth),
                     shared,
