@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
-use squall_history::call_acts::{CallError, Deed, STATUS, acts};
+use squall_history::call_acts::{self, CallError, Deed, STATUS, acts};
 use squall_history::text::{count, list, one_line, printable};
 use squall_history::{Anomaly, FaultEvent, Phase};
 
@@ -33,10 +33,8 @@ pub(crate) enum Act {
 }
 
 impl Act {
-    /// Parses an act with or without a value: `error`, `error=500`.
     fn of(text: &str) -> Act {
-        let name = text.split('=').next().unwrap_or_default();
-        let Some(act) = acts().iter().find(|act| act.name == name) else { return Act::Other };
+        let Some(act) = in_table(text) else { return Act::Other };
         match (act.deed, act.is_at_reply) {
             (Deed::Reset | Deed::Silence | Deed::Forget, false) => Act::LoseRequest,
             (Deed::Reset | Deed::Silence | Deed::Forget, true) => Act::LoseReply,
@@ -48,6 +46,12 @@ impl Act {
             (Deed::Pause, _) => Act::Pause,
         }
     }
+}
+
+/// Looks up an act with or without a value: `error`, `error=500`.
+fn in_table(text: &str) -> Option<&'static call_acts::Act> {
+    let name = text.split('=').next()?;
+    acts().iter().find(|act| act.name == name)
 }
 
 /// The key by which tables sort the names of acts.
@@ -194,9 +198,14 @@ impl CallFault {
         Act::of(&self.act)
     }
 
+    /// The thing that it has done, if it is one of the acts at calls.
+    fn deed(&self) -> Option<Deed> {
+        in_table(&self.act).map(|act| act.deed)
+    }
+
     /// Whether it has left its connection silent for ever.
     pub(crate) fn is_silence(&self) -> bool {
-        self.act.ends_with("+forever")
+        self.deed() == Some(Deed::Forget)
     }
 
     /// Whether the fault came after the called service had replied.
@@ -219,7 +228,9 @@ impl CallFault {
     pub(crate) fn participle(&self) -> String {
         let status = self.error().unwrap_or(CallError::Status(STATUS)).words();
         match self.effect() {
-            Act::LoseRequest | Act::LoseReply if self.act.ends_with("+silent") => "lost silently".to_owned(),
+            Act::LoseRequest | Act::LoseReply if self.deed() == Some(Deed::Silence) => {
+                "lost silently".to_owned()
+            }
             Act::LoseRequest if self.is_silence() => {
                 "lost on a connection that stayed silent for ever".to_owned()
             }

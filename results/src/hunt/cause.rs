@@ -515,13 +515,14 @@ impl<'a> Blame<'a> {
             .filter(|it| !self.survived.contains(it))
             .filter_map(point_of)
             .map(|point| point.key);
+        let likeliest = self.likeliest.or(self.blamed.last().copied());
         Cause {
             signature,
             kind: anomaly.kind.clone(),
             sentence: anomaly.sentence.to_string(),
             suspects: classes(&suspects),
             blamed,
-            culprit: self.likeliest.or(self.blamed.last().copied()).map(|fault| Culprit::of(fault, data)),
+            culprit: likeliest.map(|fault| Culprit::of(fault, point_of(&fault), &data.history)),
             losses: classes(&self.losses),
             points: Vec::from_iter(points.collect::<BTreeSet<_>>()),
             point,

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use squall_history::{Fault, History, OpRef};
 
-use crate::{PointHit, RunData};
+use crate::PointHit;
 
 /// The fault that most likely caused a violation.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -19,9 +19,8 @@ pub struct Culprit {
 }
 
 impl Culprit {
-    pub(super) fn of(fault: &Fault, data: &RunData) -> Culprit {
-        let hit = data.faults.iter().filter(|event| event.id == fault.id).find_map(PointHit::of);
-        let phase = phase_at(&data.history, fault.start_ns);
+    pub(super) fn of(fault: &Fault, hit: Option<PointHit>, history: &History) -> Culprit {
+        let phase = phase_at(history, fault.start_ns);
         Culprit { kind: fault.fault.clone(), phase, point: hit.map(|hit| hit.key) }
     }
 }
