@@ -114,7 +114,7 @@ impl Tally {
         let data = run.load().or_else(|_| run.load_without_history())?;
         let totals = run.totals().unwrap_or_default();
         if let Some(verdict) = &data.verdict {
-            self.stored.hunt.header.count_rules(verdict);
+            self.stored.hunt.header.count_rules(verdict, trial);
         }
         self.stored.add([HuntRun {
             id: run.id().to_owned(),
@@ -182,7 +182,8 @@ impl Tally {
         {
             header.warnings.push(format!("in the run {}, {error}", record.id));
         }
-        let broke_new_rule = child.outcome.as_ref().is_ok_and(|outcome| header.count_rules(&outcome.verdict));
+        let broke_new_rule =
+            child.outcome.as_ref().is_ok_and(|outcome| header.count_rules(&outcome.verdict, record.trial));
         self.stored.add([record])?;
         // The table of a hunt that is killed must not say that a rule of one of its findings held.
         if broke_new_rule { self.stored.save() } else { Ok(()) }

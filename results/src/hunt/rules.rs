@@ -25,20 +25,20 @@ pub fn reports_successes(rule: &str) -> bool {
 pub struct HuntRule {
     #[serde(flatten)]
     pub totals: RuleTotals,
-    /// The number of runs in which the rule held.
+    /// The number of runs in which the rule held, without trials.
     pub held_runs: u64,
-    /// The number of runs in which it was broken.
+    /// The number of those in which it was broken.
     pub broken_runs: u64,
 }
 
 impl Header {
     /// Counts the rules of a run. Returns whether it broke one that no earlier run did.
-    pub fn count_rules(&mut self, verdict: &Verdict) -> bool {
+    pub fn count_rules(&mut self, verdict: &Verdict, is_trial: bool) -> bool {
         let broken = |header: &Header| header.rules.iter().filter(|rule| rule.totals.broken).count();
         let before = broken(self);
         self.add_rules(RuleTotals::in_verdict(verdict).into_iter().map(|totals| HuntRule {
-            held_runs: (totals.standing() == Standing::Held).into(),
-            broken_runs: totals.broken.into(),
+            held_runs: (!is_trial && totals.standing() == Standing::Held).into(),
+            broken_runs: (!is_trial && totals.broken).into(),
             totals,
         }));
         broken(self) > before

@@ -103,9 +103,11 @@ fn flag(name: &str, path: &Path) -> String {
 /// The standing of a rule, with the runs in which it had it, or with the evaluations behind a gap.
 fn rule_result(rule: &HuntRule) -> String {
     let standing = rule.totals.standing();
+    let in_runs =
+        |runs| if runs == 0 { "in trials".to_owned() } else { format!("in {}", count(runs, "run")) };
     let evidence = match standing {
-        Standing::Broken => format!("in {}", count(rule.broken_runs, "run")),
-        Standing::Held => format!("in {}", count(rule.held_runs, "run")),
+        Standing::Broken => in_runs(rule.broken_runs),
+        Standing::Held => in_runs(rule.held_runs),
         Standing::NeverTrue => format!("in {}", count(rule.totals.false_count, "evaluation")),
         Standing::NotEvaluated => format!("in {}", count(rule.totals.unknown_count, "attempt")),
         _ => String::new(),
