@@ -136,17 +136,26 @@ impl Finding {
         let is_open = !self.is_established && signature.faults.is_empty();
         let is_at_file = !signature.point.is_empty() && signature.rule().is_none();
         let fits = !is_at_file && (is_open || !needs.is_empty() && needs.iter().all(is_named));
-        let at_calls = story.clause_with(CallFault::between_services).filter(|_| fits);
         let is_new = self.status == Status::New;
-        // A rule may look at damage of any age, so its run alone suggests no fault.
-        let has_faults = is_new && (self.is_established || signature.rule().is_none());
+        // The runs of a known finding may blame another call than its entry names.
+        let is_entry = || {
+            let key =
+                self.example(hunt).zip(story.cause.as_ref()).and_then(|((_, it), call)| it.key_of(call));
+            signature.point.is_empty() || key == Some(&signature.point)
+        };
+        let at_calls =
+            story.clause_with(CallFault::between_services).filter(|_| fits && (is_new || is_entry()));
+        // A rule may look at damage of any age, so its run alone suggests a class of fault only if it had no other.
+        let is_narrowed = self.inquiries(hunt).next().is_some_and(Inquiry::is_narrowed)
+            || self.example(hunt).is_some_and(|(_, cause)| cause.earlier.len() == 1);
+        let has_faults = is_new && (self.is_established || is_narrowed || signature.rule().is_none());
         let is_race = self.inquiries(hunt).next().is_some_and(|inquiry| inquiry.needs_pauses);
         // Until a run without pauses has shown the violation, they may be the cause.
         let may_be_race =
             !is_race && needs.is_empty() && self.hits.iter().all(|&(run, _)| hunt.runs[run].setup().paused);
         let without = if is_race || may_be_race { "after a thread was paused" } else { "without faults" };
         let without = (self.is_established || may_be_race).then(|| without.to_owned());
-        let shown = if is_new && at_calls.is_some() { &signature.without_point() } else { signature };
+        let shown = if at_calls.is_some() { &signature.without_point() } else { signature };
         let clause = at_calls.or_else(|| Need::clause(&needs).or(without).filter(|_| has_faults));
         shown.title_with(clause, is_new && (may_be_race || !self.is_established))
     }

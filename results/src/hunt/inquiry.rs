@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use squall_history::text::{count, list};
 
 use super::{Cause, Hunt, HuntRun, Need, Signature, Symptom};
-use crate::calls::{only, parts};
+use crate::calls::{CallFault, only, parts};
 
 /// One violation of one run of a hunt.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -202,7 +202,14 @@ impl Evidence<'_> {
             (Some(own), Some(others)) => own == others,
             _ => true,
         };
-        other.explains(self.cause) && self.needs() == other.needs() && is_same_place
+        // A missing time-out is another bug than a mishandled error.
+        let is_same_kind = self.is_silence() == other.is_silence();
+        other.explains(self.cause) && self.needs() == other.needs() && is_same_place && is_same_kind
+    }
+
+    /// Whether the needed fault is a connection that stays silent for ever.
+    fn is_silence(&self) -> bool {
+        only(&self.cause.calls).is_some_and(CallFault::is_silence)
     }
 
     /// The calling service or the file at which the needed fault is injected. A defect usually shows at several
@@ -222,7 +229,7 @@ pub(super) mod tests {
     use super::super::tests::{crashed, data, run};
     use super::super::{Header, HuntWriter, Known};
     use super::*;
-    use crate::{CallFault, RunData, Store};
+    use crate::{RunData, Store};
 
     /// A hunt whose runs have their indices as ids. Each record is (first run, smallest run, the classes that it has
     /// established), and is about the last violation of those runs.
@@ -327,23 +334,62 @@ pub(super) mod tests {
         assert_eq!(titles(&hunt), [quiet, "known 1: lost-write with or without faults, with cas"]);
     }
 
+    /// A run in which a rule breaks after these faults, each an act and its call.
+    fn broken(faults: &[(&str, &str)]) -> HuntRun {
+        let calls = Vec::from_iter(faults.iter().map(|&(act, call)| CallFault {
+            act: act.into(),
+            call: call.into(),
+            kind: "call".into(),
+            ..CallFault::default()
+        }));
+        let key =
+            |it: &CallFault| if it.is_at_reply() { format!("reply:{}", it.call) } else { it.call.clone() };
+        let points = calls.iter().map(key).collect();
+        let (signature, earlier) = (Signature::of_rule("paid once"), vec![Need::named("call")]);
+        let causes = vec![Cause { signature, earlier, calls, points, ..Cause::default() }];
+        HuntRun { causes, ..HuntRun::default() }
+    }
+
+    #[test]
+    fn a_silent_connection_and_an_error_of_one_caller_are_two_findings() {
+        let findings = |act| {
+            let runs = [broken(&[("error", "api>db INSERT")]), broken(&[(act, "api>db SELECT")])];
+            hunt(runs, &[0, 1].map(|at| (at, at, &["network"][..]))).findings().len()
+        };
+        assert_eq!(["lose-request", "lose-request+forever"].map(findings), [1, 2]);
+    }
+
+    #[test]
+    fn a_guess_at_a_broken_rule_names_a_class_of_fault_only_if_its_run_had_no_other() {
+        let title = |classes: &[&str]| {
+            let mut run = broken(&[]);
+            run.causes[0].earlier = classes.iter().map(|class| Need::named(class)).collect();
+            run.causes[0].blamed = vec!["kill".into()];
+            titles(&hunt([run], &[])).concat()
+        };
+        assert_eq!(title(&["kill"]), "new 1: broken rule \"paid once\" after a kill or restart (a guess)");
+        assert_eq!(title(&["clock", "kill"]), "new 1: broken rule \"paid once\"");
+    }
+
+    #[test]
+    fn a_known_finding_names_its_call_once() {
+        let title = |faults: &[(&str, &str)]| {
+            let mut hunt = hunt([broken(faults)], &[]);
+            let signature =
+                Signature { point: "reply:api>db COMMIT".into(), ..Signature::of_rule("paid once") };
+            hunt.header.known = vec![Known::new("", signature, "reported")];
+            titles(&hunt).concat()
+        };
+        let (accepted, other) = (("lose-reply", "api>db COMMIT"), ("error", "api>db SELECT"));
+        let rule = "known 1: broken rule \"paid once\"";
+        assert_eq!(title(&[accepted]), format!("{rule} after the reply to `COMMIT` from db to api was lost"));
+        assert_eq!(title(&[accepted, other]), format!("{rule} at reply:api>db COMMIT"));
+    }
+
     #[test]
     fn two_bugs_that_break_one_rule_differ_by_their_callers() {
-        let broken = |call: &str| {
-            let fault = CallFault {
-                act: "lose-reply".into(),
-                call: call.into(),
-                kind: "call".into(),
-                ..CallFault::default()
-            };
-            let (signature, earlier) = (Signature::of_rule("paid once"), vec![Need::named("call")]);
-            let (calls, points) = (vec![fault], vec![format!("reply:{call}")]);
-            HuntRun {
-                causes: vec![Cause { signature, earlier, calls, points, ..Cause::default() }],
-                ..HuntRun::default()
-            }
-        };
-        let runs = ["api>db COMMIT", "api>queue PUB", "worker>pay POST", "worker>pay POST"].map(broken);
+        let calls = ["api>db COMMIT", "api>queue PUB", "worker>pay POST", "worker>pay POST"];
+        let runs = calls.map(|call| broken(&[("lose-reply", call)]));
         let hunt = hunt(runs, &[0, 1, 2].map(|at| (at, at, &["network"][..])));
         let title = |call| format!("new 2: broken rule \"paid once\" after the reply to {call} was lost");
         assert_eq!(titles(&hunt), ["`COMMIT` from db to api", "`POST` from pay to worker"].map(title));

@@ -18,7 +18,8 @@
 //!   and rules that break after this fault alone, and in the same run, follow from that.
 //! - A rule needs only faults at calls at which a loop has died while the rule broke.
 //! - A guess mostly comes with a failed recovery or a dead loop, also in the simplest run of that, and no trace tells
-//!   the two apart. It gets no trials of its own while it is a variant.
+//!   the two apart. It is enough if the guess has one run, and its smallest trial shows both. It gets no trials of its
+//!   own while it is a variant.
 //!
 //! Other findings with a log line, a rule, a crash point or a call are never variants.
 
@@ -203,17 +204,22 @@ impl Hunt {
             && rule.inquiries(self).filter(|it| it.is_established).all(ends_loop)
     }
 
-    /// Whether most runs of a guess also show `stuck`, and the simplest run of `stuck` is one of them. None of the
-    /// other runs may point to a cause of its own, by a trace or by having no fault.
+    /// Whether the simplest run of `stuck` shows a guess, and either most runs of that guess also show `stuck`, or the
+    /// trials on its only run have come down to this one. None of the other runs may point to a cause of its own, by a
+    /// trace or by having no fault.
     fn mostly_comes_with(&self, guess: &Finding, stuck: &Finding) -> bool {
         let Some(&simplest) = stuck.hits.first() else { return false };
         let beside = guess.hits.iter().find(|(run, _)| *run == simplest.0);
         let runs = stuck.run_indices();
         let mut apart = guess.hits.iter().filter(|(run, _)| !runs.contains(run)).map(|&hit| self.cause(hit));
+        let run = &self.runs[simplest.0];
+        let searched = guess.hits.iter().filter(|(at, _)| !self.runs[*at].trial).count();
+        let is_smallest =
+            searched == 1 && guess.inquiries(self).any(|it| it.hits > 0 && it.smallest.run == run.id);
         [guess, stuck].iter().all(|it| it.status == Status::New)
             && !guess.is_established
             && beside.is_some_and(|&hit| self.cause(hit).may_follow_from(self.cause(simplest)))
-            && guess.shares_most_runs_with(stuck)
+            && (is_smallest || guess.shares_most_runs_with(stuck))
             && apart.all(|cause| !cause.earlier.is_empty() && cause.may_follow_from(self.cause(simplest)))
     }
 
@@ -426,6 +432,23 @@ mod tests {
         for own_cause in [&lost, &race] {
             assert_eq!(leads(&[&[&broken, &dead], &[&broken, &dead], &[own_cause]]), "sent loop");
         }
+    }
+
+    #[test]
+    fn a_guess_whose_trials_have_come_down_to_a_run_with_a_dead_loop_is_its_variant() {
+        let earlier = vec![Need::named("network")];
+        let broken = Cause { signature: Signature::of_rule("sent"), earlier, ..Cause::default() };
+        let findings = |smallest, searched: usize| {
+            let runs = [vec![broken.clone()], vec![broken.clone()], vec![dead("timer"), broken.clone()]];
+            let runs = runs.into_iter().enumerate();
+            let runs =
+                runs.map(|(at, causes)| HuntRun { causes, trial: at >= searched, ..HuntRun::default() });
+            let mut hunt = hunt(runs, &[(0, smallest, &["network"])]);
+            (hunt.header.inquiries[0].is_established, hunt.header.inquiries[0].hits) = (false, 1);
+            hunt.findings().len()
+        };
+        assert_eq!([findings(2, 1), findings(1, 1)], [1, 2]);
+        assert_eq!(findings(2, 2), 2, "another run has broken the rule while the loop lived");
     }
 
     #[test]
