@@ -13,6 +13,9 @@ use squall_node::procfs;
 /// The minimum share of processor time that must be idle for a run to be added.
 const IDLE_MIN: f64 = 0.1;
 
+/// With more than this share, two are added.
+const IDLE_FOR_TWO: f64 = 0.5;
+
 /// The number of heavy runs that are active whatever the load, and the length of a sample of the load for more.
 const HEAVY_MIN: usize = 2;
 const HEAVY_SAMPLE: Duration = Duration::from_secs(3);
@@ -39,7 +42,7 @@ impl Capacity {
         Capacity { jobs, ticks: None, room: 0, heavy_at: None, has_memory }
     }
 
-    /// Notes that each run starts many services. Such runs are added one by one as the load allows, unless their number
+    /// Notes that each run starts many services. Such runs are added slowly as the load allows, unless their number
     /// is fixed: a start is idle for a while before it takes the processors. A run that waits may wake at any time, so
     /// there are never so many that one would get fewer `processors` than this.
     pub(super) fn expect_heavy_runs(&mut self, processors: f64) {
@@ -65,7 +68,7 @@ impl Capacity {
         self.note(ticks, (self.has_memory)() && !is_confined(processors.len()), running);
     }
 
-    /// Whether another run may start while `running` are active. A sample with spare capacity admits one more run, and
+    /// Whether another run may start while `running` are active. A sample with spare capacity admits more runs, and
     /// lets others replace those that end before the next.
     pub(super) fn admits(&self, running: usize) -> bool {
         running < self.room.clamp(*self.jobs.start(), *self.jobs.end())
@@ -93,10 +96,10 @@ impl Capacity {
     }
 
     fn note(&mut self, now: (u64, u64), may_grow: bool, running: usize) {
-        let is_idle = self.ticks.replace(now).is_some_and(|before| {
-            now.0.saturating_sub(before.0) as f64 > IDLE_MIN * now.1.saturating_sub(before.1) as f64
-        });
-        self.room = if is_idle && may_grow { running + 1 } else { 0 };
+        let before = self.ticks.replace(now).unwrap_or(now);
+        let idle = now.0.saturating_sub(before.0) as f64 / now.1.saturating_sub(before.1).max(1) as f64;
+        let more = if idle > IDLE_FOR_TWO { 2 } else { 1 };
+        self.room = if idle > IDLE_MIN && may_grow { running + more } else { 0 };
     }
 }
 
@@ -141,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn runs_are_added_one_by_one_while_processors_and_memory_are_free() {
+    fn runs_are_added_while_processors_and_memory_are_free() {
         let mut capacity = Capacity::new(2..=4);
         let mut admitted = |busy: u64, idle: u64, free: u64, running: usize| {
             capacity.note((idle, busy + idle), free > 50, running);
@@ -153,5 +156,7 @@ mod tests {
         assert_eq!(admitted(145, 155, 30, 3), 0, "memory is short");
         assert_eq!(admitted(145, 255, 90, 4), 0, "the most");
         assert!(capacity.admits(2) && capacity.admits(3), "runs that end are replaced at once");
+        capacity.note((345, 500), true, 2);
+        assert!(capacity.admits(3), "a machine that is mostly idle gets two more");
     }
 }
