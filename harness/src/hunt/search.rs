@@ -20,7 +20,7 @@ use super::capacity::Capacity;
 use super::executor::{Clock, Executor};
 use super::patience::Patience;
 use super::planner::Planner;
-use super::reduce::Cases;
+use super::reduce::{Cases, Urgency};
 use super::table::Table;
 use super::tally::{Tally, record, separate_missed};
 use super::under_way;
@@ -41,6 +41,9 @@ const ERRORS_IN_A_ROW_MAX: usize = 5;
 /// The time begins again whenever the trials have left out a fault.
 const EXAMINING_RUNS: u32 = 12;
 const EXAMINING_MIN: Duration = Duration::from_secs(30);
+
+/// The first trials on guesses may take this many times as long as the search. The inverse applies to spare ones.
+const TRIALS_RATIO: u32 = 3;
 
 /// The most runs in a row that are skipped because they are prone to a frequent finding.
 const SKIPS_MAX: usize = 10;
@@ -338,30 +341,40 @@ impl<'a> Search<'a> {
     /// Whether a trial is to begin whatever the load. It may have to wait for its rule, and a finding waits for it.
     fn has_urgent_trial(&self) -> bool {
         let [(searching, _), (trying, _)] = self.spent;
-        self.plan.capacity.admits_trial(searching, trying) && self.cases.has_quick_trial()
+        self.plan.capacity.admits_trial(searching, trying)
+            && self.cases.urgency(&self.tally.stored) == Some(Urgency::Quick)
     }
 
-    /// The next run; `None` if an active run must end first. Trials get at most as much time as the search, and in a
-    /// store half of the places.
+    /// Whether the next trial comes before the next run of the search, if each active run will take `usual` more.
+    fn is_turn_of_trial(&self, usual: Duration) -> bool {
+        let [(searching, searched), (trying, tried)] = self.spent;
+        // The active runs are charged in advance, so that trials do not take every place at once.
+        let (searched, tried) = (searched + usual * searching, tried + usual * trying);
+        // Otherwise a late finding would stop the search of a store for as long as it had run.
+        let has_place = trying <= searching || self.plan.planner.space.is_application();
+        has_place
+            && match self.cases.urgency(&self.tally.stored) {
+                Some(Urgency::Quick) => true,
+                Some(Urgency::First) => tried <= searched * TRIALS_RATIO,
+                Some(Urgency::Usual) => tried <= searched,
+                Some(Urgency::Spare) => tried * TRIALS_RATIO <= searched,
+                None => false,
+            }
+    }
+
+    /// The next run; `None` if an active run must end first.
     fn next(&mut self, now: Duration) -> Result<Option<(Purpose, TestSpec)>> {
         if self.examines_until.is_some_and(|until| now >= until) {
             return Ok(None);
         }
-        let [(searching, searched), (trying, tried)] = self.spent;
+        let [(searching, searched), (trying, _)] = self.spent;
         // An active run may still call for more, so a hunt that can conclude only waits for it.
         let is_done = self.has_found() || self.plan.max.is_none() && self.runs_left == 0;
-        // Charge the active runs in advance, so that trials do not take every place at once.
         let usual = searched / self.searched.max(1) / 2;
         // A run of an application that the time limit will cut off only takes the processors from those that can end.
         let is_late = self.plan.planner.space.is_application()
             && self.plan.max.is_some_and(|max| now + 3 * usual / 2 > max);
-        // Otherwise a late finding would stop the search for as long as it had run.
-        let has_place = trying <= searching || self.plan.planner.space.is_application();
-        if (is_done
-            || is_late
-            || self.has_urgent_trial()
-            || self.cases.has_due_silence()
-            || has_place && tried + usual * trying <= searched + usual * searching)
+        if (is_done || is_late || self.is_turn_of_trial(usual))
             && let Some((trial, spec)) = self.cases.next(&self.tally.stored, &mut self.rng)?
         {
             return Ok(Some((Purpose::Trial(trial), spec)));

@@ -1,7 +1,7 @@
 //! Establishes the cause of a violation by *trials*: runs that repeat its test, whole or with parts left out.
 //!
 //! `experiments` is the reducer, and a `case` applies it to a test. `opening` decides which of a hunt's violations are
-//! examined, and this file whose trial is next. `silences` begins trials before there is a violation. `shrink` examines
+//! examined, and `turns` whose trial is next. `silences` begins trials before there is a violation. `shrink` examines
 //! one with a larger budget, and `series` only repeats a test.
 
 mod bursts;
@@ -14,6 +14,7 @@ mod series;
 mod shrink;
 mod silences;
 mod suspicion;
+mod turns;
 mod warm;
 
 use std::collections::{BTreeMap, HashMap};
@@ -29,23 +30,18 @@ use squall_results::hunt::{Cause, Header, Hunt, HuntRun, HuntWriter, Inquiry, Ou
 use squall_results::{Run, Store, seed_hex};
 
 use self::case::{Case, Variation};
-use self::experiments::{Part, Parts};
+use self::experiments::Parts;
 use self::sequels::Sequel;
 pub(crate) use self::series::{Series, Until, series};
 pub(crate) use self::shrink::Shrink;
 use self::silences::Silence;
+pub(super) use self::turns::Urgency;
 pub(crate) use self::warm::EarlierLoad;
 use super::candidate::Candidate;
 use super::space::Space;
 use crate::runner::{ChildRun, Terms};
 use crate::signals::Stop;
 use crate::{Squall, TestSpec};
-
-/// A violation gets this many trials in a row before another has its turn. They suffice for a simple bug.
-const TURN: usize = 6;
-
-/// This many trials on a violation with a fault in its trace, or on a suspected race, come before all others.
-const QUICK: usize = 3;
 
 /// The workload, the options and the actions of a test.
 type Work = (Option<String>, Vec<String>, Option<String>);
@@ -119,13 +115,6 @@ impl Examined {
         self.earlier.trials + self.case.experiments.made()
     }
 
-    /// A trace mostly settles its case in a trial or two, and so does full load if the cause is a race.
-    fn is_quick(&self) -> bool {
-        self.trials() < QUICK
-            && !self.case.experiments.is_established()
-            && (self.cause.is_traced() || self.case.is_burst_next())
-    }
-
     fn record<'h>(&self, hunt: &'h Hunt) -> Option<&'h Inquiry> {
         match self.basis {
             Basis::Record(at) => Some(&hunt.header.inquiries[at]),
@@ -150,14 +139,6 @@ impl Examined {
     /// The latest violation of its smallest test, once a trial has shown one.
     fn smallest(&self) -> Option<&Sighting> {
         self.sightings.get(&self.case.experiments.best)
-    }
-
-    /// Whether it is open, and has come down to the trial that has established why the system gets stuck.
-    fn follows_from(&self, other: &Examined) -> bool {
-        !self.case.experiments.is_established()
-            && other.case.experiments.is_established()
-            && self.cause.may_follow_from(&other.cause)
-            && self.smallest().zip(other.smallest()).is_some_and(|(own, others)| own.run == others.run)
     }
 
     fn describe(&self, record: &mut Inquiry) {
@@ -268,54 +249,6 @@ impl<'a> Cases<'a> {
         rules.filter(|it| it.standing() == Standing::Held).for_each(|it| count(Some(it.rule.name)));
     }
 
-    /// Whether a case wants another trial. It wants none once it has come down to faults that are established for its
-    /// symptom, unless both are injected at crash points, which may differ.
-    fn is_due(&self, examined: &Examined) -> bool {
-        let own = &examined.case.experiments;
-        let confirms = |Examined { cause, case: Case { experiments: other, .. }, .. }: &Examined| {
-            other.is_established()
-                && examined.case.symptom.is_shown_by(cause)
-                && other.essential() == own.essential()
-                && other.needed().all(|part| !matches!(part, Part::Action(_)) || own.has(part))
-                && !(other.waits() && own.waits())
-        };
-        // Of two established cases, only the earlier one goes on.
-        let others = self.cases.iter().take_while(|it| !own.is_established() || !std::ptr::eq(*it, examined));
-        let mut others = others.filter(|it| it.has_verdicts());
-        let mut is_confirmed = || own.rate().0 > 0 && others.any(confirms);
-        // Further trials would tell how to avoid a rule that breaks without faults, but this hunt stops at it.
-        let is_plain =
-            || examined.cause.signature.rule().is_some() && own.is_established() && own.needs().is_empty();
-        (self.splits || examined.is_known || !is_plain())
-            && !examined.is_done
-            && examined.basis != Basis::Cleared
-            // A lead is dropped unless its first trial shows the violation.
-            && (!examined.is_lead || own.begun() == 0 || own.rate().0 > 0)
-            && examined.trials() < self.trials_max
-            && !examined.lacks_load()
-            && !self.awaits_silences(examined)
-            && !is_confirmed()
-            && !self.cases.iter().any(|other| examined.follows_from(other))
-            && own.next().is_some()
-    }
-
-    /// Whether a trial is due that is likely to settle its case.
-    pub(super) fn has_quick_trial(&self) -> bool {
-        self.has_due_silence() || self.cases.iter().any(|case| case.is_quick() && self.is_due(case))
-    }
-
-    /// Whether a trial is due or under way.
-    pub(super) fn is_busy(&self) -> bool {
-        self.cases.iter().any(|case| self.is_active(case))
-    }
-
-    fn is_active(&self, examined: &Examined) -> bool {
-        let is_pending = examined.case.experiments.is_pending()
-            || !examined.case.is_confirmed()
-            || self.awaits_silences(examined);
-        is_pending && examined.basis != Basis::Cleared || self.is_due(examined)
-    }
-
     /// The next trial.
     ///
     /// # Errors
@@ -330,10 +263,13 @@ impl<'a> Cases<'a> {
             return Ok(Some(trial));
         }
         loop {
-            let due = self.cases.iter().enumerate().filter(|(_, case)| self.is_due(case));
-            let first =
-                due.min_by_key(|(_, case)| (!case.is_quick(), delay(case, stored) + case.trials() / TURN));
-            let Some((at, _)) = first else { return self.next_sequel(hunt) };
+            let first = self.most_urgent(stored);
+            if first.is_none_or(|(urgency, _)| urgency == Urgency::Spare)
+                && let Some(trial) = self.next_sequel(hunt)?
+            {
+                return Ok(Some(trial));
+            }
+            let Some((_, at)) = first else { return Ok(None) };
             let examined = &mut self.cases[at];
             let suffix = format!("{}.{}.{}", hunt.header.resumed, at, examined.trials());
             let name = |seed: u64| format!("{}-{suffix}", seed_hex(seed));
@@ -436,21 +372,5 @@ impl<'a> Cases<'a> {
             }
         }
         examined.labelled = examined.ended.len();
-    }
-}
-
-/// The number of turns by which a case yields to more urgent ones. Guessed findings come first, and so do findings
-/// without faults, which can be avoided only once their operation or option is known. Then come the smallest tests of
-/// established findings, and last the further runs that may split one.
-fn delay(case: &Examined, HuntWriter { hunt, findings, .. }: &HuntWriter) -> usize {
-    let Some(own) = case.record(hunt) else { return 0 };
-    let finding =
-        findings.iter().find(|finding| finding.inquiries(hunt).any(|record| record.origin == own.origin));
-    let first =
-        finding.filter(|finding| finding.is_established).and_then(|finding| finding.inquiries(hunt).next());
-    match first {
-        Some(first) if first.origin != own.origin => 4,
-        Some(first) => 2 * usize::from(!first.needs.is_empty()),
-        None => 0,
     }
 }

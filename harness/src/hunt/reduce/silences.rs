@@ -33,8 +33,6 @@ pub(super) struct Silence {
     fault: Option<FaultSpec>,
     test: Candidate,
     state: State,
-    /// The indices of the cases that have learnt from it.
-    takers: Vec<usize>,
 }
 
 enum State {
@@ -46,7 +44,7 @@ enum State {
 
 impl Silence {
     fn new(number: usize, fault: Option<FaultSpec>, test: Candidate) -> Silence {
-        Silence { number: Some(number), fault, test, state: State::Due, takers: Vec::new() }
+        Silence { number: Some(number), fault, test, state: State::Due }
     }
 
     /// Notes the run of the trial, or `None` if it was stopped.
@@ -97,8 +95,7 @@ impl Cases<'_> {
         }
     }
 
-    /// Whether one of these trials is due. They take minutes, mostly without the processors, so they come first.
-    pub(in crate::hunt) fn has_due_silence(&self) -> bool {
+    pub(super) fn has_due_silence(&self) -> bool {
         self.silences.iter().any(|it| matches!(it.state, State::Due))
     }
 
@@ -161,14 +158,13 @@ impl Cases<'_> {
             let run = run.clone();
             let mut takers = Vec::new();
             for case in 0..self.cases.len() {
-                let silence = &self.silences[at];
-                let variation = self.variation_of(silence, &self.cases[case]);
-                let variation = variation.filter(|_| !silence.takers.contains(&case));
+                let examined = &self.cases[case];
+                let variation = self.variation_of(&self.silences[at], examined);
+                let variation = variation.filter(|_| !examined.ended.contains(&run.id));
                 takers.extend(
                     variation.and_then(|it| self.cases[case].case.adopt(&it, &run)).map(|nth| (case, nth)),
                 );
             }
-            self.silences[at].takers.extend(takers.iter().map(|&(case, _)| case));
             self.answer(&takers, &run, header);
             has_learnt |= !takers.is_empty();
         }

@@ -14,12 +14,7 @@ impl Cases<'_> {
     /// Opens a case for each violation that the overdue run with this number would have, unless another covers it.
     pub(in crate::hunt) fn suspect(&mut self, number: usize, spec: &TestSpec, run: &HuntRun, hunt: &Hunt) {
         for cause in &run.causes {
-            // The trials of a stuck system show whether a rule breaks only with it. A rule that can learn from the
-            // trials of silent connections gets its case all the same.
-            let has_trials = self.tries_silence_of(cause);
-            let follows =
-                |other| !has_trials && cause.signature.rule().is_some() && cause.may_follow_from(other);
-            if self.trials_max == 0 || run.causes.iter().any(follows) || self.covers(cause, number, hunt) {
+            if self.trials_max == 0 || self.covers(cause, number, hunt) {
                 continue;
             }
             let violation = Violation { run, cause, spec: Some(spec) };

@@ -121,10 +121,16 @@ impl Case {
         // If no fault was even near the action that failed, none may be needed.
         let none = (cause.signature.rule().is_some() && cause.calls.iter().all(|it| it.suspicion.is_none()))
             .then(Vec::new);
-        let culprit = cause.culprit.as_ref().filter(|_| guess.is_none() && cause.calls.is_empty());
+        let is_untraced = cause.calls.is_empty() || is_ended_by_outage(cause);
+        let culprit = cause.culprit.as_ref().filter(|_| guess.is_none() && is_untraced);
         let mut experiments = Experiments::new(parts, &kept, guess.or(suggested).or(none), budget);
         let is_culprit = |at: &usize| culprit.is_some_and(|culprit| may_be(&faults[*at].0, culprit));
         experiments.culprits = (0..faults.len()).filter(is_culprit).collect();
+        if is_ended_by_outage(cause) {
+            for at in experiments.culprits.clone() {
+                experiments.suspect(at, Suspicion::InTrace);
+            }
+        }
         // Only the final reads tell a lost write from a stale read.
         let keeps_going_from = (test.spec.keep_going || cause.may_be_stale).then_some(0);
         let active = Duration::try_from_secs_f64(cause.active_s).unwrap_or_default();
@@ -274,6 +280,11 @@ impl Case {
             }
         }
     }
+}
+
+/// Whether a violation is a loop that has stopped at a fault which waited for no call.
+fn is_ended_by_outage(cause: &Cause) -> bool {
+    cause.kind == DeadLoop::ANOMALY && cause.calls.iter().all(|it| it.suspicion.is_none())
 }
 
 /// The caller at whose call a fault is injected, or else the nodes that it names.

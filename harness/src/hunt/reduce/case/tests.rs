@@ -193,6 +193,24 @@ fn the_trials_of_one_violation_establish_another_that_needs_the_same_fault() {
 }
 
 #[test]
+fn one_trial_establishes_the_outage_at_which_a_loop_has_stopped_but_not_that_of_a_rule() {
+    let culprit = Some(Culprit { kind: "pause".into(), phase: 0, point: None });
+    for (kind, is_enough) in [(DeadLoop::ANOMALY, true), ("broken-rule", false)] {
+        let cause = Cause {
+            kind: kind.into(),
+            culprit: culprit.clone(),
+            ..broken("sent", &["kill", "pause", "clock"])
+        };
+        let (mut case, begin) = opened(THREE, &cause);
+        let Begun { nth, test, .. } = begin(&mut case).unwrap();
+        assert_eq!(test.faults(), ["pause@n2"]);
+        assert_eq!(begin(&mut case).is_none(), is_enough, "the other trials wait for the first");
+        case.learn(nth, &showing(&[&cause]), 100);
+        assert_eq!(case.experiments.is_established(), is_enough);
+    }
+}
+
+#[test]
 fn a_trial_of_another_form_counts_only_if_it_shows_the_violation_and_then_gives_the_test_its_form() {
     let cause = broken("sent", &["kill", "pause", "clock"]);
     let (mut case, _) = opened(THREE, &cause);

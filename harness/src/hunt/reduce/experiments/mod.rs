@@ -237,6 +237,11 @@ impl Experiments {
         })
     }
 
+    /// The number of faults in the smallest test.
+    pub(super) fn fault_count(&self) -> usize {
+        self.faults(&self.best).count()
+    }
+
     /// Whether the power failures of a test are replaced by kills.
     pub(super) fn is_weakened(&self, test: &Parts) -> bool {
         self.parts.iter().position(|part| *part == Part::Loss).is_some_and(|at| !test.contains(&at))
@@ -445,7 +450,7 @@ impl Experiments {
 
     /// The tests that deserve more trials, each with its weight and its number of trials.
     fn wanted(&self) -> Vec<(Parts, f64, usize)> {
-        let (hits, _) = self.rate();
+        let (hits, runs) = self.rate();
         let enough = self.enough();
         let few = self.few(enough);
         let mut wanted: Vec<_> = self.shortcuts().into_iter().map(|test| (test, 3.0, few)).collect();
@@ -453,7 +458,13 @@ impl Experiments {
         wanted.push((self.best.clone(), if hits == 1 { 3.0 } else { 2.0 }, repeats));
         if !self.is_established() {
             let weight = if hits == 0 { 1.0 } else { 2.0 };
-            wanted.extend(self.essential().iter().map(|need| (self.without(need), weight, enough)));
+            // A hit may take far longer than a clean trial. Until one misses, each pending trial is expected to hit.
+            let expected = hits + self.count(&self.best, &[Answer::Pending]);
+            let most = match hits == runs && expected > hits {
+                true => enough.min(clean_runs_needed(expected, expected)),
+                false => enough,
+            };
+            wanted.extend(self.essential().iter().map(|need| (self.without(need), weight, most)));
             return wanted;
         }
         let (all, essential) = (self.all_needs(), self.essential());
@@ -556,13 +567,14 @@ impl Experiments {
     /// Records a trial that showed the violation after the `reached` parts. Returns whether they are the smallest.
     pub(super) fn hit(&mut self, trial: usize, reached: &Parts) -> bool {
         let test = self.only(reached, |_, _| true);
-        let is_fewer = self.faults(&test).count() < self.faults(&self.best).count();
+        let is_fewer = self.faults(&test).count() < self.fault_count();
         let is_scaled_down = !is_fewer && self.best.difference(&test).any(|&at| self.parts[at].is_scale());
         let may_be_luck = is_scaled_down
             && self.budget == Budget::Shrink
             && self.count(&test, &[Answer::Hit]) + 1 < HITS_TO_KEEP;
         let is_open = !self.is_established() || self.seeks_suspect();
-        let leads = self.seeks_suspect() && self.has_lead(&test) && !self.has_lead(&self.best);
+        let is_astray = self.seeks_suspect() && !self.has_lead(&self.best) && !self.is_on_one_service();
+        let leads = is_astray && self.has_lead(&test);
         let is_best = test.is_subset(&self.best) && !may_be_luck || is_fewer && is_open || leads;
         if is_best {
             self.best.clone_from(&test);

@@ -7,6 +7,7 @@
 //!   that at most one action in five had it, or that the rule has held for 100 actions in other runs, and that the rule
 //!   names no more undisturbed actions than there were faults. Earlier runs in which the rule held can serve as the
 //!   clean run.
+//! - The fault at which a loop has stopped counts as in its trace, also if it is not at a call.
 //! - A connection that stays silent for ever is established by one hit and one clean run of the same length, if other
 //!   runs had five times as many actions without the violation. Each of its trials takes minutes.
 //! - Any other suspect must show the violation in two of two trials, or in three, and needs the usual number of clean
@@ -38,6 +39,10 @@ impl Experiments {
         is_new
     }
 
+    pub(in crate::hunt::reduce) fn has_suspect_in_trace(&self) -> bool {
+        self.suspects.first().is_some_and(|(_, suspicion)| *suspicion == Suspicion::InTrace)
+    }
+
     /// Whether a test has a fault from the trace of a failed action, and no trial of that fault alone has ended.
     pub(super) fn has_lead(&self, test: &Parts) -> bool {
         let is_tried = |at: usize| {
@@ -54,7 +59,7 @@ impl Experiments {
 
     /// Whether the traces have named suspects, and the smallest test still has several faults.
     pub(super) fn seeks_suspect(&self) -> bool {
-        !self.suspects.is_empty() && self.faults(&self.best).count() > 1
+        !self.suspects.is_empty() && self.fault_count() > 1
     }
 
     /// The faults of the smallest test on the service of a suspect, if one of them waits for no call.
@@ -70,7 +75,7 @@ impl Experiments {
     }
 
     /// Whether trials have come down to a suspect and an outage of its service. The traces can tell no more.
-    fn is_on_one_service(&self) -> bool {
+    pub(super) fn is_on_one_service(&self) -> bool {
         let first = self.suspects.iter().find(|(at, _)| self.best.contains(at));
         let faults = first.and_then(|&(at, _)| self.with_outage(at));
         self.rate().0 > 0 && faults.is_some_and(|faults| self.with_faults(&faults) == self.best)
@@ -110,7 +115,7 @@ impl Experiments {
 
     /// Breaks with the next trial, or with `None` if one must end first. Otherwise any other trial may begin.
     pub(super) fn next_of_suspects(&self) -> ControlFlow<Option<Parts>> {
-        let is_alone = self.faults(&self.best).count() == 1 && !self.impossible.contains(&self.best);
+        let is_alone = self.fault_count() == 1 && !self.impossible.contains(&self.best);
         if self.budget == Budget::Hunt && is_alone && self.has_lead(&self.best) {
             // This one trial mostly settles the case.
             return ControlFlow::Break(Some(self.best.clone()).filter(|best| !self.has_tried(best)));

@@ -73,6 +73,27 @@ fn a_hit_that_is_taken_back_leaves_the_smallest_test_to_the_other_hits() {
     assert_eq!(experiments.count(&experiments.with_faults(&[]), &[Answer::Clean]), 0);
 }
 
+/// Regression: nine controls ended while the three trials with the fault waited for their limit.
+#[test]
+fn controls_do_not_pile_up_while_the_hits_are_pending() {
+    let parts = parts("kill");
+    let all = (0..parts.len()).collect();
+    let mut experiments = Experiments::new(parts, &all, None, Budget::Hunt);
+    let mut pending = Vec::new();
+    while let Some(test) = experiments.next() {
+        let trial = experiments.begin(test.clone());
+        match test.contains(&0) {
+            true => pending.push((trial, test)),
+            false => experiments.miss(trial, Answer::Clean),
+        }
+    }
+    assert_eq!((pending.len(), experiments.begun()), (HITS, HITS + clean_runs_needed(HITS, HITS)));
+    for (trial, test) in pending {
+        experiments.hit(trial, &test);
+    }
+    assert!(experiments.is_established());
+}
+
 #[test]
 fn hits_with_faults_do_not_count_for_a_test_without_any() {
     let parts = parts("partition clock");
