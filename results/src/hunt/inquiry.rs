@@ -172,9 +172,11 @@ impl Evidence<'_> {
     /// Whether a violation has the same symptom, and the operations and classes of fault that it needs.
     pub(super) fn explains(&self, cause: &Cause) -> bool {
         let signature = self.signature();
+        let has_silence = || !self.is_silence() || cause.calls.iter().any(CallFault::is_silence);
         let has_faults = || {
             self.has_mistake_of(cause) == Some(true)
                 || self.needs().iter().all(|need| need.is_met_by(&cause.earlier))
+                    && has_silence()
                     && self.inquiry.actions.iter().all(|name| cause.operations.contains(name))
         };
         Symptom::of_finding(&signature).is_shown_by(cause) && (!signature.log.is_empty() || has_faults())
@@ -357,6 +359,17 @@ pub(super) mod tests {
             hunt(runs, &[0, 1].map(|at| (at, at, &["network"][..]))).findings().len()
         };
         assert_eq!(["lose-request", "lose-request+forever"].map(findings), [1, 2]);
+    }
+
+    /// Regression: the runs of a scheduler that died of errors went to the finding of a worker without a time-out.
+    #[test]
+    fn a_silent_connection_explains_only_runs_that_had_one() {
+        let findings = |act| {
+            let several = broken(&[("error", "api>db INSERT"), (act, "api>db DELETE")]);
+            let runs = [broken(&[("lose-request+forever", "api>db SELECT")]), several];
+            hunt(runs, &[(0, 0, &["network"])]).findings().len()
+        };
+        assert_eq!(["lose-request+forever", "lose-request"].map(findings), [1, 2]);
     }
 
     #[test]

@@ -205,6 +205,16 @@ impl Cases<'_> {
         })
     }
 
+    /// Whether a violation points to faults that another case of its symptom will not try soon: by its trace, by a
+    /// silent connection that has a trial, or as the only fault of its run while that case still has several.
+    pub(super) fn has_own_suspects(&self, run: &HuntRun, cause: &Cause, other: &Examined) -> bool {
+        let experiments = &other.case.experiments;
+        let is_simpler = run.faults == 1 && !experiments.is_established() && experiments.fault_count() > 1;
+        cause.is_traced_apart_from(&other.cause)
+            || self.tries_silence_of(cause) && !self.tries_silence_of(&other.cause)
+            || is_simpler
+    }
+
     /// The violation of a finding to examine next, if one is due.
     fn unexamined(&self, finding: &Finding, hunt: &Hunt) -> Option<Sighting> {
         let earlier: Vec<_> = finding.inquiries(hunt).collect();
@@ -222,7 +232,7 @@ impl Cases<'_> {
         if earlier.len() >= most {
             return None;
         }
-        let must_wait = self.cases.iter().any(is_open);
+        let open = Vec::from_iter(self.cases.iter().filter(|case| is_open(case)));
         let origins: Vec<_> = earlier.iter().filter_map(|record| hunt.sighted(&record.origin)).collect();
         let smallest: Vec<_> = earlier.iter().filter_map(|record| hunt.sighted(&record.smallest)).collect();
         let (needs, runs) = (finding.needs(hunt), finding.runs(hunt));
@@ -231,7 +241,7 @@ impl Cases<'_> {
             self.cases.iter().any(|it| it.case.symptom.is_shown_by(cause) && self.is_active(it))
         };
         let is_worth = |run: &HuntRun, cause: &Cause| match finding.status {
-            _ if must_wait && !origins.iter().all(|(_, other)| cause.is_traced_apart_from(other)) => false,
+            _ if !open.iter().all(|other| self.has_own_suspects(run, cause, other)) => false,
             // A known finding is examined only to learn how to avoid it.
             Status::Known | Status::Untested | Status::Gone => cause.earlier.is_empty() && runs.len() > 1,
             Status::New if earlier.is_empty() => !(run.trial && is_under_examination(cause)),

@@ -14,7 +14,7 @@ impl Cases<'_> {
     /// Opens a case for each violation that the overdue run with this number would have, unless another covers it.
     pub(in crate::hunt) fn suspect(&mut self, number: usize, spec: &TestSpec, run: &HuntRun, hunt: &Hunt) {
         for cause in &run.causes {
-            if self.trials_max == 0 || self.covers(cause, number, hunt) {
+            if self.trials_max == 0 || self.covers(run, cause, number, hunt) {
                 continue;
             }
             let violation = Violation { run, cause, spec: Some(spec) };
@@ -29,15 +29,14 @@ impl Cases<'_> {
         }
     }
 
-    fn covers(&self, cause: &Cause, number: usize, hunt: &Hunt) -> bool {
+    fn covers(&self, run: &HuntRun, cause: &Cause, number: usize, hunt: &Hunt) -> bool {
         let open = self.cases.iter().filter(|it| it.basis != Basis::Cleared);
         let alike = Vec::from_iter(open.filter(|it| it.case.symptom.is_shown_by(cause)));
         let is_apart = |other: &&Examined| {
             // A log line identifies its defect, so one case with a cause is enough.
             let may_differ =
                 cause.signature.log.is_empty() || other.is_done && !other.case.experiments.is_established();
-            let has_own_suspects = cause.is_traced_apart_from(&other.cause)
-                || self.tries_silence_of(cause) && !self.tries_silence_of(&other.cause);
+            let has_own_suspects = self.has_own_suspects(run, cause, other);
             self.splits && may_differ && other.basis != Basis::Suspicion(number) && has_own_suspects
         };
         hunt.header.known.iter().any(|known| known.signature().matches(cause))

@@ -27,10 +27,12 @@ pub(in crate::hunt) enum Urgency {
 }
 
 impl Examined {
-    /// A trace mostly settles its case in a trial or two, and so does full load if the cause is a race.
+    /// A trace mostly settles its case in a trial or two, and so does full load if the cause is a race. Few leads
+    /// show anything.
     fn is_quick(&self) -> bool {
         let is_traced = self.cause.is_traced() || self.case.experiments.has_suspect_in_trace();
         self.trials() < QUICK
+            && !self.is_lead
             && !self.case.experiments.is_established()
             && (is_traced || self.case.is_burst_next())
     }
