@@ -25,7 +25,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{Finding, Hunt, Inquiry, Need, Status};
+use super::{Cause, Finding, Hunt, Inquiry, Need, Status};
 use crate::anomalies::{LOST_WRITE, STALE_READ, are_related};
 use crate::calls::only;
 use crate::{CallFault, Suspicion};
@@ -204,23 +204,30 @@ impl Hunt {
             && rule.inquiries(self).filter(|it| it.is_established).all(ends_loop)
     }
 
-    /// Whether the simplest run of `stuck` shows a guess, and either most runs of that guess also show `stuck`, or the
-    /// trials on its only run have come down to this one. None of the other runs may point to a cause of its own, by a
-    /// trace or by having no fault.
+    /// Whether the simplest run of `stuck` shows a guess, and either the system is stuck in most runs of that guess, or
+    /// the trials on its only run have come down to this one. None of the other runs may point to a cause of its own,
+    /// by a trace or by having no fault.
     fn mostly_comes_with(&self, guess: &Finding, stuck: &Finding) -> bool {
         let Some(&simplest) = stuck.hits.first() else { return false };
-        let beside = guess.hits.iter().find(|(run, _)| *run == simplest.0);
+        let may_follow = |cause: &Cause| cause.may_follow_from(self.cause(simplest));
+        let is_beside = guess.hits.iter().any(|&hit| hit.0 == simplest.0 && may_follow(self.cause(hit)));
+        // Several bugs may each stop the system, and so break one rule.
         let runs = stuck.run_indices();
-        let mut apart = guess.hits.iter().filter(|(run, _)| !runs.contains(run)).map(|&hit| self.cause(hit));
-        let run = &self.runs[simplest.0];
-        let searched = guess.hits.iter().filter(|(at, _)| !self.runs[*at].trial).count();
+        let is_apart = |&(run, nth): &(usize, usize)| {
+            let cause = self.cause((run, nth));
+            let is_rule = cause.signature.rule().is_some();
+            !runs.contains(&run)
+                && !(is_rule && self.runs[run].causes.iter().any(|it| cause.may_follow_from(it)))
+        };
+        let apart = Vec::from_iter(guess.hits.iter().copied().filter(is_apart).map(|hit| self.cause(hit)));
+        let searched = guess.hits.iter().filter(|(run, _)| !self.runs[*run].trial).count();
         let is_smallest =
-            searched == 1 && guess.inquiries(self).any(|it| it.hits > 0 && it.smallest.run == run.id);
+            |trials: &Inquiry| trials.hits > 0 && trials.smallest.run == self.runs[simplest.0].id;
         [guess, stuck].iter().all(|it| it.status == Status::New)
             && !guess.is_established
-            && beside.is_some_and(|&hit| self.cause(hit).may_follow_from(self.cause(simplest)))
-            && (is_smallest || guess.shares_most_runs_with(stuck))
-            && apart.all(|cause| !cause.earlier.is_empty() && cause.may_follow_from(self.cause(simplest)))
+            && is_beside
+            && (2 * apart.len() < guess.hits.len() || searched == 1 && guess.inquiries(self).any(is_smallest))
+            && apart.iter().all(|cause| !cause.earlier.is_empty() && may_follow(cause))
     }
 
     /// Joins each finding with the first earlier one that `is_same_defect`.
@@ -267,7 +274,7 @@ mod tests {
 
     use super::super::inquiry::tests::{hunt, titles};
     use super::super::tests::{data, run};
-    use super::super::{Cause, HuntRun, Known, Signature};
+    use super::super::{HuntRun, Known, Signature};
     use super::*;
 
     /// A hunt in which each of these faults, with its settings, is established as a cause of the anomaly.
@@ -428,6 +435,9 @@ mod tests {
         assert_eq!(leads(&[&[&broken, &dead], &[&dead]]), "sent loop", "the loop dies without it");
         assert_eq!(leads(&[&[&broken, &dead], &[&broken, &dead], &[&broken]]), "loop");
         assert_eq!(leads(&[&[&broken, &dead], &[&broken, &dead], &[&broken], &[&broken]]), "sent loop");
+        let hung = Cause { calls: traced("c>b POLL"), ..self::dead("listener") };
+        let (with_timer, with_listener) = (&[&broken, &dead][..], &[&broken, &hung][..]);
+        assert_eq!(leads(&[with_timer, with_timer, with_listener, with_listener]), "loop loop");
         assert_eq!(leads(&[&[&lost, &dead]]), "sent loop", "its trace has another fault");
         for own_cause in [&lost, &race] {
             assert_eq!(leads(&[&[&broken, &dead], &[&broken, &dead], &[own_cause]]), "sent loop");

@@ -127,11 +127,12 @@ impl Cases<'_> {
     /// Whether a case learns from the trials of others for now, and makes none. Those of a stuck system show whether a
     /// rule of the same run breaks only with it, unless the system does not get stuck again.
     fn awaits_others(&self, examined: &Examined) -> bool {
+        let is_untried = |stuck: &Examined| stuck.trials() < TURN && !examined.case.experiments.has_hit();
         let may_explain = |stuck: &Examined| {
             stuck.origin == examined.origin
                 && examined.cause.may_follow_from(&stuck.cause)
                 && !(stuck.case.experiments.is_established() && stuck.case.is_confirmed())
-                && (stuck.trials() < TURN || stuck.case.experiments.has_hit())
+                && (is_untried(stuck) || stuck.case.experiments.has_hit())
                 && self.is_active(stuck)
         };
         let is_open_rule = examined.cause.signature.rule().is_some()
