@@ -216,8 +216,8 @@ impl Hunt {
         let is_apart = |&(run, nth): &(usize, usize)| {
             let cause = self.cause((run, nth));
             let is_rule = cause.signature.rule().is_some();
-            !runs.contains(&run)
-                && !(is_rule && self.runs[run].causes.iter().any(|it| cause.may_follow_from(it)))
+            let follows_other = is_rule && self.runs[run].causes.iter().any(|it| cause.may_follow_from(it));
+            !runs.contains(&run) && !follows_other
         };
         let apart = Vec::from_iter(guess.hits.iter().copied().filter(is_apart).map(|hit| self.cause(hit)));
         let searched = guess.hits.iter().filter(|(run, _)| !self.runs[*run].trial).count();
