@@ -42,9 +42,6 @@ const ERRORS_IN_A_ROW_MAX: usize = 5;
 const EXAMINING_RUNS: u32 = 12;
 const EXAMINING_MIN: Duration = Duration::from_secs(30);
 
-/// The first trials on guesses may take this many times as long as the search. The inverse applies to spare ones.
-const TRIALS_RATIO: u32 = 3;
-
 /// The most runs in a row that are skipped because they are prone to a frequent finding.
 const SKIPS_MAX: usize = 10;
 
@@ -139,11 +136,7 @@ pub(crate) async fn hunt(
                 std::mem::take(&mut search.search_stop).request();
             }
         }
-        while !stop.is_requested()
-            && !is_time_up
-            && result.is_ok()
-            && (search.has_urgent_trial() || search.plan.capacity.admits(search.places()))
-        {
+        while !stop.is_requested() && !is_time_up && result.is_ok() {
             match search.next(began) {
                 Ok(Some((purpose, spec))) => {
                     begun += 1;
@@ -338,51 +331,41 @@ impl<'a> Search<'a> {
         self.troubled >= ERRORS_IN_A_ROW_MAX
     }
 
-    /// Whether a trial is to begin whatever the load. It may have to wait for its rule, and a finding waits for it.
-    fn has_urgent_trial(&self) -> bool {
-        let [(searching, _), (trying, _)] = self.spent;
-        self.plan.capacity.admits_trial(searching, trying)
-            && self.cases.urgency(&self.tally.stored) == Some(Urgency::Quick)
-    }
-
-    /// Whether the next trial comes before the next run of the search, if each active run will take `usual` more.
-    fn is_turn_of_trial(&self, usual: Duration) -> bool {
-        let [(searching, searched), (trying, tried)] = self.spent;
-        // The active runs are charged in advance, so that trials do not take every place at once.
-        let (searched, tried) = (searched + usual * searching, tried + usual * trying);
-        // Otherwise a late finding would stop the search of a store for as long as it had run.
-        let has_place = trying <= searching || self.plan.planner.space.is_application();
-        has_place
-            && match self.cases.urgency(&self.tally.stored) {
-                Some(Urgency::Quick) => true,
-                Some(Urgency::First) => tried <= searched * TRIALS_RATIO,
-                Some(Urgency::Usual) => tried <= searched,
-                Some(Urgency::Spare) => tried * TRIALS_RATIO <= searched,
-                None => false,
-            }
-    }
-
     /// The next run; `None` if an active run must end first.
     fn next(&mut self, now: Duration) -> Result<Option<(Purpose, TestSpec)>> {
         if self.examines_until.is_some_and(|until| now >= until) {
             return Ok(None);
         }
-        let [(searching, searched), (trying, _)] = self.spent;
+        let [(searching, searched), (trying, tried)] = self.spent;
+        let is_application = self.plan.planner.space.is_application();
+        let has_room = self.plan.capacity.admits(self.places());
         // An active run may still call for more, so a hunt that can conclude only waits for it.
         let is_done = self.has_found() || self.plan.max.is_none() && self.runs_left == 0;
         let usual = searched / self.searched.max(1) / 2;
         // A run of an application that the time limit will cut off only takes the processors from those that can end.
-        let is_late = self.plan.planner.space.is_application()
-            && self.plan.max.is_some_and(|max| now + 3 * usual / 2 > max);
-        if (is_done || is_late || self.is_turn_of_trial(usual))
-            && let Some((trial, spec)) = self.cases.next(&self.tally.stored, &mut self.rng)?
+        let is_late = is_application && self.plan.max.is_some_and(|max| now + 3 * usual / 2 > max);
+        let needed = if !has_room {
+            // Such a trial may have to wait for its rule, and a finding waits for it.
+            self.plan.capacity.admits_trial(searching, trying).then_some(Urgency::Quick)
+        } else if is_done || is_late {
+            Some(Urgency::Spare)
+        } else if trying > searching && !is_application {
+            // A late finding would stop the search of a store for as long as it had run.
+            None
+        } else {
+            // The active runs are charged in advance, so that trials do not take every place at once.
+            Some(Urgency::needed(searched + usual * searching, tried + usual * trying))
+        };
+        if let Some(needed) = needed
+            && let Some((trial, spec)) = self.cases.next(needed, &self.tally.stored, &mut self.rng)?
         {
             return Ok(Some((Purpose::Trial(trial), spec)));
         }
         self.plan.planner.space.time_left =
             self.plan.max.map_or(Duration::MAX, |max| max.saturating_sub(now));
         let is_early = !self.plan.keep_going && !self.plan.capacity.admits_search(searching, self.searched);
-        if is_done || is_early || is_late && searching + trying > 0 { Ok(None) } else { self.draw() }
+        let waits = !has_room || is_done || is_early || is_late && searching + trying > 0;
+        if waits { Ok(None) } else { self.draw() }
     }
 
     fn terms(&self, purpose: &Purpose, spec: &TestSpec) -> Terms {

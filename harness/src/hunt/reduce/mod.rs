@@ -208,17 +208,12 @@ impl<'a> Cases<'a> {
         }
     }
 
-    /// The next run of a sequel, if one is due and can still be run.
-    fn next_sequel(&mut self, hunt: &Hunt) -> Result<Option<(Trial, TestSpec)>> {
-        while let Some(at) = self.sequels.iter().position(Sequel::is_due) {
-            let suffix = format!("earlier.{at}.{}", self.sequels[at].begun);
-            self.sequels[at].begun += 1;
-            self.sequels[at].is_taken = true;
-            if let Some(trial) = self.trial_of(&self.sequels[at].test, Question::Sequel(at), &suffix, hunt)? {
-                return Ok(Some(trial));
-            }
-        }
-        Ok(None)
+    /// Begins a run of a sequel, if it can still be run.
+    fn begin_sequel(&mut self, at: usize, hunt: &Hunt) -> Result<Option<(Trial, TestSpec)>> {
+        let suffix = format!("earlier.{at}.{}", self.sequels[at].begun);
+        self.sequels[at].begun += 1;
+        self.sequels[at].is_taken = true;
+        self.trial_of(&self.sequels[at].test, Question::Sequel(at), &suffix, hunt)
     }
 
     /// A trial that belongs to no case, if its test can be run. Its name ends in `suffix`.
@@ -249,52 +244,53 @@ impl<'a> Cases<'a> {
         rules.filter(|it| it.standing() == Standing::Held).for_each(|it| count(Some(it.rule.name)));
     }
 
-    /// The next trial.
+    /// The next trial, if one is due that has at least this urgency.
     ///
     /// # Errors
     /// Its schedule cannot be written.
     pub(super) fn next(
         &mut self,
+        needed: Urgency,
         stored: &HuntWriter,
         rng: &mut ChaCha8Rng,
     ) -> Result<Option<(Trial, TestSpec)>> {
-        let hunt = &stored.hunt;
-        if let Some(trial) = self.next_silence(hunt)? {
-            return Ok(Some(trial));
-        }
-        loop {
-            let first = self.most_urgent(stored);
-            if first.is_none_or(|(urgency, _)| urgency == Urgency::Spare)
-                && let Some(trial) = self.next_sequel(hunt)?
-            {
-                return Ok(Some(trial));
-            }
-            let Some((_, at)) = first else { return Ok(None) };
-            let examined = &mut self.cases[at];
-            let suffix = format!("{}.{}.{}", hunt.header.resumed, at, examined.trials());
-            let name = |seed: u64| format!("{}-{suffix}", seed_hex(seed));
-            let schedule = |seed: u64| hunt.schedules_dir().join(format!("{}.toml", name(seed)));
-            let is_deterministic = examined.case.spec().deterministic;
-            let seed =
-                |is_repeated: bool| (is_repeated && is_deterministic).then(|| rng.random::<u32>().into());
-            let _ = std::fs::create_dir_all(hunt.schedules_dir());
-            if let Some(begun) = examined.case.begin(seed, schedule, self.squall, self.store)? {
-                let seed = begun.test.spec.seed.unwrap_or_default();
-                let mut terms = Terms { stop: examined.stop.clone(), ..examined.case.terms() };
-                // The rules show which violations follow from a failed recovery.
-                terms.tests_recovery &= hunt.header.rules.is_empty();
-                let shared =
-                    examined.case.variation(begun.nth).filter(|_| !terms.tests_recovery).map(Box::new);
-                let trial = Trial {
-                    of: Question::Case(at, begun.nth),
-                    shared,
-                    name: name(seed),
-                    schedule: schedule(seed),
-                    terms,
-                };
-                return Ok(Some((trial, begun.test.spec)));
+        while let Some((_, question)) = self.most_urgent(stored).filter(|(urgency, _)| *urgency <= needed) {
+            let begun = match question {
+                Question::Case(at, _) => self.begin_trial(at, &stored.hunt, rng)?,
+                Question::Sequel(at) => self.begin_sequel(at, &stored.hunt)?,
+                Question::Silence(at) => self.begin_silence(at, &stored.hunt)?,
+            };
+            if begun.is_some() {
+                return Ok(begun);
             }
         }
+        Ok(None)
+    }
+
+    /// Begins the next trial of a case, if any of those that are due can be run.
+    fn begin_trial(
+        &mut self,
+        at: usize,
+        hunt: &Hunt,
+        rng: &mut ChaCha8Rng,
+    ) -> Result<Option<(Trial, TestSpec)>> {
+        let examined = &mut self.cases[at];
+        let suffix = format!("{}.{}.{}", hunt.header.resumed, at, examined.trials());
+        let name = |seed: u64| format!("{}-{suffix}", seed_hex(seed));
+        let schedule = |seed: u64| hunt.schedules_dir().join(format!("{}.toml", name(seed)));
+        let is_deterministic = examined.case.spec().deterministic;
+        let seed = |is_repeated: bool| (is_repeated && is_deterministic).then(|| rng.random::<u32>().into());
+        std::fs::create_dir_all(hunt.schedules_dir())?;
+        let Some(begun) = examined.case.begin(seed, schedule, self.squall, self.store)? else {
+            return Ok(None);
+        };
+        let seed = begun.test.spec.seed.unwrap_or_default();
+        let mut terms = Terms { stop: examined.stop.clone(), ..examined.case.terms() };
+        // The rules show which violations follow from a failed recovery.
+        terms.tests_recovery &= hunt.header.rules.is_empty();
+        let shared = examined.case.variation(begun.nth).filter(|_| !terms.tests_recovery).map(Box::new);
+        let of = Question::Case(at, begun.nth);
+        Ok(Some((Trial { of, shared, name: name(seed), schedule: schedule(seed), terms }, begun.test.spec)))
     }
 
     /// Learns from a trial that has ended, and updates the records of its violations. Returns whether it counts as a

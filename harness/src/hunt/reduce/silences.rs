@@ -95,8 +95,8 @@ impl Cases<'_> {
         }
     }
 
-    pub(super) fn has_due_silence(&self) -> bool {
-        self.silences.iter().any(|it| matches!(it.state, State::Due))
+    pub(super) fn due_silence(&self) -> Option<usize> {
+        self.silences.iter().position(|it| matches!(it.state, State::Due))
     }
 
     /// Whether a fault that came before a violation has one of these trials.
@@ -129,25 +129,22 @@ impl Cases<'_> {
         self.cases.iter().any(|examined| self.variation_of(silence, examined).is_some())
     }
 
-    /// The next of these trials, if one is due and can be run.
-    pub(super) fn next_silence(&mut self, hunt: &Hunt) -> Result<Option<(Trial, TestSpec)>> {
-        while let Some(at) = self.silences.iter().position(|it| matches!(it.state, State::Due)) {
-            let silence = &self.silences[at];
-            let is_wanted = silence.number.is_some() || self.is_awaited(silence);
-            let suffix = format!("silent.{}.{at}", hunt.header.resumed);
-            let trial = match is_wanted {
-                true => self.trial_of(&silence.test, Question::Silence(at), &suffix, hunt)?,
-                false => None,
-            };
-            let Some((mut trial, spec)) = trial else {
-                self.silences[at].end(None);
-                continue;
-            };
-            trial.terms.only_passes_time = silence.fault.is_none();
-            self.silences[at].state = State::Running(trial.terms.stop.clone());
-            return Ok(Some((trial, spec)));
-        }
-        Ok(None)
+    /// Begins one of these trials, or drops it if it is no longer wanted or cannot be run.
+    pub(super) fn begin_silence(&mut self, at: usize, hunt: &Hunt) -> Result<Option<(Trial, TestSpec)>> {
+        let silence = &self.silences[at];
+        let is_wanted = silence.number.is_some() || self.is_awaited(silence);
+        let suffix = format!("silent.{}.{at}", hunt.header.resumed);
+        let trial = match is_wanted {
+            true => self.trial_of(&silence.test, Question::Silence(at), &suffix, hunt)?,
+            false => None,
+        };
+        let Some((mut trial, spec)) = trial else {
+            self.silences[at].end(None);
+            return Ok(None);
+        };
+        trial.terms.only_passes_time = silence.fault.is_none();
+        self.silences[at].state = State::Running(trial.terms.stop.clone());
+        Ok(Some((trial, spec)))
     }
 
     /// Lets each case learn from those of these trials that have ended. Returns whether any did.

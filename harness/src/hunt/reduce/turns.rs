@@ -1,17 +1,22 @@
 //! Decides which cases want a trial, and whose comes first.
 
+use std::time::Duration;
+
 use squall_results::hunt::HuntWriter;
 
 use super::case::Case;
 use super::experiments::Part;
 use super::sequels::Sequel;
-use super::{Basis, Cases, Examined};
+use super::{Basis, Cases, Examined, Question};
 
 /// A violation gets this many trials in a row before another has its turn. They suffice for a simple bug.
 const TURN: usize = 6;
 
 /// This many trials on a violation with a fault in its trace, or on a suspected race, come before all others.
 const QUICK: usize = 3;
+
+/// The first trials on guesses may take this many times as long as the search. The inverse applies to spare ones.
+const TRIALS_RATIO: u32 = 3;
 
 /// The worth of a trial, the greatest first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -24,6 +29,21 @@ pub(in crate::hunt) enum Urgency {
     Usual,
     /// It can only leave options and operations out of a test whose cause is known.
     Spare,
+}
+
+impl Urgency {
+    /// The least urgency with which a trial comes before the search, if the two have had these times.
+    pub(in crate::hunt) fn needed(searched: Duration, tried: Duration) -> Urgency {
+        if tried * TRIALS_RATIO <= searched {
+            Urgency::Spare
+        } else if tried <= searched {
+            Urgency::Usual
+        } else if tried <= searched * TRIALS_RATIO {
+            Urgency::First
+        } else {
+            Urgency::Quick
+        }
+    }
 }
 
 impl Examined {
@@ -153,19 +173,18 @@ impl Cases<'_> {
         is_pending && examined.basis != Basis::Cleared || self.is_due(examined)
     }
 
-    /// The index of the case whose trial is next, with its urgency.
-    pub(super) fn most_urgent(&self, stored: &HuntWriter) -> Option<(Urgency, usize)> {
-        let due = self.cases.iter().enumerate().filter(|(_, case)| self.is_due(case));
-        let ((urgency, _), at) = due.map(|(at, case)| (case.rank(stored), at)).min()?;
-        Some((urgency, at))
-    }
-
-    /// The urgency of the most urgent trial that is due. The trial of a silent connection takes minutes, mostly
+    /// The question of the most urgent trial that is due. The trial of a silent connection takes minutes, mostly
     /// without the processors, so it comes first.
-    pub(in crate::hunt) fn urgency(&self, stored: &HuntWriter) -> Option<Urgency> {
-        let of_silence = self.has_due_silence().then_some(Urgency::Quick);
-        let of_case = self.most_urgent(stored).map(|(urgency, _)| urgency);
-        let of_sequel = self.sequels.iter().any(Sequel::is_due).then_some(Urgency::Usual);
-        [of_silence, of_case, of_sequel].into_iter().flatten().min()
+    pub(super) fn most_urgent(&self, stored: &HuntWriter) -> Option<(Urgency, Question)> {
+        if let Some(at) = self.due_silence() {
+            return Some((Urgency::Quick, Question::Silence(at)));
+        }
+        let due = self.cases.iter().enumerate().filter(|(_, case)| self.is_due(case));
+        let first = due.map(|(at, examined)| (examined.rank(stored), at)).min();
+        let of_case = first
+            .map(|((urgency, _), at)| (urgency, Question::Case(at, self.cases[at].case.experiments.begun())));
+        let sequel = self.sequels.iter().position(Sequel::is_due);
+        let of_sequel = sequel.map(|at| (Urgency::Usual, Question::Sequel(at)));
+        of_case.into_iter().chain(of_sequel).min_by_key(|(urgency, _)| *urgency)
     }
 }

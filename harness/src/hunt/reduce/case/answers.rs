@@ -4,7 +4,7 @@ use squall_checkers::history::Subject;
 use squall_results::Suspicion;
 use squall_results::hunt::{Cause, HuntRun, Outcome};
 
-use super::{Case, is_ended_by_outage, reached};
+use super::{Case, culprit_of, reached};
 use crate::hunt::candidate::{is_seen_as, is_silence};
 use crate::hunt::reduce::experiments::{Answer, Parts};
 
@@ -39,8 +39,10 @@ impl Case {
 
     /// The weakest suspicion that a violation casts on the faults of a test.
     fn suspicion(&self, test: &Parts, cause: &Cause) -> Option<Suspicion> {
-        if is_ended_by_outage(cause) && test.range(..self.faults.len()).count() == 1 {
-            return Some(Suspicion::InTrace);
+        if let Some((_, suspicion)) = culprit_of(cause)
+            && test.range(..self.faults.len()).count() == 1
+        {
+            return suspicion;
         }
         let of_fault = |&at: &usize| {
             let seen = cause.calls.iter().filter(|seen| is_seen_as(&self.faults[at].0, seen));

@@ -121,14 +121,14 @@ impl Case {
         // If no fault was even near the action that failed, none may be needed.
         let none = (cause.signature.rule().is_some() && cause.calls.iter().all(|it| it.suspicion.is_none()))
             .then(Vec::new);
-        let is_untraced = cause.calls.is_empty() || is_ended_by_outage(cause);
-        let culprit = cause.culprit.as_ref().filter(|_| guess.is_none() && is_untraced);
+        let culprit = culprit_of(cause).filter(|_| guess.is_none());
         let mut experiments = Experiments::new(parts, &kept, guess.or(suggested).or(none), budget);
-        let is_culprit = |at: &usize| culprit.is_some_and(|culprit| may_be(&faults[*at].0, culprit));
-        experiments.culprits = (0..faults.len()).filter(is_culprit).collect();
-        if is_ended_by_outage(cause) {
-            for at in experiments.culprits.clone() {
-                experiments.suspect(at, Suspicion::InTrace);
+        if let Some((culprit, suspicion)) = culprit {
+            for at in (0..faults.len()).filter(|&at| may_be(&faults[at].0, culprit)) {
+                experiments.culprits.push(at);
+                if let Some(suspicion) = suspicion {
+                    experiments.suspect(at, suspicion);
+                }
             }
         }
         // Only the final reads tell a lost write from a stale read.
@@ -282,9 +282,14 @@ impl Case {
     }
 }
 
-/// Whether a violation is a loop that has stopped at a fault which waited for no call.
-fn is_ended_by_outage(cause: &Cause) -> bool {
-    cause.kind == DeadLoop::ANOMALY && cause.calls.iter().all(|it| it.suspicion.is_none())
+/// The fault that the history blames most, unless faults at calls may explain the violation. The outage at which a loop
+/// has stopped counts as in its trace.
+fn culprit_of(cause: &Cause) -> Option<(&Culprit, Option<Suspicion>)> {
+    let culprit = cause.culprit.as_ref()?;
+    if cause.kind == DeadLoop::ANOMALY && cause.calls.iter().all(|it| it.suspicion.is_none()) {
+        return Some((culprit, Some(Suspicion::InTrace)));
+    }
+    cause.calls.is_empty().then_some((culprit, None))
 }
 
 /// The caller at whose call a fault is injected, or else the nodes that it names.

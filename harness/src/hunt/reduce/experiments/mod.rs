@@ -1,25 +1,23 @@
-//! The reducer: chooses the trials on a violation, and draws the conclusions from them.
+//! The reducer: draws the conclusions from the trials on a violation. `choice` picks them.
 //!
 //! The test that showed a violation is a set of parts, and each trial keeps some of them. One trial with the violation
 //! proves that the other parts are not needed. That a part is needed can only be made likely: by so many clean trials
 //! without it that the violation, at its measured rate, would have appeared in one.
 
+mod choice;
 mod retraction;
 mod suspects;
 #[cfg(test)]
 mod tests;
 
 use std::collections::BTreeSet;
-use std::ops::{ControlFlow, Range};
+use std::ops::Range;
 
 use squall_results::Suspicion;
 use squall_results::hunt::Need;
 
 pub(super) use self::retraction::Checkpoint;
 use crate::chance::clean_runs_needed;
-
-/// The trials end after this many if none has shown the violation.
-const GIVE_UP: usize = 16;
 
 /// The smallest test is repeated until it has shown the violation this often.
 const HITS: usize = 3;
@@ -34,12 +32,6 @@ const HITS_TO_KEEP: usize = 2;
 
 /// The fewest seeds that `shrink` tries for a smaller deterministic test, whose history differs from the original one.
 pub(super) const SEEDS_MIN: usize = 8;
-
-/// The most clean trials that `shrink` spends on a test that says nothing about the cause.
-const CLEAN_MAX: usize = 30;
-
-/// A test is not tried again after this many trials that ended without an answer.
-const VOID_MAX: usize = 3;
 
 /// How much effort the trials may take.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -362,15 +354,6 @@ impl Experiments {
         }
     }
 
-    /// The number of trials for a test that would be smaller, but whose failure would say nothing about the cause.
-    fn few(&self, enough: usize) -> usize {
-        match self.budget {
-            _ if self.rate().0 == 0 => GIVE_UP,
-            Budget::Hunt => (enough / 2).max(2).min(enough),
-            Budget::Shrink | Budget::ShrinkExactly => enough.min(CLEAN_MAX),
-        }
-    }
-
     /// Whether a smaller test is known not to show the violation. The hit that selected the smallest test may have been
     /// luck, so it takes more to estimate a rate.
     fn is_refuted(&self, smaller: &Parts) -> bool {
@@ -413,120 +396,6 @@ impl Experiments {
     /// The smallest test with only these faults.
     pub(super) fn with_faults(&self, faults: &[usize]) -> Parts {
         self.only(&self.best, |at, part| !matches!(part, Part::Fault { .. }) || faults.contains(&at))
-    }
-
-    /// Tests that are much smaller, the likeliest first. A run ends at a violation, so later faults are the likelier.
-    fn shortcuts(&self) -> Vec<Parts> {
-        let of_faults = |keep: &dyn Fn(usize, &Need, usize) -> bool| {
-            self.only(&self.best, |at, part| match part {
-                Part::Fault { need, phase, .. } => keep(at, need, *phase),
-                _ => true,
-            })
-        };
-        let mut tests = self.of_culprits();
-        tests.extend(self.guess.iter().map(|classes| {
-            let is_guessed = |need: &Need| {
-                let met = [need.clone()];
-                need.only_delays() && !classes.is_empty() || classes.iter().any(|class| class.is_met_by(&met))
-            };
-            let has_loss = classes.iter().any(Need::is_more_than_a_kill);
-            self.only(&of_faults(&|_, need, _| is_guessed(need)), |_, part| has_loss || *part != Part::Loss)
-        }));
-        let waiting = Vec::from_iter(self.waiting());
-        let (earlier, later) = waiting.split_at(waiting.len() / 2);
-        if !earlier.is_empty() {
-            tests.extend([later, earlier].map(|half| of_faults(&|at, _, _| half.contains(&at))));
-        }
-        tests.extend(
-            self.phases(&self.best).into_iter().rev().map(|kept| of_faults(&|_, _, phase| phase == kept)),
-        );
-        // Pause points share the pauses of a run, so the right one shows a race most often when it is alone.
-        let is_pause = |part: &Part| matches!(part, Part::Pauses(_));
-        let points = self.best.iter().filter(|&&at| self.budget == Budget::Hunt && is_pause(&self.parts[at]));
-        tests.extend(points.map(|&point| self.only(&self.best, |at, part| at == point || !is_pause(part))));
-        tests.retain(|test| *test != self.best);
-        tests
-    }
-
-    /// The tests that deserve more trials, each with its weight and its number of trials.
-    fn wanted(&self) -> Vec<(Parts, f64, usize)> {
-        let (hits, runs) = self.rate();
-        let enough = self.enough();
-        let few = self.few(enough);
-        let mut wanted: Vec<_> = self.shortcuts().into_iter().map(|test| (test, 3.0, few)).collect();
-        let repeats = self.count(&self.best, &[Answer::Clean]) + self.hits_needed();
-        wanted.push((self.best.clone(), if hits == 1 { 3.0 } else { 2.0 }, repeats));
-        if !self.is_established() {
-            let weight = if hits == 0 { 1.0 } else { 2.0 };
-            // A hit may take far longer than a clean trial. Until one misses, each pending trial is expected to hit.
-            let expected = hits + self.count(&self.best, &[Answer::Pending]);
-            let most = match hits == runs && expected > hits {
-                true => enough.min(clean_runs_needed(expected, expected)),
-                false => enough,
-            };
-            wanted.extend(self.essential().iter().map(|need| (self.without(need), weight, most)));
-            return wanted;
-        }
-        let (all, essential) = (self.all_needs(), self.essential());
-        let delays = all.iter().filter(|need| !essential.contains(need));
-        wanted.extend(delays.map(|need| (self.without(need), 2.0, enough)));
-        if essential.len() > 1 {
-            // Each further fault is another chance to have been wrong.
-            wanted.extend(essential.iter().map(|need| (self.without(need), 2.0, 2 * enough)));
-        }
-        wanted.extend(self.without_each_part());
-        wanted
-    }
-
-    /// Like [`wanted`](Self::wanted), for the tests that lack one part.
-    fn without_each_part(&self) -> Vec<(Parts, f64, usize)> {
-        let (enough, all) = (self.enough(), self.all_needs());
-        let few = self.few(enough);
-        let mut wanted = Vec::new();
-        for &at in &self.best {
-            let trials = match &self.parts[at] {
-                Part::Fault { .. } | Part::Size(..) | Part::Keys | Part::Timing { .. } => few,
-                // A finding that needs a fault can be avoided by leaving that out.
-                Part::Action(_) if all.is_empty() => enough,
-                Part::Option(_) | Part::Pauses(_) => enough,
-                Part::Action(_) | Part::Loss => 0,
-            };
-            wanted.push((self.without_part(at), 1.0, trials));
-        }
-        wanted
-    }
-
-    /// The test of the next trial; `None` if none is due until a pending trial has ended.
-    pub(super) fn next(&self) -> Option<Parts> {
-        if self.made() >= GIVE_UP && !self.has_hit() {
-            return None;
-        }
-        if let ControlFlow::Break(next) = self.next_of_suspects() {
-            return next;
-        }
-        let due = self.most_due(self.wanted());
-        // A smaller test is useful even if the cause stays open.
-        if due.is_none() && self.budget != Budget::Hunt {
-            self.most_due(self.without_each_part())
-        } else {
-            due
-        }
-    }
-
-    fn most_due(&self, wanted: Vec<(Parts, f64, usize)>) -> Option<Parts> {
-        let due = wanted.into_iter().filter_map(|(test, weight, most)| {
-            // A smaller test that has shown the violation, but has not become the smallest, deserves another trial.
-            // That happens if a concurrent trial has left out other parts first.
-            let begun = if test == self.best {
-                self.count(&test, &[Answer::Pending, Answer::Hit, Answer::Clean])
-            } else {
-                self.count(&test, &[Answer::Pending, Answer::Clean])
-            };
-            let is_possible =
-                !self.impossible.contains(&test) && self.count(&test, &[Answer::Void]) < VOID_MAX;
-            (is_possible && begun < most).then(|| ((begun + 1) as f64 / weight, test))
-        });
-        due.min_by(|a, b| a.0.total_cmp(&b.0)).map(|(_, test)| test)
     }
 
     pub(super) fn rule_out(&mut self, test: Parts) {

@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 use rand::{Rng as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 
+use super::choice::GIVE_UP;
 use super::*;
 
 /// Each fault is the name of a need; `|` begins a phase, a fault that ends in `?` waits for a call, and `SERVICE:` may
